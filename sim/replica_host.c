@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "replica/replay.h"
 #include "sim/replica_floor.h"
 #include "sim/replica_rig.h"
 #include "sim/replica_rot.h"
@@ -19,6 +20,9 @@
 #define ERRORS_PERMILLE 50
 #define FULL_PERMILLE   250 /* what a replica remembers can't be kept when a table was frozen */
 #define WRONG_PERMILLE  100
+#define SLOW_PERMILLE   50       /* a page waits for those of other partitions, */
+#define SLOW_US_MAX     20000000 /* ... for longer than a replica asks in vain */
+#define LOOKS_MAX       12
 #define PAGE_ROWS       1
 #define LATEST_BLOCK    60                      /* bytes: two keys */
 #define LATEST_BLOCKS   50                      /* at most */
@@ -32,6 +36,7 @@ struct host_walk {
     struct replica_walk *walk;
     bool begun, waits; /* waits: the next page is asked for */
     uint64_t at;       /* step */
+    uint64_t slow_us;  /* nor before this time, until all is well */
     unsigned key, end; /* the next row, and behind the last */
     int rows[REPLICA_ROWS_MAX];
 };
@@ -315,6 +320,37 @@ static bool fetch_answer(struct replica_host *h)
     return false;
 }
 
+/* When the rate for rows lets a page go. */
+static uint64_t slow_us(struct replica_host *h)
+{
+    uint64_t now_us = world_now_us(h->rig->world);
+    if (h->rig->healed || prng_below(&h->turns, 1000) >= SLOW_PERMILLE)
+        return now_us;
+    world_mark(h->rig->world, "page_slow");
+    return now_us + prng_below(&h->turns, SLOW_US_MAX);
+}
+
+static bool is_time(const struct replica_host *h, uint64_t slow_us)
+{
+    return h->rig->healed || world_now_us(h->rig->world) >= slow_us;
+}
+
+static void on_gives(void *ctx)
+{
+    struct replica_host *h = ctx;
+    h->gives = true;
+    h->give_us = slow_us(h);
+}
+
+static bool give_answer(struct replica_host *h)
+{
+    if (!h->gives || !is_time(h, h->give_us))
+        return false;
+    h->gives = false;
+    replica_give(h->core, 1 + (unsigned)prng_below(&h->turns, LOOKS_MAX));
+    return true;
+}
+
 static void on_walk(void *ctx, struct replica_walk *walk)
 {
     struct replica_host *h = ctx;
@@ -327,6 +363,7 @@ static void on_walk(void *ctx, struct replica_walk *walk)
     }
     w->waits = true;
     w->at = h->rig->step + prng_below(&h->random, DISK_STEPS_MAX);
+    w->slow_us = walk->compares ? 0 : slow_us(h);
 }
 
 static void on_walk_end(void *ctx, struct replica_walk *walk)
@@ -389,7 +426,7 @@ static void walk_page(struct host_walk *w)
 static bool walk_answer(struct replica_host *h)
 {
     for (struct host_walk *w = h->walks; w != NULL; w = w->next) {
-        if (w->waits && w->at <= h->rig->step) {
+        if (w->waits && w->at <= h->rig->step && is_time(h, w->slow_us)) {
             walk_page(w);
             return true;
         }
@@ -533,6 +570,7 @@ static const struct replica_ops ops = {
     .there = on_there,
     .lost = on_lost,
     .purge = on_purge,
+    .gives = on_gives,
     .walk = on_walk,
     .walk_end = on_walk_end,
     .compared = host_compared,
@@ -542,6 +580,7 @@ void host_init(struct replica_host *h, struct replica_rig *rig, unsigned i)
 {
     *h = (struct replica_host){.rig = rig, .i = i, .past = REPLICA_NEW};
     h->random = world_prng(rig->world, "host", i);
+    h->turns = world_prng(rig->world, "turns", i);
     h->lent = (struct buffer){.data = mem_alloc(LENT_BYTES), .cap = LENT_BYTES};
     h->clock = hlc_resume(0);
     for (unsigned k = 0; k < REPLICA_ROWS_MAX; k++)
@@ -558,13 +597,13 @@ void host_free(struct replica_host *h)
     buffer_free(&h->lent);
 }
 
-/* The rows, as the log says; and the last state kept, with the dots put since. What was flushed may
+/* The rows, as the log says; and the last state kept. What was flushed may
  * be cut off the log: then nobody tells of the dots that were put between the last state and the
  * flush. */
-static struct slice replay(struct replica_host *h, struct dots *ret_seen, bool *ret_forgets)
+static struct slice replay(struct replica_host *h, struct replay *found, bool *ret_forgets)
 {
     struct slice state = {0};
-    bool cut = prng_below(&h->random, 2) == 0;
+    bool cut = prng_below(&h->random, 2) == 0, puts = false;
     *ret_forgets = false;
     h->frozen = h->purged = 0;
     for (unsigned k = 0; k < REPLICA_ROWS_MAX; k++) {
@@ -576,14 +615,17 @@ static struct slice replay(struct replica_host *h, struct dots *ret_seen, bool *
     for (int i = 0; i < h->count; i++) {
         entry_apply(h, i);
         if (h->log[i].kind == HOST_PUT) {
-            version_add(&h->log[i].record, ret_seen);
+            struct key key = row_key(h, h->log[i].key);
+            replay_record(found, &key, &h->log[i].record);
+            puts = true;
         } else if (h->log[i].kind == HOST_KEEP) {
             state = h->log[i].state;
-            dots_free(ret_seen);
-            *ret_forgets = false;
-        } else if (h->log[i].kind == HOST_FLUSH && cut && ret_seen->count > 0) {
-            dots_free(ret_seen);
-            *ret_forgets = true;
+            replay_state(found, state);
+            *ret_forgets = puts = false;
+        } else if (h->log[i].kind == HOST_FLUSH && cut) {
+            replay_done(found);
+            replay_init(found, &h->latest);
+            *ret_forgets |= puts;
         }
     }
     return state;
@@ -602,9 +644,10 @@ static void written(struct replica_host *h)
 void host_start(struct replica_host *h)
 {
     struct replica_rig *rig = h->rig;
-    struct dots seen = {0};
+    struct replay found;
     bool forgets;
-    struct slice state = replay(h, &seen, &forgets);
+    replay_init(&found, &h->latest);
+    struct slice state = replay(h, &found, &forgets);
     struct replica_start start = {
         .ops = &ops,
         .ctx = h,
@@ -618,7 +661,7 @@ void host_start(struct replica_host *h)
         .reserved = h->clock.reserved,
         .forgets = forgets,
         .state = state,
-        .seen = &seen,
+        .replay = &found,
         .timeout_us = rig->timeout_us,
         .round_gap_us = rig->round_gap_us,
         .latest = &h->latest,
@@ -641,7 +684,7 @@ void host_start(struct replica_host *h)
     if (st != 0)
         world_fail(rig->world, "refused", "replica %u does not start: %s", h->i + 1,
                    status_name(st));
-    dots_free(&seen);
+    replay_done(&found);
     struct replica_status status = {0};
     if (st == 0)
         replica_status(h->core, &status);
@@ -765,7 +808,7 @@ void host_step(struct replica_host *h)
 {
     if (h->core == NULL)
         return;
-    while (fetch_answer(h) || walk_answer(h))
+    while (fetch_answer(h) || walk_answer(h) || give_answer(h))
         ;
     if (replica_due_us(h->core) <= world_now_us(h->rig->world))
         replica_tick(h->core);

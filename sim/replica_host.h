@@ -78,6 +78,9 @@ struct replica_host {
     struct host_fetch fetches[REPLICA_LATE_MAX];
     unsigned fetches_count;
     struct host_walk *walks;
+    struct prng turns; /* when pages are made */
+    bool gives;        /* the core waits for its turn to look up rows, */
+    uint64_t give_us;  /* ... until then */
     struct latest_pool latest;
     struct buffer lent; /* what get() returned: overwritten when it is not valid any more */
 };

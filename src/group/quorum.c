@@ -287,12 +287,6 @@ uint64_t quorum_node_of(const struct quorum *q, uint64_t replica)
     return 0;
 }
 
-static uint64_t on_pace_us(void *ctx, uint64_t bytes)
-{
-    struct shard *s = quorum_shard(ctx);
-    return pace_take(&s->node->moves, bytes, s->now_us);
-}
-
 static uint64_t on_node(void *ctx, uint64_t replica)
 {
     return quorum_node_of(ctx, replica);
@@ -371,7 +365,8 @@ const struct replica_ops quorum_ops = {
     .lost = quorum_lost_keep_ms,
     .node = on_node,
     .gone = on_gone,
-    .pace_us = on_pace_us,
+    .pace_us = quorum_pace_us,
+    .gives = quorum_gives,
     .walk = quorum_walk,
     .walk_end = quorum_walk_end,
     .compares = quorum_compares,

@@ -4,6 +4,7 @@
  *   quorum.c         what a replica's core asks of the world: rows, stamps, messages
  *   quorum_clock.c   where stamps go on after a start
  *   quorum_walk.c    rows read for another replica
+ *   quorum_give.c    when a replica may look up rows for another one
  *   quorum_frozen.c  which records need not be compared with what is on disk
  *   quorum_scrub.c   when the rows of its owners are compared
  *   quorum_lost.c    how much may be listed of what lost against concurrent writes */
@@ -11,7 +12,7 @@
 
 #include "group/group_private.h"
 #include "group/quorums.h"
-#include "replica/latest.h"
+#include "replica/replay.h"
 #include "store/cold_rows.h"
 
 #define QUORUM_MARKS_MAX   4
@@ -39,6 +40,7 @@ struct quorum_mark {
 struct quorum {
     struct groups *of;
     struct list_node busy;          /* quorums.busy */
+    struct list_node gives;         /* quorums.givers */
     struct replica_figures figures; /* as far as the node's metrics have them */
     struct heap_node due;
     uint32_t place;
@@ -85,7 +87,7 @@ struct quorum_freeze {
 
 /* What a replay has shown of a place. */
 struct quorum_seen {
-    struct dots dots;
+    struct replay replay;
     uint64_t first; /* number of the first put that it has */
 };
 
@@ -94,6 +96,9 @@ struct quorums {
     struct map64 *by_place;
     struct heap due;
     struct list_head busy, fetched;
+    struct list_head givers; /* that wait for their turn, */
+    uint64_t give_us;        /* ... which none gets before */
+    struct list_head walks;  /* at the rate for rows; the first one has its turn */
     struct latest_pool latest;
     struct map64 *seen; /* struct quorum_seen, by place; until its replica begins */
     /* By place: one more than the partition's index, when all of it was cleared. So while nothing
@@ -141,6 +146,13 @@ void quorum_frozen_note(struct quorums *qs, uint64_t freezes); /* there were so 
  * has a later one, 0: not known; whole: that and the replay have all that was put. */
 uint64_t quorum_frozen_before(const struct quorum *q, uint64_t bound, bool whole);
 bool quorum_later(void *ctx, const struct key *key, uint64_t stamp); /* replica_ops.later */
+
+/* --- quorum_give.c --- */
+
+void quorum_gives(void *ctx);                       /* replica_ops.gives */
+uint64_t quorum_pace_us(void *ctx, uint64_t bytes); /* replica_ops.pace_us */
+void quorum_give_turn(struct quorums *qs);
+uint64_t quorum_give_due_us(const struct quorums *qs);
 
 /* --- quorum_lost.c --- */
 

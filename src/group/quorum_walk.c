@@ -1,6 +1,10 @@
 /* Rows of a partition, read in the background: for a replica that lacks some of them, at the rate
  * that all rows on their way to other nodes share (node->moves); or to be compared, at the rate of
- * comparisons (node->scrubs). */
+ * comparisons (node->scrubs).
+ *
+ * Comparisons come one after the other. Other walks may begin in all partitions at once: these take
+ * turns, page by page. So a shard has one page that is read or waits for the rate, and a walk that
+ * is given up costs the others no more than that. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -9,11 +13,13 @@
 #include "group/quorum_private.h"
 #include "store/engine_image.h"
 
-#define LOOKED_MAX (UINT64_C(4) << 20) /* bytes read for one page */
-#define LOOK_US    1000000             /* whether flushes fail */
+#define LOOKED_MAX   (UINT64_C(4) << 20) /* bytes read for one page */
+#define LOOKED_PER_S 4       /* ... and at least so many pages fit into a second at the rate */
+#define LOOK_US      1000000 /* whether flushes fail */
 
 struct quorum_walk {
     struct quorum *q;
+    struct list_node link;      /* quorums.walks */
     struct engine_image *image; /* NULL: to be made yet */
     struct replica_walk *of;    /* wants the next page; NULL: not now */
     bool reads, begun;
@@ -37,6 +43,43 @@ static void moved(void *ctx)
     quorum_busy(ctx);
 }
 
+/* --- turns --- */
+
+static bool turn_take(struct quorum_walk *w)
+{
+    struct list_head *walks = &w->q->of->quorums->walks;
+    if (w->of->compares)
+        return true;
+    if (!list_linked(&w->link))
+        list_push_back(walks, &w->link);
+    return list_first(walks) == &w->link;
+}
+
+static void turn_end(struct quorum_walk *w)
+{
+    struct list_head *walks = &w->q->of->quorums->walks;
+    w->place_us = 0;
+    if (!list_linked(&w->link))
+        return;
+    list_remove(&w->link);
+    if (!list_empty(walks))
+        quorum_busy(list_entry(list_first(walks), struct quorum_walk, link)->q);
+}
+
+static struct pace *pace_of(const struct quorum_walk *w)
+{
+    struct node *node = quorum_shard(w->q)->node;
+    return w->of->compares ? &node->scrubs : &node->moves;
+}
+
+static uint64_t looked_max(const struct quorum_walk *w)
+{
+    uint64_t bytes = pace_rate(pace_of(w)) / LOOKED_PER_S;
+    return w->of->compares || bytes == 0 || bytes > LOOKED_MAX ? LOOKED_MAX : bytes;
+}
+
+/* --- pages --- */
+
 void quorum_walk(void *ctx, struct replica_walk *walk)
 {
     struct quorum *q = ctx;
@@ -48,6 +91,7 @@ void quorum_walk(void *ctx, struct replica_walk *walk)
         CHECK(slot < QUORUM_WALKS);
         walk->impl = q->walks[slot] = w = mem_zalloc(sizeof(*w));
         w->q = q;
+        list_node_init(&w->link);
     }
     w->of = walk;
     quorum_busy(q);
@@ -62,6 +106,7 @@ void quorum_walk_end(void *ctx, struct replica_walk *walk)
         return;
     for (unsigned i = 0; i < QUORUM_WALKS; i++)
         q->walks[i] = q->walks[i] == w ? NULL : q->walks[i];
+    turn_end(w);
     engine_image_free(w->image);
     free(w);
 }
@@ -92,7 +137,7 @@ static void page_end(struct quorum_walk *w, int st, bool more)
     struct quorum *q = w->q;
     struct replica_walk *walk = w->of;
     w->of = NULL;
-    w->place_us = 0;
+    turn_end(w);
     walk->page(walk, st, more); /* may end the walk */
     quorum_busy(q);
 }
@@ -112,24 +157,25 @@ static void pass(struct quorum_walk *w)
         page_end(w, st, false);
         return;
     }
+    if (!turn_take(w))
+        return;
     if (!w->reads) {
         w->reads = true;
         if (!w->begun && w->of->from.len > 0)
             engine_image_from(w->image, w->of->from);
         w->begun = true;
-        engine_image_next(w->image, w->of->bytes_max, LOOKED_MAX);
+        engine_image_next(w->image, w->of->bytes_max, looked_max(w));
         return;
     }
     const struct engine_page *page = engine_image_page(w->image);
     if (w->place_us == 0)
-        w->place_us = pace_take(w->of->compares ? &s->node->scrubs : &s->node->moves,
-                                page->looked_bytes + 1, s->now_us);
+        w->place_us = pace_take(pace_of(w), page->looked_bytes + 1, s->now_us);
     if (s->now_us < w->place_us)
         return;
     w->reads = false;
     buffer_append_slice(w->of->out, page->rows);
     if (w->of->out->len == 0 && !page->last) { /* nothing of what was read is wanted */
-        w->place_us = 0;
+        turn_end(w);
         quorum_busy(w->q);
         return;
     }

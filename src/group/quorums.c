@@ -144,7 +144,7 @@ void quorum_busy(struct quorum *q)
 static void seen_free(struct quorum_seen *seen)
 {
     if (seen != NULL)
-        dots_free(&seen->dots);
+        replay_done(&seen->replay);
     free(seen);
 }
 
@@ -237,7 +237,7 @@ static void replica_open(struct quorum *q, uint64_t kept, uint64_t bound, struct
         .anew = q->of->anew != 0,
         .reserved = reserved(q, state),
         .state = state,
-        .seen = state.len > 0 && seen != NULL ? &seen->dots : NULL,
+        .replay = state.len > 0 && seen != NULL ? &seen->replay : NULL,
         .timeout_us = (uint64_t)settings->cluster_timeout * 1000,
         .latest = &q->of->quorums->latest,
     };
@@ -283,6 +283,13 @@ static void open_empty(struct quorum *q)
     replica_open(q, 0, 0, slice_make(NULL, 0));
 }
 
+/* What the core has kept, of the value of its row. */
+static struct slice state_in(struct slice value)
+{
+    const size_t head = QUORUM_STATE_HEAD_BYTES;
+    return value.len > head ? slice_make(value.data + head, value.len - head) : slice_make(NULL, 0);
+}
+
 /* Goes on with the replica's state as it was kept. Where that is another's, or none, it begins
  * anew. */
 static void open_on(struct quorum *q)
@@ -300,12 +307,10 @@ static void open_on(struct quorum *q)
             quorum_busy(q);
         return;
     }
-    const size_t head = QUORUM_STATE_HEAD_BYTES;
     BUFFER_AUTO struct buffer copy = {0}; /* the core puts its row anew */
-    if (st == 0 && record.value.len > head)
-        buffer_append(&copy, record.value.data, record.value.len);
-    const struct slice state =
-        copy.len > head ? slice_make(copy.data + head, copy.len - head) : slice_make(NULL, 0);
+    if (st == 0)
+        buffer_append_slice(&copy, record.value);
+    const struct slice state = state_in(buffer_slice(&copy));
     uint64_t id = replica_state_id(state);
     if (q->left) {
         q->id = id;
@@ -313,7 +318,7 @@ static void open_on(struct quorum *q)
             is_clear_note(q->of->quorums, q->place); /* or nobody knows whose it is */
         return;
     }
-    if (copy.len > head && id == q->id) {
+    if (state.len > 0 && id == q->id) {
         uint64_t bound = record.counter == QUORUM_STATE_BOUND ? record.stamp : 0;
         replica_open(q, bytes_get_u64(copy.data), bound, state);
         return;
@@ -331,6 +336,7 @@ static void quorum_free(struct quorum *q)
     quorum_lost_stop(q);
     cold_rows_cancel(&q->state, quorum_shard(q)->engine);
     list_remove(&q->busy);
+    list_remove(&q->gives);
     heap_remove(&qs->due, &q->due);
     map64_remove(qs->by_place, q->place);
     free(q);
@@ -342,6 +348,7 @@ static struct quorum *make(struct groups *gs, uint32_t place)
     q->of = gs;
     q->place = place;
     list_node_init(&q->busy);
+    list_node_init(&q->gives);
     map64_put(gs->quorums->by_place, place, q);
     quorum_busy(q);
     return q;
@@ -473,6 +480,8 @@ void quorums_create(struct groups *gs)
     qs->clear = map64_create(0);
     list_init(&qs->busy);
     list_init(&qs->fetched);
+    list_init(&qs->givers);
+    list_init(&qs->walks);
     latest_pool_init(&qs->latest, engine_table_bytes(gs->shard->engine) / LATEST_SHARE,
                      LATEST_BLOCK_BYTES);
 }
@@ -506,18 +515,16 @@ void quorums_replay(struct groups *gs, const struct record_op *op)
         clock->last = op->record.stamp;
     if (seen == NULL) {
         seen = mem_zalloc(sizeof(*seen));
+        replay_init(&seen->replay, &qs->latest);
         seen->first = op->index;
         map64_put(qs->seen, op->key.partition, seen);
     }
-    if (op->key.keyspace == ROW_KEYSPACE_REPLICA) {
-        /* The state has all dots until here, and none of a replica that was here before. */
-        dots_free(&seen->dots);
-        seen->first = op->index;
+    if (op->key.keyspace != ROW_KEYSPACE_REPLICA) {
+        replay_record(&seen->replay, &op->key, &op->record);
         return;
     }
-    if (version_check(&op->record) != 0)
-        return;
-    version_add(&op->record, &seen->dots);
+    seen->first = op->index; /* the state has all dots until here */
+    replay_state(&seen->replay, state_in(op->record.value));
 }
 
 void quorums_recover(struct groups *gs)
@@ -724,6 +731,7 @@ void quorums_turn(struct groups *gs)
     synced(qs);
     quorum_fetched(qs);
     ticks(qs);
+    quorum_give_turn(qs);
     for (unsigned passes = 0; passes < PASSES_MAX && !list_empty(&qs->busy); passes++) {
         struct list_head todo;
         list_init(&todo);
@@ -766,13 +774,15 @@ uint64_t quorums_due_us(const struct groups *gs)
 {
     const struct quorums *qs = gs->quorums;
     const struct heap_node *top = heap_top(&qs->due);
-    return top != NULL ? top->key : UINT64_MAX;
+    uint64_t give_us = quorum_give_due_us(qs);
+    return top != NULL && top->key < give_us ? top->key : give_us;
 }
 
 bool quorums_busy(const struct groups *gs)
 {
     const struct quorums *qs = gs->quorums;
-    return !list_empty(&qs->busy) || !list_empty(&qs->fetched);
+    return !list_empty(&qs->busy) || !list_empty(&qs->fetched) ||
+           quorum_give_due_us(qs) <= gs->shard->now_us;
 }
 
 bool quorums_any(const struct groups *gs)

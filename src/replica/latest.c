@@ -56,6 +56,13 @@ void latest_clear(struct latest *l)
         drop(l->pool, b);
 }
 
+void latest_move(struct latest *to, struct latest *from)
+{
+    CHECK(to->pool == from->pool);
+    CHECK(list_empty(&to->blocks));
+    list_splice_back(&to->blocks, &from->blocks);
+}
+
 static uint64_t block_bytes(const struct block *b)
 {
     uint64_t bytes = sizeof(*b) + b->keys.cap + b->begin.cap * sizeof(struct dots_actor);

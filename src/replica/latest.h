@@ -43,6 +43,8 @@ struct latest {
 };
 void latest_init(struct latest *l, struct latest_pool *pool);
 void latest_clear(struct latest *l); /* it begins anew */
+/* All keys, into an empty list of the same pool. */
+void latest_move(struct latest *to, struct latest *from);
 
 /* A record of the key has come; seen: all dots before. */
 void latest_add(struct latest *l, const struct dots *seen, const struct key *key,

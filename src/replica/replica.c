@@ -149,10 +149,10 @@ int replica_create(const struct replica_start *start, struct replica **ret_repli
         return st;
     }
     r->remembers = start->state.len > 0 && !r->fresh;
-    if (start->seen != NULL)
-        dots_merge(&r->seen, start->seen);
-    if (PLANTED(quorum_replay_takes_actor) && start->seen != NULL && start->seen->count > 0)
-        r->actor = start->seen->actors[start->seen->count - 1].actor;
+    if (start->replay != NULL)
+        replay_take(r, start->replay);
+    if (PLANTED(quorum_replay_takes_actor) && r->seen.count > 0)
+        r->actor = r->seen.actors[r->seen.count - 1].actor;
     r->count = dots_highest(&r->seen, r->actor);
     if (PLANTED(quorum_doubt_not_kept))
         r->doubtful = false;

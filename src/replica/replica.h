@@ -45,6 +45,7 @@
 #define REPLICA_PAGE_BYTES       262144
 
 struct latest_pool;
+struct replay;
 struct replica;
 
 /* --- what the caller provides --- */
@@ -143,6 +144,9 @@ struct replica_ops {
     /* So many bytes of rows are to go to another owner: when they may. NULL: at once. Those of a
      * walk come when they may. */
     uint64_t (*pace_us)(void *ctx, uint64_t bytes);
+    /* It has rows to look up for another owner: replica_give() is to be called when there is time
+     * for that, not from inside this call. NULL: it does so at once. */
+    void (*gives)(void *ctx);
     void (*walk)(void *ctx, struct replica_walk *walk); /* begins, or brings the next page */
     void (*walk_end)(void *ctx, struct replica_walk *walk);
     /* Whether that owner's build can compare its rows with others; NULL: always. */
@@ -170,13 +174,13 @@ struct replica_start {
     uint8_t stage;
     uint64_t home; /* of the directory: under another one than before it is LOST, whatever `past` */
     enum replica_past past;
-    bool forgets;            /* there may be records that neither `state` nor `seen` tell of */
-    bool anew;               /* its node founds a cluster anew, of what it has */
-    uint64_t reserved;       /* past CUT, LOST: no stamp that it gave or merged is above this one */
-    struct slice state;      /* as it was kept last; empty: none, past is NEW or LOST */
-    const struct dots *seen; /* of all records put since, as far as they are there; may be NULL */
-    uint64_t timeout_us;     /* a write or read that takes longer ends */
-    uint64_t round_gap_us;   /* between rounds of the floor; 0: a minute */
+    bool forgets;          /* there may be records that neither `state` nor `replay` tell of */
+    bool anew;             /* its node founds a cluster anew, of what it has */
+    uint64_t reserved;     /* past CUT, LOST: no stamp that it gave or merged is above this one */
+    struct slice state;    /* as it was kept last; empty: none, past is NEW or LOST */
+    struct replay *replay; /* of its log; loses its keys, which are of `latest`. May be NULL */
+    uint64_t timeout_us;   /* a write or read that takes longer ends */
+    uint64_t round_gap_us; /* between rounds of the floor; 0: a minute */
     struct latest_pool *latest; /* for the keys of what others may miss; outlives it; NULL: none */
 };
 
@@ -300,6 +304,9 @@ void replica_durable(struct replica *r, uint64_t puts); /* likewise; not more th
 uint64_t replica_sync_wanted(const struct replica *r);
 void replica_synced(struct replica *r, uint64_t puts);
 uint64_t replica_puts(const struct replica *r); /* how many put() and keep() it called */
+/* Looks up rows for another owner, about as much as `looks` of them take in memory. Returns how
+ * much of that it has used; 0: it had nothing to do any more. */
+unsigned replica_give(struct replica *r, unsigned looks);
 void replica_tick(struct replica *r);
 uint64_t replica_due_us(const struct replica *r); /* when it wants a tick at the latest */
 /* The table was frozen: what the replica has to remember goes into the log again. */

@@ -15,11 +15,12 @@
 #include "base/status.h"
 #include "replica/replica_private.h"
 
-#define ASK_US 1000000 /* a page that has not come is asked for again, */
-#define ASK_FIRST_US                                                                        \
-    50000            /* the first one sooner: who is asked may not know of this replica yet \
-                      */
-#define TRIES_MAX 10 /* so often */
+/* A page that has not come is asked for again; the first one sooner, as who is asked may not know
+ * of this replica yet. After so many tries another owner is asked. */
+#define ASK_US       1000000
+#define ASK_FIRST_US 50000
+#define TRIES_MAX    10
+#define WAITS_MAX    300 /* times ASK_US: so long it has the giver wait for its next question */
 #define TELL_GAP_US \
     60000000 /* while nothing changes, owners are told ever less often, up to this */
 #define REFUSED_US   1000000 /* after a record that can't be taken yet; doubled each time */
@@ -160,6 +161,24 @@ static void stream_ask(struct replica *r, uint64_t now_us)
     replica_send(r, s->from, &m);
 }
 
+/* The last page waits for rows from disk, or memory has no room for another: the giver is to keep
+ * the stream meanwhile. Not for ever, as it gives to one owner at a time. */
+static bool stream_waits(struct replica *r, uint64_t now_us)
+{
+    struct replica_stream *s = &r->stream;
+    struct raft_message m = {.code = MESSAGE_Q_WANT};
+    bool room = r->ops->room == NULL || r->ops->room(r->ctx, REPLICA_PAGE_BYTES);
+    if (!s->applies && (room || s->source == 0 || s->waits >= WAITS_MAX))
+        return false;
+    s->asked_us = now_us;
+    m.q_want = (struct message_q_want){.stream = s->id, .source = s->source, .page = PAGE_NONE};
+    if (s->waits < WAITS_MAX) {
+        s->waits++;
+        replica_send(r, s->from, &m);
+    }
+    return true;
+}
+
 static void stream_begin(struct replica *r, unsigned from, uint64_t now_us)
 {
     struct replica_stream *s = &r->stream;
@@ -168,7 +187,7 @@ static void stream_begin(struct replica *r, unsigned from, uint64_t now_us)
     s->id = r->ops->random(r->ctx) | 1;
     s->source = 0;
     s->page = 0;
-    s->tries = 0;
+    s->tries = s->waits = 0;
     stream_ask(r, now_us);
 }
 
@@ -253,7 +272,7 @@ static void stream_apply(struct replica *r)
     if (PLANTED(quorum_clock_early))
         dots_merge(&r->seen, &s->dots);
     s->page++;
-    s->tries = 0;
+    s->tries = s->waits = 0;
     stream_ask(r, now_us);
 }
 
@@ -328,7 +347,7 @@ void catchup_tick(struct replica *r, uint64_t now_us)
     r->looked_us = now_us;
     look_who_is_there(r);
     tell(r, now_us);
-    if (s->on && !s->applies && now_us >= stream_due_us(s)) {
+    if (s->on && now_us >= stream_due_us(s) && !stream_waits(r, now_us)) {
         if (s->tries >= TRIES_MAX || !replica_there(r, s->from))
             stream_end(r);
         else

@@ -5,12 +5,21 @@
  * rows are mostly in memory. Where that list does not go back so far, all rows are walked through,
  * as they were when the first page was asked for. That also serves who begins with nothing.
  *
- * With the last page go the dots that were seen here when the first one was asked for. */
+ * With the last page go the dots that were seen here when the first one was asked for.
+ *
+ * A page can take any time: it waits for those of other partitions and for the rate, and a walk may
+ * read long before it finds a row that is wanted. Who asks in vain would begin anew, and never get
+ * to the end. So it is sent an empty page meanwhile, and the one that is being made gets the next
+ * number. */
+#include <limits.h>
+
 #include "base/planted.h"
 #include "base/status.h"
 #include "replica/replica_private.h"
 
-#define GIVEN_US 15000000 /* a stream that nobody asks on is ended */
+#define GIVEN_US   15000000 /* a stream that nobody asks on is ended */
+#define EMPTY_US   2000000  /* an empty page goes when none has for so long */
+#define COLD_LOOKS 8        /* a row from disk takes as long as so many in memory */
 
 void give_end(struct replica *r)
 {
@@ -19,7 +28,7 @@ void give_end(struct replica *r)
         r->ops->walk_end(r->ctx, &g->walk);
     if (g->fetches)
         r->ops->fetch_cancel(r->ctx, &g->fetch);
-    g->on = g->ready = g->listed = g->fetches = false;
+    g->on = g->ready = g->sent = g->listed = g->looks = g->fetches = false;
     buffer_free(&g->keys);
     buffer_free(&g->ops);
     buffer_free(&g->now);
@@ -45,6 +54,15 @@ static void give_send(struct replica *r)
     replica_send(r, g->to, &m);
 }
 
+static void empty_send(struct replica *r, uint32_t page)
+{
+    struct replica_giving *g = &r->giving;
+    struct raft_message m = {.code = MESSAGE_Q_ROWS};
+    m.q_rows = (struct message_q_rows){
+        .stream = g->stream, .source = g->source, .page = page, .more = true, .sure = g->sure};
+    replica_send(r, g->to, &m);
+}
+
 void give_durable(struct replica *r)
 {
     struct replica_giving *g = &r->giving;
@@ -62,7 +80,6 @@ static void page_made(struct replica *r, bool more)
         return;
     }
     g->ready = true;
-    g->sent = false;
     g->put = r->puts; /* the rows may have been put since the stream began */
     buffer_clear(&g->now);
     dots_encode(&g->now, &r->seen);
@@ -94,7 +111,14 @@ static bool is_lacking(const struct replica_giving *g, const struct latest_key *
     return !again && !version_known(held, &g->lacks_beyond);
 }
 
-static void keys_page(struct replica *r);
+static void keys_go_on(struct replica *r)
+{
+    r->giving.looks = true;
+    if (r->ops->gives != NULL)
+        r->ops->gives(r->ctx);
+    else
+        replica_give(r, UINT_MAX);
+}
 
 static void on_fetched(struct replica_fetch *fetch, int st)
 {
@@ -103,55 +127,78 @@ static void on_fetched(struct replica_fetch *fetch, int st)
     if (st != 0)
         give_end(r);
     else
-        keys_page(r);
+        keys_go_on(r);
 }
 
-/* Of no more keys than a block has: other work of the shard waits for it. */
-static void keys_page(struct replica *r)
+/* Adds the row of the next key to the page. false: it is fetched first, or can't be read. */
+static bool key_give(struct replica *r, unsigned *looks)
 {
     struct replica_giving *g = &r->giving;
-    struct slice keys = buffer_slice(&g->keys);
+    size_t next = g->at;
+    struct latest_key latest = latest_next(buffer_slice(&g->keys), &next);
+    struct record_op op = {.key = {.bytes = latest.bytes,
+                                   .keyspace = latest.keyspace,
+                                   .partition = (uint16_t)r->place}};
+    int st = r->ops->get(r->ctx, &op.key, REPLICA_PEEKS, &op.record);
+    *looks += st == ST_COLD ? COLD_LOOKS : 1;
+    if (st == ST_COLD)
+        st = r->ops->get(r->ctx, &op.key, REPLICA_LOOKS, &op.record);
+    if (st == ST_COLD) {
+        g->fetches = true;
+        g->fetch.done = on_fetched;
+        r->ops->fetch(r->ctx, &op.key, &g->fetch);
+        return false;
+    }
+    if (st != 0 && st != ST_NOTFOUND) {
+        give_end(r);
+        return false;
+    }
+    if (st == 0 && is_lacking(g, &latest, &op.record))
+        record_op_encode(&g->ops, &op);
+    g->at = next;
+    return true;
+}
+
+/* A page is of no more keys than a block has: who takes it does so in one go. */
+unsigned replica_give(struct replica *r, unsigned looks_max)
+{
+    struct replica_giving *g = &r->giving;
+    unsigned looks = 0;
+    if (!g->looks)
+        return 0;
+    g->looks = false;
     size_t end = g->page_at + r->latest.pool->block_bytes;
-    while (g->at < keys.len && g->at < end && g->ops.len < REPLICA_PAGE_BYTES) {
-        size_t next = g->at;
-        struct latest_key latest = latest_next(keys, &next);
-        struct record_op op = {.key = {.bytes = latest.bytes,
-                                       .keyspace = latest.keyspace,
-                                       .partition = (uint16_t)r->place}};
-        int st = r->ops->get(r->ctx, &op.key, REPLICA_LOOKS, &op.record);
-        if (st == ST_COLD) {
-            g->fetches = true;
-            g->fetch.done = on_fetched;
-            r->ops->fetch(r->ctx, &op.key, &g->fetch);
-            return;
+    while (g->at < g->keys.len && g->at < end && g->ops.len < REPLICA_PAGE_BYTES) {
+        if (looks >= looks_max) {
+            keys_go_on(r);
+            return looks;
         }
-        if (st != 0 && st != ST_NOTFOUND) {
-            give_end(r);
-            return;
-        }
-        if (st == 0 && is_lacking(g, &latest, &op.record))
-            record_op_encode(&g->ops, &op);
-        g->at = next;
+        if (!key_give(r, &looks))
+            return looks;
     }
     if (r->ops->pace_us != NULL)
         g->place_us = r->ops->pace_us(r->ctx, g->ops.len);
     if (g->place_us <= r->ops->now_us(r->ctx))
         g->place_us = 0;
-    page_made(r, g->at < keys.len);
+    page_made(r, g->at < g->keys.len);
+    return looks;
 }
 
 /* --- what is asked for --- */
 
-static void page_begin(struct replica *r)
+static void page_begin(struct replica *r, uint64_t now_us)
 {
     struct replica_giving *g = &r->giving;
-    g->ready = false;
+    g->ready = g->sent = false;
     buffer_clear(&g->ops);
     g->page_at = g->at;
-    if (g->listed)
-        keys_page(r);
-    else
+    g->page_us = now_us;
+    if (!g->listed)
         r->ops->walk(r->ctx, &g->walk);
+    else if (g->at < g->keys.len)
+        keys_go_on(r);
+    else
+        page_made(r, false); /* it lacks nothing, and need not wait to hear that */
 }
 
 static void give_begin(struct replica *r, unsigned from, const struct message_q_want *q,
@@ -177,7 +224,27 @@ static void give_begin(struct replica *r, unsigned from, const struct message_q_
                                     .bytes_max = REPLICA_PAGE_BYTES,
                                     .page = on_page,
                                     .out = &g->ops};
-    page_begin(r);
+    page_begin(r, now_us);
+}
+
+/* An earlier page than the present one was empty, or has arrived: else no later one would have been
+ * asked for. So an empty one may stand for it. */
+static void want_again(struct replica *r, const struct message_q_want *q, uint64_t now_us)
+{
+    struct replica_giving *g = &r->giving;
+    bool of_this = q->source == g->source || PLANTED(quorum_streams_mixed);
+    g->used_us = now_us;
+    if (q->page < g->page || (PLANTED(quorum_lost_page_empty) && q->page == g->page && g->sent)) {
+        empty_send(r, q->page);
+    } else if (q->page == g->page && g->sent) {
+        give_send(r); /* it was lost */
+    } else if (q->page == g->page && now_us >= g->page_us + EMPTY_US) {
+        empty_send(r, g->page++);
+        g->page_us = now_us;
+    } else if (q->page == g->page + 1 && of_this && g->sent && g->more) {
+        g->page++;
+        page_begin(r, now_us);
+    }
 }
 
 void give_want(struct replica *r, unsigned from, const struct raft_message *m)
@@ -186,16 +253,7 @@ void give_want(struct replica *r, unsigned from, const struct raft_message *m)
     struct replica_giving *g = &r->giving;
     uint64_t now_us = r->ops->now_us(r->ctx);
     if (g->on && g->to == from && g->stream == q->stream) {
-        g->used_us = now_us;
-        if (!g->ready)
-            return;
-        if (q->page == g->page && g->sent) {
-            give_send(r); /* it was lost */
-        } else if (q->page == g->page + 1 &&
-                   (q->source == g->source || PLANTED(quorum_streams_mixed)) && g->more) {
-            g->page++;
-            page_begin(r);
-        }
+        want_again(r, q, now_us);
         return;
     }
     bool gives = g->on && !(g->sent && !g->more) && now_us < g->used_us + GIVEN_US;

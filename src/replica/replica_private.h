@@ -14,10 +14,11 @@
 #include "replica/replica.h"
 
 #define MEMBERS_MAX     (2 * RING_REPLICAS_MAX)
-#define MISSED_US       1000000 /* what an owner told of and is on its way has come by then */
-#define HURRY_US        1000000 /* after a new epoch others may go by it a little later: */
-#define HURRY_RESEND_US 20000   /* so they are asked again soon */
-#define PURGE_ROUNDS    2       /* of the floor, until a delete may leave the disk */
+#define MISSED_US       1000000    /* what an owner told of and is on its way has come by then */
+#define HURRY_US        1000000    /* after a new epoch others may go by it a little later: */
+#define HURRY_RESEND_US 20000      /* so they are asked again soon */
+#define PAGE_NONE       UINT32_MAX /* in q_want: the stream is still wanted, but no page now */
+#define PURGE_ROUNDS    2          /* of the floor, until a delete may leave the disk */
 
 /* From an owner that had lost everything, may have lost something, or surely had all. */
 enum caught_up { CAUGHT_NOT, CAUGHT_EMPTY, CAUGHT_DOUBTFUL, CAUGHT_SURE };
@@ -122,7 +123,8 @@ struct replica_stream {
     bool applies, more;
     uint8_t sure; /* enum q_rows_sure */
     uint64_t asked_us;
-    unsigned tries;
+    unsigned tries;    /* questions for this page; */
+    unsigned waits;    /* ... and how often it has said instead that it can't take one yet */
     struct buffer ops; /* the page */
     size_t at;         /* applied so far */
     struct dots dots;  /* that come with the last page */
@@ -136,6 +138,7 @@ struct replica_giving {
     bool listed;        /* they are those of `keys`, which are done up to `at`; else of a walk */
     struct buffer keys; /* latest_lacking() */
     size_t at, page_at; /* page_at: where the page began */
+    bool looks;         /* it waits for its turn to look them up */
     bool fetches;
     struct replica_fetch fetch;
     uint64_t place_us; /* the page may not go before; 0: it may */
@@ -144,7 +147,7 @@ struct replica_giving {
     uint64_t put; /* that its rows rest on */
     uint64_t stream, source;
     uint32_t page;
-    uint64_t used_us;
+    uint64_t used_us, page_us; /* it was asked last; first for this page */
     struct buffer ops;
     struct dots lacks_beyond, seen;
     struct buffer now; /* what was seen when the page was made */
@@ -316,6 +319,17 @@ void replica_deliver(struct replica *r); /* callbacks of all that ended */
 void replica_state_keep(struct replica *r);
 /* ST_PROTOCOL, ST_VERSION: it can't be read. *ret_home: where it was kept. */
 int replica_state_read(struct replica *r, struct slice state, uint64_t *ret_home);
+struct replica_kept {
+    uint64_t id;
+    uint32_t moved;   /* as in struct replica_flushed */
+    bool whole;       /* neither dots were being recalled, nor rows being moved */
+    struct dots seen; /* the caller's */
+};
+int replica_state_look(struct slice state, struct replica_kept *ret_kept); /* the same errors */
+
+/* --- replay.c --- */
+
+void replay_take(struct replica *r, struct replay *p); /* once its state was read */
 
 /* --- replica_members.c --- */
 

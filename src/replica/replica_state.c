@@ -64,13 +64,43 @@ void replica_state_keep(struct replica *r)
     r->ops->keep(r->ctx, buffer_slice(out));
 }
 
-int replica_state_read(struct replica *r, struct slice state, uint64_t *ret_home)
+/* What follows the owners. */
+struct state_tail {
+    uint32_t space, moved, to;
+    struct slice dots;
+};
+
+static int tail_read(struct slice state, struct state_tail *ret_tail)
 {
+    struct state_tail tail = {0};
     if (state.len < STATE_HEAD_BYTES)
         return ST_PROTOCOL;
     const uint8_t *p = state.data;
     if (p[0] != STATE_FORMAT)
         return ST_VERSION;
+    size_t space_at = STATE_HEAD_BYTES + (size_t)p[70] * OWNER_BYTES;
+    size_t moved_at = space_at + (p[1] & STATE_SPACE ? 4 : 0);
+    size_t dots_at = moved_at + (p[1] & STATE_MOVED ? MOVED_BYTES : 0);
+    if (state.len < dots_at)
+        return ST_PROTOCOL;
+    if (p[1] & STATE_SPACE)
+        tail.space = bytes_get_u32(p + space_at);
+    if (p[1] & STATE_MOVED) {
+        tail.moved = bytes_get_u32(p + moved_at);
+        tail.to = bytes_get_u32(p + moved_at + 4);
+    }
+    tail.dots = slice_make(p + dots_at, state.len - dots_at);
+    *ret_tail = tail;
+    return 0;
+}
+
+int replica_state_read(struct replica *r, struct slice state, uint64_t *ret_home)
+{
+    struct state_tail tail;
+    int st = tail_read(state, &tail);
+    if (st != 0)
+        return st;
+    const uint8_t *p = state.data;
     r->doubtful = p[1] & STATE_DOUBTFUL;
     r->fresh = p[1] & STATE_FRESH;
     r->recall.needed = p[1] & STATE_RECALLS;
@@ -86,31 +116,34 @@ int replica_state_read(struct replica *r, struct slice state, uint64_t *ret_home
     r->behind = epoch > r->epoch;
     r->epoch = r->behind ? epoch : r->epoch;
     *ret_home = bytes_get_u64(p + 62);
-    size_t n = p[70], at = STATE_HEAD_BYTES;
-    if (state.len < at + n * OWNER_BYTES)
-        return ST_PROTOCOL;
-    for (; n-- > 0; at += OWNER_BYTES) {
+    for (size_t n = p[70], at = STATE_HEAD_BYTES; n-- > 0; at += OWNER_BYTES) {
         int i = replica_owner_of(r, bytes_get_u64(p + at));
         if (i < 0)
             continue;
         r->owner[i].life = bytes_get_u32(p + at + 8);
         r->owner[i].caught = p[at + 12];
     }
-    if (p[1] & STATE_SPACE) {
-        if (state.len < at + 4)
-            return ST_PROTOCOL;
-        r->space = bytes_get_u32(p + at);
-        r->unaware = true;
-        at += 4;
-    }
-    if (p[1] & STATE_MOVED) {
-        if (state.len < at + MOVED_BYTES)
-            return ST_PROTOCOL;
-        r->flushed.moved = bytes_get_u32(p + at);
-        r->flushed.to = bytes_get_u32(p + at + 4);
-        at += MOVED_BYTES;
-    }
-    return dots_decode(slice_make(p + at, state.len - at), &r->seen);
+    r->space = tail.space;
+    r->unaware = p[1] & STATE_SPACE;
+    r->flushed.moved = tail.moved;
+    r->flushed.to = tail.to;
+    return dots_decode(tail.dots, &r->seen);
+}
+
+int replica_state_look(struct slice state, struct replica_kept *ret_kept)
+{
+    struct state_tail tail;
+    struct dots seen = {0};
+    int st = tail_read(state, &tail);
+    if (st == 0)
+        st = dots_decode(tail.dots, &seen);
+    if (st != 0)
+        return st;
+    *ret_kept = (struct replica_kept){.id = replica_state_id(state),
+                                      .moved = tail.moved,
+                                      .whole = !(state.data[1] & STATE_RECALLS) && tail.to == 0,
+                                      .seen = seen};
+    return 0;
 }
 
 uint64_t replica_state_id(struct slice state)

@@ -307,9 +307,7 @@ static void client_asks(struct world *w)
 static void start(struct world *w, enum replica_past past)
 {
     BUFFER_AUTO struct buffer state = w->state;
-    struct dots since = w->since;
     w->state = (struct buffer){0};
-    w->since = (struct dots){0};
     for (unsigned i = 0; i < CLIENTS; i++)
         w->clients[i].writes = w->clients[i].reads = false;
     struct replica_start s = {.ops = &ops,
@@ -325,12 +323,11 @@ static void start(struct world *w, enum replica_past past)
                               .forgets = past == REPLICA_LOST && state.len > 0,
                               .reserved = w->clock,
                               .state = buffer_slice(&state),
-                              .seen = state.len > 0 ? &since : NULL,
+                              .replay = state.len > 0 ? &w->replay : NULL,
                               .timeout_us = 1000000,
                               .round_gap_us = 2000000,
                               .latest = &w->latest};
     CHECK(replica_create(&s, &w->r) == 0);
-    dots_free(&since);
     replica_keep(w->r);
 }
 
@@ -502,6 +499,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     w->map = (struct ring_row){.epoch = 5, .stage = RING_SETTLED};
     w->map.owners = (struct ring_set){.count = 3, .list = {{1, 1}, {2, 2}, {3, 3}}};
     latest_pool_init(&w->latest, 1000, 60); /* a few blocks of two keys */
+    replay_init(&w->replay, &w->latest);
     start(w, REPLICA_NEW);
     settle(w);
     while (w->size != 0)
@@ -511,7 +509,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     free(w->rows);
     free(w->fetches);
     buffer_free(&w->state);
-    dots_free(&w->since);
+    replay_done(&w->replay);
     free(w);
     return 0;
 }

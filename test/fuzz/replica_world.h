@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
+#include "replica/replay.h"
 #include "replica/replica_private.h"
 
 #define PLACE    9u
@@ -45,7 +46,7 @@ struct world {
     struct row *rows;
     unsigned rows_count;
     struct buffer state;
-    struct dots since; /* of what was put since the state was kept */
+    struct replay replay; /* of all that was put and kept */
     struct fetch *fetches;
     unsigned fetches_count;
     struct replica_walk *walks[WALKS]; /* that want a page */
@@ -138,7 +139,7 @@ static void on_put(void *ctx, const struct key *key, const struct record *record
     struct buffer bytes = {0};
     record_encode(&bytes, record); /* which may be that of the row */
     CHECK(version_check(record) == 0);
-    version_add(record, &w->since);
+    replay_record(&w->replay, key, record);
     struct row *row = row_of(w, key, true);
     buffer_free(&row->record);
     row->record = bytes;
@@ -175,7 +176,7 @@ static void on_keep(void *ctx, struct slice state)
     struct world *w = ctx;
     buffer_clear(&w->state);
     buffer_append_slice(&w->state, state);
-    dots_free(&w->since);
+    replay_state(&w->replay, state);
 }
 
 static uint64_t on_stamp(void *ctx)
