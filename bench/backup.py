@@ -15,7 +15,6 @@ import typing
 from operate import CLIENTS, RATE, Say, Table, Torc
 
 ROW_BYTES = 18 + 100
-KEYS_MAX = 1_000_000
 SHARDS, FLUSHES, READS, PACKER = "torc-shard", "torc-flush", "torc-read", "torc"
 
 
@@ -106,7 +105,7 @@ def measure(torc: Torc, keys: int, rounds: int, seconds: int, say: Say) -> list[
 
 
 def part(args: argparse.Namespace, say: Say, table: Table) -> str:
-    keys, rounds, seconds = (100_000, 1, 2) if args.quick else (min(args.backup_keys, KEYS_MAX), args.rounds, 5)
+    keys, rounds, seconds = (100_000, 1, 2) if args.quick else (args.backup_keys, args.rounds, 5)
     torc = Torc(args)
     try:
         rows = measure(torc, keys, rounds, seconds, say)

@@ -23,7 +23,8 @@ GOALS = {("everysec", "write, 200 clients"): "48,000/s, 30 µs", ("everysec", "w
          ("always", "write, 200 clients, 16 each"): "200,000/s, 8 µs", ("always", "write, 10 clients"): "p50 1.2 ms"}
 READ_GOALS = {"strong": "", "quorum": "60,000/s", "one": "95,000/s"}
 MARKS = 1000  # keys that show whether a node has what it missed
-AWAY_S = (10, 120)
+AWAY_S = (10, 60)
+CONTROL_S = 15
 AWAY_CLIENTS = 20
 AWAY_KEYS = 3_000_000
 LARGE_AWAY_S = (10, 600)
@@ -137,9 +138,18 @@ def away(args: argparse.Namespace, say: Say, keys: int, fill_s: int, times: typi
     rows: list[list[str]] = []
     said = ""
 
-    def load(title: str, how_long: int) -> None:
-        figures = torc.run("set", AWAY_CLIENTS, how_long)
-        rows.append([title, f"{figures['rps']:,.0f}", *(f"{figures[key] / 1000:.2f}" for key in ("p50_us", "p99_us", "max_us"))])
+    def seconds_while(goes_on: typing.Callable[[int], bool]) -> list[dict[str, float]]:
+        """Runs of a second, one at least."""
+        runs = [torc.run("set", AWAY_CLIENTS, 1)]
+        while goes_on(len(runs)) and len(runs) < LEVEL_S:
+            runs.append(torc.run("set", AWAY_CLIENTS, 1))
+        return runs
+
+    def row(title: str, runs: list[dict[str, float]], control: list[dict[str, float]]) -> None:
+        rps, p50, p99 = (statistics.median(run[key] for run in runs) for key in ("rps", "p50_us", "p99_us"))
+        ratio = "" if runs is control else f"**{p99 / statistics.median(run['p99_us'] for run in control):.1f}**"
+        rows.append([title, str(len(runs)), f"{rps:,.0f}", f"{p50 / 1000:.2f}", f"{p99 / 1000:.2f}", ratio,
+                     f"{max(run['max_us'] for run in runs) / 1000:.0f}"])
         say("  " + ", ".join(rows[-1]))
 
     try:
@@ -150,25 +160,24 @@ def away(args: argparse.Namespace, say: Say, keys: int, fill_s: int, times: typi
         torc.limit = int(torc.run("set", AWAY_CLIENTS, 3)["rps"] / 2)
         for number, seconds in enumerate(times):
             found: dict[str, float] = {}
-            load(f"away {seconds} s: before", 10)
+            control = seconds_while(lambda done: done < (2 if args.quick else CONTROL_S))
+            row(f"before it is away for {seconds} s", control, control)
             gone = torc.processes.pop()
-            threading.Timer(1, gone.kill).start()
-            load(f"away {seconds} s: killed after 1 s", min(seconds, 10) + 1)
+            gone.kill()
             gone.wait()
-            if seconds > 10:
-                load(f"away {seconds} s: meanwhile", seconds - 10)
+            torc.run("set", AWAY_CLIENTS, seconds)
             value = str(number + 1)
             marks(torc.ports[0], "SET", value)
             torc.spawn("n2", gone.args)
-            watch = threading.Thread(target=wait_level, args=(torc.ports[2], time.monotonic(), value.encode(), found), daemon=True)
-            watch.start()
-            load(f"away {seconds} s: the 10 s after its start", 10)
-            watch.join(LEVEL_S)
+            threading.Thread(target=wait_level, args=(torc.ports[2], time.monotonic(), value.encode(), found), daemon=True).start()
+            row("while it reads its log", seconds_while(lambda _: "answers" not in found), control)
+            row("while it catches up", seconds_while(lambda _: "level" not in found), control)
             if "level" not in found:
                 raise SystemExit(f"the node is not level after {LEVEL_S} s")
             say(f"  away {seconds} s: answers {found['answers']:.1f} s after its start, level after {found['level']:.1f} s")
             said += (f"- Away for {seconds} s: the node answered {found['answers']:.1f} s after its start, and had all that it missed "
                      f"after **{found['level']:.1f} s**.\n")
+            torc.rest()
     finally:
         torc.close()
     return rows, said
@@ -213,17 +222,23 @@ def part(args: argparse.Namespace, say: Say, table: Table) -> str:
     for fsync in ("everysec", "always"):
         page += compare(args, say, table, fsync, seconds, rounds)
     said = kills(args, say, 1 if args.quick else 7)
-    keys, fill_s, times = (AWAY_KEYS // 50, 2, (2,)) if args.quick else (AWAY_KEYS, FILL_S, AWAY_S)
-    rows, more = away(args, say, keys, fill_s, times)
-    return page + "\n### A node is away\n\n" + away_text(keys) + table(AWAY_HEAD, rows) + "\n" + said + more
+    return page + "\n" + part_return(args, say, table) + said
 
 
-AWAY_HEAD = ["writes of others", "req/s", "p50 ms", "p99 ms", "longest ms"]
+AWAY_HEAD = ["writes of others", "seconds", "req/s", "p50 ms", "p99 ms", "to before", "longest ms"]
 
 
 def away_text(keys: int) -> str:
     return (f"One of three is killed with `kill -9` and started again. {AWAY_CLIENTS} clients of the other two write meanwhile, at "
-            f"half of the rate that they reach without a limit. The keyspace has up to {keys:,} keys, `fsync everysec`.\n\n")
+            f"half of the rate that they reach without a limit. The keyspace has up to {keys:,} keys, `fsync everysec`. Medians "
+            "of seconds.\n\n")
+
+
+def part_return(args: argparse.Namespace, say: Say, table: Table) -> str:
+    """The last table of part() alone."""
+    keys, fill_s, times = (AWAY_KEYS // 50, 2, (2,)) if args.quick else (AWAY_KEYS, FILL_S, AWAY_S)
+    rows, said = away(args, say, keys, fill_s, times)
+    return "### A node is away\n\n" + away_text(keys) + table(AWAY_HEAD, rows) + "\n" + said
 
 
 def part_away(args: argparse.Namespace, say: Say, table: Table) -> str:
