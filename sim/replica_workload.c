@@ -150,6 +150,7 @@ static void kill_one(struct run *r, struct replica_host *h)
 /* Replicas that do not count yet may have more: that is a write whose outcome is open again. */
 static void look_what_is_left(struct run *r)
 {
+    hosts_floor(&r->rig); /* it may have risen in this step */
     for (unsigned key = 0; key < REPLICA_KEYS; key++) {
         const struct meaning *left = NULL;
         for (unsigned i = 0; i < r->rig.count; i++)
