@@ -9,9 +9,10 @@
 
 _Static_assert(SHOWN_ACTORS_MAX <= COUNT_MASK, "flags are above it");
 
+/* The upper half alone is mostly the replica's id, which all its lives have. */
 static uint32_t half(uint64_t actor)
 {
-    return (uint32_t)(actor >> 32);
+    return (uint32_t)(actor >> 32 ^ actor);
 }
 
 /* Its place; s->count: it is not there. */

@@ -2,7 +2,7 @@
  * counter. A replica that has seen all dots up to those has what they saw, or something newer. So
  * it may answer them, whichever replica answered them before.
  *
- * Of an actor the upper half is enough: actors are random, and a partition has few. Of more than
+ * Of an actor 32 bits are enough: actors are random, and a partition has few. Of more than
  * SHOWN_ACTORS_MAX actors the one that brought nothing new for the longest time is forgotten: its
  * writes have had that time to reach all replicas.
  *

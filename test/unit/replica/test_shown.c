@@ -14,7 +14,7 @@
 
 static uint64_t actor(unsigned i)
 {
-    return ((uint64_t)i + 1) << 32 | i;
+    return ((uint64_t)i + 1) << 40 | i;
 }
 
 /* A replica may answer exactly when it has seen all up to what was shown. */
@@ -93,9 +93,24 @@ static void test_bytes(void **state)
     }
 }
 
+/* Actors begin with the id of their replica: two of its lives may differ in the lower bits only. */
+static void test_lives_of_one_replica(void **state)
+{
+    const uint64_t former = UINT64_C(7) << 40 | 0x1234, present = UINT64_C(7) << 40 | 0x5678;
+    struct shown shown = {0};
+    struct dots seen = {0};
+    dots_close(&seen, former, 100);
+    shown_add(&shown, (struct dot){present, 1});
+    assert_false(shown_within(&shown, &seen));
+    dots_add(&seen, (struct dot){present, 1});
+    assert_true(shown_within(&shown, &seen));
+    dots_free(&seen);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_lives_of_one_replica),
         cmocka_unit_test(test_within),
         cmocka_unit_test(test_limits),
         cmocka_unit_test(test_bytes),
