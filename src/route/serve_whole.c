@@ -139,9 +139,11 @@ static bool is_whole_here(struct serve_item *i, struct quorum *q, uint32_t keysp
         serve_too_few(i, q, reach.needed, &reach);
         return false;
     }
-    if (likely(replica_was_level(r) && !replica_lacks(r)))
+    /* To be level with replicas that have forgotten writes says nothing. */
+    enum replica_hope hope = replica_hope(r, serve_asks(i, need), &reach);
+    if (likely(hope == REPLICA_NOW && replica_was_level(r) && !replica_lacks(r)))
         return true;
-    if (replica_hope(r, 1, &reach) == REPLICA_WAITS || !is_early(i)) {
+    if (hope == REPLICA_WAITS || !is_early(i)) {
         serve_lacking(i, q);
         return false;
     }

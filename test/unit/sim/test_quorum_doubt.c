@@ -78,11 +78,37 @@ static void test_all_return(void **state)
     rig_end(&rig);
 }
 
+/* Of the two that have acknowledged a write one may have forgotten it, and the other is away. The
+ * third is level with the first, and has missed the write. */
+static void test_level_with_one_in_doubt(void **state)
+{
+    rig_start_quorum(&rig, 62, 3);
+    process_die(rig.p[3], PROCESS_KILL);
+    struct client *c = client_in_quorum(&rig, 1);
+    client_expect(c, "MSET a 1 b 2 c 3 d 4 e 5 f 6", "+OK\r\n");
+    client_free(c);
+    process_die(rig.p[1], PROCESS_POWERCUT);
+    process_die(rig.p[2], PROCESS_KILL);
+    rig.dead = 1u << 2;
+    assert_int_equal(process_start(rig.p[1]), 0);
+    assert_int_equal(process_start(rig.p[3]), 0);
+    rig_run(&rig, 5000000);
+    for (unsigned node = 1; node <= 3; node += 2) {
+        c = client_in_quorum(&rig, node);
+        expect_begin(c, "DBSIZE", "-CLUSTERDOWN ");
+        expect_begin(c, "RANGE a z", "-CLUSTERDOWN ");
+        assert_true(has(buffer_slice(&c->out), " n2"));
+        client_free(c);
+    }
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_one_stays_away),
         cmocka_unit_test(test_all_return),
+        cmocka_unit_test(test_level_with_one_in_doubt),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
