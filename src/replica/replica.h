@@ -256,7 +256,8 @@ struct replica_write {
     unsigned has;
     struct version_base version; /* 0: nothing was changed */
     /* the replica's */
-    bool late; /* since due_us */
+    bool late;     /* since due_us */
+    bool gave_way; /* to writes that ask for fewer replicas */
     struct list_node link;
     struct replica_open *open;
 };

@@ -10,7 +10,10 @@
  * one. The owners that know say so. When `need` of them have answered, all they have shown is
  * merged here, so the next stamp is above each write that was answered by a majority before this
  * one began. The commands run again, once. What beats the record then is concurrent, and it counts
- * as had. */
+ * as had.
+ *
+ * A record that too few answer holds up all writes to its key, also those that ask for fewer
+ * replicas. So it gives way to them after a while: see open_give_way(). */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -20,7 +23,8 @@
 #include "base/status.h"
 #include "replica/replica_private.h"
 
-#define CHAINS_MIN 8u
+#define CHAINS_MIN    8u
+#define GIVE_WAY_PART 5 /* of the timeout */
 
 /* --- the table of keys under way --- */
 
@@ -324,7 +328,7 @@ int replica_write(struct replica *r, struct replica_write *w)
     struct replica_open *o = PLANTED(quorum_key_not_queued) ? NULL : open_find(r, &w->key);
     r->writes_count++;
     w->has = 0;
-    w->late = false;
+    w->late = w->gave_way = false;
     w->version = (struct version_base){0};
     if (o != NULL) {
         w->open = o;
@@ -493,7 +497,7 @@ void opens_ended(struct replica *r)
             w->open = NULL;
             w->version = version;
             r->writes_count--;
-            w->done(w, w->late && st == 0 ? ST_UNCERTAIN : st);
+            w->done(w, (w->late || w->gave_way) && st == 0 ? ST_UNCERTAIN : st);
         }
     }
 }
@@ -524,6 +528,37 @@ static bool open_late(struct replica_open *o, uint64_t now_us)
     return true;
 }
 
+/* What the writes ask for to which these replicas are enough; 0: they are to none. */
+static unsigned need_met(const struct replica *r, const struct list_head *writes, uint32_t has)
+{
+    unsigned need = 0;
+    list_foreach (node, writes) {
+        const struct replica_write *w = list_entry(node, struct replica_write, link);
+        if (replica_enough(r, has, w->need))
+            need = replica_need_both(need, w->need);
+    }
+    return need;
+}
+
+/* Those who have answered would do for some write of the record, or for one that waits behind it.
+ * Then they do for the record, and its writes that ask for more end uncertain. */
+static void open_give_way(struct replica_open *o, uint64_t now_us)
+{
+    struct replica *r = o->r;
+    uint32_t has = open_has(o);
+    if (now_us < o->begun_us + r->timeout_us / GIVE_WAY_PART || replica_enough(r, has, o->need))
+        return;
+    unsigned need = replica_need_both(need_met(r, &o->writes, has), need_met(r, &o->waiting, has));
+    if (need == 0)
+        return;
+    o->need = need;
+    list_foreach (node, &o->writes) {
+        struct replica_write *w = list_entry(node, struct replica_write, link);
+        w->gave_way |= !replica_enough(r, has, w->need);
+        w->has = replica_has(r, has);
+    }
+}
+
 void opens_tick(struct replica *r, uint64_t now_us)
 {
     unsigned count = r->opens_count;
@@ -536,6 +571,7 @@ void opens_tick(struct replica *r, uint64_t now_us)
         list_push_back(&r->opens, &o->link);
         if (open_late(o, now_us) || o->id == 0 || o->fetching || o->put > r->written)
             continue;
+        open_give_way(o, now_us);
         open_count(o); /* when members changed nobody else may be needed */
         if (!o->ended && !o->fetching && o->put <= r->written)
             open_send(o, false);
