@@ -234,7 +234,8 @@ void machine_quorum_write(struct machine *m, const struct machine_quorum *q, uns
         version_edit_delete(edit); /* another replica may have what this one lacks */
     if (p.base.odd) {
         machine_reply_drop(m);
-        reply_write_error(&m->reply, slice_str("ERR the value has as many parts as fit: SET it"));
+        reply_write_error(&m->reply, slice_str("ERR the counter has too many parts, or the part of "
+                                               "one node has left 64 bits: SET it"));
     }
     buffer_clear(reply);
     machine_reply_move(m, reply);

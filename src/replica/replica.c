@@ -342,12 +342,25 @@ static struct slice known_of(const struct raft_message *m)
     }
 }
 
+/* A write that was sent to a former life can be of any age. Who began with nothing can't tell that
+ * it was deleted since; and the floor may yet pass that delete, by what the former life has said.
+ * So it takes writes only from who knows of its present life. */
+static bool is_for_this_life(struct replica *r, const struct raft_message *m)
+{
+    if (!r->fresh || (m->term == r->epoch && knows_life(r, m->q_write.known)))
+        return true;
+    r->tell_gap_us = REPLICA_TELL_US;
+    r->dropped++;
+    return false;
+}
+
 static void message_in(struct replica *r, unsigned from, uint32_t life,
                        const struct raft_message *m)
 {
     switch (m->code) {
     case MESSAGE_Q_WRITE:
-        take_write(r, from, m);
+        if (is_for_this_life(r, m))
+            take_write(r, from, m);
         break;
     case MESSAGE_Q_WROTE:
         if (m->q_wrote.id >= LOOK_ID_FIRST)
@@ -503,6 +516,7 @@ void replica_tick(struct replica *r)
     if (!r->silent && !replica_is_behind(r))
         catchup_tick(r, now_us);
     give_tick(r, now_us);
+    lost_disk_look(r);
     recall_tick(r, now_us);
     flushed_tick(r, now_us);
     scrub_tick(r, now_us);

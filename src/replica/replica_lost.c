@@ -7,7 +7,8 @@
  *   - an owner is known to have seen both. Then the later write was made by who knew the earlier
  *     one, or the two have met at that owner before, and it has looked at them
  *   - the later one is less than a second old. So it was made while its writer and this replica
- *     could talk: two clients wrote at the same moment, or one after the other
+ *     could talk: two clients wrote at the same moment, or one after the other. But an older loser
+ *     that so few have that a read of a majority could miss it is listed: the split has just ended
  *   - nothing is lost by it: both say the same, or the loser has expired
  *
  * So each pair of writes that the two sides of a split made is listed by the first replica at which
@@ -27,6 +28,7 @@
 #include "replica/replica_private.h"
 
 #define APART_MS  1000
+#define HIDDEN_MS 2000  /* by then owners that have a record have said so */
 #define SAY_US    50000 /* between records that say what their sender has seen */
 #define SILENT_US 20000 /* each does once an owner has not answered for so long */
 
@@ -41,6 +43,7 @@ void lost_heard(struct replica *r, unsigned from, struct slice seen)
         r->dropped++;
     dots_merge(&r->owner[from].heard, &theirs);
     r->owner[from].known = true;
+    r->owner[from].heard_us = r->ops->now_us(r->ctx);
     dots_free(&theirs);
 }
 
@@ -50,8 +53,9 @@ static bool any_silent(struct replica *r, uint64_t now_us)
     bool silent = false;
     for (unsigned i = 0; i < r->slots; i++) {
         struct replica_owner *owner = &r->owner[i];
-        if (i == r->self || !owner->there)
+        if (i == r->self || owner->id == 0 || (!owner->there && !replica_there(r, i)))
             continue;
+        silent |= !owner->there; /* it is just back */
         silent |= owner->asked_us != 0 && now_us >= owner->asked_us + SILENT_US;
         owner->asked_us = owner->asked_us != 0 ? owner->asked_us : now_us;
     }
@@ -83,6 +87,8 @@ static void hear_writer(struct replica_owner *owner, const struct record *record
 static bool has_base(const struct replica_owner *owner, const struct record *record)
 {
     struct version_base base = version_base(record);
+    if (version_on_delete(record))
+        return replica_is_actor(owner->id, record->actor) || version_known(record, &owner->heard);
     return (base.actor != 0 && replica_is_actor(owner->id, base.actor)) ||
            version_known(record, &owner->heard) ||
            dots_has(&owner->heard, (struct dot){base.actor, base.counter});
@@ -93,15 +99,64 @@ static bool is_apart(const struct record *record, uint64_t now_ms)
     return hlc_wall_ms(version_base(record).stamp) + APART_MS <= now_ms;
 }
 
+/* What the record's writer has seen is known as of about when it wrote. */
+static bool is_writer_heard(const struct replica *r, const struct record *record)
+{
+    for (unsigned i = 0; i < r->slots; i++) {
+        const struct replica_owner *owner = &r->owner[i];
+        if (owner->id != 0 && replica_is_actor(owner->id, record->actor))
+            return i == r->self ||
+                   (owner->known &&
+                    r->ops->now_us(r->ctx) < owner->heard_us + APART_MS * UINT64_C(1000));
+    }
+    return false;
+}
+
+/* A read of a majority need not meet one of so many. */
+static bool is_few(const struct replica *r, unsigned holders)
+{
+    return holders < (r->members + 1) / 2;
+}
+
+static bool is_hidden(const struct replica *r, const struct record *loser, bool held,
+                      uint64_t now_ms)
+{
+    unsigned holders = held;
+    if (hlc_wall_ms(loser->stamp) + HIDDEN_MS > now_ms)
+        return false;
+    for (unsigned i = 0; i < r->slots && is_few(r, holders); i++)
+        holders += i != r->self && version_value_known(loser, &r->owner[i].heard);
+    return is_few(r, holders);
+}
+
+/* The same of something on disk. */
+static bool disk_hides(const struct replica *r)
+{
+    unsigned holders = 1;
+    if (r->ops->now_us(r->ctx) < r->disk_us + HIDDEN_MS * UINT64_C(1000))
+        return false;
+    for (unsigned i = 0; i < r->slots && is_few(r, holders); i++)
+        holders += i != r->self && r->owner[i].id != 0 && dots_cover(&r->owner[i].heard, &r->disk);
+    return is_few(r, holders);
+}
+
+void lost_disk_look(struct replica *r)
+{
+    uint64_t freezes = r->ops->lost != NULL ? r->ops->freezes(r->ctx) + 1 : 0;
+    if (freezes == r->disk_freezes)
+        return;
+    dots_copy(&r->disk, &r->seen);
+    r->disk_freezes = freezes;
+    r->disk_us = r->ops->now_us(r->ctx);
+}
+
 bool lost_unread(struct replica *r, const struct record *come)
 {
-    if (r->ops->lost == NULL || !is_apart(come, r->ops->now_ms(r->ctx)) ||
-        PLANTED(quorum_lost_unread))
+    if (r->ops->lost == NULL || PLANTED(quorum_lost_unread))
         return false;
-    uint64_t freezes = r->ops->freezes(r->ctx) + 1;
-    if (freezes != r->disk_freezes)
-        dots_copy(&r->disk, &r->seen);
-    r->disk_freezes = freezes;
+    lost_disk_look(r);
+    if (!is_apart(come, r->ops->now_ms(r->ctx)) && !(disk_hides(r) && is_writer_heard(r, come)))
+        return false;
     for (unsigned i = 0; i < r->slots; i++) {
         const struct replica_owner *owner = &r->owner[i];
         if (i != r->self && owner->id != 0 && has_base(owner, come) &&
@@ -166,8 +221,11 @@ void lost_look(struct replica *r, const struct key *key, const struct record *he
     const struct record *loser = order < 0 ? held : come, *winner = order < 0 ? come : held;
     uint64_t now_ms = r->ops->now_ms(r->ctx);
     if (order == 0 || r->ops->lost == NULL || key->keyspace == ROW_KEYSPACE_LOST ||
-        !is_apart(winner, now_ms) || loser->stamp <= r->purge ||
-        says_the_same(loser, winner, now_ms))
+        loser->stamp <= r->purge)
+        return;
+    bool apart = is_apart(winner, now_ms) ||
+                 (is_hidden(r, loser, loser == held, now_ms) && is_writer_heard(r, winner));
+    if (!apart || says_the_same(loser, winner, now_ms))
         return;
     for (unsigned i = 0; i < r->slots; i++) {
         struct replica_owner *owner = &r->owner[i];

@@ -36,6 +36,7 @@ struct replica_owner {
     struct dots kept;  /* what it has told of: it still knows these after a start */
     struct dots heard; /* all that it is known to have seen, */
     bool known;        /* ... and it has said so in this life: empty means nothing */
+    uint64_t heard_us; /* when it said so last */
     uint64_t asked_us; /* the first record sent since it was heard last; 0: none */
     bool marked;       /* while the partition moves: it has told what it has seen, by this epoch: */
     struct dots said;  /* ... the last time */
@@ -275,6 +276,7 @@ struct replica {
 
     struct dots disk;      /* all that may be on disk only, and maybe more, */
     uint64_t disk_freezes; /* as of that many; 0: not looked at yet */
+    uint64_t disk_us;      /* when that was */
     struct buffer saying;  /* what was seen, for a message */
     uint64_t said_us;
 
@@ -449,6 +451,7 @@ bool lost_unread(struct replica *r, const struct record *come);
 /* Before one of these records of a key replaces the other. It may put another key's. */
 void lost_look(struct replica *r, const struct key *key, const struct record *held,
                const struct record *come);
+void lost_disk_look(struct replica *r); /* now and then: what may be on disk only by now */
 void lost_free(struct replica *r);
 
 /* --- replica_recall.c --- */

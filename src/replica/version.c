@@ -49,6 +49,13 @@ struct version_base version_base(const struct record *r)
     return base_of(r, &deleted);
 }
 
+bool version_on_delete(const struct record *r)
+{
+    bool deleted;
+    base_of(r, &deleted);
+    return deleted && !version_plain(r);
+}
+
 bool version_same(const struct record *a, const struct record *b)
 {
     return a->counter == b->counter && a->actor == b->actor &&

@@ -64,6 +64,9 @@ int version_check(const struct record *r);
 struct version_base version_base(const struct record *r);
 int version_compare(const struct version_base *a, const struct version_base *b); /* <0, 0, >0 */
 bool version_plain(const struct record *r);
+/* A counter that began on a DEL, on nothing, or on what had expired. The dot of its base may then
+ * be that of the expired record. */
+bool version_on_delete(const struct record *r);
 /* Same dots: the same record. */
 bool version_same(const struct record *a, const struct record *b);
 

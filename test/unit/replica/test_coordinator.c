@@ -544,14 +544,44 @@ static void test_copies_have_own_lives(void **state)
     hand_end(&h);
 }
 
+/* Of a write that was on its way when the disk was lost nobody can tell whether it was deleted
+ * since. */
+static void test_nothing_takes_no_old_write(void **state)
+{
+    struct hand h;
+    hand_start(&h);
+    uint32_t life = life_from(&h, slice_make(NULL, 0));
+    struct record record = made(&h, NULL, 2 << 20, DELETED, "v");
+    BUFFER_AUTO struct buffer op = {0};
+    record_op_encode(&op, &(struct record_op){.key = the_key(), .record = record});
+    for (unsigned knows = 0; knows < 2; knows++) {
+        uint8_t known[33] = {[0] = 1, [20] = 3, [25] = 1, [29] = 1};
+        bytes_put_u32(known + 21, knows ? life : 1);
+        struct raft_message m = {
+            .code = MESSAGE_Q_WRITE, .group = PLACE, .to = 1, .from = 2, .term = 1};
+        m.q_write.id = 7;
+        m.q_write.known = slice_make(known, sizeof(known));
+        m.q_write.op = buffer_slice(&op);
+        replica_message(h.core, &m);
+        assert_int_equal(h.row.len > 0, knows);
+    }
+    hand_end(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_increment_counts_once), cmocka_unit_test(test_increment_not_beaten),
-        cmocka_unit_test(test_read_while_doubt_ends), cmocka_unit_test(test_write_in_doubt),
-        cmocka_unit_test(test_beaten_is_remembered),  cmocka_unit_test(test_copy_begins_anew),
-        cmocka_unit_test(test_copies_have_own_lives), cmocka_unit_test(test_flush_is_remembered),
-        cmocka_unit_test(test_flush_heard_in_time),   cmocka_unit_test(test_founds_anew),
+        cmocka_unit_test(test_increment_counts_once),
+        cmocka_unit_test(test_increment_not_beaten),
+        cmocka_unit_test(test_read_while_doubt_ends),
+        cmocka_unit_test(test_write_in_doubt),
+        cmocka_unit_test(test_beaten_is_remembered),
+        cmocka_unit_test(test_copy_begins_anew),
+        cmocka_unit_test(test_copies_have_own_lives),
+        cmocka_unit_test(test_flush_is_remembered),
+        cmocka_unit_test(test_flush_heard_in_time),
+        cmocka_unit_test(test_founds_anew),
+        cmocka_unit_test(test_nothing_takes_no_old_write),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

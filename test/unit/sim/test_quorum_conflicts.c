@@ -126,6 +126,69 @@ static void test_merged(void **state)
     rig_end(&rig);
 }
 
+/* The key is written all the time, also while the split ends: what wins is never old. */
+static void test_written_through_the_healing(void **state)
+{
+    for (unsigned flushes = 0; flushes < 2; flushes++) {
+        rig.small_cache = flushes;
+        rig_start_quorum(&rig, 66 + flushes, 3);
+        struct client *c = client_in_quorum(&rig, 1), *d = client_at_one(&rig, 3);
+        cut_off(3);
+        client_expect(d, "SET cart apples", "+OK\r\n");
+        if (flushes)
+            shard_flush(host_of(&rig, 3)->on.shard);
+        for (unsigned n = 0; n < 100; n++) {
+            rig_run(&rig, 100000);
+            if (n == 50)
+                net_heal(rig.net);
+            client_expect(c, "SET cart pears", "+OK\r\n");
+        }
+        assert_int_equal(says(c, "CONFLICTS cart", "$5\r\nvalue\r\n$6\r\napples\r\n"), 1);
+        assert_int_equal(says(c, "CONFLICTS", "$3\r\nkey\r\n"), 1);
+        client_free(c);
+        client_free(d);
+        rig_end(&rig);
+    }
+}
+
+/* Who is back overwrites what a majority has, and it has missed: its client could have read it. */
+static void test_overwritten_by_who_is_back(void **state)
+{
+    rig_start_quorum(&rig, 68, 3);
+    struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 3);
+    cut_off(3);
+    client_expect(c, "SET cart apples", "+OK\r\n");
+    rig_run(&rig, LEVEL_US);
+    net_heal(rig.net);
+    client_expect(d, "SET cart pears", "+OK\r\n");
+    rig_run(&rig, LEVEL_US);
+    client_expect(c, "GET cart\r\nCONFLICTS", "$5\r\npears\r\n*0\r\n");
+    client_free(c);
+    client_free(d);
+    rig_end(&rig);
+}
+
+/* One side lets the keys live longer. On the other they expire, and begin anew as counters. */
+static void test_expired_on_one_side(void **state)
+{
+    rig_start_quorum(&rig, 69, 3);
+    struct client *c = client_in_quorum(&rig, 1), *d = client_at_one(&rig, 3);
+    client_expect(c, "AT all SET n 5 EX 3\r\nAT all SET s 5 EX 3", "+OK\r\n+OK\r\n");
+    cut_off(3);
+    client_expect(c, "EXPIRE n 1000\r\nINCRBY n 100\r\nSET s 100", ":1\r\n:105\r\n+OK\r\n");
+    rig_run(&rig, 2 * APART_US);
+    client_expect(d, "INCR n\r\nINCR s", ":1\r\n:1\r\n");
+    rig_run(&rig, APART_US);
+    net_heal(rig.net);
+    rig_run(&rig, LEVEL_US);
+    client_expect(c, "MGET n s", "*2\r\n$1\r\n1\r\n$1\r\n1\r\n");
+    assert_int_equal(says(c, "CONFLICTS n", "$5\r\nvalue\r\n$3\r\n105\r\n"), 1);
+    assert_int_equal(says(c, "CONFLICTS s", "$5\r\nvalue\r\n$3\r\n100\r\n"), 1);
+    client_free(c);
+    client_free(d);
+    rig_end(&rig);
+}
+
 /* More than one batch, and more than are shown. */
 static void test_many(void **state)
 {
@@ -235,8 +298,15 @@ static void test_paused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_listed), cmocka_unit_test(test_delete), cmocka_unit_test(test_merged),
-        cmocka_unit_test(test_many),   cmocka_unit_test(test_limit),  cmocka_unit_test(test_over),
+        cmocka_unit_test(test_listed),
+        cmocka_unit_test(test_delete),
+        cmocka_unit_test(test_merged),
+        cmocka_unit_test(test_written_through_the_healing),
+        cmocka_unit_test(test_overwritten_by_who_is_back),
+        cmocka_unit_test(test_expired_on_one_side),
+        cmocka_unit_test(test_many),
+        cmocka_unit_test(test_limit),
+        cmocka_unit_test(test_over),
         cmocka_unit_test(test_paused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
