@@ -1,5 +1,6 @@
 #include "cli/backup_users.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -10,11 +11,20 @@ static int refused(const struct resp_reply *reply, struct slice what, struct fai
                        (int)reply->len, (const char *)reply->data, client_advice(reply));
 }
 
-int backup_users_get(struct client *client, struct failure *failure, struct buffer *ret_users)
+/* *ret_plain: by ACL LIST, which shows the setting `password` as a password of `default`. An older
+ * server has nothing else. */
+static int list_users(struct client *client, struct failure *failure, struct buffer *ret_users,
+                      bool *ret_plain)
 {
     BUFFER_AUTO struct buffer users = {0};
     struct resp_reply reply = {0};
-    int st = client_call_words(client, failure, &reply, 2, (const char *[]){"ACL", "LIST"});
+    int st = client_call_words(client, failure, &reply, 2, (const char *[]){"BACKUP", "USERS"});
+    bool plain = st == 0 && reply.type == RESP_REPLY_ERROR;
+    if (plain) {
+        resp_reply_free(&reply);
+        reply = (struct resp_reply){0};
+        st = client_call_words(client, failure, &reply, 2, (const char *[]){"ACL", "LIST"});
+    }
     if (st == 0 && reply.type != RESP_REPLY_ARRAY)
         st = refused(&reply, slice_str("users can't be read"), failure);
     for (size_t i = 0; st == 0 && i < reply.count; i++) {
@@ -24,6 +34,7 @@ int backup_users_get(struct client *client, struct failure *failure, struct buff
     resp_reply_free(&reply);
     if (st == 0) {
         *ret_users = users;
+        *ret_plain = plain;
         users = (struct buffer){0};
     }
     return st;
@@ -38,6 +49,50 @@ static struct slice cut(struct slice *text, char at)
     size_t taken = part.len + (end != NULL);
     *text = slice_make(text->data + taken, text->len - taken);
     return part;
+}
+
+static struct slice rules_of_default(struct slice users)
+{
+    while (users.len > 0) {
+        struct slice line = cut(&users, '\n');
+        cut(&line, ' '); /* "user" */
+        if (slice_equal(cut(&line, ' '), slice_str("default")))
+            return line;
+    }
+    return users;
+}
+
+/* Only the setting `password` guards such a `default`. */
+static bool is_open(struct slice rules)
+{
+    return slice_equal(cut(&rules, ' '), slice_str("on")) &&
+           slice_equal(cut(&rules, ' '), slice_str("nopass"));
+}
+
+int backup_users_get(struct client *client, struct failure *failure, struct buffer *ret_users)
+{
+    bool plain;
+    int st = list_users(client, failure, ret_users, &plain);
+    if (st == 0 && plain && !is_open(rules_of_default(buffer_slice(ret_users))))
+        fprintf(stderr,
+                "torc: the server refuses BACKUP USERS, so its setting `password` may be in "
+                "the backup, as a password of user default.\n");
+    return st;
+}
+
+/* Appends the rules that say who logs in, or all others. */
+static void append_rules(struct buffer *out, struct slice rules, bool of_login)
+{
+    while (rules.len > 0) {
+        struct slice word = cut(&rules, ' ');
+        bool login = slice_equal(word, slice_str("on")) || slice_equal(word, slice_str("off")) ||
+                     slice_equal(word, slice_str("nopass")) ||
+                     (word.len > 0 && word.data[0] == '#');
+        if (login != of_login)
+            continue;
+        buffer_append_slice(out, word);
+        buffer_append_u8(out, ' ');
+    }
 }
 
 static int put_user(struct client *client, struct slice name, struct slice rules,
@@ -64,6 +119,28 @@ static int put_user(struct client *client, struct slice name, struct slice rules
     return st;
 }
 
+/* The backup lacks the setting that may have guarded `default`. A target that guards it by rules
+ * keeps those: else the restore could let everybody in. */
+static int put_default(struct client *client, struct slice rules, struct failure *failure)
+{
+    BUFFER_AUTO struct buffer there = {0}, mixed = {0};
+    const struct slice name = slice_str("default");
+    bool plain;
+    if (!is_open(rules))
+        return put_user(client, name, rules, failure);
+    int st = list_users(client, failure, &there, &plain);
+    if (st < 0)
+        return st;
+    struct slice own = rules_of_default(buffer_slice(&there));
+    if (is_open(own))
+        return put_user(client, name, rules, failure);
+    fprintf(stderr, "torc: user default logs in as before: the backup has no password for it. With "
+                    "`ACL SETUSER default on nopass` only the setting `password` counts.\n");
+    append_rules(&mixed, own, true);
+    append_rules(&mixed, rules, false);
+    return put_user(client, name, buffer_slice(&mixed), failure);
+}
+
 /* `default` may lose its rights only once somebody else can change users. */
 static unsigned turn_of(struct slice name, struct slice own)
 {
@@ -86,7 +163,8 @@ int backup_users_put(struct client *client, struct slice users, struct failure *
             struct slice name = cut(&line, ' ');
             if (turn_of(name, resp_reply_text(&own)) != turn)
                 continue;
-            st = put_user(client, name, line, failure);
+            st = slice_equal(name, slice_str("default")) ? put_default(client, line, failure)
+                                                         : put_user(client, name, line, failure);
             count += st == 0;
         }
     }

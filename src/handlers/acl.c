@@ -97,19 +97,36 @@ void cmd_acl_getuser(struct call *c)
     user_unref(u);
 }
 
-void cmd_acl_list(struct call *c)
+static void reply_users(struct call *c, bool with_setting)
 {
     BUFFER_AUTO struct buffer text = {0};
     const struct users *users = c->front->users;
     reply_array(c, users->count);
     for (unsigned i = 0; i < users->count; i++) {
-        struct user *u = user_shown(c, users->of[i]);
+        struct user *shown = with_setting ? user_shown(c, users->of[i]) : NULL;
+        const struct user *u = shown != NULL ? shown : users->of[i];
         buffer_clear(&text);
         buffer_printf(&text, "user %s ", u->name);
         user_text(u, &text);
         reply_bulk(c, buffer_slice(&text));
-        user_unref(u);
+        user_unref(shown);
     }
+}
+
+void cmd_acl_list(struct call *c)
+{
+    reply_users(c, true);
+}
+
+/* The right to make backups does not include the hashes of passwords. */
+void cmd_backup_users(struct call *c)
+{
+    const struct slice list[] = {slice_str("ACL"), slice_str("LIST")};
+    int arg;
+    if (rights_check(c->session->user, command_resolve(list, 2), list, 2, &arg) == RIGHTS_YES)
+        reply_users(c, false);
+    else
+        reply_error(c, "NOPERM this user has no permissions to run the 'acl|list' command");
 }
 
 void cmd_acl_users(struct call *c)
