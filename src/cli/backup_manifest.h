@@ -41,12 +41,13 @@ struct backup_manifest {
     size_t whole_count;
     /* of a restore: what changed behind the pages; NULL: nothing */
     struct backup_later *later;
+    struct backup_longest longest; /* known once the rows are verified; no row is longer */
 };
 
 struct backup_later {
     /* Rows as in pages, the latest first: of each key the first one counts, and nothing that the
      * pages have. One that has expired says that the key went. ST_NOTFOUND: no more of that
-     * keyspace. */
+     * keyspace; the next call begins anew. */
     int (*next)(struct backup_later *l, const struct backup_keyspace *k, struct failure *failure,
                 struct buffer *rows);
 };

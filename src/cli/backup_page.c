@@ -56,6 +56,14 @@ bool backup_sum_equal(const struct backup_sum *a, const struct backup_sum *b)
 
 /* --- rows --- */
 
+void backup_longest_add(struct backup_longest *longest, uint64_t key_bytes, uint64_t value_bytes)
+{
+    if (key_bytes > longest->key_bytes)
+        longest->key_bytes = key_bytes;
+    if (value_bytes > longest->value_bytes)
+        longest->value_bytes = value_bytes;
+}
+
 void backup_page_add(struct buffer *rows, const struct backup_item *item)
 {
     buffer_append_u64(rows, item->expire_ms);

@@ -30,6 +30,12 @@ struct backup_item {
     bool gone;          /* there is no such key; only where changes are told */
 };
 
+struct backup_longest { /* of some rows */
+    uint64_t key_bytes, value_bytes;
+};
+
+void backup_longest_add(struct backup_longest *longest, uint64_t key_bytes, uint64_t value_bytes);
+
 void backup_sum_add(struct backup_sum *sum, const struct backup_item *item);
 void backup_sum_join(struct backup_sum *sum, const struct backup_sum *more);
 bool backup_sum_equal(const struct backup_sum *a, const struct backup_sum *b);

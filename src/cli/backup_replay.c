@@ -27,6 +27,7 @@ struct replay {
     uint32_t space; /* the keyspace that is being given, and where it is */
     size_t step, page; /* step: so many are left, the last one first */
     struct buffer rows;
+    struct backup_longest longest; /* of the rows that were given */
 };
 
 static void replay_free(struct replay *r)
@@ -209,7 +210,7 @@ static int get_page(struct replay *r, size_t step, size_t keyspace, size_t page,
 }
 
 /* Those that count, as pages have them. */
-static int take_rows(const struct replay *r, unsigned layer, size_t step, struct failure *failure,
+static int take_rows(struct replay *r, unsigned layer, size_t step, struct failure *failure,
                      struct buffer *out)
 {
     struct slice left = buffer_slice(&r->rows);
@@ -221,8 +222,10 @@ static int take_rows(const struct replay *r, unsigned layer, size_t step, struct
             !backup_page_next(&left, &item))
             return failure_set(failure, ST_CORRUPT, "rows of point %s make no sense.",
                                r->steps[step].point.name);
-        if (step + 1 >= *begins(r, layer, partition))
-            backup_page_add(out, &item);
+        if (step + 1 < *begins(r, layer, partition))
+            continue;
+        backup_page_add(out, &item);
+        backup_longest_add(&r->longest, item.key.len, item.value.len);
     }
     return 0;
 }
@@ -259,6 +262,7 @@ static int next(struct backup_later *later, const struct backup_keyspace *k,
         int st = get_page(r, step, keyspace, r->page++, failure);
         return st == 0 ? take_rows(r, k->layer, step, failure, rows) : st;
     }
+    begin(r);
     return ST_NOTFOUND;
 }
 
@@ -336,6 +340,8 @@ static void build(const struct replay *r, const struct backup_manifest *base,
 {
     const struct backup_manifest *last = &r->steps[r->count - 1].m;
     m->moment_ms = last->moment_ms;
+    m->longest = base->longest;
+    backup_longest_add(&m->longest, r->longest.key_bytes, r->longest.value_bytes);
     buffer_append_slice(&m->users, buffer_slice(&base->users));
     m->keyspaces = mem_zalloc((last->keyspace_count + 1) * sizeof(*m->keyspaces));
     for (; m->keyspace_count < last->keyspace_count; m->keyspace_count++) {

@@ -12,14 +12,16 @@
 #include "base/check.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "cli/backup_target.h"
 #include "cli/backup_users.h"
-#include "cli/fields.h"
 #include "cli/interrupt.h"
 #include "cli/keyspaces.h"
 #include "cli/progress.h"
+#include "cli/quote.h"
 #include "cli/sink.h"
 
 #define LANES            4 /* pages are read and written side by side */
+#define KEY_SHOWN_BYTES  60
 #define DIFFERS_TEXT     "the pages of keyspace %s do not hold the rows that it had."
 #define SESSION_AHEAD_MS 60000 /* a session may say that it was begun so much later than it was */
 
@@ -113,31 +115,47 @@ static int read_pages(struct store *store, const struct backup_keyspace *k, page
     return r.failed.status;
 }
 
+struct tally { /* of the rows that a lane has read */
+    struct backup_sum sum;
+    struct backup_longest longest;
+};
+
+/* Whether all lanes together have read the rows that the keyspace had. */
+static bool tallies_end(const struct tally tallies[LANES], const struct backup_keyspace *k,
+                        struct backup_longest *longest)
+{
+    struct backup_sum sum = {0};
+    for (const struct tally *t = tallies; t < tallies + LANES; t++) {
+        backup_sum_join(&sum, &t->sum);
+        backup_longest_add(longest, t->longest.key_bytes, t->longest.value_bytes);
+    }
+    return backup_sum_equal(&sum, &k->sum);
+}
+
 static int add_rows(void *ctx, unsigned lane, const struct backup_keyspace *k,
                     const struct backup_page *page, struct slice rows, struct failure *failure)
 {
-    struct backup_sum *sums = ctx;
+    struct tally *tally = (struct tally *)ctx + lane;
     struct backup_item item;
-    while (backup_page_next(&rows, &item))
-        backup_sum_add(&sums[lane], &item);
+    while (backup_page_next(&rows, &item)) {
+        backup_sum_add(&tally->sum, &item);
+        backup_longest_add(&tally->longest, item.key.len, item.value.len);
+    }
     return rows.len == 0 ? 0
                          : failure_set(failure, ST_CORRUPT,
                                        "rows of keyspace %s, partition %u, make no sense.", k->name,
                                        page->partition);
 }
 
-int backup_verify_pages(struct store *store, const struct backup_manifest *m,
-                        struct failure *failure)
+int backup_verify_pages(struct store *store, struct backup_manifest *m, struct failure *failure)
 {
     for (size_t i = 0; i < m->keyspace_count; i++) {
         const struct backup_keyspace *k = &m->keyspaces[i];
-        struct backup_sum sums[LANES] = {0}, sum = {0};
-        int st = read_pages(store, k, add_rows, sums, NULL, failure);
+        struct tally tallies[LANES] = {0};
+        int st = read_pages(store, k, add_rows, tallies, NULL, failure);
         if (st < 0)
             return st;
-        for (unsigned lane = 0; lane < LANES; lane++)
-            backup_sum_join(&sum, &sums[lane]);
-        if (!backup_sum_equal(&sum, &k->sum))
+        if (!tallies_end(tallies, k, &m->longest))
             return failure_set(failure, ST_CORRUPT, DIFFERS_TEXT, k->name);
     }
     return 0;
@@ -167,18 +185,17 @@ int backup_skip_damaged(struct store *store, struct backup_manifest *m, struct f
     size_t whole = 0;
     for (size_t i = 0; i < m->keyspace_count; i++) {
         struct backup_keyspace *k = &m->keyspaces[i];
-        struct backup_sum sums[LANES] = {0}, sum = {0};
+        struct tally tallies[LANES] = {0};
         uint64_t before = missing.pages;
         MEM_AUTO char **damage = mem_zalloc((k->page_count + 1) * sizeof(*damage));
-        int st = read_pages(store, k, add_rows, sums, damage, failure);
+        int st = read_pages(store, k, add_rows, tallies, damage, failure);
         for (size_t n = 0; st < 0 && n < k->page_count; n++)
             free(damage[n]);
         if (st < 0)
             return st;
         leave_out(k, damage, &missing);
-        for (unsigned lane = 0; lane < LANES; lane++)
-            backup_sum_join(&sum, &sums[lane]);
-        if (missing.pages == before && m->later == NULL && !backup_sum_equal(&sum, &k->sum)) {
+        bool equal = tallies_end(tallies, k, &m->longest);
+        if (missing.pages == before && m->later == NULL && !equal) {
             fprintf(stderr, "torc: " DIFFERS_TEXT "\n", k->name);
             missing.differs = true;
         }
@@ -198,7 +215,7 @@ struct lane {
     struct client own, *client; /* the first one is the caller's */
     struct sink *sink;
     uint64_t expired;
-    char refused[300]; /* the first write that was; "": none */
+    char refused[500]; /* the first write that was; "": none */
 };
 
 struct restore {
@@ -206,7 +223,10 @@ struct restore {
     struct lane lanes[LANES];
     uint64_t total;
     atomic_uint_fast64_t stored;
-    bool has_ttl;     /* the keyspace at hand: what has none gets it */
+    struct backup_target target;
+    bool checks;                        /* rows are only compared with the target's limits */
+    const char *name;                   /* of the keyspace at hand */
+    struct backup_target_keyspace kind; /* what it is in the target */
     struct map *seen; /* its keys that have changed since the backup; NULL: none */
     struct progress progress;
 };
@@ -223,9 +243,12 @@ static void on_stored(void *ctx, const struct sink_mark *mark)
 static void on_refused(void *ctx, const struct sink_mark *mark, struct slice error)
 {
     struct lane *lane = ctx;
-    if (lane->refused[0] == '\0')
-        snprintf(lane->refused, sizeof(lane->refused), "%.*s", (int)error.len,
-                 (const char *)error.data);
+    BUFFER_AUTO struct buffer key = {0};
+    if (lane->refused[0] != '\0')
+        return;
+    quote_append(&key, slice_str(mark->key));
+    snprintf(lane->refused, sizeof(lane->refused), "%.*s: %.*s", (int)key.len,
+             (const char *)key.data, (int)error.len, (const char *)error.data);
 }
 
 static void lanes_begin(struct restore *r)
@@ -258,7 +281,9 @@ static int lanes_finish(struct restore *r, const struct backup_keyspace *k, stru
         const struct lane *lane = &r->lanes[i];
         st = sink_finish(lane->sink, failure);
         if (st == 0 && lane->refused[0] != '\0')
-            st = failure_set(failure, ST_DENIED, "keyspace %s: the server refused a row: %s",
+            st = failure_set(failure, ST_DENIED,
+                             "keyspace %s: the server refused a row, of key %s. Mend that, and "
+                             "restore again with --merge.",
                              k->name, lane->refused);
     }
     return st;
@@ -282,27 +307,42 @@ static bool is_outdated(const struct restore *r, struct slice key, bool later)
     return (later ? map_put(r->seen, key, r->seen) : map_get(r->seen, key)) != NULL;
 }
 
+static int put_item(struct lane *lane, const struct backup_item *item, struct failure *failure)
+{
+    const struct restore *r = lane->of;
+    if (r->checks)
+        return backup_target_check(&r->target, r->name, r->kind.write > 0, item, failure);
+    const struct sink_write write = {
+        .key = item->key,
+        .value = item->value,
+        .expires_at_ms = (int64_t)item->expire_ms,
+        .for_good = r->kind.ttl_s > 0 && item->expire_ms == 0,
+    };
+    struct sink_mark mark = {0};
+    memcpy(mark.key, item->key.data,
+           item->key.len < KEY_SHOWN_BYTES ? item->key.len : KEY_SHOWN_BYTES);
+    uint64_t part_bytes = backup_target_part_bytes(&r->target, item->key);
+    return item->value.len <= part_bytes
+               ? sink_put(lane->sink, &write, &mark, failure)
+               : sink_put_parts(lane->sink, &write, part_bytes, &mark, failure);
+}
+
 static int put_page(struct lane *lane, struct slice rows, bool later, struct failure *failure)
 {
     const struct restore *r = lane->of;
-    const struct sink_mark nowhere = {0};
     struct backup_item item;
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
     uint64_t now_ms = (uint64_t)now.tv_sec * 1000;
     int st = 0;
     while (st == 0 && backup_page_next(&rows, &item)) {
-        const struct sink_write write = {.key = item.key,
-                                         .value = item.value,
-                                         .expires_at_ms = (int64_t)item.expire_ms,
-                                         .for_good = r->has_ttl && item.expire_ms == 0};
         bool expired = item.expire_ms != 0 && item.expire_ms <= now_ms;
         if (is_outdated(r, item.key, later))
             continue;
         if (expired)
-            lane->expired += !later;
+            lane->expired += !later && !r->checks;
         else
-            st = sink_put(lane->sink, &write, &nowhere, failure);
+            st = put_item(lane, &item, failure);
     }
     return st;
 }
@@ -353,23 +393,6 @@ static int set_ttl(struct restore *r, const struct backup_keyspace *k, struct fa
                (const char *[]){"KEYSPACE", "ALTER", k->name, "TTL", seconds});
 }
 
-/* It may be an older one's, with --merge. */
-static int look_ttl(struct restore *r, const struct backup_keyspace *k, struct failure *failure)
-{
-    struct resp_reply reply;
-    int st = client_call_words(r->client, failure, &reply, 3,
-                               (const char *[]){"KEYSPACE", "INFO", k->name});
-    if (st < 0)
-        return st;
-    if (reply.type == RESP_REPLY_ERROR)
-        st = failure_set(failure, ST_DENIED, "keyspace %s: %.*s", k->name, (int)reply.len,
-                         (const char *)reply.data);
-    else
-        r->has_ttl = fields_int(&reply, "ttl", 0) > 0;
-    resp_reply_free(&reply);
-    return st;
-}
-
 static int put_now(void *ctx, unsigned lane, const struct backup_keyspace *k,
                    const struct backup_page *page, struct slice rows, struct failure *failure)
 {
@@ -393,22 +416,52 @@ static int put_later(struct restore *r, struct backup_later *later, const struct
     return st == ST_NOTFOUND ? 0 : st;
 }
 
-static int restore_keyspace(struct restore *r, struct store *store, const struct backup_keyspace *k,
-                            struct backup_later *later, struct failure *failure)
+static int put_rows(struct restore *r, struct store *store, const struct backup_keyspace *k,
+                    struct backup_later *later, struct failure *failure)
 {
-    int st = use_keyspace(r, k, failure);
-    if (st == 0)
-        st = look_ttl(r, k, failure);
-    if (st == 0 && later != NULL)
-        st = put_later(r, later, k, failure);
+    r->name = k->name;
+    int st = later != NULL ? put_later(r, later, k, failure) : 0;
     lanes_follow(r);
     if (st == 0)
         st = read_pages(store, k, put_now, r, NULL, failure);
     map_free(r->seen);
     r->seen = NULL;
+    return st;
+}
+
+static int restore_keyspace(struct restore *r, struct store *store, const struct backup_keyspace *k,
+                            struct backup_later *later, struct failure *failure)
+{
+    int st = use_keyspace(r, k, failure);
+    if (st == 0)
+        st = backup_target_keyspace(r->client, k->name, failure, &r->kind);
+    if (st == 0)
+        st = put_rows(r, store, k, later, failure);
     if (st == 0)
         st = lanes_finish(r, k, failure);
     return st == 0 ? set_ttl(r, k, failure) : st;
+}
+
+/* Before anything is written. Pages are read once more only where a row may be too long: it counts
+ * only if it has not expired, and no later one replaces it. */
+static int check_target(struct restore *r, struct store *store, const struct backup_manifest *m,
+                        struct failure *failure)
+{
+    int st = 0;
+    r->target = backup_target_learn(r->client);
+    r->checks = !backup_target_takes(&r->target, &m->longest);
+    for (size_t i = 0; i < m->keyspace_count && st == 0; i++) {
+        const struct backup_keyspace *k = &m->keyspaces[i];
+        st = backup_target_keyspace(r->client, k->name, failure, &r->kind);
+        if (st == ST_DENIED) { /* it will be made */
+            r->kind = (struct backup_target_keyspace){.write = r->target.clustered ? k->write : 0};
+            st = 0;
+        }
+        if (st == 0 && r->checks)
+            st = put_rows(r, store, k, m->later, failure);
+    }
+    r->checks = false;
+    return st;
 }
 
 /* The backup has what numbered requests (REQ) wrote, but not which of them were carried out: one
@@ -473,7 +526,9 @@ int backup_restore(struct client *client, struct store *store, const struct back
         return st;
     lanes_begin(&r);
     progress_start(&r.progress, 0);
-    st = end_sessions(&r, m, failure);
+    st = check_target(&r, store, m, failure);
+    if (st == 0)
+        st = end_sessions(&r, m, failure);
     for (size_t i = 0; i < m->keyspace_count && st == 0; i++)
         st = restore_keyspace(&r, store, &m->keyspaces[i], m->later, failure);
     progress_end(&r.progress);

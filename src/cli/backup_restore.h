@@ -4,9 +4,9 @@
 
 #include "cli/backup_manifest.h"
 
-/* Reads all pages: each must be there and undamaged, and their sums those of the manifest. */
-int backup_verify_pages(struct store *store, const struct backup_manifest *m,
-                        struct failure *failure);
+/* Reads all pages: each must be there and undamaged, and their sums those of the manifest. Notes
+ * m->longest, as backup_skip_damaged() does. */
+int backup_verify_pages(struct store *store, struct backup_manifest *m, struct failure *failure);
 
 struct backup_missing {
     uint64_t pages, rows;
@@ -28,7 +28,7 @@ struct backup_restored {
     unsigned users;
     struct backup_missing missing;
 };
-/* Pages are to be verified before. */
+/* Pages are to be verified before. ST_LIMIT: a row is too long for the server; none was written. */
 int backup_restore(struct client *client, struct store *store, const struct backup_manifest *m,
                    const struct backup_restore_options *options, struct failure *failure,
                    struct backup_restored *ret_restored);

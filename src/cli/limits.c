@@ -5,7 +5,7 @@
 #define KEY_BYTES_MAX   (64u << 10)
 #define VALUE_BYTES_MAX (64u << 20)
 
-static void learn(struct client *client, const char *setting, uint64_t *limit)
+void limits_learn_one(struct client *client, const char *setting, uint64_t *limit)
 {
     struct failure failure;
     struct resp_reply reply;
@@ -20,7 +20,7 @@ static void learn(struct client *client, const char *setting, uint64_t *limit)
 struct limits limits_learn(struct client *client)
 {
     struct limits limits = {.key_bytes_max = KEY_BYTES_MAX, .value_bytes_max = VALUE_BYTES_MAX};
-    learn(client, "key-bytes-max", &limits.key_bytes_max);
-    learn(client, "value-bytes-max", &limits.value_bytes_max);
+    limits_learn_one(client, "key-bytes-max", &limits.key_bytes_max);
+    limits_learn_one(client, "value-bytes-max", &limits.value_bytes_max);
     return limits;
 }

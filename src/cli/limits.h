@@ -9,3 +9,5 @@ struct limits {
 
 /* Asks the server; what it does not say is Torc's default. */
 struct limits limits_learn(struct client *client);
+/* Any setting in bytes. *limit stays when the server does not say. */
+void limits_learn_one(struct client *client, const char *setting, uint64_t *limit);

@@ -128,6 +128,43 @@ int sink_put(struct sink *s, const struct sink_write *write, const struct sink_m
     return drain(s, failure);
 }
 
+/* One more command for the write before it, once that is answered. */
+static int follow(struct sink *s, size_t argc, const struct slice *argv,
+                  const struct sink_mark *mark, struct failure *failure)
+{
+    int st = sink_finish(s, failure);
+    if (st < 0)
+        return st;
+    connection_queue(s->client->connection, argc, argv);
+    s->ring[(s->first + s->count++) % SINK_REQUESTS_MAX] =
+        (struct request){.mark = *mark, .follows = true};
+    return 0;
+}
+
+int sink_put_parts(struct sink *s, const struct sink_write *write, size_t part_bytes,
+                   const struct sink_mark *mark, struct failure *failure)
+{
+    char number[24];
+    const struct slice value = write->value;
+    CHECK(part_bytes > 0 && part_bytes < value.len);
+    const struct sink_write first = {
+        .key = write->key, .value = slice_make(value.data, part_bytes), .for_good = true};
+    int st = sink_put(s, &first, mark, failure);
+    for (size_t at = part_bytes; st == 0 && at < value.len; at += part_bytes) {
+        size_t len = value.len - at < part_bytes ? value.len - at : part_bytes;
+        snprintf(number, sizeof(number), "%zu", at);
+        const struct slice argv[] = {slice_str("SETRANGE"), write->key, slice_str(number),
+                                     slice_make(value.data + at, len)};
+        st = follow(s, ARRAY_SIZE(argv), argv, mark, failure);
+    }
+    if (st == 0 && write->expires_at_ms != 0) {
+        snprintf(number, sizeof(number), "%" PRId64, write->expires_at_ms);
+        const struct slice argv[] = {slice_str("PEXPIREAT"), write->key, slice_str(number)};
+        st = follow(s, ARRAY_SIZE(argv), argv, mark, failure);
+    }
+    return st == 0 ? sink_finish(s, failure) : st;
+}
+
 int sink_finish(struct sink *s, struct failure *failure)
 {
     int st = 0;

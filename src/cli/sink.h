@@ -39,6 +39,11 @@ struct sink_write {
 /* Queues one write; waits only while the pipeline is full. */
 int sink_put(struct sink *sink, const struct sink_write *write, const struct sink_mark *mark,
              struct failure *failure);
+/* The same for a value that is too long for one command: SET, SETRANGE for each further part, and
+ * the expiry last, so that no part outlives the others. Others may read it half written. Not for
+ * ttl_ms. */
+int sink_put_parts(struct sink *sink, const struct sink_write *write, size_t part_bytes,
+                   const struct sink_mark *mark, struct failure *failure);
 /* Waits for all answers. */
 int sink_finish(struct sink *sink, struct failure *failure);
 /* Forgets what is unanswered, to begin anew on another connection. */

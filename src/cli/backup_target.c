@@ -1,0 +1,93 @@
+#include "cli/backup_target.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/fields.h"
+#include "cli/quote.h"
+
+#define WORDS_BYTES     20 /* beside key and value: SET, PXAT and a time, or SETRANGE and an offset */
+#define KEY_SHOWN_BYTES 60
+
+struct backup_target backup_target_learn(struct client *client)
+{
+    static const char clustered[] = "cluster_enabled:1";
+    struct backup_target t = {.limits = limits_learn(client), .command_bytes_max = UINT64_MAX};
+    struct failure ignored; /* the next request meets it, too */
+    struct resp_reply reply;
+    if (client_call_words(client, &ignored, &reply, 2, (const char *[]){"INFO", "cluster"}) < 0)
+        return t;
+    t.clustered =
+        reply.data != NULL && memmem(reply.data, reply.len, clustered, strlen(clustered)) != NULL;
+    resp_reply_free(&reply);
+    if (t.clustered)
+        limits_learn_one(client, "cluster-command-bytes-max", &t.command_bytes_max);
+    return t;
+}
+
+int backup_target_keyspace(struct client *client, const char *name, struct failure *failure,
+                           struct backup_target_keyspace *ret_keyspace)
+{
+    struct resp_reply reply;
+    int st =
+        client_call_words(client, failure, &reply, 3, (const char *[]){"KEYSPACE", "INFO", name});
+    if (st < 0)
+        return st;
+    if (reply.type == RESP_REPLY_ERROR)
+        st = failure_set(failure, ST_DENIED, "keyspace %s: %.*s", name, (int)reply.len,
+                         (const char *)reply.data);
+    else
+        *ret_keyspace = (struct backup_target_keyspace){
+            .replicas = (unsigned)fields_int(&reply, "replicas_wanted", 0),
+            .read = (unsigned)fields_int(&reply, "read", 0),
+            .write = (unsigned)fields_int(&reply, "write", 0),
+            .ttl_s = (uint64_t)fields_int(&reply, "ttl", 0),
+        };
+    resp_reply_free(&reply);
+    return st;
+}
+
+/* --- lengths --- */
+
+bool backup_target_takes(const struct backup_target *t, const struct backup_longest *longest)
+{
+    return longest->key_bytes <= t->limits.key_bytes_max &&
+           longest->value_bytes <= t->limits.value_bytes_max &&
+           longest->key_bytes + longest->value_bytes + WORDS_BYTES <= t->command_bytes_max;
+}
+
+uint64_t backup_target_part_bytes(const struct backup_target *t, struct slice key)
+{
+    uint64_t taken = key.len + WORDS_BYTES;
+    return t->command_bytes_max > taken ? t->command_bytes_max - taken : 1;
+}
+
+int backup_target_check(const struct backup_target *t, const char *keyspace, bool quorum,
+                        const struct backup_item *item, struct failure *failure)
+{
+    BUFFER_AUTO struct buffer key = {0};
+    const char *setting = "cluster-command-bytes-max";
+    uint64_t limit = t->command_bytes_max, needed = item->value.len;
+    if (quorum) /* it has no SETRANGE */
+        needed += item->key.len + WORDS_BYTES;
+    if (item->key.len > t->limits.key_bytes_max) {
+        setting = "key-bytes-max";
+        limit = t->limits.key_bytes_max;
+        needed = item->key.len;
+    } else if (item->value.len > t->limits.value_bytes_max) {
+        setting = "value-bytes-max";
+        limit = t->limits.value_bytes_max;
+        needed = item->value.len;
+    }
+    if (needed <= limit)
+        return 0;
+    bool cut = item->key.len > KEY_SHOWN_BYTES;
+    quote_append(&key, slice_make(item->key.data, cut ? KEY_SHOWN_BYTES : item->key.len));
+    return failure_set(failure, ST_LIMIT,
+                       "nothing was restored: key %.*s%s of keyspace %s needs a %s of %" PRIu64
+                       ", and the server has %" PRIu64 ". Raise it%s (`torc config set %s %" PRIu64
+                       "`), and restore again.",
+                       (int)key.len, (const char *)key.data, cut ? "..." : "", keyspace, setting,
+                       needed, limit, t->clustered ? " on each node" : "", setting, needed);
+}

@@ -1,0 +1,31 @@
+/* The server that a backup is restored into: what its keyspaces are, and how long a row may be. */
+#pragma once
+
+#include "cli/backup_manifest.h"
+#include "cli/limits.h"
+
+struct backup_target {
+    struct limits limits;
+    bool clustered;
+    uint64_t command_bytes_max; /* UINT64_MAX: it stands alone, or does not say */
+};
+
+struct backup_target_keyspace {
+    unsigned replicas;
+    unsigned read, write; /* of MODE quorum; 0: it is strong */
+    uint64_t ttl_s;
+};
+
+/* Limits that the server does not tell refuse nothing. */
+struct backup_target backup_target_learn(struct client *client);
+/* ST_DENIED: there is none of that name, or the server does not tell. */
+int backup_target_keyspace(struct client *client, const char *name, struct failure *failure,
+                           struct backup_target_keyspace *ret_keyspace);
+
+/* Whether the server takes every row of these lengths with one SET. */
+bool backup_target_takes(const struct backup_target *t, const struct backup_longest *longest);
+/* How many bytes of its value one command can carry beside that key. */
+uint64_t backup_target_part_bytes(const struct backup_target *t, struct slice key);
+/* ST_LIMIT: the row can't be written, not in parts either. The failure names key and setting. */
+int backup_target_check(const struct backup_target *t, const char *keyspace, bool quorum,
+                        const struct backup_item *item, struct failure *failure);
