@@ -453,6 +453,8 @@ static int check_target(struct restore *r, struct store *store, const struct bac
     for (size_t i = 0; i < m->keyspace_count && st == 0; i++) {
         const struct backup_keyspace *k = &m->keyspaces[i];
         st = backup_target_keyspace(r->client, k->name, failure, &r->kind);
+        if (st == 0)
+            backup_target_compare(&r->target, k, &r->kind);
         if (st == ST_DENIED) { /* it will be made */
             r->kind = (struct backup_target_keyspace){.write = r->target.clustered ? k->write : 0};
             st = 0;

@@ -23,6 +23,9 @@ struct backup_target backup_target_learn(struct client *client)
     resp_reply_free(&reply);
     if (t.clustered)
         limits_learn_one(client, "cluster-command-bytes-max", &t.command_bytes_max);
+    struct backup_target_keyspace zero = {0};
+    if (backup_target_keyspace(client, "0", &ignored, &zero) == 0)
+        t.replicas = zero.replicas;
     return t;
 }
 
@@ -46,6 +49,60 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
         };
     resp_reply_free(&reply);
     return st;
+}
+
+/* --- keyspaces that are there already --- */
+
+static void compare_mode(const struct backup_keyspace *k,
+                         const struct backup_target_keyspace *there)
+{
+    if (k->write == 0 && there->write > 0)
+        fprintf(
+            stderr,
+            "torc: WARNING: keyspace %s is strong in the backup, but stays of MODE quorum here: "
+            "it has no transactions, and reads may be stale. To get it as it was, drop it "
+            "(KEYSPACE DROP) and restore again.\n",
+            k->name);
+    else if (k->write > 0 && there->write == 0)
+        fprintf(stderr,
+                "torc: keyspace %s is of MODE quorum in the backup, but stays strong here.\n",
+                k->name);
+    else if (k->read != there->read || k->write != there->write)
+        fprintf(stderr,
+                "torc: keyspace %s has READ %u WRITE %u in the backup, but keeps READ %u WRITE %u "
+                "here.\n",
+                k->name, k->read, k->write, there->read, there->write);
+}
+
+static void compare_ttl(const struct backup_keyspace *k, const struct backup_target_keyspace *there)
+{
+    uint64_t ttl_s = (k->ttl_ms + 999) / 1000;
+    if (there->ttl_s == 0 || there->ttl_s == ttl_s)
+        return;
+    if (ttl_s == 0)
+        fprintf(stderr,
+                "torc: keyspace %s has no TTL in the backup, but keeps TTL %" PRIu64
+                " here. Restored keys don't get it until they are written again; `KEYSPACE ALTER "
+                "%s TTL 0` removes it.\n",
+                k->name, there->ttl_s, k->name);
+    else
+        fprintf(stderr,
+                "torc: keyspace %s gets TTL %" PRIu64 " from the backup, in place of TTL %" PRIu64
+                ".\n",
+                k->name, ttl_s, there->ttl_s);
+}
+
+void backup_target_compare(const struct backup_target *t, const struct backup_keyspace *k,
+                           const struct backup_target_keyspace *there)
+{
+    unsigned replicas = k->replicas != 0 ? k->replicas : t->replicas;
+    compare_mode(k, there);
+    if (t->clustered && replicas != 0 && replicas != there->replicas)
+        fprintf(
+            stderr,
+            "torc: keyspace %s would have REPLICAS %u by the backup, but keeps REPLICAS %u here.\n",
+            k->name, replicas, there->replicas);
+    compare_ttl(k, there);
 }
 
 /* --- lengths --- */

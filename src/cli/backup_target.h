@@ -7,6 +7,7 @@
 struct backup_target {
     struct limits limits;
     bool clustered;
+    unsigned replicas;          /* of keyspace 0; 0: it does not say */
     uint64_t command_bytes_max; /* UINT64_MAX: it stands alone, or does not say */
 };
 
@@ -21,6 +22,10 @@ struct backup_target backup_target_learn(struct client *client);
 /* ST_DENIED: there is none of that name, or the server does not tell. */
 int backup_target_keyspace(struct client *client, const char *name, struct failure *failure,
                            struct backup_target_keyspace *ret_keyspace);
+
+/* Says on the standard error in what `there` is not the keyspace that the backup has. */
+void backup_target_compare(const struct backup_target *t, const struct backup_keyspace *k,
+                           const struct backup_target_keyspace *there);
 
 /* Whether the server takes every row of these lengths with one SET. */
 bool backup_target_takes(const struct backup_target *t, const struct backup_longest *longest);
