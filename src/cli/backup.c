@@ -303,6 +303,7 @@ static int check_choice(struct asked *a, const char *name, const struct backup_m
     buffer_append_str(&text, backup_manifest_rows(m) == 1 ? " key\n" : " keys\n");
     print(&text);
     fflush(stdout);
+    backup_choice_tell_points(a->store, m);
     return 0;
 }
 

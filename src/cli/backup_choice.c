@@ -2,9 +2,11 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/utc.h"
+#include "cli/backup_points.h"
 
 struct other { /* another backup with keys; name "": none */
     char name[BACKUP_NAME_BYTES];
@@ -64,4 +66,35 @@ int backup_choice_check(struct store *s, const char *name, const struct backup_m
             "is restored into. The last one of another cluster is %s of %s with %" PRIu64 ".\n",
             name, rows, rows == 1 ? "" : "s", other.name, moment, other.rows);
     return 0;
+}
+
+/* Of all backups: points may rest on an older one than the last (cli/backup_points.h). */
+void backup_choice_tell_points(struct store *s, const struct backup_manifest *m)
+{
+    struct backup_point *points;
+    const struct backup_point *last = NULL;
+    struct failure why;
+    size_t count, newer = 0;
+    char moment[UTC_BYTES];
+    if (backup_points_list(s, NULL, &why, &points, &count) < 0) {
+        fprintf(stderr, "torc: there may be newer points in time: %s\n", why.text);
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (points[i].moment_ms <= m->moment_ms)
+            continue;
+        newer++;
+        if (last == NULL || points[i].moment_ms > last->moment_ms)
+            last = &points[i];
+    }
+    if (last != NULL) {
+        utc_text(last->moment_ms, moment);
+        fprintf(
+            stderr,
+            "torc: WARNING: %zu point%s in time %s newer than this backup, and not restored. The "
+            "latest is of %s: `torc backup restore DIRECTORY --at %s` restores it, into an empty "
+            "server.\n",
+            newer, newer == 1 ? "" : "s", newer == 1 ? "is" : "are", moment, last->name);
+    }
+    free(points);
 }
