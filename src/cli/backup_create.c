@@ -15,6 +15,7 @@
 struct create {
     struct store *store;
     struct store_list there; /* pages that were stored before */
+    struct store_list notes; /* of those that are damaged, and not in `there` */
     struct backup_origin origin;
     struct turn *turn;
     struct backup_keyspace *keyspace; /* of the page at hand; NULL: none */
@@ -79,6 +80,13 @@ static int check_pages(struct store *s, const struct backup_manifest *m, struct 
     return st;
 }
 
+static void remove_notes(const struct create *c, const struct backup_manifest *m)
+{
+    for (size_t i = 0; i < m->keyspace_count; i++)
+        for (size_t n = 0; n < m->keyspaces[i].page_count; n++)
+            backup_page_mended(c->store, &c->notes, &m->keyspaces[i].pages[n]);
+}
+
 /* Who makes encrypted backups need not have the right to read users. */
 static int take_users(struct create *c, struct client *client, struct failure *failure,
                       struct backup_manifest *m)
@@ -111,9 +119,12 @@ static int read_once(struct create *c, struct client *client, struct failure *fa
     const struct backup_visit visit = {.row = on_row, .ctx = c};
     *ret_again = false;
     store_list_free(&c->there);
+    store_list_free(&c->notes);
     int st = look_origin(c, client, failure);
     if (st == 0)
         st = backup_page_list(c->store, failure, &c->there);
+    if (st == 0)
+        st = backup_page_distrust(c->store, &c->there, failure, &c->notes);
     if (st < 0)
         return st;
     st = backup_source_begin(client, failure, m, &source);
@@ -172,12 +183,15 @@ int backup_create(struct client *client, struct store *store, struct failure *fa
         st = backup_manifest_put(store, &m, failure, made.name);
     if (st == 0)
         st = store_sync(store, failure);
-    if (st == 0)
+    if (st == 0) {
         backup_origin_followed(store, &c.origin);
+        remove_notes(&c, &m);
+    }
     made.new_bytes = c.new_bytes;
     turn_end(&turn);
     buffer_free(&c.rows);
     store_list_free(&c.there);
+    store_list_free(&c.notes);
     backup_origin_free(&c.origin);
     if (st < 0) {
         backup_manifest_free(&m);

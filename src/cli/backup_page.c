@@ -106,6 +106,38 @@ static void object_name(const char *id, char name[NAME_BYTES])
     snprintf(name, NAME_BYTES, BACKUP_PAGES "%.2s/%s", id, id);
 }
 
+static void note_name(const char *id, char name[NAME_BYTES])
+{
+    snprintf(name, NAME_BYTES, BACKUP_DAMAGED "%.64s", id);
+}
+
+int backup_page_distrust(struct store *s, struct store_list *there, struct failure *failure,
+                         struct store_list *ret_notes)
+{
+    char name[NAME_BYTES];
+    size_t kept = 0;
+    int st = store_list(s, BACKUP_DAMAGED, failure, ret_notes);
+    if (st < 0 || ret_notes->count == 0)
+        return st;
+    for (size_t i = 0; i < there->count; i++) {
+        note_name(strrchr(there->items[i].name, '/') + 1, name);
+        if (store_list_find(ret_notes, name) == NULL)
+            there->items[kept++] = there->items[i];
+    }
+    there->count = kept;
+    return 0;
+}
+
+void backup_page_mended(struct store *s, const struct store_list *notes,
+                        const struct backup_page *page)
+{
+    char name[NAME_BYTES];
+    struct failure ignored;
+    note_name(page->id, name);
+    if (store_list_find(notes, name) != NULL)
+        store_remove(s, name, &ignored);
+}
+
 int backup_page_list(struct store *s, struct failure *failure, struct store_list *ret_there)
 {
     return store_list(s, BACKUP_PAGES, failure, ret_there);
@@ -185,9 +217,11 @@ int backup_page_get(struct store *s, const struct backup_page *page, const char 
                            keyspace, page->partition, why.text);
     if (st == 0)
         return 0;
-    return failure_set(
-        failure, ST_CORRUPT,
-        "rows of keyspace %s, partition %u, are damaged: %s is not what was written. Delete that "
-        "file: the next backup writes it again, if the rows are the same then.",
-        keyspace, page->partition, name);
+    char note[NAME_BYTES];
+    note_name(page->id, note);
+    bool noted = store_put(s, note, slice_str("\n"), &why) == 0;
+    return failure_set(failure, ST_CORRUPT,
+                       "rows of keyspace %s, partition %u, are damaged: %s is not what was "
+                       "written. %s next backup writes it again, if the rows are the same then.",
+                       keyspace, page->partition, name, noted ? "The" : "Delete that file: the");
 }

@@ -15,7 +15,8 @@
 #include "cli/store.h"
 
 #define BACKUP_PAGES         "pages/"
-#define BACKUP_PAGE_ID_CHARS 64 /* BLAKE2b-256 of the rows, in hexadecimal digits */
+#define BACKUP_DAMAGED       "damaged/" /* and a page's id: it was read, and is not to be used again */
+#define BACKUP_PAGE_ID_CHARS 64         /* BLAKE2b-256 of the rows, in hexadecimal digits */
 
 /* Of rows, in any order and however they are split: equal rows have equal sums. Those that expire
  * are counted apart, as they may be gone when somebody looks again. */
@@ -52,6 +53,13 @@ struct backup_page {
 
 /* All that the store has, as the two below want to know it. */
 int backup_page_list(struct store *s, struct failure *failure, struct store_list *ret_there);
+/* Takes the pages that are noted as damaged out of *there, so that they are stored anew. */
+int backup_page_distrust(struct store *s, struct store_list *there, struct failure *failure,
+                         struct store_list *ret_notes);
+/* Removes the page's note, if it is among `notes`: it was stored anew, and synced. A note that
+ * stays costs only another write. */
+void backup_page_mended(struct store *s, const struct store_list *notes,
+                        const struct backup_page *page);
 /* Stores the rows, by store_put_later(), unless the same ones are there. *inout_page: its id and
  * size. *ret_new: bytes that are written. */
 int backup_page_put(struct store *s, const struct store_list *there, struct slice rows,
@@ -64,7 +72,8 @@ int backup_page_get_as(struct store *s, const char *name, const struct backup_pa
 /* Whether it is there, as long as it was; what is in it is not looked at. */
 int backup_page_check(const struct store_list *there, const struct backup_page *page,
                       const char *keyspace, struct failure *failure);
-/* The rows of a page, whole and undamaged, or a failure that names the partition and keyspace. */
+/* The rows of a page, whole and undamaged, or a failure that names the partition and keyspace. One
+ * that is damaged is noted in the store, where that can be written to. */
 int backup_page_get(struct store *s, const struct backup_page *page, const char *keyspace,
                     struct failure *failure, struct buffer *rows);
 /* Takes the first row off *rows. False at the end. */

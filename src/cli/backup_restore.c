@@ -147,12 +147,30 @@ static int add_rows(void *ctx, unsigned lane, const struct backup_keyspace *k,
                                        page->partition);
 }
 
+/* Reads on behind the first damaged page, from that keyspace on. So all of them are noted, and the
+ * next backup uses none. */
+static void find_damage(struct store *store, const struct backup_manifest *m, size_t first)
+{
+    struct failure ignored; /* the first one is told */
+    int st = 0;
+    for (size_t i = first; i < m->keyspace_count && st == 0; i++) {
+        const struct backup_keyspace *k = &m->keyspaces[i];
+        struct tally tallies[LANES] = {0};
+        MEM_AUTO char **damage = mem_zalloc((k->page_count + 1) * sizeof(*damage));
+        st = read_pages(store, k, add_rows, tallies, damage, &ignored);
+        for (size_t n = 0; n < k->page_count; n++)
+            free(damage[n]);
+    }
+}
+
 int backup_verify_pages(struct store *store, struct backup_manifest *m, struct failure *failure)
 {
     for (size_t i = 0; i < m->keyspace_count; i++) {
         const struct backup_keyspace *k = &m->keyspaces[i];
         struct tally tallies[LANES] = {0};
         int st = read_pages(store, k, add_rows, tallies, NULL, failure);
+        if (st == ST_CORRUPT || st == ST_NOTFOUND)
+            find_damage(store, m, i);
         if (st < 0)
             return st;
         if (!tallies_end(tallies, k, &m->longest))
