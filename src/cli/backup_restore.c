@@ -242,6 +242,7 @@ struct restore {
     uint64_t total;
     atomic_uint_fast64_t stored;
     struct backup_target target;
+    bool rows_only;                     /* as the options say */
     bool checks;                        /* rows are only compared with the target's limits */
     const char *name;                   /* of the keyspace at hand */
     struct backup_target_keyspace kind; /* what it is in the target */
@@ -395,7 +396,7 @@ static int use_keyspace(struct restore *r, const struct backup_keyspace *k, stru
     bool created;
     if (keyspaces_use(r->client, k->name, false, &why, &created) == 0)
         return 0;
-    if (create_keyspace(r, k, &why) < 0)
+    if (!r->rows_only && create_keyspace(r, k, &why) < 0)
         fprintf(stderr, "torc: keyspace %s is made as others are here: %s\n", k->name, why.text);
     return keyspaces_use(r->client, k->name, true, failure, &created);
 }
@@ -534,7 +535,8 @@ int backup_restore(struct client *client, struct store *store, const struct back
                    const struct backup_restore_options *options, struct failure *failure,
                    struct backup_restored *ret_restored)
 {
-    struct restore r = {.client = client, .total = backup_manifest_rows(m)};
+    struct restore r = {
+        .client = client, .rows_only = options->rows_only, .total = backup_manifest_rows(m)};
     struct backup_restored counts;
     unsigned users = 0;
     if (options->with_users && m->users.len == 0)

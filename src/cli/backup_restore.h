@@ -21,6 +21,7 @@ struct backup_restore_options {
     bool merge;        /* also into a server that holds keys; else that is ST_EXISTS */
     bool skip_damaged; /* backup_skip_damaged(); whoever calls backup_restore() has done so */
     bool with_users;
+    bool rows_only; /* of a trial: keyspaces are made without their modes and replicas */
 };
 
 struct backup_restored {

@@ -163,8 +163,9 @@ int backup_verify_restore(struct store *store, const struct backup_manifest *m,
     struct backup_source *source = NULL;
     int st = trial_begin(&t, failure);
     if (st == 0)
-        st = backup_restore(&t.client, store, m, &(struct backup_restore_options){0}, failure,
-                            &restored);
+        st =
+            backup_restore(&t.client, store, m, &(struct backup_restore_options){.rows_only = true},
+                           failure, &restored);
     if (st == 0)
         st = backup_source_begin(&t.client, failure, &found, &source);
     if (st == 0)
