@@ -478,13 +478,11 @@ static int parse_verb(struct args *args, int argc, char **argv, int at, struct f
     at += args->action != ARGS_CLUSTER; /* whose first word says what */
     args->operands = argv + at;
     args->operand_count = 0;
-    while (st == 0 && at < argc) {
+    while (st == 0 && at < argc && args->action != ARGS_HELP) {
         if (argv[at][0] == '-' && argv[at][1] != '\0')
             st = take_option(args, argc, argv, &at, failure);
         else
             args->operands[args->operand_count++] = argv[at++];
-        if (args->action == ARGS_HELP)
-            break;
     }
     return st;
 }

@@ -36,17 +36,29 @@ static int words_of(int argc, char *const *argv)
     return count;
 }
 
+/* `backup --help`, `cluster --help`. Behind a second word it may be an argument of the server's
+ * command, as in `cluster keyslot --help`. */
+static bool asks_for_help(const struct verb *v, int words, int argc, char *const *argv)
+{
+    for (int i = words; i < argc && (words == 1 || v->action == ARGS_BACKUP); i++)
+        if (strcmp(argv[i], "--help") == 0)
+            return true;
+    return false;
+}
+
 enum args_action verbs_find(int argc, char *const *argv)
 {
     int words = words_of(argc, argv);
+    bool help = false;
     for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
         const struct verb *v = &verbs[i];
         if (strcasecmp(argv[0], v->first) != 0 || (v->words_max > 0 && words > v->words_max))
             continue;
         if (v->second[0] == '\0' || (words > 1 && strcasecmp(argv[1], v->second) == 0))
             return v->action;
+        help = help || asks_for_help(v, words, argc, argv);
     }
-    return ARGS_COMMAND;
+    return help ? ARGS_HELP : ARGS_COMMAND;
 }
 
 int verbs_run(const struct args *args, struct client *client)

@@ -8,7 +8,8 @@
 #include "cli/args.h"
 #include "cli/client.h"
 
-/* ARGS_COMMAND when the words are the server's. argc > 0. */
+/* ARGS_COMMAND when the words are the server's; ARGS_HELP for --help behind the first of two words.
+ * argc > 0. */
 enum args_action verbs_find(int argc, char *const *argv);
 
 /* One of the actions above; returns the exit code. */
