@@ -44,12 +44,24 @@ int secure_refused(const struct tls *tls, const char *name, struct failure *fail
     if (strstr(why, "wrong version number") != NULL)
         return failure_set(failure, ST_PROTOCOL,
                            "%s speaks no TLS: leave out --tls, or unset TORC_CACERT.", name);
-    if (strstr(why, "certificate") != NULL && strstr(why, "alert") != NULL)
+    /* An alert is the server's verdict: to trust the server more would not change it. */
+    bool alert = strstr(why, "alert") != NULL;
+    if (alert && (strstr(why, "unknown ca") != NULL || strstr(why, "decrypt error") != NULL))
+        return failure_set(failure, ST_DENIED,
+                           "%s refuses this client's certificate (%s): --cert has to be from a CA "
+                           "in the server's tls-ca-cert-file.",
+                           name, why);
+    if (alert && strstr(why, "certificate") != NULL)
         return failure_set(
             failure, ST_DENIED,
             "%s refuses this client's certificate, or asks for one (%s): give it with "
             "--cert and --key.",
             name, why);
+    if (alert)
+        return failure_set(failure, ST_PROTOCOL,
+                           "%s refuses this client (%s). It may ask for a certificate (--cert and "
+                           "--key), or for another version of TLS.",
+                           name, why);
     return failure_set(
         failure, ST_PROTOCOL,
         "%s can't be trusted: %s. Its certificate has to be for that name or address, and from "
