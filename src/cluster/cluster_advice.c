@@ -134,6 +134,9 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
     if (cluster_view_clustered(f->view) && f->view->removed)
         add_step(h, f->view->self,
                  "stop this node; empty its data directory if it is to join again");
+    if (__atomic_load_n(&f->node->audit, __ATOMIC_RELAXED) != NODE_AUDIT_WELL)
+        add_step(h, cluster_view_clustered(f->view) ? f->view->self : 0,
+                 "see whether the disk of this node's audit-log-file is full, or hangs");
     if (h->risks != NULL) /* else it is no member, and of the others nothing is known */
         steps_cluster(f, links, h);
     uint64_t older = h->risks != NULL ? cluster_builds_step(f, build) : 0;

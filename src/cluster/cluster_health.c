@@ -483,6 +483,13 @@ static void judge_node(const struct cluster_facts *f, bool alone, struct cluster
         add_reason(h, "down", "the disk does not answer: nothing is acknowledged");
     else if (alone && f->node->durable && node_disk_short(f->node))
         add_reason(h, "down", "the disk is full: deletes only are taken");
+    enum node_audit audit = __atomic_load_n(&f->node->audit, __ATOMIC_RELAXED);
+    if (audit == NODE_AUDIT_REFUSES)
+        add_reason(h, "down",
+                   "this node refuses what its audit log is to have: the log is required, and "
+                   "can't be written");
+    else if (audit == NODE_AUDIT_FAILS)
+        add_reason(h, "degraded", "the audit log of this node can't be written");
     if (alone)
         judge_certificates(f, h);
     if (f->flush_error < 0)

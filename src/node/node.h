@@ -176,6 +176,12 @@ struct node_options {
     uint64_t clock_kept; /* what `clock_kept` of struct node was before the restart; 0: not known */
 };
 
+enum node_audit { /* how the audit log is */
+                  NODE_AUDIT_WELL,
+                  NODE_AUDIT_FAILS,   /* it can't be written: lines wait, or are dropped */
+                  NODE_AUDIT_REFUSES, /* it is required, and no more lines can wait */
+};
+
 struct node {
     struct settings *settings;
     unsigned shards, partitions;
@@ -189,6 +195,7 @@ struct node {
      * again. 0: what is left is kept for deletes, and for giving space back. Relaxed atomics. */
     uint64_t grow_bytes, grow_lsn;
     bool disk_hung;  /* atomic: node_disk_hung() */
+    uint8_t audit;   /* enum node_audit; relaxed atomic */
     uint8_t door;    /* not 0: rules say whom `default` is; relaxed atomic, as is: */
     bool users_told; /* there are rules for users: who may log in is known to the shards alone */
     /* Until then it takes no leaderships (monotonic; relaxed atomic): it has given away all. */

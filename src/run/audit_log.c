@@ -14,11 +14,15 @@
 #include "run/log_writer.h"
 
 #define AUDIT_FILE_MODE 0600
+#define CALM_US         1000000 /* trouble is over when it was not seen for so long */
+#define CLOSE_QUIET_MS  1000    /* a stop that waits for longer says so */
 
 /* One for the process, as the log is. */
 static char *audit_path;
 static int audit_fd = -1;
 static struct log_writer *writer;
+static enum node_audit told;  /* by audit_log_look() */
+static uint64_t told_seen_us; /* when it last was so */
 
 static int path_open(void)
 {
@@ -69,10 +73,38 @@ void audit_log_reopen(void)
         log_writer_call(writer, reopen);
 }
 
+enum node_audit audit_log_look(uint64_t now_us)
+{
+    if (writer == NULL)
+        return NODE_AUDIT_WELL;
+    struct log_writer_state state = log_writer_state(writer);
+    enum node_audit now = state.refuses                     ? NODE_AUDIT_REFUSES
+                          : state.error != 0 || state.drops ? NODE_AUDIT_FAILS
+                                                            : NODE_AUDIT_WELL;
+    if (now < told && now_us - told_seen_us < CALM_US)
+        return told;
+    const char *why = state.error != 0 ? strerror(state.error) : "its disk is too slow";
+    if (now != told && now == NODE_AUDIT_WELL)
+        log_event(LOG_NOTICE, "audit_log_written_again", "path=%s", audit_path);
+    else if (now != told)
+        log_event(LOG_ERROR, "audit_log_failed", "path=%s commands=%s error=%s", audit_path,
+                  now == NODE_AUDIT_REFUSES ? "refused" : "served", why);
+    told = now;
+    told_seen_us = now_us;
+    return now;
+}
+
 void audit_log_close(void)
 {
     audit_sink = NULL;
-    log_writer_free(writer);
+    if (writer != NULL && log_writer_state(writer).error == 0 &&
+        !log_writer_wait(writer, CLOSE_QUIET_MS))
+        log_event(LOG_WARNING, "audit_log_awaited", "path=%s lines=%llu", audit_path,
+                  (unsigned long long)log_writer_state(writer).waiting);
+    uint64_t lost = log_writer_free(writer);
+    if (lost > 0)
+        log_event(LOG_ERROR, "audit_lines_lost", "path=%s lines=%llu", audit_path,
+                  (unsigned long long)lost);
     writer = NULL;
     if (audit_fd >= 0)
         close(audit_fd);

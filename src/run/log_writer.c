@@ -28,6 +28,7 @@ struct half {
     char *bytes;
     size_t len;
     uint64_t dropped; /* lines that had no room behind those that are here */
+    bool refused;     /* one of them was needed */
 };
 
 struct log_writer {
@@ -43,13 +44,17 @@ struct log_writer {
     bool insists; /* changed with the lock, by the thread once it runs */
     /* Entries, for log_writer_wait(): without the lock, which a thread that crashes may have. */
     _Atomic uint64_t taken, done, dropped;
+    _Atomic uint64_t failed; /* lines that were given up, as they could not be written */
+    uint64_t unsaid;         /* dropped ones that the log does not tell of yet; the thread's */
+    atomic_int error;        /* of the last write */
 };
 
 /* --- writing, on the thread --- */
 
 /* What is behind the bytes that were written: len 0, or a log that can't be written. */
-static struct slice write_some(int fd, struct slice rest)
+static struct slice write_some(struct log_writer *w, int fd, struct slice rest)
 {
+    int error = 0;
     while (rest.len > 0) {
         ssize_t n = write(fd, rest.data, rest.len);
         if (n > 0) {
@@ -58,9 +63,11 @@ static struct slice write_some(int fd, struct slice rest)
             struct pollfd p = {.fd = fd, .events = POLLOUT};
             poll(&p, 1, -1);
         } else if (n == 0 || errno != EINTR) {
+            error = n == 0 ? EIO : errno;
             break;
         }
     }
+    atomic_store(&w->error, error);
     return rest;
 }
 
@@ -77,28 +84,42 @@ static bool run_called(struct log_writer *w)
     return run != NULL;
 }
 
-/* A log that can't be written has nowhere to say so. */
-static void write_all(struct log_writer *w, int fd, const char *line, size_t len)
+/* false: it was given up. */
+static bool write_all(struct log_writer *w, int fd, const char *line, size_t len)
 {
     const struct slice all = slice_make(line, len);
-    struct slice rest = write_some(fd, all);
+    struct slice rest = write_some(w, fd, all);
     struct timespec nap = {.tv_nsec = INSIST_NS};
     while (rest.len > 0 && w->insists) {
         nanosleep(&nap, NULL);
         if (run_called(w))
             rest = all; /* the beginning may be in another file */
-        rest = write_some(fd, rest);
+        rest = write_some(w, fd, rest);
     }
+    return rest.len == 0;
+}
+
+static void write_unsaid(struct log_writer *w)
+{
+    char line[LOG_LINE_BYTES_MAX];
+    if (w->unsaid > 0 && write_all(w, w->fd, line, w->say_dropped(line, w->unsaid)))
+        w->unsaid = 0;
 }
 
 static void write_entry(struct log_writer *w, const struct entry *e, const char *bytes)
 {
     if (e->people && w->people_fd != w->fd) {
         struct pollfd p = {.fd = w->people_fd, .events = POLLOUT};
-        if (poll(&p, 1, PEOPLE_WAIT_MS) <= 0)
-            return;
+        if (poll(&p, 1, PEOPLE_WAIT_MS) > 0)
+            write_all(w, w->people_fd, bytes, e->len);
+        return;
     }
-    write_all(w, e->people ? w->people_fd : w->fd, bytes, e->len);
+    write_unsaid(w);
+    if (write_all(w, w->fd, bytes, e->len))
+        return;
+    w->unsaid++;
+    atomic_fetch_add(&w->failed, 1);
+    atomic_fetch_add_explicit(&w->dropped, 1, memory_order_relaxed);
 }
 
 static size_t say_dropped(char line[LOG_LINE_BYTES_MAX], uint64_t count)
@@ -115,12 +136,11 @@ static void write_half(struct log_writer *w, struct half *h)
         memcpy(&e, h->bytes + at, sizeof(e));
         write_entry(w, &e, h->bytes + at + sizeof(e));
     }
-    if (h->dropped > 0) {
-        char line[LOG_LINE_BYTES_MAX];
-        write_all(w, w->fd, line, w->say_dropped(line, h->dropped));
-    }
+    w->unsaid += h->dropped;
+    write_unsaid(w);
     h->len = 0;
     h->dropped = 0;
+    h->refused = false;
     atomic_fetch_add(&w->done, entries);
 }
 
@@ -163,6 +183,7 @@ static bool give(struct log_writer *w, bool people, bool needed, const char *byt
     bool fits = (h->dropped == 0 || needed) && h->len + sizeof(e) + len <= room;
     if (!fits) {
         h->dropped++;
+        h->refused |= needed;
         atomic_fetch_add_explicit(&w->dropped, 1, memory_order_relaxed);
     } else {
         memcpy(h->bytes + h->len, &e, sizeof(e));
@@ -226,6 +247,20 @@ uint64_t log_writer_dropped(const struct log_writer *w)
                                 memory_order_relaxed);
 }
 
+struct log_writer_state log_writer_state(struct log_writer *w)
+{
+    pthread_mutex_lock(&w->lock);
+    const struct half *h = &w->halves[w->filling];
+    struct log_writer_state state = {
+        .error = atomic_load(&w->error),
+        .drops = h->dropped > 0,
+        .refuses = h->refused,
+        .waiting = atomic_load(&w->taken) - atomic_load(&w->done),
+    };
+    pthread_mutex_unlock(&w->lock);
+    return state;
+}
+
 /* --- life --- */
 
 static void destroy(struct log_writer *w)
@@ -256,14 +291,17 @@ int log_writer_create(int fd, int people_fd, struct log_writer **ret_writer)
     return 0;
 }
 
-void log_writer_free(struct log_writer *w)
+uint64_t log_writer_free(struct log_writer *w)
 {
     if (w == NULL)
-        return;
+        return 0;
+    uint64_t before = atomic_load(&w->failed);
     pthread_mutex_lock(&w->lock);
     w->stopping = true;
     pthread_cond_signal(&w->given);
     pthread_mutex_unlock(&w->lock);
     pthread_join(w->thread, NULL);
+    uint64_t lost = atomic_load(&w->failed) - before;
     destroy(w);
+    return lost;
 }

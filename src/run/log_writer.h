@@ -10,9 +10,8 @@
  * - Lines are written in the order in which they were given.
  * - After log_writer_wait() has returned true, all that was given before is written.
  *
- * A line that can't be written is lost, as nobody could be told. Unless log_writer_insist() was
- * called: then it is tried again until it can, so that the buffer fills and further lines are
- * dropped.
+ * A line that can't be written counts as dropped. Unless log_writer_insist() was called: then it is
+ * tried again until it can, so that the buffer fills and further lines are dropped.
  *
  * Not guaranteed: lines that were not yet written are lost with the process when it is killed. */
 #pragma once
@@ -29,8 +28,9 @@ struct log_writer;
 
 /* Lines go to `fd`, text for people to `people_fd`; both stay the caller's. */
 int log_writer_create(int fd, int people_fd, struct log_writer **ret_writer);
-/* Waits for the thread, and so for the readers. */
-void log_writer_free(struct log_writer *w);
+/* Waits for the thread, and so for the readers. Returns how many lines were still waiting, and
+ * could not be written. */
+uint64_t log_writer_free(struct log_writer *w);
 
 void log_writer_line(void *w, enum log_level level, const char *line, size_t len); /* logger_sink */
 /* The same; false: it was dropped. Where log_writer_insist() was called, half of the buffer is for
@@ -50,3 +50,11 @@ void log_writer_call(struct log_writer *w, void (*run)(void));
 typedef size_t log_writer_dropped_fn(char line[LOG_LINE_BYTES_MAX], uint64_t count);
 void log_writer_say_dropped(struct log_writer *w, log_writer_dropped_fn *format);
 uint64_t log_writer_dropped(const struct log_writer *w); /* lines, so far */
+
+struct log_writer_state {
+    int error;        /* errno of the last write; 0: it succeeded */
+    bool drops;       /* a line had no room, and the thread has made none since */
+    bool refuses;     /* the same of a line that was `needed` */
+    uint64_t waiting; /* lines, at most */
+};
+struct log_writer_state log_writer_state(struct log_writer *w);

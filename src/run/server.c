@@ -444,6 +444,8 @@ static void tick(struct server *server)
     if (server->http != NULL)
         server_ready_look(server);
     figures_board_tick(server->figures);
+    __atomic_store_n(&server->shared.node->audit, (uint8_t)audit_log_look(server_mono_us()),
+                     __ATOMIC_RELAXED);
     if (server->durable) {
         server_cluster_tick(server);
         clock_reserve(server);
