@@ -1,5 +1,6 @@
 #include "command/audit.h"
 
+#include "base/bytes.h"
 #include "base/json_text.h"
 #include "base/sha256.h"
 #include "base/utc.h"
@@ -29,7 +30,7 @@ static void add_text(struct buffer *line, const char *field, struct slice text)
     json_text_append_bytes(line, cut(text));
 }
 
-static void line_begin(const struct front *f, const struct session *s, struct slice user,
+static void line_begin(const struct front *f, const char *peer, struct slice user,
                        struct buffer *line)
 {
     char time[UTC_BYTES]; /* 2026-01-31 12:34:56.789 UTC */
@@ -40,8 +41,7 @@ static void line_begin(const struct front *f, const struct session *s, struct sl
     buffer_printf(line, "{\"time\":\"%.10sT%.12sZ\",\"node\":\"%s\",\"seq\":%llu", time, time + 11,
                   node, (unsigned long long)seq);
     add_text(line, "user", user);
-    if (s != NULL)
-        add_text(line, "peer", slice_str(s->peer));
+    add_text(line, "peer", slice_str(peer));
     if (f->rights_since_us != 0)
         buffer_printf(line, ",\"rights_age_s\":%llu", (unsigned long long)permit_rights_age_s(f));
 }
@@ -104,15 +104,21 @@ static void add_names(struct buffer *line, const struct command *cmd, const stru
         buffer_append_u8(line, ']');
 }
 
-static bool note(const struct front *f, const struct session *s, const char *user,
-                 const struct command *cmd, const struct slice *argv, int argc, bool allowed)
+static void add_command(struct buffer *line, const struct front *f, const struct command *cmd,
+                        const struct slice *argv, int argc)
+{
+    add_text(line, "command", slice_str(cmd->name));
+    add_keys(line, cmd, argv, argc, f->settings->audit_log_keys);
+    add_names(line, cmd, argv, argc);
+}
+
+static bool note(const struct session *s, const struct command *cmd, const struct slice *argv,
+                 int argc, bool allowed)
 {
     BUFFER_AUTO struct buffer line = {0};
-    line_begin(f, s, slice_str(user), &line);
-    add_text(&line, "command", slice_str(cmd->name));
-    add_keys(&line, cmd, argv, argc, f->settings->audit_log_keys);
-    add_names(&line, cmd, argv, argc);
-    return line_end(f, &line, allowed);
+    line_begin(s->front, s->peer, slice_str(s->user->name), &line);
+    add_command(&line, s->front, cmd, argv, argc);
+    return line_end(s->front, &line, allowed);
 }
 
 /* --- events --- */
@@ -130,15 +136,14 @@ static unsigned class_of(const struct command *cmd)
 bool audit_command(const struct session *s, const struct command *cmd, const struct slice *argv,
                    int argc)
 {
-    return (s->front->audits & class_of(cmd)) == 0 ||
-           note(s->front, s, s->user->name, cmd, argv, argc, true);
+    return (s->front->audits & class_of(cmd)) == 0 || note(s, cmd, argv, argc, true);
 }
 
-void audit_denied(const struct front *f, const struct session *s, const char *user,
-                  const struct command *cmd, const struct slice *argv, int argc)
+void audit_denied(const struct session *s, const struct command *cmd, const struct slice *argv,
+                  int argc)
 {
-    if ((f->audits & AUDIT_DENIED) != 0)
-        note(f, s, user, cmd, argv, argc, false);
+    if ((s->front->audits & AUDIT_DENIED) != 0)
+        note(s, cmd, argv, argc, false);
 }
 
 bool audit_login(const struct session *s, struct slice user, bool allowed)
@@ -147,7 +152,69 @@ bool audit_login(const struct session *s, struct slice user, bool allowed)
     BUFFER_AUTO struct buffer line = {0};
     if ((f->audits & AUDIT_AUTH) == 0)
         return true;
-    line_begin(f, s, user, &line);
+    line_begin(f, s->peer, user, &line);
     add_text(&line, "command", slice_str("auth"));
     return line_end(f, &line, allowed);
+}
+
+/* --- what a script calls --- */
+
+bool audit_has_data(const struct front *f)
+{
+    return (f->audits & (AUDIT_READ | AUDIT_WRITE)) != 0;
+}
+
+void audit_calls_clear(struct audit_calls *calls)
+{
+    buffer_clear(&calls->texts);
+    calls->count = 0;
+    calls->more = 0;
+}
+
+static bool note_called(const struct call *outer, struct slice fields, bool allowed)
+{
+    BUFFER_AUTO struct buffer line = {0};
+    line_begin(outer->front, outer->caller->peer, slice_str(outer->caller->user->name), &line);
+    buffer_append_str(&line, ",\"script\":true");
+    buffer_append_slice(&line, fields);
+    return line_end(outer->front, &line, allowed);
+}
+
+void audit_called(const struct call *outer, struct audit_calls *calls, const struct command *cmd,
+                  const struct slice *argv, int argc, bool allowed)
+{
+    BUFFER_AUTO struct buffer fields = {0};
+    if ((outer->front->audits & (allowed ? class_of(cmd) : AUDIT_DENIED)) == 0)
+        return;
+    bool full = calls->count == AUDIT_CALLS_MAX || calls->texts.len >= AUDIT_CALLS_BYTES;
+    if (full && allowed) {
+        calls->more++;
+        return;
+    }
+    add_command(&fields, outer->front, cmd, argv, argc);
+    if (full) { /* a refusal is not to hide behind what was allowed */
+        note_called(outer, buffer_slice(&fields), false);
+        return;
+    }
+    buffer_append_u8(&calls->texts, allowed);
+    buffer_append_u32(&calls->texts, (uint32_t)fields.len);
+    buffer_append_slice(&calls->texts, buffer_slice(&fields));
+    calls->count++;
+}
+
+bool audit_calls_write(const struct call *outer, const struct audit_calls *calls)
+{
+    BUFFER_AUTO struct buffer fields = {0};
+    for (size_t at = 0; at < calls->texts.len;) {
+        const uint8_t *head = calls->texts.data + at;
+        uint32_t len = bytes_get_u32(head + 1);
+        if (!note_called(outer, slice_make(head + 5, len), head[0] != 0))
+            return false;
+        at += 5 + len;
+    }
+    if (calls->more == 0)
+        return true;
+    add_text(&fields, "command", slice_str(outer->command->name));
+    buffer_printf(&fields, ",\"more_calls\":%llu", (unsigned long long)calls->more);
+    return note_called(outer, buffer_slice(&fields), true);
 }

@@ -34,7 +34,28 @@ void audit_front_init(struct front *f);
 /* If the log has commands like this. The number of arguments is right. false: refuse it. */
 bool audit_command(const struct session *s, const struct command *cmd, const struct slice *argv,
                    int argc);
-/* user: who asked, also where there is no session. */
-void audit_denied(const struct front *f, const struct session *s, const char *user,
-                  const struct command *cmd, const struct slice *argv, int argc);
+void audit_denied(const struct session *s, const struct command *cmd, const struct slice *argv,
+                  int argc);
 bool audit_login(const struct session *s, struct slice user, bool allowed); /* likewise */
+
+/* --- what a script calls --- */
+
+/* A script may run several times, so the lines of a run wait for its end. They are given at once,
+ * and have to fit the log's buffer: allowed calls beyond these limits are only counted. */
+#define AUDIT_CALLS_MAX   500
+#define AUDIT_CALLS_BYTES (64u << 10)
+
+struct audit_calls {     /* zeroed is empty */
+    struct buffer texts; /* for each: u8 allowed | u32 length | its fields */
+    unsigned count;
+    uint64_t more;
+};
+
+/* Whether the log has reads or writes. */
+bool audit_has_data(const struct front *f);
+void audit_calls_clear(struct audit_calls *calls);
+/* outer: the script, which has a caller. */
+void audit_called(const struct call *outer, struct audit_calls *calls, const struct command *cmd,
+                  const struct slice *argv, int argc, bool allowed);
+/* Before anything of the run takes effect. false: refuse it. */
+bool audit_calls_write(const struct call *outer, const struct audit_calls *calls);

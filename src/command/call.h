@@ -17,6 +17,7 @@
 #include "base/check.h"
 #include "base/slice.h"
 #include "base/status.h"
+#include "command/caller.h"
 #include "command/command.h"
 #include "command/notices.h"
 #include "node/node.h"
@@ -76,10 +77,10 @@ struct call {
     /* All from here on is 0 in most calls, and cleared in one go. */
     uint64_t held; /* other shards that it may use as its own, where it has no session */
     struct call_pending *pending; /* of a command that may end later, else NULL */
-    struct call_place *place;  /* in a replicated partition (machine.h); NULL: this node's rows */
-    const struct user *rights; /* of a script's user (permit.h); NULL: it may do everything */
-    void *state;               /* such a handler's own; free(3)d at the end */
-    uint64_t request;          /* WRAP_REQUEST: its number */
+    struct call_place *place;    /* in a replicated partition (machine.h); NULL: this node's rows */
+    const struct caller *caller; /* of a script; NULL: its calls are neither checked nor audited */
+    void *state;                 /* such a handler's own; free(3)d at the end */
+    uint64_t request;            /* WRAP_REQUEST: its number */
     enum call_wrap wrap;
 
     /* results */

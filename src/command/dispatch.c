@@ -423,7 +423,7 @@ static bool execute(struct session *s, struct request *q)
         node_loading(s->front->node)) {
         if (!may_run(s, &c, output_start, admit_command(s, q, &c), &over))
             return over;
-        c.rights = s->user->unrestricted ? NULL : s->user;
+        c.caller = s->unrestricted ? NULL : &s->caller;
     }
     if ((unlikely(!surely_fits(s, q)) && !admit_lengths(s, q, &c)) ||
         (unlikely(s->db >= NODE_DBS) && space_refused(s, &c))) {

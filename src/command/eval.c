@@ -41,6 +41,7 @@ void eval_free(struct eval *e)
     buffer_free(&e->keys);
     buffer_free(&e->reply);
     buffer_free(&e->log);
+    buffer_free(&e->audited.texts);
     notices_free(&e->notices);
     free(e);
 }
@@ -137,6 +138,7 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     context.read_only |= (flags & SCRIPT_NO_WRITES) != 0;
     uint64_t begin_ns = eval_host.now_ns(&context);
     buffer_clear(&e->log);
+    audit_calls_clear(&e->audited);
     notices_clear(&e->notices);
     e->notices.classes = c->notices != NULL ? c->notices->classes : 0;
     st = script_run(e->script, &run, &e->reply);
@@ -152,6 +154,11 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
         text = script_texts_add(&e->texts, sha1, run.text, false, eval_texts_max(c->front));
     if (text != NULL && !rows->missed) /* else it was cut short: what it takes is not known yet */
         ((struct script_text *)text)->took_ns = took_ns + 1;
+    bool counts = !rows->missed && rows->ids == NULL; /* else it runs again */
+    if (unlikely(c->caller != NULL) && counts && !audit_calls_write(c, &e->audited)) {
+        reply_error(c, AUDIT_REFUSED_TEXT);
+        return ST_DENIED;
+    }
     return st;
 }
 

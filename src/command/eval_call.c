@@ -210,8 +210,9 @@ static struct slice right_of(const struct call *outer, const struct command *cmd
 {
     int arg;
     bool fits = cmd->does != DO_none && command_arity_ok(cmd, call->argc);
-    bool may = outer->rights == NULL || (fits && rights_check(outer->rights, cmd, call->argv,
-                                                              call->argc, &arg) == RIGHTS_YES);
+    bool may = outer->caller == NULL || outer->caller->user->unrestricted ||
+               (fits &&
+                rights_check(outer->caller->user, cmd, call->argv, call->argc, &arg) == RIGHTS_YES);
     return slice_str(may ? ":1\r\n" : ":0\r\n");
 }
 
@@ -227,7 +228,7 @@ static int on_call(void *context, const struct script_call *call, struct slice *
         return 0;
     }
     if (why == NULL)
-        why = permit_called(outer, cmd, call->argv, call->argc);
+        why = permit_called(outer, &e->audited, cmd, call->argv, call->argc);
     eval_called_clear(e);
     if (overlay_bytes(run->rows->overlay) > ATOMIC_BYTES_MAX)
         return ST_NOSPACE;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/prng.h"
+#include "command/audit.h"
 #include "command/eval.h"
 #include "command/overlay_rows.h"
 #include "command/script_texts.h"
@@ -24,6 +25,7 @@ struct eval {
     struct prng guesses;
     struct buffer log;      /* held back until the script has ended, as are: */
     struct notices notices; /* events, and what it publishes */
+    struct audit_calls audited;
 };
 
 struct eval_run { /* the context of the interpreter's callbacks */

@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "command/audit.h"
-#include "command/pending.h"
 #include "command/pubsub.h"
 #include "command/rights.h"
 #include "node/config.h"
@@ -78,21 +77,22 @@ bool permit_command(struct session *s, const struct command *cmd, const struct s
     }
     note(s->front, s, s->user, s->multi != NULL ? DENIED_IN_MULTI : DENIED_PLAINLY, rights, cmd,
          argv, arg);
-    audit_denied(s->front, s, s->user->name, cmd, argv, argc);
+    audit_denied(s, cmd, argv, argc);
     return false;
 }
 
-const char *permit_called(const struct call *outer, const struct command *cmd,
-                          const struct slice *argv, int argc)
+const char *permit_called(const struct call *outer, struct audit_calls *calls,
+                          const struct command *cmd, const struct slice *argv, int argc)
 {
     int arg;
-    if (likely(outer->rights == NULL))
+    if (likely(outer->caller == NULL))
         return NULL;
-    enum rights rights = rights_check(outer->rights, cmd, argv, argc, &arg);
+    const struct user *u = outer->caller->user;
+    enum rights rights = rights_check(u, cmd, argv, argc, &arg);
+    audit_called(outer, calls, cmd, argv, argc, rights == RIGHTS_YES);
     if (rights == RIGHTS_YES)
         return NULL;
-    note(outer->front, outer->session, outer->rights, DENIED_IN_SCRIPT, rights, cmd, argv, arg);
-    audit_denied(outer->front, outer->session, outer->rights->name, cmd, argv, argc);
+    note(outer->front, outer->session, u, DENIED_IN_SCRIPT, rights, cmd, argv, arg);
     return rights == RIGHTS_NO_COMMAND
                ? "ERR The user executing the script can't run this command or subcommand"
            : rights == RIGHTS_NO_CHANNEL
@@ -119,6 +119,7 @@ bool permit_is_open(const struct front *f)
 static void be(struct session *s, const struct user *u, bool authenticated)
 {
     s->user = u;
+    s->caller = (struct caller){.user = u, .peer = s->peer};
     s->authenticated = authenticated;
     s->unrestricted = authenticated && u->unrestricted && !(s->front->audits & AUDIT_COMMANDS);
 }
@@ -158,8 +159,6 @@ static void follow(struct session *s, const struct users *users, struct session 
         s->user == rescuer ? rescuer : users_find(users, slice_str(s->user->name));
     bool stays = u != NULL;
     be(s, stays ? u : s->front->nobody, s->authenticated);
-    if (s->pending != NULL && s->pending->call.rights != NULL)
-        s->pending->call.rights = s->user;
     if (stays && subscriptions_allowed(s))
         return;
     if (s == self)

@@ -6,7 +6,7 @@
  *   a plain command          admit_command(); so is the one around another one (AT, RECEIPT, REQ)
  *   the one inside of these  inner_command()
  *   one queued by MULTI      admit_command(), and again at EXEC, also at REQ n EXEC
- *   what a script calls      on_call() in eval_call.c; the call has the user as `rights`
+ *   what a script calls      on_call() in eval_call.c; the call has the user in `caller`
  *   events of keys           when they are given to a subscriber (pubsub_deliver.c)
  *
  * A shard has its own snapshot of the users; what it is changed to counts from the next command on.
@@ -14,6 +14,7 @@
  * (audit.h). */
 #pragma once
 
+#include "command/audit.h"
 #include "command/denials.h"
 #include "command/session_state.h"
 #include "command/users.h"
@@ -23,9 +24,9 @@
 /* Whether the connection's user may run it; else that is noted, and `error` has the reply. */
 bool permit_command(struct session *s, const struct command *cmd, const struct slice *argv,
                     int argc, char error[PERMIT_TEXT_BYTES]);
-/* Of a script, whose call is `outer`. NULL: it may; else the error. */
-const char *permit_called(const struct call *outer, const struct command *cmd,
-                          const struct slice *argv, int argc);
+/* Of a script, whose call is `outer`. NULL: it may; else the error. Either is added to `calls`. */
+const char *permit_called(const struct call *outer, struct audit_calls *calls,
+                          const struct command *cmd, const struct slice *argv, int argc);
 
 /* --- who a connection is --- */
 

@@ -2,6 +2,7 @@
  * the connection (CMD_SESSION). Others use session.h. */
 #pragma once
 
+#include "command/caller.h"
 #include "command/front_state.h"
 #include "command/session.h"
 #include "command/shown_places.h"
@@ -125,6 +126,7 @@ struct session {
     bool subscribed;                     /* to something now */
     int fd;
     char peer[SESSION_ADDRESS_BYTES], local[SESSION_ADDRESS_BYTES];
+    struct caller caller; /* `user` and `peer`, for its scripts */
 };
 
 /* Whether the command at hand may use another shard as its own. */

@@ -320,7 +320,7 @@ static bool run_script(struct txn_overlay *o, const struct call_place *place,
         .front = o->front,
         .reply = &m->reply,
         .notices = place->notices,
-        .rights = o->rights,
+        .caller = o->caller,
     };
     struct script_rows rows = {
         .base = {.place = *place,

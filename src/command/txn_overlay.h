@@ -32,12 +32,12 @@ struct txn_overlay {
     struct buffer rows; /* struct txn_row *, by partition, then as they were named */
     struct map *by_name;
     struct buffer name;
-    struct notices notices;    /* of the last run: to be sent when the transaction has committed */
-    bool scripts;              /* there are some among the commands */
-    bool shared;               /* they are of several clients: some may be left for later turns */
-    bool late;                 /* so they have to: the last run took the time of its turn */
-    uint64_t seed;             /* of their random numbers */
-    const struct user *rights; /* what they may do; NULL: everything */
+    struct notices notices; /* of the last run: to be sent when the transaction has committed */
+    bool scripts;           /* there are some among the commands */
+    bool shared;            /* they are of several clients: some may be left for later turns */
+    bool late;              /* so they have to: the last run took the time of its turn */
+    uint64_t seed;          /* of their random numbers */
+    const struct caller *caller; /* theirs, as in struct call */
 };
 
 /* Opens the bytes and notes their keys. The bytes stay until the end. spaces: they were made, or

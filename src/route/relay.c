@@ -11,10 +11,12 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "command/audit.h"
 #include "command/cluster_call.h"
 #include "command/dispatch.h"
 #include "command/eval.h"
 #include "command/multi.h"
+#include "command/user.h"
 #include "group/groups.h"
 #include "ring/slot.h"
 #include "route/backup.h"
@@ -365,7 +367,7 @@ enum verdict relay_txn_gathered(struct session *s, struct call *c, struct relay 
         reply_error(c, "ERR '%s' can't be carried out over several partitions", c->command->name);
         return VERDICT_DONE;
     }
-    txn_set_rights(y->txn, c->rights);
+    txn_set_caller(y->txn, c->caller);
     relay_answer_add(y, RELAY_TXN)->exec = c->command->does == DO_exec;
     y->gather.full = true;
     return relay_gathered(y, c);
@@ -474,7 +476,8 @@ enum verdict relay_script(struct session *s, struct call *c)
     if (!relay_may_ask(s, c) || !relay_quorum_admits(s, c, UINT64_C(1) << c->db) ||
         !relay_fits(s, c))
         return VERDICT_DONE;
-    bool asked = c->rights != NULL; /* about each call, here: other nodes know no users */
+    /* Each call is checked, or audited, here: other nodes know no users. */
+    bool asked = c->caller != NULL && (!c->caller->user->unrestricted || audit_has_data(s->front));
     if (asked || s->request_number != 0 || !shared_fits(s->front->reach, c))
         return gather_txn(s, c); /* it runs here */
     if (text.len <= SCRIPT_SENT_BYTES_MAX &&

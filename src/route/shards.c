@@ -65,8 +65,8 @@ struct shards {
     unsigned db;
     uint32_t space; /* as the session's */
     uint64_t client_id;
-    const struct user *rights; /* the session's; scripts ask */
-    unsigned left;             /* parts under way */
+    struct caller *caller; /* a copy of the session's, for scripts */
+    unsigned left;         /* parts under way */
     struct part *parts[NODE_SHARDS_MAX];
 };
 
@@ -106,7 +106,7 @@ static struct shards *shards_of(struct session *s, const struct call *c)
     w->db = s->db;
     w->space = s->space;
     w->client_id = s->id;
-    w->rights = user_ref(c->rights);
+    w->caller = caller_copy(c->caller);
     gather_begin(&w->gather, &shards_ops, s);
     return w;
 }
@@ -276,7 +276,7 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
         .held = part->holding ? part->hold.mask : 0,
         .cold = &part->cold,
         .notices = f->shard->notices,
-        .rights = w->rights,
+        .caller = w->caller,
     };
     int first;
     f->key_count = 0;
@@ -473,7 +473,7 @@ static void shards_end(struct gather *g)
         free(part);
     }
     buffer_free(&g->commands);
-    user_unref(w->rights);
+    caller_free(w->caller);
     free(w);
 }
 

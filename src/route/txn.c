@@ -35,7 +35,7 @@ static void destroy(struct txn *t)
     list_remove(&t->link);
     route_free(t->route);
     txn_overlay_free(&t->overlay);
-    user_unref(t->rights);
+    caller_free(t->caller);
     buffer_free(&t->bytes);
     buffer_free(&t->result);
     buffer_free(&t->parts);
@@ -457,7 +457,7 @@ static bool renew(struct txn *t)
     txn_overlay_free(&t->overlay);
     bool opened =
         txn_overlay_open(&t->overlay, t->front, r->machine, &r->spaces, buffer_slice(&t->bytes));
-    t->overlay.rights = t->rights;
+    t->overlay.caller = t->caller;
     t->overlay.shared = t->shared;
     return opened;
 }
@@ -574,9 +574,9 @@ void txn_set_shared(struct txn *t)
     t->shared = t->overlay.shared = true;
 }
 
-void txn_set_rights(struct txn *t, const struct user *user)
+void txn_set_caller(struct txn *t, const struct caller *caller)
 {
-    t->rights = t->overlay.rights = user_ref(user);
+    t->overlay.caller = t->caller = caller_copy(caller);
 }
 
 bool txn_apart(const struct txn *t)

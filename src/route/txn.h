@@ -31,6 +31,7 @@
 
 struct front;
 struct reach;
+struct caller;
 struct txn;
 struct user;
 
@@ -51,8 +52,8 @@ void txn_free(struct txn *t);
 /* Its commands are scripts that have nothing to do with one another. Rather than begin anew often
  * because of one of them, it fails, and txn_apart() says so: nothing was carried out. */
 void txn_set_shared(struct txn *t);
-/* What its scripts may do. NULL: everything. */
-void txn_set_rights(struct txn *t, const struct user *user);
+/* Of its scripts, as in struct call; it is copied. */
+void txn_set_caller(struct txn *t, const struct caller *caller);
 bool txn_apart(const struct txn *t);
 void txn_free_all(struct reach *r);
 /* Of keys and values in one partition: more is not sent, lest links are held up. */

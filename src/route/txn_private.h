@@ -23,7 +23,7 @@ struct txn {
     struct front *front;
     struct buffer bytes, result, parts; /* parts: struct txn_part */
     struct txn_overlay overlay;
-    const struct user *rights; /* of scripts */
+    struct caller *caller; /* of scripts */
     struct machine_txn id;
     uint64_t time; /* a stamp: the commands' */
     uint64_t late; /* a stamp: of a partition for which one of this node's clock was too old */
