@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/bytes.h"
 #include "base/hash.h"
 #include "cluster/cluster_numbers.h"
 #include "command/audit.h"
@@ -15,6 +16,10 @@
 #define ID_BYTES 32 /* hexadecimal: when it was begun, and chance */
 /* Of the chance: begun on a node that stands alone. */
 #define SALT_ALONE (UINT64_C(1) << 63)
+/* Its lowest bits are a hash of the rest of the id and of the user who began it. So each node can
+ * tell whose a session is, and partitions store nothing about users. The hash needs no secret: an
+ * id with other bits names another session. */
+#define SALT_OWNER ((UINT64_C(1) << 20) - 1)
 
 /* --- the command inside --- */
 
@@ -129,6 +134,17 @@ static bool id_half(struct slice text, uint64_t *ret_value)
     return true;
 }
 
+/* The session's salt as it is if the connection's user has begun it. */
+static uint64_t salt_owned(const struct session *s)
+{
+    uint64_t chance = s->request_salt & ~SALT_OWNER;
+    uint8_t id[16];
+    bytes_put_u64(id, s->request_born_ms);
+    bytes_put_u64(id + 8, chance);
+    uint32_t seed = (uint32_t)hash_murmur3(0, id, sizeof(id));
+    return chance | (hash_murmur3(seed, s->user->name, strlen(s->user->name)) & SALT_OWNER);
+}
+
 static void id_reply(const struct session *s, struct call *c)
 {
     char text[ID_BYTES + 1];
@@ -162,6 +178,7 @@ bool inner_session(struct session *s, struct call *c, bool alone)
         s->request_born_ms = s->shard->now_ms;
         s->request_salt = env->ops->random(env) & ~SALT_ALONE;
         s->request_salt |= alone ? SALT_ALONE : 0;
+        s->request_salt = salt_owned(s);
         id_reply(s, c);
     } else if (c->argc <= 3 && call_arg_is(c, 1, "TOKEN")) {
         return false;
@@ -206,6 +223,13 @@ bool inner_request(struct session *s, struct call *c, bool alone, uint64_t *ret_
                     "carried out now; whether it was before is not known any more",
                     alone ? "in a cluster, and this node stands alone"
                           : "when this node stood alone");
+        return false;
+    }
+    /* A kept answer may have what this user may not read. */
+    if (unlikely(!s->user->unrestricted) && s->request_salt != salt_owned(s)) {
+        permit_note_refused(s, c->command, c->argv, c->argc);
+        multi_discard(s);
+        reply_error(c, "NOPERM the session was begun by another user: say SESSION NEW after AUTH");
         return false;
     }
     char error[PERMIT_TEXT_BYTES];

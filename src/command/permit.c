@@ -81,6 +81,14 @@ bool permit_command(struct session *s, const struct command *cmd, const struct s
     return false;
 }
 
+void permit_note_refused(struct session *s, const struct command *cmd, const struct slice *argv,
+                         int argc)
+{
+    note(s->front, s, s->user, s->multi != NULL ? DENIED_IN_MULTI : DENIED_PLAINLY,
+         RIGHTS_NO_COMMAND, cmd, argv, 0);
+    audit_denied(s, cmd, argv, argc);
+}
+
 const char *permit_called(const struct call *outer, struct audit_calls *calls,
                           const struct command *cmd, const struct slice *argv, int argc)
 {

@@ -24,6 +24,9 @@
 /* Whether the connection's user may run it; else that is noted, and `error` has the reply. */
 bool permit_command(struct session *s, const struct command *cmd, const struct slice *argv,
                     int argc, char error[PERMIT_TEXT_BYTES]);
+/* Notes a refusal for a reason that is not in the user's rules. */
+void permit_note_refused(struct session *s, const struct command *cmd, const struct slice *argv,
+                         int argc);
 /* Of a script, whose call is `outer`. NULL: it may; else the error. Either is added to `calls`. */
 const char *permit_called(const struct call *outer, struct audit_calls *calls,
                           const struct command *cmd, const struct slice *argv, int argc);
