@@ -81,22 +81,29 @@ static void add_keys(struct buffer *line, const struct command *cmd, const struc
                      int argc, int how)
 {
     unsigned n = 0;
-    int last = command_last_key(cmd, argv, argc);
+    int last = command_keys_sure(cmd, argc) ? command_last_key(cmd, argv, argc) : 0;
     for (int i = cmd->first; i > 0 && i <= last && how != AUDIT_KEYS_NO; i += cmd->step)
         add_name(line, n++, "keys", argv[i], how == AUDIT_KEYS_HASH);
     if (n > 0)
         buffer_append_u8(line, ']');
 }
 
+static struct slice user_shown(const struct front *f, struct slice name, bool may_be_new)
+{
+    bool shown = users_find(f->users, name) != NULL ||
+                 (may_be_new && user_name_ok(name) && !user_name_secret(name));
+    return shown ? name : slice_str(USERS_UNKNOWN);
+}
+
 /* Names of users and settings, which say what an administrator has changed. */
-static void add_names(struct buffer *line, const struct command *cmd, const struct slice *argv,
-                      int argc)
+static void add_names(struct buffer *line, const struct front *f, const struct command *cmd,
+                      const struct slice *argv, int argc)
 {
     unsigned n = 0;
     if (cmd->does == DO_acl_setuser)
-        add_name(line, n++, "users", argv[2], false);
+        add_name(line, n++, "users", user_shown(f, argv[2], true), false);
     for (int i = 2; cmd->does == DO_acl_deluser && i < argc; i++)
-        add_name(line, n++, "users", argv[i], false);
+        add_name(line, n++, "users", user_shown(f, argv[i], false), false);
     for (int i = 2; cmd->does == DO_config_set && i < argc; i += 2)
         if (config_find(argv[i]) >= 0) /* else it may be anything */
             add_name(line, n++, "settings", argv[i], false);
@@ -109,7 +116,7 @@ static void add_command(struct buffer *line, const struct front *f, const struct
 {
     add_text(line, "command", slice_str(cmd->name));
     add_keys(line, cmd, argv, argc, f->settings->audit_log_keys);
-    add_names(line, cmd, argv, argc);
+    add_names(line, f, cmd, argv, argc);
 }
 
 static bool note(const struct session *s, const struct command *cmd, const struct slice *argv,

@@ -44,9 +44,8 @@ static void refuse(struct call *c, struct slice user)
         .object = c->argv[0],
     };
     denials_add(c->front, c->session, &what);
-    /* What stands where the name belongs may be a password. */
     bool known = users_find(c->front->users, user) != NULL;
-    audit_login(c->session, known ? user : slice_str("(unknown)"), false);
+    audit_login(c->session, known ? user : slice_str(USERS_UNKNOWN), false);
     reply_error(c, "WRONGPASS invalid username-password pair or user is disabled.");
 }
 

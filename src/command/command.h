@@ -139,4 +139,11 @@ static inline int command_last_key(const struct command *cmd, const struct slice
     return last < argc ? last : argc - 1;
 }
 
+/* false: a value lacks its key, or a key its value, as in MSET a b c. What stands in the place of a
+ * key may then be a value, and is not to be logged. */
+static inline bool command_keys_sure(const struct command *cmd, int argc)
+{
+    return cmd->step <= 1 || (argc - cmd->first) % cmd->step == 0;
+}
+
 const char *command_group_name(enum command_group group);

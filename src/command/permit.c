@@ -11,16 +11,18 @@
 
 static void note(struct front *f, const struct session *s, const struct user *u,
                  enum denial_where where, enum rights rights, const struct command *cmd,
-                 const struct slice *argv, int arg)
+                 const struct slice *argv, int argc, int arg)
 {
+    bool named = rights == RIGHTS_NO_KEY || rights == RIGHTS_NO_CHANNEL;
     const struct denial_what what = {
         .reason = rights == RIGHTS_NO_COMMAND   ? DENIED_COMMAND
                   : rights == RIGHTS_NO_CHANNEL ? DENIED_CHANNEL
                                                 : DENIED_KEY,
         .where = where,
         .user = slice_str(u->name),
-        .object = rights == RIGHTS_NO_KEY || rights == RIGHTS_NO_CHANNEL ? argv[arg]
-                                                                         : slice_str(cmd->name),
+        .object = !named                         ? slice_str(cmd->name)
+                  : command_keys_sure(cmd, argc) ? argv[arg]
+                                                 : slice_str("(redacted)"),
     };
     denials_add(f, s, &what);
 }
@@ -76,7 +78,7 @@ bool permit_command(struct session *s, const struct command *cmd, const struct s
         break;
     }
     note(s->front, s, s->user, s->multi != NULL ? DENIED_IN_MULTI : DENIED_PLAINLY, rights, cmd,
-         argv, arg);
+         argv, argc, arg);
     audit_denied(s, cmd, argv, argc);
     return false;
 }
@@ -85,7 +87,7 @@ void permit_note_refused(struct session *s, const struct command *cmd, const str
                          int argc)
 {
     note(s->front, s, s->user, s->multi != NULL ? DENIED_IN_MULTI : DENIED_PLAINLY,
-         RIGHTS_NO_COMMAND, cmd, argv, 0);
+         RIGHTS_NO_COMMAND, cmd, argv, argc, 0);
     audit_denied(s, cmd, argv, argc);
 }
 
@@ -100,7 +102,7 @@ const char *permit_called(const struct call *outer, struct audit_calls *calls,
     audit_called(outer, calls, cmd, argv, argc, rights == RIGHTS_YES);
     if (rights == RIGHTS_YES)
         return NULL;
-    note(outer->front, outer->session, u, DENIED_IN_SCRIPT, rights, cmd, argv, arg);
+    note(outer->front, outer->session, u, DENIED_IN_SCRIPT, rights, cmd, argv, argc, arg);
     return rights == RIGHTS_NO_COMMAND
                ? "ERR The user executing the script can't run this command or subcommand"
            : rights == RIGHTS_NO_CHANNEL

@@ -597,3 +597,9 @@ bool user_name_ok(struct slice name)
             return false;
     return name.len > 0 && name.len <= USER_NAME_BYTES_MAX;
 }
+
+bool user_name_secret(struct slice name)
+{
+    return name.len > 0 && (memchr(name.data, '>', name.len) != NULL || name.data[0] == '<' ||
+                            name.data[0] == '#' || name.data[0] == '!');
+}

@@ -61,6 +61,8 @@ void user_unref(const struct user *u); /* NULL is allowed */
 
 /* No spaces or control characters, not empty, not too long. */
 bool user_name_ok(struct slice name);
+/* It may be a rule with a password or a hash, in the place of a name: no new user gets it. */
+bool user_name_secret(struct slice name);
 /* ST_INVALID: `error` has the sentence for the client, and the user is half changed. */
 int user_set(struct user *u, const struct slice *words, int count, char error[USER_ERROR_BYTES]);
 

@@ -13,6 +13,9 @@
 #define USERS_BYTES_MAX (UINT64_C(4) << 20) /* of names and rules */
 #define USERS_DEFAULT   "default"
 
+/* What logs say for a name that no user has: it may be a password in the wrong place. */
+#define USERS_UNKNOWN "(unknown)"
+
 struct users {
     uint32_t refs; /* atomic */
     unsigned count;

@@ -280,6 +280,9 @@ static bool name_allowed(struct call *c)
         reply_error(c, "ERR the name of a user has 1 to %u bytes", USER_NAME_BYTES_MAX);
     else if (!user_name_ok(name))
         reply_error(c, "ERR Usernames can't contain spaces or null characters");
+    else if (user_name_secret(name) && users_find(c->front->users, name) == NULL)
+        reply_error(c, "ERR the name of the user comes first, then the rules: a name has no '>', "
+                       "and does not begin with '<', '#' or '!'");
     else
         return true;
     return false;

@@ -99,6 +99,8 @@ static enum login look(struct http_login *l, const struct users *users, struct s
         char address[PEER_ADDRESS_TEXT_BYTES];
         login_pause_begin(&l->pause, &reader->address, server_mono_us());
         peer_address_host(&reader->address, address);
+        if (users_find(users, name) == NULL)
+            name = slice_str(USERS_UNKNOWN);
         log_event(LOG_WARNING, "http_login_failed", "user=%.*s address=%s", (int)name.len,
                   (const char *)name.data, address);
         return LOGIN_NONE;
