@@ -146,4 +146,11 @@ static inline bool command_keys_sure(const struct command *cmd, int argc)
     return cmd->step <= 1 || (argc - cmd->first) % cmd->step == 0;
 }
 
+/* Its time may have a commit in it: it counts as a write wherever latency is shown. */
+static inline bool command_may_commit(const struct command *cmd)
+{
+    return (cmd->flags & CMD_WRITE) != 0 || cmd->does == DO_exec ||
+           (cmd->flags & (CMD_SCRIPT | CMD_READONLY)) == CMD_SCRIPT;
+}
+
 const char *command_group_name(enum command_group group);

@@ -72,11 +72,11 @@ void figures_add(const struct front *front, struct figures *f)
 void figures_add_took(const struct front *front, struct histogram took_ns[FIGURES_CLASSES])
 {
     for (unsigned id = 0; id < command_table_len; id++) {
-        uint32_t flags = command_table[id].flags;
+        const struct command *cmd = &command_table[id];
         if (front->stats[id].spread_ns != NULL)
-            histogram_merge(&took_ns[flags & CMD_WRITE      ? FIGURES_WRITES
-                                     : flags & CMD_READONLY ? FIGURES_READS
-                                                            : FIGURES_OTHERS],
+            histogram_merge(&took_ns[command_may_commit(cmd)     ? FIGURES_WRITES
+                                     : cmd->flags & CMD_READONLY ? FIGURES_READS
+                                                                 : FIGURES_OTHERS],
                             front->stats[id].spread_ns);
     }
 }

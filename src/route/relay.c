@@ -517,13 +517,6 @@ static enum verdict relay_take(struct session *s, struct call *c)
 
 /* --- sent, and back --- */
 
-/* Its time has a commit in it: not so with commands that only read. NULL: an unknown one. */
-static bool may_commit(const struct command *command)
-{
-    return command != NULL && ((command->flags & CMD_WRITE) != 0 || command->does == DO_exec ||
-                               (command->flags & (CMD_SCRIPT | CMD_READONLY)) == CMD_SCRIPT);
-}
-
 static void answered(struct relay *y)
 {
     struct gather *g = &y->gather;
@@ -531,7 +524,7 @@ static void answered(struct relay *y)
     const struct gather_command *commands = (const struct gather_command *)g->commands.data;
     uint64_t count = g->commands.len / sizeof(*commands), writes = 0;
     for (uint64_t i = 0; i < count; i++)
-        writes += may_commit(commands[i].command);
+        writes += commands[i].command != NULL && command_may_commit(commands[i].command);
     struct recent *recent = g->front->reach->recent;
     if (count > writes)
         recent_add(&recent[RECENT_READS], now_us, now_us - y->begin_us, count - writes);
