@@ -95,7 +95,7 @@ static struct slice user_shown(const struct front *f, struct slice name, bool ma
     return shown ? name : slice_str(USERS_UNKNOWN);
 }
 
-/* Names of users and settings, which say what an administrator has changed. */
+/* Names of users, keyspaces and settings, which say what an administrator has changed. */
 static void add_names(struct buffer *line, const struct front *f, const struct command *cmd,
                       const struct slice *argv, int argc)
 {
@@ -107,6 +107,9 @@ static void add_names(struct buffer *line, const struct front *f, const struct c
     for (int i = 2; cmd->does == DO_config_set && i < argc; i += 2)
         if (config_find(argv[i]) >= 0) /* else it may be anything */
             add_name(line, n++, "settings", argv[i], false);
+    if (cmd->does == DO_keyspace_create || cmd->does == DO_keyspace_alter ||
+        cmd->does == DO_keyspace_drop)
+        add_name(line, n++, "keyspaces", argv[2], false);
     if (n > 0)
         buffer_append_u8(line, ']');
 }

@@ -5,9 +5,9 @@
  *    "command":"set","keys":["app:1"],"result":"denied"}
  *
  * A command is noted when it is let in, or refused, before it is done. What it says never has a
- * value or a password: of its arguments only keys, and names of users and settings are written,
- * which the table of commands and the code here know; so an unknown command would show its name
- * only.
+ * value or a password: of its arguments only keys, and names of users, keyspaces and settings are
+ * written, which the table of commands and the code here know; so an unknown command would show its
+ * name only.
  *
  * While commands are noted, no session is `unrestricted`: so the log costs nothing when it is off.
  */

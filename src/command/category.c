@@ -29,12 +29,29 @@ static bool named_in(const char *name, const char *const *names, size_t count)
     return false;
 }
 
+/* Torc's own verbs are where the commands of Redis are that do the same: else a rule that takes a
+ * category away would leave a way around it. */
+static uint32_t of_plain(const struct command *cmd)
+{
+    switch (cmd->does) {
+    case DO_del:
+    case DO_list: /* KEYS */
+        return 1u << CATEGORY_KEYSPACE;
+    case DO_range: /* SCAN and GET */
+    case DO_prefix:
+        return 1u << CATEGORY_KEYSPACE | 1u << CATEGORY_STRING;
+    default:
+        return 1u << CATEGORY_STRING;
+    }
+}
+
 static uint32_t of_group(const struct command *cmd, bool container)
 {
     switch ((enum command_group)cmd->group) {
     case GROUP_STRING:
-    case GROUP_PLAIN:
         return 1u << CATEGORY_STRING;
+    case GROUP_PLAIN:
+        return of_plain(cmd);
     case GROUP_BITMAP:
         return 1u << CATEGORY_BITMAP;
     case GROUP_GENERIC:
