@@ -8,8 +8,8 @@
  * END     has sent all, and drops what still comes until the reader closes, for up to HTTP_END_MS:
  *         a close with unread bytes would take the answer back
  *
- * One request a connection. HTTP_READERS_MAX are served at a time. As many more are told so (503);
- * beyond that the oldest connection that is not being answered gives way to the new one. */
+ * One request a connection. HTTP_READERS_MAX are in ANSWER at a time; further requests get 503. Of
+ * twice as many connections the oldest one that is not being answered gives way to the new one. */
 #pragma once
 
 #include <stdbool.h>
