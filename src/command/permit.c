@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "command/audit.h"
-#include "command/pending.h"
 #include "command/pubsub.h"
 #include "command/rights.h"
 #include "node/config.h"
@@ -12,16 +11,18 @@
 
 static void note(struct front *f, const struct session *s, const struct user *u,
                  enum denial_where where, enum rights rights, const struct command *cmd,
-                 const struct slice *argv, int arg)
+                 const struct slice *argv, int argc, int arg)
 {
+    bool named = rights == RIGHTS_NO_KEY || rights == RIGHTS_NO_CHANNEL;
     const struct denial_what what = {
         .reason = rights == RIGHTS_NO_COMMAND   ? DENIED_COMMAND
                   : rights == RIGHTS_NO_CHANNEL ? DENIED_CHANNEL
                                                 : DENIED_KEY,
         .where = where,
         .user = slice_str(u->name),
-        .object = rights == RIGHTS_NO_KEY || rights == RIGHTS_NO_CHANNEL ? argv[arg]
-                                                                         : slice_str(cmd->name),
+        .object = !named                         ? slice_str(cmd->name)
+                  : command_keys_sure(cmd, argc) ? argv[arg]
+                                                 : slice_str("(redacted)"),
     };
     denials_add(f, s, &what);
 }
@@ -77,22 +78,31 @@ bool permit_command(struct session *s, const struct command *cmd, const struct s
         break;
     }
     note(s->front, s, s->user, s->multi != NULL ? DENIED_IN_MULTI : DENIED_PLAINLY, rights, cmd,
-         argv, arg);
-    audit_denied(s->front, s, s->user->name, cmd, argv, argc);
+         argv, argc, arg);
+    audit_denied(s, cmd, argv, argc);
     return false;
 }
 
-const char *permit_called(const struct call *outer, const struct command *cmd,
-                          const struct slice *argv, int argc)
+void permit_note_refused(struct session *s, const struct command *cmd, const struct slice *argv,
+                         int argc)
+{
+    note(s->front, s, s->user, s->multi != NULL ? DENIED_IN_MULTI : DENIED_PLAINLY,
+         RIGHTS_NO_COMMAND, cmd, argv, argc, 0);
+    audit_denied(s, cmd, argv, argc);
+}
+
+const char *permit_called(const struct call *outer, struct audit_calls *calls,
+                          const struct command *cmd, const struct slice *argv, int argc)
 {
     int arg;
-    if (likely(outer->rights == NULL))
+    if (likely(outer->caller == NULL))
         return NULL;
-    enum rights rights = rights_check(outer->rights, cmd, argv, argc, &arg);
+    const struct user *u = outer->caller->user;
+    enum rights rights = rights_check(u, cmd, argv, argc, &arg);
+    audit_called(outer, calls, cmd, argv, argc, rights == RIGHTS_YES);
     if (rights == RIGHTS_YES)
         return NULL;
-    note(outer->front, outer->session, outer->rights, DENIED_IN_SCRIPT, rights, cmd, argv, arg);
-    audit_denied(outer->front, outer->session, outer->rights->name, cmd, argv, argc);
+    note(outer->front, outer->session, u, DENIED_IN_SCRIPT, rights, cmd, argv, argc, arg);
     return rights == RIGHTS_NO_COMMAND
                ? "ERR The user executing the script can't run this command or subcommand"
            : rights == RIGHTS_NO_CHANNEL
@@ -119,6 +129,7 @@ bool permit_is_open(const struct front *f)
 static void be(struct session *s, const struct user *u, bool authenticated)
 {
     s->user = u;
+    s->caller = (struct caller){.user = u, .peer = s->peer};
     s->authenticated = authenticated;
     s->unrestricted = authenticated && u->unrestricted && !(s->front->audits & AUDIT_COMMANDS);
 }
@@ -158,8 +169,6 @@ static void follow(struct session *s, const struct users *users, struct session 
         s->user == rescuer ? rescuer : users_find(users, slice_str(s->user->name));
     bool stays = u != NULL;
     be(s, stays ? u : s->front->nobody, s->authenticated);
-    if (s->pending != NULL && s->pending->call.rights != NULL)
-        s->pending->call.rights = s->user;
     if (stays && subscriptions_allowed(s))
         return;
     if (s == self)
