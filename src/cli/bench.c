@@ -96,7 +96,7 @@ static int open_all(struct bench *b, unsigned clients, struct load_socket *socke
     unsigned wanted = clients * f->servers;
     int st = 0;
     for (unsigned i = 0; i < f->servers; i++)
-        away[i] = !bench_servers_owns(f, i);
+        away[i] = !load_owns(f, i);
     for (unsigned i = 0; i < wanted; i++)
         sockets[i] = (struct load_socket){.fd = -1};
     for (unsigned i = 0; i < wanted; i++) {

@@ -14,12 +14,14 @@
 #define ASK_MS     250   /* for the owners of slots, */
 #define ASK_FOR_MS 10000 /* also so long after all are connected: leaderships come back late */
 #define OPEN_MS    1000  /* for a connection */
+#define SILENT_MS  200   /* a server counts as silent for so long after a thread saw it so */
 
 struct bench_renew {
     struct client client;
     struct load_field *field;
     struct load_thread **threads;
     unsigned count;
+    unsigned informant;         /* the server that is asked for the owners */
     uint64_t lost_ms, asked_ms; /* 0: never */
     _Atomic bool stop;
     pthread_t id;
@@ -42,13 +44,22 @@ static bool renew_server(struct bench_renew *r, unsigned server)
     return lost;
 }
 
+static bool is_silent(const struct load_field *f, unsigned server)
+{
+    uint64_t seen_ns = atomic_load(&f->silent_ns[server]);
+    return seen_ns > 0 && load_now_ns() - seen_ns < SILENT_MS * UINT64_C(1000000);
+}
+
+/* Begins with the server that answered last: one that stands still costs OPEN_MS. */
 static void ask_owners(struct bench_renew *r)
 {
     struct failure ignored;
-    unsigned at = 0;
-    while (at < r->field->servers && !atomic_load(&r->stop) &&
-           bench_servers_look(&r->client, r->field, at, &ignored) < 0)
-        at++;
+    for (unsigned i = 0; i < r->field->servers && !atomic_load(&r->stop); i++) {
+        if (!is_silent(r->field, r->informant) &&
+            bench_servers_look(&r->client, r->field, r->informant, &ignored) == 0)
+            return;
+        r->informant = (r->informant + 1) % r->field->servers;
+    }
 }
 
 static void *run(void *arg)
@@ -56,7 +67,8 @@ static void *run(void *arg)
     struct bench_renew *r = arg;
     while (!atomic_load(&r->stop)) {
         for (unsigned server = 0; server < r->field->servers; server++)
-            if (bench_servers_owns(r->field, server) && renew_server(r, server))
+            if (load_owns(r->field, server) &&
+                (is_silent(r->field, server) || renew_server(r, server)))
                 r->lost_ms = now_ms();
         uint64_t now = now_ms();
         if (r->field->servers > 1 && r->lost_ms > 0 && now < r->lost_ms + ASK_FOR_MS &&

@@ -109,14 +109,6 @@ int bench_servers_look(const struct client *client, struct load_field *f, unsign
     return 0;
 }
 
-bool bench_servers_owns(const struct load_field *f, unsigned server)
-{
-    for (unsigned slot = 0; slot < HASH_SLOTS; slot++)
-        if (atomic_load_explicit(&f->owners[slot], memory_order_relaxed) == server)
-            return true;
-    return false;
-}
-
 struct client bench_servers_client(const struct client *like, const struct load_field *f,
                                    unsigned server)
 {

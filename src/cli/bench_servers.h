@@ -11,7 +11,6 @@ int bench_servers_find(struct client *client, struct load_field *field, struct f
 /* Asks server `at` who owns the slots by now. Servers that were not found at first stay unknown. */
 int bench_servers_look(const struct client *client, struct load_field *field, unsigned at,
                        struct failure *failure);
-bool bench_servers_owns(const struct load_field *field, unsigned server);
 
 /* For the server; not connected yet. `client` is how to log in. */
 struct client bench_servers_client(const struct client *client, const struct load_field *field,

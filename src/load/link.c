@@ -9,7 +9,9 @@
 #include "base/status.h"
 #include "load/load_private.h"
 
-#define MOVES_MAX 8 /* of a request, from one owner to the next */
+#define MOVES_MAX 8          /* of a request, from one owner to the next */
+#define SILENT_NS 100000000  /* without a byte from a server that owes answers */
+#define GONE_NS   1000000000 /* silent for so long, and without slots: its connections are lost */
 
 /* --- requests --- */
 
@@ -21,19 +23,54 @@ static void send_later(struct load_thread *t, struct link *link, const struct pe
     link->dirty = true;
 }
 
-void link_ask(struct load_thread *t, uint32_t client, const struct pending *p)
+static unsigned owner_of(const struct load_thread *t, const struct pending *p)
 {
-    char key[REQUEST_KEY_BYTES];
-    request_key(&p->request, key);
-    unsigned server = t->field->servers == 1
-                          ? 0
-                          : atomic_load_explicit(&t->field->owners[crc16_slot(key, sizeof(key))],
-                                                 memory_order_relaxed);
+    return atomic_load_explicit(&t->field->owners[p->slot], memory_order_relaxed);
+}
+
+/* Its client is free for another request. */
+static void set_aside(struct load_thread *t, uint32_t client, struct pending *p)
+{
+    if (p->aside)
+        return;
+    p->aside = true;
+    t->aside++;
+    load_put_ready(t, client);
+}
+
+void link_ask(struct load_thread *t, uint32_t client, struct pending *p)
+{
+    unsigned server = 0;
+    if (t->field->servers > 1) {
+        char key[REQUEST_KEY_BYTES];
+        request_key(&p->request, key);
+        p->slot = (uint16_t)crc16_slot(key, sizeof(key));
+        server = owner_of(t, p);
+    }
+    if (p->aside || t->servers[server].away) {
+        set_aside(t, client, p);
+        buffer_append(&t->parked, p, sizeof(*p));
+        return;
+    }
     struct link *link = &t->links[client * t->field->servers + server];
     CHECK(link->asked - link->answered < t->plan.underway);
+    if (link->asked == link->answered)
+        link->owes_ns = t->turn_ns;
     link->ring[link->asked++ % t->plan.underway] = *p;
     if (link->state == LINK_UP)
         send_later(t, link, p);
+}
+
+void link_ask_parked(struct load_thread *t)
+{
+    while (t->again_taken < t->again.len && t->ready_out < t->ready_in) {
+        struct pending p;
+        memcpy(&p, t->again.data + t->again_taken, sizeof(p));
+        t->again_taken += sizeof(p);
+        p.aside = false;
+        t->aside--;
+        link_ask(t, t->ready[t->ready_out++ % load_slots(t)], &p);
+    }
 }
 
 /* --- answers --- */
@@ -65,7 +102,10 @@ static void end_request(struct load_thread *t, uint32_t client, const struct pen
     if (t->tally.error[0] == '\0')
         snprintf(t->tally.error, sizeof(t->tally.error), "%s", error);
     histogram_add(&t->tally.latency_ns[p->op], now_ns - p->due_ns);
-    load_put_ready(t, client);
+    if (p->aside)
+        t->aside--;
+    else
+        load_put_ready(t, client);
 }
 
 static void answered(struct load_thread *t, struct link *link, uint64_t now_ns)
@@ -96,11 +136,16 @@ static void watch(struct load_thread *t, struct link *link, int how)
     CHECK(epoll_ctl(t->epoll, how, link->socket.fd, &event) == 0);
 }
 
+static unsigned server_of(const struct load_thread *t, const struct link *link)
+{
+    return (unsigned)(link - t->links) % t->field->servers;
+}
+
 /* The server's name and what it does. */
-static void tell(const struct load_thread *t, const struct link *link, const char *what,
+static void tell(const struct load_thread *t, unsigned server, const char *what,
                  char ret_error[REPLY_ERROR_BYTES + 1])
 {
-    const char *name = t->field->names[(unsigned)(link - t->links) % t->field->servers];
+    const char *name = t->field->names[server];
     snprintf(ret_error, REPLY_ERROR_BYTES + 1, "%.*s %s", REPLY_ERROR_BYTES / 2, name, what);
 }
 
@@ -108,7 +153,7 @@ static void lose(struct load_thread *t, struct link *link, const char *how)
 {
     char error[REPLY_ERROR_BYTES + 1];
     uint64_t now_ns = load_now_ns();
-    tell(t, link, how, error);
+    tell(t, server_of(t, link), how, error);
     load_socket_close(&link->socket);
     link->socket = (struct load_socket){.fd = -1};
     buffer_clear(&link->out);
@@ -130,19 +175,25 @@ static void take_up(struct load_thread *t, struct link *link)
     atomic_store(&link->state, LINK_UP);
     atomic_fetch_add(&t->connected, 1);
     watch(t, link, EPOLL_CTL_ADD);
+    link->owes_ns = t->turn_ns;
     for (uint64_t n = link->answered; n < link->asked; n++)
         send_later(t, link, &link->ring[n % t->plan.underway]);
+}
+
+static bool is_overdue(const struct load_thread *t, const struct pending *p, uint64_t now_ns)
+{
+    return t->plan.patience_ns > 0 && now_ns - p->asked_ns > t->plan.patience_ns;
 }
 
 /* The slot may have another owner by now. */
 static void ask_again(struct load_thread *t, struct link *link, uint64_t now_ns)
 {
     char error[REPLY_ERROR_BYTES + 1];
-    tell(t, link, "could not be reached", error);
+    tell(t, server_of(t, link), "could not be reached", error);
     pthread_mutex_lock(&t->lock);
     for (uint64_t n = link->asked - link->answered; n > 0; n--) {
         struct pending p = link->ring[link->answered++ % t->plan.underway];
-        if (t->plan.patience_ns > 0 && now_ns - p.asked_ns > t->plan.patience_ns)
+        if (is_overdue(t, &p, now_ns))
             end_request(t, link->client, &p, error, now_ns);
         else
             link_ask(t, link->client, &p);
@@ -150,7 +201,7 @@ static void ask_again(struct load_thread *t, struct link *link, uint64_t now_ns)
     pthread_mutex_unlock(&t->lock);
 }
 
-void link_look(struct load_thread *t, struct link *link, uint64_t now_ns)
+static void look_at_link(struct load_thread *t, struct link *link, uint64_t now_ns)
 {
     uint8_t state = atomic_load(&link->state);
     if (state == LINK_GIVEN)
@@ -159,9 +210,85 @@ void link_look(struct load_thread *t, struct link *link, uint64_t now_ns)
         return;
     else if (state == LINK_LOST)
         ask_again(t, link, now_ns);
-    else if (t->plan.patience_ns > 0 &&
-             now_ns - link->ring[link->answered % t->plan.underway].asked_ns > t->plan.patience_ns)
+    else if (is_overdue(t, &link->ring[link->answered % t->plan.underway], now_ns))
         lose(t, link, "did not answer in time");
+}
+
+/* --- servers of a cluster that are away --- */
+
+/* For how long it has owed an answer and sent nothing. */
+static uint64_t silence_ns(const struct load_thread *t, unsigned server, uint64_t now_ns)
+{
+    uint64_t since_ns = now_ns, heard_ns = t->servers[server].heard_ns;
+    for (unsigned i = server; i < t->link_count; i += t->field->servers) {
+        const struct link *link = &t->links[i];
+        if (link->state == LINK_UP && link->answered < link->asked && link->owes_ns < since_ns)
+            since_ns = link->owes_ns;
+    }
+    return now_ns - (heard_ns > since_ns ? heard_ns : since_ns);
+}
+
+/* A server stays away while requests that were set aside fill the rings of its links. */
+static void look_at_server(struct load_thread *t, unsigned server, uint64_t now_ns)
+{
+    uint64_t silent_ns = silence_ns(t, server, now_ns);
+    bool silent = silent_ns >= SILENT_NS, up = false, owes = false;
+    bool gone = silent_ns >= GONE_NS && !load_owns(t->field, server);
+    if (silent)
+        atomic_store(&t->field->silent_ns[server], now_ns);
+    for (unsigned i = server; i < t->link_count; i += t->field->servers) {
+        struct link *link = &t->links[i];
+        if (gone && link->state == LINK_UP)
+            lose(t, link, "did not answer, and its keys went to other nodes");
+        up = up || link->state == LINK_UP;
+        for (uint64_t n = link->answered; n < link->asked && t->plan.rate > 0; n++) {
+            struct pending *p = &link->ring[n % t->plan.underway];
+            if (silent)
+                set_aside(t, link->client, p);
+            if (!p->aside)
+                break; /* those that are come first */
+            owes = true;
+        }
+    }
+    t->servers[server].away = t->plan.rate > 0 && (owes || !up);
+}
+
+/* Each fails, is to be asked again, or stays. */
+static void look_at_parked(struct load_thread *t, uint64_t now_ns)
+{
+    struct pending *parked = (struct pending *)(void *)t->parked.data;
+    char error[REPLY_ERROR_BYTES + 1];
+    size_t kept = 0;
+    if (t->again_taken > 0) {
+        t->again.len -= t->again_taken;
+        memmove(t->again.data, t->again.data + t->again_taken, t->again.len);
+        t->again_taken = 0;
+    }
+    pthread_mutex_lock(&t->lock);
+    for (size_t i = 0; i < t->parked.len / sizeof(*parked); i++) {
+        unsigned server = owner_of(t, &parked[i]);
+        if (!t->servers[server].away) {
+            buffer_append(&t->again, &parked[i], sizeof(*parked));
+        } else if (is_overdue(t, &parked[i], now_ns)) {
+            tell(t, server, "could not be reached", error);
+            end_request(t, 0, &parked[i], error, now_ns);
+        } else {
+            parked[kept++] = parked[i];
+        }
+    }
+    pthread_mutex_unlock(&t->lock);
+    t->parked.len = kept * sizeof(*parked);
+}
+
+void link_look_all(struct load_thread *t, uint64_t now_ns)
+{
+    for (unsigned i = 0; i < t->link_count; i++)
+        look_at_link(t, &t->links[i], now_ns);
+    if (t->field->servers == 1)
+        return;
+    for (unsigned server = 0; server < t->field->servers; server++)
+        look_at_server(t, server, now_ns);
+    look_at_parked(t, now_ns);
 }
 
 /* --- bytes --- */
@@ -178,6 +305,7 @@ static bool take_text(struct load_thread *t, struct link *link, size_t bytes, ui
 {
     size_t len = link->tail_len + bytes, at = 0, used;
     enum reply_state state = REPLY_ENDED;
+    t->servers[server_of(t, link)].heard_ns = t->turn_ns;
     pthread_mutex_lock(&t->lock);
     while (state == REPLY_ENDED) {
         state = reply_end_look(&link->reply, t->received + at, len - at, &used);

@@ -24,6 +24,14 @@ uint64_t load_now_ns(void)
     return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
 }
 
+bool load_owns(const struct load_field *f, unsigned server)
+{
+    for (unsigned slot = 0; slot < HASH_SLOTS; slot++)
+        if (atomic_load_explicit(&f->owners[slot], memory_order_relaxed) == server)
+            return true;
+    return false;
+}
+
 /* --- requests --- */
 
 /* false: there is nothing to do any more. */
@@ -52,9 +60,15 @@ static uint64_t due_ns(const struct load_thread *t, uint64_t number)
     return t->field->start_ns + (uint64_t)((double)number * 1e9 / (double)t->plan.rate);
 }
 
+static bool may_begin(const struct load_thread *t)
+{
+    return t->ready_out < t->ready_in && t->aside < LOAD_ASIDE_MAX;
+}
+
 static void begin_all(struct load_thread *t, uint64_t now_ns)
 {
-    while (t->ready_out < t->ready_in && !t->spent) {
+    link_ask_parked(t);
+    while (may_begin(t) && !t->spent) {
         uint64_t due = t->plan.rate == 0 ? now_ns : due_ns(t, t->begun);
         if (due > now_ns || due >= atomic_load(&t->field->end_ns))
             return;
@@ -90,16 +104,27 @@ static void add_unsent(struct load_thread *t, uint64_t first, uint64_t last, uin
     }
 }
 
+static void add_waiting(struct load_thread *t, const struct pending *p, uint64_t now_ns)
+{
+    t->tally.unanswered[p->op]++;
+    histogram_add(&t->tally.latency_ns[p->op], now_ns - p->due_ns);
+}
+
+static void add_parked(struct load_thread *t, const struct buffer *list, size_t at, uint64_t now_ns)
+{
+    for (; at < list->len; at += sizeof(struct pending))
+        add_waiting(t, (const struct pending *)(const void *)(list->data + at), now_ns);
+}
+
 static void add_unanswered(struct load_thread *t)
 {
     uint64_t now_ns = load_now_ns(); /* behind the end, whoever set it */
     pthread_mutex_lock(&t->lock);
     for (unsigned i = 0; i < t->link_count; i++)
-        for (struct link *link = &t->links[i]; link->answered < link->asked; link->answered++) {
-            const struct pending *p = &link->ring[link->answered % t->plan.underway];
-            t->tally.unanswered[p->op]++;
-            histogram_add(&t->tally.latency_ns[p->op], now_ns - p->due_ns);
-        }
+        for (struct link *link = &t->links[i]; link->answered < link->asked; link->answered++)
+            add_waiting(t, &link->ring[link->answered % t->plan.underway], now_ns);
+    add_parked(t, &t->parked, 0, now_ns);
+    add_parked(t, &t->again, t->again_taken, now_ns);
     uint64_t due = t->plan.rate > 0 ? due_count(t) : 0, step = due / UNSENT_STEP + 1;
     for (uint64_t first = t->begun; first < due; first += step)
         add_unsent(t, first, first + step < due ? first + step : due, now_ns);
@@ -126,7 +151,7 @@ static bool is_over(struct load_thread *t, uint64_t now_ns)
     if (t->ended_ns == 0)
         t->ended_ns = now_ns;
     unsigned idle = (unsigned)(t->ready_in - t->ready_out) + t->spent;
-    return idle == load_slots(t) ||
+    return (idle == load_slots(t) && t->aside == 0) ||
            (t->plan.wait_ns > 0 && now_ns >= t->ended_ns + t->plan.wait_ns);
 }
 
@@ -138,21 +163,21 @@ static void *run(void *arg)
     uint64_t now_ns;
     prctl(PR_SET_TIMERSLACK, 1);
     for (;;) {
-        now_ns = load_now_ns();
+        t->turn_ns = now_ns = load_now_ns();
+        if (now_ns >= t->looked_ns + LOOK_NS) {
+            t->looked_ns = now_ns;
+            link_look_all(t, now_ns);
+        }
         begin_all(t, now_ns); /* also what was due before the end, but not yet sent */
         if (is_over(t, now_ns))
             break;
-        if (now_ns >= t->looked_ns + LOOK_NS) {
-            t->looked_ns = now_ns;
-            for (unsigned i = 0; i < t->link_count; i++)
-                link_look(t, &t->links[i], now_ns);
-        }
         while (t->dirty_count > 0)
             link_flush(t, t->dirty[--t->dirty_count]);
         uint64_t next_ns = now_ns + LOOK_NS;
-        if (t->plan.rate > 0 && t->ready_out < t->ready_in && due_ns(t, t->begun) < next_ns)
+        if (t->plan.rate > 0 && may_begin(t) && due_ns(t, t->begun) < next_ns)
             next_ns = due_ns(t, t->begun);
         wait_until(t, next_ns);
+        t->turn_ns = load_now_ns();
         int count = epoll_wait(t->epoll, events, EVENTS, 0);
         for (int i = 0; i < count; i++) {
             struct link *link = events[i].data.ptr;
@@ -260,6 +285,8 @@ void load_end(struct load_thread *t, struct load_tally *tally, double *ret_busy)
     close(t->epoll);
     pthread_mutex_destroy(&t->lock);
     request_values_done(&t->values);
+    buffer_free(&t->parked);
+    buffer_free(&t->again);
     free(t->links);
     free(t->dirty);
     free(t->ready);

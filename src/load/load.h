@@ -7,6 +7,11 @@
  * on it has failed; what is asked of its server meanwhile waits, and goes to the new owner of the
  * slot if there is one.
  *
+ * A server that owes answers and sends none is SILENT; whoever runs the load then asks the cluster
+ * for the owners of slots. Once a silent server owns none, its connections count as lost. With a
+ * rate, the requests for a server that is silent or lost are set aside: they occupy no client, so
+ * the other servers of a cluster are asked as before.
+ *
  * CLOSED: a client sends its next request when an answer has come. A slow server is asked less
  * often then, so its slow moments weigh too little. OPEN (with a rate): requests are due at fixed
  * times, and their latency counts from then, also when all clients were busy. This is what a user
@@ -38,6 +43,7 @@ struct load_field {
     unsigned servers;
     char names[LOAD_SERVERS_MAX][LOAD_SERVER_BYTES]; /* host:port, as MOVED has it */
     _Atomic uint8_t owners[HASH_SLOTS];              /* index of the server */
+    _Atomic uint64_t silent_ns[LOAD_SERVERS_MAX];    /* when it was last seen silent; 0: never */
     _Atomic uint64_t there;                          /* keys that can be read: 0 to this - 1 */
     _Atomic uint64_t next;                           /* the next one that is inserted */
     uint64_t last;                                   /* no more are, and the load ends with that */
@@ -94,3 +100,4 @@ bool load_find_lost(const struct load_thread *thread, unsigned server, unsigned 
 void load_renew(struct load_thread *thread, unsigned link, const struct load_socket *socket);
 
 uint64_t load_now_ns(void);
+bool load_owns(const struct load_field *field, unsigned server); /* a slot */
