@@ -5,6 +5,36 @@
 
 #define LOOKS 8 /* at keys: shows when a load has written a good part of them with other sizes */
 
+/* The server that ASK or MOVED names; f->servers: none. */
+static unsigned sent_to(const struct load_field *f, const struct resp_reply *reply)
+{
+    if (!client_error_is(reply, "ASK") && !client_error_is(reply, "MOVED"))
+        return f->servers;
+    const uint8_t *end = reply->data + reply->len, *name = end;
+    while (name > reply->data && name[-1] != ' ')
+        name--;
+    unsigned server = 0;
+    while (server < f->servers &&
+           !slice_is_word(slice_make(name, (size_t)(end - name)), f->names[server]))
+        server++;
+    return server;
+}
+
+/* Of a key whose slot is on its way to the server. */
+static int ask_importer(const struct client *like, const struct load_field *f, unsigned server,
+                        const char *key, struct failure *failure, struct resp_reply *ret_reply)
+{
+    struct resp_reply ok;
+    struct client client = bench_servers_client(like, f, server);
+    int st = client_call_words(&client, failure, &ok, 1, (const char *[]){"ASKING"});
+    if (st == 0) {
+        resp_reply_free(&ok);
+        st = client_call_words(&client, failure, ret_reply, 2, (const char *[]){"STRLEN", key});
+    }
+    client_disconnect(&client);
+    return st;
+}
+
 /* *ret_bytes 0: it is not there. */
 static int value_bytes_of(const struct client *like, const struct load_field *f, uint64_t number,
                           struct failure *failure, uint64_t *ret_bytes)
@@ -19,6 +49,11 @@ static int value_bytes_of(const struct client *like, const struct load_field *f,
         struct client client = bench_servers_client(like, f, (owner + i) % f->servers);
         st = client_call_words(&client, failure, &reply, 2, (const char *[]){"STRLEN", key});
         client_disconnect(&client);
+    }
+    unsigned importer = st < 0 ? f->servers : sent_to(f, &reply);
+    if (importer < f->servers) {
+        resp_reply_free(&reply);
+        st = ask_importer(like, f, importer, key, failure, &reply);
     }
     if (st < 0)
         return st;

@@ -67,7 +67,8 @@ static void *run(void *arg)
     struct bench_renew *r = arg;
     while (!atomic_load(&r->stop)) {
         for (unsigned server = 0; server < r->field->servers; server++)
-            if (load_owns(r->field, server) &&
+            if ((atomic_exchange(&r->field->imports[server], false) ||
+                 load_owns(r->field, server)) &&
                 (is_silent(r->field, server) || renew_server(r, server)))
                 r->lost_ms = now_ms();
         uint64_t now = now_ms();

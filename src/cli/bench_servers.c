@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define NODE_WORDS 8 /* of a line of CLUSTER NODES, before its slots */
+
 static const struct resp_reply *item(const struct resp_reply *array, size_t at)
 {
     static const struct resp_reply none;
@@ -58,6 +60,32 @@ static int take_slots(struct load_field *f, const struct resp_reply *row, unsign
     return 0;
 }
 
+/* A master that was just added has no slots, so CLUSTER SLOTS leaves it out; ASK and MOVED will
+ * name it. Its line in CLUSTER NODES is "id host:port@bus master - ping pong epoch connected". A
+ * server that refuses the command adds none. */
+static void add_empty_masters(struct client *client, struct load_field *f)
+{
+    struct resp_reply reply;
+    struct failure ignored;
+    if (client_call_words(client, &ignored, &reply, 2, (const char *[]){"CLUSTER", "NODES"}) < 0)
+        return;
+    BUFFER_AUTO struct buffer text = {0};
+    if (reply.type != RESP_REPLY_ERROR && reply.data != NULL)
+        buffer_append(&text, reply.data, reply.len);
+    buffer_append_u8(&text, '\0');
+    resp_reply_free(&reply);
+    char *rest = (char *)text.data, *line;
+    while ((line = strsep(&rest, "\n")) != NULL) {
+        char *words[NODE_WORDS];
+        unsigned count = 0;
+        while (count < NODE_WORDS && line != NULL)
+            words[count++] = strsep(&line, " ");
+        if (count == NODE_WORDS && line == NULL && strstr(words[2], "master") != NULL &&
+            words[1][0] != ':')
+            add(f, strsep(&words[1], "@"));
+    }
+}
+
 int bench_servers_find(struct client *client, struct load_field *f, struct failure *failure,
                        unsigned *ret_masters)
 {
@@ -78,6 +106,8 @@ int bench_servers_find(struct client *client, struct load_field *f, struct failu
             add(f, name);
         }
     resp_reply_free(&reply);
+    if (st == 0 && f->servers > 1)
+        add_empty_masters(client, f);
     if (f->servers <= 1) {
         BUFFER_AUTO struct buffer own = {0};
         address_append(&own, &client->address);

@@ -17,6 +17,8 @@
 
 static void send_later(struct load_thread *t, struct link *link, const struct pending *p)
 {
+    if (p->asking)
+        buffer_append_str(&link->out, "*1\r\n$6\r\nASKING\r\n");
     request_append(&link->out, &p->request, &t->values, &t->random);
     if (!link->dirty)
         t->dirty[t->dirty_count++] = link;
@@ -25,6 +27,8 @@ static void send_later(struct load_thread *t, struct link *link, const struct pe
 
 static unsigned owner_of(const struct load_thread *t, const struct pending *p)
 {
+    if (p->asking)
+        return p->importer;
     return atomic_load_explicit(&t->field->owners[p->slot], memory_order_relaxed);
 }
 
@@ -75,19 +79,26 @@ void link_ask_parked(struct load_thread *t)
 
 /* --- answers --- */
 
-/* "MOVED slot host:port": another server owns the slot now. */
+/* "MOVED slot host:port": another server owns the slot now. "ASK slot host:port": the slot is
+ * on its way to that server, which has this key and serves it behind ASKING. */
 static bool follow_move(struct load_thread *t, struct link *link, struct pending *p)
 {
     int64_t slot;
     const char *text = link->reply.error, *space = strchr(text, ' ');
     const char *address = space != NULL ? strchr(space + 1, ' ') : NULL;
-    if (strncmp(text, "MOVED ", 6) != 0 || address == NULL || p->moves++ == MOVES_MAX ||
+    bool asks = strncmp(text, "ASK ", 4) == 0;
+    if ((!asks && strncmp(text, "MOVED ", 6) != 0) || address == NULL || p->moves++ == MOVES_MAX ||
         number_parse_i64(slice_make(space + 1, (size_t)(address - space) - 1), &slot) < 0 ||
         slot < 0 || slot >= HASH_SLOTS)
         return false;
     for (unsigned s = 0; s < t->field->servers; s++)
         if (strcmp(t->field->names[s], address + 1) == 0) {
-            atomic_store(&t->field->owners[slot], (uint8_t)s);
+            p->asking = asks;
+            p->importer = (uint8_t)s;
+            if (asks)
+                atomic_store(&t->field->imports[s], true);
+            else
+                atomic_store(&t->field->owners[slot], (uint8_t)s);
             link_ask(t, link->client, p);
             return true;
         }
@@ -110,6 +121,10 @@ static void end_request(struct load_thread *t, uint32_t client, const struct pen
 
 static void answered(struct load_thread *t, struct link *link, uint64_t now_ns)
 {
+    /* The first of two answers is that to ASKING. If it was refused, the second tells. */
+    link->half = link->ring[link->answered % t->plan.underway].asking && !link->half;
+    if (link->half)
+        return;
     struct pending p = link->ring[link->answered++ % t->plan.underway];
     bool failed = link->reply.error[0] != '\0';
     if (failed && follow_move(t, link, &p))
@@ -158,7 +173,7 @@ static void lose(struct load_thread *t, struct link *link, const char *how)
     link->socket = (struct load_socket){.fd = -1};
     buffer_clear(&link->out);
     link->sent = link->tail_len = 0;
-    link->blocked = false;
+    link->blocked = link->half = false;
     reply_end_reset(&link->reply);
     pthread_mutex_lock(&t->lock);
     while (link->answered < link->asked && !t->plan.repeats)
@@ -193,6 +208,7 @@ static void ask_again(struct load_thread *t, struct link *link, uint64_t now_ns)
     pthread_mutex_lock(&t->lock);
     for (uint64_t n = link->asked - link->answered; n > 0; n--) {
         struct pending p = link->ring[link->answered++ % t->plan.underway];
+        p.asking = false;
         if (is_overdue(t, &p, now_ns))
             end_request(t, link->client, &p, error, now_ns);
         else
@@ -266,6 +282,7 @@ static void look_at_parked(struct load_thread *t, uint64_t now_ns)
     }
     pthread_mutex_lock(&t->lock);
     for (size_t i = 0; i < t->parked.len / sizeof(*parked); i++) {
+        parked[i].asking = false; /* by now the owner may say otherwise */
         unsigned server = owner_of(t, &parked[i]);
         if (!t->servers[server].away) {
             buffer_append(&t->again, &parked[i], sizeof(*parked));

@@ -44,9 +44,11 @@ struct load_field {
     char names[LOAD_SERVERS_MAX][LOAD_SERVER_BYTES]; /* host:port, as MOVED has it */
     _Atomic uint8_t owners[HASH_SLOTS];              /* index of the server */
     _Atomic uint64_t silent_ns[LOAD_SERVERS_MAX];    /* when it was last seen silent; 0: never */
-    _Atomic uint64_t there;                          /* keys that can be read: 0 to this - 1 */
-    _Atomic uint64_t next;                           /* the next one that is inserted */
-    uint64_t last;                                   /* no more are, and the load ends with that */
+    _Atomic bool
+        imports[LOAD_SERVERS_MAX]; /* ASK has named it: it needs connections, also without slots */
+    _Atomic uint64_t there;        /* keys that can be read: 0 to this - 1 */
+    _Atomic uint64_t next;         /* the next one that is inserted */
+    uint64_t last;                 /* no more are, and the load ends with that */
     uint64_t start_ns;
     _Atomic uint64_t end_ns; /* what is due later is not begun */
     _Atomic bool abandon;    /* nor answers waited for */

@@ -16,7 +16,9 @@ struct pending {
     struct request request;
     uint16_t slot; /* in a cluster */
     uint8_t op, moves;
-    bool aside; /* it occupies no client */
+    uint8_t importer; /* the server that ASK has named */
+    bool asking;      /* it goes there, behind ASKING */
+    bool aside;       /* it occupies no client */
 };
 
 enum link_state {
@@ -32,6 +34,7 @@ struct link {
     struct buffer out;
     size_t sent;         /* of `out`, to the socket or to its TLS */
     bool dirty, blocked; /* it has something to send; it waits for room */
+    bool half;           /* the ASKING of the oldest request was answered */
     struct pending *ring;
     uint64_t asked, answered; /* request n is at n % underway */
     uint64_t owes_ns;         /* since then a request has been under way */
