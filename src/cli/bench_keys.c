@@ -70,9 +70,12 @@ int bench_keys_look(const struct client *client, const struct load_field *f, uin
                     uint64_t value_bytes, struct failure *failure, enum bench_keys *ret_keys)
 {
     enum bench_keys keys = BENCH_KEYS_THERE;
-    for (uint64_t i = 0; i < LOOKS && keys == BENCH_KEYS_THERE; i++) {
+    uint64_t number = count;
+    for (uint64_t i = 0; number > 0 && keys == BENCH_KEYS_THERE; i++) {
         uint64_t bytes = 0;
-        int st = value_bytes_of(client, f, count - 1 - count / LOOKS * i, failure, &bytes);
+        /* Evenly, then ever closer to key 0: a load with fewer keys has written the first ones. */
+        number = i < LOOKS ? count - 1 - count / LOOKS * i : number / LOOKS;
+        int st = value_bytes_of(client, f, number, failure, &bytes);
         if (st < 0)
             return st;
         keys = bytes == 0             ? BENCH_KEYS_LACK

@@ -87,6 +87,11 @@ static void append_advice(struct buffer *out, const struct bench_result *r,
     uint64_t due = all->latency_ns.count;
     if (r->tally.missing > 0)
         buffer_printf(out, "%" PRIu64 " reads found no key.\n", r->tally.missing);
+    if (r->tally.other_size > 0)
+        buffer_printf(out,
+                      "%" PRIu64 " reads found a value of another size than %" PRIu64
+                      " bytes: delete the keys \"bench:...\" that earlier loads left.\n",
+                      r->tally.other_size, o->value_bytes);
     if (r->tally.error[0] != '\0')
         buffer_printf(out, "The first error: %s\n", r->tally.error);
     /* As many as can be under way may come a moment after the end. */
@@ -195,12 +200,12 @@ void bench_append_json(struct buffer *out, const struct bench_result *r)
     for (unsigned i = 0; i < r->each_count; i++)
         json_array_append_new(each, second(&r->each[i], r->mix));
     json_t *page = json_pack(
-        "{s:s, s:s, s:i, s:I, s:I, s:I, s:I, s:I, s:s, s:f, s:f, s:I, s:s?, s:o, s:o, s:o}", "load",
-        r->mix->name, "server", r->server, "servers", (int)r->servers, "clients",
+        "{s:s, s:s, s:i, s:I, s:I, s:I, s:I, s:I, s:s, s:f, s:f, s:I, s:I, s:s?, s:o, s:o, s:o}",
+        "load", r->mix->name, "server", r->server, "servers", (int)r->servers, "clients",
         (json_int_t)o->clients, "pipeline", (json_int_t)o->pipeline, "rate", (json_int_t)o->rate,
         "keys", (json_int_t)o->keys, "value_bytes", (json_int_t)o->value_bytes, "spread",
         spread_name(o->spread), "seconds", r->seconds, "load_busy", r->busy, "missing",
-        (json_int_t)r->tally.missing, "first_error",
+        (json_int_t)r->tally.missing, "other_size", (json_int_t)r->tally.other_size, "first_error",
         r->tally.error[0] != '\0' ? r->tally.error : r->failure, "all", operation(all),
         "operations", operations, "each_second", each);
     CHECK(page != NULL);

@@ -129,6 +129,8 @@ static void answered(struct load_thread *t, struct link *link, uint64_t now_ns)
     bool failed = link->reply.error[0] != '\0';
     if (failed && follow_move(t, link, &p))
         return;
+    if (p.request.kind == REQUEST_GET && !failed && !link->reply.nil)
+        t->tally.other_size += link->reply.string_bytes != t->plan.value_bytes;
     if (p.op == MIX_MODIFY && p.request.kind == REQUEST_GET && !failed) {
         p.request.kind = REQUEST_SET;
         p.asked_ns = now_ns;

@@ -242,6 +242,7 @@ void load_add(struct load_thread *t, struct load_tally *to)
         to->errors[op] += t->tally.errors[op];
         to->unanswered[op] += t->tally.unanswered[op];
     }
+    to->other_size += t->tally.other_size;
     to->missing += t->tally.missing;
     if (to->error[0] == '\0')
         memcpy(to->error, t->tally.error, sizeof(to->error));

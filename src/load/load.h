@@ -72,6 +72,7 @@ struct load_tally {
     uint64_t errors[MIX_COUNT];             /* answered with one, or their connection was lost */
     uint64_t unanswered[MIX_COUNT];
     uint64_t missing;                  /* reads of keys that were not there */
+    uint64_t other_size;               /* reads of values that had not value_bytes */
     char error[REPLY_ERROR_BYTES + 1]; /* the first one */
 };
 

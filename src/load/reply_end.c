@@ -7,7 +7,7 @@
 void reply_end_reset(struct reply_end *r)
 {
     r->begun = r->nil = false;
-    r->left = r->bytes = 0;
+    r->left = r->bytes = r->string_bytes = 0;
     r->error[0] = '\0';
 }
 
@@ -34,6 +34,8 @@ static bool take_line(struct reply_end *r, uint8_t type, struct slice line)
         if (number_parse_i64(line, &number) < 0 || number < -1 || number > INT32_MAX)
             return false;
         r->nil = r->nil || (outer && number == -1);
+        if (outer && type == '$' && number > 0)
+            r->string_bytes = (uint64_t)number;
         if (type == '*')
             r->left += number > 0 ? (uint64_t)number : 0;
         else

@@ -18,9 +18,10 @@ enum reply_state {
 /* Zeroed: at the start of a reply. */
 struct reply_end {
     bool begun;
-    uint64_t left;  /* replies still to come: this one, or elements of arrays in it */
-    uint64_t bytes; /* of a string, still to pass over */
-    bool nil;       /* the reply as a whole */
+    uint64_t left;         /* replies still to come: this one, or elements of arrays in it */
+    uint64_t bytes;        /* of a string, still to pass over */
+    uint64_t string_bytes; /* of a reply that is one string */
+    bool nil;              /* the reply as a whole */
     char error[REPLY_ERROR_BYTES + 1]; /* the first error in it, cut; "": none */
 };
 
