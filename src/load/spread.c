@@ -3,9 +3,9 @@
 #include <math.h>
 
 #include "base/check.h"
-#include "base/hash.h"
 
-#define EXPONENT 0.99
+#define EXPONENT       0.99
+#define SCATTER_ROUNDS 3
 
 static const char *const names[] = {"uniform", "zipf", "latest"};
 
@@ -52,13 +52,29 @@ static uint64_t draw_rank(struct spread *s, struct prng *random, uint64_t count)
     }
 }
 
+/* A permutation of 0 to count - 1. Each step is a bijection of the numbers with as many bits as
+ * count - 1 has; a result that is too large is mapped again (cycle walking). So nearly all numbers
+ * keep their place when count grows, until it needs another bit. */
+static uint64_t scatter(uint64_t number, uint64_t count)
+{
+    unsigned bits = 64 - (unsigned)__builtin_clzll((count - 1) | 1);
+    uint64_t mask = UINT64_MAX >> (64 - bits);
+    do {
+        for (unsigned round = 0; round < SCATTER_ROUNDS; round++) {
+            number = (number + 1) * UINT64_C(0x9e3779b97f4a7c15) & mask;
+            number ^= number >> (bits + 1) / 2;
+        }
+    } while (number >= count);
+    return number;
+}
+
 uint64_t spread_draw(struct spread *s, struct prng *random, uint64_t count)
 {
     CHECK(count > 0);
     if (s->kind == SPREAD_UNIFORM)
         return prng_below(random, count);
     uint64_t rank = draw_rank(s, random, count);
-    return s->kind == SPREAD_LATEST ? count - rank : hash_bytes(0, &rank, sizeof(rank)) % count;
+    return s->kind == SPREAD_LATEST ? count - rank : scatter(rank - 1, count);
 }
 
 const char *spread_name(enum spread_kind kind)

@@ -1,8 +1,8 @@
 /* Draws which of n keys a request is for, as YCSB does it:
  *
  *   UNIFORM  each as often as the others
- *   ZIPF     key k with a share of 1/k^0.99, the popular ones scattered over all keys
- *   LATEST   the same, and the newest keys are the popular ones
+ *   ZIPF     key k with a share of 1/k^0.99, the popular ones scattered by a permutation of all
+ * keys LATEST   the same, and the newest keys are the popular ones
  *
  * The Zipf law is drawn by rejection-inversion (Hörmann and Derflinger, 1996): no table, no sum
  * over all keys, so the number of keys may grow between two draws. */

@@ -9,6 +9,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "load/mix.h"
 #include "load/spread.h"
 
@@ -70,6 +71,23 @@ static void test_zipf(void **state)
     assert_in_range(head, DRAWS * 2 / 3, DRAWS * 4 / 5);
 }
 
+static void test_zipf_reaches_every_key(void **state)
+{
+    static const unsigned sizes[] = {1, 2, 3, 10, 64, 65, 511, KEYS};
+    prng = prng_make(9);
+    for (unsigned i = 0; i < ARRAY_SIZE(sizes); i++) {
+        struct spread s = spread_make(SPREAD_ZIPF);
+        bool drawn[KEYS] = {0};
+        for (unsigned n = 0; n < 300 * sizes[i]; n++) {
+            uint64_t key = spread_draw(&s, &prng, sizes[i]);
+            assert_true(key < sizes[i]);
+            drawn[key] = true;
+        }
+        for (unsigned key = 0; key < sizes[i]; key++)
+            assert_true(drawn[key]);
+    }
+}
+
 static void test_growing(void **state)
 {
     struct spread s = spread_make(SPREAD_LATEST);
@@ -103,8 +121,13 @@ static void test_mixes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_uniform), cmocka_unit_test(test_latest), cmocka_unit_test(test_zipf),
-        cmocka_unit_test(test_growing), cmocka_unit_test(test_names),  cmocka_unit_test(test_mixes),
+        cmocka_unit_test(test_uniform),
+        cmocka_unit_test(test_latest),
+        cmocka_unit_test(test_zipf),
+        cmocka_unit_test(test_growing),
+        cmocka_unit_test(test_names),
+        cmocka_unit_test(test_mixes),
+        cmocka_unit_test(test_zipf_reaches_every_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
