@@ -61,7 +61,7 @@ struct load_plan {
     uint64_t rate;              /* requests a second; 0: closed */
     uint64_t value_bytes, seed;
     uint64_t wait_ns;     /* after the end; 0: until all is answered */
-    uint64_t patience_ns; /* a request that is not answered for so long has failed; 0: none has */
+    uint64_t patience_ns; /* from when a client takes a request, until it has failed; 0: never */
     bool repeats;         /* what was under way on a lost connection is asked again */
 };
 
