@@ -202,6 +202,13 @@ static bool is_overdue(const struct load_thread *t, const struct pending *p, uin
     return t->plan.patience_ns > 0 && now_ns - p->asked_ns > t->plan.patience_ns;
 }
 
+/* After a wait the owner may say otherwise. The ASK that was not followed is no move. */
+static void forget_ask(struct pending *p)
+{
+    p->moves -= p->asking;
+    p->asking = false;
+}
+
 /* The slot may have another owner by now. */
 static void ask_again(struct load_thread *t, struct link *link, uint64_t now_ns)
 {
@@ -210,7 +217,7 @@ static void ask_again(struct load_thread *t, struct link *link, uint64_t now_ns)
     pthread_mutex_lock(&t->lock);
     for (uint64_t n = link->asked - link->answered; n > 0; n--) {
         struct pending p = link->ring[link->answered++ % t->plan.underway];
-        p.asking = false;
+        forget_ask(&p);
         if (is_overdue(t, &p, now_ns))
             end_request(t, link->client, &p, error, now_ns);
         else
@@ -284,13 +291,13 @@ static void look_at_parked(struct load_thread *t, uint64_t now_ns)
     }
     pthread_mutex_lock(&t->lock);
     for (size_t i = 0; i < t->parked.len / sizeof(*parked); i++) {
-        parked[i].asking = false; /* by now the owner may say otherwise */
         unsigned server = owner_of(t, &parked[i]);
-        if (!t->servers[server].away) {
-            buffer_append(&t->again, &parked[i], sizeof(*parked));
-        } else if (is_overdue(t, &parked[i], now_ns)) {
+        if (t->servers[server].away && is_overdue(t, &parked[i], now_ns)) {
             tell(t, server, "could not be reached", error);
             end_request(t, 0, &parked[i], error, now_ns);
+        } else if (!t->servers[server].away || parked[i].asking) {
+            forget_ask(&parked[i]);
+            buffer_append(&t->again, &parked[i], sizeof(*parked));
         } else {
             parked[kept++] = parked[i];
         }
