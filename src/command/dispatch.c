@@ -545,31 +545,44 @@ static enum session_state input_needed(struct session *s)
     return s->closing ? SESSION_CLOSING : SESSION_IDLE;
 }
 
-static bool output_exceeded(struct session *s, uint64_t pause_bytes)
+/* Whether a session with so much output has to pause. If not, *look_bytes says when to ask again.
+ */
+static __attribute__((noinline)) bool output_pauses(struct session *s, uint64_t pending,
+                                                    uint64_t *look_bytes)
+{
+    uint64_t hard = (uint64_t)s->front->settings->output_limits.of[session_class(s)].hard_bytes;
+    if ((hard > 0 && pending > hard) || s->reply.exceeded) {
+        session_over_output(s);
+        session_kill(s);
+        return true;
+    }
+    uint64_t most = hard > 0 && hard < OUTPUT_PAUSE_BYTES ? hard : OUTPUT_PAUSE_BYTES;
+    if (pending >= most || !session_has_room(s))
+        return true;
+    *look_bytes = pending + OUTPUT_STEP_BYTES < most ? pending + OUTPUT_STEP_BYTES : most;
+    return false;
+}
+
+static inline bool output_exceeded(struct session *s, uint64_t *look_bytes)
 {
     uint64_t pending = reply_pending(&s->reply);
     if (unlikely(s->gather != NULL)) {
         pending += reply_pending(&s->gather->home);
         s->reply.exceeded |= s->gather->home.exceeded;
     }
-    if (likely(pending < pause_bytes && !s->reply.exceeded))
+    if (likely(pending < *look_bytes && !s->reply.exceeded))
         return false;
-    uint64_t hard = (uint64_t)s->front->settings->output_limits.of[session_class(s)].hard_bytes;
-    if ((hard > 0 && pending > hard) || s->reply.exceeded) {
-        session_over_output(s);
-        session_kill(s);
-    }
-    return true;
+    return output_pauses(s, pending, look_bytes);
 }
 
 static enum session_state run_commands(struct session *s)
 {
     struct front *f = s->front;
     f->settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
-    uint64_t pause_bytes = OUTPUT_PAUSE_BYTES;
+    uint64_t look_bytes = OUTPUT_STEP_BYTES;
     uint64_t hard = (uint64_t)f->settings->output_limits.of[session_class(s)].hard_bytes;
-    if (hard > 0 && hard < pause_bytes)
-        pause_bytes = hard;
+    if (hard > 0 && hard < look_bytes)
+        look_bytes = hard;
     s->reply.pending_max = hard;
     look_around(f);
     for (int64_t budget = f->settings->pipelined_commands_max; budget > 0;) {
@@ -581,7 +594,7 @@ static enum session_state run_commands(struct session *s)
                 return input_needed(s);
         }
         while (s->batch_at < s->batch_len && budget > 0) {
-            if (unlikely(output_exceeded(s, pause_bytes)))
+            if (unlikely(output_exceeded(s, &look_bytes)))
                 return s->closing ? SESSION_CLOSING : SESSION_OUTPUT_FULL;
             if (unlikely(!batch_keys_valid(s)))
                 batch_keys(s);
@@ -592,7 +605,7 @@ static enum session_state run_commands(struct session *s)
             if (unlikely(s->gather != NULL) && s->gather->full)
                 return SESSION_MORE;
             if (unlikely(s->reply.exceeded))
-                output_exceeded(s, pause_bytes);
+                output_exceeded(s, &look_bytes);
             if (unlikely(s->closing))
                 return SESSION_CLOSING;
         }

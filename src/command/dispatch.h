@@ -6,6 +6,9 @@
 /* With so much output queued a session executes nothing more until some is sent. Above what a
  * client that writes its whole pipeline before it reads anything can be expected to let pile up. */
 #define OUTPUT_PAUSE_BYTES (32u << 20)
+/* So much output a session may always queue. With more it asks its host for room, and again each
+ * time that it has queued so much more. */
+#define OUTPUT_STEP_BYTES (2 * REPLY_CHUNK_BYTES)
 
 enum session_state dispatch_run(struct session *s);
 /* Executes the command at hand, with the shards held. */

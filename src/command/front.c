@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "command/admit.h"
 #include "command/auth.h"
+#include "command/dispatch.h"
 #include "command/eval.h"
 #include "command/gather.h"
 #include "command/permit.h"
@@ -127,6 +128,7 @@ struct front *front_create(struct front_group *group, struct shard *shard)
     f->stats = mem_zalloc(command_table_len * sizeof(*f->stats));
     f->born_ms = shard->now_ms;
     f->cluster_events = -1;
+    f->part_bytes = OUTPUT_PAUSE_BYTES;
     permit_front_init(f);
     pubsub_create(f);
     notices_follow(f);
@@ -194,6 +196,12 @@ void front_turn_end(struct front *f, bool loading)
 bool front_message(struct front *f, uint64_t from, const struct raft_message *message)
 {
     return f->group->relay != NULL && f->group->relay->message(f, from, message);
+}
+
+void front_share_output(struct front *f, uint64_t bytes)
+{
+    bytes = bytes < OUTPUT_PAUSE_BYTES ? bytes : OUTPUT_PAUSE_BYTES;
+    f->part_bytes = bytes > OUTPUT_STEP_BYTES ? bytes : OUTPUT_STEP_BYTES;
 }
 
 void front_drain(struct front *f)

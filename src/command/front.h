@@ -36,3 +36,7 @@ bool front_message(struct front *f, uint64_t from, const struct raft_message *me
 /* The server is about to end: who waits for the check of a password is closed, and what is
  * published does not wait for more. */
 void front_drain(struct front *f);
+
+/* How many bytes of replies another shard may make for one session of this front before it hands
+ * them over. Until then client-output-memory does not count them. */
+void front_share_output(struct front *f, uint64_t bytes);

@@ -64,8 +64,9 @@ struct front {
     struct env_timer timer;
     uint64_t pause_until_us; /* monotonic; 0: no pause */
     bool pause_all;
-    bool pause_changed; /* the timer has to follow */
-    bool draining;      /* front_drain() */
+    bool pause_changed;  /* the timer has to follow */
+    uint64_t part_bytes; /* front_share_output() */
+    bool draining;       /* front_drain() */
 
     struct call_key *keys; /* of the batch at hand */
     int key_count, key_cap;

@@ -112,6 +112,8 @@ void gather_output_sent(struct session *s)
     struct gather *g = s->gather;
     if (likely(g == NULL) || !g->paused || reply_pending(&s->reply) >= OUTPUT_PAUSE_BYTES)
         return;
+    if (reply_pending(&s->reply) >= OUTPUT_STEP_BYTES && !session_has_room(s))
+        return;
     g->paused = false;
     g->ops->resume(g);
 }

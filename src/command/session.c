@@ -234,6 +234,30 @@ uint64_t session_output_memory(const struct session *s)
     return bytes > 2 * REPLY_CHUNK_BYTES ? bytes : 0;
 }
 
+uint64_t session_output_wanted(const struct session *s)
+{
+    uint64_t bytes = session_output_memory(s), waiting = s->batch_len - s->batch_at;
+    if (s->gather != NULL)
+        waiting += s->gather->commands.len / sizeof(struct gather_command) - s->gather->taken;
+    uint64_t most = bytes > OUTPUT_PAUSE_BYTES ? bytes : OUTPUT_PAUSE_BYTES;
+    return bytes * (1 + waiting) < most ? bytes * (1 + waiting) : most;
+}
+
+uint64_t session_output_sent(const struct session *s)
+{
+    return s->reply.sent;
+}
+
+bool session_is_subscribed(const struct session *s)
+{
+    return s->subscribed;
+}
+
+void session_room_made(struct session *s)
+{
+    gather_output_sent(s);
+}
+
 bool session_may_evict(const struct session *s)
 {
     return !s->no_evict;

@@ -28,6 +28,10 @@ struct session_host_ops {
     /* There is something to send, though nothing was executed: a message that it is subscribed to.
      * From front_turn_end(). NULL: wake() is called. */
     void (*output)(void *host);
+    /* Whether the replies of all clients leave room for more. Only a session with much output asks.
+     * After false it pauses: the host calls session_run() and session_room_made() when there is
+     * room. NULL: there always is. */
+    bool (*has_room)(void *host);
 };
 
 enum session_state {
@@ -72,6 +76,14 @@ void session_output_done(struct session *s, size_t bytes);
 uint64_t session_output_pending(const struct session *s);
 /* Of replies that were not taken; 0 while they need no more than what each client may have. */
 uint64_t session_output_memory(const struct session *s);
+/* An estimate of what that would be if the commands that wait had run. */
+uint64_t session_output_wanted(const struct session *s);
+/* Bytes that have left since the session began. */
+uint64_t session_output_sent(const struct session *s);
+/* Whether its output grows without commands, so that a pause does not bound it. */
+bool session_is_subscribed(const struct session *s);
+/* For a blocked session that ops->has_room() has refused. */
+void session_room_made(struct session *s);
 /* Whether it may be closed when clients' replies together take too much memory (CLIENT NO-EVICT).
  */
 bool session_may_evict(const struct session *s);

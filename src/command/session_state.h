@@ -138,6 +138,12 @@ static inline bool call_holds(const struct call *c, unsigned shard)
     return c->session != NULL ? session_holds(c->session, shard) : (c->held >> shard & 1) != 0;
 }
 
+/* Whether a session that has OUTPUT_STEP_BYTES queued may queue more. */
+static inline bool session_has_room(const struct session *s)
+{
+    return s->ops->has_room == NULL || s->ops->has_room(s->host);
+}
+
 void session_wake(struct session *s); /* what it waited for has happened */
 void session_park(struct session *s, enum session_wait wait);
 void session_delay(struct session *s, uint64_t us);

@@ -158,8 +158,8 @@
       "replies that a client has not taken: class, hard limit, soft limit, seconds above the "     \
       "soft limit; then the client is closed")                                                     \
     X(BYTES, client_output_memory, "client-output-memory", NULL, "0", 0, INT64_MAX, NULL, LIVE,    \
-      "memory for replies that clients have not taken, of all together; beyond it the client "     \
-      "with most of them is closed; 0: an eighth of the machine's, at least 1gb")                  \
+      "memory for replies that clients have not taken, of all together; beyond it clients that "   \
+      "read are slowed, others closed; 0: an eighth of the machine's, at least 1gb")               \
     X(BYTES, proto_max_bulk_len, "proto-max-bulk-len", NULL, "512mb", 1 << 20, INT64_MAX, NULL,    \
       LIVE, "longest argument the protocol takes")                                                 \
     X(BYTES, key_bytes_max, "key-bytes-max", NULL, "64kb", 1, 65536, NULL, LIVE,                   \

@@ -6,7 +6,7 @@
  * command (transactions, commands of several shards or of the connection's state) waits for them
  * first: no two parts of one session are ever under way to the same shard.
  *
- * What is under way is bounded, as output is: a part whose replies have come to OUTPUT_PAUSE_BYTES
+ * What is under way is bounded, as output is: a part whose replies have come to front.part_bytes
  * comes back with some of its commands not run. The session gets the replies up to the first one
  * that is missing; once most of them were sent, the part goes on.
  *
@@ -43,7 +43,8 @@ struct part { /* commands for one shard */
     struct buffer args;  /* struct slice; offsets into bytes until it is sent */
     struct buffer bytes;
     struct reply reply;
-    uint64_t gate; /* turn of the shard that runs it */
+    uint64_t reply_bytes_max; /* with so many it comes back */
+    uint64_t gate;            /* turn of the shard that runs it */
     uint64_t due_us;
     unsigned ran, taken; /* items; taken: their replies */
     struct fetch *fetch;
@@ -118,6 +119,7 @@ static struct part *part_get(struct shards *w, unsigned shard)
         part = w->parts[shard] = mem_zalloc(sizeof(*part));
         part->of = w;
         part->shard = shard;
+        part->reply_bytes_max = w->gather.front->part_bytes;
         list_node_init(&part->link);
         reply_init(&part->reply);
         part->reply.version = w->gather.home.version;
@@ -164,7 +166,7 @@ static void part_fetched(void *owner, int error);
 
 static bool part_has_room(const struct part *part)
 {
-    return reply_pending(&part->reply) < OUTPUT_PAUSE_BYTES && !part->reply.exceeded;
+    return reply_pending(&part->reply) < part->reply_bytes_max && !part->reply.exceeded;
 }
 
 static void part_wait(struct part *part, struct front *f, uint64_t us)

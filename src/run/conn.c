@@ -2,10 +2,12 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -24,18 +26,23 @@
 #define CONN_ADDRESS_MAX (INET6_ADDRSTRLEN + 16)
 #define TICK_PARTS       10 /* a second */
 #define KEEPALIVE_PROBES 3
-#define PUSHES_A_TURN    512 /* a write of some 3 us each */
+#define PUSHES_A_TURN    512     /* a write of some 3 us each */
+#define STALL_US         1000000 /* a client that takes no byte for so long has stopped reading */
+#define PARTS_SHARE      4 /* replies on their way between shards get a fourth of the limit on top */
 
 struct conn {
     struct loop_socket socket;
     struct shard_thread *thread;
     struct session *session;
-    struct list_node link, run_link, output_link, push_link;
-    bool finishing;        /* close when all replies are sent */
-    bool killed;           /* close at once */
-    bool output_full;      /* the session waits for output to drain */
-    bool shown;            /* its certificate, if it has one, was looked at */
-    uint64_t output_bytes; /* as counted in the metric client_output_bytes */
+    struct list_node link, run_link, output_link, push_link, held_link;
+    bool finishing;           /* close when all replies are sent */
+    bool killed;              /* close at once */
+    bool output_full;         /* the session waits for output to drain */
+    bool shown;               /* its certificate, if it has one, was looked at */
+    uint64_t output_bytes;    /* as counted in the metric client_output_bytes */
+    bool room_made;           /* it was held back, and its session has not been told of the room */
+    bool stalled;             /* the client has stopped reading */
+    uint64_t taken, taken_us; /* bytes that it had read, and since when; 0: not watched */
     struct iovec iov[CONN_PIECES];
     char peer[CONN_ADDRESS_MAX];
 };
@@ -47,6 +54,7 @@ void conn_set_init(struct conn_set *set)
     list_init(&set->runnable);
     list_init(&set->output);
     list_init(&set->pushed);
+    list_init(&set->held);
 }
 
 static const struct settings *settings_of(const struct shard_thread *t)
@@ -78,6 +86,28 @@ static void count_output(struct conn *c, uint64_t bytes)
     c->output_bytes = bytes;
 }
 
+/* client-output-memory */
+static uint64_t output_max(const struct shard_thread *t)
+{
+    uint64_t chosen = (uint64_t)settings_of(t)->client_output_memory;
+    uint64_t max = chosen > 0 ? chosen : t->shared->client_output_bytes;
+    return max > 0 ? max : UINT64_MAX;
+}
+
+static bool output_is_over(const struct shard_thread *t)
+{
+    uint64_t sum = 0;
+    for (unsigned i = 0; i < t->shared->count; i++)
+        sum += metrics_read(&t->shared->node->metrics[i].client_output_bytes);
+    return sum > output_max(t);
+}
+
+static void share_output(struct shard_thread *t)
+{
+    uint64_t clients = atomic_load_explicit(&t->shared->clients, memory_order_relaxed);
+    front_share_output(t->front, output_max(t) / PARTS_SHARE / t->shared->count / (clients + 1));
+}
+
 /* --- closing --- */
 
 static void conn_close(struct conn *c)
@@ -87,6 +117,7 @@ static void conn_close(struct conn *c)
     list_remove(&c->run_link);
     list_remove(&c->output_link);
     list_remove(&c->push_link);
+    list_remove(&c->held_link);
     count_output(c, 0);
     loop_socket_close(c->thread->loop, &c->socket);
 }
@@ -99,6 +130,7 @@ static void on_closed(struct loop_socket *socket)
     list_remove(&c->run_link); /* the session may have asked for something while it was freed */
     list_remove(&c->output_link);
     list_remove(&c->push_link);
+    list_remove(&c->held_link);
     list_remove(&c->link);
     free(c);
     t->conns.count--;
@@ -132,11 +164,26 @@ static void host_output(void *host)
     push(&c->thread->conns.pushed, &c->push_link);
 }
 
+/* Counts at once: by the end of the turn all other sessions have run, too. */
+static bool host_has_room(void *host)
+{
+    struct conn *c = host;
+    if (c->socket.closing)
+        return false;
+    count_output(c, session_output_memory(c->session));
+    if (!output_is_over(c->thread))
+        return true;
+    push(&c->thread->conns.held, &c->held_link);
+    c->thread->conns.may_evict |= c->stalled;
+    return false;
+}
+
 static const struct session_host_ops host_ops = {
     .wake = host_wake,
     .close = host_close,
     .ended = host_ended,
     .output = host_output,
+    .has_room = host_has_room,
 };
 
 /* --- input --- */
@@ -198,6 +245,10 @@ static void conn_run(struct conn *c)
         make_runnable(c);
         break;
     case SESSION_BLOCKED:
+        if (unlikely(c->room_made)) {
+            c->room_made = false;
+            session_room_made(c->session);
+        }
         break;
     case SESSION_CLOSING:
         c->finishing = true;
@@ -260,43 +311,82 @@ static void on_sent(struct loop_socket *socket, ssize_t result)
     conn_flush(c);
 }
 
-/* NULL: there is none that may be closed. */
+/* The kernel's queue shows a slow reader's progress long before the socket takes more. */
+static uint64_t bytes_taken(const struct conn *c)
+{
+    int queued = 0;
+    if (ioctl(c->socket.fd, SIOCOUTQ, &queued) < 0)
+        queued = 0;
+    return session_output_sent(c->session) - (uint64_t)queued;
+}
+
+/* Notes whether the client has taken nothing for STALL_US. */
+static void look_at_reading(struct conn *c)
+{
+    if (c->output_bytes == 0 || !c->socket.sending) {
+        c->taken_us = 0;
+        c->stalled = false;
+        return;
+    }
+    uint64_t taken = bytes_taken(c), now_us = loop_now(c->thread->loop).mono_us;
+    if (c->taken_us == 0 || taken != c->taken) {
+        c->taken = taken;
+        c->taken_us = now_us;
+    }
+    c->stalled = now_us - c->taken_us >= STALL_US;
+}
+
+/* Of the clients that have stopped reading, the one that wants most. No pause holds subscribers
+ * back: so the largest of them goes first while they alone exceed the thread's share. NULL: there
+ * is none that may be closed. */
 static struct conn *greediest(const struct shard_thread *t)
 {
-    struct conn *most = NULL;
+    struct conn *stalled = NULL, *subscriber = NULL;
+    uint64_t most = 0, subscribed = 0;
     list_foreach (node, &t->conns.all) {
         struct conn *c = list_entry(node, struct conn, link);
-        if (c->output_bytes > (most == NULL ? 0 : most->output_bytes) &&
-            session_may_evict(c->session))
-            most = c;
+        if (c->output_bytes == 0 || !session_may_evict(c->session))
+            continue;
+        if (session_is_subscribed(c->session)) {
+            subscribed += c->output_bytes;
+            if (subscriber == NULL || c->output_bytes > subscriber->output_bytes)
+                subscriber = c;
+        }
+        uint64_t wanted = c->stalled ? session_output_wanted(c->session) : 0;
+        if (wanted > most && bytes_taken(c) == c->taken) {
+            most = wanted;
+            stalled = c;
+        }
     }
-    return most;
+    return subscribed > output_max(t) / t->shared->count ? subscriber : stalled;
 }
 
 /* Whether this thread has to close clients, since all threads' together hold too much, and its own
  * the most. Those hold more than their share then. */
-static bool output_is_over(const struct shard_thread *t)
+static bool has_to_evict(const struct shard_thread *t)
 {
-    const struct shard_thread_shared *shared = t->shared;
-    uint64_t chosen = (uint64_t)settings_of(t)->client_output_memory, sum = 0;
-    uint64_t max = chosen > 0 ? chosen : shared->client_output_bytes;
-    if (likely(max == 0 || t->metrics->client_output_bytes <= max / shared->count))
-        return false;
-    uint64_t most = 0;
-    for (unsigned i = 0; i < shared->count; i++) {
-        uint64_t held = metrics_read(&shared->node->metrics[i].client_output_bytes);
-        sum += held;
-        most = held > most ? held : most;
-    }
-    return sum > max && t->metrics->client_output_bytes == most;
+    for (unsigned i = 0; i < t->shared->count; i++)
+        if (metrics_read(&t->shared->node->metrics[i].client_output_bytes) >
+            t->metrics->client_output_bytes)
+            return false;
+    return output_is_over(t);
 }
 
 static void limit_output(struct shard_thread *t)
 {
     struct conn *c;
-    while (unlikely(output_is_over(t)) && (c = greediest(t)) != NULL) {
+    while (t->conns.may_evict && has_to_evict(t) && (c = greediest(t)) != NULL) {
         session_evicted(c->session);
         conn_close(c);
+    }
+    t->conns.may_evict = false;
+    if (list_empty(&t->conns.held) || output_is_over(t))
+        return;
+    struct list_node *node;
+    while ((node = list_pop_front(&t->conns.held)) != NULL) {
+        c = list_entry(node, struct conn, held_link);
+        c->room_made = true;
+        make_runnable(c);
     }
 }
 
@@ -309,9 +399,13 @@ void conn_flush_all(struct shard_thread *t)
     while ((node = list_pop_front(&batch)) != NULL)
         conn_flush(list_entry(node, struct conn, output_link));
     for (unsigned i = 0; i < PUSHES_A_TURN && (node = list_pop_front(&t->conns.pushed)) != NULL;
-         i++)
-        conn_flush(list_entry(node, struct conn, push_link));
-    limit_output(t);
+         i++) {
+        struct conn *c = list_entry(node, struct conn, push_link);
+        conn_flush(c);
+        t->conns.may_evict |= c->output_bytes > 0;
+    }
+    if (unlikely(t->conns.may_evict || !list_empty(&t->conns.held)))
+        limit_output(t);
 }
 
 /* --- accepting --- */
@@ -456,6 +550,7 @@ void conn_accept(struct shard_thread *t, int fd, const struct conn_talk *talk)
     list_node_init(&c->run_link);
     list_node_init(&c->output_link);
     list_node_init(&c->push_link);
+    list_node_init(&c->held_link);
     c->thread = t;
     bool is_local = address_format(&peer, c->peer);
     address_format(&local, local_text);
@@ -479,6 +574,7 @@ void conn_accept(struct shard_thread *t, int fd, const struct conn_talk *talk)
         return;
     }
     t->conns.count++;
+    share_output(t);
     metrics_add(&t->metrics->connections_received, 1);
     metrics_add(&t->metrics->plain_connections, c->socket.layer == NULL);
     metrics_add(&t->metrics->connected_clients, 1);
@@ -513,6 +609,8 @@ void conn_tick_some(struct shard_thread *t)
 {
     if (unlikely(atomic_load_explicit(&t->shared->stands_in, memory_order_relaxed)))
         end_held_up(t);
+    share_output(t);
+    t->conns.may_evict = true;
     unsigned some = (t->conns.count + TICK_PARTS - 1) / TICK_PARTS;
     while (some-- > 0) {
         struct list_node *node = list_pop_front(&t->conns.all);
@@ -520,6 +618,8 @@ void conn_tick_some(struct shard_thread *t)
         list_push_back(&t->conns.all, node);
         if (!c->socket.closing && !session_tick(c->session))
             conn_close(c);
+        if (!c->socket.closing)
+            look_at_reading(c);
     }
 }
 

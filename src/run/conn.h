@@ -7,6 +7,8 @@
  * - Messages that clients are subscribed to leave to PUSHES_A_TURN of them a turn: those that come
  *   meanwhile leave with them, and other clients' replies don't wait for thousands of subscribers.
  * - A session runs in turns with the others: conn_run_all() gives each one share.
+ * - While the replies of all clients exceed client-output-memory, a session with output runs no
+ *   further command. Clients that have stopped reading are closed until the replies fit.
  * - Closed at once: a broken socket, and when the session says so (CLIENT KILL, output buffer
  *   limits, idle timeout). Closed after its output is sent: the end of input, QUIT, errors. */
 #pragma once
@@ -26,8 +28,10 @@ struct conn_set {
     struct list_head runnable; /* their session has something to do */
     struct list_head output;   /* may have something to send at the end of this turn */
     struct list_head pushed;   /* have messages to send, in this turn or in one of the next */
+    struct list_head held;     /* wait for room in client-output-memory */
     unsigned count;
-    bool draining; /* the server stops: no new input is read */
+    bool may_evict; /* since the last search one may have become fit to be closed for its output */
+    bool draining;  /* the server stops: no new input is read */
 };
 
 void conn_set_init(struct conn_set *set);
