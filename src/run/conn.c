@@ -28,6 +28,7 @@
 #define KEEPALIVE_PROBES 3
 #define PUSHES_A_TURN    512     /* a write of some 3 us each */
 #define STALL_US         1000000 /* a client that takes no byte for so long has stopped reading */
+#define STALL_LONG_US    5000000 /* by then all that stopped at the same time have been noticed */
 #define PARTS_SHARE      4 /* replies on their way between shards get a fourth of the limit on top */
 
 struct conn {
@@ -342,7 +343,7 @@ static void look_at_reading(struct conn *c)
 static struct conn *greediest(const struct shard_thread *t)
 {
     struct conn *stalled = NULL, *subscriber = NULL;
-    uint64_t most = 0, subscribed = 0;
+    uint64_t most = 0, most_of_all = 0, subscribed = 0;
     list_foreach (node, &t->conns.all) {
         struct conn *c = list_entry(node, struct conn, link);
         if (c->output_bytes == 0 || !session_may_evict(c->session))
@@ -352,13 +353,19 @@ static struct conn *greediest(const struct shard_thread *t)
             if (subscriber == NULL || c->output_bytes > subscriber->output_bytes)
                 subscriber = c;
         }
-        uint64_t wanted = c->stalled ? session_output_wanted(c->session) : 0;
-        if (wanted > most && bytes_taken(c) == c->taken) {
+        uint64_t wanted = session_output_wanted(c->session);
+        most_of_all = wanted > most_of_all ? wanted : most_of_all;
+        if (c->stalled && wanted > most && bytes_taken(c) == c->taken) {
             most = wanted;
             stalled = c;
         }
     }
-    return subscribed > output_max(t) / t->shared->count ? subscriber : stalled;
+    if (subscribed > output_max(t) / t->shared->count)
+        return subscriber;
+    /* Ticks notice clients one by one: a far greedier one may be about to be noticed. */
+    bool early = stalled != NULL && most < most_of_all / 2 &&
+                 loop_now(t->loop).mono_us - stalled->taken_us < STALL_LONG_US;
+    return early ? NULL : stalled;
 }
 
 /* Whether this thread has to close clients, since all threads' together hold too much, and its own
