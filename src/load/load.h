@@ -7,6 +7,11 @@
  * on it has failed; what is asked of its server meanwhile waits, and goes to the new owner of the
  * slot if there is one.
  *
+ * A server that owes answers and sends none is SILENT; whoever runs the load then asks the cluster
+ * for the owners of slots. Once a silent server owns none, its connections count as lost. With a
+ * rate, the requests for a server that is silent or lost are set aside: they occupy no client, so
+ * the other servers of a cluster are asked as before.
+ *
  * CLOSED: a client sends its next request when an answer has come. A slow server is asked less
  * often then, so its slow moments weigh too little. OPEN (with a rate): requests are due at fixed
  * times, and their latency counts from then, also when all clients were busy. This is what a user
@@ -38,9 +43,12 @@ struct load_field {
     unsigned servers;
     char names[LOAD_SERVERS_MAX][LOAD_SERVER_BYTES]; /* host:port, as MOVED has it */
     _Atomic uint8_t owners[HASH_SLOTS];              /* index of the server */
-    _Atomic uint64_t there;                          /* keys that can be read: 0 to this - 1 */
-    _Atomic uint64_t next;                           /* the next one that is inserted */
-    uint64_t last;                                   /* no more are, and the load ends with that */
+    _Atomic uint64_t silent_ns[LOAD_SERVERS_MAX];    /* when it was last seen silent; 0: never */
+    _Atomic bool
+        imports[LOAD_SERVERS_MAX]; /* ASK has named it: it needs connections, also without slots */
+    _Atomic uint64_t there;        /* keys that can be read: 0 to this - 1 */
+    _Atomic uint64_t next;         /* the next one that is inserted */
+    uint64_t last;                 /* no more are, and the load ends with that */
     uint64_t start_ns;
     _Atomic uint64_t end_ns; /* what is due later is not begun */
     _Atomic bool abandon;    /* nor answers waited for */
@@ -53,7 +61,7 @@ struct load_plan {
     uint64_t rate;              /* requests a second; 0: closed */
     uint64_t value_bytes, seed;
     uint64_t wait_ns;     /* after the end; 0: until all is answered */
-    uint64_t patience_ns; /* a request that is not answered for so long has failed; 0: none has */
+    uint64_t patience_ns; /* from when a client takes a request, until it has failed; 0: never */
     bool repeats;         /* what was under way on a lost connection is asked again */
 };
 
@@ -64,6 +72,7 @@ struct load_tally {
     uint64_t errors[MIX_COUNT];             /* answered with one, or their connection was lost */
     uint64_t unanswered[MIX_COUNT];
     uint64_t missing;                  /* reads of keys that were not there */
+    uint64_t other_size;               /* reads of values that had not value_bytes */
     char error[REPLY_ERROR_BYTES + 1]; /* the first one */
 };
 
@@ -94,3 +103,4 @@ bool load_find_lost(const struct load_thread *thread, unsigned server, unsigned 
 void load_renew(struct load_thread *thread, unsigned link, const struct load_socket *socket);
 
 uint64_t load_now_ns(void);
+bool load_owns(const struct load_field *field, unsigned server); /* a slot */
