@@ -58,13 +58,13 @@ unsigned callers_partition(const struct cluster_callers *c, unsigned single)
 
 /* --- how requests end --- */
 
-static void again(struct caller *a, uint64_t mean_us)
+static void again(struct sim_caller *a, uint64_t mean_us)
 {
     struct cluster_callers *c = a->of;
     world_after(c->sim->world, &a->event, 1 + prng_below(&c->random, 2 * mean_us));
 }
 
-static void rest(struct caller *a)
+static void rest(struct sim_caller *a)
 {
     a->busy = a->entering = false;
     if (a->of->quiet)
@@ -75,13 +75,13 @@ static void rest(struct caller *a)
         world_cancel(a->of->sim->world, &a->event);
 }
 
-void caller_over(struct caller *a)
+void caller_over(struct sim_caller *a)
 {
     a->noted = a->numbered = a->owed = a->repeated = false;
     rest(a);
 }
 
-void caller_succeeded(struct caller *a, int64_t result)
+void caller_succeeded(struct sim_caller *a, int64_t result)
 {
     struct cluster_callers *c = a->of;
     ++c->clock;
@@ -96,7 +96,7 @@ void caller_succeeded(struct caller *a, int64_t result)
     caller_over(a);
 }
 
-void caller_refused(struct caller *a)
+void caller_refused(struct sim_caller *a)
 {
     for (unsigned i = 0; a->noted && i < a->ops; i++)
         history_refused(&a->of->history, a->op + i);
@@ -105,7 +105,7 @@ void caller_refused(struct caller *a)
     caller_over(a);
 }
 
-void caller_unknown(struct caller *a)
+void caller_unknown(struct sim_caller *a)
 {
     a->owed |= a->numbered && !a->entering && a->repeats++ < REPEATS_MAX;
     if (a->owed) {
@@ -128,7 +128,7 @@ static bool takes_clients(const struct cluster_callers *c, unsigned i)
 }
 
 /* Into the keyspace and the session that its requests are of. */
-static void enter(struct caller *a)
+static void enter(struct sim_caller *a)
 {
     struct cluster_callers *c = a->of;
     const char *use = c->apart ? "KEYSPACE USE " CLUSTER_CALLERS_SPACE "\r\n" : "";
@@ -144,7 +144,7 @@ static void enter(struct caller *a)
 
 /* Refused: the keyspace is not there yet, or not heard of. Or the session is of a node whose clock
  * was more than its life ahead: nothing of it is ever answered. */
-static void entered(struct caller *a, const struct resp_reply *r)
+static void entered(struct sim_caller *a, const struct resp_reply *r)
 {
     static const char no_id[] = "ERR this is no id of a session";
     struct slice text = resp_reply_text(r);
@@ -165,7 +165,7 @@ static void entered(struct caller *a, const struct resp_reply *r)
 }
 
 /* false: it is on its way into the keyspace, or there is nobody to ask. */
-static bool connected(struct caller *a)
+static bool connected(struct sim_caller *a)
 {
     struct cluster_callers *c = a->of;
     unsigned nodes[CLUSTER_SIM_NODES], count = 0;
@@ -192,7 +192,7 @@ static bool connected(struct caller *a)
 
 static void on_reply(void *ctx, const struct resp_reply *reply)
 {
-    struct caller *a = ctx;
+    struct sim_caller *a = ctx;
     if (!a->busy || a->replies == 0) {
         caller_wrong(a, "reply", "one too many", reply);
         return;
@@ -221,7 +221,7 @@ static void on_reply(void *ctx, const struct resp_reply *reply)
 
 static void on_lost(void *ctx)
 {
-    struct caller *a = ctx;
+    struct sim_caller *a = ctx;
     if (a->busy)
         caller_unknown(a);
 }
@@ -242,7 +242,7 @@ static enum kind kind_with_flushes(struct cluster_callers *c, enum kind kind)
 
 static void fire(struct world_event *event)
 {
-    struct caller *a = container_of(event, struct caller, event);
+    struct sim_caller *a = container_of(event, struct sim_caller, event);
     struct cluster_callers *c = a->of;
     if (a->busy) { /* no patience left */
         world_mark(c->sim->world, "caller_went_away");
@@ -295,7 +295,7 @@ struct cluster_callers *cluster_callers_new(struct cluster_sim *s, unsigned alon
     for (unsigned i = 0; i < SINGLES; i++)
         c->all |= UINT64_C(1) << callers_partition(c, i);
     for (unsigned i = 0; i < CLUSTER_CALLERS; i++) {
-        struct caller *a = &c->callers[i];
+        struct sim_caller *a = &c->callers[i];
         a->of = c;
         a->id = i;
         a->event.fire = fire;
@@ -383,7 +383,7 @@ static const char *locked(struct cluster_callers *c)
 
 const char *cluster_callers_audit(struct cluster_callers *c)
 {
-    struct caller *a = &c->callers[0];
+    struct sim_caller *a = &c->callers[0];
     const unsigned rows = 2, singles = rows + ROWS, end = singles + SINGLES;
     c->auditing = true;
     if (a->busy)

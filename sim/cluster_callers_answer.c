@@ -8,7 +8,7 @@
 
 /* --- answers --- */
 
-void caller_wrong(struct caller *a, const char *checker, const char *what,
+void caller_wrong(struct sim_caller *a, const char *checker, const char *what,
                   const struct resp_reply *r)
 {
     world_fail(a->of->sim->world, checker, "client %u: %s: %.*s", a->id, what, (int)r->len,
@@ -25,7 +25,7 @@ static bool begins_with(struct slice text, const char *const *words, size_t coun
     return false;
 }
 
-static void failed(struct caller *a, const struct resp_reply *r)
+static void failed(struct sim_caller *a, const struct resp_reply *r)
 {
     static const char *const surely[] = {"CLUSTERDOWN", "TRYAGAIN",  "DISKFULL", "CLOCKSKEW",
                                          "MOVED",       "EXECABORT", "LOADING"};
@@ -72,7 +72,7 @@ static bool number_of(const struct resp_reply *r, int64_t *ret_value)
     return true;
 }
 
-static void take_sum(struct caller *a, const struct resp_reply *r)
+static void take_sum(struct sim_caller *a, const struct resp_reply *r)
 {
     int64_t sum = 0, value;
     for (size_t i = 0; i < r->count; i++) {
@@ -101,7 +101,7 @@ size_t callers_list_read(struct slice list, uint32_t **ret_numbers)
     return count;
 }
 
-static void take_list(struct caller *a, unsigned l, const struct resp_reply *r)
+static void take_list(struct sim_caller *a, unsigned l, const struct resp_reply *r)
 {
     struct cluster_callers *c = a->of;
     struct serial_txn *x = &c->txns[a->txn];
@@ -120,7 +120,7 @@ static void take_list(struct caller *a, unsigned l, const struct resp_reply *r)
     }
 }
 
-static void take_lists(struct caller *a, const struct resp_reply *r)
+static void take_lists(struct sim_caller *a, const struct resp_reply *r)
 {
     struct cluster_callers *c = a->of;
     struct serial_txn *x = &c->txns[a->txn];
@@ -143,7 +143,7 @@ static void take_lists(struct caller *a, const struct resp_reply *r)
     caller_succeeded(a, 0);
 }
 
-static void take_row(struct caller *a, const struct resp_reply *r)
+static void take_row(struct sim_caller *a, const struct resp_reply *r)
 {
     int64_t values[ROW_KEYS];
     for (size_t i = 0; i < ROW_KEYS; i++) {
@@ -159,14 +159,14 @@ static void take_row(struct caller *a, const struct resp_reply *r)
     caller_succeeded(a, values[0]);
 }
 
-static void prove_later(struct caller *a, enum proof proof)
+static void prove_later(struct sim_caller *a, enum proof proof)
 {
     if (a->second && a->numbered && prng_below(&a->of->number_random, 4) == 0)
         a->proof = proof;
 }
 
 /* Whoever asks again, and whatever has changed since. */
-static void proved(struct caller *a, const struct resp_reply *r)
+static void proved(struct sim_caller *a, const struct resp_reply *r)
 {
     bool done = a->proof == PROOF_DONE;
     a->proof = PROOF_NONE;
@@ -180,7 +180,7 @@ static void proved(struct caller *a, const struct resp_reply *r)
 }
 
 /* Of EXEC: its elements; NULL: it is over. */
-static bool executed(struct caller *a, const struct resp_reply *r)
+static bool executed(struct sim_caller *a, const struct resp_reply *r)
 {
     if (r->type == RESP_REPLY_NIL) {
         if (!a->second)
@@ -203,7 +203,7 @@ static bool executed(struct caller *a, const struct resp_reply *r)
     return true;
 }
 
-void caller_answered(struct caller *a, const struct resp_reply *r)
+void caller_answered(struct sim_caller *a, const struct resp_reply *r)
 {
     int64_t value = 0;
     if (a->proof != PROOF_NONE) {

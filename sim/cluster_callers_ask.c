@@ -8,7 +8,7 @@
 
 /* --- the records --- */
 
-static void note(struct caller *a, enum linear_kind kind, int64_t arg, int64_t expected)
+static void note(struct sim_caller *a, enum linear_kind kind, int64_t arg, int64_t expected)
 {
     struct cluster_callers *c = a->of;
     struct linear_op op = {
@@ -30,7 +30,7 @@ size_t callers_note_all(struct cluster_callers *c, struct linear_op op)
 }
 
 /* All keys are gone at one moment each, and each row's keys together for who reads them so. */
-static void note_flush(struct caller *a)
+static void note_flush(struct sim_caller *a)
 {
     struct linear_op op = {
         .arg = LINEAR_ABSENT, .expected = LINEAR_ABSENT, .client = a->id, .kind = LINEAR_WRITE};
@@ -41,7 +41,7 @@ static void note_flush(struct caller *a)
 
 /* --- asking --- */
 
-static void send(struct caller *a, unsigned replies, const char *text)
+static void send(struct sim_caller *a, unsigned replies, const char *text)
 {
     a->replies = replies;
     a->refused = false;
@@ -50,7 +50,7 @@ static void send(struct caller *a, unsigned replies, const char *text)
     cluster_conn_send(&a->conn, slice_str(text));
 }
 
-static bool writes(const struct caller *a)
+static bool writes(const struct sim_caller *a)
 {
     static const uint32_t kinds = 1u << KIND_SET | 1u << KIND_DEL | 1u << KIND_INCR |
                                   1u << KIND_ROW_SET | 1u << KIND_ROW_INCR | 1u << KIND_MOVE |
@@ -59,7 +59,7 @@ static bool writes(const struct caller *a)
 }
 
 /* The number stands before EXEC, or before the one command; half of the writes have none. */
-static void number(struct caller *a, unsigned replies, char text[SAID_BYTES])
+static void number(struct sim_caller *a, unsigned replies, char text[SAID_BYTES])
 {
     struct cluster_callers *c = a->of;
     if (!c->numbers || a->entering || !writes(a) ||
@@ -76,7 +76,7 @@ static void number(struct caller *a, unsigned replies, char text[SAID_BYTES])
     a->said_replies = replies;
 }
 
-void caller_say(struct caller *a, unsigned replies, const char *format, ...)
+void caller_say(struct sim_caller *a, unsigned replies, const char *format, ...)
 {
     char text[SAID_BYTES];
     va_list args;
@@ -89,7 +89,7 @@ void caller_say(struct caller *a, unsigned replies, const char *format, ...)
 }
 
 /* What a swap looks at first; key: of a row. */
-static void ask_watch(struct caller *a, unsigned key)
+static void ask_watch(struct sim_caller *a, unsigned key)
 {
     unsigned x = (unsigned)a->key, row = x - ROW_ID;
     if (a->kind == KIND_SWAP)
@@ -99,7 +99,7 @@ static void ask_watch(struct caller *a, unsigned key)
 }
 
 /* The same as a script, where there is one. false: it is to be asked for plainly. */
-static bool is_script(struct caller *a)
+static bool is_script(struct sim_caller *a)
 {
     struct cluster_callers *c = a->of;
     if (c->auditing || prng_below(&c->script_random, SCRIPT_EVERY) != 0)
@@ -108,7 +108,7 @@ static bool is_script(struct caller *a)
     return true;
 }
 
-static void ask_single_script(struct caller *a, unsigned key)
+static void ask_single_script(struct sim_caller *a, unsigned key)
 {
     if (a->kind == KIND_GET)
         caller_say(a, 1, "EVAL \"return redis.call('GET', KEYS[1])\" 1 k%u\r\n", key);
@@ -125,7 +125,7 @@ static void ask_single_script(struct caller *a, unsigned key)
                    key);
 }
 
-void caller_ask_single(struct caller *a, unsigned key)
+void caller_ask_single(struct sim_caller *a, unsigned key)
 {
     struct cluster_callers *c = a->of;
     a->key = key;
@@ -159,7 +159,7 @@ void caller_ask_single(struct caller *a, unsigned key)
     }
 }
 
-void caller_ask_row(struct caller *a, unsigned row, unsigned key)
+void caller_ask_row(struct sim_caller *a, unsigned row, unsigned key)
 {
     struct cluster_callers *c = a->of;
     bool counted = row == ROWS - 1;
@@ -200,7 +200,7 @@ void caller_ask_row(struct caller *a, unsigned row, unsigned key)
     }
 }
 
-static void ask_lists(struct caller *a)
+static void ask_lists(struct sim_caller *a)
 {
     struct cluster_callers *c = a->of;
     unsigned x = (unsigned)prng_below(&c->random, SERIAL_LISTS);
@@ -232,7 +232,7 @@ static void ask_lists(struct caller *a)
 }
 
 /* From x to y; where all is apart, who is of keyspace 0 comes behind who is not. */
-static void ask_move(struct caller *a, unsigned x, unsigned y, int amount)
+static void ask_move(struct sim_caller *a, unsigned x, unsigned y, int amount)
 {
     if (!a->of->apart) {
         caller_say(a, 4, "MULTI\r\nDECRBY a%u %d\r\nINCRBY a%u %d\r\nEXEC\r\n", x, amount, y,
@@ -252,7 +252,7 @@ static void ask_move(struct caller *a, unsigned x, unsigned y, int amount)
                callers_is_common(y) && !callers_is_common(x) ? leave : "", y, amount);
 }
 
-static void ask_sum(struct caller *a)
+static void ask_sum(struct sim_caller *a)
 {
     if (a->of->apart)
         caller_say(
@@ -267,7 +267,7 @@ static void ask_sum(struct caller *a)
 }
 
 /* Of both keyspaces where there are two: else the accounts' sum would change. */
-static void ask_flush(struct caller *a)
+static void ask_flush(struct sim_caller *a)
 {
     note_flush(a);
     if (a->of->beside || (!a->of->apart && prng_below(&a->of->flush_random, 2) == 0))
@@ -289,7 +289,7 @@ static unsigned single_key(struct cluster_callers *c)
     return drawn;
 }
 
-void caller_ask(struct caller *a)
+void caller_ask(struct sim_caller *a)
 {
     struct cluster_callers *c = a->of;
     unsigned x = (unsigned)prng_below(&c->random, ACCOUNTS);
@@ -314,7 +314,7 @@ void caller_ask(struct caller *a)
 
 /* The one that was sent before: if neither it nor anybody else has written, or it alone has. What
  * else is there may be in its place, and must not be overwritten now. */
-static void swap_again(struct caller *a, int64_t now)
+static void swap_again(struct sim_caller *a, int64_t now)
 {
     if (now == a->seen || now == a->value) {
         a->second = true;
@@ -325,7 +325,7 @@ static void swap_again(struct caller *a, int64_t now)
     caller_over(a);
 }
 
-void caller_swap(struct caller *a, int64_t seen)
+void caller_swap(struct sim_caller *a, int64_t seen)
 {
     int64_t v = a->value;
     if (a->repeated) {
@@ -348,7 +348,7 @@ void caller_swap(struct caller *a, int64_t seen)
                row, v, row, v, row, v);
 }
 
-void caller_repeat(struct caller *a)
+void caller_repeat(struct sim_caller *a)
 {
     bool swaps = a->kind == KIND_SWAP || a->kind == KIND_ROW_SWAP;
     a->owed = a->second = false;
@@ -362,7 +362,7 @@ void caller_repeat(struct caller *a)
 }
 
 /* As it was said, or behind another WATCH. */
-void caller_prove(struct caller *a)
+void caller_prove(struct sim_caller *a)
 {
     char text[SAID_BYTES + 64];
     bool watches = prng_below(&a->of->number_random, 2) == 0;

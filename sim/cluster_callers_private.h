@@ -50,7 +50,7 @@ enum kind {
 
 struct callers_backup;
 
-struct caller {
+struct sim_caller {
     struct cluster_callers *of;
     unsigned id;
     struct world_event event;
@@ -85,7 +85,7 @@ struct cluster_callers {
     size_t txn_count;
     uint32_t *last[SERIAL_LISTS]; /* as the audit read them */
     size_t last_count[SERIAL_LISTS];
-    struct caller callers[CLUSTER_CALLERS];
+    struct sim_caller callers[CLUSTER_CALLERS];
     unsigned alone;
     bool apart;
     bool flushes, numbers;
@@ -104,30 +104,30 @@ struct cluster_callers {
 
 unsigned callers_partition(const struct cluster_callers *c, unsigned single);
 bool callers_is_common(unsigned account);
-void caller_succeeded(struct caller *a, int64_t result);
-void caller_refused(struct caller *a); /* it did not happen, and won't */
-void caller_unknown(struct caller *a); /* it happened, will happen, or not */
-void caller_over(struct caller *a);    /* nobody will ever say */
+void caller_succeeded(struct sim_caller *a, int64_t result);
+void caller_refused(struct sim_caller *a); /* it did not happen, and won't */
+void caller_unknown(struct sim_caller *a); /* it happened, will happen, or not */
+void caller_over(struct sim_caller *a);    /* nobody will ever say */
 
 /* --- cluster_callers_ask.c --- */
 
 /* The operation begins now for each key and row; returns the first one's id, the others follow. */
 size_t callers_note_all(struct cluster_callers *c, struct linear_op op);
-void caller_say(struct caller *a, unsigned replies, const char *format, ...)
+void caller_say(struct sim_caller *a, unsigned replies, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-void caller_ask(struct caller *a); /* a->kind */
-void caller_ask_single(struct caller *a, unsigned key);
-void caller_ask_row(struct caller *a, unsigned row, unsigned key);
+void caller_ask(struct sim_caller *a); /* a->kind */
+void caller_ask_single(struct sim_caller *a, unsigned key);
+void caller_ask_row(struct sim_caller *a, unsigned row, unsigned key);
 /* The part of a swap that writes: unless what was watched has changed. */
-void caller_swap(struct caller *a, int64_t seen);
-void caller_repeat(struct caller *a); /* what is owed */
-void caller_prove(struct caller *a);  /* what was answered */
+void caller_swap(struct sim_caller *a, int64_t seen);
+void caller_repeat(struct sim_caller *a); /* what is owed */
+void caller_prove(struct sim_caller *a);  /* what was answered */
 
 /* --- cluster_callers_answer.c --- */
 
-void caller_wrong(struct caller *a, const char *checker, const char *what,
+void caller_wrong(struct sim_caller *a, const char *checker, const char *what,
                   const struct resp_reply *r);
-void caller_answered(struct caller *a, const struct resp_reply *r); /* the last reply */
+void caller_answered(struct sim_caller *a, const struct resp_reply *r); /* the last reply */
 /* The numbers in a list, the caller's to free(3); returns how many. */
 size_t callers_list_read(struct slice list, uint32_t **ret_numbers);
 
