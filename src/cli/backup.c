@@ -263,7 +263,7 @@ static int verify(struct asked *a, struct failure *failure)
         st = backup_verify_restore(a->store, &m, failure);
         snprintf(mark, sizeof(mark), BACKUP_VERIFIED "%s", name);
         if (st == 0)
-            st = store_put(a->store, mark, slice_str("\n"), failure);
+            st = store_touch(a->store, mark, failure);
     }
     if (st == 0) {
         BUFFER_AUTO struct buffer text = {0};

@@ -90,7 +90,7 @@ int turn_renew(struct turn *t, struct failure *failure)
     if (now_ms - t->renewed_ms < RENEW_MS)
         return 0;
     t->renewed_ms = now_ms;
-    return store_put(t->store, t->name, slice_str("\n"), failure);
+    return store_touch(t->store, t->name, failure);
 }
 
 void turn_end(struct turn *t)

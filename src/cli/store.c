@@ -161,6 +161,11 @@ int store_put(struct store *s, const char *name, struct slice bytes, struct fail
     return s->place->ops->put(s->place, name, bytes, failure);
 }
 
+int store_touch(struct store *s, const char *name, struct failure *failure)
+{
+    return s->place->ops->put(s->place, name, slice_str(""), failure);
+}
+
 int store_get(struct store *s, const char *name, struct failure *failure, struct buffer *out)
 {
     BUFFER_AUTO struct buffer sealed = {0};

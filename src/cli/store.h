@@ -46,6 +46,9 @@ bool store_with_users(const struct store *s); /* as the options say */
 void store_close(struct store *s);            /* NULL is allowed */
 
 int store_put(struct store *s, const char *name, struct slice bytes, struct failure *failure);
+/* An object that is only listed, never read. It has no bytes, also where others are encrypted, so
+ * a full disk or bucket may still take it. */
+int store_touch(struct store *s, const char *name, struct failure *failure);
 /* May return while the object is still on its way, several at a time: store_sync() says whether
  * they are there. Takes the bytes: *bytes is empty afterwards. What failed may also be said by the
  * next call. */

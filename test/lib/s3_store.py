@@ -82,6 +82,7 @@ class FaultyStore(http.server.ThreadingHTTPServer):
         self.page, self.fault, self.etags = page, fault or (lambda method, name: None), True
         self.requests, self.wrong = [], []
         self.read = None  # (bytes, seconds): so much at a time of what is uploaded, and a pause
+        self.full = False  # as a bucket of Garage at its quota: it takes only empty objects
         self.ending = threading.Event()
         if certificate:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -149,6 +150,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.command == "PUT":
             if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():  # as with a default retention
                 return self.refuse(400, "InvalidRequest")
+            if self.server.full and body:
+                return self.answer(403, b"<Error><Code>AccessDenied</Code><Message>Bucket size quota is reached</Message></Error>")
             self.server.objects[name] = body, time.time()
             return self.answer(200, b"", etag=hashlib.md5(body).hexdigest() if self.server.etags else "of-kms-1")
         if self.command == "DELETE":
