@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/buffer.h"
 #include "base/check.h"
@@ -10,6 +11,8 @@
 #define KEYS   "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile"
 #define CLOCK  "The clock of this machine is wrong: set it, and try again."
 #define REGION "Set AWS_REGION to the bucket's region."
+#define TOKEN  "Check AWS_SESSION_TOKEN: it belongs to the keys."
+#define FULL   "It is full: `torc backup prune` makes room. If it refuses that, raise the quota."
 
 static const struct {
     const char *code;
@@ -24,7 +27,10 @@ static const struct {
     {"InvalidAccessKeyId", ST_DENIED, false, "Check " KEYS "."},
     {"SignatureDoesNotMatch", ST_DENIED, false, "Check " KEYS "."},
     {"ExpiredToken", ST_DENIED, false, "Get new keys: these were temporary."},
-    {"InvalidToken", ST_DENIED, false, "Check AWS_SESSION_TOKEN: it belongs to the keys."},
+    {"InvalidToken", ST_DENIED, false, TOKEN},
+    {"InvalidTokenId", ST_DENIED, false, TOKEN},
+    {"QuotaExceeded", ST_NOSPACE, false, FULL},
+    {"XMinioAdminBucketQuotaExceeded", ST_NOSPACE, false, FULL},
     {"RequestTimeTooSkewed", ST_DENIED, false, CLOCK},
     {"RequestExpired", ST_DENIED, false, CLOCK},
     {"AuthorizationHeaderMalformed", ST_DENIED, false, REGION},
@@ -35,6 +41,15 @@ static const struct {
     {"BadDigest", ST_CORRUPT, true, ""},
     {"XAmzContentSHA256Mismatch", ST_CORRUPT, true, ""},
     {"SlowDown", ST_CLOSED, true, "It has too much to do: try again later."},
+};
+
+/* Garage says AccessDenied for these, too: only its message tells them apart. */
+static const struct {
+    const char *words, *code;
+} denials[] = {
+    {"Invalid signature", "SignatureDoesNotMatch"},
+    {"No such key", "InvalidAccessKeyId"},
+    {"quota is reached", "QuotaExceeded"},
 };
 
 struct told { /* by the store; "": nothing */
@@ -70,6 +85,15 @@ static void read_body(struct slice body, struct told *told)
     }
 }
 
+static const char *code_meant(const struct told *told)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(denials); i++)
+        if (strcmp(told->code, "AccessDenied") == 0 &&
+            strstr(told->message, denials[i].words) != NULL)
+            return denials[i].code;
+    return told->code;
+}
+
 int s3_error(const char *where, unsigned http_status, struct slice body, struct failure *failure,
              bool *ret_passes)
 {
@@ -79,9 +103,9 @@ int s3_error(const char *where, unsigned http_status, struct slice body, struct 
     int status = *ret_passes ? ST_CLOSED : ST_IO;
     if (http_status == 401 || http_status == 403)
         status = ST_DENIED;
-    const char *advice = "";
+    const char *advice = "", *code = code_meant(&told);
     for (size_t i = 0; i < ARRAY_SIZE(codes); i++) {
-        if (strcmp(codes[i].code, told.code) != 0)
+        if (strcmp(codes[i].code, code) != 0)
             continue;
         status = codes[i].status;
         advice = codes[i].advice;
