@@ -86,6 +86,20 @@ static int begin(struct store *s, bool create, struct failure *failure)
     return st == 0 ? store_put(s, STORE_MARK, slice_str(text), failure) : st;
 }
 
+/* The mark is there, so the place is not empty. Stores of S3 may tidy up the name of an object,
+ * and not the prefix of a list: a backup would be uploaded, and then not be found. */
+static int check_listed(struct store *s, struct failure *failure)
+{
+    bool empty = false;
+    int st = s->place->ops->is_empty(s->place, failure, &empty);
+    if (st < 0 || !empty)
+        return st;
+    return failure_set(failure, ST_INVALID,
+                       "the store does not list what it keeps in %.200s: name a prefix without a "
+                       "backslash, two slashes in a row, or . or .. between slashes.",
+                       s->where);
+}
+
 static int open_place(const char *where, const struct store_options *options,
                       struct failure *failure, struct store_place **ret_place)
 {
@@ -126,6 +140,8 @@ int store_open(const char *where, const struct store_options *options, struct fa
         st = check_mark(s, buffer_slice(&mark), failure);
     else if (st == ST_NOTFOUND)
         st = begin(s, options->create, failure);
+    if (st == 0 && options->create)
+        st = check_listed(s, failure);
     if (st == 0)
         *ret_store = s;
     else

@@ -134,6 +134,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = self.read_body()
         parts = urllib.parse.urlsplit(self.path)
         bucket, _, name = urllib.parse.unquote(parts.path)[1:].partition("/")
+        name = name.lstrip("/")  # as MinIO and Garage do with names, and not with the prefix of a list
         self.server.requests.append((self.command, name))
         fault = self.server.fault(self.command, name)
         if fault:
