@@ -2,12 +2,15 @@
 
 #include <dlfcn.h>
 #include <linux/sockios.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/socket.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -142,11 +145,22 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
     return size * count;
 }
 
+/* Garage holds a short body back until its header is acknowledged (Nagle's algorithm), which Linux
+ * delays by 40 ms. */
+static void acknowledge(const struct http *h)
+{
+    int on = 1;
+    if (h->socket >= 0) /* a failure costs only time */
+        setsockopt(h->socket, IPPROTO_TCP, TCP_QUICKACK, &on, sizeof(on));
+}
+
 static size_t on_header(char *data, size_t size, size_t count, void *ctx)
 {
     static const char etag[] = "etag:";
     struct call *c = ctx;
     struct slice line = slice_make(data, size * count);
+    if (c->header_bytes == 0)
+        acknowledge(c->http);
     c->header_bytes += line.len;
     c->header_too_long = c->header_bytes > HEADER_BYTES_MAX;
     if (c->header_too_long)
