@@ -18,9 +18,15 @@ spec:
             runAsUser: 999
             runAsGroup: 999
             fsGroup: 999
+            seccompProfile:
+              type: RuntimeDefault
           containers:
             - name: torc
               image: torc
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities:
+                  drop: [ALL]
               command:
                 - sh
                 - -c
@@ -85,9 +91,15 @@ spec:
             runAsUser: 999
             runAsGroup: 999
             fsGroup: 999
+            seccompProfile:
+              type: RuntimeDefault
           containers:
             - name: torc
               image: torc
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities:
+                  drop: [ALL]
               command:
                 - sh
                 - -c
