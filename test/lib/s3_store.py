@@ -32,7 +32,8 @@ FOREIGN = ("AWS_", "http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTP
 def s3_env(store, **more):
     """The environment of a torc that knows this store and no other."""
     env = {name: value for name, value in clean_env().items() if not name.startswith(FOREIGN)}
-    return dict(env, **{"AWS_ENDPOINT_URL": store.url, "AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET, **more})
+    return dict(env, **{"AWS_ENDPOINT_URL": store.url, "AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET,
+                        **getattr(store, "env", {}), **more})
 
 
 class S3rver:
