@@ -1,0 +1,108 @@
+"""The control plane of a real Kubernetes on 127.0.0.1: etcd, kube-apiserver and kube-controller-manager.
+
+There is no scheduler and no kubelet, so no container runs. `bind()` and `report_ready()` say of a pod what these would.
+"""
+
+import json
+import os
+import subprocess
+
+from certs import Certs
+from daemon import Daemon, need
+from program import Result
+from report import wait_for
+from server import free_port, temp_dir
+
+TIMEOUT_S = 180
+
+
+class ControlPlane:
+    def __init__(self):
+        need("etcd", "kube-apiserver", "kube-controller-manager", "kubectl")
+        self.folder = temp_dir("torc-kubernetes")
+        self.config = os.path.join(self.folder, "config")
+        self.env = {"PATH": os.environ["PATH"], "HOME": self.folder, "KUBECONFIG": self.config}
+        self.certs, self.port, self.token = Certs(), free_port(), os.urandom(16).hex()
+        certificate, key = self.certs.sign("apiserver")
+        tokens = os.path.join(self.folder, "tokens")
+        with open(tokens, "w", encoding="ascii") as file:
+            file.write("%s,admin,admin,system:masters\n" % self.token)
+        self._write_config("default")
+        clients, peers = ("http://127.0.0.1:%d" % free_port() for _ in range(2))
+        self.etcd = Daemon("etcd", "--listen-client-urls", clients, "--advertise-client-urls", clients, "--listen-peer-urls", peers,
+                           "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers)
+        self.api = Daemon("kube-apiserver", "--etcd-servers", clients, "--bind-address=127.0.0.1", "--secure-port=%d" % self.port,
+                          "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24",
+                          "--tls-cert-file", certificate, "--tls-private-key-file", key, "--token-auth-file", tokens,
+                          "--authorization-mode=RBAC", "--service-account-issuer=https://127.0.0.1",
+                          "--service-account-key-file", certificate, "--service-account-signing-key-file", key)
+        self.controllers = Daemon("kube-controller-manager", "--kubeconfig", self.config, "--secure-port=0", "--leader-elect=false",
+                                  "--controllers=serviceaccount,statefulset,deployment,replicaset,job,cronjob,endpointslice,disruption")
+
+    def __enter__(self):
+        try:
+            self.etcd.start()
+            self.api.start(lambda: self.etcd.check_running() and self.kubectl("get", "--raw", "/readyz").code == 0)
+            self.controllers.start()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *exc):
+        for daemon in self.controllers, self.api, self.etcd:
+            daemon.kill()
+
+    def _write_config(self, namespace):
+        server = {"server": "https://127.0.0.1:%d" % self.port, "certificate-authority": self.certs.ca}
+        with open(self.config, "w", encoding="utf-8") as file:
+            json.dump({"apiVersion": "v1", "kind": "Config", "current-context": "test",
+                       "clusters": [{"name": "test", "cluster": server}], "users": [{"name": "test", "user": {"token": self.token}}],
+                       "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test", "namespace": namespace}}]}, file)
+
+    def enter(self, namespace, labels):
+        """Makes the namespace. All later commands are about it."""
+        self.send("create", "-f", "-", body={"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": labels}})
+        self._write_config(namespace)
+        self.until("the namespace's account", lambda: self.names("serviceaccounts"))
+
+    def _run(self, words, stdin=b"", cwd=None):
+        return Result(subprocess.run(words, input=stdin, capture_output=True, env=self.env, cwd=cwd, timeout=TIMEOUT_S, check=False))
+
+    def kubectl(self, *words, stdin=b""):
+        return self._run(["kubectl", "--kubeconfig", self.config, *words], stdin)
+
+    def shell(self, command, cwd=None):
+        """A command of the manual. Its kubectl knows this API server and no other."""
+        return self._run(["sh", "-ec", command], cwd=cwd)
+
+    def send(self, *words, body):
+        return self.kubectl(*words, stdin=json.dumps(body).encode()).expect()
+
+    def get(self, *words):
+        return json.loads(self.kubectl("get", *words, "-o", "json").expect().out)
+
+    def names(self, kind, *words):
+        return sorted(item["metadata"]["name"] for item in self.get(kind, *words)["items"])
+
+    def until(self, what, ready):
+        wait_for(what, lambda: self.controllers.check_running() and ready(), pause_s=0.2)
+
+    def bind(self, pod):
+        """To a machine of its own. A pod without one is no endpoint of a service."""
+        machine = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "of-" + pod}}
+        binding = {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": pod}, "target": {"kind": "Node", "name": "of-" + pod}}
+        for body in machine, binding:
+            self.send("create", "-f", "-", body=body)
+
+    def report_ready(self, pod, address, ready=True):
+        """Since long ago, so that nobody waits for minReadySeconds."""
+        condition = {"type": "Ready", "status": str(ready), "lastTransitionTime": "2000-01-01T00:00:00Z"}
+        status = {"phase": "Running", "podIP": address, "podIPs": [{"ip": address}], "conditions": [condition]}
+        self.kubectl("patch", "pod", pod, "--subresource=status", "--type=merge", "-p", json.dumps({"status": status})).expect()
+
+    def evict(self, pod):
+        """What `kubectl drain` asks for each pod."""
+        body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
+        path = "/api/v1/namespaces/%s/pods/%s/eviction" % (self.get("pod", pod)["metadata"]["namespace"], pod)
+        return self.kubectl("create", "--raw", path, "-f", "-", stdin=json.dumps(body).encode())
