@@ -14,6 +14,7 @@ from report import wait_for
 from server import free_port, temp_dir
 
 TIMEOUT_S = 180
+CONTROLLERS = "serviceaccount,statefulset,deployment,replicaset,job,cronjob,endpointslice,disruption"
 
 
 class ControlPlane:
@@ -32,12 +33,13 @@ class ControlPlane:
         self.etcd = Daemon("etcd", "--listen-client-urls", clients, "--advertise-client-urls", clients, "--listen-peer-urls", peers,
                            "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers)
         self.api = Daemon("kube-apiserver", "--etcd-servers", clients, "--bind-address=127.0.0.1", "--secure-port=%d" % self.port,
-                          "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24",
+                          "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
+                          "--service-cluster-ip-range=10.96.0.0/24",
                           "--tls-cert-file", certificate, "--tls-private-key-file", key, "--token-auth-file", tokens,
                           "--authorization-mode=RBAC", "--service-account-issuer=https://127.0.0.1",
                           "--service-account-key-file", certificate, "--service-account-signing-key-file", key)
         self.controllers = Daemon("kube-controller-manager", "--kubeconfig", self.config, "--secure-port=0", "--leader-elect=false",
-                                  "--controllers=serviceaccount,statefulset,deployment,replicaset,job,cronjob,endpointslice,disruption")
+                                  "--controllers", CONTROLLERS)
 
     def __enter__(self):
         try:
@@ -62,7 +64,7 @@ class ControlPlane:
 
     def enter(self, namespace, labels):
         """Makes the namespace. All later commands are about it."""
-        self.send("create", "-f", "-", body={"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": labels}})
+        self.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": labels}})
         self._write_config(namespace)
         self.until("the namespace's account", lambda: self.names("serviceaccounts"))
 
@@ -76,8 +78,8 @@ class ControlPlane:
         """A command of the manual. Its kubectl knows this API server and no other."""
         return self._run(["sh", "-ec", command], cwd=cwd)
 
-    def send(self, *words, body):
-        return self.kubectl(*words, stdin=json.dumps(body).encode()).expect()
+    def create(self, body):
+        self.kubectl("create", "-f", "-", stdin=json.dumps(body).encode()).expect()
 
     def get(self, *words):
         return json.loads(self.kubectl("get", *words, "-o", "json").expect().out)
@@ -93,7 +95,7 @@ class ControlPlane:
         machine = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "of-" + pod}}
         binding = {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": pod}, "target": {"kind": "Node", "name": "of-" + pod}}
         for body in machine, binding:
-            self.send("create", "-f", "-", body=body)
+            self.create(body)
 
     def report_ready(self, pod, address, ready=True):
         """Since long ago, so that nobody waits for minReadySeconds."""

@@ -28,7 +28,8 @@ class Daemon:
 
     def start(self, ready=lambda: True):
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(self.words, env=self.env, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(self.words, env=self.env, cwd=self.folder, stdin=subprocess.DEVNULL,
+                                            stdout=log, stderr=log)
         wait_for(self.words[0] + " starts", lambda: self.check_running() and ready(), pause_s=0.1)
 
     def check_running(self):

@@ -52,8 +52,9 @@ class RealStore:
         """Signed by botocore, not by torc. `path` is encoded, and may have a query. Returns status and body."""
         signed = AWSRequest(method, self.url + path, {"Content-Type": "application/octet-stream"}, body)
         S3SigV4Auth(Credentials(KEY_ID, SECRET), "s3", REGION).add_auth(signed)
+        request = urllib.request.Request(signed.url, body, dict(signed.headers), method=method)
         try:
-            with self.opener.open(urllib.request.Request(signed.url, body, dict(signed.headers), method=method), timeout=120) as answer:
+            with self.opener.open(request, timeout=120) as answer:
                 return answer.status, answer.read()
         except urllib.error.HTTPError as error:
             return error.code, error.read()
