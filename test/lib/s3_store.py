@@ -32,7 +32,8 @@ FOREIGN = ("AWS_", "http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTP
 def s3_env(store, **more):
     """The environment of a torc that knows this store and no other."""
     env = {name: value for name, value in clean_env().items() if not name.startswith(FOREIGN)}
-    return dict(env, **{"AWS_ENDPOINT_URL": store.url, "AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET, **more})
+    return dict(env, **{"AWS_ENDPOINT_URL": store.url, "AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET,
+                        **getattr(store, "env", {}), **more})
 
 
 class S3rver:
@@ -82,6 +83,7 @@ class FaultyStore(http.server.ThreadingHTTPServer):
         self.page, self.fault, self.etags = page, fault or (lambda method, name: None), True
         self.requests, self.wrong = [], []
         self.read = None  # (bytes, seconds): so much at a time of what is uploaded, and a pause
+        self.full = False  # as a bucket of Garage at its quota: it takes only empty objects
         self.ending = threading.Event()
         if certificate:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -133,6 +135,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = self.read_body()
         parts = urllib.parse.urlsplit(self.path)
         bucket, _, name = urllib.parse.unquote(parts.path)[1:].partition("/")
+        name = name.lstrip("/")  # as MinIO and Garage do with names, and not with the prefix of a list
         self.server.requests.append((self.command, name))
         fault = self.server.fault(self.command, name)
         if fault:
@@ -149,6 +152,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.command == "PUT":
             if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():  # as with a default retention
                 return self.refuse(400, "InvalidRequest")
+            if self.server.full and body:
+                return self.answer(403, b"<Error><Code>AccessDenied</Code><Message>Bucket size quota is reached</Message></Error>")
             self.server.objects[name] = body, time.time()
             return self.answer(200, b"", etag=hashlib.md5(body).hexdigest() if self.server.etags else "of-kms-1")
         if self.command == "DELETE":
