@@ -379,10 +379,24 @@ static bool has_to_evict(const struct shard_thread *t)
     return output_is_over(t);
 }
 
+/* The thread that holds most may have nobody to close. A client here that is paused, and sends on
+ * before it reads, would wait for good then. */
+static struct conn *paused_for_long(const struct shard_thread *t)
+{
+    list_foreach (node, &t->conns.held) {
+        struct conn *c = list_entry(node, struct conn, held_link);
+        if (c->stalled && loop_now(t->loop).mono_us - c->taken_us >= STALL_LONG_US &&
+            session_may_evict(c->session) && bytes_taken(c) == c->taken)
+            return c;
+    }
+    return NULL;
+}
+
 static void limit_output(struct shard_thread *t)
 {
     struct conn *c;
-    while (t->conns.may_evict && has_to_evict(t) && (c = greediest(t)) != NULL) {
+    while (t->conns.may_evict && output_is_over(t) &&
+           (c = has_to_evict(t) ? greediest(t) : paused_for_long(t)) != NULL) {
         session_evicted(c->session);
         conn_close(c);
     }
