@@ -142,14 +142,19 @@ static void page_end(struct quorum_walk *w, int st, bool more)
     quorum_busy(q);
 }
 
+static bool minds_flushes(const struct quorum_walk *w)
+{
+    return w->of->compares || w->of->gives;
+}
+
 static void pass(struct quorum_walk *w)
 {
     struct shard *s = quorum_shard(w->q);
     int st = w->image == NULL ? image_make(w) : 0;
     if (st == 0)
         st = engine_image_status(w->image);
-    int error = st == ST_AGAIN && w->of->compares ? engine_flush_error(s->engine) : 0;
-    if (error < 0 && !status_passes(error))
+    int error = st == ST_AGAIN && minds_flushes(w) ? engine_flush_error(s->engine) : 0;
+    if (error < 0 && ((w->of->gives && !w->reads) || !status_passes(error)))
         st = error; /* what it waits for can't be flushed */
     if (st == ST_AGAIN && w->image != NULL)
         return; /* moved() comes */
@@ -196,7 +201,7 @@ uint64_t quorum_walk_due_us(const struct quorum *q)
         const struct quorum_walk *w = q->walks[i];
         if (w != NULL && w->place_us != 0 && w->place_us < due_us)
             due_us = w->place_us;
-        if (w != NULL && w->of != NULL && w->of->compares && w->place_us == 0 && look_us < due_us)
+        if (w != NULL && w->of != NULL && minds_flushes(w) && w->place_us == 0 && look_us < due_us)
             due_us = look_us;
     }
     return due_us;

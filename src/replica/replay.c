@@ -15,29 +15,26 @@ void replay_done(struct replay *p)
     dots_free(&p->seen);
 }
 
-/* A state may have more dots than the records before it: those of records that were beaten on
- * arrival. Who lacks one of them is content with the record that beat it, which is listed. The list
- * begins anew where the replica had begun its own anew: see the callers of latest_clear(). */
+/* A state that follows may have more dots than the records before it: those of records that were
+ * beaten on arrival. Who lacks one of them is content with the record that beat it, which is
+ * listed.
+ */
 void replay_state(struct replay *p, struct slice state)
 {
     struct replica_kept kept = {0};
-    bool read = replica_state_look(state, &kept) == 0;
-    bool follows = read && p->follows && kept.id == p->id && kept.moved == p->moved &&
-                   !p->seen.forgot && dots_cover(&kept.seen, &p->seen);
-    if (!follows)
+    p->lists = replica_state_look(state, &kept) == 0;
+    if (!kept.follows || kept.id != p->id || p->seen.forgot || !dots_cover(&kept.seen, &p->seen))
         latest_clear(&p->latest);
     dots_free(&p->seen);
     p->seen = kept.seen;
-    p->follows = read && kept.whole;
     p->id = kept.id;
-    p->moved = kept.moved;
 }
 
 void replay_record(struct replay *p, const struct key *key, const struct record *record)
 {
     if (version_check(record) != 0)
         return;
-    if (p->follows && !(PLANTED(quorum_replay_no_deletes) && (record->flags & RECORD_TOMBSTONE)))
+    if (p->lists && !(PLANTED(quorum_replay_no_deletes) && (record->flags & RECORD_TOMBSTONE)))
         latest_add(&p->latest, &p->seen, key, record);
     version_add(record, &p->seen);
 }
@@ -45,7 +42,7 @@ void replay_record(struct replay *p, const struct key *key, const struct record 
 /* The state is that of the rows, which can be ahead of a log that has lost its end. */
 void replay_take(struct replica *r, struct replay *p)
 {
-    if (p->follows && p->id == r->id && !p->seen.forgot && dots_cover(&p->seen, &r->seen))
+    if (p->lists && p->id == r->id && !p->seen.forgot && dots_cover(&p->seen, &r->seen))
         latest_move(&r->latest, &p->latest);
     dots_merge(&r->seen, &p->seen);
 }

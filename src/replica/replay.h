@@ -5,8 +5,9 @@
  * a power cut of all nodes each lacks the last second of some other, and nobody serves reads of
  * several replicas before that has come.
  *
- * The keys go back as far as each state follows from the one before it by the records between
- * them. */
+ * The keys go back as far as each state says that it follows from the one before it by the
+ * records between them. The first one after a start never does: rows may have been ahead of the
+ * log. */
 #pragma once
 
 #include "replica/latest.h"
@@ -14,9 +15,8 @@
 struct replay {
     struct dots seen; /* of the last state, and of the records since */
     struct latest latest;
-    bool follows;   /* there was a state, and what comes behind it is listed */
-    uint64_t id;    /* of that state, */
-    uint32_t moved; /* ... and the flush that its rows were moved for */
+    bool lists;  /* there was a state, and what comes behind it is listed */
+    uint64_t id; /* of that state */
 };
 
 void replay_init(struct replay *p, struct latest_pool *pool); /* pool: as in replica_start */

@@ -438,12 +438,18 @@ void replica_saw(struct replica *r, const struct key *key, const struct record *
     r->tell_gap_us = REPLICA_TELL_US;
 }
 
+void replica_unlist(struct replica *r)
+{
+    latest_clear(&r->latest);
+    r->follows = false;
+}
+
 /* Their records are here or were beaten, and so are those of dots that had no room before. Of these
  * the latest keys don't tell. */
 void replica_saw_all(struct replica *r, const struct dots *dots)
 {
     if (r->seen.forgot)
-        latest_clear(&r->latest);
+        replica_unlist(r);
     dots_merge(&r->seen, dots);
 }
 

@@ -61,6 +61,7 @@ struct replica_fetch {
 struct replica_walk {
     const struct dots *lacks_beyond; /* only records with a dot that is not in here */
     struct slice from;  /* u32 keyspace (big endian) | key: it begins there; empty: at the first */
+    bool gives;         /* it fails while flushes do, as another owner can be asked */
     bool compares;      /* it may take its time */
     uint64_t bytes_max; /* of a page, about */
     /* A page was added to *out, as record_op_encode() writes them; `more`: next() brings another.

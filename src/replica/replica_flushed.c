@@ -101,7 +101,7 @@ static void moved(struct replica *r)
         begin(r, f->next);
     f->next = 0;
     f->again = false;
-    latest_clear(&r->latest); /* it has the keys by which they stood before */
+    replica_unlist(r); /* it has the keys by which they stood before */
     give_end(r);
     replica_state_keep(r); /* behind all that was moved */
     r->flushed.put = r->puts;

@@ -221,6 +221,7 @@ static void give_begin(struct replica *r, unsigned from, const struct message_q_
     g->at = 0;
     g->listed = latest_lacking(&r->latest, &g->lacks_beyond, &g->seen, &g->keys);
     g->walk = (struct replica_walk){.lacks_beyond = &g->lacks_beyond,
+                                    .gives = true,
                                     .bytes_max = REPLICA_PAGE_BYTES,
                                     .page = on_page,
                                     .out = &g->ops};

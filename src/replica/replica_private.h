@@ -230,6 +230,10 @@ struct replica {
     uint64_t agreed, purge; /* the floor */
     uint64_t promised;      /* no write is stamped at or below this one, nor made before its time */
     struct dots seen;
+    /* Since the state was kept last, in this life of the process, each dot came with a record that
+     * was put, or was beaten by one that had been seen: the log tells the latest keys (replay.h).
+     */
+    bool follows;
     bool unkept; /* some of them are in no record that was put, and not in the state kept last */
 
     uint64_t begun_us;
@@ -313,6 +317,7 @@ void replica_told_space(struct replica *r, uint32_t keyspace); /* others hear th
 void replica_send(struct replica *r, unsigned owner, struct raft_message *message);
 void replica_put(struct replica *r, const struct key *key, const struct record *record);
 void replica_saw(struct replica *r, const struct key *key, const struct record *record);
+void replica_unlist(struct replica *r); /* the latest keys don't tell of all dots any more */
 void replica_saw_all(struct replica *r, const struct dots *dots);
 void replica_deliver(struct replica *r); /* callbacks of all that ended */
 
@@ -323,8 +328,7 @@ void replica_state_keep(struct replica *r);
 int replica_state_read(struct replica *r, struct slice state, uint64_t *ret_home);
 struct replica_kept {
     uint64_t id;
-    uint32_t moved;   /* as in struct replica_flushed */
-    bool whole;       /* neither dots were being recalled, nor rows being moved */
+    bool follows;
     struct dots seen; /* the caller's */
 };
 int replica_state_look(struct slice state, struct replica_kept *ret_kept); /* the same errors */

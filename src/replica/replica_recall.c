@@ -33,7 +33,7 @@ static void on_page(struct replica_walk *walk, int st, bool more)
             st = ST_CORRUPT;
     }
     buffer_clear(&c->ops);
-    latest_clear(&r->latest); /* it does not have the keys of these dots */
+    replica_unlist(r); /* it does not have the keys of these dots */
     if (st == 0 && more) {
         r->ops->walk(r->ctx, walk);
         return;

@@ -2,12 +2,13 @@
  *
  * Kept state (little endian, varint = LEB128):
  *
- *   u8 format 1 | u8 flags (1: doubtful, 2: fresh, 4: recalls, 8: keyspace, 16: moved)
+ *   u8 format 1 | u8 flags (1: doubtful, 2: fresh, 4: recalls, 8: keyspace, 16: moved, 32: follows)
  *   | u64 id | u64 actor | u32 life | u64 lost_to | u64 agreed | u64 purge | u64 promised
  *   | u64 epoch | u64 home | u8 n | n x (u64 member | u32 life | u8 caught)
  *   | u32 keyspace, if flagged | u32 moved | u32 to, if flagged | dots (replica/dots.h)
  *
- * Moved, to: as in struct replica_flushed. There are none before WIRE_FEATURE_FLUSHES is on.
+ * Follows: see struct replica. Moved, to: as in struct replica_flushed. There are none before
+ * WIRE_FEATURE_FLUSHES is on.
  *
  * That keyspace is the latest incarnation that others were told this replica has heard of: so a
  * flush that was confirmed is not forgotten, though this node's map may be older after a power cut.
@@ -23,6 +24,7 @@
 #define STATE_RECALLS    4
 #define STATE_SPACE      8
 #define STATE_MOVED      16
+#define STATE_FOLLOWS    32
 #define OWNER_BYTES      (8 + 4 + 1)
 #define MOVED_BYTES      (4 + 4)
 
@@ -36,7 +38,8 @@ void replica_state_keep(struct replica *r)
     buffer_append_u8(out, STATE_FORMAT);
     buffer_append_u8(out, (r->doubtful ? STATE_DOUBTFUL : 0) | (r->fresh ? STATE_FRESH : 0) |
                               (r->recall.needed ? STATE_RECALLS : 0) |
-                              (r->space != 0 ? STATE_SPACE : 0) | (moved ? STATE_MOVED : 0));
+                              (r->space != 0 ? STATE_SPACE : 0) | (moved ? STATE_MOVED : 0) |
+                              (r->follows ? STATE_FOLLOWS : 0));
     buffer_append_u64(out, r->id);
     buffer_append_u64(out, r->actor);
     buffer_append_u32(out, r->life);
@@ -60,6 +63,7 @@ void replica_state_keep(struct replica *r)
         buffer_append_u32(out, r->flushed.to);
     }
     dots_encode(out, &r->seen);
+    r->follows = true;
     r->puts++;
     r->ops->keep(r->ctx, buffer_slice(out));
 }
@@ -139,10 +143,8 @@ int replica_state_look(struct slice state, struct replica_kept *ret_kept)
         st = dots_decode(tail.dots, &seen);
     if (st != 0)
         return st;
-    *ret_kept = (struct replica_kept){.id = replica_state_id(state),
-                                      .moved = tail.moved,
-                                      .whole = !(state.data[1] & STATE_RECALLS) && tail.to == 0,
-                                      .seen = seen};
+    *ret_kept = (struct replica_kept){
+        .id = replica_state_id(state), .follows = state.data[1] & STATE_FOLLOWS, .seen = seen};
     return 0;
 }
 

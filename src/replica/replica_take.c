@@ -295,6 +295,8 @@ enum taken take_merge(struct replica *r, const struct key *key, const struct rec
         return st == ST_COLD ? TAKEN_COLD : TAKEN_REFUSED;
     enum version_merged merged =
         version_merge(st == 0 ? &held : NULL, record, r->purge, &r->scratch, &best);
+    if (merged == VERSION_FIRST && !version_known(&held, &r->seen))
+        r->follows = false; /* its dot was forgotten, and may come back without a put */
     if (st == 0 && merged != VERSION_NONE)
         lost_look(r, key, &held, record);
     if (merged == VERSION_OTHER || merged == VERSION_MIXED) {

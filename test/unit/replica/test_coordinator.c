@@ -568,6 +568,38 @@ static void test_nothing_takes_no_old_write(void **state)
     hand_end(&h);
 }
 
+static bool follows(struct hand *h)
+{
+    struct replica_kept kept;
+    replica_keep(h->core);
+    assert_int_equal(replica_state_look(buffer_slice(&h->state), &kept), 0);
+    dots_free(&kept.seen);
+    return kept.follows;
+}
+
+/* A state says when it has dots that no record in the log tells of. */
+static void test_states_follow(void **state)
+{
+    struct hand h;
+    hand_start(&h);
+    struct record record = made(&h, NULL, 2 << 20, DELETED, "v");
+    tell_write(&h, 2, &record, 0);
+    BUFFER_AUTO struct buffer kept = {0};
+    assert_true(follows(&h));
+    dots_free(&h.core->seen); /* as when there was no room for its dot */
+    tell_write(&h, 2, &record, 0);
+    assert_false(follows(&h));
+    assert_true(follows(&h));
+    h.core->seen.forgot = true;
+    replica_saw_all(h.core, &(struct dots){0});
+    assert_false(follows(&h));
+    buffer_append_slice(&kept, buffer_slice(&h.state));
+    replica_free(h.core);
+    core_start(&h, REPLICA_SAFE, buffer_slice(&kept));
+    assert_false(follows(&h));
+    hand_end(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -582,6 +614,7 @@ int main(void)
         cmocka_unit_test(test_flush_heard_in_time),
         cmocka_unit_test(test_founds_anew),
         cmocka_unit_test(test_nothing_takes_no_old_write),
+        cmocka_unit_test(test_states_follow),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

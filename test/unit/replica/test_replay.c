@@ -10,13 +10,11 @@
 #include "replica/replay.h"
 
 #define ACTOR   77
-#define RECALLS 4 /* flags, as replica_state.c has them */
-#define MOVED   16
+#define FOLLOWS 32 /* the flag, as replica_state.c has it */
 
 struct kept {
     uint64_t id, counter; /* it has seen the actor's dots up to there */
     uint8_t flags;
-    uint32_t moved, to;
 };
 
 static struct latest_pool pool;
@@ -31,10 +29,6 @@ static void state(struct kept kept)
     buffer_append_u8(&bytes, kept.flags);
     buffer_append_u64(&bytes, kept.id);
     buffer_append(&bytes, up_to_owners, sizeof(up_to_owners));
-    if (kept.flags & MOVED) {
-        buffer_append_u32(&bytes, kept.moved);
-        buffer_append_u32(&bytes, kept.to);
-    }
     dots_close(&seen, ACTOR, kept.counter);
     dots_encode(&bytes, &seen);
     replay_state(&replay, buffer_slice(&bytes));
@@ -81,7 +75,8 @@ static void test_keys_go_back_to_the_first_state(void **unused)
     state((struct kept){.id = 1, .counter = 10});
     record(11);
     record(12);
-    state((struct kept){.id = 1, .counter = 13}); /* that one was beaten on arrival */
+    state((struct kept){
+        .id = 1, .counter = 13, .flags = FOLLOWS}); /* that one was beaten on arrival */
     record(14);
     assert_int_equal(dots_contiguous(&replay.seen, ACTOR), 14);
     assert_int_equal(keys_behind(14), 0);
@@ -92,11 +87,9 @@ static void test_keys_go_back_to_the_first_state(void **unused)
 static void test_a_state_that_does_not_follow(void **unused)
 {
     static const struct kept pairs[][2] = {
-        {{.id = 1, .counter = 10}, {.id = 2, .counter = 12}},
-        {{.id = 1, .counter = 10}, {.id = 1, .counter = 10}}, /* its rows were cleared */
-        {{.id = 1, .counter = 10, .flags = RECALLS}, {.id = 1, .counter = 12}},
-        {{.id = 1, .counter = 10}, {.id = 1, .counter = 12, .flags = MOVED, .moved = 5}},
-        {{.id = 1, .counter = 10, .flags = MOVED, .to = 5}, {.id = 1, .counter = 12}},
+        {{.id = 1, .counter = 10}, {.id = 1, .counter = 16}}, /* rows were ahead of the log */
+        {{.id = 1, .counter = 10}, {.id = 2, .counter = 12, .flags = FOLLOWS}},
+        {{.id = 1, .counter = 10}, {.id = 1, .counter = 10, .flags = FOLLOWS}},
     };
     for (size_t i = 0; i < sizeof(pairs) / sizeof(pairs[0]); i++) {
         uint64_t last = pairs[i][1].counter;

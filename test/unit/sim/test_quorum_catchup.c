@@ -2,6 +2,7 @@
  * most of what is read for them may be of no use to them. */
 #include "replica/replica_private.h"
 #include "sim/reach_rig.h"
+#include "sim/tier.h"
 
 #define RATE        (64u << 10) /* bytes a second: the least that can be set */
 #define KEYS        4000u
@@ -99,7 +100,7 @@ static void test_few_rows_are_found_among_many(void **state)
         assert_int_equal(process_start(rig.p[i]), 0);
         rig_run(&rig, 100000);
         for (unsigned p = 0; p < PARTITIONS; p++)
-            latest_clear(&replica_at(i, p)->latest);
+            replica_unlist(replica_at(i, p));
     }
     start_all_slow();
     assert_true(until_level(3 * ALL_US, KEYS + 20) > ALL_US / 3);
@@ -116,12 +117,35 @@ static void test_the_log_has_the_latest_keys(void **state)
     rig_end(&rig);
 }
 
+/* Its image of the rows never stands: it is not waited for, as the other one can give them. */
+static void test_a_giver_that_cannot_flush(void **state)
+{
+    for (unsigned full = 1; full <= 2; full++) {
+        rig_start_quorum(&rig, 94, 3);
+        write_keys(1, 0, 400);
+        rig_run(&rig, 3000000);
+        for (unsigned p = 0; p < PARTITIONS; p++)
+            replica_unlist(replica_at(full, p));
+        tier_model_fail((struct tier_model *)process_tier(rig.p[full]), TIER_MODEL_BULK, ST_NOSPACE,
+                        UINT32_MAX);
+        process_die(rig.p[3], PROCESS_POWERCUT);
+        process_wipe(rig.p[3]);
+        rig.wiped = 1u << 3;
+        rig_heal(&rig);
+        rig_run(&rig, 30000000);
+        for (unsigned p = 0; p < PARTITIONS; p++)
+            assert_true(dots_cover(replica_seen(replica_at(3, p)), replica_seen(replica_at(1, p))));
+        rig_end(&rig);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_lost_disk_is_filled_at_a_low_rate),
         cmocka_unit_test(test_few_rows_are_found_among_many),
         cmocka_unit_test(test_the_log_has_the_latest_keys),
+        cmocka_unit_test(test_a_giver_that_cannot_flush),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
