@@ -27,10 +27,13 @@ class Threads(dict[str, tuple[float, float]]):
         for process in processes:
             folder = f"/proc/{process.pid}/task"
             for task in os.listdir(folder):
-                with open(f"{folder}/{task}/comm", encoding="utf-8") as file:
-                    name = file.read().strip().rstrip("0123456789-")
-                with open(f"{folder}/{task}/schedstat", encoding="utf-8") as file:
-                    ran, waited = (int(word) / 1e9 for word in file.read().split()[:2])
+                try:
+                    with open(f"{folder}/{task}/comm", encoding="utf-8") as file:
+                        name = file.read().strip().rstrip("0123456789-")
+                    with open(f"{folder}/{task}/schedstat", encoding="utf-8") as file:
+                        ran, waited = (int(word) / 1e9 for word in file.read().split()[:2])
+                except (FileNotFoundError, ProcessLookupError):  # it has ended
+                    continue
                 before = found.get(name, (0.0, 0.0))
                 found[name] = before[0] + ran, before[1] + waited
         return found

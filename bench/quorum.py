@@ -10,6 +10,7 @@ import time
 import typing
 
 import cluster
+from backup import SHARDS, Threads
 
 Say = typing.Callable[[str], None]
 Table = typing.Callable[[list[str], list[list[str]]], str]
@@ -140,16 +141,22 @@ def away(args: argparse.Namespace, say: Say, keys: int, fill_s: int, times: typi
 
     def seconds_while(goes_on: typing.Callable[[int], bool]) -> list[dict[str, float]]:
         """Runs of a second, one at least."""
-        runs = [torc.run("set", AWAY_CLIENTS, 1)]
-        while goes_on(len(runs)) and len(runs) < LEVEL_S:
+        runs: list[dict[str, float]] = []
+        while not runs or (goes_on(len(runs)) and len(runs) < LEVEL_S):
+            others, third, began = Threads.now(torc.processes[:2]), Threads.now(torc.processes[2:]), time.monotonic()
             runs.append(torc.run("set", AWAY_CLIENTS, 1))
+            others, third = Threads.now(torc.processes[:2]).since(others), Threads.now(torc.processes[2:]).since(third)
+            used = {"others": sum(ran for ran, _ in others.values()), "third": sum(ran for ran, _ in third.values()),
+                    "waited": others[SHARDS][1] / 2}
+            runs[-1].update({name: seconds / (time.monotonic() - began) for name, seconds in used.items()})
         return runs
 
     def row(title: str, runs: list[dict[str, float]], control: list[dict[str, float]]) -> None:
         rps, p50, p99 = (statistics.median(run[key] for run in runs) for key in ("rps", "p50_us", "p99_us"))
         ratio = "" if runs is control else f"**{p99 / statistics.median(run['p99_us'] for run in control):.1f}**"
         rows.append([title, str(len(runs)), f"{rps:,.0f}", f"{p50 / 1000:.2f}", f"{p99 / 1000:.2f}", ratio,
-                     f"{max(run['max_us'] for run in runs) / 1000:.0f}"])
+                     f"{max(run['max_us'] for run in runs) / 1000:.0f}",
+                     *(f"{statistics.median(run[key] for run in runs):.0%}" for key in ("others", "third", "waited"))])
         say("  " + ", ".join(rows[-1]))
 
     try:
@@ -225,7 +232,8 @@ def part(args: argparse.Namespace, say: Say, table: Table) -> str:
     return page + "\n" + part_return(args, say, table) + said
 
 
-AWAY_HEAD = ["writes of others", "seconds", "req/s", "p50 ms", "p99 ms", "to before", "longest ms"]
+AWAY_HEAD = ["writes of others", "seconds", "req/s", "p50 ms", "p99 ms", "to before", "longest ms", "processor: the two others",
+             "the third", "shards of the others wait for one"]
 
 
 def away_text(keys: int) -> str:

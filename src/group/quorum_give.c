@@ -2,10 +2,12 @@
  *
  * A node that returns asks in all partitions at once, and the rows are looked up on the thread that
  * serves clients. So replicas take turns, a turn of the shard does little of it, and none begins a
- * page while another one waits for the rate. */
+ * page while another one waits for the rate. While the shard has commands of clients to run it
+ * also rests between two such turns. */
 #include "group/quorum_private.h"
 
-#define TURN_LOOKS 128u /* rows in memory; some 50 microseconds */
+#define TURN_LOOKS 128u /* rows in memory */
+#define REST_US    24u  /* for each: some 40,000 rows a second, and a tenth of the thread's time */
 
 void quorum_gives(void *ctx)
 {
@@ -24,13 +26,21 @@ uint64_t quorum_pace_us(void *ctx, uint64_t bytes)
 
 void quorum_give_turn(struct quorums *qs)
 {
-    uint64_t now_us = qs->of->shard->now_us;
-    for (unsigned looks = 0; looks < TURN_LOOKS && quorum_give_due_us(qs) <= now_us;) {
+    struct shard *s = qs->of->shard;
+    unsigned looks = 0;
+    while (looks < TURN_LOOKS && quorum_give_due_us(qs) <= s->now_us) {
         struct quorum *q = list_entry(list_pop_front(&qs->givers), struct quorum, gives);
         if (q->replica != NULL)
             looks += replica_give(q->replica, TURN_LOOKS - looks);
         quorum_busy(q);
     }
+    if (looks == 0)
+        return;
+    uint64_t commands = metrics_read(&s->node->metrics[s->id].commands_processed);
+    uint64_t rested_us = s->now_us + (uint64_t)looks * REST_US;
+    if (commands != qs->give_commands && rested_us > qs->give_us)
+        qs->give_us = rested_us;
+    qs->give_commands = commands;
 }
 
 uint64_t quorum_give_due_us(const struct quorums *qs)

@@ -98,6 +98,7 @@ struct quorums {
     struct list_head busy, fetched;
     struct list_head givers; /* that wait for their turn, */
     uint64_t give_us;        /* ... which none gets before */
+    uint64_t give_commands;  /* of clients, when one had it last */
     struct list_head walks;  /* at the rate for rows; the first one has its turn */
     struct latest_pool latest;
     struct map64 *seen; /* struct quorum_seen, by place; until its replica begins */

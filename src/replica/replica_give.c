@@ -19,7 +19,7 @@
 
 #define GIVEN_US   15000000 /* a stream that nobody asks on is ended */
 #define EMPTY_US   2000000  /* an empty page goes when none has for so long */
-#define COLD_LOOKS 8        /* a row from disk takes as long as so many in memory */
+#define COLD_LOOKS 4        /* to give a row from disk takes as long as so many from memory */
 
 void give_end(struct replica *r)
 {
