@@ -4,6 +4,7 @@
  *   pages/ab/abcdef...     rows (cli/backup_page.h), named by their contents
  *   backups/NAME           written last (cli/backup_manifest.h): without it there is no such backup
  *   verified/NAME          that backup was restored and compared
+ *   damaged/ID             that page is to be stored anew (cli/backup_page.h)
  *   follows/ID             that cluster goes on with these backups (cli/backup_origin.h)
  *   running/create-ID, running/prune-ID   while such a process runs (cli/backup_turns.h)
  *
