@@ -27,8 +27,11 @@ class Counted(cluster.Torc):
         self.ports = cluster.free_ports(1)
         self.found = os.path.join(self.dir, "found")
         self.dumps = 0
+        # valgrind 3.19 runs no other thread while one waits in io_uring. The first release has epoll alone, and no such flag.
+        chooses = "io-backend" in subprocess.run([self.args.torcd, "--help"], capture_output=True, text=True).stdout
         self.spawn("n0", ["valgrind", "--tool=callgrind", "--separate-threads=yes", "--callgrind-out-file=" + self.found,
-                          self.args.torcd, "--port", str(self.ports[0]), "--data-dir", os.path.join(self.dir, "n0"), "--shards", "1"])
+                          self.args.torcd, "--port", str(self.ports[0]), "--data-dir", os.path.join(self.dir, "n0"), "--shards", "1",
+                          *(["--io-backend", "epoll"] if chooses else [])])
         self.until("an answer", lambda: subprocess.run(["redis-cli", "-p", str(self.ports[0]), "PING"], capture_output=True,
                                                        text=True).stdout.startswith("PONG"))
 
