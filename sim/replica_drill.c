@@ -7,6 +7,8 @@
  *   told      Of three replicas, `one` and `other` have a write, and `other` loses it with its
  *             power. What `one` said before the write arrives late: `other` must not take it for
  *             an answer that ends its doubt, and show what it and the third one have.
+ *   behind    The same write, stamped by a clock that is ahead. Then the third replica writes the
+ *             key under an earlier stamp: `other` must not acknowledge that as it is.
  *   streams   `other` has missed writes, and has taken the first page of them when `one`, which
  *             sends them, dies and begins anew. A key of that page was written once more
  *             meanwhile. The first question arrives at `one` again, late, and then the one for the
@@ -103,7 +105,7 @@ static bool all_well(struct drill *d)
     return well;
 }
 
-/* --- forgets, told --- */
+/* --- forgets, told, behind --- */
 
 static bool other_has(struct drill *d)
 {
@@ -192,6 +194,19 @@ static void told(struct drill *d)
     some_steps(d, 40, true);
 }
 
+static void behind(struct drill *d)
+{
+    struct replica_rig *rig = d->rig;
+    unsigned third = rig->count - d->one - d->other;
+    rig->hosts[d->one].skew_ms = (int64_t)rig->skew_ms;
+    if (!write_and_forget(d, UINT64_C(1) << third))
+        return;
+    world_mark(rig->world, "drill_behind");
+    step(d, true); /* `other` begins */
+    clients_write(d->a->clients, third, KEY, CLIENT_SET, rig->majority, false);
+    some_steps(d, 40, true);
+}
+
 /* --- streams --- */
 
 static bool keeps_first(struct drill *d, const struct letter *letter, const struct raft_message *m)
@@ -222,7 +237,7 @@ static void streams(struct drill *d)
     struct replica_rig *rig = d->rig;
     split(d, UINT64_C(1) << d->other);
     write_all(d);
-    start_anew(d, d->one); /* it has no list of the latest keys: all rows are walked through */
+    start_anew(d, d->one); /* all rows are walked through, unless its log has the latest keys */
     split(d, UINT64_C(1) << d->one | UINT64_C(1) << d->other);
     d->arrives = keeps_first;
     if (!until(d, was_heard, true))
@@ -310,6 +325,8 @@ void replica_drill(const struct replica_apart *a)
         streams(&d);
     else if (x == 2 && rig->count == 3 && !rig->always)
         told(&d);
+    else if (rig->count == 3 && !rig->always && prng_below(&random, 2) == 0)
+        behind(&d);
     else
         compared(&d);
     if (!fails(&d))
