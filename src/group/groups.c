@@ -67,13 +67,14 @@ void groups_free(struct groups *gs)
         return;
     struct shard *s = gs->shard;
     groups_catchup_end(gs);
+    if (gs->timer.armed)
+        s->env->ops->timer_cancel(s->env, &gs->timer);
+    gs->in_turn = true; /* no other is asked for, though a walk that ends passes its turn on */
     for (unsigned i = 0; i < gs->count; i++)
         group_free(gs->sorted[i]);
     for (struct list_node *node; (node = list_first(&gs->doomed)) != NULL;)
         group_free(list_entry(node, struct group, link));
-    quorums_free(gs); /* one that goes may pass its turn on to the next */
-    if (gs->timer.armed)
-        s->env->ops->timer_cancel(s->env, &gs->timer);
+    quorums_free(gs);
     groups_clears_free(gs);
     groups_peers_free(gs);
     groups_ends_free(gs);
