@@ -25,7 +25,10 @@ if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|amd64")
   add_compile_options(-msse4.2)
 endif()
 if(TORC_SANITIZE)
-  add_compile_options(-fsanitize=${TORC_SANITIZE} -fno-sanitize-recover=all)
+  # Without optimization the simulated clusters take three times as long. -g1: lines, for reports.
+  add_compile_options(-fsanitize=${TORC_SANITIZE} -fno-sanitize-recover=all -Og -g1)
+  # Instrumented code hides the ranges of numbers from gcc; builds without it have this warning.
+  add_compile_options($<$<C_COMPILER_ID:GNU>:-Wno-format-truncation>)
   add_link_options(-fsanitize=${TORC_SANITIZE})
   add_compile_definitions(TORC_SANITIZED)
 endif()
@@ -175,6 +178,13 @@ if(TORC_SANITIZE MATCHES "thread")
   set(TORC_TEST_ENVIRONMENT "TSAN_OPTIONS=ignore_noninstrumented_modules=1")
 endif()
 
+# gold links the hundreds of tests faster than ld.
+include(CheckLinkerFlag)
+check_linker_flag(CXX -fuse-ld=gold TORC_HAS_GOLD)
+if(TORC_HAS_GOLD)
+  set(TORC_TEST_LINKER -fuse-ld=gold)
+endif()
+
 # test/unit/<dir>/test_<module>.c -> one ctest each, linked with its directory and what is below it.
 file(GLOB units CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/test/unit/*/test_*.c)
 foreach(source ${units})
@@ -188,6 +198,7 @@ foreach(source ${units})
     target_link_libraries(${target} PRIVATE torc_test_support)
   endif()
   target_link_libraries(${target} PRIVATE torc_${dir} cmocka)
+  target_link_options(${target} PRIVATE ${TORC_TEST_LINKER})
   set_target_properties(${target} PROPERTIES LINKER_LANGUAGE CXX)
   add_test(NAME unit/${dir}/${name} COMMAND ${target})
   set_tests_properties(unit/${dir}/${name} PROPERTIES TIMEOUT ${TORC_TEST_TIMEOUT_S}

@@ -30,9 +30,10 @@
 #include "run/disk_posix.h"
 #include "run/server_private.h"
 #include "store/log_format.h"
+#include "store/pace.h"
 
 #define FLUSH_POLL_US      2000
-#define COPY_BYTES         (1u << 20)
+#define COPY_BYTES         (64u << 10) /* about as much as is done between two offers of store/pace.h */
 #define SNAPSHOT_NAME_FORM "%Y%m%dT%H%M%SZ"
 
 struct snapshot {
@@ -113,6 +114,7 @@ static int segment_copy(struct disk_file *from, struct disk_file *to, uint64_t f
         if (st == 0)
             st = to->disk->ops->pwritev(to, &iov, 1, offset);
         offset += st == 0 ? got : 0;
+        pace_row(want);
     }
     if (st == 0)
         st = to->disk->ops->truncate(to, file_bytes);
@@ -337,6 +339,7 @@ static void *snapshot_body(void *argument)
     struct node *node = server->shared.node;
     uint64_t begin_ms = wall_ms(), writes = node_writes(node);
     thread_name("torc-snapshot");
+    thread_background();
     committer_hold(server->shared.committer);
     int st = take(snapshot);
     committer_unhold(server->shared.committer);

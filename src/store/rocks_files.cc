@@ -1,23 +1,24 @@
 /* In C++, as the C API has no files to derive from. */
 #include "store/rocks_files.h"
 
+#include <atomic>
 #include <cerrno>
 #include <cstring>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
-#include <linux/openat2.h>
 #include <sys/ioctl.h>
-#include <sys/syscall.h>
-#include <sys/uio.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
 #include <rocksdb/env.h>
 #include <rocksdb/file_system.h>
+
+#include "store/rocks_reads.h"
 
 /* As RocksDB's db/c.cc has it, which is what reads it. */
 struct rocksdb_env_t {
@@ -30,161 +31,155 @@ namespace
 
 constexpr uint64_t LOG_BYTES = 256 << 10;
 
-thread_local bool nowait;
-bool full_tried;
-bool log_short;
+thread_local bool refusing, watching;
+std::atomic<bool> log_short, lacked_room, resting, compaction_failed, frozen;
+std::atomic<bool> manifest_failed, manifest_begun; /* since the watch began */
 
 bool tells(const rocksdb::IOStatus &st, int error)
 {
     return st.ToString().find(strerror(error)) != std::string::npos;
 }
 
-/* RocksDB takes every error but ENOSPC for one that lasts: after one of them in its background work
- * it writes nothing until it is opened again. A quota is a full disk, and what the system is short
- * of for a moment it has again later. */
-rocksdb::IOStatus told(rocksdb::IOStatus st)
+bool no_room(const rocksdb::IOStatus &st)
 {
-    if (st.ok() || !st.IsIOError() || st.IsNoSpace())
-        return st;
-    if (tells(st, EDQUOT))
-        return rocksdb::IOStatus::NoSpace(st.ToString());
-    if (tells(st, EMFILE) || tells(st, ENFILE) || tells(st, ENOMEM))
-        st.SetRetryable(true);
+    return st.IsIOError() && (tells(st, ENOSPC) || tells(st, EDQUOT));
+}
+
+rocksdb::IOStatus passing(const char *text)
+{
+    rocksdb::IOStatus st = rocksdb::IOStatus::IOError(text);
+    st.SetRetryable(true);
     return st;
 }
 
-/* Succeeds only when the system has the file's entry in memory; where it can't tell (before Linux
- * 5.12), never. */
-int open_cached(const char *name)
+/* Other errors RocksDB takes for ones that last: after one of them in its background work it writes
+ * nothing until it is opened again. A quota is a full disk, and what the system is short of for a
+ * moment it has again later. */
+rocksdb::IOStatus told(rocksdb::IOStatus st)
 {
-    struct open_how how = {};
-    how.flags = O_RDONLY | O_CLOEXEC;
-    how.resolve = RESOLVE_CACHED;
-    return (int)syscall(SYS_openat2, AT_FDCWD, name, &how, sizeof(how));
+    bool scarce = st.IsIOError() && (tells(st, EMFILE) || tells(st, ENFILE) || tells(st, ENOMEM));
+    if (!scarce && !no_room(st))
+        return st;
+    lacked_room = !scarce;
+    return passing(st.getState() != nullptr ? st.getState() : st.ToString().c_str());
 }
-
-class random_file : public rocksdb::FSRandomAccessFile
-{
-  public:
-    random_file(const std::string &name, int fd) : name_(name), fd_(fd)
-    {
-    }
-    ~random_file() override
-    {
-        close(fd_);
-    }
-    random_file(const random_file &) = delete;
-    random_file &operator=(const random_file &) = delete;
-
-    rocksdb::IOStatus Read(uint64_t offset, size_t n, const rocksdb::IOOptions &,
-                           rocksdb::Slice *result, char *scratch,
-                           rocksdb::IODebugContext *) const override
-    {
-        *result = rocksdb::Slice(scratch, 0);
-        if (nowait && !read_cached(offset, n, scratch))
-            return rocksdb::IOStatus::TimedOut();
-        ssize_t got = nowait ? (ssize_t)n : read_up_to(offset, n, scratch);
-        if (got < 0)
-            return failed(errno);
-        *result = rocksdb::Slice(scratch, (size_t)got);
-        return rocksdb::IOStatus::OK();
-    }
-
-    rocksdb::IOStatus Prefetch(uint64_t offset, size_t n, const rocksdb::IOOptions &,
-                               rocksdb::IODebugContext *) override
-    {
-        if (nowait)
-            return rocksdb::IOStatus::OK(); /* it is only a hint, and may wait for the disk */
-        return readahead(fd_, (off_t)offset, n) == 0 ? rocksdb::IOStatus::OK() : failed(errno);
-    }
-
-    void Hint(AccessPattern pattern) override
-    {
-        static const int advice[] = {POSIX_FADV_NORMAL, POSIX_FADV_RANDOM, POSIX_FADV_SEQUENTIAL,
-                                     POSIX_FADV_WILLNEED, POSIX_FADV_DONTNEED};
-        posix_fadvise(fd_, 0, 0, advice[pattern]);
-    }
-
-    rocksdb::IOStatus InvalidateCache(size_t offset, size_t length) override
-    {
-        int error = posix_fadvise(fd_, (off_t)offset, (off_t)length, POSIX_FADV_DONTNEED);
-        return error == 0 ? rocksdb::IOStatus::OK() : failed(error);
-    }
-
-  private:
-    /* All of it or nothing: the system gives a part where it has no more in memory. A file system
-     * that can't tell counts as one that has nothing there, and errors are left to a read that
-     * waits. */
-    bool read_cached(uint64_t offset, size_t n, char *scratch) const
-    {
-        const struct iovec to = {scratch, n};
-        return n <= ROCKS_FILES_NOWAIT_MAX &&
-               preadv2(fd_, &to, 1, (off_t)offset, RWF_NOWAIT) == (ssize_t)n;
-    }
-
-    /* Less than n at the file's end only; -1: errno. */
-    ssize_t read_up_to(uint64_t offset, size_t n, char *scratch) const
-    {
-        size_t done = 0;
-        while (done < n) {
-            ssize_t got = pread(fd_, scratch + done, n - done, (off_t)(offset + done));
-            if (got < 0 && errno == EINTR)
-                continue;
-            if (got < 0)
-                return -1;
-            if (got == 0)
-                break;
-            done += (size_t)got;
-        }
-        return (ssize_t)done;
-    }
-
-    rocksdb::IOStatus failed(int error) const
-    {
-        return rocksdb::IOStatus::IOError(name_, strerror(error));
-    }
-
-    const std::string name_;
-    const int fd_;
-};
 
 class writable_file : public rocksdb::FSWritableFileOwnerWrapper
 {
   public:
-    explicit writable_file(std::unique_ptr<rocksdb::FSWritableFile> &&file)
-        : FSWritableFileOwnerWrapper(std::move(file))
+    writable_file(std::unique_ptr<rocksdb::FSWritableFile> &&file, bool manifest)
+        : FSWritableFileOwnerWrapper(std::move(file)), manifest_(manifest)
     {
     }
     rocksdb::IOStatus Append(const rocksdb::Slice &data, const rocksdb::IOOptions &options,
                              rocksdb::IODebugContext *debug) override
     {
-        return told(target()->Append(data, options, debug));
+        if (frozen)
+            return rocksdb::IOStatus::OK();
+        if (refusing || (compacts() && resting && compaction_failed))
+            return passing(strerror(ENOSPC));
+        return wrote(target()->Append(data, options, debug));
     }
     rocksdb::IOStatus Append(const rocksdb::Slice &data, const rocksdb::IOOptions &options,
-                             const rocksdb::DataVerificationInfo &info,
+                             const rocksdb::DataVerificationInfo &,
                              rocksdb::IODebugContext *debug) override
     {
-        return told(target()->Append(data, options, info, debug));
+        return Append(data, options, debug);
     }
     rocksdb::IOStatus Allocate(uint64_t offset, uint64_t len, const rocksdb::IOOptions &options,
                                rocksdb::IODebugContext *debug) override
     {
         return told(target()->Allocate(offset, len, options, debug));
     }
+    rocksdb::IOStatus RangeSync(uint64_t offset, uint64_t len, const rocksdb::IOOptions &options,
+                                rocksdb::IODebugContext *debug) override
+    {
+        return wrote(target()->RangeSync(offset, len, options, debug));
+    }
     rocksdb::IOStatus Sync(const rocksdb::IOOptions &options,
                            rocksdb::IODebugContext *debug) override
     {
-        return told(target()->Sync(options, debug));
+        return frozen ? rocksdb::IOStatus::OK() : synced(target()->Sync(options, debug));
     }
     rocksdb::IOStatus Fsync(const rocksdb::IOOptions &options,
                             rocksdb::IODebugContext *debug) override
     {
-        return told(target()->Fsync(options, debug));
+        return frozen ? rocksdb::IOStatus::OK() : synced(target()->Fsync(options, debug));
     }
     rocksdb::IOStatus Close(const rocksdb::IOOptions &options,
                             rocksdb::IODebugContext *debug) override
     {
         return told(target()->Close(options, debug));
+    }
+
+  private:
+    bool compacts()
+    {
+        return GetIOPriority() == rocksdb::Env::IO_LOW;
+    }
+
+    /* An ingest whose entry in the manifest fails removes its files. So the entry goes, too: a
+     * start that found it would miss them. */
+    rocksdb::IOStatus wrote(rocksdb::IOStatus st)
+    {
+        if (compacts())
+            compaction_failed = no_room(st);
+        if (manifest_ && !st.ok()) {
+            manifest_failed = true;
+            target()->Truncate(synced_bytes_, {}, nullptr).PermitUncheckedError();
+        }
+        return told(std::move(st));
+    }
+
+    rocksdb::IOStatus synced(rocksdb::IOStatus st)
+    {
+        if (st.ok() && manifest_)
+            synced_bytes_ = target()->GetFileSize({}, nullptr);
+        return wrote(std::move(st));
+    }
+
+    const bool manifest_;
+    uint64_t synced_bytes_ = 0; /* of a manifest */
+};
+
+class no_file : public rocksdb::FSWritableFile
+{
+  public:
+    using FSWritableFile::Append;
+    rocksdb::IOStatus Append(const rocksdb::Slice &, const rocksdb::IOOptions &,
+                             rocksdb::IODebugContext *) override
+    {
+        return rocksdb::IOStatus::OK();
+    }
+    rocksdb::IOStatus Flush(const rocksdb::IOOptions &, rocksdb::IODebugContext *) override
+    {
+        return rocksdb::IOStatus::OK();
+    }
+    rocksdb::IOStatus Sync(const rocksdb::IOOptions &, rocksdb::IODebugContext *) override
+    {
+        return rocksdb::IOStatus::OK();
+    }
+    rocksdb::IOStatus Close(const rocksdb::IOOptions &, rocksdb::IODebugContext *) override
+    {
+        return rocksdb::IOStatus::OK();
+    }
+};
+
+class directory : public rocksdb::FSDirectoryWrapper
+{
+  public:
+    using FSDirectoryWrapper::FSDirectoryWrapper;
+    rocksdb::IOStatus Fsync(const rocksdb::IOOptions &options,
+                            rocksdb::IODebugContext *debug) override
+    {
+        return frozen ? rocksdb::IOStatus::OK() : told(FSDirectoryWrapper::Fsync(options, debug));
+    }
+    rocksdb::IOStatus FsyncWithDirOptions(const rocksdb::IOOptions &options,
+                                          rocksdb::IODebugContext *debug,
+                                          const rocksdb::DirFsyncOptions &why) override
+    {
+        return frozen ? rocksdb::IOStatus::OK()
+                      : told(FSDirectoryWrapper::FsyncWithDirOptions(options, debug, why));
     }
 };
 
@@ -200,8 +195,8 @@ bool is_manifest(const std::string &name)
 }
 
 /* btrfs takes new room for the last block of a file with every append, whatever was allocated. On a
- * full disk that would fail, and a manifest that can't be written while files are ingested ends the
- * process: RocksDB asserts that it can't be. For a file that is empty. */
+ * full disk that would fail, and stop RocksDB when its compactions are needed most. For a file that
+ * is empty. */
 void write_in_place(const std::string &name)
 {
     struct statfs fs;
@@ -219,25 +214,19 @@ void write_in_place(const std::string &name)
 class file_system : public rocksdb::FileSystemWrapper
 {
   public:
-    file_system() : FileSystemWrapper(rocksdb::FileSystem::Default())
+    file_system() : FileSystemWrapper(rocks_reads_file_system())
     {
     }
     const char *Name() const override
     {
         return "torc.files";
     }
-    rocksdb::IOStatus NewRandomAccessFile(const std::string &name, const rocksdb::FileOptions &,
+    rocksdb::IOStatus NewRandomAccessFile(const std::string &name,
+                                          const rocksdb::FileOptions &options,
                                           std::unique_ptr<rocksdb::FSRandomAccessFile> *result,
-                                          rocksdb::IODebugContext *) override
+                                          rocksdb::IODebugContext *debug) override
     {
-        int fd = nowait ? open_cached(name.c_str()) : open(name.c_str(), O_RDONLY | O_CLOEXEC);
-        if (fd < 0 && nowait)
-            return rocksdb::IOStatus::TimedOut();
-        if (fd < 0)
-            return errno == ENOENT ? rocksdb::IOStatus::PathNotFound(name, strerror(errno))
-                                   : told(rocksdb::IOStatus::IOError(name, strerror(errno)));
-        result->reset(new random_file(name, fd));
-        return rocksdb::IOStatus::OK();
+        return told(target()->NewRandomAccessFile(name, options, result, debug));
     }
     /* RocksDB's log, of meta rows, is written to where others may have filled the disk. So it has
      * its room from the beginning, if there is any. */
@@ -245,47 +234,53 @@ class file_system : public rocksdb::FileSystemWrapper
                                       std::unique_ptr<rocksdb::FSWritableFile> *result,
                                       rocksdb::IODebugContext *debug) override
     {
+        if (frozen) {
+            result->reset(new no_file());
+            return rocksdb::IOStatus::OK();
+        }
+        if (watching && is_manifest(name)) {
+            manifest_begun = true;
+            if (manifest_failed)
+                return passing(strerror(ENOSPC));
+        }
         std::unique_ptr<rocksdb::FSWritableFile> file;
         rocksdb::IOStatus made = told(target()->NewWritableFile(name, options, &file, debug));
         if (!made.ok())
             return made;
-        result->reset(new writable_file(std::move(file)));
+        result->reset(new writable_file(std::move(file), is_manifest(name)));
         if (is_log(name) || is_manifest(name))
             write_in_place(name);
-        if (is_log(name)) {
-            bool none = (*result)->Allocate(0, LOG_BYTES, options.io_options, debug).IsNoSpace();
-            __atomic_store_n(&log_short, none, __ATOMIC_RELAXED);
-        }
+        if (is_log(name))
+            log_short = no_room((*result)->Allocate(0, LOG_BYTES, options.io_options, debug));
         return made;
     }
     rocksdb::IOStatus NewDirectory(const std::string &name, const rocksdb::IOOptions &options,
                                    std::unique_ptr<rocksdb::FSDirectory> *result,
                                    rocksdb::IODebugContext *debug) override
     {
-        return told(target()->NewDirectory(name, options, result, debug));
+        std::unique_ptr<rocksdb::FSDirectory> opened;
+        rocksdb::IOStatus st = told(target()->NewDirectory(name, options, &opened, debug));
+        if (st.ok())
+            result->reset(new directory(std::move(opened)));
+        return st;
     }
     rocksdb::IOStatus RenameFile(const std::string &from, const std::string &to,
                                  const rocksdb::IOOptions &options,
                                  rocksdb::IODebugContext *debug) override
     {
-        return told(target()->RenameFile(from, to, options, debug));
+        return frozen ? rocksdb::IOStatus::OK()
+                      : told(target()->RenameFile(from, to, options, debug));
+    }
+    rocksdb::IOStatus DeleteFile(const std::string &name, const rocksdb::IOOptions &options,
+                                 rocksdb::IODebugContext *debug) override
+    {
+        return frozen ? rocksdb::IOStatus::OK() : target()->DeleteFile(name, options, debug);
     }
     rocksdb::IOStatus LinkFile(const std::string &from, const std::string &to,
                                const rocksdb::IOOptions &options,
                                rocksdb::IODebugContext *debug) override
     {
         return told(target()->LinkFile(from, to, options, debug));
-    }
-    /* After a write that found no room RocksDB asks this before each compaction, and puts off those
-     * that read more than is free. But what deletes leave takes little, and nothing else gives room
-     * back: whether it fits, writing it shows. */
-    rocksdb::IOStatus GetFreeSpace(const std::string &name, const rocksdb::IOOptions &options,
-                                   uint64_t *bytes, rocksdb::IODebugContext *debug) override
-    {
-        if (!__atomic_load_n(&full_tried, __ATOMIC_RELAXED))
-            return target()->GetFreeSpace(name, options, bytes, debug);
-        *bytes = UINT64_MAX / 2;
-        return rocksdb::IOStatus::OK();
     }
 };
 
@@ -297,17 +292,39 @@ rocksdb_env_t *rocks_files_env(void)
                              false};
 }
 
-void rocks_files_try_full(bool tries)
+void rocks_files_rest(bool rests)
 {
-    __atomic_store_n(&full_tried, tries, __ATOMIC_RELAXED);
+    resting = rests;
+}
+
+bool rocks_files_lacked_room(void)
+{
+    return lacked_room;
+}
+
+void rocks_files_watch_begin(void)
+{
+    watching = true;
+    manifest_failed = manifest_begun = false;
+}
+
+bool rocks_files_watch_end(void)
+{
+    watching = false;
+    return manifest_failed || manifest_begun;
+}
+
+void rocks_files_refuse(bool refuses)
+{
+    refusing = refuses;
+}
+
+void rocks_files_freeze(bool freezes)
+{
+    frozen = freezes;
 }
 
 bool rocks_files_log_short(void)
 {
-    return __atomic_load_n(&log_short, __ATOMIC_RELAXED);
-}
-
-void rocks_files_wait(bool wait)
-{
-    nowait = !wait;
+    return log_short;
 }

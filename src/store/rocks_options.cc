@@ -23,6 +23,14 @@ void rocks_options_set(rocksdb_t *db, const char *name, const char *value, char 
         *error = strdup(st.ToString().c_str());
 }
 
+/* There is no other way to ask. Resume() does nothing where all is well, or where the failure is
+ * one that lasts. It recovers by itself only where RocksDB is stopped and no thread sees to that.
+ */
+bool rocks_recovers(rocksdb_t *db)
+{
+    return db->rep->Resume().IsBusy();
+}
+
 rocksdb_cache_t *rocks_cache_create(size_t bytes)
 {
     return new rocksdb_cache_t{rocksdb::NewLRUCache(bytes, -1, false, FILTERS_AND_INDEXES)};

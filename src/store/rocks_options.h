@@ -1,5 +1,7 @@
-/* Options of RocksDB that its C API can't set. */
+/* What RocksDB's C API can't set or ask. */
 #pragma once
+
+#include <stdbool.h>
 
 #include <rocksdb/c.h>
 
@@ -10,6 +12,9 @@ extern "C" {
 /* Of an open database as a whole. *error as the C API has it: NULL, or a text for rocksdb_free().
  */
 void rocks_options_set(rocksdb_t *db, const char *name, const char *value, char **error);
+
+/* Whether a write has failed, and a thread of RocksDB tries to go on from there. */
+bool rocks_recovers(rocksdb_t *db);
 
 /* For blocks of files. Those of filters and indexes stay before rows do: each read needs several of
  * them, and one row only. */

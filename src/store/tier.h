@@ -137,8 +137,14 @@ int tier_rocks_files_max(struct tier *t, unsigned files);
  * room, and more writing. */
 int tier_rocks_level0_files(struct tier *t, unsigned files);
 /* Files above the last level are compacted into the next one, in the background. Again until there
- * are none: then nothing is left of what was deleted or overwritten. now_ms never goes back. */
+ * are none: then nothing is left of what was deleted or overwritten. now_ms never goes back.
+ * Compactions that find no room are tried for some seconds, and then rest for a minute, or until
+ * tier_rocks_reclaimed() says that there is room. */
 void tier_rocks_reclaim(struct tier *t, uint64_t now_ms);
+void tier_rocks_reclaimed(struct tier *t);
+/* Whether it takes no writes since one has failed. It goes on by itself when it has a little room.
+ */
+bool tier_rocks_recovers(struct tier *t);
 
 /* On failure `error` says why, for a person. ST_NOTFOUND: nothing there and `create` not set;
  * ST_LOCKED, ST_CORRUPT, ST_IO. */

@@ -12,17 +12,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/statvfs.h>
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "store/pace.h"
 #include "store/rocks_files.h"
 #include "store/rocks_options.h"
+#include "store/rocks_reads.h"
 #include "store/rocks_room.h"
 #include "store/tier_rocks_private.h"
 
 #define SCAN_READAHEAD_BYTES (256u << 10)
-#define OWN_ROOM_BYTES       (4u << 20) /* more than compactions write meanwhile */
 #define FULL_TRY_MS          10000
 #define FULL_REST_MS         60000
 
@@ -83,10 +83,10 @@ static int rocks_get(struct tier *t, struct slice row, bool cached_only, struct 
 {
     struct tier_rocks *r = rocks_of(t);
     char *error = NULL;
-    rocks_files_wait(!cached_only);
+    rocks_reads_wait(!cached_only);
     rocksdb_pinnableslice_t *value =
         rocksdb_get_pinned(r->db, r->read, (const char *)row.data, row.len, &error);
-    rocks_files_wait(true);
+    rocks_reads_wait(true);
     if (error != NULL)
         return rocks_status(r, error);
     if (value == NULL)
@@ -98,37 +98,16 @@ static int rocks_get(struct tier *t, struct slice row, bool cached_only, struct 
     return 0;
 }
 
-static void meta_key(struct buffer *out, struct slice name)
+void rocks_meta_key(struct buffer *out, struct slice name)
 {
     buffer_append(out, ROCKS_META_PREFIX, sizeof(ROCKS_META_PREFIX));
     buffer_append_slice(out, name);
 }
 
-/* What writes of its own make of a full disk, RocksDB does not always survive: assertions in builds
- * that have them end the process. So they are not begun on one. */
-static bool disk_full(const struct tier_rocks *r)
-{
-    struct statvfs fs;
-    return statvfs(r->path, &fs) == 0 && (uint64_t)fs.f_bavail * fs.f_frsize < OWN_ROOM_BYTES;
-}
-
-int rocks_put_meta(struct tier *t, struct slice name, struct slice value)
-{
-    struct tier_rocks *r = rocks_of(t);
-    BUFFER_AUTO struct buffer key = {0};
-    if (rocks_files_log_short() && disk_full(r))
-        return ST_NOSPACE;
-    meta_key(&key, name);
-    char *error = NULL;
-    rocksdb_put(r->db, r->write_synced, (const char *)key.data, key.len, (const char *)value.data,
-                value.len, &error);
-    return rocks_status(r, error);
-}
-
 int rocks_get_meta(struct tier *t, struct slice name, struct buffer *out)
 {
     BUFFER_AUTO struct buffer key = {0};
-    meta_key(&key, name);
+    rocks_meta_key(&key, name);
     return rocks_get(t, buffer_slice(&key), false, out);
 }
 
@@ -199,6 +178,7 @@ static int rocks_iter_next(struct tier_iter *iter, struct slice *ret_row, struct
     data = rocksdb_iter_value(it->it, &len);
     *ret_row = row;
     *ret_value = slice_make(data, len);
+    pace_row(row.len + len);
     return 0;
 }
 
@@ -254,12 +234,13 @@ static int rocks_checkpoint(struct tier *t, const char *path)
 {
     struct tier_rocks *r = rocks_of(t);
     char *error = NULL;
-    if (disk_full(r))
-        return ST_NOSPACE;
+    int st = rocks_flush_meta(r);
+    if (st != 0)
+        return st;
     rocksdb_checkpoint_t *checkpoint = rocksdb_checkpoint_object_create(r->db, &error);
     if (error != NULL)
         return rocks_status(r, error);
-    /* 0: the memtable (meta rows) is flushed first, so that the copy needs no WAL. */
+    /* 0: meta rows that came since are flushed, too, so that the copy needs no WAL. */
     rocksdb_checkpoint_create(checkpoint, path, 0, &error);
     rocksdb_checkpoint_object_destroy(checkpoint);
     return rocks_status(r, error);
@@ -270,24 +251,19 @@ static int rocks_checkpoint(struct tier *t, const char *path)
 int tier_rocks_rewrite(struct tier *t, uint64_t older_than_s)
 {
     struct tier_rocks *r = rocks_of(t);
-    char text[24], *error = NULL;
+    char text[24];
     if (!atomic_load(&r->expiring))
         return 0;
     snprintf(text, sizeof(text), "%llu", (unsigned long long)older_than_s);
-    rocksdb_set_options(r->db, 1, (const char *const[]){"periodic_compaction_seconds"},
-                        (const char *const[]){text}, &error);
-    return rocks_status(r, error);
+    return rocks_set_option(r, "periodic_compaction_seconds", text);
 }
 
 int tier_rocks_compact(struct tier *t)
 {
     struct tier_rocks *r = rocks_of(t);
-    char *error = NULL;
     if (!atomic_load(&r->compact_later))
         return 0;
-    rocksdb_set_options(r->db, 1, (const char *const[]){"disable_auto_compactions"},
-                        (const char *const[]){"false"}, &error);
-    int st = rocks_status(r, error);
+    int st = rocks_set_option(r, "disable_auto_compactions", "false");
     if (st == 0)
         atomic_store(&r->compact_later, false);
     return st;
@@ -330,14 +306,12 @@ bool tier_rocks_compacts(struct tier *t)
 int tier_rocks_level0_files(struct tier *t, unsigned files)
 {
     struct tier_rocks *r = rocks_of(t);
-    char text[24], *error = NULL;
+    char text[24];
     files = files != 0 ? files : LEVEL0_COMPACT_FILES;
     if (atomic_load(&r->level0_files) == files)
         return 0;
     snprintf(text, sizeof(text), "%u", files);
-    rocksdb_set_options(r->db, 1, (const char *const[]){"level0_file_num_compaction_trigger"},
-                        (const char *const[]){text}, &error);
-    int st = rocks_status(r, error);
+    int st = rocks_set_option(r, "level0_file_num_compaction_trigger", text);
     if (st == 0)
         atomic_store(&r->level0_files, files);
     return st;
@@ -351,8 +325,14 @@ void tier_rocks_reclaim(struct tier *t, uint64_t now_ms)
         r->try_ms = now_ms + FULL_TRY_MS;
         r->rest_ms = now_ms + FULL_REST_MS;
     }
-    rocks_files_try_full(now_ms < r->try_ms);
+    rocks_files_rest(now_ms >= r->try_ms);
     rocks_room_reclaim(r->db);
+}
+
+void tier_rocks_reclaimed(struct tier *t)
+{
+    rocks_of(t)->rest_ms = 0;
+    rocks_files_rest(false);
 }
 
 static bool rocks_empty(struct tier *t)

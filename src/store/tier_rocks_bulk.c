@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "store/pace.h"
 #include "store/record.h"
 #include "store/tier_rocks_private.h"
 
@@ -91,6 +92,7 @@ int rocks_bulk_add(struct tier_bulk *bulk, struct slice row, struct slice value)
         if (st != 0)
             return st;
     }
+    pace_row(row.len + value.len);
     b->expires |= value.len > 0 && (value.data[0] & RECORD_EXPIRES);
     char *error = NULL;
     rocksdb_sstfilewriter_put(b->writer, (const char *)row.data, row.len, (const char *)value.data,
@@ -131,11 +133,9 @@ static int bulk_ingest(struct rocks_bulk *b)
 {
     struct tier_rocks *r = b->rocks;
     level0_wait(r);
-    char *error = NULL;
-    rocksdb_ingest_external_file(r->db, (const char *const *)b->files, b->files_count, r->ingest,
-                                 &error);
+    int st = rocks_ingest(r, (const char *const *)b->files, b->files_count);
     atomic_store(&r->changed, true);
-    return rocks_status(r, error);
+    return st;
 }
 
 /* Before the first of such rows is there. */

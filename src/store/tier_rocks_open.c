@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "store/pace.h"
 #include "store/rocks_files.h"
 #include "store/rocks_logger.h"
 #include "store/rocks_options.h"
@@ -39,6 +40,7 @@ static unsigned char filter_row(void *ctx, int level, const char *key, size_t ke
 {
     const struct tier_rocks *r = ctx;
     *ret_changed = 0;
+    pace_row(key_len + value_len);
     return !is_meta(key, key_len) && /* its value is no record */
            tier_may_forget(&r->base.keep, &r->policy, slice_make(key, key_len),
                            slice_make(value, value_len));
@@ -98,13 +100,14 @@ static void options_compaction(struct tier_rocks *r, rocksdb_options_t *options,
 }
 
 /* By itself RocksDB compacts files when they are 30 days old, all of them where there is a filter:
- * but when that is due is for tier_rocks_rewrite() to say. The C API sets these two by text only.
- */
-static rocksdb_options_t *options_without_ages(void)
+ * but when that is due is for tier_rocks_rewrite() to say. Nothing that matters is written without
+ * its log, so it need not flush when it is closed. The C API sets these by text only. */
+static rocksdb_options_t *options_by_text(void)
 {
+    static const char text[] = "ttl=0;periodic_compaction_seconds=0;avoid_flush_during_shutdown=1";
     rocksdb_options_t *base = rocksdb_options_create(), *options = rocksdb_options_create();
     char *error = NULL;
-    rocksdb_get_options_from_string(base, "ttl=0;periodic_compaction_seconds=0", options, &error);
+    rocksdb_get_options_from_string(base, text, options, &error);
     CHECK(error == NULL);
     rocksdb_options_destroy(base);
     return options;
@@ -112,7 +115,7 @@ static rocksdb_options_t *options_without_ages(void)
 
 static rocksdb_options_t *options_make(struct tier_rocks *r, const struct tier_rocks_options *o)
 {
-    rocksdb_options_t *options = options_without_ages();
+    rocksdb_options_t *options = options_by_text();
     rocksdb_options_set_env(options, r->env);
     rocksdb_options_set_max_open_files(options, o->files_max > 0 ? (int)o->files_max : -1);
     if (o->files_max > 0 && o->files_max < FEW_FILES) /* each part may open one at least */
@@ -210,6 +213,7 @@ int tier_rocks_open(const struct tier_rocks_options *options, char *error, size_
     uint64_t cache_bytes =
         options->cache_bytes > CACHE_BYTES_MIN ? options->cache_bytes : CACHE_BYTES_MIN;
     r->base.ops = &rocks_ops;
+    pthread_mutex_init(&r->turn, NULL);
     r->base.keep.unread = true;
     r->policy = options->policy;
     r->path = mem_strdup(options->path);
@@ -229,6 +233,8 @@ int tier_rocks_open(const struct tier_rocks_options *options, char *error, size_
     r->read = rocksdb_readoptions_create();
     r->write_synced = rocksdb_writeoptions_create();
     rocksdb_writeoptions_set_sync(r->write_synced, 1);
+    r->write_unlogged = rocksdb_writeoptions_create();
+    rocksdb_writeoptions_disable_WAL(r->write_unlogged, 1);
     r->ingest = rocksdb_ingestexternalfileoptions_create();
     rocksdb_ingestexternalfileoptions_set_move_files(r->ingest, 1);
     int st = rocks_open_db(r, options, error, error_bytes);
@@ -245,14 +251,14 @@ void rocks_close(struct tier *t)
     if (t == NULL)
         return;
     struct tier_rocks *r = rocks_of(t);
-    if (r->db != NULL) {
-        rocksdb_cancel_all_background_work(r->db, 1);
-        rocksdb_close(r->db);
-    }
+    if (r->db != NULL)
+        rocks_close_db(r);
     if (r->ingest != NULL)
         rocksdb_ingestexternalfileoptions_destroy(r->ingest);
     if (r->write_synced != NULL)
         rocksdb_writeoptions_destroy(r->write_synced);
+    if (r->write_unlogged != NULL)
+        rocksdb_writeoptions_destroy(r->write_unlogged);
     if (r->read != NULL)
         rocksdb_readoptions_destroy(r->read);
     if (r->env_options != NULL)
@@ -270,6 +276,7 @@ void rocks_close(struct tier *t)
     if (r->env != NULL)
         rocksdb_env_destroy(r->env);
     tier_keep_done(&r->base.keep);
+    pthread_mutex_destroy(&r->turn);
     free(r->path);
     free(r->bulk_dir);
     free(r);

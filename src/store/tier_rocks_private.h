@@ -1,10 +1,13 @@
 /* Inside the tier on RocksDB; included by tier_rocks*.c only.
  *
- *   tier_rocks.c       points, iterators, checkpoints, room, figures
- *   tier_rocks_bulk.c  files of rows and of deleted ranges, written and ingested
- *   tier_rocks_open.c  options, what compactions let go, opening and closing */
+ *   tier_rocks.c        points, iterators, checkpoints, room, figures
+ *   tier_rocks_bulk.c   files of rows and of deleted ranges, written and ingested
+ *   tier_rocks_open.c   options, what compactions let go, opening and closing
+ *   tier_rocks_write.c  what has RocksDB write its log or manifest, so that it survives a failure
+ */
 #pragma once
 
+#include <pthread.h>
 #include <stdatomic.h>
 
 #include <rocksdb/c.h>
@@ -27,11 +30,12 @@ struct tier_rocks {
     rocksdb_env_t *env;
     rocksdb_logger_t *logger;
     rocksdb_readoptions_t *read;
-    rocksdb_writeoptions_t *write_synced;
+    rocksdb_writeoptions_t *write_synced, *write_unlogged;
     rocksdb_ingestexternalfileoptions_t *ingest;
     struct tier_policy policy;
     rocksdb_compactionfilter_t *filter;
     char *path, *bulk_dir;
+    pthread_mutex_t turn; /* tier_rocks_write.c */
     _Atomic uint64_t keep_free_bytes;
     _Atomic uint64_t next_file;
     _Atomic unsigned level0_files;
@@ -60,6 +64,14 @@ uint64_t rocks_level0_files(struct tier_rocks *r);
 /* Sums over all files, by the names that RocksDB prints them with; 0 where there are none. */
 void rocks_files_sums(struct tier_rocks *r, const char *const *names, unsigned count,
                       uint64_t *ret_sums);
+void rocks_meta_key(struct buffer *out, struct slice name);
+
+/* These and rocks_put_meta() fail with ST_NOSPACE or ST_SCARCE while RocksDB recovers from that. */
+int rocks_ingest(struct tier_rocks *r, const char *const *files, size_t count);
+int rocks_set_option(struct tier_rocks *r, const char *name, const char *value);
+int rocks_flush_meta(struct tier_rocks *r);
+
+void rocks_close_db(struct tier_rocks *r);
 
 /* Of tier_ops, for the files beside the one they are in. */
 int rocks_put_meta(struct tier *t, struct slice name, struct slice value);

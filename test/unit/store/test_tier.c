@@ -464,6 +464,8 @@ static void test_rocks_reclaim(void **state)
     }
     assert_in_range(stats.disk_bytes, 1, before / 4);
     assert_int_equal(tier_rocks_level0_files(f.tier, 0), 0);
+    for (int i = 0; i < WAIT_TURNS && tier_rocks_passing_bytes(f.tier) > before; i++)
+        sleep_ms(20); /* the old files are deleted after the compaction has ended */
     assert_in_range(tier_rocks_passing_bytes(f.tier), 0, before);
     finish(&f);
 }

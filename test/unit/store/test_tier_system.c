@@ -139,6 +139,15 @@ static void sleep_ms(unsigned ms)
     nanosleep(&(struct timespec){.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000L}, NULL);
 }
 
+/* RocksDB may have stopped, and tries to go on once a second. */
+static void put_bulk_soon(struct fixture *f, unsigned number, int meanwhile)
+{
+    int st;
+    for (unsigned i = 0; (st = put_bulk(f, number, true)) == meanwhile && i < WAIT_TURNS; i++)
+        sleep_ms(20);
+    assert_int_equal(st, 0);
+}
+
 /* However many files there are, no more than so many are open, also after a start. */
 static void test_files_bounded(void **state)
 {
@@ -185,6 +194,7 @@ static void test_descriptors_again(void **state)
         limit_files(before.rlim_cur);
     }
     assert_int_equal(f.failed, ST_SCARCE);
+    put_bulk_soon(&f, bulks++, ST_SCARCE);
     for (unsigned i = 0; i < 2 * LEVEL0; i++)
         assert_int_equal(put_bulk(&f, bulks++, true), 0);
     assert_int_equal(f.tier->ops->put_meta(f.tier, slice_str("m"), slice_str("v")), 0);
@@ -221,11 +231,48 @@ static void test_quota(void **state)
         }
         assert_true(stats.background_errors > before);
         write_error = 0;
-        assert_int_equal(put_bulk(&f, bulks++, true), 0);
+        put_bulk_soon(&f, bulks++, ST_NOSPACE);
         assert_int_equal(f.tier->ops->put_meta(f.tier, slice_str("m"), slice_str("v")), 0);
     }
     assert_int_equal(f.failed, 0);
     check_rows(&f, bulks);
+    finish(&f);
+}
+
+/* Returns when `count` more compactions have failed. */
+static void wait_for_errors(struct fixture *f, uint64_t count)
+{
+    struct tier_stats stats;
+    f->tier->ops->stats(f->tier, &stats);
+    uint64_t enough = stats.background_errors + count;
+    for (unsigned i = 0; i < WAIT_TURNS && stats.background_errors < enough; i++) {
+        sleep_ms(20);
+        f->tier->ops->stats(f->tier, &stats);
+    }
+    assert_true(stats.background_errors >= enough);
+}
+
+/* Compactions that found no room for long write nothing, until they are told that there is. */
+static void test_compactions_rest(void **state)
+{
+    struct fixture f = {0};
+    struct tier_stats stats = {.level0_files = 1};
+    start(&f);
+    for (unsigned i = 0; i < LEVEL0 - 2; i++)
+        assert_int_equal(put_bulk(&f, i, true), 0);
+    write_error = ENOSPC;
+    tier_rocks_reclaim(f.tier, 1);
+    wait_for_errors(&f, 1);
+    tier_rocks_reclaim(f.tier, 30000);
+    write_error = 0;
+    wait_for_errors(&f, 2);
+    tier_rocks_reclaimed(f.tier);
+    for (unsigned i = 0; i < WAIT_TURNS && stats.level0_files > 0; i++) {
+        sleep_ms(20);
+        f.tier->ops->stats(f.tier, &stats);
+    }
+    assert_int_equal(stats.level0_files, 0);
+    check_rows(&f, LEVEL0 - 2);
     finish(&f);
 }
 
@@ -290,9 +337,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_locked_by_another), /* first: before there are threads */
-        cmocka_unit_test(test_no_rewrite_by_itself),
-        cmocka_unit_test(test_quota),
-        cmocka_unit_test(test_files_bounded),
+        cmocka_unit_test(test_no_rewrite_by_itself), cmocka_unit_test(test_quota),
+        cmocka_unit_test(test_compactions_rest),     cmocka_unit_test(test_files_bounded),
         cmocka_unit_test(test_descriptors_again), /* last: it may leave a limit behind */
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

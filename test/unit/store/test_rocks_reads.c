@@ -16,13 +16,13 @@
 #include "base/prng.h"
 #include "base/status.h"
 #include "store/record.h"
-#include "store/rocks_files.h"
+#include "store/rocks_reads.h"
 #include "store/tier.h"
 #include "support/temp_dir.h"
 
 #define ROWS        400
 #define VALUE_BYTES 3000 /* a row or two a block */
-#define LONG_BYTES  (ROCKS_FILES_NOWAIT_MAX + 1000)
+#define LONG_BYTES  (ROCKS_READS_NOWAIT_MAX + 1000)
 #define PATH_BYTES  96
 
 struct fixture {
