@@ -9,8 +9,8 @@
  *   then stay on disk)
  *
  * Both are told each second while they are so, and forgotten when they are not told any more. An
- * owner tells what it lacks itself; the first one that is there tells what those lack that are
- * away. */
+ * owner reports its own lag, and that of each absent owner whose state it has heard. An owner that
+ * has not heard it, as after a restart, shows what the other owners report. */
 #include "base/hlc.h"
 #include "base/planted.h"
 #include "cluster/cluster_hints.h"
@@ -70,14 +70,19 @@ static void count_lacks(struct cluster_shard *cs, unsigned place, const struct r
     const struct cluster_view *view = cs->shard->view;
     const struct ring_row *row = cluster_view_row(view, place);
     struct node_part *part = &cs->shard->node->parts[place];
+    uint64_t counted = 0;
     for (unsigned i = 0; row != NULL && i < row->owners.count; i++) {
         uint64_t node = row->owners.list[i].node;
         if (node != view->self && cluster_look_live(view, node))
             continue;
         uint64_t missing = replica_missing(r, row->owners.list[i].id);
-        set(&part->lacks[i], missing == REPLICA_MISSING_UNKNOWN ? 0 : missing);
+        if (missing == REPLICA_MISSING_UNKNOWN)
+            continue;
+        set(&part->lacks[i], missing);
         set(&part->lacks_us[i], cs->shard->now_us);
+        counted |= UINT64_C(1) << i;
     }
+    set(&part->lacks_counted, counted);
 }
 
 static uint64_t node_of(const struct ring_row *row, uint64_t replica)
@@ -145,13 +150,10 @@ static void put_row(struct buffer *out, unsigned place, uint64_t node, uint64_t 
     buffer_append_u64(out, figure);
 }
 
-/* Of the owners that are there: it speaks for those that are not. */
-static bool is_first(const struct cluster *c, const struct ring_row *row)
+/* By this node's replica, and not only heard of. */
+static bool is_counted(const struct node_part *part, unsigned owner)
 {
-    unsigned i = 0;
-    while (i < row->owners.count && !cluster_look_live(c->view, row->owners.list[i].node))
-        i++;
-    return i < row->owners.count && row->owners.list[i].node == c->options.self;
+    return get(&part->lacks_counted) >> owner & 1;
 }
 
 static unsigned put_lacks(const struct cluster *c, struct buffer *out)
@@ -165,11 +167,11 @@ static unsigned put_lacks(const struct cluster *c, struct buffer *out)
         const struct ring_row *row = cluster_lags_row(c, p);
         if (cluster_lags_mask(row, c->options.self) == 0)
             continue; /* it only heard of it */
-        bool first = is_first(c, row);
         for (unsigned i = 0; i < row->owners.count && count < UINT16_MAX; i++) {
             uint64_t owner = row->owners.list[i].node;
             if (get(&part->lacks[i]) == 0 || !is_fresh(c, &part->lacks_us[i]) ||
-                (owner != c->options.self && (!first || cluster_look_live(c->view, owner))))
+                (owner != c->options.self &&
+                 (!is_counted(part, i) || cluster_look_live(c->view, owner))))
                 continue;
             put_row(out, p, owner, get(&part->lacks[i]));
             count++;
@@ -202,18 +204,23 @@ unsigned cluster_lags_put(const struct cluster *c, struct buffer *out)
     return lacks + put_kept(c, out);
 }
 
-/* What an owner says of itself is true of it; of who is away each owner knows as much. */
+/* What an owner says of itself is true of it. What it says of another one is for the nodes that
+ * have no count of their own. */
 static void lacks_heard(const struct cluster *c, uint64_t from, unsigned p, uint64_t node,
                         uint64_t writes)
 {
     const struct ring_row *row = p < c->shard->node->places ? cluster_lags_row(c, p) : NULL;
-    if (row == NULL || (node != from && cluster_lags_mask(row, c->options.self) != 0))
+    if (row == NULL)
         return;
+    struct node_part *part = &c->shard->node->parts[p];
+    bool owns = cluster_lags_mask(row, c->options.self) != 0;
     for (unsigned i = 0; i < row->owners.count; i++) {
         if (row->owners.list[i].node != node || node == c->options.self)
             continue;
-        set(&c->shard->node->parts[p].lacks[i], writes);
-        set(&c->shard->node->parts[p].lacks_us[i], c->shard->now_us);
+        if (node != from && owns && (is_counted(part, i) || cluster_look_live(c->view, node)))
+            continue;
+        set(&part->lacks[i], writes);
+        set(&part->lacks_us[i], c->shard->now_us);
     }
 }
 

@@ -82,6 +82,10 @@ static void range_remove(struct dots_actor *a, unsigned at, unsigned count)
 static bool range_insert(struct dots_actor *a, unsigned at, struct dots_range range)
 {
     bool full = a->count == DOTS_RANGES_MAX;
+    if (full) {
+        uint64_t last = at == a->count ? range.last : a->ranges[a->count - 1].last;
+        a->forgot_to = last > a->forgot_to ? last : a->forgot_to;
+    }
     if (full && at == a->count)
         return false;
     a->count -= full;
@@ -257,6 +261,30 @@ uint64_t dots_contiguous(const struct dots *d, uint64_t actor)
 {
     const struct dots_actor *a = actor_find(d, actor);
     return a == NULL ? 0 : a->counter;
+}
+
+bool dots_whole(const struct dots *d)
+{
+    if (!d->forgot)
+        return true;
+    for (unsigned i = 0; i < d->count; i++)
+        if (d->actors[i].counter < d->actors[i].forgot_to)
+            return false;
+    return d->count < DOTS_ACTORS_MAX; /* else an actor may have had no room */
+}
+
+bool dots_roomy(const struct dots *d)
+{
+    for (unsigned i = 0; i < d->count; i++)
+        if (d->actors[i].count > DOTS_RANGES_MAX / 2)
+            return false;
+    return d->count < DOTS_ACTORS_MAX;
+}
+
+void dots_recall(struct dots *d)
+{
+    for (unsigned i = 0; i < d->count; i++)
+        d->actors[i].forgot_to = 0;
 }
 
 /* --- bytes --- */

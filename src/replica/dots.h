@@ -41,6 +41,7 @@ struct dots_actor {
     uint64_t counter;          /* all up to it were seen */
     struct dots_range *ranges; /* ascending, never touching one another nor `counter` */
     unsigned count, cap;
+    uint64_t forgot_to; /* the highest that had no room; 0: none. Neither copied nor encoded */
 };
 
 struct dots {                  /* a zeroed one is empty */
@@ -64,6 +65,14 @@ void dots_close(struct dots *d, uint64_t actor, uint64_t counter);
 /* Of one actor: the highest counter seen, and that up to which all were; 0: none. */
 uint64_t dots_highest(const struct dots *d, uint64_t actor);
 uint64_t dots_contiguous(const struct dots *d, uint64_t actor);
+
+/* Whether all that was ever added is in there. False from when a dot had no room until its actor
+ * has no hole up to it. */
+bool dots_whole(const struct dots *d);
+/* There is room for another actor, and each actor uses at most half of its ranges. */
+bool dots_roomy(const struct dots *d);
+/* The caller is about to add again all that matters: dots_whole() counts from now. */
+void dots_recall(struct dots *d);
 
 void dots_encode(struct buffer *out, const struct dots *d);
 /* ST_PROTOCOL: malformed or beyond a limit; ST_VERSION. *ret_dots is an empty one before. */

@@ -45,4 +45,5 @@ void replay_take(struct replica *r, struct replay *p)
     if (p->lists && p->id == r->id && !p->seen.forgot && dots_cover(&p->seen, &r->seen))
         latest_move(&r->latest, &p->latest);
     dots_merge(&r->seen, &p->seen);
+    r->recall.needed |= !dots_whole(&p->seen);
 }

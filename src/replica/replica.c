@@ -595,6 +595,7 @@ void replica_status(const struct replica *r, struct replica_status *ret_status)
         .reads = r->looks_count,
         .late = r->late_count,
         .catching_up = r->stream.on,
+        .recalls = r->recall.needed,
         .dropped = r->dropped,
     };
     for (unsigned i = 0; i < r->members; i++)

@@ -333,6 +333,7 @@ struct replica_status {
     uint64_t purge; /* deletes up to here are known to all */
     unsigned open, reads, late;
     bool catching_up;
+    bool recalls;     /* replica_seen() lacks dots of records that are here, for now */
     unsigned owners;  /* with those that come and leave */
     unsigned there;   /* of them can be reached, this one counted */
     uint64_t dropped; /* messages that could not be, or were not for this replica */

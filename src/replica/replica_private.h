@@ -157,7 +157,8 @@ struct replica_giving {
 /* The records here are walked through, as `seen` lacks some of them (replica_recall.c). */
 struct replica_recall {
     bool needed, walks;
-    uint64_t at_us; /* not before */
+    uint64_t at_us;    /* not before */
+    uint64_t lacks_us; /* it becomes needed then, if dots that had no room stay away; 0: none do */
     struct replica_walk walk;
     struct buffer ops;
 };

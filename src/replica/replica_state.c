@@ -32,14 +32,13 @@ void replica_state_keep(struct replica *r)
 {
     struct buffer *out = &r->out;
     uint32_t heard = r->flushed.to != 0 ? r->flushed.to : r->flushed.moved;
-    bool moved = heard != 0;
+    bool moved = heard != 0, recalls = r->recall.needed || !dots_whole(&r->seen);
     r->space = heard > r->space ? heard : r->space;
     buffer_clear(out);
     buffer_append_u8(out, STATE_FORMAT);
     buffer_append_u8(out, (r->doubtful ? STATE_DOUBTFUL : 0) | (r->fresh ? STATE_FRESH : 0) |
-                              (r->recall.needed ? STATE_RECALLS : 0) |
-                              (r->space != 0 ? STATE_SPACE : 0) | (moved ? STATE_MOVED : 0) |
-                              (r->follows ? STATE_FOLLOWS : 0));
+                              (recalls ? STATE_RECALLS : 0) | (r->space != 0 ? STATE_SPACE : 0) |
+                              (moved ? STATE_MOVED : 0) | (r->follows ? STATE_FOLLOWS : 0));
     buffer_append_u64(out, r->id);
     buffer_append_u64(out, r->actor);
     buffer_append_u32(out, r->life);

@@ -15,6 +15,7 @@
 
 #include "base/prng.h"
 #include "base/status.h"
+#include "replica/replay.h"
 #include "replica/replica.c"
 
 #define PLACE    9u
@@ -35,6 +36,8 @@ struct hand {
     uint32_t heard_to;          /* of keyspaces; 0: of all */
     uint32_t flushed, outlived; /* replica_ops.flushed */
     bool anew;                  /* its node founds a cluster anew */
+    struct replica_walk *walk;  /* waits for its page */
+    struct replay *replay;      /* what its start finds in the log */
 };
 
 static struct key the_key(void)
@@ -135,7 +138,19 @@ static uint32_t on_flushed(void *ctx, uint32_t *ret_outlived)
     return h->flushed;
 }
 
+static void on_walk(void *ctx, struct replica_walk *walk)
+{
+    ((struct hand *)ctx)->walk = walk;
+}
+
+static void on_walk_end(void *ctx, struct replica_walk *walk)
+{
+    ((struct hand *)ctx)->walk = NULL;
+}
+
 static const struct replica_ops ops = {
+    .walk = on_walk,
+    .walk_end = on_walk_end,
     .get = on_get,
     .put = on_put,
     .later = on_later,
@@ -169,6 +184,7 @@ static void core_start(struct hand *h, enum replica_past past, struct slice stat
                                   .anew = h->anew,
                                   .past = past,
                                   .state = state,
+                                  .replay = h->replay,
                                   .timeout_us = 1000000000};
     assert_int_equal(replica_create(&start, &h->core), 0);
     replica_begin(h->core);
@@ -600,6 +616,92 @@ static void test_states_follow(void **state)
     hand_end(&h);
 }
 
+/* --- dots that had no room --- */
+
+/* Every second one of an actor, until the last one is forgotten. */
+static void overflow(struct dots *d)
+{
+    for (uint64_t i = 1; i <= DOTS_RANGES_MAX + 1; i++)
+        dots_add(d, (struct dot){2 << 20, 2 * i});
+}
+
+static bool recalls(const struct hand *h)
+{
+    struct replica_status status;
+    replica_status(h->core, &status);
+    return status.recalls;
+}
+
+static void restart(struct hand *h)
+{
+    BUFFER_AUTO struct buffer kept = {0};
+    replica_keep(h->core);
+    buffer_append_slice(&kept, buffer_slice(&h->state));
+    replica_free(h->core);
+    core_start(h, REPLICA_SAFE, buffer_slice(&kept));
+}
+
+static void test_start_recalls_what_was_forgotten(void **state)
+{
+    struct hand h;
+    hand_start(&h);
+    overflow(&h.core->seen);
+    dots_close(&h.core->seen, 2 << 20, 4 * DOTS_RANGES_MAX); /* they came back */
+    restart(&h);
+    assert_false(recalls(&h));
+    dots_free(&h.core->seen);
+    overflow(&h.core->seen);
+    restart(&h);
+    assert_true(recalls(&h));
+    hand_end(&h);
+}
+
+static void test_start_recalls_what_the_replay_forgot(void **state)
+{
+    struct hand h;
+    struct replay replay;
+    hand_start(&h);
+    replay_init(&replay, NULL);
+    overflow(&replay.seen);
+    h.replay = &replay;
+    restart(&h);
+    assert_true(recalls(&h));
+    replay_done(&replay);
+    hand_end(&h);
+}
+
+static bool walks_within_a_minute(struct hand *h)
+{
+    for (unsigned s = 0; s < 60 && h->walk == NULL; s++) {
+        h->now_us += 1000000;
+        replica_tick(h->core);
+        settle(h);
+    }
+    return h->walk != NULL;
+}
+
+/* Dot 1 is of a write that no owner has, so its hole stays. */
+static void test_recall_behind_a_hole_that_stays(void **state)
+{
+    struct hand h;
+    hand_start(&h);
+    struct record record = made(&h, NULL, 2 << 20, DELETED, "v");
+    record.counter = 2 * DOTS_RANGES_MAX + 2;
+    overflow(&h.core->seen);
+    assert_false(walks_within_a_minute(&h)); /* there would be no room again */
+    for (uint64_t i = 2; i <= 2 * DOTS_RANGES_MAX; i++)
+        dots_add(&h.core->seen, (struct dot){2 << 20, i});
+    assert_true(walks_within_a_minute(&h));
+    assert_true(recalls(&h));
+    record_op_encode(h.walk->out, &(struct record_op){.key = the_key(), .record = record});
+    h.walk->page(h.walk, 0, false);
+    assert_false(recalls(&h));
+    assert_true(version_known(&record, replica_seen(h.core)));
+    assert_true(dots_whole(replica_seen(h.core)));
+    assert_false(walks_within_a_minute(&h));
+    hand_end(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -613,6 +715,9 @@ int main(void)
         cmocka_unit_test(test_flush_is_remembered),
         cmocka_unit_test(test_flush_heard_in_time),
         cmocka_unit_test(test_founds_anew),
+        cmocka_unit_test(test_start_recalls_what_was_forgotten),
+        cmocka_unit_test(test_start_recalls_what_the_replay_forgot),
+        cmocka_unit_test(test_recall_behind_a_hole_that_stays),
         cmocka_unit_test(test_nothing_takes_no_old_write),
         cmocka_unit_test(test_states_follow),
     };

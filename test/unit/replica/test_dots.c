@@ -234,6 +234,24 @@ static void test_many_actors(void **state)
     dots_free(&d);
 }
 
+/* Whichever range has to go: the new one, or the highest. */
+static void test_whole_again(void **state)
+{
+    for (unsigned highest = 0; highest < 2; highest++) {
+        struct dots d = {0};
+        for (uint64_t i = 1; i <= DOTS_RANGES_MAX; i++)
+            dots_add(&d, (struct dot){1, 2 * i + 10});
+        assert_true(dots_whole(&d));
+        uint64_t forgotten = 2 * DOTS_RANGES_MAX + (highest ? 10 : 20);
+        dots_add(&d, (struct dot){1, highest ? 5 : forgotten});
+        dots_close(&d, 1, forgotten - 1);
+        assert_false(dots_whole(&d));
+        dots_add(&d, (struct dot){1, forgotten});
+        assert_true(dots_whole(&d));
+        dots_free(&d);
+    }
+}
+
 /* Also where the dot that has no room was there before. */
 static void test_forgotten(void **state)
 {
@@ -343,7 +361,8 @@ int main(void)
         cmocka_unit_test(test_random),      cmocka_unit_test(test_layout),
         cmocka_unit_test(test_no_dots),     cmocka_unit_test(test_many_ranges),
         cmocka_unit_test(test_many_actors), cmocka_unit_test(test_forgotten),
-        cmocka_unit_test(test_damaged),     cmocka_unit_test(test_cut),
+        cmocka_unit_test(test_whole_again), cmocka_unit_test(test_damaged),
+        cmocka_unit_test(test_cut),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
