@@ -100,11 +100,21 @@ static void conflicts(const struct shard *s, uint64_t *ret_keep_ms, uint64_t *re
     *ret_bytes_max = state != NULL ? cluster_setting(state, CLUSTER_SETTING_CONFLICT_MAX_BYTES) : 0;
 }
 
-static bool compares(const struct shard *s, uint64_t node)
+static bool knows(const struct shard *s, uint64_t node, enum wire_feature feature)
 {
     const struct cluster_state *state = state_of(s);
     const struct cluster_member *m = state != NULL ? cluster_state_member(state, node) : NULL;
-    return m != NULL && (m->features >> WIRE_FEATURE_QUORUM_SCRUB & 1);
+    return m != NULL && (m->features >> feature & 1);
+}
+
+static bool compares(const struct shard *s, uint64_t node)
+{
+    return knows(s, node, WIRE_FEATURE_QUORUM_SCRUB);
+}
+
+static bool knows_auto(const struct shard *s, uint64_t node)
+{
+    return knows(s, node, WIRE_FEATURE_AUTO_TRANSFER);
 }
 
 const struct groups_cluster cluster_of_groups = {
@@ -121,4 +131,5 @@ const struct groups_cluster cluster_of_groups = {
     .outlived = outlived,
     .conflicts = conflicts,
     .compares = compares,
+    .knows_auto = knows_auto,
 };

@@ -4,10 +4,13 @@
  * While partitions move, who is to lead is found anew only now and then: nodes see the steps of
  * moves at different times, and would hand leaderships to and fro.
  *
- * A leadership that was handed over (CLUSTER TRANSFER) stays where it is: until a member comes,
- * goes or fails, moves have ended, or somebody else is to lead the partition. Who got it by an
- * election hands it on. Who got it because the one that is to lead is not able to (it stops, its
- * disk or its clock is not well) gives it back when it is. */
+ * A leadership that an operator has pinned (CLUSTER TRANSFER partition node) stays where it is:
+ * until a member comes, goes or fails, moves have ended, or somebody else is to lead the partition.
+ * Any other that was handed over stays for REST_US at most. Its sender may have an older plan, or a
+ * reason that is not known here yet, and must not get it straight back.
+ *
+ * Who got it by an election hands it on. Who got it because the one that is to lead is not able to
+ * (it stops, its disk or its clock is not well) gives it back when it is. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -15,14 +18,16 @@
 #include "cluster/cluster_inner.h"
 #include "ring/leaders.h"
 
-#define BEHIND_MAX 64       /* entries that who gets the leadership may lack */
-#define HEARD_US   1000000  /* it was heard of so lately */
-#define MOVING_US  10000000 /* while partitions move, who is to lead is found so often */
+#define BEHIND_MAX 64        /* entries that who gets the leadership may lack */
+#define HEARD_US   1000000   /* it was heard of so lately */
+#define MOVING_US  10000000  /* while partitions move, who is to lead is found so often */
+#define REST_US    MOVING_US /* an unpinned hand-over stays: until the sender has a newer plan */
 
 struct lead { /* of a partition that is led here */
     uint64_t term;
     uint64_t kept;  /* it was handed over although that node is to lead, and stays; 0: it doesn't */
     uint64_t event; /* when that was */
+    uint64_t until_us; /* it stays no longer */
 };
 
 struct cluster_leads {
@@ -153,8 +158,10 @@ static bool is_kept(struct cluster_shard *cs, struct lead *lead, const struct gr
         lead->term = status.raft.term;
         lead->kept = status.raft.handed ? to->node : 0;
         lead->event = l->event;
+        lead->until_us = status.raft.pinned ? UINT64_MAX : cs->shard->now_us + REST_US;
     }
-    if (lead->kept != to->node || lead->event != l->event || !able)
+    if (lead->kept != to->node || lead->event != l->event || !able ||
+        cs->shard->now_us >= lead->until_us)
         lead->kept = 0;
     return lead->kept != 0;
 }

@@ -252,7 +252,11 @@ static bool only_frees(const struct call *c)
 
 static int may_write(const struct call *c, uint64_t bytes)
 {
-    int st = only_frees(c) ? 0 : shard_may_grow(c->shard, bytes);
+    int st = 0;
+    if (!only_frees(c))
+        st = shard_may_grow(c->shard, bytes);
+    else if (!__atomic_load_n(&c->node->freed, __ATOMIC_RELAXED)) /* its cache line stays shared */
+        __atomic_store_n(&c->node->freed, true, __ATOMIC_RELAXED);
     if (st == 0)
         st = shard_may_write(c->shard, bytes);
     for (unsigned i = 0; st == 0 && i < c->node->shards; i++)

@@ -17,6 +17,13 @@ static uint64_t now_ns(void *context)
     return front_now_us(run->eval->front) * 1000;
 }
 
+static uint64_t ran_ns(void *context)
+{
+    const struct eval_run *run = context;
+    struct env *env = run->eval->front->shard->env;
+    return env->ops->ran_us != NULL ? env->ops->ran_us(env) * 1000 : now_ns(context);
+}
+
 static struct slice refuse(struct eval *e, const char *text)
 {
     buffer_clear(&e->contiguous);
@@ -291,4 +298,5 @@ void eval_log_write(struct eval *e)
     buffer_clear(&e->log);
 }
 
-const struct script_host eval_host = {.now_ns = now_ns, .call = on_call, .log = on_log};
+const struct script_host eval_host = {
+    .now_ns = now_ns, .ran_ns = ran_ns, .call = on_call, .log = on_log};

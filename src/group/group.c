@@ -387,6 +387,28 @@ static uint64_t heard_node(const struct group *g, uint64_t id)
     return 0;
 }
 
+/* Raft asks for every transfer by TIMEOUT_NOW, which pins the leadership at the receiver. */
+static bool is_auto_transfer(const struct group *g, uint64_t node)
+{
+    const struct groups_cluster *of = g->of->options.of;
+    struct raft_status status;
+    raft_status(g->raft, &status);
+    return !(status.transferring && g->pinning) && of != NULL && of->knows_auto(g->shard, node);
+}
+
+static void act_send(struct group *g, const struct raft_action *a)
+{
+    const struct raft_message *m = &a->send.message;
+    uint64_t node = a->send.node != 0 ? a->send.node : heard_node(g, m->to);
+    if (m->code != MESSAGE_TIMEOUT_NOW || !is_auto_transfer(g, node)) {
+        groups_send(g->of, node, m);
+        return;
+    }
+    struct raft_message unpinned = *m;
+    unpinned.code = MESSAGE_TIMEOUT_AUTO;
+    groups_send(g->of, node, &unpinned);
+}
+
 static void act(struct group *g, const struct raft_action *a)
 {
     switch (a->type) {
@@ -397,8 +419,7 @@ static void act(struct group *g, const struct raft_action *a)
         act_state(g, a);
         break;
     case RAFT_ACTION_SEND:
-        groups_send(g->of, a->send.node != 0 ? a->send.node : heard_node(g, a->send.message.to),
-                    &a->send.message);
+        act_send(g, a);
         break;
     case RAFT_ACTION_COMMIT:
         g->commit = a->index > g->commit ? a->index : g->commit;
@@ -726,13 +747,26 @@ void group_holders(const struct group *g, uint64_t index, unsigned *ret_holders,
     *ret_members = config->count;
 }
 
-int group_transfer(struct group *g, uint64_t to)
+static int transfer(struct group *g, uint64_t to, bool pinning)
 {
+    struct raft_status status;
     if (!g->leads)
         return ST_CLOSED;
-    if (g->held)
+    raft_status(g->raft, &status);
+    if (g->held || status.transferring)
         return ST_AGAIN;
+    g->pinning = pinning;
     return group_step(g, &(struct raft_event){.type = RAFT_TRANSFER, .transfer_to = to});
+}
+
+int group_transfer(struct group *g, uint64_t to)
+{
+    return transfer(g, to, false);
+}
+
+int group_transfer_pinned(struct group *g, uint64_t to)
+{
+    return transfer(g, to, true);
 }
 
 bool group_keep_commit(struct group *g)

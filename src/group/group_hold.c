@@ -64,7 +64,7 @@ static int quorum_still(const struct groups *gs, uint32_t place)
     if (r == NULL || replica_silent(r) || quorum_moves(q))
         return ST_CLOSED;
     replica_status(r, &status);
-    return !status.sure ? ST_CLOSED : status.open > 0 ? ST_AGAIN : 0;
+    return !status.sure || status.recalls ? ST_CLOSED : status.open > 0 ? ST_AGAIN : 0;
 }
 
 void groups_holds_turn(struct groups *gs)

@@ -534,10 +534,12 @@ void group_log_rest(struct group_log *log)
 
 /* --- retention --- */
 
+/* Whatever was written since the last look stands above what was the lowest then: if that is still
+ * there, it still is. To look at all entries each time would stop the shard for milliseconds. */
 static uint64_t lowest_lsn(const struct group_log *log)
 {
     uint64_t lowest = log->state_lsn;
-    for (uint32_t i = 0; i < group_log_count(log); i++) {
+    for (uint32_t i = 0; i < group_log_count(log) && lowest != log->next_lsn; i++) {
         uint64_t lsn = nth(log, i)->lsn;
         if (lsn != 0 && lsn < lowest)
             lowest = lsn;

@@ -126,6 +126,7 @@ struct group {
     bool resting; /* the disk failed to read: tried again at the next upkeep */
     bool pressed; /* the table has no room for what is to be applied */
     bool held;    /* nothing is proposed: group_hold.c */
+    bool pinning; /* the last transfer was begun by group_transfer_pinned() */
     struct group_log log;
     struct heap_node due;  /* in groups.due, by raft_due_us() */
     struct list_node link; /* in groups.busy: something to do in groups_turn(); in groups.doomed */

@@ -35,6 +35,8 @@ struct groups_cluster {
     void (*conflicts)(const struct shard *s, uint64_t *ret_keep_ms, uint64_t *ret_bytes_max);
     /* Its build can compare replicas of MODE quorum (WIRE_FEATURE_QUORUM_SCRUB). */
     bool (*compares)(const struct shard *s, uint64_t node);
+    /* Its build knows the message timeout_auto (WIRE_FEATURE_AUTO_TRANSFER). */
+    bool (*knows_auto)(const struct shard *s, uint64_t node);
 };
 
 struct groups_options {
@@ -116,6 +118,8 @@ void groups_rewrite(struct groups *gs, uint64_t lsn);
 
 /* The time by which rows live: this node's wall clock, or that of the majority when it is off. */
 uint64_t groups_now_ms(struct groups *gs);
+/* The same, but a shard that hears no other node goes by the first shard. 0: neither hears one. */
+uint64_t groups_heard_ms(struct groups *gs);
 /* This node's clock is off: it must not lead by it, nor stamp what others are to take. */
 bool groups_clock_bad(struct groups *gs);
 /* That node's clock is so far behind the time, as far as it was heard lately. */

@@ -107,8 +107,11 @@ static void judged(struct groups *gs)
     if (gs->clock.bad != gs->clock_told)
         tell(gs);
     gs->clock_told = gs->clock.bad;
-    if (s->id == 0)
-        __atomic_store_n(&s->node->clock_kept, wall_judge_keep(&gs->clock), __ATOMIC_RELAXED);
+    if (s->id != 0)
+        return;
+    int64_t first_ms = wall_judge_unheard(&gs->clock) ? 0 : wall_judge_time(&gs->clock, own_ms(gs));
+    __atomic_store_n(&s->node->clock_kept, wall_judge_keep(&gs->clock), __ATOMIC_RELAXED);
+    __atomic_store_n(&s->node->clock_first_ms, first_ms, __ATOMIC_RELAXED);
 }
 
 void groups_wall_judge(struct groups *gs)
@@ -153,6 +156,15 @@ uint64_t groups_now_ms(struct groups *gs)
     groups_clock_bad(gs);
     int64_t now_ms = wall_judge_time(&gs->clock, own_ms(gs)) + mono_ms(gs);
     return now_ms > 0 ? (uint64_t)now_ms : 1;
+}
+
+uint64_t groups_heard_ms(struct groups *gs)
+{
+    if (!wall_judge_unheard(&gs->clock))
+        return groups_now_ms(gs);
+    int64_t first_ms = __atomic_load_n(&gs->shard->node->clock_first_ms, __ATOMIC_RELAXED);
+    int64_t now_ms = first_ms + mono_ms(gs);
+    return first_ms != 0 && now_ms > 0 ? (uint64_t)now_ms : 0;
 }
 
 uint64_t groups_stamp_ms(struct groups *gs)

@@ -380,9 +380,10 @@ bool cluster_quorum_allowed(struct call *c)
 
 /* Features that nodes only tell one another of: to switch them on would close the way back for
  * nothing. */
-#define FEATURES_TOLD                                                           \
-    (UINT64_C(1) << WIRE_FEATURE_PUBSUB | UINT64_C(1) << WIRE_FEATURE_SCRIPTS | \
-     UINT64_C(1) << WIRE_FEATURE_BACKUP | UINT64_C(1) << WIRE_FEATURE_QUORUM_SCRUB)
+#define FEATURES_TOLD                                                                \
+    (UINT64_C(1) << WIRE_FEATURE_PUBSUB | UINT64_C(1) << WIRE_FEATURE_SCRIPTS |      \
+     UINT64_C(1) << WIRE_FEATURE_BACKUP | UINT64_C(1) << WIRE_FEATURE_QUORUM_SCRUB | \
+     UINT64_C(1) << WIRE_FEATURE_AUTO_TRANSFER)
 
 /* Switches on what all members know by now; there is no way back to a version that does not. */
 void cmd_cluster_feature(struct call *c)
@@ -544,7 +545,7 @@ static void transfer_one(struct call *c, const struct cluster_view *view, unsign
     for (unsigned i = 0; i < config->count; i++) {
         if (config->members[i].node != to->id)
             continue;
-        int st = group_transfer(g, config->members[i].id);
+        int st = group_transfer_pinned(g, config->members[i].id);
         if (st < 0)
             reply_error(c, "ERR partition %u can't be handed over now: %s", partition,
                         status_text(st));

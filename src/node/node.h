@@ -77,6 +77,7 @@ struct node_part {
     uint64_t lags;
     /* How many writes each of them lacks, and when that was said last (monotonic). */
     uint64_t lacks[RING_REPLICAS_MAX], lacks_us[RING_REPLICAS_MAX];
+    uint64_t lacks_counted; /* a bit for each whose count is that of this node's replica */
     /* For which node deletes since a moment (wall time) stay on disk; when that was said last, and
      * since when this node's replica says it; 0: it does not. */
     uint64_t kept_for, kept_ms, kept_us, keeps_us;
@@ -194,6 +195,7 @@ struct node {
     /* Data may grow by so many bytes, until the log ends there, before the disk's room is looked at
      * again. 0: what is left is kept for deletes, and for giving space back. Relaxed atomics. */
     uint64_t grow_bytes, grow_lsn;
+    bool freed;      /* a delete was asked for since the disk last had room; relaxed atomic */
     bool disk_hung;  /* atomic: node_disk_hung() */
     uint8_t audit;   /* enum node_audit; relaxed atomic */
     uint8_t door;    /* not 0: rules say whom `default` is; relaxed atomic, as is: */
@@ -209,6 +211,9 @@ struct node {
     /* What the other nodes' clocks said of this one's (base/wall_judge.h): to be kept over a
      * restart. Relaxed atomic. */
     uint64_t clock_kept;
+    /* The clock that the first shard goes by, less the monotonic one; 0: that shard hears no other
+     * clock. Relaxed atomic. */
+    int64_t clock_first_ms;
     struct node_keyspaces keyspaces;
     /* The newest map known to survive a power cut; and the one that will be it when the log is
      * synced up to the position, of shard 0's thread. */

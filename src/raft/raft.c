@@ -116,6 +116,7 @@ static bool on_message(struct raft *r, const struct raft_message *m)
     case MESSAGE_SNAPSHOT_RESULT:
         return raft_recv_snapshot_result(r, m);
     case MESSAGE_TIMEOUT_NOW:
+    case MESSAGE_TIMEOUT_AUTO:
         return raft_recv_timeout_now(r, m);
     default:
         return false;
@@ -255,6 +256,7 @@ void raft_status(const struct raft *r, struct raft_status *ret_status)
         .leased = raft_leased(r),
         .transferring = r->role == RAFT_LEADER && r->transfer != NULL,
         .handed = r->role == RAFT_LEADER && r->handed,
+        .pinned = r->role == RAFT_LEADER && r->handed && r->pinned,
         .dropped = r->dropped,
     };
 }

@@ -240,6 +240,7 @@ struct raft_status {
     uint64_t config_index;  /* of the entry that the configuration in force came with */
     bool config_committed, leased, transferring; /* as of the last step */
     bool handed;      /* it leads because the leader before handed it the leadership */
+    bool pinned;      /* ... by TIMEOUT_NOW, not by TIMEOUT_AUTO */
     uint64_t dropped; /* messages that could not be, or were not for this replica */
 };
 void raft_status(const struct raft *r, struct raft_status *ret_status);

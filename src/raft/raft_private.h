@@ -128,6 +128,7 @@ struct raft {
     bool started;        /* stepped once */
     bool transfer_asked; /* TIMEOUT_NOW was sent in this term: no more leases in it */
     bool handed;         /* stood last because a leader asked it to */
+    bool pinned;         /* ... by TIMEOUT_NOW, not by TIMEOUT_AUTO */
     uint8_t vote_took;   /* until the own vote was durable then, in 32 ms; 0: there is a leader */
     uint16_t past_count, past_cap;
     uint16_t unsynced_count, unsynced_cap;

@@ -92,7 +92,9 @@ bool raft_recv_timeout_now(struct raft *r, const struct raft_message *m)
         return true; /* late */
     if (m->term > r->term || r->role != RAFT_FOLLOWER || r->leader != m->from)
         return false;
-    if (raft_stands(r))
+    if (raft_stands(r)) {
+        r->pinned = m->code == MESSAGE_TIMEOUT_NOW;
         raft_campaign(r, true);
+    }
     return true;
 }

@@ -66,15 +66,31 @@ static struct room look(struct server *server)
     return r;
 }
 
+/* Whether a delete was asked for since the disk is short, or a key may have expired. What is logged
+ * before writes are refused does not count: another program could take the ballast before the first
+ * delete. In a cluster it does count, as deletes of other nodes are seen in the log only. */
+static bool deleted_since_short(struct server *server, const struct room *r)
+{
+    struct node *node = server->shared.node;
+    uint64_t lsn = committer_end_lsn(server->shared.committer);
+    if (!r->is_short)
+        __atomic_store_n(&node->freed, false, __ATOMIC_RELAXED);
+    if (!r->is_short || (!server->room.told && datadir_cluster(&server->dir) == 0))
+        server->room.full_lsn = lsn;
+    /* One that was refused, as a flush has found no room, is not in the log. */
+    return lsn > server->room.full_lsn || __atomic_load_n(&node->freed, __ATOMIC_RELAXED);
+}
+
 /* Others have taken what was kept, too. What was deleted since then is on its way to give some
- * back, and needs a little for it. */
+ * back, and needs a little for it. So does a cold tier that has stopped, and until it goes on no
+ * file passes. */
 static void lend(struct server *server, const struct room *r)
 {
     struct ballast *ballast = &server->dir.ballast;
-    uint64_t lsn = committer_end_lsn(server->shared.committer);
-    if (!r->is_short)
-        server->room.full_lsn = lsn;
-    else if (r->free_bytes < BALLAST_BYTES && lsn > server->room.full_lsn)
+    if (deleted_since_short(server, r) && r->free_bytes < BALLAST_BYTES)
+        ballast_lend(ballast);
+    if (disk_posix_free_bytes(server->dir.path) < BALLAST_BYTES &&
+        tier_rocks_recovers(server->dir.tier))
         ballast_lend(ballast);
     tier_rocks_keep_free(server->dir.tier, ballast->lent ? 0 : BALLAST_BYTES);
 }
@@ -165,6 +181,8 @@ void server_room_tick(struct server *server)
     if (!waits)
         tell(server, &r);
     server->room.waits = waits ? server->room.waits + !images : 0;
+    if (!r.is_short)
+        tier_rocks_reclaimed(server->dir.tier);
     if (!r.is_short && !r.was_short)
         return;
     if (r.is_short)

@@ -26,7 +26,7 @@ struct server;
 
 struct server_room {
     uint64_t look_ms;  /* looked at again then */
-    uint64_t full_lsn; /* so far the log went when the disk was last not short */
+    uint64_t full_lsn; /* so far the log went before writes were refused */
     unsigned waits;    /* looks for which writers have waited */
     bool told;         /* in the log: it is short */
     bool shared;       /* a snapshot of the file system has the ballast's blocks */

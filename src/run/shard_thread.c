@@ -51,6 +51,14 @@ static uint64_t real_now_wall_us(struct env *env)
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
+static uint64_t real_ran_us(struct env *env)
+{
+    (void)env;
+    struct timespec t;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
+    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
 static uint64_t real_random(struct env *env)
 {
     uint64_t value;
@@ -168,6 +176,7 @@ static const struct env_ops real_ops = {
     .now_mono_us = real_now_mono_us,
     .now_wall_ms = real_now_wall_ms,
     .now_wall_us = real_now_wall_us,
+    .ran_us = real_ran_us,
     .random = real_random,
     .persist = real_persist,
     .synced_lsn = real_synced_lsn,

@@ -16,6 +16,8 @@
 #define HOOK_NS_MIN        20000 /* between two hooks: below it, more instructions */
 #define HOOK_NS_MAX        200000
 #define TEXT_BYTES_MIN     1024
+#define EXCUSED_NS_MAX     50000000
+#define RAN_READ_NS        10000000 /* between two reads of the processor time, a system call */
 
 _Noreturn void script_end(lua_State *L, int status)
 {
@@ -27,10 +29,21 @@ _Noreturn void script_end(lua_State *L, int status)
     CHECK(!"lua_error() does not return");
 }
 
+/* The run's time is over. true: it has waited for a processor for most of it, and goes on. */
+static bool excuse(struct script *s, uint64_t now_ns)
+{
+    uint64_t half_ns = s->run->time_ns_max / 2;
+    if (s->final || s->host->ran_ns(s->run->context) - s->ran_ns >= half_ns)
+        return false;
+    s->final = true;
+    s->until_ns = now_ns + (half_ns < EXCUSED_NS_MAX ? half_ns : EXCUSED_NS_MAX);
+    return true;
+}
+
 static uint64_t look(struct script *s)
 {
     uint64_t now_ns = s->host->now_ns(s->run->context);
-    if (s->ended == 0 && now_ns >= s->until_ns)
+    if (s->ended == 0 && now_ns >= s->until_ns && !excuse(s, now_ns))
         s->ended = ST_TIMEOUT;
     return now_ns;
 }
@@ -73,6 +86,11 @@ void limits_begin(struct script *s)
     s->instructions = INSTRUCTIONS_MAX;
     s->hook_ns = s->host->now_ns(s->run->context);
     s->until_ns = s->hook_ns + s->run->time_ns_max;
+    s->final = s->host->ran_ns == NULL;
+    if (!s->final && s->hook_ns >= s->ran_next_ns) {
+        s->ran_ns = s->host->ran_ns(s->run->context);
+        s->ran_next_ns = s->hook_ns + RAN_READ_NS;
+    }
 }
 
 /* The growth of a table that would go on beyond the limit is not begun. */
@@ -83,7 +101,10 @@ static void look_at_tables(struct script *s, size_t new_nodes)
         uint64_t ns = tables_move_ns(v->data, tables_nodes(v->bytes), new_nodes, s->run->seed);
         most_ns = ns > most_ns ? ns : most_ns;
     }
-    if (most_ns > 0 && look(s) + most_ns >= s->until_ns && s->ended == 0)
+    if (most_ns == 0)
+        return;
+    uint64_t now_ns = look(s); /* which may move until_ns */
+    if (now_ns + most_ns >= s->until_ns && s->ended == 0)
         s->ended = ST_TIMEOUT;
 }
 

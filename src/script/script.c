@@ -318,6 +318,7 @@ int script_run(struct script *s, const struct script_run *run, struct buffer *re
 
 void script_hurry(struct script *s, uint64_t until_ns)
 {
+    s->final = true;
     if (until_ns < s->until_ns)
         s->until_ns = until_ns;
 }

@@ -50,6 +50,9 @@ struct script_call {
 
 struct script_host {
     uint64_t (*now_ns)(void *context); /* monotonic; context: of the run */
+    /* The thread's processor time, or NULL. A run whose time is over, and that had a processor for
+     * less than half of it, may go on for a moment: a short script outlasts a stall. */
+    uint64_t (*ran_ns)(void *context);
     /* Carries out a command and returns 0 and its reply in the protocol's bytes, errors as well;
      * they stay valid until the next call. What it returns instead, a negative status, ends the
      * script: script_run() returns it. So ST_COLD says "run it again when the row is there". */

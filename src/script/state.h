@@ -33,6 +33,8 @@ struct script {
     /* of the run */
     const struct script_run *run; /* NULL: none */
     uint64_t until_ns, hook_ns;   /* hook_ns: the last hook */
+    uint64_t ran_ns, ran_next_ns; /* of the thread, shortly before the run; when it is read again */
+    bool final;                   /* until_ns is not moved any more */
     int instructions;             /* between two hooks */
     lua_State *running;           /* the coroutine */
     int ended;                    /* 0, or the status that script_run() returns */

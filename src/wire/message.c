@@ -294,6 +294,11 @@ static enum wire_refusal check_timeout_now(const struct raft_message *m)
     return FINE;
 }
 
+static enum wire_refusal check_timeout_auto(const struct raft_message *m)
+{
+    return FINE;
+}
+
 static enum wire_refusal check_scrub(const struct raft_message *m)
 {
     if (m->scrub.step > SCRUB_OVER)

@@ -48,6 +48,8 @@ enum wire_feature {
      * by the first of them once all members know it, if the setting flush-stamps allows that
      * (cluster/cluster_setting.h). */
     WIRE_FEATURE_FLUSHES = 20,
+    /* The message `timeout_auto`. Never switched on: members that lack it get `timeout_now`. */
+    WIRE_FEATURE_AUTO_TRANSFER = 21,
 };
 
 /* Version 1 is the first, so it has nobody before it. */

@@ -75,6 +75,11 @@ int group_transfer(struct group *g, uint64_t to)
     return g->transfer_status;
 }
 
+int group_transfer_pinned(struct group *g, uint64_t to)
+{
+    return group_transfer(g, to);
+}
+
 void group_status(const struct group *g, struct group_status *ret_status)
 {
     *ret_status = (struct group_status){.raft.applied = g->applied};

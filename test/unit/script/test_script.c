@@ -58,6 +58,24 @@ static void test_limits(void **state)
     world_close(&w);
 }
 
+static void test_stall(void **state)
+{
+    struct world w;
+    world_open(&w);
+    const char *time = "-ERR The script was stopped, as it ran for longer than script-time-max. "
+                       "It has changed nothing.\r\n";
+    for (int i = 0; i < 2; i++) {
+        world_expect(&w, "redis.call('stall') for i = 1, 1e4 do end return 1", 0, ":1\r\n");
+        uint64_t ran_ns = world_ran(&w);
+        world_expect(&w, "redis.call('stall') while true do end", ST_TIMEOUT, time);
+        assert_in_range(world_ran(&w) - ran_ns, 49000000, 51000000);
+        world_expect(&w, "while true do redis.call('stall') end", ST_TIMEOUT, time);
+        world_expect(&w, "redis.call('slow') redis.call('slow') redis.call('stall') return 1",
+                     ST_TIMEOUT, time);
+    }
+    world_close(&w);
+}
+
 /* The memory is shared: what one interpreter holds, another can't take. */
 static void test_shared_memory(void **state)
 {
@@ -273,6 +291,7 @@ int main(void)
         cmocka_unit_test(test_run),
         cmocka_unit_test(test_callback_ends),
         cmocka_unit_test(test_limits),
+        cmocka_unit_test(test_stall),
         cmocka_unit_test(test_shared_memory),
         cmocka_unit_test(test_long_reply),
         cmocka_unit_test(test_error_without_text),

@@ -28,6 +28,7 @@ struct world {
     struct slice keys[8], args[8];
     int key_count, arg_count;
     uint64_t time_ns_max;
+    uint64_t stalled_ns; /* of now_ns: without a processor */
 };
 
 static inline uint64_t world_now(void *context)
@@ -99,6 +100,10 @@ static inline int world_call(void *context, const struct script_call *call, stru
     else if (slice_is_word(argv[0], "slow")) { /* as LCS of long values */
         w->now_ns += w->time_ns_max / 4;
         buffer_append_str(&w->reply, "+OK\r\n");
+    } else if (slice_is_word(argv[0], "stall")) {
+        w->now_ns += 2 * w->time_ns_max;
+        w->stalled_ns += 2 * w->time_ns_max;
+        buffer_append_str(&w->reply, "+OK\r\n");
     } else if (slice_is_word(argv[0], "get") && call->argc == 2 && value != NULL)
         world_bulk(w, slice_str(value));
     else if (slice_is_word(argv[0], "get") && call->argc == 2)
@@ -123,8 +128,15 @@ static inline int world_call(void *context, const struct script_call *call, stru
     return 0;
 }
 
+static inline uint64_t world_ran(void *context)
+{
+    const struct world *w = context;
+    return w->now_ns - w->stalled_ns;
+}
+
 static const struct script_host world_host = {
     .now_ns = world_now,
+    .ran_ns = world_ran,
     .call = world_call,
     .log = world_log,
 };

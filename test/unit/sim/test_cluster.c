@@ -188,7 +188,7 @@ static void test_leaders(void **state)
     for (unsigned i = 0; i < config->count; i++)
         if (config->members[i].node != from) {
             to = (unsigned)config->members[i].node;
-            assert_int_equal(group_transfer(g, config->members[i].id), 0);
+            assert_int_equal(group_transfer_pinned(g, config->members[i].id), 0);
             break;
         }
     process_ready(rig.sim.p[from]);
