@@ -44,15 +44,15 @@ static const struct mix filling = {.name = "fill", .percent = {[MIX_INSERT] = 10
 /* --- a run --- */
 
 /* sockets: clients times servers; the threads take them over. */
-static void start(struct bench *b, const struct load_plan *all, unsigned threads,
-                  const struct load_socket *sockets, struct load_thread **ret_threads)
+static void create(struct bench *b, const struct load_plan *all, unsigned threads,
+                   const struct load_socket *sockets, struct load_thread **ret_threads)
 {
     for (unsigned i = 0; i < threads; i++) {
         struct load_plan plan = *all;
         plan.clients = all->clients / threads + (i < all->clients % threads);
         plan.rate = all->rate / threads + (i < all->rate % threads);
         plan.seed = load_now_ns() + i;
-        ret_threads[i] = load_start(b->field, &plan, sockets);
+        ret_threads[i] = load_create(b->field, &plan, sockets);
         sockets += plan.clients * b->field->servers;
     }
 }
@@ -119,7 +119,7 @@ static int open_all(struct bench *b, unsigned clients, struct load_socket *socke
  * keys are made, none was. */
 static bool is_stuck(struct bench *b, bool fills, struct load_thread **threads, unsigned count)
 {
-    uint64_t now_ns = load_now_ns(), made = atomic_load(&b->field->there);
+    uint64_t now_ns = load_now_ns(), made = inserts_stored(b->field->inserts);
     unsigned connected = 0;
     for (unsigned i = 0; i < count; i++)
         connected += load_connected(threads[i]);
@@ -164,9 +164,9 @@ static bool attend(struct bench *b, bool fills, struct load_thread **threads, un
     while (!all_over(threads, count)) {
         uint64_t now_ns = load_now_ns(), left_ms = (second_ns - now_ns) / 1000000 + 1;
         interrupt_poll(NULL, 0, second_ns > now_ns && left_ms < LOOK_MS ? (int)left_ms : LOOK_MS);
-        uint64_t made = atomic_load(&f->there);
+        uint64_t made = inserts_stored(f->inserts);
         if (fills)
-            progress_update(&b->progress, made, f->last, made);
+            progress_update(&b->progress, made, b->options.keys, made);
         else if (load_now_ns() >= second_ns && second_ns <= atomic_load(&f->end_ns)) {
             take_second(b, threads, count);
             second_ns += SECOND_NS;
@@ -193,9 +193,11 @@ static int run(struct bench *b, const struct load_plan *plan, unsigned threads, 
     int st = open_all(b, plan->clients, sockets, failure);
     if (st < 0)
         return st;
+    create(b, plan, threads, sockets, running);
     f->start_ns = load_now_ns();
     atomic_store(&f->end_ns, for_ns > 0 ? f->start_ns + for_ns : UINT64_MAX);
-    start(b, plan, threads, sockets, running);
+    for (unsigned i = 0; i < threads; i++)
+        load_start(running[i]);
     struct bench_renew *renew = bench_renew_start(b->client, f, running, threads);
     bool stuck = !attend(b, plan->mix == &filling, running, threads);
     bench_renew_stop(renew, &last);
@@ -234,13 +236,13 @@ static int fill(struct bench *b, struct failure *failure)
         .value_bytes = o->value_bytes,
         .repeats = true,
     };
-    b->field->last = o->keys;
+    b->field->inserts = inserts_create(0, o->keys, false);
     fprintf(stderr, "torc: makes %" PRIu64 " keys \"bench:...\" %s.\n", o->keys,
             keys == BENCH_KEYS_LACK ? "first" : "anew, as values there have other sizes");
     progress_start(&b->progress, 0);
     st = run(b, &plan, 1, 0, failure);
     progress_end(&b->progress);
-    uint64_t made = atomic_load(&b->field->there);
+    uint64_t made = inserts_stored(b->field->inserts);
     if (st == 0 && made < o->keys && !b->interrupted)
         st = failure_set(failure, ST_INVALID, "only %" PRIu64 " keys could be made: %s", made,
                          b->result.tally.error);
@@ -277,8 +279,8 @@ static int measure(struct bench *b, struct failure *failure)
                  : 0;
     if (st < 0)
         return st;
-    b->field->next = b->field->there = next;
-    b->field->last = LOAD_KEYS_MAX;
+    inserts_free(b->field->inserts);
+    b->field->inserts = inserts_create(next, LOAD_KEYS_MAX, true);
     b->shows = isatty(STDERR_FILENO);
     st = run(b, &plan, (unsigned)threads, o->for_ms * 1000000, failure);
     if (b->shows)
@@ -350,6 +352,7 @@ int bench_run(const struct args *args, struct client *client)
     print(&b, st < 0 ? &failure : NULL);
     tls_context_unref(client->secure.context);
     client->secure.context = NULL;
+    inserts_free(b.field->inserts);
     free(b.field);
     buffer_free(&b.each);
     if (st < 0)

@@ -13,6 +13,7 @@
 #define LOOK_MS    50
 #define ASK_MS     250   /* for the owners of slots, */
 #define ASK_FOR_MS 10000 /* also so long after all are connected: leaderships come back late */
+#define AWAY_MS    2000  /* between such questions later, while a server has not got slots back */
 #define OPEN_MS    1000  /* for a connection */
 #define SILENT_MS  200   /* a server counts as silent for so long after a thread saw it so */
 
@@ -21,8 +22,9 @@ struct bench_renew {
     struct load_field *field;
     struct load_thread **threads;
     unsigned count;
-    unsigned informant;         /* the server that is asked for the owners */
-    uint64_t lost_ms, asked_ms; /* 0: never */
+    unsigned informant;           /* the server that is asked for the owners */
+    uint64_t lost_ms, asked_ms;   /* 0: never */
+    bool owned[LOAD_SERVERS_MAX]; /* the server has had slots */
     _Atomic bool stop;
     pthread_t id;
     struct failure last;
@@ -62,18 +64,30 @@ static void ask_owners(struct bench_renew *r)
     }
 }
 
+/* true: a server that has had slots has none now. */
+static bool renew_all(struct bench_renew *r)
+{
+    bool away = false;
+    for (unsigned server = 0; server < r->field->servers; server++) {
+        bool owns = load_owns(r->field, server);
+        r->owned[server] |= owns;
+        away |= r->owned[server] && !owns;
+        if ((atomic_exchange(&r->field->imports[server], false) || owns) &&
+            (is_silent(r->field, server) || renew_server(r, server)))
+            r->lost_ms = now_ms();
+    }
+    return away;
+}
+
 static void *run(void *arg)
 {
     struct bench_renew *r = arg;
     while (!atomic_load(&r->stop)) {
-        for (unsigned server = 0; server < r->field->servers; server++)
-            if ((atomic_exchange(&r->field->imports[server], false) ||
-                 load_owns(r->field, server)) &&
-                (is_silent(r->field, server) || renew_server(r, server)))
-                r->lost_ms = now_ms();
+        bool away = renew_all(r);
         uint64_t now = now_ms();
-        if (r->field->servers > 1 && r->lost_ms > 0 && now < r->lost_ms + ASK_FOR_MS &&
-            now >= r->asked_ms + ASK_MS) {
+        bool lately = r->lost_ms > 0 && now < r->lost_ms + ASK_FOR_MS;
+        if (r->field->servers > 1 && (lately || away) &&
+            now >= r->asked_ms + (lately ? ASK_MS : AWAY_MS)) {
             ask_owners(r);
             r->asked_ms = now_ms();
         }

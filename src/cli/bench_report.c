@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "cli/quote.h"
 
 #define BUSY_LIMIT 0.9 /* of a processor: the load itself may be what is slow */
 
@@ -156,6 +157,17 @@ static json_t *us(uint64_t ns)
     return ns > 0 ? json_real((double)ns / 1000) : json_null();
 }
 
+/* A server may send any bytes, and a text may be cut inside a character. NULL is null. */
+static json_t *any_text(const char *text)
+{
+    BUFFER_AUTO struct buffer valid = {0};
+    if (text == NULL)
+        return json_null();
+    quote_append_utf8(&valid, slice_str(text));
+    buffer_append_u8(&valid, '\0');
+    return json_string((const char *)valid.data);
+}
+
 static json_t *operation(const struct figures *f)
 {
     json_t *latencies = json_object();
@@ -200,13 +212,13 @@ void bench_append_json(struct buffer *out, const struct bench_result *r)
     for (unsigned i = 0; i < r->each_count; i++)
         json_array_append_new(each, second(&r->each[i], r->mix));
     json_t *page = json_pack(
-        "{s:s, s:s, s:i, s:I, s:I, s:I, s:I, s:I, s:s, s:f, s:f, s:I, s:I, s:s?, s:o, s:o, s:o}",
-        "load", r->mix->name, "server", r->server, "servers", (int)r->servers, "clients",
+        "{s:s, s:o, s:i, s:I, s:I, s:I, s:I, s:I, s:s, s:f, s:f, s:I, s:I, s:o, s:o, s:o, s:o}",
+        "load", r->mix->name, "server", any_text(r->server), "servers", (int)r->servers, "clients",
         (json_int_t)o->clients, "pipeline", (json_int_t)o->pipeline, "rate", (json_int_t)o->rate,
         "keys", (json_int_t)o->keys, "value_bytes", (json_int_t)o->value_bytes, "spread",
         spread_name(o->spread), "seconds", r->seconds, "load_busy", r->busy, "missing",
         (json_int_t)r->tally.missing, "other_size", (json_int_t)r->tally.other_size, "first_error",
-        r->tally.error[0] != '\0' ? r->tally.error : r->failure, "all", operation(all),
+        any_text(r->tally.error[0] != '\0' ? r->tally.error : r->failure), "all", operation(all),
         "operations", operations, "each_second", each);
     CHECK(page != NULL);
     char *text = json_dumps(page, JSON_INDENT(2) | JSON_REAL_PRECISION(6));

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "base/utf8.h"
 #include "wire/resp.h"
 
 int quote_split(struct slice line, struct quote_args *ret_args)
@@ -51,4 +52,15 @@ void quote_append(struct buffer *out, struct slice bytes)
             buffer_printf(out, "\\x%02x", c);
     }
     buffer_append_u8(out, '"');
+}
+
+void quote_append_utf8(struct buffer *out, struct slice text)
+{
+    for (size_t at = 0; at < text.len;) {
+        size_t valid = utf8_valid_bytes(slice_make(text.data + at, text.len - at));
+        buffer_append(out, text.data + at, valid);
+        at += valid;
+        if (at < text.len)
+            buffer_printf(out, "\\x%02x", text.data[at++]);
+    }
 }

@@ -26,3 +26,6 @@ void quote_args_free(struct quote_args *args);
 
 /* Appends `bytes` in double quotes, with everything that is not printable ASCII escaped. */
 void quote_append(struct buffer *out, struct slice bytes);
+
+/* Appends the text as valid UTF-8, which jansson asks for: each other byte as \xNN. */
+void quote_append_utf8(struct buffer *out, struct slice text);

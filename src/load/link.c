@@ -109,6 +109,8 @@ static bool follow_move(struct load_thread *t, struct link *link, struct pending
 static void end_request(struct load_thread *t, uint32_t client, const struct pending *p,
                         const char *error, uint64_t now_ns)
 {
+    if (p->op == MIX_INSERT)
+        inserts_end(t->field->inserts, p->request.key, error[0] == '\0');
     t->tally.errors[p->op] += error[0] != '\0';
     if (t->tally.error[0] == '\0')
         snprintf(t->tally.error, sizeof(t->tally.error), "%s", error);
@@ -137,8 +139,6 @@ static void answered(struct load_thread *t, struct link *link, uint64_t now_ns)
         link_ask(t, link->client, &p);
         return;
     }
-    if (p.op == MIX_INSERT && !failed)
-        atomic_fetch_add(&t->field->there, 1);
     t->tally.missing += link->reply.nil;
     t->tally.in_time[p.op] += now_ns <= atomic_load(&t->field->end_ns);
     end_request(t, link->client, &p, link->reply.error, now_ns);
@@ -315,6 +315,30 @@ void link_look_all(struct load_thread *t, uint64_t now_ns)
     for (unsigned server = 0; server < t->field->servers; server++)
         look_at_server(t, server, now_ns);
     look_at_parked(t, now_ns);
+}
+
+bool link_any_away(const struct load_thread *t)
+{
+    for (unsigned server = 0; server < t->field->servers; server++)
+        if (t->servers[server].away)
+            return true;
+    return false;
+}
+
+/* Parked requests may be many: they are gone through only when a server is back. */
+void link_look_away(struct load_thread *t, uint64_t now_ns)
+{
+    bool back = false;
+    for (unsigned server = 0; server < t->field->servers; server++) {
+        if (!t->servers[server].away)
+            continue;
+        for (unsigned i = server; i < t->link_count; i += t->field->servers)
+            look_at_link(t, &t->links[i], now_ns);
+        look_at_server(t, server, now_ns);
+        back = back || !t->servers[server].away;
+    }
+    if (back)
+        look_at_parked(t, now_ns);
 }
 
 /* --- bytes --- */

@@ -15,6 +15,7 @@
 
 #define EVENTS      256
 #define LOOK_NS     50000000 /* at the links, and whether the load is to end, at least so often */
+#define AWAY_NS     1000000  /* between looks at servers that are away */
 #define UNSENT_STEP 4096     /* parts of what was never sent: latencies are as exact as that */
 
 uint64_t load_now_ns(void)
@@ -45,11 +46,10 @@ static bool begin(struct load_thread *t, uint32_t client, uint64_t due_ns, uint6
                      : op == MIX_UPDATE || op == MIX_INSERT ? REQUEST_SET
                                                             : REQUEST_GET;
     if (op == MIX_INSERT) {
-        p.request.key = atomic_fetch_add(&f->next, 1);
-        if (p.request.key >= f->last)
+        if (!inserts_begin(f->inserts, &p.request.key))
             return false;
     } else {
-        p.request.key = spread_draw(&t->spread, &t->random, atomic_load(&f->there));
+        p.request.key = spread_draw(&t->spread, &t->random, inserts_there(f->inserts));
     }
     link_ask(t, client, &p);
     return true;
@@ -142,6 +142,19 @@ static void wait_until(struct load_thread *t, uint64_t next_ns)
     ppoll(&fd, 1, &left, NULL);
 }
 
+/* When there is something to do, though no answer has come. */
+static uint64_t wake_ns(const struct load_thread *t, uint64_t now_ns)
+{
+    uint64_t next_ns = now_ns + (link_any_away(t) ? AWAY_NS : LOOK_NS);
+    uint64_t end_ns = atomic_load(&t->field->end_ns);
+    if (now_ns < end_ns && end_ns < next_ns)
+        next_ns = end_ns;
+    if (t->plan.rate == 0 || t->spent || !may_begin(t))
+        return next_ns;
+    uint64_t due = due_ns(t, t->begun);
+    return due < end_ns && due < next_ns ? due : next_ns;
+}
+
 static bool is_over(struct load_thread *t, uint64_t now_ns)
 {
     if (atomic_load(&t->field->abandon))
@@ -167,16 +180,16 @@ static void *run(void *arg)
         if (now_ns >= t->looked_ns + LOOK_NS) {
             t->looked_ns = now_ns;
             link_look_all(t, now_ns);
+        } else if (now_ns >= t->looked_away_ns + AWAY_NS) {
+            t->looked_away_ns = now_ns;
+            link_look_away(t, now_ns);
         }
         begin_all(t, now_ns); /* also what was due before the end, but not yet sent */
         if (is_over(t, now_ns))
             break;
         while (t->dirty_count > 0)
             link_flush(t, t->dirty[--t->dirty_count]);
-        uint64_t next_ns = now_ns + LOOK_NS;
-        if (t->plan.rate > 0 && may_begin(t) && due_ns(t, t->begun) < next_ns)
-            next_ns = due_ns(t, t->begun);
-        wait_until(t, next_ns);
+        wait_until(t, wake_ns(t, now_ns));
         t->turn_ns = load_now_ns();
         int count = epoll_wait(t->epoll, events, EVENTS, 0);
         for (int i = 0; i < count; i++) {
@@ -203,8 +216,8 @@ void load_socket_close(struct load_socket *socket)
     tls_free(socket->tls);
 }
 
-struct load_thread *load_start(struct load_field *field, const struct load_plan *plan,
-                               const struct load_socket *sockets)
+struct load_thread *load_create(struct load_field *field, const struct load_plan *plan,
+                                const struct load_socket *sockets)
 {
     struct load_thread *t = mem_zalloc(sizeof(*t));
     *t = (struct load_thread){.field = field,
@@ -229,8 +242,14 @@ struct load_thread *load_start(struct load_field *field, const struct load_plan 
     }
     for (unsigned i = 0; i < load_slots(t); i++)
         load_put_ready(t, i % plan->clients);
-    CHECK(pthread_create(&t->id, NULL, run, t) == 0);
+    t->turn_ns = t->looked_ns = load_now_ns();
+    link_look_all(t, t->turn_ns); /* takes the sockets */
     return t;
+}
+
+void load_start(struct load_thread *t)
+{
+    CHECK(pthread_create(&t->id, NULL, run, t) == 0);
 }
 
 void load_add(struct load_thread *t, struct load_tally *to)

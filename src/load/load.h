@@ -29,6 +29,7 @@
 
 #include "base/hash.h"
 #include "base/histogram.h"
+#include "load/inserts.h"
 #include "load/mix.h"
 #include "load/reply_end.h"
 #include "tls/tls.h"
@@ -46,9 +47,7 @@ struct load_field {
     _Atomic uint64_t silent_ns[LOAD_SERVERS_MAX];    /* when it was last seen silent; 0: never */
     _Atomic bool
         imports[LOAD_SERVERS_MAX]; /* ASK has named it: it needs connections, also without slots */
-    _Atomic uint64_t there;        /* keys that can be read: 0 to this - 1 */
-    _Atomic uint64_t next;         /* the next one that is inserted */
-    uint64_t last;                 /* no more are, and the load ends with that */
+    struct inserts *inserts;       /* the load ends when it has no key left */
     uint64_t start_ns;
     _Atomic uint64_t end_ns; /* what is due later is not begun */
     _Atomic bool abandon;    /* nor answers waited for */
@@ -87,8 +86,10 @@ void load_socket_close(struct load_socket *socket);
 struct load_thread;
 
 /* sockets: of client c to server s at [c * servers + s]; taken over. */
-struct load_thread *load_start(struct load_field *field, const struct load_plan *plan,
-                               const struct load_socket *sockets);
+struct load_thread *load_create(struct load_field *field, const struct load_plan *plan,
+                                const struct load_socket *sockets);
+/* The field's start_ns and end_ns are set between these two, so that no setup counts as latency. */
+void load_start(struct load_thread *thread);
 /* Adds what was measured so far. Any thread. */
 void load_add(struct load_thread *thread, struct load_tally *tally);
 bool load_is_over(const struct load_thread *thread);

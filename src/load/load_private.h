@@ -67,7 +67,7 @@ struct load_thread {
     uint64_t begun;       /* requests */
     uint64_t ended_ns;    /* since then only answers are waited for; 0: not yet */
     uint64_t turn_ns;     /* when the thread woke last */
-    uint64_t looked_ns;
+    uint64_t looked_ns, looked_away_ns;
     bool spent; /* nothing is left to insert */
     _Atomic bool over;
     double busy;
@@ -98,5 +98,9 @@ void link_receive(struct load_thread *t, struct link *link);
 /* Takes new sockets, and sees who has waited for too long and which servers are away. Now and then.
  */
 void link_look_all(struct load_thread *t, uint64_t now_ns);
+/* The same for the servers that are away alone, much more often: until it is seen that one is back,
+ * its requests wait, and that counts as its latency. */
+void link_look_away(struct load_thread *t, uint64_t now_ns);
+bool link_any_away(const struct load_thread *t);
 /* Gives clients that are ready the requests whose server is back. */
 void link_ask_parked(struct load_thread *t);
