@@ -249,6 +249,36 @@ static int choose(struct asked *a, struct failure *failure, char name[BACKUP_NAM
     return st;
 }
 
+/* Points may go on behind an older backup than the last one (cli/backup_points.h). Then the latest
+ * moment can be restored only with that one. */
+static int verify_ground(struct asked *a, const char *last_name, uint64_t last_ms,
+                         struct failure *failure)
+{
+    struct backup_point *points, latest = {.moment_ms = last_ms};
+    struct backup_manifest m = {0};
+    size_t count;
+    int st = backup_points_list(a->store, NULL, failure, &points, &count);
+    if (st < 0)
+        return st;
+    for (size_t i = 0; i < count; i++)
+        if (points[i].moment_ms > latest.moment_ms)
+            latest = points[i];
+    free(points);
+    if (latest.backup[0] == '\0' || strcmp(latest.backup, last_name) == 0)
+        return 0;
+    st = backup_manifest_get(a->store, latest.backup, failure, &m);
+    if (st == 0)
+        st = backup_verify_pages(a->store, &m, failure);
+    if (st == 0)
+        st = backup_verify_points(a->store, latest.backup, failure);
+    backup_manifest_free(&m);
+    if (st < 0)
+        return failure_set(failure, st, "the latest point in time rests on backup %s: %.420s",
+                           latest.backup, failure->text);
+    printf("backup %s, on which the latest point in time rests, is whole\n", latest.backup);
+    return 0;
+}
+
 static int verify(struct asked *a, struct failure *failure)
 {
     struct backup_manifest m;
@@ -259,6 +289,8 @@ static int verify(struct asked *a, struct failure *failure)
     st = backup_verify_pages(a->store, &m, failure);
     if (st == 0)
         st = backup_verify_points(a->store, name, failure);
+    if (st == 0 && a->name == NULL)
+        st = verify_ground(a, name, m.moment_ms, failure);
     if (st == 0 && a->args->restore) {
         st = backup_verify_restore(a->store, &m, failure);
         snprintf(mark, sizeof(mark), BACKUP_VERIFIED "%s", name);

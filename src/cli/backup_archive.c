@@ -12,6 +12,7 @@
 #include "cli/backup_points.h"
 #include "cli/backup_report.h"
 #include "cli/backup_source.h"
+#include "cli/backup_turns.h"
 #include "cli/interrupt.h"
 #include "cli/now.h"
 
@@ -20,6 +21,8 @@
 #define SMALL_BYTES    (64u << 20) /* changes are never too many for their backup */
 #define WHOLES_SHARE   4           /* one in so many partitions may come whole */
 #define TRIES_MAX      5
+#define BACKUPS_MAX    4    /* that are made for a point by itself */
+#define SETTLE_MS      2000 /* for leaders to settle before the second one; doubled each time */
 #define AGAIN_MS       1000
 #define FAILED_MS      5000
 #define GONE_MS        1 /* a key that went expired then */
@@ -280,6 +283,52 @@ static int make(struct making *c, struct client *client, const struct ground *g,
     return st;
 }
 
+static int find_backup(struct store *s, const char *backup, struct failure *failure,
+                       bool *ret_there, bool *ret_latest)
+{
+    char object[BACKUP_OBJECT_BYTES];
+    struct store_list all;
+    int st = backup_manifest_list(s, failure, &all);
+    if (st < 0)
+        return st;
+    snprintf(object, sizeof(object), BACKUP_FOLDER "%s", backup);
+    const struct store_object *found = store_list_find(&all, object);
+    *ret_there = found != NULL;
+    *ret_latest = found != NULL && found == &all.items[all.count - 1];
+    store_list_free(&all);
+    return 0;
+}
+
+/* Points take no turn, or an archive would keep prune away. So a prune that has not seen the new
+ * point may remove its backup, unless that is the latest. Then the point is taken back, and this
+ * fails. waits: for a prune that runs now; else that one may still remove both. */
+static int confirm(struct making *c, bool waits, struct failure *failure)
+{
+    char object[BACKUP_OBJECT_BYTES];
+    bool there = false, latest = false;
+    int st = find_backup(c->store, c->point.backup, failure, &there, &latest);
+    if (st == 0 && there && !latest && waits) {
+        st = turn_wait_for_prune(c->store, failure);
+        if (st == 0)
+            st = find_backup(c->store, c->point.backup, failure, &there, &latest);
+    }
+    backup_point_object(&c->point, object);
+    if (st < 0) {
+        struct failure why = *failure;
+        c->store_failed = true;
+        return failure_set(failure, st,
+                           "point %s is stored, but a prune may take its backup: %.400s",
+                           c->point.name, why.text);
+    }
+    if (!there)
+        st = store_remove(c->store, object, failure); /* its changes go with the next prune */
+    c->store_failed = st < 0;
+    if (st < 0 || there)
+        return st;
+    return failure_set(failure, ST_NOTFOUND, "backup %s was removed while a point was made on it.",
+                       c->point.backup);
+}
+
 static void making_free(struct making *c)
 {
     for (size_t i = 0; c->rows != NULL && i < c->m.keyspace_count; i++)
@@ -324,6 +373,21 @@ static int check_label(struct store *s, const char *label, struct failure *failu
     return st;
 }
 
+/* No point can rest on any of the `made` backups. 0: it has waited, and another one is to be made.
+ */
+static int after_vain_backup(unsigned made, unsigned made_max, struct failure *failure)
+{
+    int st = failure_set(failure, ST_LIMIT,
+                         "the nodes can't say what has changed since the backup that was just "
+                         "made: a partition has another leader, or more keys were written "
+                         "meanwhile than fit an eighth of table-memory.");
+    if (made == made_max)
+        return st;
+    fprintf(stderr, "torc: %s Beginning again.\n", failure->text);
+    interrupt_poll(NULL, 0, SETTLE_MS << (made - 1));
+    return interrupt_pending() ? st : 0;
+}
+
 /* unfit: see find_ground(); "" at first, and kept from one point to the next. aside: what makes a
  * new backup once points have outgrown theirs; NULL: it is made first. */
 static int make_point(struct client *client, struct store *store, const char *label,
@@ -331,8 +395,9 @@ static int make_point(struct client *client, struct store *store, const char *la
                       struct failure *failure, struct backup_point *ret_point)
 {
     int st = check_label(store, label, failure);
-    bool fresh = false; /* a backup was made for it */
-    for (unsigned tries = 1; st == 0; tries++) {
+    unsigned backups = 0, tries = 0; /* that were made for it; that failed on the way */
+    unsigned backups_max = aside == NULL ? BACKUPS_MAX : 1; /* an archive tries again by itself */
+    while (st == 0) {
         struct ground ground = {0};
         struct making c = {.store = store};
         st = find_ground(store, unfit, failure, &ground);
@@ -341,6 +406,8 @@ static int make_point(struct client *client, struct store *store, const char *la
             backup_aside_begin(aside, make_backup, client, store);
         if (rests) {
             st = make(&c, client, &ground, label, failure);
+            if (st == 0)
+                st = confirm(&c, aside == NULL, failure);
             *ret_point = c.point;
             making_free(&c);
             if (st == 0)
@@ -352,14 +419,12 @@ static int make_point(struct client *client, struct store *store, const char *la
             st = 0;
         } else if (rests ? c.too_many || c.foreign
                          : st == 0 || st == ST_NOTFOUND || st == ST_CORRUPT) {
-            st = fresh ? failure_set(failure, ST_LIMIT,
-                                     "the nodes can't say what has changed since the backup that "
-                                     "was just made: a partition has another leader, or more keys "
-                                     "were written meanwhile than fit an eighth of table-memory.")
-                       : make_backup(client, store, failure);
-            fresh = true;
+            st = backups > 0 ? after_vain_backup(backups, backups_max, failure) : 0;
+            if (st == 0)
+                st = make_backup(client, store, failure);
+            backups++;
         } else if (c.point.name[0] != '\0' && !c.store_failed && st != ST_NOSPACE &&
-                   tries < TRIES_MAX && !interrupt_pending()) {
+                   ++tries < TRIES_MAX && !interrupt_pending()) {
             client_disconnect(client); /* a leader was lost, or the like */
             interrupt_poll(NULL, 0, AGAIN_MS);
             st = 0;

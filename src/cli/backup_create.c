@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "cli/backup_origin.h"
+#include "cli/backup_packer.h"
 #include "cli/backup_source.h"
 #include "cli/backup_turns.h"
 #include "cli/backup_users.h"
@@ -18,6 +19,7 @@ struct create {
     struct store_list notes; /* of those that are damaged, and not in `there` */
     struct backup_origin origin;
     struct turn *turn;
+    struct backup_packer *packer;     /* while rows are read */
     struct backup_keyspace *keyspace; /* of the page at hand; NULL: none */
     struct backup_page page;
     struct buffer rows;
@@ -28,21 +30,14 @@ struct create {
 
 static int page_end(struct create *c, struct failure *failure)
 {
-    uint64_t new_bytes = 0;
     if (c->keyspace == NULL || c->rows.len == 0)
         return 0;
     int st = turn_renew(c->turn, failure);
     if (st == 0)
-        st = backup_page_put(c->store, &c->there, buffer_slice(&c->rows), failure, &c->page,
-                             &new_bytes);
+        st = backup_packer_add(c->packer, c->keyspace, &c->page, &c->rows, failure);
     c->store_failed = st < 0;
-    if (st < 0)
-        return st;
-    backup_manifest_add_page(c->keyspace, &c->page);
-    c->new_bytes += new_bytes;
     c->page.rows = 0;
-    buffer_clear(&c->rows);
-    return 0;
+    return st;
 }
 
 static int on_row(void *ctx, unsigned partition, struct backup_keyspace *k,
@@ -61,6 +56,23 @@ static int on_row(void *ctx, unsigned partition, struct backup_keyspace *k,
     progress_update(&c->progress, c->rows_done, 0, c->rows_done);
     if (st == 0 && backup_page_ends(&c->rows, item))
         st = page_end(c, failure);
+    return st;
+}
+
+static int store_rows(struct create *c, struct backup_source *source, struct failure *failure)
+{
+    const struct backup_visit visit = {.row = on_row, .ctx = c};
+    c->packer = backup_packer_create(c->store, &c->there);
+    int st = backup_source_read(source, &visit, failure);
+    if (st == 0)
+        st = page_end(c, failure);
+    if (st == 0) {
+        st = backup_packer_finish(c->packer, failure);
+        c->store_failed = st < 0;
+    }
+    c->new_bytes += backup_packer_new_bytes(c->packer);
+    backup_packer_free(c->packer);
+    c->packer = NULL;
     return st;
 }
 
@@ -116,7 +128,6 @@ static int read_once(struct create *c, struct client *client, struct failure *fa
                      struct backup_manifest *m, bool *ret_again)
 {
     struct backup_source *source = NULL;
-    const struct backup_visit visit = {.row = on_row, .ctx = c};
     *ret_again = false;
     store_list_free(&c->there);
     store_list_free(&c->notes);
@@ -133,9 +144,7 @@ static int read_once(struct create *c, struct client *client, struct failure *fa
     if (st == 0)
         st = take_users(c, client, failure, m);
     if (st == 0)
-        st = backup_source_read(source, &visit, failure);
-    if (st == 0)
-        st = page_end(c, failure);
+        st = store_rows(c, source, failure);
     bool refused = st == ST_PROTOCOL; /* as for a certificate: the next try ends the same */
     *ret_again = *ret_again && st < 0 && st != ST_NOSPACE && !refused && !c->store_failed &&
                  !c->users_failed && !interrupt_pending();
@@ -179,6 +188,8 @@ int backup_create(struct client *client, struct store *store, struct failure *fa
         st = store_sync(store, failure);
     if (st == 0)
         st = check_pages(store, &m, failure);
+    if (st == 0)
+        st = turn_renew(&turn, failure);
     if (st == 0)
         st = backup_manifest_put(store, &m, failure, made.name);
     if (st == 0)

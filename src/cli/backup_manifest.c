@@ -177,7 +177,7 @@ int backup_manifest_put_as(struct store *s, const char *object, const struct bac
 {
     BUFFER_AUTO struct buffer packed = {0};
     char *text = manifest_text(m);
-    int st = packed_put(slice_str(text), LEVEL, failure, &packed);
+    int st = packed_put_checked(slice_str(text), LEVEL, failure, &packed);
     free(text);
     return st == 0 ? store_put(s, object, buffer_slice(&packed), failure) : st;
 }

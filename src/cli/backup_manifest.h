@@ -1,6 +1,7 @@
 /* What one backup holds, or one point in time (cli/backup_points.h): its keyspaces, and the pages
  * that have their rows. JSON, compressed, under backups/NAME; the name is the moment, as
- * 20261220T113000Z. Each is complete by itself. */
+ * 20261220T113000Z. Each is complete by itself. The zstd frame has a checksum; one without, as
+ * earlier builds wrote them, is read, too. */
 #pragma once
 
 #include "cli/backup_page.h"

@@ -138,37 +138,46 @@ void backup_page_mended(struct store *s, const struct store_list *notes,
         store_remove(s, name, &ignored);
 }
 
+bool backup_page_note_is_stale(const struct store_list *there, const char *note)
+{
+    char name[NAME_BYTES];
+    const char *id = note + strlen(BACKUP_DAMAGED);
+    if (strlen(id) != BACKUP_PAGE_ID_CHARS)
+        return false;
+    object_name(id, name);
+    return store_list_find(there, name) == NULL;
+}
+
 int backup_page_list(struct store *s, struct failure *failure, struct store_list *ret_there)
 {
     return store_list(s, BACKUP_PAGES, failure, ret_there);
 }
 
-int backup_page_put(struct store *s, const struct store_list *there, struct slice rows,
-                    struct failure *failure, struct backup_page *inout_page, uint64_t *ret_new)
+int backup_page_pack(const struct store *s, struct slice rows, struct failure *failure,
+                     struct backup_page *inout_page, struct buffer *packed)
 {
-    BUFFER_AUTO struct buffer packed = {0};
-    char name[NAME_BYTES];
     name_rows(s, rows, inout_page->id);
-    object_name(inout_page->id, name);
-    *ret_new = 0;
-    int st = packed_put(rows, LEVEL, failure, &packed);
-    if (st < 0)
-        return st;
-    inout_page->stored_bytes = packed.len;
+    int st = packed_put(rows, LEVEL, failure, packed);
+    inout_page->stored_bytes = packed->len;
+    return st;
+}
+
+int backup_page_put(struct store *s, const struct store_list *there, const struct backup_page *page,
+                    struct buffer *packed, struct failure *failure, uint64_t *ret_new)
+{
+    char name[NAME_BYTES];
+    object_name(page->id, name);
     const struct store_object *same = store_list_find(there, name);
-    if (same != NULL && same->bytes == packed.len)
-        return 0;
-    *ret_new = packed.len;
-    return store_put_later(s, name, &packed, failure);
+    bool is_there = same != NULL && same->bytes == page->stored_bytes;
+    *ret_new = is_there ? 0 : page->stored_bytes;
+    return is_there ? 0 : store_put_later(s, name, packed, failure);
 }
 
 int backup_page_put_as(struct store *s, const char *name, struct slice rows,
                        struct failure *failure, struct backup_page *inout_page)
 {
     BUFFER_AUTO struct buffer packed = {0};
-    name_rows(s, rows, inout_page->id);
-    int st = packed_put(rows, LEVEL, failure, &packed);
-    inout_page->stored_bytes = packed.len;
+    int st = backup_page_pack(s, rows, failure, inout_page, &packed);
     return st == 0 ? store_put_later(s, name, &packed, failure) : st;
 }
 

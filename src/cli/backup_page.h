@@ -60,11 +60,17 @@ int backup_page_distrust(struct store *s, struct store_list *there, struct failu
  * stays costs only another write. */
 void backup_page_mended(struct store *s, const struct store_list *notes,
                         const struct backup_page *page);
-/* Stores the rows, by store_put_later(), unless the same ones are there. *inout_page: its id and
- * size. *ret_new: bytes that are written. */
-int backup_page_put(struct store *s, const struct store_list *there, struct slice rows,
-                    struct failure *failure, struct backup_page *inout_page, uint64_t *ret_new);
-/* The same under another name, as it is given: written anew in any case. */
+/* Whether that object below BACKUP_DAMAGED is the note of a page that is not there. */
+bool backup_page_note_is_stale(const struct store_list *there, const char *note);
+/* Compresses the rows into *packed, which is empty before. *inout_page gets its id and size. Any
+ * thread may call this. */
+int backup_page_pack(const struct store *s, struct slice rows, struct failure *failure,
+                     struct backup_page *inout_page, struct buffer *packed);
+/* Stores what was packed, by store_put_later(), unless the same is there. *ret_new: bytes that are
+ * written. */
+int backup_page_put(struct store *s, const struct store_list *there, const struct backup_page *page,
+                    struct buffer *packed, struct failure *failure, uint64_t *ret_new);
+/* Both in one, under a name that is given: written anew in any case. */
 int backup_page_put_as(struct store *s, const char *name, struct slice rows,
                        struct failure *failure, struct backup_page *inout_page);
 int backup_page_get_as(struct store *s, const char *name, const struct backup_page *page,

@@ -43,8 +43,8 @@ int backup_points_list(struct store *s, const char *backup, struct failure *fail
                        struct backup_point **ret_points, size_t *ret_count);
 
 /* Makes one now, and a backup before it where there is none to rest on. label "": none; ST_EXISTS:
- * a point has that name; ST_INVALID: it can't be one; ST_LIMIT: nodes don't know what has changed
- * since the backup that was made for it, so another one would hardly help now. */
+ * a point has that name; ST_INVALID: it can't be one; ST_LIMIT: several backups were made for it,
+ * and each time the nodes did not know what had changed since. */
 int backup_point_make(struct client *client, struct store *store, const char *label,
                       struct failure *failure, struct backup_point *ret_point);
 /* Makes one every so often, until SIGINT. Fails only when the first one does, unless nodes knew too

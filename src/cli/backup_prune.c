@@ -24,12 +24,15 @@ static int compare(const void *a, const void *b)
     return strcmp(a, b);
 }
 
-static int add_named(struct store *s, const char *name, struct failure *failure,
+static int add_named(struct store *s, struct turn *turn, const char *name, struct failure *failure,
                      struct named *named)
 {
     struct backup_manifest m;
     struct failure why;
-    int st = backup_manifest_get(s, name, &why, &m);
+    int st = turn_renew(turn, failure);
+    if (st < 0)
+        return st;
+    st = backup_manifest_get(s, name, &why, &m);
     if (st < 0)
         return failure_set(failure, st,
                            "nothing was removed, as backup %s may need any page: %.300s Or delete "
@@ -58,7 +61,7 @@ static int remove_backup(struct store *s, struct turn *turn, const char *name,
     snprintf(object, sizeof(object), BACKUP_VERIFIED "%.40s", name);
     int st = remove_object(s, turn, object, failure);
     snprintf(object, sizeof(object), BACKUP_FOLDER "%.40s", name);
-    return st == 0 ? store_remove(s, object, failure) : st;
+    return st == 0 ? remove_object(s, turn, object, failure) : st;
 }
 
 /* `old`: pages of the backups that go now, whatever their age. */
@@ -84,6 +87,24 @@ static int remove_pages(struct store *s, struct turn *turn, const struct named *
         st = remove_object(s, turn, page->name, failure);
         pruned->bytes += st == 0 ? page->bytes : 0;
     }
+    store_list_free(&pages);
+    return st;
+}
+
+/* Of pages that are gone, also since an earlier prune. */
+static int remove_notes(struct store *s, struct turn *turn, struct failure *failure)
+{
+    struct store_list notes = {0}, pages = {0};
+    int st = store_list(s, BACKUP_DAMAGED, failure, &notes);
+    if (st == 0 && notes.count > 0)
+        st =
+            store_sync(s, failure); /* no damaged page without its note, after a power cut either */
+    if (st == 0 && notes.count > 0)
+        st = backup_page_list(s, failure, &pages);
+    for (size_t i = 0; i < notes.count && st == 0; i++)
+        if (backup_page_note_is_stale(&pages, notes.items[i].name))
+            st = remove_object(s, turn, notes.items[i].name, failure);
+    store_list_free(&notes);
     store_list_free(&pages);
     return st;
 }
@@ -218,7 +239,7 @@ static int prune(struct store *s, struct backup_keep keep, struct turn *turn,
     st = keep_ground(s, &all, from_ms, &goes, failure);
     /* All are read before anything is removed: a list that can't be read may name any page. */
     for (size_t i = 0; i < all.count && st == 0; i++)
-        st = add_named(s, all.items[i].name + BACKUP_FOLDER_BYTES, failure,
+        st = add_named(s, turn, all.items[i].name + BACKUP_FOLDER_BYTES, failure,
                        i < goes ? &old : &named);
     if (named.count > 0)
         qsort(named.ids.data, named.count, ID_BYTES, compare);
@@ -230,6 +251,8 @@ static int prune(struct store *s, struct backup_keep keep, struct turn *turn,
         st = store_sync(s, failure); /* no backup without its pages, after a power cut either */
     if (st == 0)
         st = remove_pages(s, turn, &named, &old, failure, pruned);
+    if (st == 0)
+        st = remove_notes(s, turn, failure);
     const struct store_list kept = {.items = all.items + goes, .count = all.count - goes};
     if (st == 0)
         st = remove_points(s, BACKUP_POINTS, &kept, turn, failure, pruned);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/check.h"
 #include "base/codec.h"
@@ -10,6 +11,8 @@
 #include "base/utc.h"
 #include "cli/interrupt.h"
 #include "cli/moment.h"
+
+#define NUMBER_AHEAD_MS_MAX INT64_C(86400000) /* of this machine's clock, which may be behind */
 
 struct step { /* a point on the way */
     struct backup_point point;
@@ -75,6 +78,32 @@ static int prefer_backup(struct store *store, uint64_t at_ms, struct failure *fa
     return st;
 }
 
+/* A date of digits alone, such as 20260301091400, reads as a time since 1970 that is years ahead.
+ * It would stand for the latest point. */
+static int parse_at(const char *at, struct failure *failure, int64_t *ret_ms)
+{
+    struct failure ignored;
+    char text[UTC_BYTES];
+    int64_t ms;
+    if (moment_parse(slice_str(at), false, false, &ms, &ignored) < 0)
+        return failure_set(
+            failure, ST_NOTFOUND,
+            "no point in time has the name %.60s (`torc backup list` shows them), and "
+            "it is no time with its zone, such as 2027-01-31T10:00:00Z.",
+            at);
+    bool number = strchr(at, '-') == NULL;
+    if (number && ms > (int64_t)time(NULL) * 1000 + NUMBER_AHEAD_MS_MAX) {
+        utc_text((uint64_t)ms, text);
+        return failure_set(
+            failure, ST_INVALID,
+            "no point in time has the name %.60s, and as a time since 1970 it is in "
+            "the future: %s. Write a time with its zone, such as 2027-01-31T10:00:00Z.",
+            at, text);
+    }
+    *ret_ms = ms;
+    return 0;
+}
+
 static int choose(struct store *store, const char *at, struct failure *failure,
                   struct backup_point *ret_point)
 {
@@ -82,7 +111,6 @@ static int choose(struct store *store, const char *at, struct failure *failure,
     const struct backup_point *found = NULL;
     size_t count;
     int64_t moment_ms = -1;
-    struct failure ignored;
     char text[UTC_BYTES];
     int st = backup_points_list(store, NULL, failure, &points, &count);
     if (st < 0)
@@ -90,11 +118,8 @@ static int choose(struct store *store, const char *at, struct failure *failure,
     for (size_t i = 0; i < count && found == NULL && at[0] != '\0'; i++)
         if (strcmp(points[i].label, at) == 0 || strcmp(points[i].name, at) == 0)
             found = &points[i];
-    if (found == NULL && moment_parse(slice_str(at), false, false, &moment_ms, &ignored) < 0)
-        st = failure_set(failure, ST_NOTFOUND,
-                         "no point in time has the name %.60s (`torc backup list` shows them), and "
-                         "it is no time with its zone, such as 2027-01-31T10:00:00Z.",
-                         at);
+    if (found == NULL)
+        st = parse_at(at, failure, &moment_ms);
     for (size_t i = 0; i < count && moment_ms >= 0; i++)
         if (points[i].moment_ms <= (uint64_t)moment_ms &&
             (found == NULL || points[i].moment_ms > found->moment_ms))

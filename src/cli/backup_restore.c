@@ -240,6 +240,7 @@ struct restore {
     struct client *client;
     struct lane lanes[LANES];
     uint64_t total;
+    uint64_t ahead_ms; /* this machine's clock, of the target's; 0 where it is behind */
     atomic_uint_fast64_t stored;
     struct backup_target target;
     bool rows_only;                     /* as the options say */
@@ -346,13 +347,31 @@ static int put_item(struct lane *lane, const struct backup_item *item, struct fa
                : sink_put_parts(lane->sink, &write, part_bytes, &mark, failure);
 }
 
+static uint64_t wall_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000;
+}
+
+/* A row is left out only if it has expired by both clocks. 0 where the target does not say. */
+static uint64_t find_ahead_ms(struct client *client)
+{
+    struct resp_reply reply = {0};
+    struct failure ignored;
+    uint64_t own_ms = wall_ms(), its_ms = own_ms;
+    if (client_call_words(client, &ignored, &reply, 1, (const char *[]){"TIME"}) == 0 &&
+        reply.type == RESP_REPLY_ARRAY && reply.count == 2 && reply.items[0].data != NULL)
+        its_ms = strtoull((const char *)reply.items[0].data, NULL, 10) * 1000;
+    resp_reply_free(&reply);
+    return own_ms > its_ms ? own_ms - its_ms : 0;
+}
+
 static int put_page(struct lane *lane, struct slice rows, bool later, struct failure *failure)
 {
     const struct restore *r = lane->of;
     struct backup_item item;
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    uint64_t now_ms = (uint64_t)now.tv_sec * 1000;
+    uint64_t now_ms = wall_ms() - r->ahead_ms;
     int st = 0;
     while (st == 0 && backup_page_next(&rows, &item)) {
         bool expired = item.expire_ms != 0 && item.expire_ms <= now_ms;
@@ -546,6 +565,7 @@ int backup_restore(struct client *client, struct store *store, const struct back
     int st = options->merge ? client_connect(client, failure) : check_empty(client, failure);
     if (st < 0)
         return st;
+    r.ahead_ms = find_ahead_ms(client);
     lanes_begin(&r);
     progress_start(&r.progress, 0);
     st = check_target(&r, store, m, failure);

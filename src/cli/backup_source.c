@@ -133,6 +133,24 @@ static void take_node(struct backup_source *s, const struct resp_reply *row, str
             (struct image){.place = (unsigned)item(places, i)->integer, .node = node};
 }
 
+/* Else the backup would look whole, as its sums are of what was read. */
+static int check_complete(const struct backup_source *s, struct failure *failure)
+{
+    for (size_t i = 0; i < s->manifest->keyspace_count; i++) {
+        const struct backup_keyspace *k = &s->manifest->keyspaces[i];
+        for (unsigned n = 0; n < s->partitions; n++) {
+            const struct image wanted = {.place =
+                                             k->layer == 0 ? n : k->layer * s->partitions + 1 + n};
+            if (bsearch(&wanted, s->images, s->image_count, sizeof(wanted), by_place) == NULL)
+                return failure_set(failure, ST_AGAIN,
+                                   "no node has an image of partition %u of keyspace %s, and no "
+                                   "backup leaves one out: try again.",
+                                   n, k->name);
+        }
+    }
+    return 0;
+}
+
 static int take_begin(struct backup_source *s, const struct resp_reply *reply,
                       struct client *client, struct failure *failure)
 {
@@ -151,7 +169,7 @@ static int take_begin(struct backup_source *s, const struct resp_reply *reply,
                            "the server's answer to BACKUP BEGIN makes no "
                            "sense: is this torc older than the server?");
     qsort(s->images, s->image_count, sizeof(*s->images), by_place);
-    return 0;
+    return check_complete(s, failure);
 }
 
 int backup_source_begin(struct client *client, struct failure *failure,

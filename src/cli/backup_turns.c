@@ -1,9 +1,9 @@
 #include "cli/backup_turns.h"
 
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "cli/backup_origin.h"
 #include "cli/backup_points.h"
@@ -13,6 +13,7 @@
 #define FOLDER   "running/"
 #define RENEW_MS 600000
 #define DEAD_MS  3600000
+#define LAPSE_MS (DEAD_MS - RENEW_MS) /* the rest is for slow requests, and clocks that differ */
 #define WAIT_MS  500
 
 static uint64_t wall_ms(void)
@@ -49,6 +50,7 @@ static void clear_dead(struct store *s)
         "",
         BACKUP_FOLDER,
         BACKUP_PAGES,
+        BACKUP_DAMAGED,
         BACKUP_POINTS,
         BACKUP_CHANGES,
         BACKUP_VERIFIED,
@@ -63,8 +65,8 @@ int turn_begin(struct store *s, bool prune, struct failure *failure, struct turn
 {
     struct turn t = {.store = s};
     bool other = true;
-    snprintf(t.name, sizeof(t.name), FOLDER "%s-%llx-%d", prune ? "prune" : "create",
-             (unsigned long long)wall_ms(), (int)getpid());
+    snprintf(t.name, sizeof(t.name), FOLDER "%s-%llx-%08x", prune ? "prune" : "create",
+             (unsigned long long)wall_ms(), (unsigned)randombytes_random());
     int st = turn_renew(&t, failure);
     while (st == 0 && other) {
         st = find_other(s, prune ? "create" : "prune", failure, &other);
@@ -74,6 +76,8 @@ int turn_begin(struct store *s, bool prune, struct failure *failure, struct turn
                              "killed is in the way for an hour.)");
         if (st == 0 && other && (interrupt_poll(NULL, 0, WAIT_MS), interrupt_pending()))
             st = failure_set(failure, ST_AGAIN, "interrupted.");
+        if (st == 0)
+            st = turn_renew(&t, failure);
     }
     if (st < 0) {
         turn_end(&t);
@@ -84,13 +88,44 @@ int turn_begin(struct store *s, bool prune, struct failure *failure, struct turn
     return 0;
 }
 
+int turn_wait_for_prune(struct store *s, struct failure *failure)
+{
+    for (bool said = false;; said = true) {
+        bool runs;
+        int st = find_other(s, "prune", failure, &runs);
+        if (st < 0 || !runs)
+            return st;
+        if (!said)
+            fprintf(stderr, "torc: waits for a prune to end, or for an hour if that was killed.\n");
+        interrupt_poll(NULL, 0, WAIT_MS);
+        if (interrupt_pending())
+            return failure_set(failure, ST_AGAIN, "interrupted.");
+    }
+}
+
+static int check_held(const struct turn *t, struct failure *failure)
+{
+    if (t->renewed_ms == 0 || wall_ms() < t->renewed_ms + LAPSE_MS)
+        return 0;
+    return failure_set(failure, ST_TIMEOUT,
+                       "this process stood still for %d minutes or more, and others may have "
+                       "changed the backups meanwhile: run it again.",
+                       LAPSE_MS / 60000);
+}
+
 int turn_renew(struct turn *t, struct failure *failure)
 {
     uint64_t now_ms = wall_ms();
     if (now_ms - t->renewed_ms < RENEW_MS)
         return 0;
-    t->renewed_ms = now_ms;
-    return store_touch(t->store, t->name, failure);
+    int st = check_held(t, failure);
+    if (st == 0)
+        st = store_touch(t->store, t->name, failure);
+    if (st == 0)
+        st = check_held(t, failure); /* it may have stood still just now */
+    if (st == 0)
+        t->renewed_ms = now_ms;
+    return st;
 }
 
 void turn_end(struct turn *t)

@@ -16,6 +16,9 @@ struct turn {
 
 /* prune: ST_LOCKED while a backup is being made; else it waits until nobody prunes. */
 int turn_begin(struct store *s, bool prune, struct failure *failure, struct turn *ret_turn);
-/* To be called now and then. */
+/* To be called now and then, and before each step that relies on the turn. ST_TIMEOUT, from then
+ * on: it was not renewed for nearly an hour, so the other kind may have run. */
 int turn_renew(struct turn *t, struct failure *failure);
 void turn_end(struct turn *t);
+/* Until nobody prunes. It takes no turn, so the next prune may begin at once. */
+int turn_wait_for_prune(struct store *s, struct failure *failure);

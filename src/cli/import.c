@@ -5,12 +5,14 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "base/utf8.h"
 #include "cli/interrupt.h"
 #include "cli/keyspaces.h"
 #include "cli/limits.h"
 #include "cli/migrate_redis.h"
 #include "cli/now.h"
 #include "cli/progress.h"
+#include "cli/quote.h"
 #include "cli/resume.h"
 #include "cli/sink.h"
 #include "cli/source.h"
@@ -223,6 +225,15 @@ static void append_option(struct buffer *out, const char *name, const char *valu
         buffer_printf(out, "%s--%s%s%s", out->len ? " " : "", name, value[0] ? " " : "", value);
 }
 
+/* The state is JSON, whose texts are UTF-8. What does not fit is cut between two characters. */
+static void copy_text(char *to, size_t size, struct slice text)
+{
+    BUFFER_AUTO struct buffer valid = {0};
+    quote_append_utf8(&valid, text);
+    size_t len = utf8_valid_bytes(slice_make(valid.data, valid.len < size ? valid.len : size - 1));
+    snprintf(to, size, "%.*s", (int)len, len > 0 ? (const char *)valid.data : "");
+}
+
 /* The options that change what is stored. */
 static void describe_options(const struct args *args, char to[RESUME_OPTIONS_BYTES])
 {
@@ -244,7 +255,7 @@ static void describe_options(const struct args *args, char to[RESUME_OPTIONS_BYT
     append_option(&out, "no-header", args->no_header ? "" : NULL);
     append_option(&out, "keys-as-written", args->keys_as_written ? "" : NULL);
     append_option(&out, "all", args->all ? "" : NULL);
-    snprintf(to, RESUME_OPTIONS_BYTES, "%.*s", (int)out.len, out.len ? (char *)out.data : "");
+    copy_text(to, RESUME_OPTIONS_BYTES, buffer_slice(&out));
 }
 
 static int load_state(struct import *im, struct failure *failure)
@@ -299,8 +310,7 @@ static int begin(struct import *im, struct failure *failure)
     address_append(&server, &im->client->address);
     if (im->client->keyspace_name[0] != '\0')
         buffer_printf(&server, "/%s", im->client->keyspace_name);
-    snprintf(im->state.server, sizeof(im->state.server), "%.*s", (int)server.len,
-             (char *)server.data);
+    copy_text(im->state.server, sizeof(im->state.server), buffer_slice(&server));
     im->state.keyspace = im->client->keyspace;
     im->state.file_bytes = input_bytes(im->input);
     im->state.file_changed_ms = input_changed_ms(im->input);

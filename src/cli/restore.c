@@ -17,6 +17,7 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "cli/folder.h"
 
 #define DEPTH_MAX      8 /* directories below a snapshot */
 #define COPY_BYTES     (1u << 20)
@@ -101,18 +102,15 @@ static int check_target(const char *data_dir, struct failure *failure)
     DIR *dir = opendir(data_dir);
     if (dir == NULL)
         return failure_errno(failure, errno, "can't look into", data_dir);
-    int result = 0;
-    for (struct dirent *entry; (entry = readdir(dir)) != NULL;) {
+    int result = 0, listed = 0;
+    for (const char *entry; (entry = folder_next(dir, data_dir, failure, &listed)) != NULL;) {
         char path[PATH_MAX];
-        if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
-            continue;
         if (result == 0)
             result = failure_set(failure, ST_EXISTS,
                                  "%s is not empty. Restore into a new directory, or move this one "
                                  "away first.",
                                  data_dir);
-        if (is_lock_name(entry->d_name) && join(path, data_dir, entry->d_name, failure) == 0 &&
-            is_locked(path)) {
+        if (is_lock_name(entry) && join(path, data_dir, entry, failure) == 0 && is_locked(path)) {
             result = failure_set(failure, ST_LOCKED,
                                  "%s is in use by a running torcd. Stop it, or restore into a new "
                                  "directory.",
@@ -121,7 +119,7 @@ static int check_target(const char *data_dir, struct failure *failure)
         }
     }
     closedir(dir);
-    return result;
+    return listed < 0 ? listed : result;
 }
 
 /* ---- copying ---- */
@@ -258,10 +256,8 @@ static int copy_tree(const char *from, const char *to, int depth, struct restore
     int result = 0;
     if (mkdir(to, 0700) < 0)
         result = failure_errno(failure, errno, "can't create", to);
-    for (struct dirent *entry; result == 0 && (entry = readdir(dir)) != NULL;) {
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            result = copy_entry(from, to, entry->d_name, depth, totals, failure);
-    }
+    for (const char *entry; (entry = folder_next(dir, from, failure, &result)) != NULL;)
+        result = copy_entry(from, to, entry, depth, totals, failure);
     closedir(dir);
     return result < 0 ? result : sync_dir(to, failure);
 }

@@ -112,7 +112,7 @@ static void append_path(const struct s3 *s, const struct s3_ask *ask, struct buf
 
 static uint64_t tidy_ms(const struct s3_ask *ask)
 {
-    return strcmp(ask->method, "DELETE") == 0 ? TIDY_MS : 0;
+    return ask->tidies || strcmp(ask->method, "DELETE") == 0 ? TIDY_MS : 0;
 }
 
 /* With the time of now, so that each try is signed anew. */

@@ -20,6 +20,7 @@ struct s3_ask {
     const char *query; /* as struct s3_request has it; "" */
     struct slice body;
     const uint8_t *md5; /* of the body; NULL: the store is not told */
+    bool tidies;        /* SIGINT ends it as late as a DELETE */
 };
 
 struct http_answer; /* cli/http.h */

@@ -2,7 +2,9 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,8 +12,11 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/folder.h"
 #include "cli/store.h"
 #include "cli/store_place.h"
+
+#define PART_BYTES (sizeof(".0123456789abcdef" STORE_PART_ENDING)) /* behind the object's name */
 
 struct dir {
     struct store_place place;
@@ -23,7 +28,7 @@ static int path_of(const struct dir *d, const char *name, char path[PATH_MAX],
                    struct failure *failure)
 {
     int n = snprintf(path, PATH_MAX, "%s/%s", d->root, name);
-    if (n < 0 || n >= PATH_MAX - (int)sizeof(STORE_PART_ENDING) - 12)
+    if (n < 0 || n >= PATH_MAX - (int)PART_BYTES)
         return failure_set(failure, ST_LIMIT, "the path %s/%s is too long.", d->root, name);
     return 0;
 }
@@ -58,14 +63,16 @@ static int write_all(int fd, struct slice bytes)
 static int dir_put(struct store_place *p, const char *name, struct slice bytes,
                    struct failure *failure)
 {
-    char path[PATH_MAX], part[PATH_MAX + 32];
+    char path[PATH_MAX], part[PATH_MAX + PART_BYTES];
+    uint64_t suffix; /* a pid is not unique where containers or machines share the directory */
     int st = path_of((struct dir *)p, name, path, failure);
     if (st == 0)
         st = make_folders((struct dir *)p, path, failure);
     if (st < 0)
         return st;
-    snprintf(part, sizeof(part), "%s.%d" STORE_PART_ENDING, path, (int)getpid());
-    int fd = open(part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    randombytes_buf(&suffix, sizeof(suffix));
+    snprintf(part, sizeof(part), "%s.%016" PRIx64 STORE_PART_ENDING, path, suffix);
+    int fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return failure_errno(failure, errno, "can't create", part);
     int err = write_all(fd, bytes);
@@ -132,8 +139,8 @@ static int dir_list(struct store_place *p, const char *folder, struct failure *f
     DIR *dir = st == 0 ? opendir(path) : NULL;
     if (st == 0 && dir == NULL && errno != ENOENT)
         st = failure_errno(failure, errno, "can't look into", path);
-    for (struct dirent *entry; dir != NULL && st == 0 && (entry = readdir(dir)) != NULL;)
-        st = visit(p, folder, entry->d_name, failure, list);
+    for (const char *entry; dir != NULL && (entry = folder_next(dir, path, failure, &st)) != NULL;)
+        st = visit(p, folder, entry, failure, list);
     if (dir != NULL)
         closedir(dir);
     return st;
@@ -151,15 +158,19 @@ static int visit(struct store_place *p, const char *folder, const char *entry,
     char path[PATH_MAX], name[PATH_MAX];
     struct stat info;
     int n = snprintf(name, sizeof(name), "%s%s", folder, entry);
-    if (entry[0] == '.' || n < 0 || n > (int)STORE_NAME_BYTES_MAX - 1 ||
-        path_of((struct dir *)p, name, path, failure) < 0 || stat(path, &info) < 0)
-        return 0; /* removed meanwhile, or nothing of ours */
+    if (entry[0] == '.' || n < 0 || n > (int)STORE_NAME_BYTES_MAX - 1 || is_part(entry))
+        return 0; /* no object */
+    int st = path_of((struct dir *)p, name, path, failure);
+    if (st < 0)
+        return st;
+    /* Only what was removed meanwhile is left out: prune removes what no listed backup needs. */
+    if (stat(path, &info) < 0)
+        return errno == ENOENT ? 0 : failure_errno(failure, errno, "can't look at", path);
     if (S_ISDIR(info.st_mode)) {
         strcat(name, "/");
         return dir_list(p, name, failure, list);
     }
-    if (!is_part(entry))
-        store_list_add(list, name, (uint64_t)info.st_size, (uint64_t)info.st_mtim.tv_sec * 1000);
+    store_list_add(list, name, (uint64_t)info.st_size, (uint64_t)info.st_mtim.tv_sec * 1000);
     return 0;
 }
 
@@ -208,11 +219,13 @@ static int dir_is_empty(struct store_place *p, struct failure *failure, bool *re
     if (dir == NULL)
         return failure_errno(failure, errno, "can't look into", d->root);
     bool empty = true;
-    for (struct dirent *entry; empty && (entry = readdir(dir)) != NULL;)
-        empty = entry->d_name[0] == '.' || is_part_of_mark(entry->d_name);
+    int st = 0;
+    for (const char *entry; empty && (entry = folder_next(dir, d->root, failure, &st)) != NULL;)
+        empty = entry[0] == '.' || is_part_of_mark(entry);
     closedir(dir);
-    *ret_empty = empty;
-    return 0;
+    if (st == 0)
+        *ret_empty = empty;
+    return st;
 }
 
 /* --- opening --- */
@@ -236,6 +249,8 @@ int store_dir_open(const char *path, bool create, struct failure *failure,
         .sync = dir_sync,
         .close = dir_close,
     };
+    if (sodium_init() < 0)
+        return failure_set(failure, ST_IO, "there are no random numbers.");
     if (create && mkdir(path, 0700) < 0 && errno != EEXIST)
         return failure_errno(failure, errno, "can't create", path);
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -5,10 +5,12 @@
  * No request has a condition such as If-None-Match: not all stores know them. */
 #include <openssl/evp.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "base/number.h"
+#include "cli/backup_page.h"
 #include "cli/http.h"
 #include "cli/moment.h"
 #include "cli/s3.h"
@@ -17,6 +19,8 @@
 #include "cli/xml.h"
 
 #define KEYS_MAX 10000000 /* of a list: 2 GiB of memory */
+/* In a row. A store may end a page before it has found an object, as among delete markers. */
+#define EMPTY_PAGES_MAX 1000
 
 struct s3_place {
     struct store_place place;
@@ -64,7 +68,7 @@ static int s3_remove(struct store_place *p, const char *name, struct failure *fa
     return st == ST_NOTFOUND ? 0 : st;
 }
 
-/* What is not known to be whole: the next backup would take it as stored. */
+/* What is known to differ: the next backup would take it as stored. */
 static int withdraw(struct store_place *p, const char *name, struct failure *failure)
 {
     struct failure why = *failure, left;
@@ -73,6 +77,34 @@ static int withdraw(struct store_place *p, const char *name, struct failure *fai
     return failure_set(failure, why.status,
                        "%.300s Delete %s/%s before the next backup, which would use it.", why.text,
                        s3_where(s3_of(p)), name);
+}
+
+/* What could not be read back stays, as finished backups may need it. A page gets a note, so that
+ * the next backup stores it anew. No other object is used again without being read. */
+static int distrust(struct store_place *p, const char *name, struct failure *failure)
+{
+    char note[STORE_NAME_BYTES_MAX + 1];
+    struct failure why = *failure, left;
+    struct http_answer answer = {0};
+    uint8_t md5[S3_MD5_BYTES];
+    if (strncmp(name, BACKUP_PAGES, strlen(BACKUP_PAGES)) != 0)
+        return why.status;
+    snprintf(note, sizeof(note), BACKUP_DAMAGED "%.64s", strrchr(name, '/') + 1);
+    bool known = EVP_Digest("", 0, md5, NULL, EVP_md5(), NULL) == 1;
+    const struct s3_ask ask = {.method = "PUT",
+                               .name = note,
+                               .query = "",
+                               .body = slice_str(""),
+                               .md5 = known ? md5 : NULL,
+                               .tidies = true};
+    int st = s3_call(s3_of(p), &ask, &left, &answer);
+    buffer_free(&answer.body);
+    if (st == 0)
+        return why.status;
+    return failure_set(failure, why.status,
+                       "%.250s %s/%s was stored, but not compared: run `torc backup verify` after "
+                       "the next backup, which may use it.",
+                       why.text, s3_where(s3_of(p)), name);
 }
 
 static int s3_put(struct store_place *p, const char *name, struct slice bytes,
@@ -89,12 +121,15 @@ static int s3_put(struct store_place *p, const char *name, struct slice bytes,
     if (st < 0 || (known && is_md5(answer.etag, md5)))
         return st;
     st = s3_get(p, name, failure, &there);
-    if (st == 0 && !slice_equal(buffer_slice(&there), bytes))
-        st = failure_set(failure, ST_CORRUPT,
-                         "%s/%s: what the store has is not what was sent (%zu bytes, not %zu). "
-                         "Something on the way changes it.",
-                         s3_where(s3_of(p)), name, there.len, bytes.len);
-    return st < 0 ? withdraw(p, name, failure) : 0;
+    if (st < 0)
+        return distrust(p, name, failure);
+    if (slice_equal(buffer_slice(&there), bytes))
+        return 0;
+    failure_set(failure, ST_CORRUPT,
+                "%s/%s: what the store has is not what was sent (%zu bytes, not %zu). "
+                "Something on the way changes it.",
+                s3_where(s3_of(p)), name, there.len, bytes.len);
+    return withdraw(p, name, failure);
 }
 
 static int s3_sync(struct store_place *p, struct failure *failure)
@@ -109,6 +144,7 @@ struct page {
     size_t prefix_bytes; /* of keys, that names do not have */
     size_t keys, below;  /* below: the prefix itself may be one, made as a folder */
     size_t all_keys;     /* of the pages so far */
+    unsigned empty;      /* pages without a key, since the last one that had some */
     bool goes_on;
     struct buffer token; /* of the next page */
 };
@@ -198,10 +234,15 @@ static int fetch_page(struct s3 *s3, const char *folder, struct failure *failure
         st = failure_set(failure, ST_LIMIT, "%s/%s has more than %d objects.", s3_where(s3), folder,
                          KEYS_MAX);
     if (st == 0 && page->goes_on &&
-        (page->token.len == 0 || page->keys == 0 ||
-         slice_equal(buffer_slice(&page->token), buffer_slice(&token))))
+        (page->token.len == 0 || slice_equal(buffer_slice(&page->token), buffer_slice(&token))))
         st = failure_set(failure, ST_PROTOCOL,
                          "%s: the store's list goes on, but it does not say where.", s3_where(s3));
+    page->empty = page->keys == 0 ? page->empty + 1 : 0;
+    if (st == 0 && page->goes_on && page->empty >= EMPTY_PAGES_MAX)
+        st = failure_set(failure, ST_LIMIT,
+                         "%s/%s: the store's list goes on after %d pages without an object. If the "
+                         "bucket keeps versions, remove its expired delete markers.",
+                         s3_where(s3), folder, EMPTY_PAGES_MAX);
     buffer_free(&answer.body);
     return st;
 }
@@ -222,7 +263,10 @@ static int s3_is_empty(struct store_place *p, struct failure *failure, bool *ret
 {
     struct store_list list = {0};
     struct page page = {.list = &list};
-    int st = fetch_page(s3_of(p), "", failure, &page);
+    int st;
+    do {
+        st = fetch_page(s3_of(p), "", failure, &page);
+    } while (st == 0 && page.goes_on && page.below == 0);
     if (st == 0)
         *ret_empty = page.below == 0;
     buffer_free(&page.token);

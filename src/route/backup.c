@@ -23,6 +23,7 @@
 #define TRY_AGAIN_US 1000000
 #define DROP_US      1000000
 #define VIEW_WAIT_US 2000
+#define CHANGED      "TRYAGAIN keyspaces were changed or flushed at that moment"
 #define BAD_ID       "ERR the id of a backup is the number that BACKUP BEGIN said"
 
 struct begin {
@@ -32,7 +33,7 @@ struct begin {
     struct shard_hold hold; /* alone */
     struct route *route;
     enum backup_step step;
-    struct cluster_view *view; /* when all stood still */
+    struct cluster_view *view; /* by which places were found; then that of when all stood still */
     struct cluster_proposal look;
     uint64_t epoch; /* of the second look at the cluster log; 0: not yet */
     struct backup_places places;
@@ -285,11 +286,13 @@ static void look_view(struct env_timer *timer)
         env->ops->timer(env, timer, front_now_us(f) + VIEW_WAIT_US);
         return;
     }
-    if (known && x->call != NULL && keyspaces_same(x->view->state, now)) {
+    bool moved = backup_places_moved(&x->places, f->reach);
+    if (known && x->call != NULL && !moved && keyspaces_same(x->view->state, now)) {
         succeed(x);
         return;
     }
-    fail(x, "TRYAGAIN keyspaces were changed or flushed at that moment");
+    fail(x,
+         moved ? "TRYAGAIN partitions of a keyspace of MODE quorum moved at that moment" : CHANGED);
     ask(x, BACKUP_DROP);
 }
 
@@ -319,6 +322,12 @@ static void look_again(struct begin *x)
     cluster_propose(x->front->shard, &x->look, buffer_slice(&bytes));
 }
 
+static void keep_view(struct begin *x)
+{
+    cluster_view_unref(x->view);
+    x->view = cluster_view_ref(x->front->reach->view);
+}
+
 static void on_step(void *owner)
 {
     struct begin *x = owner;
@@ -337,8 +346,12 @@ static void on_step(void *owner)
     switch (x->step) {
     case BACKUP_HOLD:
         reach_look(f);
-        cluster_view_unref(x->view);
-        x->view = cluster_view_ref(f->reach->view);
+        if (!keyspaces_same(x->view->state, f->reach->view->state)) { /* some may not be held */
+            fail(x, CHANGED);
+            ask(x, BACKUP_DROP);
+            return;
+        }
+        keep_view(x);
         ask(x, BACKUP_IMAGE);
         return;
     case BACKUP_IMAGE:
@@ -348,7 +361,12 @@ static void on_step(void *owner)
             ask(x, BACKUP_DROP);
             return;
         }
-        x->moment_ms = front_wall_ms(f);
+        x->moment_ms = backup_now_ms(f);
+        if (x->moment_ms == 0) {
+            fail(x, BACKUP_CLOCK_TEXT);
+            ask(x, BACKUP_DROP);
+            return;
+        }
         x->still_us = front_now_us(f) - x->held_us;
         ask(x, BACKUP_LOOK);
         return;
@@ -369,7 +387,7 @@ static void ask(struct begin *x, enum backup_step step)
         const struct backup_place *p = &x->places.items[i];
         struct buffer *out;
         route_add(x->route, p->place, false, &out);
-        serve_backup_write(out, step, x->id);
+        serve_backup_write(out, step, x->id, cluster_state_keyspace_last(x->view->state));
         route_added(x->route);
         route_last(x->route)->index = p->quorum ? p->node : 0;
     }
@@ -425,6 +443,7 @@ static void attempt(struct env_timer *timer)
         attempt_over(x);
         return;
     }
+    keep_view(x);
     if (backup_places_find(&x->places, f->reach, x->why))
         ask(x, BACKUP_HOLD);
     else

@@ -5,7 +5,9 @@
 #include "base/hlc.h"
 #include "base/logger.h"
 #include "base/mem.h"
+#include "cluster/cluster_view.h"
 #include "command/front_state.h"
+#include "group/groups.h"
 #include "route/backup_rows.h"
 #include "store/engine_image.h"
 
@@ -70,6 +72,16 @@ struct read {
     bool begins, ended; /* inside backup_read(); and already over there */
 };
 
+uint64_t backup_now_ms(const struct front *f)
+{
+    struct groups *gs = f->node->groups[f->shard->id];
+    if (gs == NULL || !cluster_view_clustered(f->shard->view))
+        return front_wall_ms(f);
+    uint64_t now_ms = groups_heard_ms(gs);
+    /* A node that shares no group with another one never hears a clock, except by gossip. */
+    return now_ms == 0 && f->shard->view->clock_ok ? groups_now_ms(gs) : now_ms;
+}
+
 /* --- images --- */
 
 static struct backup **find(struct front *f, uint64_t id)
@@ -104,13 +116,13 @@ static void note_changed(struct front *f)
     engine_note_changed(f->shard->engine, since != UINT64_MAX, since);
 }
 
-static struct backup *create(struct front *f, uint64_t id)
+static struct backup *create(struct front *f, uint64_t id, uint64_t now_ms)
 {
     struct backup *b = mem_zalloc(sizeof(*b));
     b->front = f;
     b->id = id;
     b->used_us = front_now_us(f);
-    b->made_ms = front_wall_ms(f);
+    b->made_ms = now_ms;
     b->since = UINT64_MAX;
     list_init(&b->images);
     b->next = f->backups;
@@ -139,6 +151,7 @@ const char *backup_image_error(int st)
 {
     return st == ST_AGAIN     ? "TRYAGAIN too much waits to be flushed to disk, or for room there"
            : st == ST_NOSPACE ? SHORT_TEXT
+           : st == ST_RANGE   ? BACKUP_CLOCK_TEXT
                               : "ERR nothing is kept on disk (persistence no): there is no image "
                                 "to take";
 }
@@ -166,8 +179,11 @@ int backup_image(struct front *f, uint64_t id, uint16_t place)
     if (node_disk_tight(f->node))
         return ST_AGAIN;
     if (b == NULL) {
+        uint64_t now_ms = backup_now_ms(f);
+        if (now_ms == 0)
+            return ST_RANGE;
         make_room(f);
-        b = create(f, id);
+        b = create(f, id, now_ms);
     }
     if (find_image(f, id, place) != NULL)
         return 0; /* asked again */

@@ -26,9 +26,17 @@
 #define BACKUP_SETS_MAX   4  /* of a shard; one more ends that which was not read for longest */
 #define BACKUP_GIVEN_MAX  64 /* that are over, and may be asked about: archives differ in pace */
 
+#define BACKUP_CLOCK_TEXT                                                                       \
+    "TRYAGAIN a node's clock is off, and the node does not know the time of the majority: set " \
+    "its clock right"
+
+/* The time of backups: in a cluster that of the majority, whatever this node's clock says.
+ * 0: this node's clock is off, and that time is not known. */
+uint64_t backup_now_ms(const struct front *f);
+
 /* On the shard's own thread, or by who holds it. ST_AGAIN: too much waits to be flushed, or writers
  * wait for room on the disk; ST_NOSPACE: the disk is short; ST_UNSUPPORTED: the node keeps nothing
- * on disk. */
+ * on disk; ST_RANGE: backup_now_ms() is 0. */
 const char *backup_image_error(int st); /* for the client */
 int backup_image(struct front *f, uint64_t id, uint16_t place);
 void backup_free(struct front *f, uint64_t id); /* nothing when there is none */

@@ -11,6 +11,7 @@
 #include "ring/slot.h"
 #include "route/reach.h"
 #include "route/route.h"
+#include "route/serve_backup.h"
 
 #define HEAD_BYTES (1 + 8) /* of an answer: outcome and node */
 
@@ -59,8 +60,11 @@ static bool add_owners(struct backup_places *p, const struct reach *r, unsigned 
         uint64_t node = row->owners.list[i].node;
         if (!is_there(r, node))
             continue;
-        p->items[p->count++] = (struct backup_place){
-            .place = (uint16_t)place, .quorum = true, .needed = (uint8_t)needed, .node = node};
+        p->items[p->count++] = (struct backup_place){.place = (uint16_t)place,
+                                                     .quorum = true,
+                                                     .needed = (uint8_t)needed,
+                                                     .epoch = row->epoch,
+                                                     .node = node};
         there++;
     }
     if (there >= needed)
@@ -95,6 +99,17 @@ bool backup_places_find(struct backup_places *p, const struct reach *r, char why
     return found;
 }
 
+bool backup_places_moved(const struct backup_places *p, const struct reach *r)
+{
+    for (unsigned i = 0; i < p->count; i++) {
+        const struct backup_place *item = &p->items[i];
+        const struct ring_row *row = item->quorum ? cluster_view_row(r->view, item->place) : NULL;
+        if (item->quorum && (row == NULL || row->epoch != item->epoch))
+            return true;
+    }
+    return false;
+}
+
 /* --- answers --- */
 
 static unsigned run_end(const struct backup_places *p, unsigned first)
@@ -105,25 +120,54 @@ static unsigned run_end(const struct backup_places *p, unsigned first)
     return end;
 }
 
+/* Of the items [first, end) of one place; -1: none. */
+static int find_needed_failure(const struct backup_places *p, const struct route *r, unsigned first,
+                               unsigned end)
+{
+    unsigned done = 0;
+    int failed = -1;
+    for (unsigned i = first; i < end; i++) {
+        if (route_outcome(r, i) == ROUTE_DONE)
+            done++;
+        else if (p->items[i].reads)
+            return (int)i;
+        else
+            failed = (int)i;
+    }
+    return done < p->items[first].needed ? failed : -1;
+}
+
 int backup_places_answered(struct backup_places *p, const struct route *r)
 {
     unsigned kept = 0;
     for (unsigned first = 0, end; first < p->count; first = end) {
-        unsigned before = kept;
-        int failed = -1;
         end = run_end(p, first);
-        unsigned needed = p->items[first].quorum ? p->items[first].needed : 1;
-        for (unsigned i = first; i < end; i++) {
-            if (route_outcome(r, i) == ROUTE_DONE)
-                p->items[kept++] = p->items[i];
-            else
-                failed = (int)i;
-        }
-        if (kept - before < needed)
+        int failed = find_needed_failure(p, r, first, end);
+        if (failed >= 0)
             return failed;
+    }
+    for (unsigned i = 0; i < p->count; i++) {
+        if (route_outcome(r, i) != ROUTE_DONE)
+            continue;
+        p->items[kept] = p->items[i];
+        p->items[kept++].asked = i;
     }
     p->count = kept;
     return -1;
+}
+
+void backup_places_put_seen(struct buffer *out, const struct dots *seen)
+{
+    struct dots told = {0};
+    struct dots part = *seen; /* borrows its actors */
+    bool more = !dots_whole(seen);
+    if (more && part.count == DOTS_ACTORS_MAX)
+        part.count--; /* room for the actor of BACKUP_DOT_MORE */
+    dots_copy(&told, &part);
+    if (more)
+        dots_add(&told, BACKUP_DOT_MORE);
+    dots_encode(out, &told);
+    dots_free(&told);
 }
 
 static struct slice dots_of(const struct route *r, unsigned item)
@@ -139,17 +183,23 @@ static int choose(const struct backup_places *p, const struct route *r, unsigned
                   unsigned end)
 {
     struct dots all = {0};
+    unsigned exact = 0; /* owners that tell all that they hold */
     int chosen = -1;
     for (unsigned pass = 0; pass < 2; pass++)
         for (unsigned n = 0; n < end - first && chosen < 0; n++) {
             unsigned i = first + (n + p->items[first].place) % (end - first);
             struct dots own = {0};
-            if (dots_decode(dots_of(r, i), &own) != 0)
+            if (dots_decode(dots_of(r, p->items[i].asked), &own) != 0)
                 continue;
-            if (pass == 0)
+            if (pass == 0) {
                 dots_merge(&all, &own);
-            else if (dots_cover(&own, &all))
-                chosen = (int)i;
+                exact += !dots_has(&own, BACKUP_DOT_MORE);
+            } else {
+                /* What an owner can't tell is in its own image only. */
+                bool enough = exact + dots_has(&own, BACKUP_DOT_MORE) >= p->items[first].needed;
+                dots_add(&own, BACKUP_DOT_MORE);
+                chosen = enough && dots_cover(&own, &all) ? (int)i : -1;
+            }
             dots_free(&own);
         }
     dots_free(&all);
@@ -161,7 +211,7 @@ int backup_places_choose(struct backup_places *p, const struct route *r)
     for (unsigned first = 0, end; first < p->count; first = end) {
         end = run_end(p, first);
         if (!p->items[first].quorum) {
-            struct slice result = route_result(r, first);
+            struct slice result = route_result(r, p->items[first].asked);
             p->items[first].node = result.len >= HEAD_BYTES ? bytes_get_u64(result.data + 1) : 0;
             continue;
         }

@@ -8,6 +8,7 @@
 #include "command/machine_private.h"
 #include "group/quorums.h"
 #include "route/backup_images.h"
+#include "route/backup_places.h"
 #include "route/serve_private.h"
 #include "route/serve_quorum.h"
 
@@ -22,7 +23,8 @@ struct still {             /* a leader that stands still, or whose leadership is
     bool quorum; /* an owner in a keyspace of MODE quorum, and no leader */
 };
 
-void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id)
+void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id,
+                        uint32_t incarnation)
 {
     const struct machine_head head = {
         .op = MACHINE_BACKUP,
@@ -33,6 +35,7 @@ void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id)
     machine_write_head(out, &head);
     buffer_append_u8(out, (uint8_t)step);
     buffer_append_u64(out, id);
+    buffer_append_u32(out, incarnation);
 }
 
 static struct still *find(struct reach *r, uint16_t place)
@@ -89,7 +92,7 @@ static void done(struct serve_item *i)
     buffer_append_u64(out, i->batch->front->reach->self);
     struct quorum *q = quorum_of(i->batch->front->reach, i->request.partition);
     if (q != NULL && quorum_replica(q) != NULL)
-        dots_encode(out, replica_seen(quorum_replica(q)));
+        backup_places_put_seen(out, replica_seen(quorum_replica(q)));
     i->request.result_len = out->len - i->request.result_at;
     serve_end(i, SERVE_DONE);
 }
@@ -254,6 +257,14 @@ static void step(struct serve_item *i, enum backup_step step, uint64_t id)
     }
 }
 
+/* An owner that has not heard of a flush has rows that outlive it under their old incarnation. */
+static bool is_behind(const struct serve_item *i, struct slice rest)
+{
+    uint32_t incarnation;
+    return serve_is_quorum(i) && take_u32(&rest, &incarnation) &&
+           incarnation > cluster_state_keyspace_last(i->batch->front->reach->view->state);
+}
+
 bool serve_backup(struct serve_item *i)
 {
     struct machine_opened o;
@@ -263,7 +274,9 @@ bool serve_backup(struct serve_item *i)
         return false;
     bool sound = machine_bytes_open(i->request.command, &o) && take_u8(&o.rest.left, &what) &&
                  take_u64(&o.rest.left, &id) && what >= BACKUP_HOLD && what <= BACKUP_DROP;
-    if (sound)
+    if (sound && what == BACKUP_HOLD && is_behind(i, o.rest.left))
+        refuse(i, "TRYAGAIN a replica has not heard of the last change of keyspaces");
+    else if (sound)
         step(i, (enum backup_step)what, id);
     else
         refuse(i, "ERR this node does not know that step of a backup");

@@ -4,14 +4,16 @@
  *   HOLD   no write becomes an entry from now on; answered once all entries are applied
  *   IMAGE  the rows are frozen as they are
  *   LOOK   writes go on. Answered once a majority has confirmed that this node still led, if
- * nothing had changed since HOLD DROP   writes go on, and the image goes
+ *          nothing had changed since HOLD
+ *   DROP   writes go on, and the image goes
  *
  * In a keyspace of MODE quorum each owner is asked (route/backup_places.h): writes that come to it
  * wait, those that it coordinates end first, and from IMAGE on it takes none of others.
  *
  * A hold lapses after BACKUP_HOLD_US, whatever becomes of who asked for it. What follows the head
- * of command/machine.h: u8 step | u64 id. An answer: u64 node | of an owner, the writes that it has
- * seen (replica/dots.h). */
+ * of command/machine.h: u8 step | u64 id | u32 the last incarnation of a keyspace that the
+ * coordinator knows; earlier builds leave that out. An answer: u64 node | of an owner, the writes
+ * that it has seen (replica/dots.h). */
 #pragma once
 
 #include <stdbool.h>
@@ -19,13 +21,17 @@
 
 #define BACKUP_HOLD_US 200000
 
+/* Among an owner's dots: it has had no room for some, and may hold more than they say. */
+#define BACKUP_DOT_MORE ((struct dot){.actor = UINT64_MAX, .counter = 1})
+
 struct buffer;
 struct reach;
 struct serve_item;
 
 enum backup_step { BACKUP_HOLD = 1, BACKUP_IMAGE, BACKUP_LOOK, BACKUP_DROP };
 
-void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id);
+void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id,
+                        uint32_t incarnation);
 /* Whether the item is such a step; then it is begun, or over. */
 bool serve_backup(struct serve_item *i);
 void serve_backup_stop(struct serve_item *i);

@@ -72,6 +72,11 @@ class Answer:
         self.status, self.code, self.more, self.raw, self.hang, self.body = status, code, more, raw, hang, body
 
 
+def empty_page(token):
+    return (b"<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>%d</NextContinuationToken>"
+            b"</ListBucketResult>" % token)
+
+
 class FaultyStore(http.server.ThreadingHTTPServer):
     """Objects in memory. botocore says whether a request is signed rightly. `fault(method, name)` may return an Answer."""
 
@@ -82,6 +87,7 @@ class FaultyStore(http.server.ThreadingHTTPServer):
         self.objects = {}  # key: (bytes, time)
         self.page, self.fault, self.etags = page, fault or (lambda method, name: None), True
         self.requests, self.wrong = [], []
+        self.empty_pages = 0  # that each list begins with
         self.read = None  # (bytes, seconds): so much at a time of what is uploaded, and a pause
         self.full = False  # as a bucket of Garage at its quota: it takes only empty objects
         self.ending = threading.Event()
@@ -166,8 +172,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
     do_GET = do_PUT = do_DELETE = handle_one
 
     def list(self, query):
-        names = sorted(name for name in list(self.server.objects)
-                       if name.startswith(query["prefix"]) and name > query.get("continuation-token", "")[4:])
+        token = query.get("continuation-token", "0")
+        if token.isdigit() and int(token) < self.server.empty_pages:
+            return self.answer(200, empty_page(int(token) + 1))
+        after = "" if token.isdigit() else token[4:]
+        names = sorted(name for name in list(self.server.objects) if name.startswith(query["prefix"]) and name > after)
         page = names[:self.server.page]
         text = "<?xml version=\"1.0\"?>\n<ListBucketResult xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"><Name>x</Name>"
         text += "<IsTruncated>%s</IsTruncated>" % str(len(names) > len(page)).lower()

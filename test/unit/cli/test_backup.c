@@ -1,5 +1,6 @@
 /* Backups in a directory: pages that are stored once, damage that is found, manifests that come
  * back as they were, and pruning that takes nothing that a backup needs. */
+#include <dirent.h>
 #include <fcntl.h>
 #include <ftw.h>
 #include <setjmp.h>
@@ -13,9 +14,12 @@
 
 #include <cmocka.h>
 
+#include "cli/backup_packer.h"
 #include "cli/backup_prune.h"
 #include "cli/backup_replay.h"
 #include "cli/backup_turns.h"
+#include "cli/folder.h"
+#include "cli/packed.h"
 
 #define ROWS 100000
 
@@ -53,9 +57,8 @@ static void make_pages(struct backup_keyspace *k, unsigned skip, uint64_t *ret_n
     assert_int_equal(backup_page_list(store, &why, &there), 0);
     static char value[400];
     char key[16];
-    *ret_new = 0;
+    struct backup_packer *packer = backup_packer_create(store, &there);
     for (unsigned i = 0; i <= ROWS; i++) {
-        uint64_t bytes;
         snprintf(key, sizeof(key), "key%06u", i);
         memset(value, 'a' + (int)(i % 26), sizeof(value));
         const struct backup_item item = {.key = slice_str(key),
@@ -70,13 +73,12 @@ static void make_pages(struct backup_keyspace *k, unsigned skip, uint64_t *ret_n
         }
         if (i < ROWS && !backup_page_ends(&rows, &item))
             continue;
-        assert_int_equal(backup_page_put(store, &there, buffer_slice(&rows), &why, &page, &bytes),
-                         0);
-        backup_manifest_add_page(k, &page);
-        *ret_new += bytes;
+        assert_int_equal(backup_packer_add(packer, k, &page, &rows, &why), 0);
         page.rows = 0;
-        buffer_clear(&rows);
     }
+    assert_int_equal(backup_packer_finish(packer, &why), 0);
+    *ret_new = backup_packer_new_bytes(packer);
+    backup_packer_free(packer);
     assert_int_equal(store_sync(store, &why), 0);
     store_list_free(&there);
 }
@@ -101,6 +103,35 @@ static void test_only_what_changed(void **state)
     free(first.pages);
     free(same.pages);
     free(other.pages);
+}
+
+/* Long pages take longer than the short ones behind them. */
+static void test_pages_keep_their_order(void **state)
+{
+    BUFFER_AUTO struct buffer rows = {0};
+    struct backup_keyspace k = {0};
+    const struct store_list none = {0};
+    const unsigned pages = 4 * BACKUP_PACKER_PAGES + 1;
+    struct backup_packer *packer = backup_packer_create(store, &none);
+    for (unsigned i = 0; i < pages + 2; i++) {
+        size_t bytes = i % 4 == 0 ? 4u << 20 : 10;
+        memset(buffer_reserve(&rows, bytes), (int)i, bytes);
+        rows.len = bytes;
+        if (i == pages) /* the last two are dropped */
+            assert_int_equal(backup_packer_finish(packer, &why), 0);
+        const struct backup_page page = {.partition = i};
+        assert_int_equal(backup_packer_add(packer, &k, &page, &rows, &why), 0);
+        assert_int_equal(rows.len, 0);
+    }
+    backup_packer_free(packer);
+    assert_int_equal(store_sync(store, &why), 0);
+    assert_int_equal(k.page_count, pages);
+    for (unsigned i = 0; i < pages; i++) {
+        assert_int_equal(k.pages[i].partition, i);
+        assert_int_equal(backup_page_get(store, &k.pages[i], "0", &why, &rows), 0);
+        assert_int_equal(rows.data[0], i);
+    }
+    free(k.pages);
 }
 
 static void damage(const struct backup_page *page, const char *how)
@@ -425,6 +456,122 @@ static void test_prune_young_points(void **state)
     assert_int_equal(done.backups, 1);
 }
 
+/* No flipped bit changes what a manifest says. One without a checksum is read, too. */
+static void test_manifest_bits(void **state)
+{
+    BUFFER_AUTO struct buffer stored = {0}, text = {0}, other = {0};
+    struct backup_manifest m;
+    const char *object = "points/x/20251220T113100.000Z";
+    put_point(object, "20251220T113000.000Z");
+    assert_int_equal(store_get(store, object, &why, &stored), 0);
+    assert_int_equal(packed_open(buffer_slice(&stored), 1 << 20, &text), 0);
+    for (size_t bit = 0; bit < stored.len * 8; bit++) {
+        stored.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        if (packed_open(buffer_slice(&stored), 1 << 20, &other) == 0)
+            assert_true(slice_equal(buffer_slice(&other), buffer_slice(&text)));
+        stored.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        buffer_clear(&other);
+    }
+    assert_int_equal(packed_put(buffer_slice(&text), 3, &why, &other), 0);
+    assert_int_equal(store_put(store, object, buffer_slice(&other), &why), 0);
+    assert_int_equal(backup_manifest_get_as(store, object, &why, &m), 0);
+    assert_string_equal(m.after, "20251220T113000.000Z");
+    backup_manifest_free(&m);
+}
+
+/* What can't be looked at is not taken for absent. */
+static void test_list_fails(void **state)
+{
+    char path[160];
+    struct backup_pruned done;
+    put_point("points/x/20251220T113100.000Z", "");
+    assert_int_equal(store_touch(store, "backups/x", &why), 0);
+    snprintf(path, sizeof(path), "%s/backups/x", place);
+    assert_int_equal(unlink(path), 0);
+    assert_int_equal(symlink("x", path), 0); /* ELOOP */
+    assert_true(backup_prune(store, (struct backup_keep){.count = 1}, &why, &done) < 0);
+    assert_true(has_file("points/x/20251220T113100.000Z"));
+
+    int st = 0, file = open("/dev/null", O_RDONLY);
+    DIR *dir = opendir(place);
+    assert_non_null(dir);
+    assert_true(dup2(file, dirfd(dir)) >= 0); /* readdir() fails with ENOTDIR */
+    assert_null(folder_next(dir, place, &why, &st));
+    assert_true(st < 0);
+    closedir(dir);
+    close(file);
+}
+
+/* A process in another container may have this one's pid. */
+static void test_same_pid(void **state)
+{
+    char part[40];
+    struct turn turns[2];
+    snprintf(part, sizeof(part), "x.%d.part", (int)getpid());
+    leave_file(part, 0);
+    assert_int_equal(store_put(store, "x", slice_str("mine"), &why), 0);
+    assert_true(has_file(part));
+    for (unsigned i = 0; i < 2; i++)
+        assert_int_equal(turn_begin(store, false, &why, &turns[i]), 0);
+    assert_string_not_equal(strrchr(turns[0].name, '-'), strrchr(turns[1].name, '-'));
+}
+
+/* After an hour others take the process for dead: it must not go on by what it knew before. */
+static void test_turn_lapses(void **state)
+{
+    const uint64_t minute_ms = 60000;
+    struct turn turn;
+    assert_int_equal(turn_begin(store, true, &why, &turn), 0);
+    turn.renewed_ms -= 40 * minute_ms;
+    assert_int_equal(turn_renew(&turn, &why), 0);
+    turn.renewed_ms -= 59 * minute_ms;
+    assert_int_equal(store_remove(store, turn.name, &why), 0);
+    assert_int_equal(turn_renew(&turn, &why), ST_TIMEOUT);
+    assert_int_equal(turn_renew(&turn, &why), ST_TIMEOUT);
+    assert_false(has_file(turn.name));
+}
+
+/* Stores a backup of one page. */
+static struct backup_page put_small(const char *object, const char *rows)
+{
+    BUFFER_AUTO struct buffer packed = {0};
+    struct backup_page page = {0};
+    struct backup_keyspace k = {.name = "0", .pages = &page, .page_count = 1};
+    const struct backup_manifest m = {.partitions = 1, .keyspaces = &k, .keyspace_count = 1};
+    uint64_t ignored;
+    assert_int_equal(backup_page_pack(store, slice_str(rows), &why, &page, &packed), 0);
+    assert_int_equal(
+        backup_page_put(store, &(struct store_list){0}, &page, &packed, &why, &ignored), 0);
+    assert_int_equal(store_sync(store, &why), 0);
+    assert_int_equal(backup_manifest_put_as(store, object, &m, &why), 0);
+    return page;
+}
+
+/* A note goes with its page, and not before. */
+static void test_prune_notes(void **state)
+{
+    const struct backup_page pages[] = {put_small("backups/a", "old"),
+                                        put_small("backups/b", "new")};
+    char notes[2][80];
+    struct backup_pruned done;
+    for (unsigned i = 0; i < 2; i++) {
+        snprintf(notes[i], sizeof(notes[i]), BACKUP_DAMAGED "%.64s", pages[i].id);
+        assert_int_equal(store_touch(store, notes[i], &why), 0);
+    }
+    assert_int_equal(backup_prune(store, (struct backup_keep){.count = 1}, &why, &done), 0);
+    assert_false(has_file(notes[0]));
+    assert_true(has_file(notes[1]));
+}
+
+/* Another version of zstd may store the page again, with another length than older backups say. */
+static void test_other_length(void **state)
+{
+    BUFFER_AUTO struct buffer rows = {0};
+    struct backup_page page = put_small("backups/a", "rows");
+    page.stored_bytes++;
+    assert_int_equal(backup_page_get(store, &page, "0", &why, &rows), 0);
+}
+
 static void test_places(void **state)
 {
     const struct store_options look = {0}, create = {.create = true};
@@ -440,6 +587,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_only_what_changed, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_pages_keep_their_order, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_damage, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_manifest, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_layers, open_place, close_place),
@@ -449,6 +597,12 @@ int main(void)
         cmocka_unit_test(test_point_names),
         cmocka_unit_test_setup_teardown(test_points, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_prune_young_points, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_manifest_bits, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_list_fails, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_same_pid, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_turn_lapses, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_prune_notes, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_other_length, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_places, open_place, close_place),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
