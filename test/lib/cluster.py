@@ -149,7 +149,7 @@ class Cluster:
         return self
 
     def __exit__(self, kind, error, trace):
-        if kind is Failure:
+        if isinstance(error, Exception):
             explain(error, *self.nodes)
         self.close(keep=kind is not None)
 
@@ -212,7 +212,9 @@ class Cluster:
         os.mkdir(self.nodes[i].data_dir)
 
     def pause(self, i):
+        """Returns when all its threads stand still: the signal takes milliseconds to reach them."""
         os.kill(self.nodes[i].pid, signal.SIGSTOP)
+        os.waitid(os.P_PID, self.nodes[i].pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self, i):
         os.kill(self.nodes[i].pid, signal.SIGCONT)

@@ -147,7 +147,8 @@ class Generator:
                 args[0] in (b"SET", b"GETEX")):
             args = self.no_short_life(args)
         if args[0] == b"OBJECT":
-            args = args[:1] + [self.random.choice((b"HELP2", b"REFCOUNT", b"FREQ", b"nope"))] + args[4:]
+            # Not REFCOUNT: it differs for integers that were changed in place (deviations.toml).
+            args = args[:1] + [self.random.choice((b"HELP2", b"FREQ", b"nope"))] + args[4:]
         return args, "near" if args[0] in times else None, TTL_NEAR
 
     @staticmethod

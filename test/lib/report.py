@@ -58,11 +58,11 @@ class Suite:
             self._line("skip", name, begin, str(skip))
         except Failure as failure:
             self.failed += 1
-            self._line("FAIL", name, begin, str(failure))
+            self._line("FAIL", name, begin, "\n".join([str(failure), *getattr(failure, "__notes__", [])]))
         except Exception as error:  # a crashed test is a failed test
             self.failed += 1
             where = traceback.extract_tb(error.__traceback__)[-1]
-            trace = "".join(traceback.format_exception(error)[-4:])
+            trace = "".join(traceback.format_tb(error.__traceback__)[-6:] + getattr(error, "__notes__", []))
             self._line("FAIL", name, begin, "%s: %s (%s:%d)\n%s" % (
                 type(error).__name__, error, os.path.basename(where.filename), where.lineno, trace))
         else:

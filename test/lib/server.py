@@ -122,8 +122,8 @@ def explain(failure, *servers):
     """What the logs of the servers say last belongs to it: they may not be there any more when somebody reads it."""
     for server in servers:
         tail = server.log_tail(LOG_LINES)
-        if tail not in str(failure):
-            failure.args = ("%s\nthe log of port %s ends:\n%s" % (failure, server.port, tail),)
+        if tail not in "".join([str(failure), *getattr(failure, "__notes__", [])]):
+            failure.add_note("the log of port %s ends:\n%s" % (server.port, tail))
 
 
 class Server:
@@ -155,7 +155,7 @@ class Server:
         return self
 
     def __exit__(self, kind, error, trace):
-        if kind is Failure:
+        if isinstance(error, Exception):
             explain(error, self)
         self.close()
 

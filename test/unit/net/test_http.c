@@ -15,6 +15,7 @@
 #include "net/http.h"
 
 #define LONG_BYTES (8u << 20) /* no socket buffer holds that */
+#define WAIT_MS    60000      /* longer has failed */
 #define GET        "GET /page HTTP/1.1\r\nHost: a\r\n\r\n"
 
 static struct http *http;
@@ -167,7 +168,11 @@ static void test_hangs(void **state)
     int silent = dial(), deaf = dial();
     say(deaf, "GET /long HTTP/1.1\r\nHost: a\r\n\r\n");
     assert_int_equal(hear(silent, text, sizeof(text)), 0);
-    usleep(200000); /* it takes nothing meanwhile */
+    /* It takes nothing meanwhile. The end waits behind the answer, but a send finds it closed. */
+    for (unsigned ms = 0; send(deaf, "x", 1, MSG_NOSIGNAL) == 1; ms += 10) {
+        assert_true(ms < WAIT_MS);
+        usleep(10000);
+    }
     char *all = malloc(LONG_BYTES + 4096);
     assert_true(hear(deaf, all, LONG_BYTES + 4096) < (ssize_t)LONG_BYTES);
     free(all);

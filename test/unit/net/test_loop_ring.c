@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #include <errno.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -335,12 +336,20 @@ static void test_close_without_the_ring(void **state)
     }
 }
 
-static bool rested;
+static atomic_bool sleeps;
+
+/* The loop asks when it is about to sleep. A wake before that is meant to do nothing. */
+static bool idle_and_tell(void *ctx)
+{
+    atomic_store(&sleeps, true);
+    return true;
+}
 
 static void *wake(void *arg)
 {
+    while (!atomic_load(&sleeps))
+        usleep(1000);
     usleep(20000);
-    rested = true;
     loop_wake(loop);
     return NULL;
 }
@@ -349,11 +358,11 @@ static void test_wake(void **state)
 {
     for (unsigned i = 0; i < 5; i++) {
         pthread_t other;
-        rested = false;
+        atomic_store(&sleeps, false);
         turn();
         assert_int_equal(pthread_create(&other, NULL, wake, NULL), 0);
         uint64_t before_us = loop_now(loop).mono_us;
-        loop_wait(loop, 300 * WAIT_US, idle, NULL);
+        loop_wait(loop, 300 * WAIT_US, idle_and_tell, NULL);
         assert_true(loop_now(loop).mono_us - before_us < 100 * WAIT_US);
         pthread_join(other, NULL);
     }

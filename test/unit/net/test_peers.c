@@ -251,10 +251,11 @@ static void test_slow_reader(void **state)
     struct frame_writer w = {0}, w3 = {0};
     struct slice to_b = make_frame(&w, 1, 2, &group, 1, FRAME);
     struct slice to_slow = make_frame(&w3, 1, 3, &group, 1, FRAME);
-    for (int i = 0; i < FRAMES; i++) {
+    for (int ms = 0; sent < FRAMES; ms++) { /* none is taken while the peers' thread lags */
+        assert_true(ms < WAIT_MS);
         sent += peers_send(a.peers, 3, to_slow);
         peers_flush(a.peers);
-        usleep(200);
+        usleep(1000);
     }
     WAIT_UNTIL(endpoint_counters(&a).frames_dropped_full > 0);
     struct peers_counters c = endpoint_counters(&a);
@@ -296,6 +297,7 @@ static void test_late_frames(void **state)
         peers_flush(a.peers);
         usleep(100);
     }
+    WAIT_UNTIL(endpoint_counters(&a).links.bytes_out > FRAME); /* a late one is on its way */
     assert_true(peers_send(a.peers, 3, make_frame(&w, 1, 3, &group, 1, OTHER)));
     peers_flush(a.peers);
     while ((kind = hand_receive(&h)) != SEALED_LAST_PART)

@@ -63,29 +63,42 @@ static int gated_pread(struct disk_file *file, void *data, size_t len, uint64_t 
     return rig.real_ops->pread(file, data, len, offset, ret_done);
 }
 
-/* The keeper syncs the segments that it makes. */
-static bool in_sync_thread(void)
+static bool in_thread(const char *wanted)
 {
     char name[16] = "";
     pthread_getname_np(pthread_self(), name, sizeof(name));
-    return strcmp(name, "torc-sync") == 0;
+    return strcmp(name, wanted) == 0;
+}
+
+/* The keeper's syncs do not reach the disk: a writer waits only 2 s for a new segment, which takes
+ * three of them. */
+static bool in_keeper(void)
+{
+    return in_thread("torc-keeper");
+}
+
+static int sync_dir(struct disk *disk)
+{
+    return in_keeper() ? 0 : rig.real_ops->sync_dir(disk);
 }
 
 static int failing_sync(struct disk_file *file)
 {
-    if (in_sync_thread())
+    if (in_thread("torc-sync"))
         gate(&gate_sync);
     syncs_here++;
     if (__atomic_load_n(&quick_disk, __ATOMIC_SEQ_CST))
         return 0;
-    return __atomic_load_n(&fail_sync, __ATOMIC_SEQ_CST) ? ST_IO : rig.real_ops->sync(file);
+    if (__atomic_load_n(&fail_sync, __ATOMIC_SEQ_CST))
+        return ST_IO;
+    return in_keeper() ? 0 : rig.real_ops->sync(file);
 }
 
 static int failing_allocate(struct disk_file *file, uint64_t bytes, bool written)
 {
     bool fails = __atomic_load_n(&fail_allocate, __ATOMIC_SEQ_CST) ||
                  __atomic_sub_fetch(&files_left, 1, __ATOMIC_SEQ_CST) < 0;
-    return fails ? ST_NOSPACE : rig.real_ops->allocate(file, bytes, written);
+    return fails ? ST_NOSPACE : rig.real_ops->allocate(file, bytes, written && !in_keeper());
 }
 
 static int on_replay(void *ctx, const struct log_record *record)
@@ -131,6 +144,7 @@ static int setup(void **state)
     rig.real_ops = rig.disk->ops;
     rig.ops = *rig.disk->ops;
     rig.ops.sync = failing_sync;
+    rig.ops.sync_dir = sync_dir;
     rig.ops.allocate = failing_allocate;
     rig.ops.pread = gated_pread;
     rig.disk->ops = &rig.ops;

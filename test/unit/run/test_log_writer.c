@@ -6,6 +6,7 @@
 #include <cmocka.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -128,6 +129,23 @@ static void test_people_who_do_not_read_hold_up_no_lines(void **state)
     }
 }
 
+static sem_t held, released;
+
+static void stand_still(void)
+{
+    sem_post(&held);
+    sem_wait(&released);
+}
+
+/* Until `released` the thread takes nothing out of the buffer that is being filled. */
+static void hold_thread(struct pipe_log *p)
+{
+    sem_init(&held, 0, 0);
+    sem_init(&released, 0, 0);
+    log_writer_call(p->writer, stand_still);
+    sem_wait(&held);
+}
+
 /* Who sends many lines that nobody needs leaves room for those without which something is refused.
  */
 static void test_needed_lines_have_room(void **state)
@@ -139,11 +157,13 @@ static void test_needed_lines_have_room(void **state)
     pipe_log_open(&p);
     logger_set_sink(NULL, NULL);
     log_writer_insist(p.writer);
-    for (unsigned refused = 0; refused < 2;) /* the thread takes one half of the buffers */
-        refused = log_writer_give(p.writer, line, sizeof(line), false) ? 0 : refused + 1;
+    hold_thread(&p);
+    while (log_writer_give(p.writer, line, sizeof(line), false)) {
+    }
     for (unsigned i = 0; i < LOG_WRITER_BYTES / 4 / sizeof(line); i++)
         assert_true(log_writer_give(p.writer, line, sizeof(line), true));
     assert_false(log_writer_give(p.writer, line, sizeof(line), false));
+    sem_post(&released);
     pthread_create(&thread, NULL, free_writer, &p);
     while (read(p.read_fd, bytes, sizeof(bytes)) > 0) {
     }

@@ -29,6 +29,7 @@
 
 #define PARTITIONS 16
 #define WAIT_MS    60000 /* longer has failed */
+#define QUICK_US   1000  /* SYNC_QUICK_US of committer.c */
 
 static struct shard_thread_shared shared;
 static struct settings *settings;
@@ -190,12 +191,33 @@ static void say_both(struct shard_thread *t, void *other)
     say(clients[1], other);
 }
 
+static uint64_t sync_us_total(void)
+{
+    struct committer_stats stats;
+    committer_stats(shared.committer, &stats);
+    return stats.sync_us_total;
+}
+
+/* Writes until the shard's thread is sure to do the next sync: it did the last one, which was too
+ * quick to raise the mean above the limit. A sync that waited at the gate may have done that. */
 static void learn_how_quick_the_disk_is(void)
 {
-    while (atomic_load(&syncs_by_shard) == 0) {
+    unsigned syncs;
+    uint64_t total_us;
+    do {
+        syncs = atomic_load(&syncs_by_shard);
+        total_us = sync_us_total();
         say(clients[0], "SET key before\r\n");
         expect(clients[0], "+OK\r\n");
-    }
+    } while (atomic_load(&syncs_by_shard) == syncs || sync_us_total() - total_us >= QUICK_US);
+}
+
+static void wait_for_gated_sync(void)
+{
+    struct timespec until;
+    clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_sec += WAIT_MS / 1000;
+    assert_int_equal(sem_timedwait(&entered, &until), 0);
 }
 
 static void test_a_reply_waits_only_for_what_it_shows(void **state)
@@ -205,7 +227,7 @@ static void test_a_reply_waits_only_for_what_it_shows(void **state)
     clients[1] = connect_client();
     learn_how_quick_the_disk_is();
     shard_thread_call(shared.threads[0], say_both, "PING\r\n");
-    sem_wait(&entered);
+    wait_for_gated_sync();
     expect(clients[1], "+PONG\r\n");
     assert_int_equal(recv(clients[0], &byte, 1, MSG_DONTWAIT), -1);
     sem_post(&go);
@@ -225,7 +247,7 @@ static void test_who_publishes_is_answered_behind_the_message(void **state)
     say(subscriber, "SUBSCRIBE news\r\n");
     expect(subscriber, "*3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n");
     shard_thread_call(shared.threads[0], say_both, "PUBLISH news x\r\n");
-    sem_wait(&entered);
+    wait_for_gated_sync();
     assert_int_equal(recv(clients[1], &byte, 1, MSG_DONTWAIT), -1);
     sem_post(&go);
     expect(subscriber, "*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$1\r\nx\r\n");
@@ -275,12 +297,13 @@ static void test_a_late_reply_leaves_in_its_turn(void **state)
     command_bind(DO_save, cmd_waits);
     clients[0] = connect_client();
     clients[1] = connect_client();
+    learn_how_quick_the_disk_is();
     struct env_timer timer = {.fire = say_and_resume};
     say(clients[1], "SAVE\r\n");
     while (atomic_load(&suspended) == NULL)
         sched_yield();
     shard_thread_call(shared.threads[0], arm, &timer);
-    sem_wait(&entered);
+    wait_for_gated_sync();
     expect(clients[1], "+OK\r\n");
     sem_post(&go);
     expect(clients[0], "+OK\r\n");
