@@ -199,6 +199,7 @@ def restore(args: argparse.Namespace, store: str) -> list[list[str]]:
         began = time.monotonic()
         torc.do("backup", "restore", store)
         took = time.monotonic() - began
+        torc.until("the count of keys", lambda: torc.ask("DBSIZE") > 0)  # the first may take longer than cluster-timeout
         rows = int(torc.ask("DBSIZE"))
     finally:
         torc.close()

@@ -2,7 +2,8 @@
 bench/run.
 
 Each server gets GETs and SETs at a fixed rate, half of what it can do (`torc bench`, open loop). Torc and Redis alone get the
-same rate, one after the other; three nodes of Torc have their own. What the servers do meanwhile is asked ten times a second.
+same rate, one after the other; three nodes of Torc have their own, and so has Torc with a processor to spare (apart.py).
+What the servers do meanwhile is asked ten times a second.
 Beside the page: tails.csv has each second, tails-marks.csv what was begun and ended when, tails.svg shows both.
 
 --tails names servers to measure, those that it does not name stay on the page as they are: a run of each takes a minute or two."""
@@ -22,6 +23,7 @@ import threading
 import time
 import typing
 
+import apart
 import cluster
 import tails_plot
 from tails_plot import QUIET, Course, Mark, Second, Threads
@@ -30,8 +32,8 @@ Say = typing.Callable[[str], None]
 Table = typing.Callable[[list[str], list[list[str]]], str]
 Act = tuple[float, typing.Callable[[], None]]  # so many seconds after the load's begin
 
-TORC, REDIS, NODES = "Torc", "Redis", "Torc, three nodes"
-SERVERS = {"torc": TORC, "redis": REDIS, "nodes": NODES}  # as --tails names them
+TORC, SPARE, REDIS, NODES = "Torc", "Torc, a processor to spare", "Redis", "Torc, three nodes"
+SERVERS = {"torc": TORC, "spare": SPARE, "redis": REDIS, "nodes": NODES}  # as --tails names them
 CLIENTS = 50
 LOOK_S = 0.1
 CALM_S = 4  # so long a snapshot waits for the end of a compaction
@@ -55,7 +57,14 @@ class Load:
         limit = ["--rate", str(rate)] if rate > 0 else []
         command = self.command("bench", "a", "--spread", "uniform", "--clients", str(CLIENTS), "--keys", str(keys), "--for",
                                f"{seconds}s", *limit)
-        return json.loads(subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, check=True).stdout)
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        said = json.loads(done.stdout or "{}")
+        behind = rate > 0 and "all" in said and said["all"]["errors"] == 0 and said["all"]["unanswered"] > 0
+        if behind:  # a result like any other: its latencies show it
+            print(f"  the servers fell behind: {said['all']['unanswered']:,} requests that were due are unanswered", file=sys.stderr)
+        elif done.returncode != 0:
+            raise SystemExit(f"the load failed: {said.get('all', '')} {said.get('first_error') or ''} {done.stderr}")
+        return said
 
     def ask(self, *words: str) -> str:
         return subprocess.run(["redis-cli", "-p", str(self.ports[0]), *words], capture_output=True, text=True, check=True).stdout
@@ -95,6 +104,7 @@ class Load:
 class Alone(Load, cluster.Torc):
     """One node. At first its memory for new writes takes them all, so that it has nothing else to do."""
 
+    title = TORC
     slowed = 0  # writes, while it flushed often
 
     def start(self) -> None:
@@ -122,6 +132,25 @@ class Alone(Load, cluster.Torc):
                 "flush": self.last.flush_ms > before.flush_ms + some_ms,
                 "snapshot": info["rdb_bgsave_in_progress"] == "1"}
         return {work for work, now in does.items() if now}
+
+
+class Spare(Alone):
+    """Its shard shares one processor with the load generator. Who uses it runs on the other one."""
+
+    title = SPARE
+
+    def run_with(self, *flags: str) -> None:
+        with apart.on(apart.EVERY):  # it sizes itself by them
+            super().run_with(*flags)
+        apart.place(self.processes[0].pid)
+
+    def bench(self, keys: int, seconds: float, rate: int = 0) -> typing.Any:
+        with apart.on(apart.SERVING):
+            return super().bench(keys, seconds, rate)
+
+    def works(self) -> set[str]:
+        apart.place(self.processes[0].pid)  # a snapshot has a new thread
+        return super().works()
 
 
 class Redis(Load, cluster.Redis):
@@ -225,8 +254,6 @@ def follow(title: str, server: Load, plan: Plan, rate: int, acts: typing.Callabl
         marks = watch.end()
     if failed:
         raise failed[0]
-    if report["all"]["errors"] > 0:
-        raise SystemExit(f"{title}: the load failed: {report['first_error']}")
     seconds = [{name: Second(*(each["operations"][operation][key] for key in ("requests", "p50_us", "p99_us", "p99.9_us", "max_us")))
                 for name, operation in (("GET", "read"), ("SET", "update"))} for each in report["each_second"]]
     return Course(title, rate, seconds, marks, watch.threads)
@@ -242,7 +269,7 @@ def compute() -> None:
 def torc_alone(server: Alone, plan: Plan, rate: int) -> Course:
     """At first nothing but GETs and SETs, then another program beside them, then all that the server does itself."""
     calm, busy = (dataclasses.replace(plan, seconds=int(plan.at(share))) for share in (0.3, 0.7))
-    quiet = follow(TORC, server, calm, rate, lambda watch: [
+    quiet = follow(server.title, server, calm, rate, lambda watch: [
         (calm.seconds - OTHER_S - 1, lambda: watch.during("other program", compute))])
     server.flush_often()
     before = int(server.info()["writes_slowed"])
@@ -263,7 +290,7 @@ def torc_busy(server: Alone, plan: Plan, rate: int) -> Course:
         watch.after("compaction")
         server.ask("BGSAVE")  # Watch sees how long it takes
 
-    return follow(TORC, server, plan, rate, lambda watch: [
+    return follow(server.title, server, plan, rate, lambda watch: [
         *((plan.at(share), lambda: save(watch)) for share in (0.3, 0.4, 0.5, 0.6, 0.7)),
         (plan.at(0.8), lambda: watch.during("backup", backup))])
 
@@ -389,6 +416,11 @@ def measure(args: argparse.Namespace, plan: Plan, say: Say, rate: int) -> list[C
         if redis is not None:
             courses.append(redis_alone(redis, short, rate))
         close()  # the processors are the next ones'
+        if "spare" in wanted:
+            with apart.on(apart.SPARE):
+                spare = opened(Spare(args))
+                courses.append(torc_alone(spare, plan, half([spare], plan.keys, say)))
+            close()
         if "nodes" in wanted:
             three, small = opened(Three(args)), dataclasses.replace(short, keys=plan.keys // 10)
             courses.append(three_nodes(three, small, half([three], small.keys, say)))
