@@ -5,48 +5,26 @@ on_reply(raw) returns what the client is told instead of `raw`.
 Both may be called from several threads.
 """
 
-import socket
-import threading
+import contextlib
 
+from listener import Listener
 from resp import Closed, Conn, Incomplete, encode, parse
 
 
-class LyingProxy:
+class LyingProxy(Listener):
     def __init__(self, port, on_request=None, on_reply=None):
         self.target = port
         self.on_request = on_request or (lambda args: None)
         self.on_reply = on_reply or (lambda raw: raw)
-        self.listener = socket.create_server(("127.0.0.1", 0), backlog=64)
-        self.port = self.listener.getsockname()[1]
-        threading.Thread(target=self._accept, daemon=True).start()
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *exc):
-        self.listener.close()
-
-    def _accept(self):
-        while True:
-            try:
-                client, _ = self.listener.accept()
-            except OSError:
-                return
-            threading.Thread(target=self._serve, args=(client,), daemon=True).start()
+        super().__init__(self._serve)
 
     def _serve(self, client):
-        try:
-            with client, Conn(self.target) as upstream:
-                buf = bytearray()
-                while True:
-                    data = client.recv(1 << 16)
-                    if not data:
-                        return
-                    buf += data
-                    if self._answer_all(client, upstream, buf):
-                        return
-        except (OSError, Closed):
-            pass
+        with contextlib.suppress(Closed), Conn(self.target) as upstream:
+            buf = bytearray()
+            while data := client.recv(1 << 16):
+                buf += data
+                if self._answer_all(client, upstream, buf):
+                    return
 
     def _answer_all(self, client, upstream, buf):
         """Answers all whole commands in buf; True when one of them was QUIT, which ends the connection."""
