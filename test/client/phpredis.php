@@ -26,10 +26,14 @@ foreach (['sScan', 'hScan', 'zScan'] as $scan) {
     }
     foreach ($names as $name) {
         try {
-            $got = $redis->get($name);
-            check($got === "value of $name", "GET $name after $scan(): " . json_encode($got));
+            $got = $redis->get($name); // false: it could not be sent
         } catch (RedisException $e) {
-            check(++$failed <= 2, "$scan() breaks more than two commands: {$e->getMessage()}");
+            $got = false;
+        }
+        if ($got === false) {
+            check(++$failed <= 2, "$scan() breaks more than two commands");
+        } else {
+            check($got === "value of $name", "GET $name after $scan(): " . json_encode($got));
         }
     }
 }
