@@ -35,6 +35,7 @@ Act = tuple[float, typing.Callable[[], None]]  # so many seconds after the load'
 TORC, SPARE, REDIS, NODES = "Torc", "Torc, a processor to spare", "Redis", "Torc, three nodes"
 SERVERS = {"torc": TORC, "spare": SPARE, "redis": REDIS, "nodes": NODES}  # as --tails names them
 CLIENTS = 50
+FEWER_KEYS = 10  # three nodes get a tenth
 LOOK_S = 0.1
 CALM_S = 4  # so long a snapshot waits for the end of a compaction
 OTHER_S = 5  # so long another program computes
@@ -256,7 +257,7 @@ def follow(title: str, server: Load, plan: Plan, rate: int, acts: typing.Callabl
         raise failed[0]
     seconds = [{name: Second(*(each["operations"][operation][key] for key in ("requests", "p50_us", "p99_us", "p99.9_us", "max_us")))
                 for name, operation in (("GET", "read"), ("SET", "update"))} for each in report["each_second"]]
-    return Course(title, rate, seconds, marks, watch.threads)
+    return Course(title, rate, seconds, marks, watch.threads, [watch.began + i for i in range(len(seconds))])
 
 
 def compute() -> None:
@@ -308,22 +309,26 @@ def joined(server: Three) -> bool:
     return "cluster_size:4" in server.ask("CLUSTER", "INFO") and moves["under_way"] == 0 and moves["to_come"] == 0
 
 
-def three_nodes(server: Three, plan: Plan, rate: int) -> Course:
-    def join() -> None:
-        server.grow()
-        server.until("the moves' end", lambda: joined(server))
+def join(server: Three) -> None:
+    server.grow()
+    server.until("the moves' end", lambda: joined(server))
 
-    return follow(NODES, server, plan, rate, lambda watch: [(plan.at(0.3), lambda: watch.during("node joins", join))])
+
+def three_nodes(server: Three, plan: Plan, rate: int) -> Course:
+    return follow(NODES, server, plan, rate, lambda watch: [(plan.at(0.3), lambda: watch.during("node joins", lambda: join(server)))])
+
+
+def most(server: Load, keys: int) -> float:
+    """Requests a second when each client waits for its answer."""
+    server.bench(keys, 1)  # makes the keys
+    return float(server.bench(keys, 3)["all"]["per_second"])
 
 
 def half(servers: typing.Sequence[Load], keys: int, say: Say) -> int:
-    """Half of what the slowest does when each client waits for its answer."""
-    most = []
-    for server in servers:
-        server.bench(keys, 1)  # makes the keys
-        most.append(server.bench(keys, 3)["all"]["per_second"])
-    rate = max(100, int(min(most) / 2 / 100) * 100)
-    say(f"  {' and '.join(f'{rps:,.0f}' for rps in most)} requests/s at most: {rate:,} are made")
+    """Half of what the slowest does."""
+    each = [most(server, keys) for server in servers]
+    rate = max(100, int(min(each) / 2 / 100) * 100)
+    say(f"  {' and '.join(f'{rps:,.0f}' for rps in each)} requests/s at most: {rate:,} are made")
     return rate
 
 
@@ -392,9 +397,13 @@ def rate_of(course: Course) -> int:
     return round(statistics.median(sum(figures.requests for figures in second.values()) for second in course.seconds) / 100) * 100
 
 
-def measure(args: argparse.Namespace, plan: Plan, say: Say, rate: int) -> list[Course]:
+def plan_of(args: argparse.Namespace) -> Plan:
+    return Plan(100_000, 20) if args.quick else Plan(2_000_000, 45)
+
+
+def measure(args: argparse.Namespace, wanted: list[str], plan: Plan, say: Say, rate: int) -> list[Course]:
     """rate: for one server alone, that of the others, as it is to have the same; 0: to be found out."""
-    wanted, courses, servers = args.tails.split(","), list[Course](), list[cluster.Cluster]()
+    courses, servers = list[Course](), list[cluster.Cluster]()
 
     def opened(server: typing.Any) -> typing.Any:
         servers.append(server)
@@ -422,7 +431,7 @@ def measure(args: argparse.Namespace, plan: Plan, say: Say, rate: int) -> list[C
                 courses.append(torc_alone(spare, plan, half([spare], plan.keys, say)))
             close()
         if "nodes" in wanted:
-            three, small = opened(Three(args)), dataclasses.replace(short, keys=plan.keys // 10)
+            three, small = opened(Three(args)), dataclasses.replace(short, keys=plan.keys // FEWER_KEYS)
             courses.append(three_nodes(three, small, half([three], small.keys, say)))
         return courses
     finally:
@@ -430,10 +439,10 @@ def measure(args: argparse.Namespace, plan: Plan, say: Say, rate: int) -> list[C
 
 
 def part(args: argparse.Namespace, say: Say, table: Table) -> str:
-    plan, folder = Plan(100_000, 20) if args.quick else Plan(2_000_000, 45), os.path.dirname(os.path.abspath(args.output))
+    plan, folder = plan_of(args), os.path.dirname(os.path.abspath(args.output))
     earlier = kept(folder)
     rate = next((earlier[title].rate for title in (REDIS, TORC) if title in earlier), 0)
-    measured = measure(args, plan, say, rate)
+    measured = measure(args, args.tails.split(","), plan, say, rate)
     all_of = {**earlier, **{course.title: course for course in measured}}
     courses = [all_of[title] for title in SERVERS.values() if title in all_of]
     rows = [row for course in courses for row in summary(course)]

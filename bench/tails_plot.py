@@ -49,6 +49,7 @@ class Course:
     seconds: list[dict[str, Second]]  # by command
     marks: list[Mark]
     threads: list[Threads]  # of each second; may be shorter
+    begins: list[float] = dataclasses.field(default_factory=list)  # of each second, by time.monotonic(); not kept in files
 
     def work(self, second: int) -> str:
         """All that was under way; but flushes, which are short and come with everything else, count only where they were alone."""
@@ -68,7 +69,7 @@ class Course:
         count = len(self.seconds)
         moved = [dataclasses.replace(mark, begin_s=mark.begin_s + count, end_s=mark.end_s + count) for mark in later.marks]
         return dataclasses.replace(self, seconds=self.seconds + later.seconds, marks=self.marks + moved,
-                                   threads=self.threads[:count] + later.threads)
+                                   threads=self.threads[:count] + later.threads, begins=self.begins + later.begins)
 
     def waited_ms(self, work: str) -> float:
         """Median of how long shards waited for a processor in a second with that work. 0: unknown."""
