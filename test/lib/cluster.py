@@ -75,10 +75,16 @@ class Node(Server):
         self.kill()
 
 
+def stolen_s():
+    """For how long the host of this virtual machine has kept each processor from it."""
+    with open("/proc/stat") as file:
+        return [int(line.split()[8]) / os.sysconf("SC_CLK_TCK") for line in file if line.startswith("cpu")][1:]
+
+
 class Waits(threading.Thread):
     """The longest that a node's heartbeats waited for a processor at a stretch, at least. The kernel counts a wait when it is over: so
     what a thread has waited more than the time since the last look is the part of one wait before that look, up to LOOK_S less than
-    all of it."""
+    all of it. A processor that the host takes away stops its thread as well, and the kernel counts that as steal time instead."""
 
     def __init__(self, nodes):
         super().__init__(daemon=True)
@@ -88,7 +94,10 @@ class Waits(threading.Thread):
 
     def run(self):
         last = {}  # of each thread: when it was looked at, and how long it had waited
+        stolen = stolen_s()
         while not self.over.wait(LOOK_S):
+            stolen, earlier = stolen_s(), stolen
+            self.longest_s = max(self.longest_s, *(now - then - LOOK_S for now, then in zip(stolen, earlier)))
             looks = {}
             for node in list(self.nodes):
                 if node.process is None or node.process.returncode is not None:
