@@ -9,6 +9,7 @@ import datetime
 import os
 import shutil
 import signal
+import statistics
 import subprocess
 import tempfile
 import typing
@@ -20,7 +21,7 @@ SAMPLES_PER_S = 499
 # By the names of threads. `torc` is the load generator, and makes the backup.
 COLUMNS = {"shards": ("torc-shard",), "`torc`: the load, and a backup": ("torc",), "compactions": ("rocksdb:low",),
            "flushes, and reads for a backup or a move": ("torc-flush", "torc-read"), "snapshot": ("torc-snapshot",),
-           "the log's threads": ("torc-log", "torc-sync")}
+           "the log's syncs and files": ("torc-sync", "torc-keeper")}
 Sample = tuple[float, str]  # when, by time.monotonic(), and of which thread
 
 
@@ -54,12 +55,16 @@ def rows(course: Course, samples: list[Sample]) -> typing.Iterator[list[str]]:
         yield [course.title, work, str(len(begins)), *(f"{100 * count / SAMPLES_PER_S / len(begins):.0f}" for count in sums)]
 
 
-def three_and_four(args: argparse.Namespace, keys: int) -> tuple[float, float]:
-    """Requests a second that the nodes answer at most, before a fourth one joins and when its moves are over."""
+def three_and_four(args: argparse.Namespace, keys: int) -> tuple[list[float], list[float]]:
+    """Requests a second that the nodes answer at most in each round, before a fourth one joins and when its moves are over."""
     with contextlib.closing(tails.Three(args)) as nodes:
-        three = tails.most(nodes, keys)
+        three = [tails.most(nodes, keys) for _ in range(args.rounds)]
         tails.join(nodes)
-        return three, tails.most(nodes, keys)
+        return three, [tails.most(nodes, keys) for _ in range(args.rounds)]
+
+
+def spread(rates: list[float]) -> str:
+    return f"{statistics.median(rates):,.0f} ({min(rates):,.0f} to {max(rates):,.0f})"
 
 
 def part(args: argparse.Namespace, say: tails.Say, table: tails.Table) -> str:
@@ -72,5 +77,6 @@ def part(args: argparse.Namespace, say: tails.Say, table: tails.Table) -> str:
     three, four = three_and_four(args, plan.keys // tails.FEWER_KEYS)
     rates = "; ".join(f"{course.title}: {course.rate:,}" for course in courses)
     return (f"### Where the processors go meanwhile\n\nMeasured on {datetime.date.today()}, one run. Requests a second: {rates}. "
-            f"Three nodes answer at most {three:,.0f}, and four {four:,.0f} when the moves are over.\n\n" +
+            f"In another cluster, without `perf`, three nodes answer at most {spread(three)}, and four {spread(four)} when the moves "
+            f"are over: medians of {args.rounds} rounds.\n\n" +
             table(["server", "meanwhile", "seconds", *COLUMNS, "all processes"], found))
