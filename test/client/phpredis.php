@@ -37,3 +37,6 @@ foreach (['sScan', 'hScan', 'zScan'] as $scan) {
         }
     }
 }
+foreach ($names as $name) { // false also stands for a missing key
+    check($redis->get($name) === "value of $name", "GET $name at the end");
+}

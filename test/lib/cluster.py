@@ -88,16 +88,25 @@ class Waits(threading.Thread):
 
     def __init__(self, nodes):
         super().__init__(daemon=True)
-        self.nodes, self.longest_s = nodes, 0.0
+        self.nodes, self.queued_s, self.stolen_s = nodes, 0.0, 0.0
         self.over = threading.Event()
         self.start()
+        threading.Thread(target=self._steals, daemon=True).start()
 
-    def run(self):
-        last = {}  # of each thread: when it was looked at, and how long it had waited
+    def _steals(self):
+        """On a thread of its own: over the long time that run() may take for a look, short steals would add up."""
         stolen = stolen_s()
         while not self.over.wait(LOOK_S):
             stolen, earlier = stolen_s(), stolen
-            self.longest_s = max(self.longest_s, *(now - then - LOOK_S for now, then in zip(stolen, earlier)))
+            self.stolen_s = max(self.stolen_s, *(now - then - LOOK_S for now, then in zip(stolen, earlier)))
+
+    @property
+    def longest_s(self):
+        return max(self.queued_s, self.stolen_s)
+
+    def run(self):
+        last = {}  # of each thread: when it was looked at, and how long it had waited
+        while not self.over.wait(LOOK_S):
             looks = {}
             for node in list(self.nodes):
                 if node.process is None or node.process.returncode is not None:
@@ -113,7 +122,7 @@ class Waits(threading.Thread):
                         continue  # it has ended
                     looks[task] = begin, waited_s
                     before, had_s = last.get(task, looks[task])
-                    self.longest_s = max(self.longest_s, waited_s - had_s - (time.monotonic() - before))
+                    self.queued_s = max(self.queued_s, waited_s - had_s - (time.monotonic() - before))
             last = looks
 
 

@@ -4,6 +4,7 @@ Conn.raw_reply() returns one reply as its unparsed bytes; Conn.reply() returns i
 is a value (ErrorReply), not an exception: a test that wants an exception says Conn.must().
 """
 
+import contextlib
 import select
 import socket
 
@@ -142,8 +143,9 @@ class Conn:
                 # All that is there already, before parsing again from the reply's beginning.
                 enough = 2 * (len(self.buf) - self.at)
                 self._fill()
-                while len(self.buf) - self.at < enough and self.readable(0):
-                    self._fill()
+                with contextlib.suppress(Closed, ConnectionError):  # the reply may be whole; else the next _fill() raises
+                    while len(self.buf) - self.at < enough and self.readable(0):
+                        self._fill()
 
     def readable(self, timeout_s):
         """Whether bytes, or the end, have come."""
