@@ -12,7 +12,7 @@ import NodeRedisPubSub from 'node-redis-pubsub';
 import ShareDbPubSub from 'sharedb-redis-pubsub';
 import { Server } from 'socket.io';
 import { io } from 'socket.io-client';
-import { address, atEnd, ioredis, ports, redis, run, until } from './run.mjs';
+import { address, atEnd, ioredis, ports, readyIoredis, redis, run, until } from './run.mjs';
 import Redis from 'ioredis';
 
 const COUNT = 100;
@@ -69,7 +69,7 @@ run({
         await new Promise((resolve) => guest.once('connect', resolve));
         return guest;
       }));
-      const emitter = new Emitter(ioredis(0));
+      const emitter = new Emitter(await readyIoredis(0));
       const heard = guests.map(() => []);
       guests.forEach((guest, n) => guest.on('news', (text) => heard[n].push(text)));
       await until('guests of both servers hear an emitter', () => { emitter.emit('news', 'all'); return heard.every((each) => each.length); });
@@ -111,9 +111,9 @@ run({
     }),
   },
   '@graphql-yoga/redis-event-target': {
-    use: () => both((n) => {
+    use: () => both(async (n) => {
       const subscribeClient = ioredis(n);
-      const target = createRedisEventTarget({ publishClient: ioredis(n), subscribeClient });
+      const target = createRedisEventTarget({ publishClient: await readyIoredis(n), subscribeClient });
       return {
         on: async (then) => {
           target.addEventListener('yoga', ({ detail }) => then(detail));

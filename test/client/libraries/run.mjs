@@ -30,6 +30,13 @@ export function ioredis(n, options = {}) {
   return client;
 }
 
+// For publishers that don't wait for replies: until it is ready, ioredis sends a PUBLISH ahead of those that it queued while connecting.
+export async function readyIoredis(n) {
+  const client = ioredis(n);
+  await new Promise((resolve) => client.once('ready', resolve));
+  return client;
+}
+
 async function connect(client) {
   client.on('error', ignore);
   await client.connect();
