@@ -1,23 +1,5 @@
-# A short front for CMake. `make run` and `make test` install what they need (Debian 12).
-#
-#   make run     build, then start three nodes here, one cluster, until Ctrl-C (ARGS passes flags of torcd;
-#                CLUSTER_PORT=7500 chooses other ports)
-#   make cluster-down              ends three nodes that were left behind
-#   make run-one                   the same with a single torcd (ARGS="--port 7500")
-#   make test    build, then all tests (SUITES="unit clients" picks some)
-#   make check   format, include rules, headers alone, core symbols, generated files, linters for new files
-#   make asan | tsan               unit tests under sanitizers
-#   make fuzz SECONDS=300          each fuzz target for so long
-#   make crash ROUNDS=1000         kill -9 under load
-#   make soak                      all tests with LONG=1: more rounds, longer faults, rare things; then all with epoll; hours
-#   make cluster-faults            clusters of real processes under faults, half an hour
-#   make sim-bugs                  planted bugs that the simulator must find (ARGS="--recorded")
-#   make sim SEEDS=200             seeds in the simulator (WORKLOAD=toy; ARGS="--shrink")
-#   make simulate                  what CI runs of the simulator
-#   make bench                     beside redis-server and etcd, figures for docs/BENCHMARKS.md
-#   make install PREFIX=/usr DESTDIR=...
-#   make package                   a .deb and a tarball, in build/release/package
-#   make format | clean
+# A short front for CMake. Targets install the packages that they need (Debian 12).
+# `make help` prints the lines that begin with ##.
 PRESET  ?= release
 BUILD   ?= build/$(PRESET)
 PREFIX  ?= /usr/local
@@ -25,8 +7,9 @@ SECONDS ?= 60
 ROUNDS  ?= 1000
 SEEDS   ?= 200
 
+## Build and run
 .PHONY: build
-build: configure
+build: configure ## torcd and torc, in build/release
 	cmake --build $(BUILD) --target programs
 
 .PHONY: configure
@@ -35,107 +18,134 @@ configure:
 	cmake --preset $(PRESET) -B $(BUILD) -DCMAKE_INSTALL_PREFIX=$(PREFIX) --log-level=WARNING
 
 .PHONY: run
-run: build
+run: build ## three nodes as one cluster, until Ctrl-C (ARGS passes flags of torcd; CLUSTER_PORT=7500 chooses other ports)
 	@echo
 	@TORC_BUILD=$(BUILD) exec tools/cluster run $(ARGS)
 
 .PHONY: cluster-down
-cluster-down:
+cluster-down: ## ends three nodes that were left behind
 	@tools/cluster down
 
 .PHONY: run-one
-run-one: build
+run-one: build ## a single torcd, until Ctrl-C (ARGS="--port 7500")
 	@echo
 	@TORC_BUILD=$(BUILD) exec tools/cluster one $(ARGS)
+
+## Test
+# The tiers of a target. Suites that SUITES names run whole in `make test`, whatever their tiers.
+tiers_of_suites = $(sort $(shell sed -sn '2s/^. tiers://p' $(wildcard $(SUITES:%=test/suites/%)) </dev/null))
+test: TIERS = $(if $(SUITES),$(tiers_of_suites),quick)
+test-faults: TIERS = faults
+test-ecosystem: TIERS = ecosystem
+test-all soak: TIERS = $(if $(SUITES),$(tiers_of_suites),quick faults ecosystem)
+
+# Without the packages of the other two tiers, their tests are skipped and say why.
+define prepare_tiers
+	@echo "make $@: installs what is missing of: $$(tools/deps --names test $(TIERS) | sort -u | xargs)"
+	@tools/deps test
+	@tools/deps test $(TIERS) || echo "make $@: tests that need what is missing will be skipped"
+	$(if $(filter ecosystem,$(TIERS)),-test/fetch)
+	@$(MAKE) --no-print-directory all
+endef
 
 .PHONY: all
 all: configure
 	tools/deps test
-	-test/fetch
 	cmake --build $(BUILD)
 
-.PHONY: test
-test: all
-	TORC_BUILD=$(BUILD) test/run $(SUITES)
+.PHONY: test test-faults test-ecosystem test-all
+test: ## unit tests, the simulator, real servers and clusters; minutes, no root (SUITES="unit cli" picks some)
+test-faults: ## real processes under faults, and what is timed; much of it needs root
+test-ecosystem: ## other projects' libraries and tools, the browser, packages, pods; installs 1.5 GB
+test-all: ## the three tiers
+test test-faults test-ecosystem test-all:
+	$(prepare_tiers)
+	TORC_BUILD=$(BUILD) test/run $(TIERS:%=--tier %) $(SUITES)
 
 .PHONY: check
-check: configure
+check: configure ## format, include rules, headers, core symbols, generated files, linters
 	tools/deps check
 	cmake --build $(BUILD) --target libraries
 	TORC_BUILD=$(BUILD) tools/check
 
 .PHONY: asan tsan
-asan tsan:
+asan tsan: ## unit tests under sanitizers
 	tools/deps test
 	cmake --preset $@ --log-level=WARNING
 	cmake --build --preset $@
 	TORC_BUILD=build/$@ test/run unit
 
 .PHONY: fuzz
-fuzz:
+fuzz: ## each fuzz target for SECONDS=60
 	tools/deps fuzz
 	cmake --preset fuzz --log-level=WARNING
 	cmake --build --preset fuzz --target fuzzers
 	TORC_BUILD=build/fuzz tools/fuzz $(SECONDS)
 
 .PHONY: crash
-crash: all
+crash: all ## kill -9 under load, ROUNDS=1000 times
 	TORC_BUILD=$(BUILD) test/crash $(ROUNDS)
 
 .PHONY: sim
-sim: configure
+sim: configure ## SEEDS=200 seeds in the simulator (WORKLOAD=toy picks one)
 	cmake --build $(BUILD) --target torc-sim
 	$(BUILD)/torc-sim $(if $(WORKLOAD),--workload $(WORKLOAD)) --seeds $(SEEDS) --shrink $(ARGS)
 
 .PHONY: sim-bugs
-sim-bugs:
+sim-bugs: ## planted bugs that the simulator must find (ARGS="--recorded")
 	tools/deps build
 	cmake --preset planted --log-level=WARNING
 	cmake --build --preset planted --target torc-sim
 	tools/sim-bugs $(ARGS)
 
-# What CI runs of the simulator.
 .PHONY: simulate
-simulate: configure
+simulate: configure ## what CI runs of the simulator
 	cmake --build $(BUILD) --target torc-sim
 	cmake --preset planted --log-level=WARNING
 	cmake --build --preset planted --target torc-sim
 	TORC_BUILD=$(BUILD) test/simulate
 
 .PHONY: soak
-soak: all
+soak: ## all tiers with LONG=1: more rounds, longer faults; then all with epoll; hours
+	$(prepare_tiers)
 	TORC_BUILD=$(BUILD) LONG=1 SUITE_SECONDS_MAX=7200 test/run $(SUITES); long=$$?; \
 	TORC_BUILD=$(BUILD) TORC_IO_BACKEND=epoll test/run $(SUITES) && exit $$long
 
-# Real processes, faults and load, for half an hour.
 .PHONY: cluster-faults
-cluster-faults: build
-	tools/deps test
+cluster-faults: all ## clusters of real processes under faults, for half an hour
+	tools/deps faults
 	TORC_BUILD=$(BUILD) LONG=1 test/suites/cluster_faults
 	TORC_BUILD=$(BUILD) LONG=1 test/suites/cluster_hostile
 
+## Measure and ship
 .PHONY: bench
-bench: build
+bench: build ## beside redis-server and etcd: the figures of docs/BENCHMARKS.md
 	tools/deps bench
 	cmake --build $(BUILD) --target bench_table bench_clients bench_responder bench_pubsub bench_rocks bench_rights
 	TORC_BUILD=$(BUILD) bench/run
 
 .PHONY: install
-install: build
+install: build ## PREFIX=/usr/local DESTDIR=
 	cmake --install $(BUILD)
 
 .PHONY: package
 # Programs and package have one name, and the same commit gives the same files.
 package: export SOURCE_DATE_EPOCH := $(or $(SOURCE_DATE_EPOCH),$(shell git log -1 --format=%ct 2>/dev/null || date +%s))
-package: build
+package: build ## a .deb and a tarball, in build/release/package
 	tools/deps package
 	cmake --build $(BUILD) --target portable
 	TORC_BUILD=$(BUILD) tools/package
 
+## Housekeeping
 .PHONY: format
-format:
+format: ## applies .clang-format
 	tools/check-format --fix
 
 .PHONY: clean
-clean:
+clean: ## removes build/
 	rm -rf build
+
+.PHONY: help
+help: ## this list
+	@awk '/^## / { print "\n" substr($$0, 4) } \
+	  /^[a-z][a-z -]*:.* ## / { text = $$0; sub(/.* ## /, "", text); sub(/:.*/, ""); sub(/ /, ", "); printf "  make %-16s %s\n", $$0, text }' Makefile

@@ -7,6 +7,9 @@
         i = cluster.add()                # one more, which joins
         cluster.wait_formed()
 
+A cluster has a long election timeout, so that a stall of the machine causes no election and no error at a client. A test of failover
+asks for the default one: Cluster(3, failover=True).
+
 Data directories and logs are removed at the end; when a test fails they stay, and their place is printed.
 """
 
@@ -19,14 +22,14 @@ import sys
 import threading
 import time
 
-from report import Failure, Skip, check
+from report import WAIT_S, Failure, Skip, check, excuse
 from resp import Closed, Conn, ErrorReply
 from server import Server, explain, free_port, remove_dir, temp_dir
 
-# Conditions are met within a second or two; how long a busy machine may take for it is no matter of correctness.
-FORM_S = 180
+FORM_S = WAIT_S
+STEADY = ["--election-timeout", "5s"]  # flags of nodes that are to see no election but those that a test orders
 STARVED = 4  # see starved()
-# A leader is replaced when it is not heard for 0.3 s, and heartbeats are 0.05 s apart: one wait so long, and the other nodes' own
+# By default a leader is replaced when it is not heard for 0.3 s, and heartbeats are 0.05 s apart: one wait so long, and the other nodes' own
 # ones, may cost a leadership, however much time the nodes have otherwise.
 STRETCH_S = 0.2
 LOOK_S = 0.1
@@ -128,18 +131,20 @@ class Waits(threading.Thread):
 
 class Cluster:
     """`expect`: all found it together; else the first stands alone and the others join it. `alone`: only the first
-    is started. `extra`: flags of every node; `fsync` as in Server; `program`: another build of torcd."""
+    is started. `extra`: flags of every node; `fsync` as in Server; `program`: another build of torcd. `failover`: the election
+    timeout is the default one, so that a lost leader is replaced at once, and on a busy machine any leader may be."""
 
     def __init__(self, nodes=3, expect=True, alone=False, extra=(), fsync="everysec", net=None, env=None, form=True,
-                 program=None):
+                 program=None, failover=False):
         self.net = net
         self.fsync = fsync
-        self.extra = list(extra)
+        self.failover = failover
+        self.extra = ([] if failover else STEADY) + list(extra)
         self.env = env
         self.program = program
         self.dir = temp_dir("torc-cluster")
         self.nodes = []
-        self.waits = Waits(self.nodes)
+        self.waits = Waits(self.nodes) if failover else None
         for _ in range(nodes):
             self._make()
         if alone:
@@ -172,7 +177,8 @@ class Cluster:
         self.close(keep=kind is not None)
 
     def close(self, keep=False):
-        self.waits.over.set()
+        if self.waits:
+            self.waits.over.set()
         for node in self.nodes:
             node.kill()
         if keep:
@@ -284,8 +290,7 @@ class Cluster:
         return dict(line.split(":", 1) for line in text.split("\r\n") if ":" in line)
 
     def figures(self, i, section="cluster"):
-        text = self.call(i, "INFO", section).decode()
-        return dict(line.split(":", 1) for line in text.split("\r\n") if ":" in line)
+        return self.nodes[i].figures(section)
 
     def until(self, what, ready, seconds=FORM_S):
         deadline = time.monotonic() + seconds
@@ -303,29 +308,35 @@ class Cluster:
 
     def watch_anew(self):
         """Single waits of before, as while all nodes started at once, excuse nothing from now on."""
-        self.waits.over.set()
-        self.waits = Waits(self.nodes)
+        if self.waits:
+            self.waits.over.set()
+            self.waits = Waits(self.nodes)
 
-    def starved(self):
+    def _starved(self):
         """How many times longer the nodes waited for a processor than they had one. On a machine that is theirs it is
-        about 1. Where it is much more they miss each other's heartbeats, elect leaders anew, and clients are told so:
-        who judges times or errors has to look at this. One wait of STRETCH_S does that, too, and counts as STARVED: since
-        watch_anew()."""
+        about 1. Where it is much more they miss each other's heartbeats, elect leaders, and clients are told so.
+        One wait of STRETCH_S does that, too, and counts as STARVED: since watch_anew()."""
         ran, waited = (sum(times) for times in zip(*(node.times() for node in self.nodes)))
         return max(waited / max(ran, 0.001), STARVED * self.waits.longest_s / (STRETCH_S - LOOK_S))
 
+    def check_undisturbed(self, condition, text, *args):
+        """check() of what holds unless an election comes between. With `failover`, starved nodes excuse it."""
+        if condition or not self.failover:
+            return check(condition, text, *args)
+        starved = self._starved()
+        text = "%s; nodes were starved by %.1f, and waited for a processor for %.2f s at a stretch" % (
+            text % args if args else text, starved, self.waits.longest_s)
+        check(starved > STARVED, text)
+        excuse(text)
+
     def check_served(self, record):
         """Clients saw no error: nothing that happened was to cost them one."""
-        starved = self.starved()
-        print("    %d operations, %d of unknown outcome, refused: %s; nodes were starved by %.1f, and waited for a processor for "
-              "%.2f s at a stretch" % (record.answered(), record.uncertain(), record.refused or "none", starved, self.waits.longest_s))
-        check(starved > STARVED or (not record.refused and record.uncertain() == 0), "clients saw errors: %s, %d are uncertain",
-              record.refused, record.uncertain())
+        self.check_undisturbed(not record.refused and record.uncertain() == 0, "clients saw errors: %s; %d of %d operations are uncertain",
+                               record.refused, record.uncertain(), record.answered())
 
     def check_no_errors(self, errors, when):
         """As check_served(), for clients that keep their errors alone."""
-        starved = self.starved()
-        check(starved > STARVED or not errors, "clients saw errors %s: %s; nodes were starved by %.1f", when, errors[:3], starved)
+        self.check_undisturbed(not errors, "clients saw errors %s: %s", when, errors[:3])
 
     def describe(self):
         parts = []
@@ -382,6 +393,12 @@ class Shared:
     def __init__(self, *args, **options):
         self.args, self.options = args, options
         self.cluster = None
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *exc):
+        self.close()
 
     def run(self, test):
         if self.cluster is None:

@@ -1,9 +1,19 @@
-"""Counting what passed and failed. Every suite ends with the line `N passed, N failed`."""
+"""Checks, waits for conditions, and the count of verdicts. Every suite ends with the line `N passed, N failed, N skipped`.
+
+A test has passed only if all its checks held. If the machine can't run it (Skip), or one of its checks was excused (excuse()), it
+is skipped."""
 
 import os
 import sys
 import time
 import traceback
+
+import tiers
+
+WAIT_S = 180  # ends what hangs; how long a busy machine takes is no matter of correctness
+
+_tier = None  # of the test that runs
+_excuses = []
 
 
 class Failure(Exception):
@@ -24,11 +34,37 @@ def check_equal(got, want, what):
         raise Failure("%s: got %s, want %s" % (what, short(got), short(want)))
 
 
-def wait_for(what, ready, seconds=180, pause_s=0.01):
-    """Where a cluster is waited for, Cluster.until() also says how its nodes are."""
+def excuse(reason):
+    """A check did not hold, and the machine was too busy for that to mean anything. The test goes on, and counts as skipped."""
+    check(_tier != tiers.QUICK, "%s; nothing is excused in the quick tier", reason)
+    _excuses.append(reason)
+
+
+def needs_clock():
+    """Called by what judges a time."""
+    check(_tier != tiers.QUICK, "a test that judges a time belongs in the faults tier")
+
+
+def wait_for(what, ready, seconds=WAIT_S, pause_s=0.01):
+    """Returns what ready() returns, once that is true. Where a cluster is waited for, Cluster.until() also says how its nodes are."""
     deadline = time.monotonic() + seconds
-    while not ready():
+    while not (result := ready()):
         check(time.monotonic() < deadline, "%s: not within %d s", what, seconds)
+        time.sleep(pause_s)
+    return result
+
+
+def eventually(checks, *args, seconds=WAIT_S, pause_s=0.05):
+    """For what a server publishes later, such as metrics and gossip: calls checks(*args) until it raises no Failure, and returns its
+    result. The function must only read. After the deadline its last Failure is raised."""
+    deadline = time.monotonic() + seconds
+    while True:
+        try:
+            return checks(*args)
+        except Failure as failure:
+            if time.monotonic() > deadline:
+                failure.add_note("still so after %d s" % seconds)
+                raise
         time.sleep(pause_s)
 
 
@@ -41,18 +77,31 @@ class Suite:
     def __init__(self, name, only=None):
         self.name = name
         self.only = only or os.environ.get("ONLY")
+        self.tiers = tiers.of_suite(sys.argv[0])
         self.passed = 0
         self.failed = 0
         self.skipped = 0
         self.started = time.monotonic()
 
-    def test(self, name, function, *args):
-        """Runs one test; never raises for its failure."""
-        if self.only and self.only not in name:
+    def runs(self, tier):
+        """Whether the tests of this tier are run: for what they alone need to have set up."""
+        if tier not in self.tiers:
+            sys.exit("%s has tests of the tier %s, which its second line does not name" % (self.name, tier))
+        return os.environ.get(tiers.VARIABLE, tier) == tier
+
+    def test(self, name, function, *args, tier=None):
+        """Runs one test; never raises for its failure. `tier`: if it is not the suite's first."""
+        global _tier
+        tier = tier or self.tiers[0]
+        if not self.runs(tier) or (self.only and self.only not in name):
             return
+        _tier = tier
+        _excuses.clear()
         begin = time.monotonic()
         try:
             function(*args)
+            if _excuses:
+                raise Skip("\n".join("excused: " + reason for reason in _excuses))
         except Skip as skip:
             self.skipped += 1
             self._line("skip", name, begin, str(skip))
@@ -69,8 +118,8 @@ class Suite:
             self.passed += 1
             self._line("ok", name, begin, "")
 
-    def expect_failure(self, name, function, *args):
-        """For --selftest: the check given must fail, else the checker is blind."""
+    def expect_failure(self, name, function, *args, tier=None):
+        """For a planted failure: the check given must fail, else the checker is blind."""
 
         def inverted():
             try:
@@ -78,9 +127,9 @@ class Suite:
             except Failure as failure:
                 print("     caught: %s" % str(failure).splitlines()[0][:160])
                 return
-            raise Failure("a planted failure was not noticed")
+            check(_excuses, "a planted failure was not noticed")
 
-        self.test(name, inverted)
+        self.test(name, inverted, tier=tier)
 
     def _line(self, verdict, name, begin, text):
         print("%-4s %s (%.1f s)" % (verdict, name, time.monotonic() - begin))
@@ -89,12 +138,10 @@ class Suite:
         sys.stdout.flush()
 
     def finish(self):
-        if self.skipped:
-            print("%d skipped, see above" % self.skipped)
         if self.passed + self.failed + self.skipped == 0:
             print("no test was run")
             self.failed = 1
         print("%s: %.1f s" % (self.name, time.monotonic() - self.started))
-        print("%d passed, %d failed" % (self.passed, self.failed))
+        print("%d passed, %d failed, %d skipped" % (self.passed, self.failed, self.skipped))
         sys.stdout.flush()
         sys.exit(1 if self.failed else 0)

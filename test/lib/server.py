@@ -5,10 +5,10 @@ exits. A server is ready when PING answers anything but -LOADING.
 """
 
 import atexit
-import contextlib
 import itertools
 import os
 import random
+import re
 import shutil
 import signal
 import socket
@@ -18,7 +18,7 @@ import tempfile
 import time
 
 import names
-from report import Failure, check
+from report import Failure, check, eventually, excuse, needs_clock
 from resp import Closed, Conn, ErrorReply
 
 READY_TIMEOUT_S = 60
@@ -27,6 +27,7 @@ LOG_LINES = 5  # of each server, with a test that failed
 # Outside of Linux's range of ephemeral ports, so that no client's own port is in the way.
 PORTS = range(10000, 32000)
 PORTS_OF_A_PROCESS = 500
+PORTS_OF_A_CLUSTER = 23  # tools/cluster takes three ports for each node, ten apart
 
 _servers = []
 _directories = []
@@ -64,16 +65,11 @@ def free_port():
 
 
 def free_base():
-    """The first of the nine ports that the three nodes of tools/cluster take, all free."""
+    """The first of the ports that the three nodes of tools/cluster take. All are free, and of this process' own range."""
     while True:
-        base = free_port()
-        with contextlib.ExitStack() as all_of_them:
-            try:
-                for port in (base + 10 * i + k for i in range(3) for k in range(3)):
-                    all_of_them.enter_context(socket.socket()).bind(("127.0.0.1", port))
-                return base
-            except OSError:
-                continue
+        ports = [free_port() for _ in range(PORTS_OF_A_CLUSTER)]
+        if ports == list(range(ports[0], ports[0] + PORTS_OF_A_CLUSTER)):
+            return ports[0]
 
 
 @atexit.register
@@ -105,6 +101,8 @@ def torcd_command(port, data_dir, fsync, extra, program=None):
         command.append("--no-persistence")
     else:
         command += ["--fsync", fsync]
+    if "--peer-port" not in extra:
+        command += ["--peer-port", str(free_port())]  # servers would race for the default, and all but one log a warning
     return command + list(extra)
 
 
@@ -245,6 +243,33 @@ class Server:
     def log_tail(self, lines=15):
         return "\n".join(self.log_text().splitlines()[-lines:])
 
+    def wait_log(self, text, count=1):
+        """Waits until so many lines have the text, or match it if it is a compiled pattern, and returns all that do. A thread of its
+        own writes the log, so a line may come after the reply to the command that caused it."""
+        pattern = text if isinstance(text, re.Pattern) else re.compile(re.escape(text))
+
+        def lines():
+            found = [line for line in self.log_text().splitlines() if pattern.search(line)]
+            check(len(found) >= count, "%d of %d lines with %r; the log ends:\n%s", len(found), count, text, self.log_tail())
+            return found
+
+        return eventually(lines, pause_s=0.02)
+
+    def figures(self, section="everything"):
+        """The fields of INFO, as texts."""
+        with self.connect() as conn:
+            text = conn.must("INFO", section).decode()
+        return dict(line.split(":", 1) for line in text.split("\r\n") if ":" in line)
+
+    def wait_counter(self, name, least, section="everything"):
+        """Waits until this field of INFO is at least so large, and returns it. Each shard publishes its counters in its own time."""
+        def value():
+            found = int(self.figures(section)[name])
+            check(found >= least, "%s is %d, not %d or more", name, found, least)
+            return found
+
+        return eventually(value)
+
     def kill(self):
         """SIGKILL, to the server and to its wrapper."""
         if self.process is None:
@@ -289,19 +314,25 @@ class Server:
 
 
 class Patience:
-    """Limits on times are meant for a machine that has time. To such a limit this adds how long the server and this
-    process have waited for a processor since; what a server spends on one client while another waits stays."""
+    """Judges times from now on. Limits are meant for a machine that has time. A limit that is missed by less than the servers and
+    this process have waited for a processor meanwhile is excused; what a server spends on one client while another waits is not."""
 
-    def __init__(self, server):
-        self.server = server
+    def __init__(self, *servers):
+        needs_clock()
+        self.servers = servers
         self.before = self._waited_s()
 
     def _waited_s(self):
         with open("/proc/self/schedstat") as file:
-            return self.server.times()[1] + int(file.read().split()[1]) / 1e9
+            return sum(server.times()[1] for server in self.servers) + int(file.read().split()[1]) / 1e9
 
-    def s(self, limit_s):
-        return limit_s + self._waited_s() - self.before
+    def check(self, took_s, limit_s, what):
+        if took_s < limit_s:
+            return
+        waited_s = self._waited_s() - self.before
+        text = "%s: %.2f s, and the limit is %.2f s; the processes waited %.2f s for a processor" % (what, took_s, limit_s, waited_s)
+        check(took_s < limit_s + waited_s, text)
+        excuse(text)
 
 
 def run_to_end(server, timeout_s=READY_TIMEOUT_S):
