@@ -31,7 +31,7 @@ class Browser:
     def __init__(self):
         program = shutil.which("chromium")
         if program is None:
-            raise Skip("chromium is missing: tools/deps test")
+            raise Skip("chromium is missing: tools/deps ecosystem")
         self.home = temp_dir("torc-browser")
         theirs_in, self.out = os.pipe()
         self.input, theirs_out = os.pipe()

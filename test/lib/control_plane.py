@@ -8,8 +8,9 @@ import os
 import subprocess
 
 from certs import Certs
-from daemon import Daemon, need
+from daemon import Daemon
 from program import Result
+from programs import need
 from report import wait_for
 from server import free_port, temp_dir
 

@@ -1,19 +1,12 @@
 """Servers of other projects that a test finds on PATH. Each listens on 127.0.0.1 only, and is ended by its pid."""
 
 import os
-import shutil
 import subprocess
 
-from report import Skip, check, wait_for
+from report import check, wait_for
 from server import temp_dir
 
 LOG_BYTES = 1500
-
-
-def need(*programs):
-    missing = [program for program in programs if shutil.which(program) is None]
-    if missing:
-        raise Skip("not on PATH: %s" % ", ".join(missing))
 
 
 class Daemon:

@@ -3,9 +3,8 @@
 import os
 import shutil
 import subprocess
-import tempfile
 
-from programs import CACHE
+from programs import CACHE, cache_folder
 from report import Failure, Skip
 
 TIMEOUT_S = 600
@@ -32,8 +31,7 @@ def bare():
         return target
     if os.geteuid() != 0 or shutil.which("debootstrap") is None:
         raise Skip("needs root and debootstrap")
-    os.makedirs(CACHE, exist_ok=True)
-    work = tempfile.mkdtemp(prefix="debian-", dir=CACHE)
+    work = cache_folder("debian-")
     try:
         done = subprocess.run(["debootstrap", "--variant=minbase", "--include=systemd", "bookworm", work], capture_output=True,
                               text=True, check=False, timeout=TIMEOUT_S)

@@ -7,29 +7,28 @@ import os
 import re
 import shutil
 import subprocess
-import tempfile
-import time
 import urllib.error
 import urllib.request
 
-from report import check
+from programs import CACHE, cache_folder, need
+from report import WAIT_S, Skip, check, wait_for
 from server import free_port
 
 PACKAGE = "prometheus-redis-exporter"
-READY_S = 60
 
 
-def program(cache):
-    target = os.path.join(cache, PACKAGE)
+def program():
+    target = os.path.join(CACHE, PACKAGE)
     path = os.path.join(target, "usr", "bin", PACKAGE)
     if os.path.exists(path):
         return path
-    os.makedirs(cache, exist_ok=True)
-    work = tempfile.mkdtemp(prefix="exporter-", dir=cache)
+    need("apt-get", "dpkg-deb")
+    work = cache_folder("exporter-")
     try:
         fetched = subprocess.run(["apt-get", "download", PACKAGE], cwd=work, capture_output=True, timeout=300)
         files = glob.glob(os.path.join(work, "*.deb"))
-        check(files, "apt-get download %s: %s", PACKAGE, fetched.stderr.decode("utf-8", "replace"))
+        if not files:
+            raise Skip("apt-get download %s: %s" % (PACKAGE, fetched.stderr.decode("utf-8", "replace")))
         subprocess.run(["dpkg-deb", "-x", files[0], os.path.join(work, "root")], check=True, timeout=60)
         os.rename(os.path.join(work, "root"), target)
     except OSError:
@@ -39,21 +38,22 @@ def program(cache):
     return path
 
 
-def scrape(cache, port):
+def scrape(port):
     """The metrics of the server at the port: name without labels -> its last value."""
     web = "127.0.0.1:%d" % free_port()
-    process = subprocess.Popen([program(cache), "-redis.addr", "redis://127.0.0.1:%d" % port, "-web.listen-address", web],
+    process = subprocess.Popen([program(), "-redis.addr", "redis://127.0.0.1:%d" % port, "-web.listen-address", web],
                                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+    def page():
+        check(process.poll() is None, "the exporter ended with %s", process.returncode)
+        try:
+            with urllib.request.urlopen("http://%s/metrics" % web, timeout=WAIT_S) as reply:
+                return reply.read().decode()
+        except urllib.error.URLError:  # it does not listen yet
+            return None
+
     try:
-        deadline = time.monotonic() + READY_S
-        while True:
-            try:
-                with urllib.request.urlopen("http://%s/metrics" % web, timeout=READY_S) as reply:
-                    text = reply.read().decode()
-                break
-            except urllib.error.URLError as error:
-                check(time.monotonic() < deadline and process.poll() is None, "the exporter does not answer: %s", error)
-                time.sleep(0.05)
+        text = wait_for("an answer of the exporter", page, pause_s=0.05)
     finally:
         process.terminate()
         process.wait()

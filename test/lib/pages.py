@@ -4,7 +4,7 @@ import base64
 import http.client
 import re
 
-from report import wait_for
+from report import WAIT_S, wait_for
 
 FLAGS = ["--http-address", "127.0.0.1", "--http-port", "0"]  # the system chooses a port: port_of() tells it
 
@@ -21,7 +21,7 @@ def wait_port(server):
     return port_of(server)
 
 
-def fetch(server, path, host="127.0.0.1", port=None, named=None, timeout_s=30, secure=None, login=None, source=None):
+def fetch(server, path, host="127.0.0.1", port=None, named=None, timeout_s=WAIT_S, secure=None, login=None, source=None):
     """(status, content as text). `named`: what the request calls the host. `secure`: an SSLContext, for HTTPS; `login`:
     user:password; `source`: the address it comes from."""
     port = port or wait_port(server)

@@ -1,6 +1,7 @@
 """Programs that use real client libraries, of the system, of Debian's packages or of npm.
 
 The npm packages are installed once per package-lock.json, into TORC_TEST_CACHE (default ~/.cache/torc-test).
+A test that needs a program or package that this machine lacks is skipped.
 """
 
 import hashlib
@@ -9,12 +10,39 @@ import shutil
 import subprocess
 import tempfile
 
-from report import Failure, check
+from report import Failure, Skip, check
 from server import temp_dir
 
 CLIENTS = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "client")
 CACHE = os.environ.get("TORC_TEST_CACHE", os.path.expanduser("~/.cache/torc-test"))
 TIMEOUT_S = 300
+WRONG_LOCK = ("EUSAGE", "EINTEGRITY")  # errors of npm that mean a wrong package-lock.json
+
+_unavailable = {}  # folder: why npm could not install its packages
+
+
+def need(*programs):
+    missing = [program for program in programs if shutil.which(program) is None]
+    if missing:
+        raise Skip("not on PATH: %s" % ", ".join(missing))
+
+
+def need_packages(*packages):
+    """Debian's, for libraries and modules."""
+    need("dpkg-query")
+    listed = subprocess.run(["dpkg-query", "-W", "-f", "${Package} ${db:Status-Status}\\n", *packages], capture_output=True, text=True)
+    missing = sorted({package for package in packages if package + " installed" not in listed.stdout.splitlines()})
+    if missing:
+        raise Skip("not installed: %s" % ", ".join(missing))
+
+
+def cache_folder(prefix):
+    """A new folder in the cache."""
+    try:
+        os.makedirs(CACHE, exist_ok=True)
+        return tempfile.mkdtemp(prefix=prefix, dir=CACHE)
+    except OSError as error:
+        raise Skip("TORC_TEST_CACHE is not writable: %s" % error) from error
 
 
 def run(command, stdin=None, timeout_s=TIMEOUT_S, cwd=None):
@@ -22,7 +50,7 @@ def run(command, stdin=None, timeout_s=TIMEOUT_S, cwd=None):
     try:
         result = subprocess.run(command, input=stdin, capture_output=True, timeout=timeout_s, cwd=cwd)
     except FileNotFoundError:
-        raise Failure("%s is not installed" % command[0])
+        raise Skip("%s is not installed" % command[0])
     except subprocess.TimeoutExpired:
         raise Failure("%s did not end in %d s" % (command[0], timeout_s))
     check(result.returncode == 0, "%s ended with %s: %s", " ".join(command), result.returncode,
@@ -40,17 +68,24 @@ python, php, ruby, perl = by("/usr/bin/python3"), by("php"), by("ruby"), by("per
 
 def node_directory(folder=CLIENTS):
     """Where the npm packages of the folder's package-lock.json are installed; installs them if they are not."""
+    need("node")
     with open(os.path.join(folder, "package-lock.json"), "rb") as lock:
         target = os.path.join(CACHE, "node-" + hashlib.sha256(lock.read()).hexdigest()[:16])
     if os.path.isdir(os.path.join(target, "node_modules")):
         return target
-    os.makedirs(CACHE, exist_ok=True)
-    work = tempfile.mkdtemp(prefix="node-", dir=CACHE)
+    if folder in _unavailable:
+        raise Skip(_unavailable[folder])
+    work = cache_folder("node-")
     try:
         for name in ("package.json", "package-lock.json"):
             shutil.copy(os.path.join(folder, name), work)
         run(["npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts"], cwd=work, timeout_s=300)
         os.rename(work, target)
+    except Failure as failure:
+        if any(code in str(failure) for code in WRONG_LOCK):
+            raise
+        _unavailable[folder] = "no packages from npm's registry: %s" % failure
+        raise Skip(_unavailable[folder]) from failure
     except OSError:
         check(os.path.isdir(target), "can't put the npm packages into %s", target)  # else another run was faster
     finally:
