@@ -10,13 +10,10 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from botocore.auth import S3SigV4Auth
-from botocore.awsrequest import AWSRequest
-from botocore.credentials import Credentials
-
-from daemon import Daemon, need
+from daemon import Daemon
+from programs import need
 from report import check
-from s3_store import BUCKET
+from s3_store import BUCKET, botocore_signer, need_libcurl
 from server import free_port, temp_dir
 
 KEY_ID, SECRET = "GK" + "0123456789ab" * 2, "fedcba9876543210" * 4  # of the form that Garage wants
@@ -27,6 +24,8 @@ class RealStore:
     """`env` is what torc needs besides `url`. A subclass has `daemon`, `ready()`, `make_bucket()` and `set_quota(bytes or 0)`."""
 
     def __init__(self, ca=None):
+        need_libcurl()
+        self.auth, self.request_class = botocore_signer(KEY_ID, SECRET, REGION)
         self.port = free_port()
         self.url = "%s://127.0.0.1:%d" % ("https" if ca else "http", self.port)
         self.env = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_REGION": REGION, "AWS_CA_BUNDLE": ca or ""}
@@ -50,8 +49,8 @@ class RealStore:
 
     def request(self, method, path, body=b""):
         """Signed by botocore, not by torc. `path` is encoded, and may have a query. Returns status and body."""
-        signed = AWSRequest(method, self.url + path, {"Content-Type": "application/octet-stream"}, body)
-        S3SigV4Auth(Credentials(KEY_ID, SECRET), "s3", REGION).add_auth(signed)
+        signed = self.request_class(method, self.url + path, {"Content-Type": "application/octet-stream"}, body)
+        self.auth.add_auth(signed)
         request = urllib.request.Request(signed.url, body, dict(signed.headers), method=method)
         try:
             with self.opener.open(request, timeout=120) as answer:

@@ -4,7 +4,9 @@ What torc is started with names such a store always: without AWS_ENDPOINT_URL it
 """
 
 import base64
+import ctypes
 import hashlib
+import hmac
 import http.server
 import os
 import ssl
@@ -14,19 +16,55 @@ import time
 import urllib.parse
 from xml.sax.saxutils import escape
 
-from botocore.auth import S3SigV4Auth
-from botocore.awsrequest import AWSRequest
-from botocore.credentials import Credentials
-
 from program import clean_env
 from programs import CLIENTS, node_directory
-from report import Failure, check
+from report import WAIT_S, Skip, check, wait_for
 from server import free_port, temp_dir
 
 KEY_ID, SECRET = "S3RVER", "S3RVER"  # s3rver's own
 BUCKET = "backups"
-READY_S = 60
 FOREIGN = ("AWS_", "http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")
+
+
+def botocore_signer(key_id, secret, region):
+    """botocore's signer, and its class of requests."""
+    try:
+        from botocore.auth import S3SigV4Auth
+        from botocore.awsrequest import AWSRequest
+        from botocore.credentials import Credentials
+    except ImportError as error:
+        raise Skip("not installed: python3-botocore") from error
+    return S3SigV4Auth(Credentials(key_id, secret), "s3", region), AWSRequest
+
+
+def signed_by_botocore(method, path, headers, region):
+    """The signature of a request. `headers` are those that are signed."""
+    auth, request_class = botocore_signer(KEY_ID, SECRET, region)
+    request = request_class(method, "http://" + headers["host"] + path, headers=headers)
+    request.context["timestamp"] = headers["x-amz-date"]
+    return auth.signature(auth.string_to_sign(request, auth.canonical_request(request)), request)
+
+
+def signed_here(method, path, headers, region):
+    """The same by the standard library, for the quick tier. It trusts the request's own encoding of path and query."""
+    path, _, query = path.partition("?")
+    names = sorted(headers)
+    pairs = sorted(pair.partition("=") for pair in query.split("&") if pair)
+    canonical = [method, path, "&".join("%s=%s" % (name, value) for name, _, value in pairs),
+                 *("%s:%s" % (name, headers[name]) for name in names), "", ";".join(names), headers["x-amz-content-sha256"]]
+    scope = [headers["x-amz-date"][:8], region, "s3", "aws4_request"]
+    text = ["AWS4-HMAC-SHA256", headers["x-amz-date"], "/".join(scope), hashlib.sha256("\n".join(canonical).encode()).hexdigest()]
+    key = ("AWS4" + SECRET).encode()
+    for part in *scope, "\n".join(text):
+        key = hmac.digest(key, part.encode(), "sha256")
+    return key.hex()
+
+
+def need_libcurl():
+    try:
+        ctypes.CDLL("libcurl.so.4")
+    except OSError as error:
+        raise Skip("not installed: libcurl4") from error
 
 
 def s3_env(store, **more):
@@ -40,6 +78,7 @@ class S3rver:
     """s3rver knows its key, but takes any signature of version 4, and any contents."""
 
     def __init__(self):
+        need_libcurl()
         self.port = free_port()
         self.url = "http://127.0.0.1:%d" % self.port
         program = os.path.join(node_directory(os.path.join(CLIENTS, "s3")), "node_modules", "s3rver", "bin", "s3rver.js")
@@ -49,12 +88,12 @@ class S3rver:
              "--no-vhost-buckets", "--configure-bucket", BUCKET], stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
 
     def __enter__(self):
-        deadline = time.monotonic() + READY_S
-        while b"listening" not in self.said():
-            if self.process.poll() is not None or time.monotonic() > deadline:
-                self.__exit__()
-                raise Failure("s3rver does not start: %s" % self.said())
-            time.sleep(0.02)
+        try:
+            wait_for("the start of s3rver", lambda: b"listening" in self.said() or self.process.poll() is not None)
+            check(self.process.poll() is None, "s3rver does not start: %s", self.said())
+        except BaseException:
+            self.__exit__()
+            raise
         return self
 
     def __exit__(self, *exc):
@@ -78,12 +117,16 @@ def empty_page(token):
 
 
 class FaultyStore(http.server.ThreadingHTTPServer):
-    """Objects in memory. botocore says whether a request is signed rightly. `fault(method, name)` may return an Answer."""
+    """Objects in memory. `signed()` gives the signature that a request must have. `fault(method, name)` may return an Answer."""
 
     daemon_threads = True
 
-    def __init__(self, page=1000, fault=None, certificate=None, host="127.0.0.1"):
+    def __init__(self, page=1000, fault=None, certificate=None, host="127.0.0.1", signed=signed_by_botocore):
+        need_libcurl()
+        if signed is signed_by_botocore:
+            botocore_signer(KEY_ID, SECRET, "")  # skips the test if it is missing
         super().__init__((host, 0), Handler)
+        self.signed = signed
         self.objects = {}  # key: (bytes, time)
         self.page, self.fault, self.etags = page, fault or (lambda method, name: None), True
         self.requests, self.wrong = [], []
@@ -119,14 +162,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
     def signature(self):
-        """botocore's, of what came."""
         names = self.headers["Authorization"].split("SignedHeaders=")[1].split(",")[0].split(";")
-        request = AWSRequest(self.command, "http://" + self.headers["Host"] + self.path,
-                             headers={name: self.headers[name] for name in names})
-        request.context["timestamp"] = self.headers["x-amz-date"]
         region = self.headers["Authorization"].split("/")[2]
-        auth = S3SigV4Auth(Credentials(KEY_ID, SECRET), "s3", region)
-        return auth.signature(auth.string_to_sign(request, auth.canonical_request(request)), request)
+        return self.server.signed(self.command, self.path, {name: self.headers[name] for name in names}, region)
 
     def read_body(self):
         left, body = int(self.headers.get("Content-Length") or 0), b""
@@ -202,7 +240,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def fail(self, fault):
         if fault.hang:
-            self.server.ending.wait(60)
+            self.server.ending.wait(WAIT_S)
         elif fault.raw is not None:
             self.wfile.write(fault.raw)
         elif fault.body is not None:
