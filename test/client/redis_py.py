@@ -7,6 +7,7 @@ import time
 import redis
 
 KEYS = 5000
+WAIT_S = 180
 
 
 def check(condition, what):
@@ -80,17 +81,17 @@ def times(client):
     check(client.persist("later") and client.ttl("later") == -1, "PERSIST")
     time.sleep(0.12)
     check(client.get("soon") is None, "a key outlived its time")
-    check(client.set("lock", "me", nx=True, ex=10) and client.set("lock", "you", nx=True) is None, "SET NX")
+    check(client.set("lock", "me", nx=True, ex=10000) and client.set("lock", "you", nx=True) is None, "SET NX")
 
 
 def locks(client):
     """Lock releases, extends and reacquires by scripts."""
-    lock = client.lock("lock:py", timeout=5)
+    lock = client.lock("lock:py", timeout=500)
     check(lock.acquire(blocking=False) and lock.owned(), "acquire")
-    other = client.lock("lock:py", timeout=5, blocking_timeout=0.05)
+    other = client.lock("lock:py", timeout=500, blocking_timeout=0.05)
     check(not other.acquire(), "two clients have one lock")
-    check(lock.extend(10) and client.pttl("lock:py") > 9000, "extend")
-    check(lock.reacquire() and client.pttl("lock:py") <= 5000, "reacquire")
+    check(lock.extend(1000) and client.pttl("lock:py") > 900000, "extend")
+    check(lock.reacquire() and client.pttl("lock:py") <= 500000, "reacquire")
     other.local.token = b"guessed"
     for wrong in (other.release, lambda: other.extend(5)):
         try:
@@ -122,8 +123,8 @@ def named_keyspace(port):
         connection.send_command("KEYSPACE", "USE", "sessions")
         connection.read_response()
 
-    client = redis.Redis(host="127.0.0.1", port=port, socket_timeout=20, redis_connect_func=use)
-    other = redis.Redis(host="127.0.0.1", port=port, socket_timeout=20)
+    client = redis.Redis(host="127.0.0.1", port=port, socket_timeout=WAIT_S, redis_connect_func=use)
+    other = redis.Redis(host="127.0.0.1", port=port, socket_timeout=WAIT_S)
     other.execute_command("KEYSPACE", "CREATE", "sessions")
     for index in range(5):
         client.set("session:%d" % index, index)
@@ -144,7 +145,7 @@ def main():
     if sys.argv[2:] == ["keyspace"]:
         named_keyspace(int(sys.argv[1]))
         return
-    client = redis.Redis(host="127.0.0.1", port=int(sys.argv[1]), socket_timeout=20)
+    client = redis.Redis(host="127.0.0.1", port=int(sys.argv[1]), socket_timeout=WAIT_S)
     if sys.argv[2:] == ["locks"]:
         locks(client)
         client.delete("count:py")

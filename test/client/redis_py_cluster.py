@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""Real work through python3-redis' cluster client: redis_py_cluster.py PORT"""
+"""Real work through python3-redis' cluster client: redis_py_cluster.py PORT [KEYS, at least 300]"""
 
 import os
 import sys
 
 from redis.cluster import RedisCluster
 
-KEYS = 2000
+KEYS = int(sys.argv[2]) if sys.argv[2:] else 2000
 RUN = os.urandom(4).hex()  # FLUSHALL is not needed then
 
 

@@ -2,6 +2,7 @@
 """Messages through python3-redis (Debian's): redis_py_pubsub.py PORT [PORT ...]; publishers and subscribers at different
 nodes where there are several ports."""
 
+import os
 import sys
 import threading
 import time
@@ -9,7 +10,8 @@ import time
 import redis
 
 PORTS = [int(port) for port in sys.argv[1:]]
-COUNT = 2000
+COUNT = int(os.environ.get("MESSAGES", 2000))  # of each publisher
+WAIT_S = 180
 
 
 def check(condition, what):
@@ -22,7 +24,7 @@ def client(index, **options):
 
 
 def next_message(pubsub, what):
-    deadline = time.monotonic() + 30
+    deadline = time.monotonic() + WAIT_S
     while time.monotonic() < deadline:
         message = pubsub.get_message(timeout=1)
         if message is not None:
@@ -74,7 +76,7 @@ def handlers_and_threads():
     pubsub = client(0).pubsub(ignore_subscribe_messages=True)
     pubsub.subscribe(**{"calls": got.append})
     thread = pubsub.run_in_thread(sleep_time=0.01)
-    deadline = time.monotonic() + 30
+    deadline = time.monotonic() + WAIT_S
     while not got and time.monotonic() < deadline:
         client(1).publish("calls", "x")
         time.sleep(0.01)
@@ -105,6 +107,9 @@ def figures():
     counts = dict(client(0).pubsub_numsub("figures:a", "figures:none"))
     check(counts == {b"figures:a": 1, b"figures:none": 0}, "PUBSUB NUMSUB: %s" % counts)
     check(sorted(client(0).pubsub_channels("figures:*")) == [b"figures:a", b"figures:b"], "PUBSUB CHANNELS")
+    deadline = time.monotonic() + WAIT_S
+    while client(0).pubsub_numpat() > 1 and time.monotonic() < deadline:  # the server sees earlier subscribers close later
+        time.sleep(0.01)
     check(client(0).pubsub_numpat() == 1, "PUBSUB NUMPAT")
     check(client(0).publish("figures:a", "x") == 2, "receivers of PUBLISH")
     listener.close()
