@@ -98,6 +98,11 @@ LIBRARIES = [
     Library("CHI", CACHES, "libraries/debian.pl", "sets", "libchi-driver-redis-perl"),
 ]
 
+ALSO_NEEDED = {
+    "library_laravel.php": ["php-illuminate-cache", "php-redis"],
+    "libraries/debian.php": ["php-illuminate-cache", "php-predis"],
+}
+
 # These drop the server's error, so only that they fail can be seen.
 SILENT = {"Symfony Cache: RedisTagAwareAdapter", "Laravel: cache tags", "Laravel: throttle()"}
 # These run scripts with KEYS or SCAN, which a cluster refuses.
@@ -123,6 +128,11 @@ def programs():
         if os.path.dirname(library.program) == OWN:
             found[library.program].append(library)
     return found
+
+
+def packages(program):
+    """Debian's packages that a program of test/client needs."""
+    return [library.package for library in LIBRARIES if library.program == program and library.package] + ALSO_NEEDED.get(program, [])
 
 
 def source(library):
@@ -162,4 +172,4 @@ def document():
 
 def without_debian(text):
     """The page without the versions of Debian's packages, which are as this machine has them."""
-    return re.sub(r"\| [^|]+ \| Debian \|", "| Debian |", text)
+    return re.sub(r"\| [^|]* \| Debian \|", "| Debian |", text)
