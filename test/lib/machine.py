@@ -8,16 +8,14 @@ import atexit
 import ctypes
 import os
 import subprocess
-import time
 
-from report import Failure, Skip, check
+from programs import need
+from report import Failure, Skip, wait_for
 from server import temp_dir
 
 SYSTEMD = "/lib/systemd/systemd"
 CLONE_NEWNS = 0x00020000
 CLONE_NEWNET = 0x40000000
-START_S = 180  # on a machine with much to do
-END_S = 180
 
 # A group of its own, so that the machine sees nothing of the others'.
 GROUP = """
@@ -63,8 +61,17 @@ exec env -i container=torc-test PATH=/usr/sbin:/usr/bin:/sbin:/bin setpriv \\
     --bounding-set -sys_time,-sys_module,-sys_rawio,-syslog,-mknod /lib/systemd/systemd --unit=basic.target
 """
 
-# What is left of the group when all in it have ended.
-REMOVE = 'mount -t cgroup2 none "$1" && find "$1/$2" -depth -type d -exec rmdir {} +'
+# What is left of the group when all in it have ended. A machine that could not start may have none.
+REMOVE = """
+mount -t cgroup2 none "$1" && test -d "$1/$2" || exit 0
+find "$1/$2" -depth -type d -exec rmdir {} +
+"""
+
+OVERLAY = """
+mount -t tmpfs none "$1"
+mkdir "$1/upper" "$1/work" "$1/root"
+mount -t overlay none "$1/root" -o "lowerdir=$2,upperdir=$1/upper,workdir=$1/work"
+"""
 
 _machines = []
 
@@ -75,8 +82,18 @@ def _clean_up():
         machine.close()
 
 
+def need_overlay(below="/"):
+    """Skips the test unless a copy of this folder can be mounted, in namespaces of its own."""
+    need("unshare", "mount")
+    done = subprocess.run(["unshare", "--mount", "--pid", "--fork", "sh", "-euc", OVERLAY, "-", temp_dir(), below],
+                          capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        raise Skip("needs root, namespaces and overlayfs: %s" % done.stderr.strip())
+
+
 def own_network(*addresses):
     """From now on this process, and what it starts, has a network of its own with these addresses, and no other."""
+    need("ip")
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(CLONE_NEWNET) != 0:
         raise Skip("a network of its own: %s" % os.strerror(ctypes.get_errno()))
@@ -87,14 +104,17 @@ def own_network(*addresses):
 
 def own_hosts(line):
     """From now on this thread, and what it starts, has another /etc/hosts: nobody else sees its names."""
+    need("mount")
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(CLONE_NEWNS) != 0:
         raise Skip("names of its own: %s" % os.strerror(ctypes.get_errno()))
     path = os.path.join(temp_dir(), "hosts")
     with open(path, "w", encoding="utf-8") as file:
         file.write(line + "\n")
-    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
-    subprocess.run(["mount", "--bind", path, "/etc/hosts"], check=True)
+    for words in ["--make-rprivate", "/"], ["--bind", path, "/etc/hosts"]:
+        done = subprocess.run(["mount", *words], capture_output=True, text=True, check=False)
+        if done.returncode != 0:  # as in a chroot, whose root is no mount point
+            raise Skip("names of its own: %s" % done.stderr.strip())
 
 
 class Machine:
@@ -104,19 +124,19 @@ class Machine:
     def __init__(self, name, folder, files="/", within=()):
         if os.geteuid() != 0 or not os.access(SYSTEMD, os.X_OK):
             raise Skip("needs root and systemd")
+        need_overlay()
         self.folder = folder
         self.group = "%s-%d" % (name, os.getpid())
         self.log = open(os.path.join(folder, "log"), "w+", encoding="utf-8")  # below what is mounted there
         command = [*within, "unshare", "--mount", "sh", "-euc", GROUP, "-", folder, self.group, BOOT, files]
         self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
         _machines.append(self)
-        deadline = time.monotonic() + START_S
-        while not self._booted():
-            if self.process.poll() is not None:
-                self.log.seek(0)
-                raise Skip("systemd in namespaces: %s" % self.log.read().strip()[-300:])
-            check(time.monotonic() < deadline, "systemd does not start")
-            time.sleep(0.05)
+        wait_for("the start of systemd", lambda: self._booted() or self.process.poll() is not None, pause_s=0.05)
+        if self.process.poll() is not None:
+            self.log.seek(0)
+            said = self.log.read().strip()[-300:]
+            self.close()
+            raise Skip("systemd in namespaces: %s" % said)
 
     def _first(self):
         """Its first process, as seen from here; None: not yet."""
@@ -160,8 +180,6 @@ class Machine:
             self.process.kill()  # and with it the first process, so all of them
             self.process.wait()
             self.log.close()
-            deadline = time.monotonic() + END_S
-            while subprocess.run(["unshare", "--mount", "sh", "-c", REMOVE, "-", self.folder, self.group],
-                                 stderr=subprocess.DEVNULL, check=False).returncode != 0:
-                check(time.monotonic() < deadline, "processes of %s do not end", self.group)
-                time.sleep(0.05)
+            remove = ["unshare", "--mount", "sh", "-c", REMOVE, "-", self.folder, self.group]
+            wait_for("the end of the processes of " + self.group,
+                     lambda: subprocess.run(remove, stderr=subprocess.DEVNULL, check=False).returncode == 0, pause_s=0.05)

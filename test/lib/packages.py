@@ -1,12 +1,16 @@
-"""What `make package` makes of the build under test: by the first suite that asks, for all."""
+"""What `make package` makes of the build under test: by the first suite that asks, for all. torcd and torc stay as they are."""
 
+import calendar
 import fcntl
 import glob
 import os
+import re
 import subprocess
+import time
 
 import names
-from report import check_equal
+from programs import need_packages
+from report import Skip, check_equal
 
 BUILD = os.path.realpath(names.BUILD)
 FOLDER = os.path.join(BUILD, "package")
@@ -30,16 +34,31 @@ def _changed_s():
     return max(map(os.path.getmtime, files))
 
 
+def _environment():
+    """With it tools/build-name gives the name that torcd has, whichever commit is checked out by now."""
+    env = dict(os.environ, TORC_BUILD=BUILD, GIT_DIR=os.devnull)
+    env.pop("SOURCE_DATE_EPOCH", None)
+    with open(os.path.join(BUILD, "torcd"), "rb") as file:
+        stamp = re.search(rb"\.\d+\+(\d{8}\.\d{6})\0", file.read())
+    if stamp:
+        env["SOURCE_DATE_EPOCH"] = str(calendar.timegm(time.strptime(stamp[1].decode(), "%Y%m%d.%H%M%S")))
+    return env
+
+
 def made():
     """The folder."""
     global _made
     if not _made:
+        if not os.access(os.path.join(BUILD, "CMakeCache.txt"), os.W_OK):
+            raise Skip("%s is no build folder that this user may write to" % BUILD)
+        need_packages(*run(os.path.join(names.ROOT, "tools", "deps"), "--names", "package").split())
         with open(FOLDER + ".lock", "w", encoding="ascii") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            run("cmake", "--build", BUILD, "--target", "portable", "programs")
+            env = _environment()
+            run("cmake", "--build", BUILD, "--target", "portable", env=env)
             sums = os.path.join(FOLDER, "SHA256SUMS")  # written last
             if not os.path.exists(sums) or os.path.getmtime(sums) < _changed_s():
-                run(os.path.join(names.ROOT, "tools", "package"), env=dict(os.environ, TORC_BUILD=BUILD))
+                run(os.path.join(names.ROOT, "tools", "package"), env=env)
         _made = True
     return FOLDER
 

@@ -4,18 +4,15 @@ manifests give them. As there, a pod that is started again has its name and its 
 import os
 import re
 import subprocess
-import time
 import urllib.request
 
 import names
-from manifests import ROOT
 from program import clean_env
-from report import check, check_equal
+from report import WAIT_S, Failure, check, check_equal, wait_for
 from s3_store import FOREIGN
 from server import temp_dir
 
 NAMESPACE = "shop"
-READY_S = 120
 HOOK_S = 240
 
 # Folders of secrets stand in an /etc of the pod's own, with the files that `ip netns exec` has put there.
@@ -41,7 +38,7 @@ exec "$@"
 
 def image():
     """What the image sets."""
-    with open(os.path.join(ROOT, "deploy", "Dockerfile"), encoding="utf-8") as file:
+    with open(os.path.join(names.ROOT, "deploy", "Dockerfile"), encoding="utf-8") as file:
         words = re.search(r"^ENV (.*)", file.read(), re.M)[1].split()
     return dict(word.split("=", 1) for word in words)
 
@@ -135,16 +132,18 @@ class Pod:
     def probe(self, kind):
         path = self.container.spec[kind]["httpGet"]["path"]
         try:
-            with urllib.request.urlopen("http://%s:7402%s" % (self.net.address(self.i), path), timeout=5) as answer:
+            with urllib.request.urlopen("http://%s:7402%s" % (self.net.address(self.i), path), timeout=WAIT_S) as answer:
                 return answer.status == 200
         except OSError:
             return False
 
     def wait_ready(self):
-        end = time.monotonic() + READY_S
-        while not self.probe("readinessProbe"):
-            check(self.process.poll() is None and time.monotonic() < end, "%s is not ready:\n%s", self.name, self.log())
-            time.sleep(0.1)
+        try:
+            wait_for(self.name + " to be ready", lambda: self.process.poll() is not None or self.probe("readinessProbe"), pause_s=0.1)
+            check(self.process.poll() is None, "%s has ended", self.name)
+        except Failure as failure:
+            failure.add_note(self.log())
+            raise
         check(self.probe("livenessProbe"), "%s is ready, and not alive", self.name)
         self.ready = True
 
@@ -158,4 +157,4 @@ class Pod:
             said = self.run(*self.container.spec["lifecycle"]["preStop"]["exec"]["command"])
             check(said.returncode == 0 and said.stdout.endswith("OK\n"), "the hook of %s: %s", self.name, said.stdout[-500:])
         self.process.terminate()
-        check_equal(self.process.wait(60), 0, "exit code of %s" % self.name)
+        check_equal(self.process.wait(WAIT_S), 0, "exit code of %s" % self.name)
