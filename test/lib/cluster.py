@@ -38,6 +38,11 @@ FEW = 32  # partitions, where their number shows nothing: each that moves or is 
 SECRET = "a secret of the tests of clusters"
 
 
+def fields(reply):
+    """A map of RESP2, which is a flat list, as a dict."""
+    return dict(zip(reply[::2], reply[1::2]))
+
+
 class Node(Server):
     """One node. Its ports stay the same over restarts."""
 
@@ -289,6 +294,10 @@ class Cluster:
         text = self.call(i, "CLUSTER", "INFO").decode()
         return dict(line.split(":", 1) for line in text.split("\r\n") if ":" in line)
 
+    def status(self, i):
+        """CLUSTER STATUS."""
+        return fields(self.call(i, "CLUSTER", "STATUS"))
+
     def figures(self, i, section="cluster"):
         return self.nodes[i].figures(section)
 
@@ -372,18 +381,25 @@ class Cluster:
         """Every partition has a leader that answers node i; one that is written first says nothing of the others."""
         self.until("a leader of every partition", lambda: self.call(i, "DBSIZE") >= 0)
 
+    def nothing_moves(self, i):
+        """No partition moves or is about to, as node i knows it."""
+        moves = fields(self.call(i, "CLUSTER", "MOVES"))
+        return moves[b"under_way"] == 0 and moves[b"to_come"] == 0
+
     def settled_leaders(self):
-        """Once a cluster has formed, leaderships are still shared out."""
-        seen = [None]
+        """Waits until leaderships are spread evenly and all nodes name the same leaders, and returns CLUSTER SLOTS. Nodes still hand
+        them over after a cluster has formed. All members must be up and have the same weight."""
+        slots = []
 
-        def same():
-            seen.append(self.call(0, "CLUSTER", "SLOTS"))
-            time.sleep(2)
-            return seen[-1] == seen[-2]
+        def settled():
+            slots[:] = [self.call(i, "CLUSTER", "SLOTS") for i in self.alive()]
+            leads = [fields(member)[b"leads"] for member in self.status(self.alive()[0])[b"members"]]
+            return (max(leads) - min(leads) <= 1 and all(self.nothing_moves(i) for i in self.alive()) and
+                    all(view == slots[0] for view in slots + [self.call(i, "CLUSTER", "SLOTS") for i in self.alive()]))
 
-        self.until("leaders that stay", same)
+        self.until("evenly spread leaders, the same at all nodes", settled)
         self.watch_anew()
-        return seen[-1]
+        return slots[0]
 
 
 class Shared:
@@ -413,7 +429,9 @@ class Shared:
             test(self.cluster)
         except Skip:
             raise
-        except BaseException:
+        except BaseException as error:
+            if isinstance(error, Exception):
+                explain(error, *self.cluster.nodes)
             self.close(keep=True)
             raise
 

@@ -8,7 +8,7 @@ What a command caused is known by a message that is published behind it.
 
 import time
 
-from report import check
+from report import WAIT_S, check
 from resp import ErrorReply
 
 
@@ -50,7 +50,7 @@ class Events:
         self.conn.call(*command)
         return self.read()
 
-    def wait(self, wanted, seconds=60):
+    def wait(self, wanted, seconds=WAIT_S):
         """Until so many have come."""
         found, deadline = [], time.monotonic() + seconds
         while len(found) < wanted and time.monotonic() < deadline:
