@@ -95,13 +95,13 @@ def remove_dir(path):
         _directories.remove(path)
 
 
-def torcd_command(port, data_dir, fsync, extra, program=None):
+def torcd_command(port, data_dir, fsync, extra, program=None, default_peer_port=False):
     command = [program or names.TORCD, "--port", str(port), "--data-dir", data_dir]
     if fsync is None:
         command.append("--no-persistence")
     else:
         command += ["--fsync", fsync]
-    if "--peer-port" not in extra:
+    if "--peer-port" not in extra and not default_peer_port:
         command += ["--peer-port", str(free_port())]  # servers would race for the default, and all but one log a warning
     return command + list(extra)
 
@@ -128,7 +128,7 @@ class Server:
     """One server process. `fsync` None means without persistence."""
 
     def __init__(self, fsync="everysec", extra=(), data_dir=None, redis=None, wrap=(), env=None, start=True,
-                 stop_status=0):
+                 stop_status=0, default_peer_port=False):
         self.redis = names.REDIS if redis is None else redis
         self.fsync = fsync
         self.extra = list(extra)
@@ -145,6 +145,7 @@ class Server:
         self.port = None
         self.program = None  # another build of torcd
         self.stop_status = stop_status
+        self.default_peer_port = default_peer_port  # else it gets a free one
         self.before = (0, 0)  # what times() said of the processes of before
         if start:
             self.start()
@@ -163,7 +164,7 @@ class Server:
         if self.redis:
             command = redis_command(self.port, self.data_dir, self.fsync, self.extra)
         else:
-            command = torcd_command(self.port, self.data_dir, self.fsync, self.extra, self.program)
+            command = torcd_command(self.port, self.data_dir, self.fsync, self.extra, self.program, self.default_peer_port)
         command = self.wrap + command
         with open(self.log_path, "ab") as log:
             try:
