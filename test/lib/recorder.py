@@ -1,22 +1,23 @@
 """Clients that write down every operation with its times, so that `torc-sim --check-history` can judge whether what
 they saw is linearizable.
 
-Each client is a thread with one operation under way, at any of the servers. An answer that is an error says that
+Each client (load.py) has one operation under way, at any of the servers. An answer that is an error says that
 nothing happened, but for -UNCERTAIN, which like a connection that breaks and a reply that doesn't come leaves the outcome
 open. Registers (even keys) get values that are unique; counters (odd keys) are only incremented. Some operations are scripts
 that do the same.
 """
 
+import collections
 import os
 import random
 import shutil
 import subprocess
 import tempfile
-import threading
 import time
 
 import names
-from report import check, wait_for
+from load import Client, Load
+from report import check, eventually
 from resp import Closed, Conn, ErrorReply
 from server import temp_dir
 
@@ -43,51 +44,32 @@ def as_int(value):
     return None if value is None else int(value)
 
 
-class Recorder:
-    """`targets`: a function that gives the (host, port) to talk to. A client leaves a server that is not among them any more.
-    `least`: stop() lets clients go on until so many operations are answered, however slow the machine is."""
-
-    def __init__(self, targets, clients=12, keys=40, seed=None, writes=0.6, pause_s=0.0, scripts=0.0, least=0):
-        self.targets = targets
-        self.keys = keys
-        self.writes = writes
-        self.scripts = scripts  # their share
-        self.pause_s = pause_s
-        self.seed = random.SystemRandom().randrange(1 << 32) if seed is None else seed
+class RecordingClient(Client):
+    def __init__(self, record, index, pause_s):
+        super().__init__(self._connect, pause_s)
+        self.record, self.index = record, index
+        self.rng = random.Random(record.seed * 1000 + index)
+        self.target = None
+        self.number = self.answered = 0
+        self.seen = {}  # key: what was last read
         self.operations = []
-        self.least = least
-        self.so_far = [0] * clients  # answered
-        self.refused = {}
-        self.stopping = threading.Event()
-        self.threads = [threading.Thread(target=self._client, args=(i,), daemon=True) for i in range(clients)]
+        self.refused = collections.Counter()  # by the first word of the error
 
-    def __enter__(self):
-        for thread in self.threads:
-            thread.start()
-        return self
+    def _connect(self):
+        targets = self.record.targets()
+        if not targets:
+            raise Closed
+        host, port = self.target = self.rng.choice(targets)
+        return Conn(port, host=host, timeout_s=self.record.timeout_s)
 
-    def __exit__(self, kind, *exc):
-        if kind is not None:
-            self.least = 0
-        self.stop()
-
-    def stop(self):
-        if not self.stopping.is_set():
-            wait_for("%d answered operations (refused: %s)" % (self.least, self.refused), lambda: sum(self.so_far) >= self.least)
-        self.stopping.set()
-        for thread in self.threads:
-            thread.join(TIMEOUT_S + 5)
-            check(not thread.is_alive(), "a client hangs")
-
-    # --- clients ---
-
-    def _draw(self, rng, client, number, seen):
-        key = rng.randrange(self.keys)
-        if rng.random() >= self.writes:
+    def _draw(self):
+        rng, seen = self.rng, self.seen
+        key = rng.randrange(self.record.keys)
+        if rng.random() >= self.record.writes:
             return key, "read", ()
         if key % 2 == 1:
             return key, "incr", (1,)
-        value = client * 10_000_000 + number
+        value = self.index * 10_000_000 + self.number
         dice = rng.random()
         if dice < 0.1:
             return key, "delete", ()
@@ -105,56 +87,85 @@ class Recorder:
     def _script(key, kind, args):
         return ("EVAL_RO" if kind == "read" else "EVAL", SCRIPTS[kind], 1, key_name(key)) + args
 
-    def _client(self, client):
-        rng = random.Random(self.seed * 1000 + client)
-        conn, host, port, number, seen, mine = None, None, None, 0, {}, []
-        while not self.stopping.is_set():
-            if conn is None or rng.random() < 0.01 or (host, port) not in self.targets():
-                if conn is not None:
-                    conn.close()
-                    conn = None
-                try:
-                    host, port = rng.choice(self.targets())
-                    conn = Conn(port, host=host, timeout_s=TIMEOUT_S)
-                except (OSError, IndexError):
-                    conn = None
-                    time.sleep(0.02)
-                    continue
-            number += 1
-            op = Operation()
-            op.client, op.port = client, port
-            op.key, op.kind, op.args = self._draw(rng, client, number, seen)
-            op.ret = op.result = None
-            op.call = time.monotonic_ns()
-            try:
-                script = rng.random() < self.scripts
-                reply = conn.call(*(self._script if script else self._command)(op.key, op.kind, op.args))
-            except (OSError, Closed):
-                conn.close()
-                conn = None
-                if op.kind != "read":
-                    mine.append(op)
-                continue
-            if isinstance(reply, ErrorReply):
-                word = bytes(reply).split(b" ", 1)[0].decode()
-                self.refused[word] = self.refused.get(word, 0) + 1
-                if word == "UNCERTAIN" and op.kind != "read":
-                    mine.append(op)
-                time.sleep(0.005)
-                continue
-            op.ret = time.monotonic_ns()
-            op.result = reply
-            self.so_far[client] += 1
-            if op.kind == "read":
-                seen[op.key] = as_int(reply)
-            mine.append(op)
-            if self.pause_s:
-                time.sleep(self.pause_s)
-        if conn is not None:
-            conn.close()
-        self.operations += mine  # one thread at a time holds the interpreter's lock
+    def step(self, conn):
+        if self.rng.random() < 0.01 or self.target not in self.record.targets():
+            raise Closed  # Client connects again
+        self.number += 1
+        op = Operation()
+        op.client, op.port = self.index, self.target[1]
+        op.key, op.kind, op.args = self._draw()
+        op.ret = op.result = None
+        command = (self._script if self.rng.random() < self.record.scripts else self._command)(op.key, op.kind, op.args)
+        op.call = time.monotonic_ns()
+        try:
+            reply = conn.call(*command)
+        except (OSError, Closed):
+            if op.kind != "read":
+                self.operations.append(op)
+            raise
+        if isinstance(reply, ErrorReply):
+            word = bytes(reply).split(b" ", 1)[0].decode()
+            self.refused[word] += 1
+            if word == "UNCERTAIN" and op.kind != "read":
+                self.operations.append(op)
+            time.sleep(0.005)
+            return
+        op.ret = time.monotonic_ns()
+        op.result = reply
+        if op.kind == "read":
+            self.seen[op.key] = as_int(reply)
+        self.operations.append(op)
+        self.answered += 1
+
+
+class Recorder(Load):
+    """`targets`: a function that gives the (host, port) to talk to. A client leaves a server that is not among them any more.
+    `least`: stop() lets clients go on until so many operations are answered, however slow the machine is. `timeout_s`: after so
+    long without a reply an operation is uncertain. What went wrong is in `refused` and uncertain(), not in Load's `errors`."""
+
+    def __init__(self, targets, clients=12, keys=40, seed=None, writes=0.6, pause_s=0.0, scripts=0.0, least=0, timeout_s=TIMEOUT_S):
+        self.targets = targets
+        self.keys = keys
+        self.writes = writes
+        self.scripts = scripts  # their share
+        self.seed = random.SystemRandom().randrange(1 << 32) if seed is None else seed
+        self.least = least
+        self.timeout_s = timeout_s
+        super().__init__(*(RecordingClient(self, i, pause_s) for i in range(clients)))
+
+    def stop(self):
+        try:
+            self.wait_answered(self.least - self.answered())
+        finally:
+            super().stop()
+
+    def wait_answered(self, count):
+        """Until so many more operations are answered without an error."""
+        wanted = self.answered() + count
+        self._wait("%d more answered operations" % count, lambda: self.answered() >= wanted)
+
+    def wait_all_written(self):
+        """Until each key has got a write that was sent from now on."""
+        moment = time.monotonic_ns()
+        self._wait("a write to each key", lambda: self.keys == len(
+            {op.key for op in self.operations if op.kind != "read" and op.ret is not None and op.call > moment}))
+
+    def _wait(self, what, ready):
+        def checks():
+            check(any(client.crash for client in self.clients) or ready(), "%s: not yet; refused: %s", what, self.refused)
+
+        eventually(checks)
+        self._raise_crash()
 
     # --- what was recorded ---
+
+    @property
+    def operations(self):
+        return [op for client in self.clients for op in list(client.operations)]
+
+    @property
+    def refused(self):
+        return dict(sum((client.refused.copy() for client in self.clients), collections.Counter()))
 
     @staticmethod
     def _line(op):
@@ -175,7 +186,7 @@ class Recorder:
                 f.write(self._line(op) + "\n")
 
     def answered(self):
-        return sum(op.ret is not None for op in self.operations)
+        return sum(client.answered for client in self.clients)
 
     def uncertain(self):
         return sum(op.ret is None for op in self.operations)
