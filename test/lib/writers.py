@@ -7,10 +7,10 @@ write, a torn one, or a write that nobody made.
 """
 
 import random
-import threading
 import time
 
-from report import Failure, short
+from load import Client, Load as Clients
+from report import Failure, short, wait_for
 from resp import Closed, Conn, ErrorReply, encode
 
 BATCH_MAX = 24
@@ -100,22 +100,6 @@ class Writer:
         self.rng = random.Random("%s/%s" % (seed, name))
         self.units = [Unit(KINDS[index % len(KINDS)], "%s.%d" % (name, index)) for index in range(units)]
         self.acknowledged = 0
-        self.error = None
-        self.refusal = None
-
-    def run(self, port, stop, on_acknowledged):
-        """Writes until `stop` is set or the connection breaks."""
-        try:
-            with Conn(port) as conn:
-                while not stop.is_set():
-                    self.batch(conn)
-                    on_acknowledged()
-        except (Closed, ConnectionError):
-            pass
-        except Refused as error:
-            self.refusal = error
-        except Exception as error:  # the thread's failure is told by the main thread
-            self.error = error
 
     def batch(self, conn):
         chosen = [self.rng.choice(self.units) for _ in range(self.rng.randint(1, BATCH_MAX))]
@@ -130,38 +114,53 @@ class Writer:
             self.acknowledged += 1
 
 
+class Connection(Client):
+    """Runs a Writer until a write is refused or the connection breaks. It never reconnects: the account must be checked first."""
+
+    def __init__(self, writer, port):
+        super().__init__(lambda: Conn(port), pause_s=0)
+        self.writer = writer
+        self.refusal = None
+
+    def step(self, conn):
+        try:
+            self.writer.batch(conn)
+        except (Closed, ConnectionError):
+            self.ending.set()
+        except Refused as error:
+            self.refusal = error
+            self.ending.set()
+        except OSError as error:
+            raise Failure("a writer got no answer: %r" % error) from None
+
+
 class Load:
-    """Several writers in threads against one server."""
+    """Several writers against one server. Their account lasts over its restarts."""
 
     def __init__(self, seed, writers=4, units=32):
         self.writers = [Writer("w%d" % index, seed, units) for index in range(writers)]
-        self.stop_event = threading.Event()
-        self.threads = []
+        self.running = None
 
     @property
     def acknowledged(self):
         return sum(writer.acknowledged for writer in self.writers)
 
-    def start(self, port, on_acknowledged=lambda: None):
-        self.stop_event.clear()
-        self.threads = [threading.Thread(target=writer.run, args=(port, self.stop_event, on_acknowledged), daemon=True)
-                        for writer in self.writers]
-        for thread in self.threads:
-            thread.start()
+    def start(self, port):
+        """Returns when all writers are at work."""
+        self.running = Clients(*(Connection(writer, port) for writer in self.writers)).start()
+        wait_for("a batch of each writer", lambda: all(client.steps or client.crash for client in self.running.clients), pause_s=0.001)
+
+    def wait_acknowledged(self, count):
+        """Until so many changes are acknowledged in all, or no writer is left: join() says why."""
+        wait_for("%d acknowledged changes" % count,
+                 lambda: self.acknowledged >= count or not any(client.thread.is_alive() for client in self.running.clients))
 
     def join(self, refusals=False):
         """After the server was killed, or to end the load in peace."""
-        self.stop_event.set()
-        for thread in self.threads:
-            thread.join(60)
-            if thread.is_alive():
-                raise Failure("a writer hangs")
-        for writer in self.writers:
-            if writer.error:
-                raise writer.error
-            if writer.refusal and not refusals:
-                raise writer.refusal
-            writer.refusal = None
+        self.running.stop()
+        for client in self.running.clients:
+            if client.refusal and not refusals:
+                raise client.refusal
 
     def join_after_crash(self):
         """As join(), where the disk failed before the server did: a refused write is no acknowledgement."""
