@@ -14,8 +14,15 @@ SHUTDOWN_NO_LOG_FLUSH = 2
 FIFREEZE, FITHAW = 0xC0045877, 0xC0045878
 
 
+def find(program):
+    path = shutil.which(program, path=os.environ.get("PATH", os.defpath) + ":/sbin:/usr/sbin")
+    if path is None:
+        raise Skip("needs %s" % program)
+    return path
+
+
 def run(*command):
-    result = subprocess.run(command, capture_output=True, text=True)
+    result = subprocess.run([find(command[0]), *command[1:]], capture_output=True, text=True)
     if result.returncode:
         raise Skip("%s: %s" % (" ".join(command), result.stderr.strip() or result.returncode))
 
@@ -24,8 +31,7 @@ def need(*programs):
     if os.geteuid() != 0:
         raise Skip("needs root")
     for program in programs:
-        if not shutil.which(program, path=os.environ["PATH"] + ":/sbin:/usr/sbin"):
-            raise Skip("needs %s" % program)
+        find(program)
 
 
 class PowerDisk:
@@ -138,7 +144,7 @@ class CopyingDisk(SmallDisk):
     WRITES = 1 << 20, 4096  # a full one takes a tenth of a second for each, and a block has 4096 bytes
 
     def _mount(self, size_mib):
-        need("mkfs.btrfs", "losetup")
+        need("mkfs.btrfs", "btrfs", "losetup")
         self.image = os.path.join(temp_dir("torc-disk"), "image")
         with open(self.image, "wb") as image:
             image.truncate(size_mib << 20)
