@@ -1,46 +1,42 @@
 """What backups are tested with: money moves between accounts that any node may lead, clients count upwards, and a restored
 server has to show one moment of both."""
 
+import bisect
 import json
 import os
 import random
-import threading
 import time
 
-from program import Client
-from report import Failure, check, check_equal, wait_for
-from resp import Closed, ErrorReply
+import load
+import program
+from report import check, check_equal, wait_for
+from resp import ErrorReply
 
 ACCOUNTS = 30
 EACH = 1000
 HARMLESS = ("UNCERTAIN", "CLUSTERDOWN", "TRYAGAIN", "LOADING", "because of previous errors")  # the last: step() has judged them
 
 
-class Load(threading.Thread):
+class Mover(load.Client):
     """One client: moves money between accounts, and counts upwards, one key after the other, so that of any two writes the
     later one is in no backup without the earlier one."""
 
-    def __init__(self, cluster, number, keyspace="0"):
-        super().__init__(daemon=True)
+    def __init__(self, cluster, number, keyspace, pause_s):
+        super().__init__(self.connect_to_any, pause_s)
         self.cluster, self.number, self.keyspace = cluster, number, keyspace
         self.random = random.Random(number)
-        self.count = 0  # acknowledged
+        self.counted_at = []  # time.time() of each acknowledgement
         self.moves = 0
-        self.longest_s = 0.0  # that a write took
         self.wrong = []
-        self.ending = threading.Event()
 
-    def run(self):
-        conn = None
-        while not self.ending.is_set():
-            try:
-                if conn is None:
-                    conn = self.cluster.conn(self.random.choice(self.cluster.alive()), timeout_s=20)
-                    conn.must("KEYSPACE", "USE", self.keyspace)
-                self.step(conn)
-            except (OSError, Closed, Failure, IndexError, AssertionError):  # the last one: a node that starts refuses USE
-                conn = None
-                time.sleep(0.05)
+    @property
+    def count(self):
+        return len(self.counted_at)
+
+    def connect_to_any(self):
+        conn = self.cluster.conn(self.random.choice(self.cluster.alive()))
+        conn.must("KEYSPACE", "USE", self.keyspace)
+        return conn
 
     def harmless(self, reply):
         if not isinstance(reply, ErrorReply):
@@ -50,11 +46,8 @@ class Load(threading.Thread):
         return True
 
     def step(self, conn):
-        begin = time.monotonic()
-        reply = conn.call("SET", "count:%d:%d" % (self.number, self.count + 1), "x")
-        self.longest_s = max(self.longest_s, time.monotonic() - begin)
-        if not self.harmless(reply):
-            self.count += 1
+        if not self.harmless(self.call(conn, "SET", "count:%d:%d" % (self.number, self.count + 1), "x")):
+            self.counted_at.append(time.time())
         if self.keyspace != "0":
             return
         one, other = self.random.sample(range(ACCOUNTS), 2)
@@ -65,40 +58,47 @@ class Load(threading.Thread):
             self.moves += 1
 
 
-class Loaded:
+class Loaded(load.Load):
     """Clients at work as long as the block runs."""
 
-    def __init__(self, cluster, clients=4, keyspace="0"):
+    def __init__(self, cluster, clients=4, keyspace="0", pause_s=0):
         accounts = [part for i in range(ACCOUNTS) for part in ("acc%d" % i, EACH)]
-        check_equal(cluster.call(0, "MSET", *accounts), b"OK", "MSET")
-        self.clients = [Load(cluster, number, keyspace) for number in range(clients)]
-
-    def __enter__(self):
-        for client in self.clients:
-            client.start()
-        return self
+        check_equal(cluster.replies(0, [("MSET", *accounts)]), [b"OK"], "MSET")
+        super().__init__(*(Mover(cluster, number, keyspace, pause_s) for number in range(clients)))
 
     def counts(self):
         return [client.count for client in self.clients]
 
+    def counts_at(self, moment):
+        """What counts() was at this moment of time.time()."""
+        return [bisect.bisect(client.counted_at, moment) for client in self.clients]
+
     def wait_busy(self):
         goals = [count + 20 for count in self.counts()]
-        wait_for("progress of all clients", lambda: all(count >= goal for count, goal in zip(self.counts(), goals)))
 
-    def __exit__(self, *exc):
-        for client in self.clients:
-            client.ending.set()
-        for client in self.clients:
-            client.join(60)
+        def reached():
+            self._raise_crash()
+            return all(count >= goal for count, goal in zip(self.counts(), goals))
+
+        wait_for("progress of all clients", reached)
+
+    def stop(self):
+        super().stop()
         wrong = [text for client in self.clients for text in client.wrong]
-        if exc[0] is None:
-            check(not wrong, "%d answers are wrong: %s", len(wrong), wrong[:3])
-            check(self.clients[0].keyspace != "0" or any(client.moves for client in self.clients), "no money was moved")
+        check(not wrong, "%d answers are wrong: %s", len(wrong), wrong[:3])
+        check(self.clients[0].keyspace != "0" or any(client.moves for client in self.clients), "no money was moved")
+
+
+class Client(program.Client):
+    """torc with a timeout that a busy machine does not reach."""
+
+    def __init__(self, server):
+        super().__init__(server)
+        self.options += ["--timeout", "90s"]
 
 
 def tool(cluster, *args, i=None):
-    client = Client(cluster.nodes[cluster.alive()[0] if i is None else i])
-    return client("--timeout", "90s", "--json", "backup", *args)
+    return Client(cluster.nodes[cluster.alive()[0] if i is None else i])("--json", "backup", *args)
 
 
 def create(cluster, store, i=None):
@@ -108,7 +108,7 @@ def create(cluster, store, i=None):
 
 
 def restore(server, store, *args):
-    result = Client(server)("--timeout", "90s", "backup", "restore", store, *args)
+    result = Client(server)("backup", "restore", store, *args)
     check_equal(result.code, 0, "torc backup restore (%s)" % result.err.strip())
 
 
@@ -130,10 +130,20 @@ def count_files(store, folder):
     return sum(len(files) for _, _, files in os.walk(os.path.join(store, folder)))
 
 
-def fill(server, rows, size=700):
-    """Values that can't be compressed."""
+def filling(rows, size=700):
+    """The commands that write so many values, which can't be compressed."""
     rng = random.Random(rows)
+    for first in range(0, rows, 500):
+        yield "MSET", *(part for i in range(first, min(rows, first + 500)) for part in (b"fill:%d" % i, rng.randbytes(size)))
+
+
+def fill(server, rows, size=700):
     with server.connect(timeout_s=60) as conn:
-        for first in range(0, rows, 500):
-            conn.must("MSET", *(part for i in range(first, min(rows, first + 500))
-                                for part in (b"fill:%d" % i, rng.randbytes(size))))
+        for command in filling(rows, size):
+            conn.must(*command)
+
+
+def fill_cluster(cluster, rows):
+    """As fill(), where an election may come at any moment."""
+    for command in filling(rows):
+        cluster.replies(0, [command])
