@@ -179,7 +179,7 @@ class Cluster:
     def __exit__(self, kind, error, trace):
         if isinstance(error, Exception):
             explain(error, *self.nodes)
-        self.close(keep=kind is not None)
+        self.close(keep=kind not in (None, Skip))
 
     def close(self, keep=False):
         if self.waits:
