@@ -8,6 +8,7 @@
 #include "base/status.h"
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_private.h"
+#include "cluster/cluster_setting.h"
 
 #define SEEK_MAX 16 /* addresses of members to look for at a start */
 #define VERSION_TOLD_US \
@@ -248,6 +249,10 @@ static void view_make(struct cluster *c)
     else
         state = cluster_state_create();
     v->state = state;
+    v->election_ms = (uint32_t)cluster_setting(state, CLUSTER_SETTING_ELECTION_TIMEOUT);
+    if (cluster_state_id(state) == 0 && cluster_founding_timed(c->founding))
+        v->election_ms = c->founding.election_ms;
+    timing_set(c->shard->node, v->election_ms);
     v->quorum_first = cluster_state_is_quorum(state, 0);
     const struct ring_map *map = cluster_state_map(state);
     v->removed = c->refused_by_many || (map != NULL && ring_map_removed(map, c->options.self));

@@ -15,6 +15,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "cluster/cluster_inner.h"
+#include "node/timing.h"
 
 #define PULL_US      1000000
 #define PULL_SOON_US 20000 /* when a newer epoch is known to be there */
@@ -212,7 +213,7 @@ void cluster_proposal_arrived(struct cluster *c, struct cluster_proposal *p)
 {
     list_node_init(&p->link);
     p->id = c->shard->env->ops->random(c->shard->env) | 1;
-    p->due_us = c->shard->now_us + CLUSTER_ASK_US;
+    p->due_us = c->shard->now_us + timing_wait_us(c->shard->node, CLUSTER_ASK_US);
     p->retry_us = p->asked = 0;
     list_push_back(&c->waiting, &p->link);
     cluster_wake(c);
@@ -298,7 +299,7 @@ static void on_propose(struct cluster *c, uint64_t from, const struct message_cl
     in->of = c;
     in->from = from;
     in->id = m->id;
-    in->due_us = c->shard->now_us + CLUSTER_ASK_US;
+    in->due_us = c->shard->now_us + timing_wait_us(c->shard->node, CLUSTER_ASK_US);
     in->entry.done = inbound_done;
     if (group_propose(g, &in->entry, 0, 0, m->command) != 0) {
         free(in);

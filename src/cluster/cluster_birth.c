@@ -3,11 +3,11 @@
  *   alone ──▶ promising ──▶ founding ──▶ identifying ──▶ member       who founds, alone or with
  * others alone ──────────────────────────────▶ identifying ──▶ member      who joins
  *
- * A promise names the founders (u8 format 1 | u8 count | u64 birth | u64 id ...); in format 2 what
- * they found stands behind them (cluster/cluster_founding.h). From when it is durable this node
- * founds with exactly these and no others; when all of them have said that they promised the same,
- * each begins the cluster log with that configuration. What follows is done
- * again after a crash anywhere: the promise is kept until the cluster log's state is known.
+ * A promise names the founders (u8 format 1 | u8 count | u64 birth | u64 id ...); in formats 2 and
+ * 3 what they found stands behind them (cluster/cluster_founding.h). From when it is durable this
+ * node founds with exactly these and no others; when all of them have said that they promised the
+ * same, each begins the cluster log with that configuration. What follows is done again after a
+ * crash anywhere: the promise is kept until the cluster log's state is known.
  *
  * Alone, whoever sees a cluster joins it, unless it has data of its own. When nobody sees one, one
  * of them founds: the one that has data; else of those that were not told to join somebody the one
@@ -30,6 +30,7 @@
 
 #define PROMISE_FORMAT     1
 #define PROMISE_FOUNDING   2 /* the format that has what they found, where that was told */
+#define PROMISE_TIMED      3 /* the same with an election timeout */
 #define PROMISE_HEAD_BYTES 10
 #define GRACE_US           1000000 /* to see who else is there */
 #define DECIDE_US          1000000
@@ -87,9 +88,11 @@ int cluster_promise_read(struct cluster *c, struct slice bytes)
     bool self = false;
     if (bytes.len == 0)
         return 0;
-    if (bytes.data[0] != PROMISE_FORMAT && bytes.data[0] != PROMISE_FOUNDING)
+    if (bytes.data[0] < PROMISE_FORMAT || bytes.data[0] > PROMISE_TIMED)
         return ST_VERSION;
-    size_t behind = bytes.data[0] == PROMISE_FOUNDING ? CLUSTER_FOUNDING_BYTES : 0;
+    size_t behind = bytes.data[0] == PROMISE_TIMED      ? CLUSTER_FOUNDING_TIMED_BYTES
+                    : bytes.data[0] == PROMISE_FOUNDING ? CLUSTER_FOUNDING_BYTES
+                                                        : 0;
     if (bytes.len < PROMISE_HEAD_BYTES || bytes.data[1] == 0 ||
         bytes.data[1] > CLUSTER_VOTERS_MAX ||
         bytes.len != PROMISE_HEAD_BYTES + 8u * bytes.data[1] + behind)
@@ -114,7 +117,9 @@ static void promise(struct cluster *c, const struct cluster_nodes *founders)
     BUFFER_AUTO struct buffer bytes = {0};
     bool plain = cluster_founding_equal(c->founding, (struct cluster_founding){0});
     c->founders = *founders;
-    buffer_append_u8(&bytes, plain ? PROMISE_FORMAT : PROMISE_FOUNDING);
+    buffer_append_u8(&bytes, plain                                 ? PROMISE_FORMAT
+                             : cluster_founding_timed(c->founding) ? PROMISE_TIMED
+                                                                   : PROMISE_FOUNDING);
     buffer_append_u8(&bytes, founders->count);
     buffer_append_u64(&bytes, groups_birth(cluster_groups(c)));
     for (unsigned i = 0; i < founders->count; i++)
@@ -391,6 +396,11 @@ static const char *others_expect_otherwise(const struct cluster *c)
         if (k->meta.expect != c->options.expect || k->meta.partitions != c->shard->node->partitions)
             return "another node expects another number of nodes, or has another number of "
                    "partitions: give all the same --expect and --partitions";
+        struct cluster_founding same_timeout = k->meta.founding;
+        same_timeout.election_ms = c->founding.election_ms;
+        if (!cluster_founding_equal(k->meta.founding, same_timeout))
+            return "another node is to found a cluster with another election timeout: give all the "
+                   "same --election-timeout";
         if (!cluster_founding_equal(k->meta.founding, c->founding))
             return "another node is to found a cluster with another kind of keyspaces: give all "
                    "the same --mode, --replicas, --read-quorum and --write-quorum";
@@ -486,6 +496,8 @@ static void founding_compare(struct cluster *c)
     c->founding_compared = true;
     if (cluster_founding_differs(c->options.founding, cluster_newest(c), text))
         cluster_say(c, "keyspaces_founded", text);
+    if (cluster_founding_timeout_differs(c->options.founding, cluster_newest(c), text))
+        cluster_say(c, "election_timeout_differs", text);
 }
 
 void cluster_birth_turn(struct cluster *c)

@@ -288,7 +288,14 @@ static bool found(struct cluster *c, struct buffer *out)
         .incarnations = buffer_slice(&incarnations),
     };
     struct cluster_command command = {.code = CLUSTER_FOUND, .found = f};
-    if (c->founding.mode == RING_QUORUM)
+    uint8_t mode = c->founding.mode == RING_QUORUM ? RING_QUORUM : RING_STRONG;
+    if (cluster_founding_timed(c->founding))
+        command = (struct cluster_command){
+            .code = CLUSTER_TIMED_FOUND,
+            .timed_found = {f.cluster, f.partitions, f.replicas, f.founders, f.keyspace_last,
+                            f.incarnations, c->founding.read, c->founding.write, mode,
+                            c->founding.election_ms}};
+    else if (mode == RING_QUORUM)
         command = (struct cluster_command){
             .code = CLUSTER_QUORUM_FOUND,
             .quorum_found = {f.cluster, f.partitions, f.replicas, f.founders, f.keyspace_last,

@@ -8,6 +8,7 @@
 #include "base/status.h"
 #include "cluster/cluster_private.h"
 #include "cluster/cluster_reader.h"
+#include "cluster/cluster_setting.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 
@@ -193,18 +194,47 @@ int cluster_do_quorum_found(struct cluster_state *s, const struct cluster_quorum
     return 0;
 }
 
+int cluster_do_timed_found(struct cluster_state *s, const struct cluster_timed_found *c,
+                           struct cluster_result *result)
+{
+    const enum cluster_setting_id id = CLUSTER_SETTING_ELECTION_TIMEOUT;
+    const struct cluster_found strong = {c->cluster,  c->partitions,    c->replicas,
+                                         c->founders, c->keyspace_last, c->incarnations};
+    const struct cluster_quorum_found quorum = {c->cluster,  c->partitions,    c->replicas,
+                                                c->founders, c->keyspace_last, c->incarnations,
+                                                c->read,     c->write};
+    if (c->election_ms <= TIMING_ELECTION_MS || c->election_ms > TIMING_ELECTION_MS_MAX ||
+        (c->mode != RING_STRONG && c->mode != RING_QUORUM))
+        return cluster_refuse(result, ST_INVALID, "the mode or the election timeout is not valid");
+    int st = c->mode == RING_QUORUM ? cluster_do_quorum_found(s, &quorum, result)
+                                    : cluster_do_found(s, &strong, result);
+    if (st != 0)
+        return st;
+    char value[32];
+    cluster_setting_format(id, c->election_ms, value);
+    cluster_put_setting(s, slice_str(cluster_setting_name(id)), slice_str(value));
+    s->features |= UINT64_C(1) << WIRE_FEATURE_ELECTION_TIMEOUT;
+    return 0;
+}
+
 /* --- what founders agree on --- */
 
 static struct cluster_founding normal(struct cluster_founding f)
 {
     f.mode = f.mode == RING_STRONG ? 0 : f.mode;
+    f.election_ms = cluster_founding_timed(f) ? f.election_ms : 0;
     return f;
+}
+
+bool cluster_founding_timed(struct cluster_founding f)
+{
+    return f.election_ms > TIMING_ELECTION_MS;
 }
 
 bool cluster_founding_equal(struct cluster_founding a, struct cluster_founding b)
 {
     return normal(a).mode == normal(b).mode && a.replicas == b.replicas && a.read == b.read &&
-           a.write == b.write;
+           a.write == b.write && normal(a).election_ms == normal(b).election_ms;
 }
 
 void cluster_founding_put(struct buffer *out, struct cluster_founding f)
@@ -216,13 +246,18 @@ void cluster_founding_put(struct buffer *out, struct cluster_founding f)
     buffer_append_u8(out, f.replicas);
     buffer_append_u8(out, f.read);
     buffer_append_u8(out, f.write);
+    if (cluster_founding_timed(f))
+        buffer_append_u16(out, f.election_ms);
 }
 
 struct cluster_founding cluster_founding_get(struct slice bytes)
 {
     if (bytes.len < CLUSTER_FOUNDING_BYTES)
         return (struct cluster_founding){0};
-    return (struct cluster_founding){bytes.data[0], bytes.data[1], bytes.data[2], bytes.data[3]};
+    bool timed = bytes.len >= CLUSTER_FOUNDING_TIMED_BYTES;
+    return (struct cluster_founding){bytes.data[0], bytes.data[1], bytes.data[2], bytes.data[3],
+                                     timed ? bytes_get_u16(bytes.data + CLUSTER_FOUNDING_BYTES)
+                                           : 0};
 }
 
 unsigned cluster_founding_replicas(struct cluster_founding f)
@@ -248,5 +283,21 @@ bool cluster_founding_differs(struct cluster_founding f, const struct cluster_st
              "read-quorum and write-quorum are for founding one, and change nothing here: KEYSPACE "
              "ALTER changes the numbers",
              layer->mode == RING_QUORUM ? "quorum" : "strong", layer->replicas, numbers);
+    return true;
+}
+
+bool cluster_founding_timeout_differs(struct cluster_founding f, const struct cluster_state *s,
+                                      char text[CLUSTER_HOLDS_BYTES])
+{
+    const enum cluster_setting_id id = CLUSTER_SETTING_ELECTION_TIMEOUT;
+    char holds[32], given[32];
+    if (f.election_ms == 0 || f.election_ms == cluster_setting(s, id))
+        return false;
+    cluster_setting_format(id, cluster_setting(s, id), holds);
+    cluster_setting_format(id, f.election_ms, given);
+    snprintf(text, CLUSTER_HOLDS_BYTES,
+             "this cluster has election-timeout %s, and this node uses that. Its own setting, %s, "
+             "applies only to founding a cluster: CLUSTER SET election-timeout changes the value",
+             holds, given);
     return true;
 }

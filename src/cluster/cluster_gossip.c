@@ -19,6 +19,7 @@
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_name.h"
 #include "cluster/cluster_private.h"
+#include "node/timing.h"
 #include "wire/version.h"
 
 #define META_FORMAT       1
@@ -32,7 +33,7 @@
 #define META_DISK_HUNG    64
 #define META_CUT          128
 
-_Static_assert(META_HEAD_BYTES + CLUSTER_NAME_BYTES_MAX + CLUSTER_FOUNDING_BYTES <=
+_Static_assert(META_HEAD_BYTES + CLUSTER_NAME_BYTES_MAX + CLUSTER_FOUNDING_TIMED_BYTES <=
                    MEMBER_META_BYTES_MAX,
                "it fits");
 
@@ -65,12 +66,14 @@ static bool is_cut(const struct cluster *c)
  * takes a sign of life that came by another way, later than anything came over the links. Once it
  * is found out it stands until the links work again: also when those who say that the node is there
  * go away for a while. */
-static uint64_t cut_since(const struct cluster_gossip *g, const struct cluster_known *was,
-                          uint64_t now_us)
+static uint64_t cut_since(const struct shard *s, const struct cluster_gossip *g,
+                          const struct cluster_known *was)
 {
     if (was != NULL && was->cut_us != 0)
         return g->linked_us > was->cut_us ? 0 : was->cut_us;
-    return g->linked_us != 0 && g->there_us > g->linked_us + CUT_US ? now_us : 0;
+    return g->linked_us != 0 && g->there_us > g->linked_us + timing_wait_us(s->node, CUT_US)
+               ? s->now_us
+               : 0;
 }
 
 static void meta_encode(const struct cluster *c, struct buffer *out)
@@ -230,7 +233,7 @@ void cluster_gossip(struct cluster *c, const struct cluster_gossip *all, unsigne
         if (fresh[i].peer.reach == CLUSTER_DEAD)
             fresh[i].dead_us = was != NULL && was->dead_us != 0 ? was->dead_us : c->shard->now_us;
         fresh[i].peer.sought = cluster_sought_at(c, all[i].address);
-        fresh[i].cut_us = cut_since(&all[i], was, c->shard->now_us);
+        fresh[i].cut_us = cut_since(c->shard, &all[i], was);
         others |= all[i].peer.node != c->options.self;
         if (cluster_known_there(&fresh[i]) && (was == NULL || !cluster_known_there(was)))
             c->told_load_us = 0; /* it hears this node's name soon */

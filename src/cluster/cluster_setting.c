@@ -9,7 +9,7 @@
 #include "base/status.h"
 #include "node/event_classes.h"
 
-enum kind { NUMBER, DURATION, BYTES, SWITCH, EVENTS };
+enum kind { NUMBER, DURATION, TIMEOUT, BYTES, SWITCH, EVENTS };
 
 static const struct {
     const char *name;
@@ -64,7 +64,7 @@ int cluster_setting_parse(enum cluster_setting_id id, struct slice text, uint64_
                                         : number_parse_duration(text, 0, &value);
     if (st < 0)
         return st;
-    bool off = table[id].kind != NUMBER && value == 0;
+    bool off = table[id].kind != NUMBER && table[id].kind != TIMEOUT && value == 0;
     if (!off && (value < table[id].min || value > table[id].max))
         return ST_RANGE;
     *ret_value = value;
@@ -80,6 +80,9 @@ void cluster_setting_allowed(enum cluster_setting_id id, char *to, size_t bytes)
         snprintf(to, bytes, "yes or no");
     else if (table[id].kind == EVENTS)
         snprintf(to, bytes, "letters of " EVENT_CLASSES_LETTERS ", or empty");
+    else if (table[id].kind == TIMEOUT)
+        snprintf(to, bytes, "a duration like 2s between %" PRIu64 "ms and %" PRIu64 "s",
+                 table[id].min, table[id].max / 1000);
     else if (table[id].kind == BYTES)
         snprintf(to, bytes, "0, or bytes like 64mb between %" PRIu64 "kb and %" PRIu64 "gb",
                  table[id].min >> 10, table[id].max >> 30);
@@ -101,7 +104,7 @@ void cluster_setting_format(enum cluster_setting_id id, uint64_t value, char to[
         snprintf(to, 32, "%s", value != 0 ? "yes" : "no");
     else if (table[id].kind == EVENTS)
         event_classes_format((uint32_t)value, to);
-    else if (table[id].kind != DURATION || value == 0)
+    else if ((table[id].kind != DURATION && table[id].kind != TIMEOUT) || value == 0)
         snprintf(to, 32, "%" PRIu64, value);
     else
         snprintf(to, 32, "%" PRIu64 "%s", value / units[i].ms, units[i].name);

@@ -8,9 +8,11 @@
 
 #include "base/slice.h"
 #include "cluster/cluster_state.h"
+#include "node/timing.h"
 
 /* X(NAME, name, kind, default, min, max, what it is for); durations in ms, and the smallest that
- * is not 0; the same of bytes. SWITCH: yes is 1, no is 0. EVENTS: node/event_classes.h. */
+ * is not 0; the same of bytes. TIMEOUT: a duration that is never 0. SWITCH: yes is 1, no is 0.
+ * EVENTS: node/event_classes.h. */
 #define CLUSTER_SETTING_TABLE(X)                                                                 \
     X(MOVES_PER_NODE, "moves-per-node", NUMBER, 2, 0, 64,                                        \
       "moves that one node gives or takes in at a time; 0: none begin")                          \
@@ -34,7 +36,10 @@
       "whether a flush of such a keyspace may switch feature 20 on, by which nodes that are "    \
       "cut off keep what they write long after it; no older build can join then")                \
     X(NOTIFY_KEYSPACE_EVENTS, "notify-keyspace-events", EVENTS, 0, 0, UINT32_MAX,                \
-      "which changes of keys subscribers are told of; not set: each node's own setting says so")
+      "which changes of keys subscribers are told of; not set: each node's own setting says so") \
+    X(ELECTION_TIMEOUT, "election-timeout", TIMEOUT, TIMING_ELECTION_MS, TIMING_ELECTION_MS,     \
+      TIMING_ELECTION_MS_MAX,                                                                    \
+      "followers wait between one and two of these for a silent leader before they elect another")
 
 enum cluster_setting_id {
 #define X(NAME, ...) CLUSTER_SETTING_##NAME,

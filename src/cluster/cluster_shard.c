@@ -30,6 +30,7 @@
 #include "cluster/cluster_setting.h"
 #include "group/quorums.h"
 #include "ring/slot.h"
+#include "wire/version.h"
 
 #define LOOK_US      100000
 #define LOOK_SOON_US 5000    /* while something is under way that nobody tells the end of */
@@ -39,7 +40,7 @@
 #define REST_US      500000  /* a partition whose proposal was refused */
 #define BEHIND_MAX   64      /* entries that who has caught up may lack */
 #define HEARD_US     1000000 /* of a new majority, lately */
-#define ANSWERED_US  150000  /* of a new majority, before it is needed: three heartbeats */
+#define ANSWERED_US  150000  /* of a new majority, before it is needed: over a heartbeat */
 
 struct cluster_slot {
     struct cluster_shard *of;
@@ -108,6 +109,8 @@ void cluster_shard_view(struct cluster_shard *cs, struct cluster_view *view)
     cs->changed = true;
     if (cluster_state_id(view->state) != 0)
         obey_settings(s, view->state);
+    groups_set_timeout(s->node->groups[s->id], view->election_ms,
+                       cluster_state_features(view->state) >> WIRE_FEATURE_ELECTION_TIMEOUT & 1);
     groups_set_epoch(s->node->groups[s->id], cluster_state_epoch(view->state));
     cluster_view_unref(old);
 }

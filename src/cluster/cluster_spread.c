@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "cluster/cluster_inner.h"
+#include "node/timing.h"
 
 #define ASK_US 250000 /* again, as frames may be lost; far members have answered by then */
 
@@ -58,7 +59,7 @@ void cluster_spread_arrived(struct cluster *c, struct cluster_spread *w)
     const struct ring_member *members = map != NULL ? ring_map_members(map, &count) : NULL;
     w->left = mem_alloc((count + 1) * sizeof(*w->left));
     w->left_count = 0;
-    w->until_us = c->shard->now_us + CLUSTER_SPREAD_US;
+    w->until_us = c->shard->now_us + timing_wait_us(c->shard->node, CLUSTER_SPREAD_US);
     for (unsigned i = 0; i < count; i++)
         if (members[i].id != c->options.self)
             w->left[w->left_count++] = members[i].id;

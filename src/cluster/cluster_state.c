@@ -248,7 +248,8 @@ void cluster_copy_text(char *to, struct slice text)
 static int run(struct cluster_state *s, const struct cluster_command *c,
                struct cluster_result *result)
 {
-    if (s->map == NULL && c->code != CLUSTER_FOUND && c->code != CLUSTER_QUORUM_FOUND)
+    if (s->map == NULL && c->code != CLUSTER_FOUND && c->code != CLUSTER_QUORUM_FOUND &&
+        c->code != CLUSTER_TIMED_FOUND)
         return cluster_refuse(result, ST_CLOSED, "the cluster is not founded yet");
     if (s->map != NULL && ring_map_epoch(s->map) >= RING_EPOCH_MAX)
         return cluster_refuse(result, ST_LIMIT, "the cluster has used up its epochs");

@@ -79,7 +79,8 @@ struct cluster_view {
     const char *met;     /* why who was met where JOIN looks can't come in; the same */
     struct cluster_refusal refused[CLUSTER_SOUGHT_MAX]; /* likewise, of single JOINs */
     const struct cluster_state *state; /* owned; cluster_state_id() == 0: not known yet */
-    bool quorum_first; /* the first layer, that of keyspaces 0 to 15, is of MODE QUORUM */
+    uint32_t election_ms; /* the cluster's; this node's own setting until the state is known */
+    bool quorum_first;    /* the first layer, that of keyspaces 0 to 15, is of MODE QUORUM */
     unsigned peer_count;
     struct cluster_peer *peers; /* owned; ascending by node, this one too */
     struct cluster_hostnames hostnames;

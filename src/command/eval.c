@@ -7,9 +7,10 @@
 #include "command/dispatch.h"
 #include "command/eval_private.h"
 #include "command/pubsub.h"
+#include "node/timing.h"
 
 /* In a cluster: a shard that stands still for long loses its leaderships. */
-#define CLUSTER_TIME_NS 100000000 /* of a script */
+#define CLUSTER_TIME_NS 100000000 /* of a script, at the default election timeout */
 #define CLUSTER_TURN_NS 20000000  /* of a turn's scripts: then no further one begins in it */
 #define CLUSTER_REST    4         /* ... nor for a quarter of what they took beyond that */
 /* What is missing reads as absent in one run, and in another one as 0: each of both ends some
@@ -69,6 +70,12 @@ struct eval *eval_of(struct front *f)
 
 enum eval_kind { EVAL_SHA1 = 1, EVAL_READ_ONLY = 2 };
 
+/* The shard sends no heartbeats while a script runs. */
+static uint64_t cluster_time_ns(const struct call *c)
+{
+    return timing_scaled(c->node, CLUSTER_TIME_NS);
+}
+
 static unsigned kind_of(const struct command *cmd)
 {
     return (cmd->does == DO_evalsha || cmd->does == DO_evalsha_ro ? EVAL_SHA1 : 0) |
@@ -109,8 +116,8 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
         .sha1 = sha1, .resp = c->reply->version, .seed = rows->seed, .context = &context};
     uint64_t time_ns_max = (uint64_t)call_settings(c)->script_time_max * 1000000, away_ns = 0;
     uint64_t *spent_ns = c->script != NULL ? &c->script->ns : &away_ns;
-    if (c->script == NULL && time_ns_max > CLUSTER_TIME_NS)
-        time_ns_max = CLUSTER_TIME_NS;
+    if (c->script == NULL && time_ns_max > cluster_time_ns(c))
+        time_ns_max = cluster_time_ns(c);
     buffer_clear(&e->reply);
     if ((kind & EVAL_SHA1) && c->argv[1].len != SCRIPT_SHA1_BYTES) {
         reply_error(c, NOSCRIPT_TEXT);
@@ -244,11 +251,12 @@ bool eval_on_rows(struct call *c, struct overlay_rows *rows, struct notices *sai
     }
     if (st == ST_NOSPACE)
         reply_error(c, "ERR the script writes more than %u MiB at once", ATOMIC_MEBIBYTES_MAX);
-    else if (st == ST_TIMEOUT && call_settings(c)->script_time_max * 1000000 > CLUSTER_TIME_NS)
+    else if (st == ST_TIMEOUT &&
+             (uint64_t)call_settings(c)->script_time_max * 1000000 > cluster_time_ns(c))
         reply_error(c,
                     "ERR The script was stopped, as it ran for longer than %u ms, which is the "
                     "most in a cluster. It has changed nothing.",
-                    CLUSTER_TIME_NS / 1000000);
+                    (unsigned)(cluster_time_ns(c) / 1000000));
     else if (st != ST_DENIED)
         reply_raw(c->reply, e->reply.data, e->reply.len);
     if (st != 0)

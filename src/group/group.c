@@ -179,6 +179,7 @@ static int core_create(struct group *g, bool fresh)
         .fresh = fresh,
         .term = s->term,
         .vote = s->vote,
+        .promise_ms = s->promise_ms,
         .commit = s->commit > g->applied ? s->commit : g->applied,
         .applied = g->applied,
         .compacted_index = s->base_index,
@@ -343,6 +344,7 @@ static void act_state(struct group *g, const struct raft_action *a)
     g->log.state.term = a->state.term;
     g->log.state.vote = a->state.vote;
     g->log.state.commit = a->state.commit;
+    g->log.state.promise_ms = a->state.promise_ms;
     group_log_write_state(&g->log, &g->shard->batch, false);
     group_awake(g)->unwritten_seq = a->state.seq;
 }

@@ -10,6 +10,8 @@
 #include "group/group_log_private.h"
 
 #define STATE_FORMAT           1
+#define STATE_FORMAT_PROMISE   2
+#define STATE_PROMISE_BYTES    2
 #define STATE_HEAD_BYTES       (2 + 8 * 8 + 4)
 #define STATE_CONFIG_BYTES_MAX 512
 #define STATE_RESET            1
@@ -319,13 +321,14 @@ static int replay_state(struct group_log *log, const struct log_record *record)
     struct slice p = record->payload;
     if (p.len < 1)
         return ST_CORRUPT;
-    if (p.data[0] != STATE_FORMAT)
+    if (p.data[0] != STATE_FORMAT && p.data[0] != STATE_FORMAT_PROMISE)
         return ST_VERSION;
-    if (p.len < STATE_HEAD_BYTES)
+    size_t behind = p.data[0] == STATE_FORMAT_PROMISE ? STATE_PROMISE_BYTES : 0;
+    if (p.len < STATE_HEAD_BYTES + behind)
         return ST_CORRUPT;
     const uint8_t *at = p.data + 2;
     uint32_t config_bytes = bytes_get_u32(at + 64);
-    if (p.len - STATE_HEAD_BYTES != config_bytes)
+    if (p.len - STATE_HEAD_BYTES - behind != config_bytes)
         return ST_CORRUPT;
     struct raft_config config = {0};
     int st = 0;
@@ -340,6 +343,7 @@ static int replay_state(struct group_log *log, const struct log_record *record)
         .base_index = bytes_get_u64(at + 32),
         .base_term = bytes_get_u64(at + 40),
         .base_stamp = bytes_get_u64(at + 48),
+        .promise_ms = behind > 0 ? bytes_get_u16(p.data + p.len - behind) : 0,
     };
     config_set(log, &config);
     log->unfit = (p.data[1] & STATE_DAMAGED) != 0;
@@ -446,7 +450,7 @@ static void put_state(struct group_log *log, struct log_batch *batch, uint8_t fl
     if (config.count > 0)
         raft_config_encode(&bytes, &config);
     struct buffer *out = log_batch_begin(batch, LOG_HARDSTATE, log->group, 0, s->term);
-    buffer_append_u8(out, STATE_FORMAT);
+    buffer_append_u8(out, log->state.promise_ms != 0 ? STATE_FORMAT_PROMISE : STATE_FORMAT);
     buffer_append_u8(out, flags | (log->unfit ? STATE_DAMAGED : 0));
     buffer_append_u64(out, s->vote);
     buffer_append_u64(out, s->commit);
@@ -458,6 +462,8 @@ static void put_state(struct group_log *log, struct log_batch *batch, uint8_t fl
     buffer_append_u64(out, group_log_last(log));
     buffer_append_u32(out, (uint32_t)bytes.len);
     buffer_append_slice(out, buffer_slice(&bytes));
+    if (s->promise_ms != 0)
+        buffer_append_u16(out, s->promise_ms);
     CHECK(log_batch_end(batch) == 0);
 }
 

@@ -13,6 +13,9 @@
  *   | u64 base index | u64 base term | u64 base stamp | u64 last index
  *   | u32 length | configuration
  *
+ * Format 2 has `u16 promise_ms` behind that (raft/read.c), and is written only while there is one.
+ * A build that would not keep the promise can't read the record, and so does not start.
+ *
  * flags: 1 all entries before this record are void, 2 the replica is gone from here, 4 it is
  * damaged and never comes back. The log went up to `last index` then: entries that nothing replaced
  * or voided since must be found, or the replica forgot what it had acknowledged. `replica` and
@@ -54,6 +57,7 @@ struct group_log_state { /* what a LOG_HARDSTATE says, but for the configuration
     uint64_t term, vote, commit;
     uint64_t replica, birth;
     uint64_t base_index, base_term, base_stamp;
+    uint16_t promise_ms;
 };
 
 struct group_log;

@@ -177,8 +177,10 @@ struct groups {
     struct heap due;
     struct list_head busy, unsynced, doomed;
     struct groups_clears clears;
-    uint64_t synced_lsn; /* seen */
-    uint64_t read_last;  /* number given to a read */
+    uint64_t synced_lsn;   /* seen */
+    uint32_t heartbeat_ms; /* at the default election timeout */
+    bool retime;           /* the limits changed, and the replicas are yet to be told */
+    uint64_t read_last;    /* number given to a read */
     struct group_log_owner log_owner;
     uint64_t step_us;          /* the time of steps, while many are made at once; 0: the clock's */
     struct list_head finished; /* struct group_proposal with their results */
@@ -261,6 +263,7 @@ uint64_t quorums_lost(struct groups *gs, uint32_t place);
 void quorums_recover(struct groups *gs);
 void quorums_message(struct groups *gs, uint64_t from, const struct raft_message *message);
 void quorums_turn(struct groups *gs);
+void quorums_retime(struct groups *gs); /* the election timeout changed */
 uint64_t quorums_due_us(const struct groups *gs);
 bool quorums_any(const struct groups *gs);
 bool quorums_busy(const struct groups *gs); /* they have more to do in the next turn */

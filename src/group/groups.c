@@ -9,6 +9,7 @@
 #include "base/status.h"
 #include "group/group_private.h"
 #include "node/node.h"
+#include "node/timing.h"
 
 #define PASSES_MAX       32      /* of a turn; what is left is for the next one */
 #define UPKEEP_US        500000  /* compaction, dead sessions and the like */
@@ -36,6 +37,7 @@ int groups_create(const struct groups_options *options, struct groups **ret_grou
     if (gs->options.session_idle_entries == 0)
         gs->options.session_idle_entries = GROUP_SESSION_IDLE;
     gs->shard = s;
+    gs->heartbeat_ms = options->limits.heartbeat_ms;
     uint64_t kept = __atomic_load_n(&s->node->clock_kept, __ATOMIC_RELAXED);
     gs->clock = wall_judge_resume(kept, s->now_us);
     gs->written.written = groups_written;
@@ -295,6 +297,33 @@ void groups_busy(struct groups *gs, struct group *g)
         groups_timer(gs, gs->shard->now_us);
 }
 
+void groups_set_timeout(struct groups *gs, uint32_t election_ms, bool promises)
+{
+    struct raft_limits *l = &gs->options.limits;
+    uint32_t timeout_ms = election_ms > l->election_ms ? election_ms : 0;
+    uint32_t promise_ms = timeout_ms < TIMING_PROMISE_MS_MAX ? timeout_ms : TIMING_PROMISE_MS_MAX;
+    if (!promises || promise_ms <= l->election_ms)
+        promise_ms = 0;
+    if (timeout_ms == l->leader_timeout_ms && promise_ms == l->promise_ms)
+        return;
+    uint32_t beat_ms = gs->heartbeat_ms * election_ms / l->election_ms;
+    l->heartbeat_ms = beat_ms < TIMING_HEARTBEAT_MS_MAX ? beat_ms : TIMING_HEARTBEAT_MS_MAX;
+    l->leader_timeout_ms = timeout_ms;
+    l->promise_ms = (uint16_t)promise_ms;
+    gs->retime = true;
+}
+
+static void retime(struct groups *gs)
+{
+    if (likely(!gs->retime))
+        return;
+    gs->retime = false;
+    for (unsigned i = 0; i < gs->count; i++)
+        if (gs->sorted[i]->state == GROUP_RUNNING)
+            group_step(gs->sorted[i], &(struct raft_event){.type = RAFT_LIMITS});
+    quorums_retime(gs);
+}
+
 static void ticks(struct groups *gs)
 {
     uint64_t now_us = gs->shard->now_us;
@@ -424,6 +453,7 @@ void groups_turn(struct groups *gs)
         return;
     }
     gs->in_turn = true;
+    retime(gs);
     quorums_turn(gs);
     doomed_free(gs);
     groups_clears_turn(gs);

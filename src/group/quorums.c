@@ -10,6 +10,7 @@
 #include "base/status.h"
 #include "group/quorum_private.h"
 #include "node/config.h"
+#include "node/timing.h"
 
 #define PASSES_MAX   16
 #define CLEARS_US    10000 /* rows that are being cleared are looked after so often */
@@ -217,7 +218,6 @@ static void replica_open(struct quorum *q, uint64_t kept, uint64_t bound, struct
                                               [IDENTITY_LOG_WHOLE] = REPLICA_SAFE};
     struct quorums *qs = q->of->quorums;
     struct shard *s = quorum_shard(q);
-    const struct settings *settings = __atomic_load_n(&s->node->settings, __ATOMIC_ACQUIRE);
     struct quorum_seen *seen = map64_remove(qs->seen, q->place);
     bool whole = state.len > 0 && is_whole(q, kept, seen);
     struct replica_start start = {
@@ -238,7 +238,7 @@ static void replica_open(struct quorum *q, uint64_t kept, uint64_t bound, struct
         .reserved = reserved(q, state),
         .state = state,
         .replay = state.len > 0 && seen != NULL ? &seen->replay : NULL,
-        .timeout_us = (uint64_t)settings->cluster_timeout * 1000,
+        .timeout_us = timing_command_us(s->node),
         .latest = &q->of->quorums->latest,
     };
     q->written = q->silent_lsn = q->sync_lsn = 0;
@@ -719,6 +719,18 @@ static void synced(struct quorums *qs)
         struct quorum *q = found;
         if (q->marks_count > 0 || q->silent_lsn != 0 || q->sync_lsn != 0)
             quorum_busy(q);
+    }
+}
+
+void quorums_retime(struct groups *gs)
+{
+    size_t at = 0;
+    uint64_t place;
+    void *found;
+    while (map64_next(gs->quorums->by_place, &at, &place, &found)) {
+        struct quorum *q = found;
+        if (q->replica != NULL)
+            replica_set_timeout(q->replica, timing_command_us(gs->shard->node));
     }
 }
 

@@ -15,6 +15,7 @@
 #include "command/relay_ops.h"
 #include "command/users_store.h"
 #include "handlers/cluster_change.h"
+#include "node/timing.h"
 #include "wire/version.h"
 
 #define FOLLOW_LOOK_US 200
@@ -176,7 +177,8 @@ static void follow(struct call *c, const struct cluster_result *result, int64_t 
                             .front = c->front,
                             .again = again,
                             .epoch = result->epoch,
-                            .until_us = front_now_us(c->front) + FOLLOW_US_MAX,
+                            .until_us =
+                                front_now_us(c->front) + timing_wait_us(c->node, FOLLOW_US_MAX),
                             .deleted = deleted};
     free(c->state);
     c->state = w;

@@ -186,7 +186,7 @@ static void on_answer(struct cluster_proposal *p, int st, const struct cluster_r
         return;
     }
     uint64_t now_us = env->ops->now_mono_us(env);
-    change->until_us = now_us + SEEN_US_MAX;
+    change->until_us = now_us + timing_wait_us(change->home->node, SEEN_US_MAX);
     env->ops->timer(env, &change->timer, now_us + SEEN_EVERY_US);
 }
 
@@ -435,6 +435,16 @@ static void set(struct call *c, enum cluster_setting_id id, bool present, struct
     cluster_change(c, &command, NULL);
 }
 
+static void set_timeout_behind_feature(struct call *c, const struct cluster_result *result)
+{
+    if (result->st == ST_VERSION)
+        reply_error(c, "ERR election-timeout stays as it is: %s", result->why);
+    else if (result->st < 0 && result->st != ST_EXISTS) /* it is on by now */
+        cluster_reply_refusal(c, 0, result);
+    else
+        set(c, CLUSTER_SETTING_ELECTION_TIMEOUT, true, call_arg(c, 3));
+}
+
 void cluster_change_setting(struct call *c, enum cluster_setting_id id, struct slice value)
 {
     bool events = id == CLUSTER_SETTING_NOTIFY_KEYSPACE_EVENTS;
@@ -458,7 +468,13 @@ void cmd_cluster_set(struct call *c)
         reply_error(c, "ERR %s is %s", cluster_setting_name((enum cluster_setting_id)id), allowed);
         return;
     }
-    cluster_change_setting(c, (enum cluster_setting_id)id, call_arg(c, 3));
+    const struct cluster_command on = {.code = CLUSTER_FEATURE,
+                                       .feature = {.feature = WIRE_FEATURE_ELECTION_TIMEOUT}};
+    bool is_on = cluster_state_features(c->shard->view->state) >> on.feature.feature & 1;
+    if (id == CLUSTER_SETTING_ELECTION_TIMEOUT && value != TIMING_ELECTION_MS && !is_on)
+        cluster_change_judged(c, &on, set_timeout_behind_feature);
+    else
+        cluster_change_setting(c, (enum cluster_setting_id)id, call_arg(c, 3));
 }
 
 void cmd_cluster_unset(struct call *c)

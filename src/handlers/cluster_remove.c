@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "command/handlers.h"
 #include "handlers/cluster_change.h"
+#include "node/timing.h"
 #include "ring/slot.h"
 
 #define JUDGED_EVERY_US 20000
@@ -97,13 +98,13 @@ static void decide(struct call *c, const struct cluster_command *command, uint64
         reply_error(c,
                     "ERR node %s is heard, but for %u s there was no link to it: CLUSTER LINKS "
                     "shows which are broken; %s FORCE takes it for dead all the same",
-                    name, JUDGED_US_MAX / 1000000, again);
+                    name, (int)(timing_wait_us(c->node, JUDGED_US_MAX) / 1000000), again);
     else
         reply_error(c,
                     "ERR node %s is alive, or died only seconds ago: LEAVE %s has it give its "
                     "partitions away first. If it is dead, say %s again in %u s; with FORCE it is "
                     "taken for dead all the same",
-                    name, name, again, JUDGED_US_MAX / 1000000);
+                    name, name, again, (int)(timing_wait_us(c->node, JUDGED_US_MAX) / 1000000));
 }
 
 static void on_timer(struct env_timer *timer)
@@ -139,7 +140,7 @@ static void wait(struct call *c, const struct cluster_command *command, uint64_t
                           .c = c,
                           .home = c->shard,
                           .node = node,
-                          .until_us = now_us + JUDGED_US_MAX,
+                          .until_us = now_us + timing_wait_us(c->node, JUDGED_US_MAX),
                           .command = *command};
     free(c->state);
     c->state = mem_dup(&r, sizeof(r));

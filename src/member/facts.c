@@ -32,7 +32,7 @@ static uint64_t suspicion_us(const struct member_core *c, const struct peer *p)
 
 static void suspicion_arm(struct member_core *c, struct peer *p)
 {
-    uint64_t end_us = p->suspected_us + suspicion_us(c, p);
+    uint64_t end_us = p->suspected_us + suspicion_us(c, p) + c->event->slack_us;
     member_timer_arm(c, &p->timer, end_us > member_now_us(c) ? end_us - member_now_us(c) : 0);
 }
 

@@ -114,9 +114,10 @@ enum member_event_type {
 struct member_event {
     enum member_event_type type;
     uint64_t now_us;
-    uint64_t wall_ms; /* for estimates of clocks */
-    uint64_t stamp;   /* hybrid logical clock: goes into what is sent */
-    uint64_t epoch;   /* of the map, the same */
+    uint64_t wall_ms;  /* for estimates of clocks */
+    uint64_t stamp;    /* hybrid logical clock: goes into what is sent */
+    uint64_t epoch;    /* of the map, the same */
+    uint64_t slack_us; /* added to the time for which a member is suspect before it is dead */
     union {
         struct {
             struct slice from; /* address */

@@ -43,6 +43,7 @@ struct gossip {
     struct map64 *removed;
     struct map64 *told; /* by node: struct told */
     uint64_t epoch;     /* known here */
+    uint64_t slack_us;  /* member_event.slack_us */
     struct buffer meta; /* of this node, as told last */
 
     pthread_mutex_t lock;
@@ -279,6 +280,7 @@ static int step(struct gossip *g, struct member_event event)
     event.wall_ms = now.wall_ms;
     event.stamp = hlc_stamp(clock_ms > now.wall_ms ? clock_ms : now.wall_ms, 0);
     event.epoch = g->epoch;
+    event.slack_us = g->slack_us;
     int st = member_step(g->core, &event, &g->actions);
     for (unsigned i = 0; i < g->actions.count; i++)
         carry_out(g, &g->actions.list[i]);
@@ -541,6 +543,16 @@ static void run_epoch(struct gossip *g, const struct order *o)
 void gossip_set_epoch(struct gossip *g, uint64_t epoch)
 {
     order(g, run_epoch, epoch, slice_make(NULL, 0));
+}
+
+static void run_slack(struct gossip *g, const struct order *o)
+{
+    g->slack_us = o->number;
+}
+
+void gossip_set_slack(struct gossip *g, uint64_t slack_us)
+{
+    order(g, run_slack, slack_us, slice_make(NULL, 0));
 }
 
 const char *gossip_name(const struct gossip *g, uint64_t node, char to[CLUSTER_NAME_BYTES_MAX + 1])

@@ -74,7 +74,9 @@ void gossip_part(struct gossip *g); /* MEMBER_PART */
 void gossip_set_meta(struct gossip *g, struct slice meta);
 void gossip_set_cluster(struct gossip *g, uint64_t cluster);
 void gossip_set_epoch(struct gossip *g, uint64_t epoch); /* of the map: what is told of it */
-void gossip_forget(struct gossip *g, uint64_t node);     /* removed for good: not taken back */
+/* A suspect member gets this much more time to answer before it counts as dead. */
+void gossip_set_slack(struct gossip *g, uint64_t slack_us);
+void gossip_forget(struct gossip *g, uint64_t node); /* removed for good: not taken back */
 void gossip_leave(struct gossip *g);
 /* The node's name, for log lines; "?": not known. From a handler of the peers. */
 const char *gossip_name(const struct gossip *g, uint64_t node, char to[CLUSTER_NAME_BYTES_MAX + 1]);

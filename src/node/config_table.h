@@ -85,6 +85,9 @@
       "for new nodes with mode quorum: how many replicas answer a read; 0: a majority")            \
     X(INT, write_quorum, "write-quorum", NULL, "0", 0, 7, NULL, START,                             \
       "for new nodes with mode quorum: how many replicas answer a write; 0: a majority")           \
+    X(MILLIS, election_timeout, "election-timeout", NULL, "300", 300, 60000, NULL, START,          \
+      "for a node that founds a cluster, alone or with others: how long followers wait for a "     \
+      "silent leader. An existing cluster keeps its value: CLUSTER SET changes it")                \
     X(TEXT, advertise_host, "advertise-host", NULL, "", 0, 253, NULL, START,                       \
       "host name or address that other nodes and cluster clients use for this node; a name is "    \
       "looked up at the start; empty: taken from peer-address, or from the route to the other "    \
@@ -104,7 +107,7 @@
       "joins, 150 for an ordinary share; yes: 150; 0: as weight says")                             \
     X(MILLIS, cluster_timeout, "cluster-timeout", NULL, "5000", 100, 600000, NULL, LIVE,           \
       "how long a command waits for a partition that has no leader or whose leader does not "      \
-      "answer")                                                                                    \
+      "answer. Unless it is given, it grows with the cluster's election-timeout")                  \
     X(BYTES, cluster_command_bytes_max, "cluster-command-bytes-max", NULL, "8mb", 1 << 20,         \
       64 << 20, NULL, LIVE,                                                                        \
       "longest command, transaction or value in a cluster; longer ones would block the links "     \

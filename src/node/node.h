@@ -240,7 +240,8 @@ struct node {
     struct node_load loads[NODE_LOADS];
     struct pace moves;  /* of the rows that are sent to replicas, as the cluster's setting says */
     struct pace scrubs; /* of the rows that are compared; so too */
-    uint64_t scrub_every_us; /* each partition's; relaxed atomic; 0: only when asked for */
+    uint64_t scrub_every_us;    /* each partition's; relaxed atomic; 0: only when asked for */
+    uint32_t election_extra_ms; /* node/timing.h; relaxed atomic */
     int (*groups_replay)(struct groups *groups, const struct log_record *record);
     /* Told of each record of a partition that keeps its deletes, flushed or not. */
     void (*quorums_replay)(struct groups *groups, const struct record_op *op);

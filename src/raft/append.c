@@ -24,7 +24,7 @@ bool raft_leader_heard(struct raft *r, const struct raft_message *m, bool *ret_c
         return false; /* two leaders in a term */
     raft_follow(r, m->term, m->from);
     r->heard_us = r->now_us ? r->now_us : 1;
-    r->vote_took = 0;
+    r->vote_took = r->campaigns = 0;
     raft_election_reset(r);
     *ret_current = true;
     return true;
@@ -228,9 +228,7 @@ bool raft_recv_heartbeat(struct raft *r, const struct raft_message *m)
     }
     if (m->heartbeat.round > r->leader_round)
         r->leader_round = m->heartbeat.round;
-    struct raft_message answer = raft_message_to(r, m->from, MESSAGE_HEARTBEAT_RESULT);
-    answer.heartbeat_result.round = m->heartbeat.round;
-    raft_send(r, raft_node_of(r, m->from), &answer);
+    raft_promise_answer(r, m);
     raft_log_rest(r);
     return true;
 }

@@ -7,11 +7,15 @@ static uint64_t reached(const struct raft *r, uint64_t id, enum raft_quorum what
 {
     if (id == r->id && what == QUORUM_MATCH && PLANTED(leader_counts_unsynced))
         return r->log.last_index;
+    if (id == r->id && what == QUORUM_LEASE)
+        return UINT64_MAX; /* a leader grants no vote */
     if (id == r->id)
         return what == QUORUM_MATCH ? r->durable : what == QUORUM_ROUND ? r->round : r->now_us;
     const struct raft_peer *p = raft_peer_find(r, id);
     if (p == NULL)
         return 0;
+    if (what == QUORUM_LEASE)
+        return p->lease_us;
     return what == QUORUM_MATCH ? p->match : what == QUORUM_ROUND ? p->round : p->heard_us;
 }
 

@@ -8,6 +8,10 @@
  *   leader has given up its lease, and takes none any more in its term (transfer.c);
  * - check-quorum (6.2): a leader that a majority has not answered for two timeouts steps down.
  *
+ * leader_timeout_ms protects a leader that may only be slow. A replica that knows no leader has
+ * nothing to protect: it waits election_ms, doubled for each of its campaigns, so that votes also
+ * arrive over long round trips. It never votes or stands before its promises end (read.c).
+ *
  * A candidate's requests leave when its own vote is durable, and its own vote counts then. */
 #include <stdlib.h>
 
@@ -16,11 +20,20 @@
 #include "base/prng.h"
 #include "raft/raft_private.h"
 
+#define CAMPAIGNS_MAX 16 /* doublings of the backoff */
+
 /* A vote takes two syncs, the candidate's and then the voter's, and each may have to wait for
  * another that is under way. */
 #define VOTE_SYNCS        4
 #define VOTE_TOOK_MS      32
 #define ELECTION_SLOW_MAX 5000 /* ms, however slow the disk is */
+
+static uint64_t patience_ms(const struct raft *r)
+{
+    uint64_t most_ms = raft_leader_timeout_ms(r);
+    uint64_t backoff_ms = (uint64_t)r->limits->election_ms << r->campaigns;
+    return r->leader != 0 || backoff_ms > most_ms ? most_ms : backoff_ms;
+}
 
 /* A disk that takes about as long as the timeout would have each candidature given up before it can
  * be won, for ever: so the timeout follows what the own vote of the last one took. */
@@ -29,7 +42,7 @@ static uint64_t timeout_ms(const struct raft *r)
     uint64_t slow_ms = (uint64_t)VOTE_SYNCS * VOTE_TOOK_MS * r->vote_took;
     if (slow_ms > ELECTION_SLOW_MAX)
         slow_ms = ELECTION_SLOW_MAX;
-    return slow_ms > r->limits->election_ms ? slow_ms : r->limits->election_ms;
+    return slow_ms > patience_ms(r) ? slow_ms : patience_ms(r);
 }
 
 void raft_election_reset(struct raft *r)
@@ -37,14 +50,19 @@ void raft_election_reset(struct raft *r)
     struct prng p = prng_make(r->random);
     r->random = prng_u64(&p);
     uint64_t timeout = raft_ms(timeout_ms(r));
-    r->election_us = r->now_us + timeout + prng_below(&p, timeout + 1); /* randomized (3.4) */
+    uint64_t from_us = r->now_us + timeout;
+    if (from_us < r->voting_from_us)
+        from_us = r->voting_from_us;                        /* standing is a vote for itself */
+    r->election_us = from_us + prng_below(&p, timeout + 1); /* randomized (3.4) */
 }
 
 bool raft_in_touch(const struct raft *r)
 {
     if (r->role == RAFT_LEADER)
         return true;
-    return r->heard_us != 0 && r->now_us - r->heard_us < raft_ms(r->limits->election_ms);
+    bool follows = r->leader != 0 && !raft_quorum_alone(r);
+    uint64_t within_us = raft_ms(follows ? raft_leader_timeout_ms(r) : r->limits->election_ms);
+    return r->heard_us != 0 && r->now_us - r->heard_us < within_us;
 }
 
 /* Who has no vote in the configuration in force may still be needed to commit it (4.2.2): he may
@@ -85,6 +103,7 @@ static void leadership_end(struct raft *r)
     raft_peers_free(r);
     free(r->transfer);
     r->matched = r->leader_round = r->snapshot_index = r->commit_hint = 0;
+    r->leader = 0;
     raft_election_reset(r);
 }
 
@@ -151,6 +170,7 @@ void raft_campaign(struct raft *r, bool transfer)
 {
     r->vote_began_ms = (uint16_t)(r->now_us / 1000);
     r->handed = transfer;
+    r->campaigns += r->campaigns < CAMPAIGNS_MAX;
     r->term++;
     r->vote = r->id;
     raft_state_changed(r);
@@ -178,7 +198,7 @@ static void lead(struct raft *r)
 {
     r->role = RAFT_LEADER;
     r->leader = r->id;
-    r->vote_took = 0;
+    r->vote_took = r->campaigns = 0;
     r->role_dirty = true;
     r->heartbeat_us = raft_next_beat_us(r);
     r->round = r->now_us != 0 ? r->now_us : 1; /* those of another term are not counted (3.3) */
@@ -259,11 +279,22 @@ static void vote_answer(struct raft *r, const struct raft_message *request, bool
     raft_send_now(r, node, &m);
 }
 
+/* A leader that asks for votes in a later term has restarted or stepped down. Waiting the long
+ * timeout for it would protect nothing. */
+static void leader_resigned(struct raft *r, const struct raft_message *request)
+{
+    if (r->limits->leader_timeout_ms == 0 || request->from != r->leader || request->term <= r->term)
+        return;
+    raft_follow(r, r->term, 0);
+    raft_election_reset(r);
+}
+
 bool raft_recv_vote_request(struct raft *r, const struct raft_message *m)
 {
     const struct message_vote_request *v = &m->vote_request;
     if (!vote_request_possible(m))
         return false;
+    leader_resigned(r, m);
     bool in_touch = raft_in_touch(r) && !(PLANTED(vote_despite_leader) && r->role != RAFT_LEADER);
     if (!(v->flags & VOTE_TRANSFER) && (in_touch || r->now_us < r->voting_from_us))
         return true; /* disregarded, whatever its term (4.2.3, 6.4.1) */

@@ -29,6 +29,7 @@ void raft_state_flush(struct raft *r)
     action->state.term = r->term;
     action->state.vote = r->vote;
     action->state.commit = r->commit;
+    action->state.promise_ms = r->promise_ms;
 }
 
 static void unsynced_push(struct raft *r, uint64_t seq, uint64_t last)

@@ -10,6 +10,10 @@
 
 static bool limits_valid(const struct raft_limits *l)
 {
+    if ((l->leader_timeout_ms != 0 && l->leader_timeout_ms <= l->election_ms) ||
+        (l->promise_ms != 0 && l->promise_ms <= l->election_ms) ||
+        l->promise_ms > l->leader_timeout_ms)
+        return false;
     return l->election_ms != 0 && l->heartbeat_ms != 0 && l->heartbeat_ms < l->election_ms &&
            l->clock_drift_percent < 50 && l->transfer_ms != 0 && l->appends_inflight_max != 0 &&
            l->append_bytes_max != 0 && l->inflight_bytes_max != 0 && l->tail_bytes_max != 0 &&
@@ -32,13 +36,15 @@ int raft_create(const struct raft_start *start, struct raft **ret_raft)
     r->now_us = start->now_us;
     r->term = start->term;
     r->vote = start->vote;
+    r->promise_ms = PLANTED(promise_lost_at_restart) ? 0 : start->promise_ms;
     r->commit = start->compacted_index;
     r->commit_hint = start->commit > start->applied ? start->commit : start->applied;
     r->applied = start->applied;
     raft_log_reset(r, start->compacted_index, start->compacted_term, &start->config);
     r->config_dirty = false;
     /* Before the start it may have answered a leader, who counts on it for so long (6.4.1). */
-    r->voting_from_us = start->now_us + (start->fresh ? 0 : raft_ms(start->limits->election_ms));
+    r->voting_from_us =
+        start->now_us + (start->fresh ? 0 : raft_ms(raft_promise_ms(r, r->promise_ms)));
     if (PLANTED(no_wait_after_restart))
         r->voting_from_us = 0;
     raft_election_reset(r);
@@ -110,6 +116,7 @@ static bool on_message(struct raft *r, const struct raft_message *m)
     case MESSAGE_HEARTBEAT:
         return raft_recv_heartbeat(r, m);
     case MESSAGE_HEARTBEAT_RESULT:
+    case MESSAGE_HEARTBEAT_PROMISE:
         return raft_recv_heartbeat_result(r, m);
     case MESSAGE_SNAPSHOT:
         return raft_recv_snapshot(r, m);
@@ -176,6 +183,11 @@ static int dispatch(struct raft *r, const struct raft_event *event)
         return ST_OK;
     case RAFT_SNAPSHOT_STORED:
         raft_on_stored(r, event);
+        return ST_OK;
+    case RAFT_LIMITS:
+        CHECK(limits_valid(r->limits));
+        if (r->role != RAFT_LEADER)
+            raft_election_reset(r);
         return ST_OK;
     }
     CHECK(!"an event");

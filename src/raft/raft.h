@@ -12,8 +12,10 @@
  *   replicas of a group the rates of these clocks differ by at most clock_drift_percent: leases
  *   rest on it, and on nothing else about time.
  * - After a restart raft_create() gets exactly what was durable or later than it, and a replica
- *   whose disk may have lost something comes back under a new id. Nobody gets a vote for one
- *   election timeout after a start, as he may have granted a lease before it.
+ *   whose disk may have lost something comes back under a new id. It then grants no vote for
+ *   election_ms, or for its stored promise if that is longer: a lease may still rest on it.
+ * - election_ms is the same at all replicas of a group, and never changes. leader_timeout_ms,
+ *   promise_ms and heartbeat_ms may differ between replicas and change at any time (RAFT_LIMITS).
  * - Entries above RAFT_COMMIT are not applied; those up to it are, in order, once.
  *
  * The core guarantees (checked by the simulator): at most one leader a term; logs that agree at an
@@ -54,7 +56,7 @@ struct raft_reader {
     uint64_t (*term)(struct raft_reader *reader, uint64_t index); /* at once, from memory */
 };
 
-struct raft_limits {               /* all > 0 */
+struct raft_limits {               /* all > 0, unless noted */
     uint32_t election_ms;          /* a follower waits so long at least, twice that at most; a
                                       leader for answers twice that */
     uint32_t heartbeat_ms;         /* well below election_ms */
@@ -71,6 +73,12 @@ struct raft_limits {               /* all > 0 */
     uint32_t reads_max; /* waiting; beyond are refused */
     uint32_t snapshot_chunk_bytes;
     bool leases; /* else every read takes a round of heartbeats */
+    /* 0, or above election_ms. Replaces election_ms as the time for which a follower waits for a
+     * leader that it knows, and a leader for answers. Without a leader it only caps the backoff. */
+    uint32_t leader_timeout_ms;
+    /* 0, or above election_ms and at most leader_timeout_ms. A follower that answers a heartbeat
+     * promises to grant no vote for this long. Every member must know HEARTBEAT_PROMISE. */
+    uint16_t promise_ms;
 };
 
 struct raft_start {
@@ -83,6 +91,7 @@ struct raft_start {
     bool fresh;                       /* never ran before: need not wait before it may vote */
     /* as was durable */
     uint64_t term, vote, commit;              /* commit: a lower bound, 0 when unknown */
+    uint16_t promise_ms;                      /* 0: none beyond election_ms */
     uint64_t applied;                         /* the state machine's; at least compacted_index */
     uint64_t compacted_index, compacted_term; /* the log begins after it; 0: at the beginning */
     /* in force at compacted_index; empty: waits to be added. All members that a group is born with
@@ -109,6 +118,7 @@ enum raft_event_type {
     RAFT_LOADED,    /* entries that the reader answered ST_AGAIN for can be read */
     RAFT_SNAPSHOT_CHUNK,  /* answers RAFT_ACTION_SNAPSHOT_READ */
     RAFT_SNAPSHOT_STORED, /* answers RAFT_ACTION_SNAPSHOT_STORE */
+    RAFT_LIMITS,          /* the caller changed the times in struct raft_limits */
 };
 
 struct raft_snapshot_chunk {
@@ -156,7 +166,7 @@ struct raft_event {
 
 enum raft_action_type {
     RAFT_ACTION_ENTRIES, /* persist: they replace what the log had from the first one's index on */
-    RAFT_ACTION_STATE,   /* persist: term, vote, and commit as a hint */
+    RAFT_ACTION_STATE,   /* persist: term, vote, promise, and commit as a hint */
     RAFT_ACTION_SEND,    /* message.to says to which replica, node says where it is; 0: not a member
                             here, it is where its message came from */
     RAFT_ACTION_COMMIT,  /* entries up to index are committed */
@@ -183,6 +193,7 @@ struct raft_action {
         struct {
             uint64_t seq;
             uint64_t term, vote, commit;
+            uint16_t promise_ms;
         } state;
         struct {
             struct raft_message message;

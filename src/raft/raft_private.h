@@ -103,6 +103,7 @@ struct raft_peer {
     uint64_t next;  /* sent next; above match */
     uint64_t round; /* last one answered */
     uint64_t heard_us;
+    uint64_t lease_us; /* its promises support a lease until then */
     uint32_t moved_ms; /* match rose, or it was asked where it stands; modulo 2^32 */
     uint8_t state;
     bool paused;  /* PROBE: unanswered */
@@ -120,7 +121,7 @@ struct raft {
     uint32_t group;
     uint32_t dropped;
     uint8_t role, peer_count; /* peers: a leader's */
-    bool state_dirty, role_dirty, config_dirty;
+    bool state_dirty : 1, role_dirty : 1, config_dirty : 1;
     bool ack_owed;       /* the leader waits for what is not durable */
     bool room_owed;      /* ... for entries that found no room */
     bool storing;        /* a snapshot's chunk is with the caller */
@@ -130,6 +131,9 @@ struct raft {
     bool handed;         /* stood last because a leader asked it to */
     bool pinned;         /* ... by TIMEOUT_NOW, not by TIMEOUT_AUTO */
     uint8_t vote_took;   /* until the own vote was durable then, in 32 ms; 0: there is a leader */
+    uint8_t campaigns;   /* since a leader was last known; saturates */
+    uint16_t
+        promise_ms; /* as stored: no promise that is still running ends later than this from now */
     uint16_t past_count, past_cap;
     uint16_t unsynced_count, unsynced_cap;
     uint16_t held_count, held_cap;
@@ -188,6 +192,18 @@ static inline uint64_t raft_ms(uint64_t ms)
     return ms * 1000;
 }
 
+static inline uint32_t raft_leader_timeout_ms(const struct raft *r)
+{
+    const struct raft_limits *l = r->limits;
+    return l->leader_timeout_ms != 0 ? l->leader_timeout_ms : l->election_ms;
+}
+
+/* The length of a promise; 0 stands for the one that every answer implies. */
+static inline uint32_t raft_promise_ms(const struct raft *r, uint16_t promise_ms)
+{
+    return promise_ms > r->limits->election_ms ? promise_ms : r->limits->election_ms;
+}
+
 /* --- actions.c --- */
 void raft_actions_clear(struct raft_actions *actions);
 struct raft_action *raft_act(struct raft *r, enum raft_action_type type);
@@ -233,7 +249,7 @@ void raft_config_push(struct raft *r, uint64_t index, const struct raft_config *
 /* --- election.c --- */
 void raft_follow(struct raft *r, uint64_t term, uint64_t leader); /* steps down, if it must */
 void raft_election_reset(struct raft *r);
-bool raft_in_touch(const struct raft *r); /* a leader was heard of within election_ms */
+bool raft_in_touch(const struct raft *r); /* a leader was heard within its timeout */
 bool raft_stands(const struct raft *r);   /* may become leader */
 void raft_campaign(struct raft *r, bool transfer);
 void raft_election_tick(struct raft *r);
@@ -272,7 +288,7 @@ void raft_append_answer(struct raft *r); /* what is durable by now */
 bool raft_leader_heard(struct raft *r, const struct raft_message *m, bool *ret_current);
 
 /* --- commit.c --- */
-enum raft_quorum { QUORUM_MATCH, QUORUM_ROUND, QUORUM_HEARD };
+enum raft_quorum { QUORUM_MATCH, QUORUM_ROUND, QUORUM_HEARD, QUORUM_LEASE };
 /* What a majority (of old and of new voters) has reached. */
 uint64_t raft_quorum(const struct raft *r, enum raft_quorum what);
 bool raft_quorum_votes(const struct raft *r);
@@ -289,6 +305,11 @@ int raft_on_read(struct raft *r, uint64_t id);
 void raft_reads_advance(struct raft *r);
 void raft_reads_fail(struct raft *r);
 bool raft_leased(const struct raft *r);
+/* The follower answered `round`, and promised to grant no vote for promise_ms. */
+void raft_lease_extend(const struct raft *r, struct raft_peer *p, uint64_t round,
+                       uint32_t promise_ms);
+/* A follower's answer to a heartbeat, with the promise that its limits ask for. */
+void raft_promise_answer(struct raft *r, const struct raft_message *heartbeat);
 
 /* --- change.c --- */
 int raft_on_change(struct raft *r, const struct raft_config *to);

@@ -3,10 +3,15 @@
  * majority answered a round of heartbeats begun after the read arrived. One round serves all that
  * wait; those that come while one is out share the next.
  *
- * Leases (6.4.1): who answers a round does not vote for election_ms after he got it. So no other
- * can lead until election_ms after the round was *begun*, and the number of a round is the time of
- * that. The clocks' rates differ by at most clock_drift_percent, so the leader counts that much
- * less. It has no lease
+ * Leases (6.4.1): an answer to a round is a promise to grant no vote for some time after the round
+ * arrived. That time is election_ms, unless the answer is a HEARTBEAT_PROMISE, which names a longer
+ * one. A lease lasts while the promises of a majority do, each counted from when its round was
+ * *begun*; the number of a round is the time of that. The leader's own limits play no part, so
+ * replicas may change theirs in any order. A follower keeps a promise when its limits are lowered.
+ * It stores the length before it first promises it, and so keeps it over a restart, too.
+ *
+ * The clocks' rates differ by at most clock_drift_percent, so the leader counts that much less. It
+ * has no lease
  * - when it does not vote in the configuration in force: the others may be few enough to begin
  *   without waiting;
  * - from the begin of a transfer on, and when TIMEOUT_NOW was sent, to the end of the term: the
@@ -26,11 +31,43 @@ static bool leased_at(const struct raft *r, uint64_t now_us)
         return false;
     if (raft_quorum_alone(r))
         return true;
-    uint64_t begun = raft_quorum(r, QUORUM_ROUND);
-    uint64_t lease = raft_ms(r->limits->election_ms) / 100 * (100 - r->limits->clock_drift_percent);
+    return now_us < raft_quorum(r, QUORUM_LEASE);
+}
+
+void raft_lease_extend(const struct raft *r, struct raft_peer *p, uint64_t round,
+                       uint32_t promise_ms)
+{
+    if (PLANTED(lease_by_own_timeout))
+        promise_ms = raft_promise_ms(r, r->limits->promise_ms);
+    uint64_t lease = raft_ms(promise_ms) / 100 * (100 - r->limits->clock_drift_percent);
     if (PLANTED(lease_too_long))
         lease *= 3;
-    return begun != 0 && now_us < begun + lease;
+    if (round != 0 && round + lease > p->lease_us)
+        p->lease_us = round + lease;
+}
+
+void raft_promise_answer(struct raft *r, const struct raft_message *heartbeat)
+{
+    uint16_t promise_ms = r->limits->promise_ms;
+    uint64_t end_us = r->now_us + raft_ms(raft_promise_ms(r, promise_ms));
+    if (PLANTED(promise_cut_by_lowering) && promise_ms < r->promise_ms)
+        r->voting_from_us = 0;
+    /* The stored length shrinks only when no earlier promise outlasts this one. */
+    bool last = end_us >= r->voting_from_us;
+    if (promise_ms > r->promise_ms || (promise_ms < r->promise_ms && last)) {
+        r->promise_ms = promise_ms;
+        raft_state_changed(r); /* raft_send() holds the answer until this is durable */
+    }
+    if (last && promise_ms != 0) /* raft_in_touch() keeps the promise of election_ms */
+        r->voting_from_us = end_us;
+    struct raft_message answer = raft_message_to(r, heartbeat->from, MESSAGE_HEARTBEAT_RESULT);
+    answer.heartbeat_result.round = heartbeat->heartbeat.round;
+    if (promise_ms != 0) {
+        answer.code = MESSAGE_HEARTBEAT_PROMISE;
+        answer.heartbeat_promise =
+            (struct message_heartbeat_promise){heartbeat->heartbeat.round, promise_ms};
+    }
+    raft_send(r, raft_node_of(r, heartbeat->from), &answer);
 }
 
 bool raft_leased(const struct raft *r)

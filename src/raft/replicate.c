@@ -247,7 +247,7 @@ static bool heard_by_all(const struct raft *r)
  * that gives up before anybody misses it costs an election for nothing. */
 static bool heard_lately(const struct raft *r)
 {
-    return r->now_us - raft_quorum(r, QUORUM_HEARD) <= 2 * raft_ms(r->limits->election_ms);
+    return r->now_us - raft_quorum(r, QUORUM_HEARD) <= 2 * raft_ms(raft_leader_timeout_ms(r));
 }
 
 void raft_leader_tick(struct raft *r)
@@ -366,6 +366,7 @@ bool raft_answer_check(struct raft *r, const struct raft_message *m, uint64_t ro
     p->heard_us = r->now_us;
     if (round > p->round)
         p->round = round;
+    raft_lease_extend(r, p, round, r->limits->election_ms);
     *ret_peer = p;
     return true;
 }
@@ -393,10 +394,14 @@ bool raft_recv_append_result(struct raft *r, const struct raft_message *m)
 bool raft_recv_heartbeat_result(struct raft *r, const struct raft_message *m)
 {
     struct raft_peer *p;
-    if (!raft_answer_check(r, m, m->heartbeat_result.round, &p))
+    bool promises = m->code == MESSAGE_HEARTBEAT_PROMISE;
+    uint64_t round = promises ? m->heartbeat_promise.round : m->heartbeat_result.round;
+    if (!raft_answer_check(r, m, round, &p))
         return false;
     if (p == NULL)
         return true;
+    if (promises)
+        raft_lease_extend(r, p, round, m->heartbeat_promise.promise_ms);
     bool stuck = now_ms(r) - p->moved_ms >= 2 * r->limits->heartbeat_ms;
     if (stuck)
         p->loading = false; /* asking the reader twice does no harm */

@@ -21,6 +21,13 @@
 #include "base/planted.h"
 #include "raft/raft_private.h"
 
+/* How long an answer may take. A promise is longer than any round trip that the group is set up
+ * for. */
+static uint64_t answer_us(const struct raft *r)
+{
+    return raft_ms(raft_promise_ms(r, r->limits->promise_ms));
+}
+
 /* --- the leader --- */
 
 static void chunk_ask(struct raft *r, struct raft_peer *p)
@@ -28,12 +35,12 @@ static void chunk_ask(struct raft *r, struct raft_peer *p)
     struct raft_sending *s = p->sending;
     if (s->reading)
         return;
-    if (r->now_us - p->heard_us > raft_ms(r->limits->election_ms)) {
+    if (r->now_us - p->heard_us > answer_us(r)) {
         s->due_us = r->now_us + raft_ms(r->limits->heartbeat_ms); /* nobody there */
         return;
     }
     s->reading = true;
-    s->due_us = r->now_us + raft_ms(r->limits->election_ms);
+    s->due_us = r->now_us + answer_us(r);
     struct raft_action *action = raft_act(r, RAFT_ACTION_SNAPSHOT_READ);
     action->snapshot_read.to = p->id;
     action->snapshot_read.index = s->index;
@@ -124,7 +131,7 @@ void raft_on_chunk(struct raft *r, const struct raft_event *event)
     }
     s->index = c->index;
     s->stream = c->stream;
-    s->due_us = r->now_us + raft_ms(r->limits->election_ms);
+    s->due_us = r->now_us + answer_us(r);
     chunk_send(r, p, c);
 }
 

@@ -512,6 +512,11 @@ uint64_t replica_puts(const struct replica *r)
     return r->puts;
 }
 
+void replica_set_timeout(struct replica *r, uint64_t timeout_us)
+{
+    r->timeout_us = timeout_us;
+}
+
 void replica_tick(struct replica *r)
 {
     uint64_t now_us = r->ops->now_us(r->ctx);

@@ -310,6 +310,7 @@ uint64_t replica_puts(const struct replica *r); /* how many put() and keep() it 
  * much of that it has used; 0: it had nothing to do any more. */
 unsigned replica_give(struct replica *r, unsigned looks);
 void replica_tick(struct replica *r);
+void replica_set_timeout(struct replica *r, uint64_t timeout_us); /* as in replica_start */
 uint64_t replica_due_us(const struct replica *r); /* when it wants a tick at the latest */
 /* The table was frozen: what the replica has to remember goes into the log again. */
 void replica_keep(struct replica *r);

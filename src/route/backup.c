@@ -11,6 +11,7 @@
 #include "cluster/cluster_numbers.h"
 #include "command/handlers.h"
 #include "command/pending.h"
+#include "node/timing.h"
 #include "ring/slot.h"
 #include "route/backup_images.h"
 #include "route/backup_places.h"
@@ -258,7 +259,8 @@ static void note_failure(struct begin *x, unsigned item)
         x->why, sizeof(x->why),
         "TRYAGAIN partition %u of keyspace %s has no leader that is reached, or its writes did "
         "not stand still within %u ms: no backup leaves out a partition",
-        slot_place_partition(place, partitions), keyspace, BACKUP_STILL_US / 1000);
+        slot_place_partition(place, partitions), keyspace,
+        (unsigned)(timing_scaled(x->front->node, BACKUP_STILL_US) / 1000));
 }
 
 static bool keyspaces_same(const struct cluster_state *a, const struct cluster_state *b)
@@ -392,7 +394,9 @@ static void ask(struct begin *x, enum backup_step step)
         route_last(x->route)->index = p->quorum ? p->node : 0;
     }
     bool still = step == BACKUP_HOLD || step == BACKUP_IMAGE;
-    uint64_t most_us = still && !PLANTED(backup_released_unseen) ? BACKUP_STILL_US : DROP_US;
+    uint64_t most_us = still && !PLANTED(backup_released_unseen)
+                           ? timing_scaled(f->node, BACKUP_STILL_US)
+                           : timing_wait_us(f->node, DROP_US);
     route_passes(x->route, front_now_us(f) + most_us);
     if (route_go(x->route, on_step, x))
         on_step(x);

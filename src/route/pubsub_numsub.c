@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "command/pubsub.h"
 #include "group/groups.h"
+#include "node/timing.h"
 #include "route/reach.h"
 #include "wire/message.h"
 
@@ -99,7 +100,8 @@ void pubsub_numsub(struct call *c, enum topic_kind kind)
         return;
     }
     list_push_back(&r->numsubs, &a->link);
-    env->ops->timer(env, &a->timer, front_now_us(c->front) + NUMSUB_WAIT_US);
+    env->ops->timer(env, &a->timer,
+                    front_now_us(c->front) + timing_wait_us(c->front->node, NUMSUB_WAIT_US));
     call_suspend(c, forget);
 }
 

@@ -14,6 +14,7 @@
 #include "command/permit.h"
 #include "command/users_store.h"
 #include "group/groups.h"
+#include "node/timing.h"
 #include "route/backup_images.h"
 #include "route/pubsub_backlog.h"
 #include "route/pubsub_idle.h"
@@ -93,8 +94,7 @@ void reach_busy(struct reach *r)
 
 uint64_t reach_due_us(struct front *f)
 {
-    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
-    return front_now_us(f) + (uint64_t)settings->cluster_timeout * 1000;
+    return front_now_us(f) + timing_command_us(f->node);
 }
 
 uint64_t reach_value_bytes_max(const struct front *f)
@@ -441,9 +441,9 @@ uint32_t reach_link(const struct reach *r, uint64_t node)
 bool reach_heard(const struct reach *r, uint64_t node)
 {
     const struct reach_peer *p = map64_get(r->peers, node);
-    return reach_link(r, node) != 0 &&
-           (p == NULL || p->owed == 0 ||
-            front_now_us(r->front) - p->silent_since_us < REACH_HEARD_US);
+    return reach_link(r, node) != 0 && (p == NULL || p->owed == 0 ||
+                                        front_now_us(r->front) - p->silent_since_us <
+                                            timing_wait_us(r->front->node, REACH_HEARD_US));
 }
 
 bool reach_unheard(struct reach *r, uint64_t node)
@@ -453,7 +453,9 @@ bool reach_unheard(struct reach *r, uint64_t node)
     const struct reach_peer *p = map64_get(r->peers, node);
     if (p != NULL && p->mute)
         return true;
-    if (p != NULL && p->owed > 0 && front_now_us(r->front) - p->silent_since_us > REACH_SILENT_US)
+    if (p != NULL && p->owed > 0 &&
+        front_now_us(r->front) - p->silent_since_us >
+            timing_wait_us(r->front->node, REACH_SILENT_US))
         return true;
     const struct cluster_peer *peer = cluster_view_peer(r->view, node);
     return peer != NULL && peer->reach == CLUSTER_DEAD;

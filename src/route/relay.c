@@ -18,6 +18,7 @@
 #include "command/multi.h"
 #include "command/user.h"
 #include "group/groups.h"
+#include "node/timing.h"
 #include "ring/slot.h"
 #include "route/backup.h"
 #include "route/pubsub_backlog.h"
@@ -284,7 +285,7 @@ static enum verdict wait_known(struct session *s, struct call *c)
     uint64_t now_us = front_now_us(s->front);
     if (s->unknown_since_us == 0)
         s->unknown_since_us = now_us;
-    uint64_t timeout_us = (uint64_t)s->front->settings->cluster_timeout * 1000;
+    uint64_t timeout_us = timing_command_us(s->front->node);
     if (now_us - s->unknown_since_us < timeout_us) {
         session_delay(s, UNKNOWN_WAIT_US);
         return VERDICT_PARKED;

@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "command/front_state.h"
 #include "group/groups.h"
+#include "node/timing.h"
 #include "replica/shown.h"
 #include "route/reach.h"
 #include "route/rpc_format.h"
@@ -103,7 +104,8 @@ void rpc_drop(struct rpc *x)
 {
     struct reach *r = x->reach;
     struct reach_peer *p = reach_peer(r, x->node);
-    p->mute |= front_now_us(r->front) - p->silent_since_us > REACH_SILENT_US;
+    p->mute |= front_now_us(r->front) - p->silent_since_us >
+               timing_wait_us(r->front->node, REACH_SILENT_US);
     p->owed--;
     map64_remove(r->rpcs, x->id);
     free(x);
@@ -116,7 +118,8 @@ bool rpc_broken(const struct rpc *x)
 
 bool rpc_queues(const struct rpc *x)
 {
-    return x->queues_us != 0 && front_now_us(x->reach->front) - x->queues_us < 3 * ASK_WORD_US;
+    return x->queues_us != 0 && front_now_us(x->reach->front) - x->queues_us <
+                                    timing_wait_us(x->reach->front->node, 3 * ASK_WORD_US);
 }
 
 /* A message came twice, or ids up to this one were given by another life of this disk: those that

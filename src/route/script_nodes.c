@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "command/eval.h"
 #include "group/groups.h"
+#include "node/timing.h"
 #include "route/reach.h"
 #include "wire/message.h"
 #include "wire/version.h"
@@ -149,7 +150,7 @@ void script_nodes(struct call *c, const uint8_t *known, script_then *then)
         return;
     }
     list_push_back(&r->scripts_asked, &a->link);
-    env->ops->timer(env, &a->timer, front_now_us(f) + SCRIPT_WAIT_US);
+    env->ops->timer(env, &a->timer, front_now_us(f) + timing_wait_us(f->node, SCRIPT_WAIT_US));
     call_suspend(c, forget);
     if (here)
         serve(f, r->self, &m);

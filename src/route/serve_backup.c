@@ -7,6 +7,7 @@
 #include "base/planted.h"
 #include "command/machine_private.h"
 #include "group/quorums.h"
+#include "node/timing.h"
 #include "route/backup_images.h"
 #include "route/backup_places.h"
 #include "route/serve_private.h"
@@ -168,7 +169,7 @@ static void hold(struct serve_item *i, struct group *g, uint64_t id)
         s->id = id;
         s->place = i->request.partition;
         s->quorum = serve_is_quorum(i);
-        s->until_us = front_now_us(r->front) + BACKUP_HOLD_US;
+        s->until_us = front_now_us(r->front) + timing_scaled(r->front->node, BACKUP_HOLD_US);
         list_push_back(&r->stills, &s->link);
         reach_busy(r);
     }

@@ -11,6 +11,7 @@
 #include "command/machine_private.h"
 #include "command/machine_quorum.h"
 #include "group/quorums.h"
+#include "node/timing.h"
 #include "ring/slot.h"
 #include "route/route_shown.h"
 
@@ -290,8 +291,7 @@ static void on_written(struct replica_write *w, int st)
  * more. Some time before the asker gives up, as its clock is known here by messages only. */
 static uint64_t write_due_us(const struct serve_batch *b)
 {
-    const struct settings *s = __atomic_load_n(&b->front->node->settings, __ATOMIC_ACQUIRE);
-    uint64_t spare_us = (uint64_t)s->cluster_timeout * 1000 / DUE_SPARE_PART;
+    uint64_t spare_us = timing_command_us(b->front->node) / DUE_SPARE_PART;
     return b->due_us > spare_us ? b->due_us - spare_us : 1;
 }
 

@@ -13,6 +13,7 @@
 #include "base/status.h"
 #include "command/machine_private.h"
 #include "group/quorums.h"
+#include "node/timing.h"
 #include "replica/lost.h"
 #include "route/serve_quorum.h"
 
@@ -94,8 +95,7 @@ static void ask_heard(struct serve_item *i, struct quorum *q, const struct machi
 static bool is_early(const struct serve_item *i)
 {
     const struct front *f = i->batch->front;
-    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
-    uint64_t half_us = (uint64_t)settings->cluster_timeout * 500;
+    uint64_t half_us = timing_command_us(f->node) / 2;
     return front_now_us(f) + half_us < i->batch->due_us;
 }
 

@@ -14,6 +14,7 @@
 #include "command/front_state.h"
 #include "command/machine_private.h"
 #include "group/groups.h"
+#include "node/timing.h"
 #include "route/reach.h"
 #include "route/route.h"
 #include "route/rpc.h"
@@ -130,7 +131,7 @@ static bool push_ask(struct txn_push *p)
     bool here = p->id.node == r->self;
     if (here ? p->id.shard >= f->node->shards : reach_silent(r, p->id.node))
         return false;
-    p->due_us = front_now_us(f) + PUSH_ASK_US;
+    p->due_us = front_now_us(f) + timing_wait_us(f->node, PUSH_ASK_US);
     r->push_asks++;
     reach_busy(r);
     p->item.request = (struct route_request){

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "net/seeker.h"
+#include "node/timing.h"
 #include "run/known_peers.h"
 #include "run/server_private.h"
 #include "run/server_tls.h"
@@ -622,6 +623,7 @@ void cluster_peers_view(struct cluster_peers *p, const struct cluster_view *view
     if (map == NULL)
         return;
     gossip_set_epoch(p->gossip, cluster_state_epoch(view->state));
+    gossip_set_slack(p->gossip, timing_slack_us(view->election_ms));
     for (unsigned i = 0; i < view->peer_count; i++) {
         uint64_t node = view->peers[i].node;
         if (!ring_map_removed(map, node) || map64_get(p->removed, node) != NULL)

@@ -16,6 +16,7 @@
 #include "command/front_state.h"
 #include "command/machine.h"
 #include "net/peer_address.h"
+#include "node/timing.h"
 #include "ring/slot.h"
 #include "ring/tokens.h"
 #include "route/relay.h"
@@ -39,10 +40,11 @@
 #define KEEP_BYTES        (UINT64_C(4) << 20) /* of one group's log, for followers behind */
 
 /* Heartbeats of all groups of a node share frames; a leader that dies is followed by another within
- * two elections' time-outs, 600 ms. Of what is applied little is kept in memory: who is behind gets
- * it from the log, and with hundreds of groups much would only push out what the caches hold. */
+ * two election timeouts. These are the times at the default: see groups_set_timeout(). Of what is
+ * applied little is kept in memory: who is behind gets it from the log, and with hundreds of groups
+ * much would only push out what the caches hold. */
 static const struct raft_limits limits = {
-    .election_ms = 300,
+    .election_ms = TIMING_ELECTION_MS,
     .heartbeat_ms = 50,
     .clock_drift_percent = 5,
     .transfer_ms = 1000,

@@ -1,4 +1,5 @@
-/* What the settings say of founding a cluster: mode, replicas, read-quorum, write-quorum, expect. A
+/* What the settings say of founding a cluster: mode, replicas, read-quorum, write-quorum,
+ * election-timeout, expect. A
  * node that can't found as it is told does not start. One that is of a cluster already starts with
  * any of them: they may stand in its settings for ever, and its log says what holds. */
 #include <stdio.h>
@@ -38,6 +39,7 @@ int server_founding(const struct server *server, bool promised, struct cluster_f
         .replicas = (uint8_t)s->replicas,
         .read = (uint8_t)s->read_quorum,
         .write = (uint8_t)s->write_quorum,
+        .election_ms = told(s, CONFIG_INDEX_election_timeout) ? (uint16_t)s->election_timeout : 0,
     };
     return 0;
 }

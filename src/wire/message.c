@@ -265,6 +265,11 @@ static enum wire_refusal check_heartbeat_result(const struct raft_message *m)
     return FINE; /* any round: the leader knows which it began */
 }
 
+static enum wire_refusal check_heartbeat_promise(const struct raft_message *m)
+{
+    return m->heartbeat_promise.promise_ms == 0 ? WIRE_REFUSED_VALUE : FINE;
+}
+
 static enum wire_refusal check_snapshot(const struct raft_message *m)
 {
     const struct message_snapshot *s = &m->snapshot;

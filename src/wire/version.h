@@ -50,6 +50,9 @@ enum wire_feature {
     WIRE_FEATURE_FLUSHES = 20,
     /* The message `timeout_auto`. Never switched on: members that lack it get `timeout_now`. */
     WIRE_FEATURE_AUTO_TRANSFER = 21,
+    /* The setting election-timeout: the message `heartbeat_promise`, and promises in the state of
+     * replicas. Switched on by the first value other than the default. */
+    WIRE_FEATURE_ELECTION_TIMEOUT = 22,
 };
 
 /* Version 1 is the first, so it has nobody before it. */
