@@ -67,7 +67,7 @@ static void test_founded(void **state)
 static void test_bytes(void **state)
 {
     static const struct cluster_founding plain = {0}, strong = {.mode = RING_STRONG},
-                                         quorum = {RING_QUORUM, 5, 1, 5};
+                                         quorum = {RING_QUORUM, 5, 1, 5, 0};
     BUFFER_AUTO struct buffer bytes = {0};
     cluster_founding_put(&bytes, plain);
     cluster_founding_put(&bytes, strong);
@@ -88,9 +88,9 @@ static void test_differs(void **state)
     struct cluster_command c = make_quorum(3, 0, 3, &incarnations);
     assert_int_equal(apply(s, &c).st, 0);
     static const struct cluster_founding same[] = {
-        {0}, {.mode = RING_QUORUM}, {RING_QUORUM, 3, 0, 3}, {RING_QUORUM, 3, 2, 3}};
+        {0}, {.mode = RING_QUORUM}, {RING_QUORUM, 3, 0, 3, 0}, {RING_QUORUM, 3, 2, 3, 0}};
     static const struct cluster_founding other[] = {
-        {.mode = RING_STRONG}, {RING_QUORUM, 5, 0, 0}, {RING_QUORUM, 3, 1, 0}};
+        {.mode = RING_STRONG}, {RING_QUORUM, 5, 0, 0, 0}, {RING_QUORUM, 3, 1, 0, 0}};
     for (size_t i = 0; i < ARRAY_SIZE(same); i++)
         assert_false(cluster_founding_differs(same[i], s, text));
     for (size_t i = 0; i < ARRAY_SIZE(other); i++) {

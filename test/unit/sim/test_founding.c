@@ -3,7 +3,7 @@
 
 #include "cluster/cluster_numbers.h"
 
-static const struct cluster_founding quorum = {RING_QUORUM, 3, 1, 3};
+static const struct cluster_founding quorum = {RING_QUORUM, 3, 1, 3, 0};
 
 static void start(struct rig *r, unsigned i, struct cluster_founding founding)
 {

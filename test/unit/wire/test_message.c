@@ -72,7 +72,8 @@ static void test_names(void **state)
     assert_string_equal(message_name(24), "timeout_now");
     assert_null(message_name(15));
     assert_string_equal(message_name(27), "timeout_auto");
-    assert_null(message_name(28));
+    assert_string_equal(message_name(28), "heartbeat_promise");
+    assert_null(message_name(29));
     assert_string_equal(wire_refusal_name(WIRE_REFUSED_DATA), "data");
 }
 
