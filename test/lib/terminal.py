@@ -12,7 +12,7 @@ import time
 
 import names
 from program import TIMEOUT_S, clean_env
-from report import Failure
+from report import Failure, Skip, wait_for
 from server import temp_dir
 
 
@@ -22,12 +22,15 @@ class Terminal:
         # libedit never gives back the names of the functions that are added to it
         env = clean_env(TERM="xterm", ASAN_OPTIONS="detect_leaks=0")
         env["HOME"] = self.home
-        self.pid, self.fd = pty.fork()
+        try:
+            self.pid, self.fd = pty.fork()
+        except OSError as error:
+            raise Skip("needs a pseudo-terminal (/dev/pts): %s" % error)
         if self.pid == 0:
             with contextlib.suppress(OSError):
+                fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack("HHHH", 30, columns, 0, 0))
                 os.execvpe(program[0] if program else names.TORC, program or ["torc", *args], env)
             os._exit(127)
-        fcntl.ioctl(self.fd, termios.TIOCSWINSZ, struct.pack("HHHH", 30, columns, 0, 0))
         self.seen = b""
 
     def until(self, text, timeout_s=TIMEOUT_S):
@@ -52,8 +55,17 @@ class Terminal:
     def type(self, text):
         os.write(self.fd, text.encode() if isinstance(text, str) else text)
 
+    def wait_asleep(self):
+        """Waits until the program is blocked in a system call."""
+        def asleep():
+            with open("/proc/%d/stat" % self.pid) as file:
+                return file.read().rsplit(")", 1)[1].split()[0] == "S"
+
+        wait_for("the program waits", asleep)
+
     def end(self):
-        """Types ^D at a prompt, which must be there (before it, the terminal keeps ^D for itself), and returns the exit code."""
+        """Types ^D at a prompt, and returns the exit code. Until the line editor reads, the terminal keeps ^D for itself."""
+        wait_for("the line editor reads", lambda: not termios.tcgetattr(self.fd)[3] & termios.ICANON)
         self.type(b"\x04")
         return self.wait()
 
