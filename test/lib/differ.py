@@ -1,16 +1,26 @@
 """Runs a parsed script against two servers in step, and gathers where their replies differ."""
 
+import contextlib
+import math
 import re
+import socket
 import time
 
 import normalise
-from report import Failure, short
+from report import Failure, short, wait_for
 from resp import Closed, Conn, encode, parse
 
 CLOSED = b"<closed>"
 NO_REPLY = b"<neither a reply nor a close>"
 BATCH_MAX = 20
 MISMATCHES_MAX = 25
+
+
+def hang_up(conn):
+    """Returns once the server has closed its end, too: CLIENT LIST and PUBLISH count a connection until then."""
+    with conn, contextlib.suppress(OSError):
+        conn.sock.shutdown(socket.SHUT_WR)
+        conn.read_to_close()
 
 
 class Side:
@@ -34,7 +44,7 @@ class Side:
     def drop(self, number):
         conn = self.connections.pop(number, None)
         if conn:
-            conn.close()
+            hang_up(conn)
 
     def close(self):
         for number in list(self.connections):
@@ -106,6 +116,7 @@ class Differ:
         """Returns the list of mismatches that no deviation allows."""
         self.mismatches = []
         self.where = script.name
+        self.longest_s = [0, 0]
         self.sides = [Side(port, protocol) for port in self.ports]
         try:
             self.clean()
@@ -122,8 +133,9 @@ class Differ:
 
     def clean(self):
         for side in self.sides:
-            with Conn(side.port) as conn:
-                conn.must("FLUSHALL")
+            conn = Conn(side.port)
+            conn.must("FLUSHALL")
+            hang_up(conn)
 
     def step(self, step, generator):
         if step.kind == "sleep":
@@ -149,12 +161,27 @@ class Differ:
         for _ in range(step.number):
             self.compare(name, [side.read(step.connection) for side in self.sides], None, None)
 
+    def note_exchange(self, begin):
+        """Both servers have run a command between `begin` and now."""
+        self.longest_s = sorted(self.longest_s + [time.monotonic() - begin])[1:]
+
+    def skew(self, args):
+        """How far two correct answers to TTL or PTTL can be apart, in the command's unit. The servers have set the time at different
+        moments of one exchange, and have read it at different moments of another."""
+        return math.ceil(sum(self.longest_s) * (1000 if args[0][:1] in b"Pp" else 1))
+
     def command(self, step):
+        if step.until:
+            for side in self.sides:
+                conn = side.connection(step.connection)
+                wait_for("%s: %s" % (self.where, step.text), lambda: conn.raw(*step.args) == step.until)
+        begin = time.monotonic()
         for side in self.sides:
             side.send(step.connection, encode(*side.substitute(step.args)))
         if step.no_reply:
             return
         replies = [side.read(step.connection) for side in self.sides]
+        self.note_exchange(begin)
         name = step.compare or normalise.for_command(step.args)
         if name == "scan" and step.args[1:2] == [b"0"]:
             replies = [side.finish_scan(step.connection, step.args, raw) for side, raw in zip(self.sides, replies)]
@@ -169,6 +196,8 @@ class Differ:
         self.replies += 1
         if replies[0] == NO_REPLY:
             raise Failure("%s: the script waits where Redis says nothing: %s" % (self.where, args))
+        if name == "near":
+            argument = max(argument, self.skew(args))
         if normalise.equal(replies[0], replies[1], name, argument):
             return True
         if self.table.allow(args, *replies):
@@ -179,10 +208,12 @@ class Differ:
     def batch(self, connection, commands):
         """Pipelines commands [(args, normaliser, its argument)]; stops at the first mismatch."""
         data = b"".join(encode(*args) for args, _, _ in commands)
+        begin = time.monotonic()
         for side in self.sides:
             side.send(connection, data)
-        for args, name, argument in commands:
-            replies = [side.read(connection) for side in self.sides]
+        exchanged = [[side.read(connection) for side in self.sides] for _ in commands]
+        self.note_exchange(begin)
+        for (args, name, argument), replies in zip(commands, exchanged):
             if not self.compare(args, replies, name or normalise.for_command(args), argument):
                 return False
         return True

@@ -6,7 +6,8 @@ One command a line, quoted as redis-cli quotes ("\\x00\\r\\n", 'single'). `#` be
 
 A line may begin with directives:
     @c2 COMMAND          on connection 2 (1 is the default)
-    @near N COMMAND      integer replies may differ by up to N
+    @near N COMMAND      times to live may differ by up to N, or by the time that can lie between the two servers' runs of a command
+    @until N COMMAND     repeats COMMAND until each server answers the integer N
     @shape COMMAND       only the type of the reply is compared
     @unordered COMMAND   the elements of the reply are compared as a set
     @capture x COMMAND   keeps the (parsed) reply as $x, apart for each server
@@ -47,6 +48,7 @@ class Step:
         self.compare = None  # the normaliser asked for, and its argument
         self.compare_arg = None
         self.capture = None
+        self.until = None
         self.no_reply = False
         self.data = b""
         self.number = 0
@@ -176,6 +178,9 @@ class _Parser:
             elif directive == "@near":
                 amount, _, rest = rest.partition(" ")
                 step.compare, step.compare_arg = "near", int(amount)
+            elif directive == "@until":
+                amount, _, rest = rest.partition(" ")
+                step.until = b":%d\r\n" % int(amount)
             elif directive in ("@shape", "@unordered"):
                 step.compare = directive[1:]
             elif directive == "@capture":
