@@ -116,6 +116,8 @@ static inline struct peers_options endpoint_options(struct endpoint *e, uint64_t
     o.shards = 1;
     o.retry_ms = 10;
     o.retry_ms_max = 100;
+    /* No link times out because the test is slow. Tests of these limits set their own. */
+    o.limits.handshake_ms_max = o.limits.idle_ms_max = 10 * WAIT_MS;
     o.handlers = (struct peers_handlers){.frame = endpoint_frame,
                                          .datagram = endpoint_datagram,
                                          .stream = endpoint_stream,

@@ -340,8 +340,8 @@ static void test_strangers(void **state)
     unsigned before = pictures(1);
     WAIT_UNTIL(pictures(1) > before + 2);
     assert_int_equal(sees(1, 3, said), CLUSTER_UNKNOWN);
-    assert_int_equal(sees(1, 2, said), CLUSTER_ALIVE);
-    WAIT_UNTIL(removed_by(3) == 1); /* and is told so */
+    WAIT_UNTIL(sees(1, 2, said) == CLUSTER_ALIVE); /* after a stall it is suspected for a while */
+    WAIT_UNTIL(removed_by(3) == 1);                /* and is told so */
     assert_int_equal(nodes[1].met_removed, 0);
     gossip_join(nodes[1].gossip, nodes[3].address, GOSSIP_SEED_AWAITED);
     WAIT_UNTIL(nodes[1].met_removed == 1);

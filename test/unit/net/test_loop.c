@@ -314,16 +314,19 @@ static void *wake_body(void *argument)
 static void test_wake_from_another_thread(void **state)
 {
     pthread_t thread;
-    uint64_t begin_us = loop_now(loop).mono_us;
+    uint64_t longest_us = 0; /* a round that loses its wake-up takes FOR_EVER */
     assert_int_equal(pthread_create(&thread, NULL, wake_body, NULL), 0);
     for (int i = 0; i < 2000; i++) {
+        uint64_t begin_us = loop_now(loop).mono_us;
         while (!__atomic_load_n(&work_pending, __ATOMIC_SEQ_CST))
             turn(FOR_EVER);
         __atomic_store_n(&work_pending, false, __ATOMIC_SEQ_CST);
+        loop_clock_update(loop);
+        if (loop_now(loop).mono_us - begin_us > longest_us)
+            longest_us = loop_now(loop).mono_us - begin_us;
     }
     pthread_join(thread, NULL);
-    loop_clock_update(loop);
-    assert_true(loop_now(loop).mono_us - begin_us < FOR_EVER);
+    assert_true(longest_us < FOR_EVER);
 }
 
 /* --- accepting --- */

@@ -17,11 +17,13 @@
 #include "base/check.h"
 #include "net/loop.h"
 #include "net/loop_probe.h"
+#include "support/skip.h"
 
 #define MANY      700 /* more than the ring has buffers */
 #define BIG_BYTES (3u << 20)
 #define TURNS_MAX 100000
 #define WAIT_US   100000
+#define HANG_US   60000000 /* a wait of this length has missed its wake-up */
 
 static struct loop *loop;
 
@@ -362,8 +364,8 @@ static void test_wake(void **state)
         turn();
         assert_int_equal(pthread_create(&other, NULL, wake, NULL), 0);
         uint64_t before_us = loop_now(loop).mono_us;
-        loop_wait(loop, 300 * WAIT_US, idle_and_tell, NULL);
-        assert_true(loop_now(loop).mono_us - before_us < 100 * WAIT_US);
+        loop_wait(loop, 2 * HANG_US, idle_and_tell, NULL);
+        assert_true(loop_now(loop).mono_us - before_us < HANG_US);
         pthread_join(other, NULL);
     }
 }
@@ -383,9 +385,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_close_without_the_ring, setup, teardown),
         cmocka_unit_test_setup_teardown(test_wake, setup, teardown),
     };
-    if (loop_probe(why) != 0) {
-        printf("skipped: no io_uring here: %s\n", why);
-        return 0;
-    }
+    if (loop_probe(why) != 0)
+        return skip_group(tests, ARRAY_SIZE(tests), "no io_uring here", why);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -20,6 +20,7 @@
 #include "net/loop_probe.h"
 #include "net/tls_port.h"
 #include "support/certs.h"
+#include "support/skip.h"
 #include "tls/tls.h"
 
 #define LONG_BYTES (3u << 20) /* no socket buffer holds that */
@@ -365,9 +366,7 @@ int main(void)
     char why[LOOP_PROBE_BYTES];
     int st = loop_probe(why);
     int failed = cmocka_run_group_tests(tests, setup, teardown);
-    if (st != 0) {
-        printf("skipped: no io_uring here: %s\n", why);
-        return failed;
-    }
+    if (st != 0)
+        return failed + skip_group(tests, ARRAY_SIZE(tests), "no io_uring here", why);
     return failed + cmocka_run_group_tests(tests, setup_ring, teardown);
 }

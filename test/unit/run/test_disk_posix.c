@@ -23,6 +23,7 @@
 #include "run/disk_posix.h"
 #include "store/identity.h"
 #include "store/log.h"
+#include "support/skip.h"
 
 static char directory[] = "/tmp/torc-disk-XXXXXX";
 
@@ -127,7 +128,7 @@ static void test_allocated_and_written(void **state)
         disk->ops->close(file);
     }
     if (unwritten_extents("reserved") <= 0)
-        skip(); /* a file system that knows no such difference */
+        skip_because("the file system reports no unwritten extents");
     assert_int_equal(unwritten_extents("written"), 0);
 }
 

@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "group/group_private.h"
 #include "sim/shard_rig.h"
+#include "support/skip.h"
 
 #define NODES        3
 #define PARTITIONS   1024
@@ -239,7 +240,7 @@ static size_t replica_bytes(unsigned node, const char *what)
 static void count(bool flushed)
 {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-    skip(); /* another allocator */
+    skip_because("a sanitizer has its own allocator");
 #endif
     rig_start();
     for (unsigned i = 1; i <= NODES && flushed; i++)

@@ -3,6 +3,7 @@
 #include "base/planted.h"
 #include "base/prng.h"
 #include "reach_rig.h"
+#include "support/skip.h"
 
 #define ID_BYTES 32
 
@@ -496,7 +497,7 @@ static void test_faults(void **state)
 static void test_planted(void **state)
 {
     if (!planted_built(PLANTED_request_forgotten))
-        skip();
+        skip_because("this program has no planted bugs");
     const char *wrong = "";
     planted_bug = PLANTED_request_forgotten;
     for (uint64_t seed = 1; wrong[0] == '\0' && seed <= 10; seed++)

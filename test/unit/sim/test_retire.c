@@ -3,6 +3,7 @@
 #include "base/planted.h"
 #include "reach_rig.h"
 #include "store/record.h"
+#include "support/skip.h"
 
 #define SESSION_CHARS 32
 
@@ -169,7 +170,7 @@ static void test_dropped(void **state)
 static void test_planted(void **state)
 {
     if (!planted_built(PLANTED_machine_flushed_dropped))
-        skip();
+        skip_because("this program has no planted bugs");
     planted_bug = PLANTED_machine_flushed_dropped;
     const char *wrong = request_meanwhile(1, false);
     planted_bug = PLANTED_none;

@@ -1,5 +1,6 @@
 /* Transactions over several partitions, as clients of any node see them. */
 #include "base/planted.h"
+#include "support/skip.h"
 #include "txn_load.h"
 
 static void test_commands(void **state)
@@ -393,7 +394,7 @@ static void test_planted(void **state)
                                PLANTED_txn_push_aborts};
     for (unsigned i = 0; i < sizeof(bugs) / sizeof(bugs[0]); i++) {
         if (!planted_built(bugs[i]))
-            skip();
+            skip_because("this program has no planted bugs");
         uint64_t seed = 0;
         planted_bug = bugs[i];
         const char *wrong = "";

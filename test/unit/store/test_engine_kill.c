@@ -5,6 +5,7 @@
 
 #include "base/prng.h"
 #include "store/engine_fixture.h"
+#include "support/skip.h"
 #include "support/temp_dir.h"
 #include "support/tier_kill.h"
 
@@ -121,7 +122,7 @@ static void kill_check(const char *dir, const struct progress *progress, const u
 static void test_killed_over_rocks(void **state)
 {
 #ifdef __SANITIZE_THREAD__
-    skip(); /* RocksDB's threads can't be started in a child of a process that has some already */
+    skip_because("ThreadSanitizer allows no threads in the child of a process with threads");
 #endif
     static uint64_t index[KILL_ROUNDS * KILL_PER_FLUSH];
     struct progress *progress =

@@ -13,6 +13,7 @@
 #include "base/status.h"
 #include "sim/tier.h"
 #include "store/flush.h"
+#include "support/skip.h"
 #include "support/temp_dir.h"
 #include "support/tier_kill.h"
 
@@ -317,7 +318,7 @@ static void child(const char *dir, uint64_t step)
 static void test_kill_at_every_step_rocks(void **state)
 {
 #ifdef __SANITIZE_THREAD__
-    skip(); /* RocksDB's threads can't be started in a child of a process that has some already */
+    skip_because("ThreadSanitizer allows no threads in the child of a process with threads");
 #endif
     BUFFER_AUTO struct buffer out = {0};
     unsigned before = 0, after = 0;

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "store/pace.h"
+#include "support/skip.h"
 
 #define STEP_US 100
 
@@ -85,7 +86,7 @@ static void test_only_threads_of_lower_priority(void **state)
 {
     assert_int_equal(yields_of_thread(NULL), 0);
     if (nice(0) == 19) /* there is no lower one */
-        skip();
+        skip_because("the process has the lowest priority already");
     assert_in_range(yields_of_thread(&yields), 1, 50);
 }
 

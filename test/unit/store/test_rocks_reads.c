@@ -18,6 +18,7 @@
 #include "store/record.h"
 #include "store/rocks_reads.h"
 #include "store/tier.h"
+#include "support/skip.h"
 #include "support/temp_dir.h"
 
 #define ROWS        400
@@ -196,7 +197,7 @@ static void test_from_disk(void **state)
     start(&f);
     if (!drop_pages(&f)) {
         finish(&f);
-        skip();
+        skip_because("the file system keeps the file in memory");
     }
     unsigned refused = 0;
     long before = waits();

@@ -1,0 +1,46 @@
+/* Chooses the cases that a unit test program runs. The linker puts this in front of cmocka's
+ * runner. Both variables are lists of names with commas; CMake sets them from faults.txt.
+ *
+ *   TORC_TEST_CASES_ONLY     run only these
+ *   TORC_TEST_CASES_EXCEPT   run all but these
+ *
+ * Without them a program runs all its cases. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+typedef int runner(const char *group, const struct CMUnitTest *tests, size_t count,
+                   CMFixtureFunction setup, CMFixtureFunction teardown);
+runner __real__cmocka_run_group_tests, __wrap__cmocka_run_group_tests;
+
+static bool listed(const char *list, const char *name)
+{
+    while (*list != '\0') {
+        size_t len = strcspn(list, ",");
+        if (len == strlen(name) && memcmp(list, name, len) == 0)
+            return true;
+        list += len + (list[len] == ',');
+    }
+    return false;
+}
+
+int __wrap__cmocka_run_group_tests(const char *group, const struct CMUnitTest *tests, size_t count,
+                                   CMFixtureFunction setup, CMFixtureFunction teardown)
+{
+    const char *only = getenv("TORC_TEST_CASES_ONLY"), *except = getenv("TORC_TEST_CASES_EXCEPT");
+    struct CMUnitTest chosen[count];
+    size_t chosen_count = 0;
+    for (size_t i = 0; i < count; i++)
+        if ((only == NULL || listed(only, tests[i].name)) &&
+            (except == NULL || !listed(except, tests[i].name)))
+            chosen[chosen_count++] = tests[i];
+    if (chosen_count == 0)
+        return 0;
+    return __real__cmocka_run_group_tests(group, chosen, chosen_count, setup, teardown);
+}
