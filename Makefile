@@ -68,12 +68,25 @@ check: configure ## format, include rules, headers, core symbols, generated file
 	cmake --build $(BUILD) --target libraries
 	TORC_BUILD=$(BUILD) tools/check
 
+.PHONY: lint
+lint: configure ## the linters alone: clang-tidy, shellcheck, pyflakes, mypy
+	tools/deps check
+	TORC_BUILD=$(BUILD) tools/check-new
+
 .PHONY: asan tsan
-asan tsan: ## unit tests under sanitizers
+asan tsan: ## unit tests under sanitizers (TIERS=quick leaves out the long and the timed ones)
 	tools/deps test
 	cmake --preset $@ --log-level=WARNING
-	cmake --build --preset $@
-	TORC_BUILD=build/$@ test/run unit
+	cmake --build --preset $@ $(if $(TIERS),--target units)
+	TORC_BUILD=build/$@ test/run $(TIERS:%=--tier %) unit
+
+.PHONY: coverage
+coverage: TIERS = $(if $(SUITES),$(tiers_of_suites),quick)
+coverage: ## lines of src that `make test` runs, by folder (SUITES="unit cli" picks some)
+	tools/deps build test $(TIERS)
+	cmake --preset coverage --log-level=WARNING
+	cmake --build --preset coverage
+	tools/coverage build/coverage test/run $(TIERS:%=--tier %) $(SUITES)
 
 .PHONY: fuzz
 fuzz: ## each fuzz target for SECONDS=60
@@ -99,10 +112,8 @@ sim-bugs: ## planted bugs that the simulator must find (ARGS="--recorded")
 	tools/sim-bugs $(ARGS)
 
 .PHONY: simulate
-simulate: configure ## what CI runs of the simulator
-	cmake --build $(BUILD) --target torc-sim
-	cmake --preset planted --log-level=WARNING
-	cmake --build --preset planted --target torc-sim
+simulate: configure ## each planted bug, and 20 seeds of each workload (LONG=1: 200)
+	cmake --build $(BUILD) --target torc-sim torc-sim-planted
 	TORC_BUILD=$(BUILD) test/simulate
 
 .PHONY: soak
@@ -137,8 +148,8 @@ package: build ## a .deb and a tarball, in build/release/package
 	TORC_BUILD=$(BUILD) tools/package
 
 ## Housekeeping
-.PHONY: format
-format: ## applies .clang-format
+.PHONY: format fmt
+format fmt: ## applies .clang-format
 	tools/check-format --fix
 
 .PHONY: clean

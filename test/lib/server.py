@@ -283,6 +283,8 @@ class Server:
                     pids.insert(0, self.pid)
                 except OSError:
                     pass
+            if os.environ.get("TORC_TEST_COVERAGE") and self._write_coverage(pids[0]):
+                pids = []
             for pid in pids:
                 try:
                     os.kill(pid, signal.SIGKILL)
@@ -291,6 +293,16 @@ class Server:
         self.process.wait()
         if self in _servers:
             _servers.remove(self)
+
+    def _write_coverage(self, pid):
+        """The server writes gcov's counts and kills itself (test/coverage_dump.c). Returns whether it has ended: a paused
+        one does not."""
+        try:
+            os.kill(pid, signal.SIGRTMIN)
+            self.process.wait(5)
+        except (ProcessLookupError, subprocess.TimeoutExpired):
+            return False
+        return True
 
     def stop(self):
         """SIGTERM; the exit status must be the one expected, else the test fails."""
