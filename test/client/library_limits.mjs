@@ -34,6 +34,7 @@ async function website() {
     app.use(rateLimit({ windowMs: 60000, limit: ALLOWED, store }));
     app.get('/', (_, response) => response.send('ok'));
     const server = app.listen(0, '127.0.0.1', () => resolve(server));
+    server.keepAliveTimeout = 0; // else it may close an idle connection just when fetch() uses it again
   })));
   const answers = await Promise.all(times.map((n) => fetch(`http://127.0.0.1:${servers[n % servers.length].address().port}/`)));
   assert.equal(answers.filter((each) => each.status === 200).length, ALLOWED);

@@ -20,6 +20,7 @@ const servers = await Promise.all(stores.map((store) => new Promise((resolve) =>
   app.get('/count', (request, response) => response.json(request.session.count ?? 0));
   app.get('/leave', (request, response) => request.session.destroy((error) => response.json(error === null || error === undefined)));
   const server = app.listen(0, '127.0.0.1', () => resolve(server));
+  server.keepAliveTimeout = 0; // else it may close an idle connection just when fetch() uses it again
 })));
 
 // Each request of a user goes to the next server.

@@ -43,6 +43,7 @@ run({
         }
       });
       const server = app.listen(0, '127.0.0.1');
+      server.keepAliveTimeout = 0; // else it may close an idle connection just when fetch() uses it again
       await new Promise((resolve) => server.once('listening', resolve));
       atEnd(() => { server.closeAllConnections(); server.close(); });
       return server.address().port;
