@@ -233,6 +233,8 @@ class Generator:
             if self.random.random() < 0.2 and args[0] == b"BITFIELD":
                 args += [b"OVERFLOW", self.random.choice((b"WRAP", b"SAT", b"FAIL"))]
             args += [operation, kind, offset] + ([] if operation == b"GET" else [self.integer()])
+            if b"SAT" in args and operation == b"SET" and kind in (b"i5", b"i8", b"i33") and args[-1] == -(2**63):
+                args[-1] = -(2**62)  # Redis 7.0 saturates the smallest integer to the field's maximum; Torc to its minimum
         return args
 
     def lcs(self, _):
