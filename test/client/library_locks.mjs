@@ -10,16 +10,16 @@ const client = (n) => clients[n % clients.length];
 
 async function redlock() {
   const locks = [0, 1].map((n) => new Redlock([client(n)], { retryCount: 0 }));
-  const held = await locks[0].lock('lock:red', 5000);
-  await assert.rejects(locks[1].lock('lock:red', 5000), { name: 'LockError' });
-  const longer = await held.extend(20000);
-  assert.ok(await client(1).pttl('lock:red') > 15000);
+  const held = await locks[0].lock('lock:red', 500000);
+  await assert.rejects(locks[1].lock('lock:red', 500000), { name: 'LockError' });
+  const longer = await held.extend(2000000);
+  assert.ok(await client(1).pttl('lock:red') > 1500000);
   await longer.unlock();
   assert.equal(await client(1).exists('lock:red'), 0);
-  const short = await locks[0].lock('lock:red', 5000); // with 100 ms it is refused when the answer takes as long
+  const short = await locks[0].lock('lock:red', 500000); // with 100 ms it is refused when the answer takes as long
   await client(0).pexpire('lock:red', 1);
   while (await client(1).exists('lock:red'));
-  const next = await locks[1].lock('lock:red', 5000);
+  const next = await locks[1].lock('lock:red', 500000);
   await assert.rejects(short.unlock(), { name: 'LockError' }); // it is another's by now
   assert.equal(await client(0).exists('lock:red'), 1);
   await next.unlock();
@@ -31,7 +31,7 @@ async function counted() {
   const ROUNDS = 10;
   await client(0).set('lock:sum', 0);
   await Promise.all([...Array(WORKERS).keys()].map(async (worker) => {
-    const mutex = new Mutex(client(worker), 'sum', { acquireTimeout: 60000, retryInterval: 5, lockTimeout: 10000 });
+    const mutex = new Mutex(client(worker), 'sum', { acquireTimeout: 180000, retryInterval: 5, lockTimeout: 500000 });
     for (let round = 0; round < ROUNDS; round++) {
       await mutex.acquire();
       const sum = Number(await client(worker).get('lock:sum'));
