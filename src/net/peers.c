@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
 #include "net/peers_private.h"
@@ -221,6 +222,23 @@ void peers_set(struct peers *p, uint64_t node, const struct peer_address *addres
     post_order(p, run_set, (struct order){.node = node, .address = *address});
 }
 
+static void run_accept(struct peers_task *task, struct peers *p)
+{
+    CHECK(p->options.accept_later);
+    p->options.accept_later = false;
+    for (unsigned i = 0; i < p->sockets; i++) {
+        int st = loop_listen(p->loop, &p->listeners[i], p->listeners[i].fd, peers_accepted, p);
+        if (st < 0)
+            log_event(LOG_WARNING, "peer_accept_failed", "error=%s", status_text(st));
+    }
+    free(container_of(task, struct order, task));
+}
+
+void peers_accept(struct peers *p)
+{
+    post_order(p, run_accept, (struct order){0});
+}
+
 static void run_tls(struct peers_task *task, struct peers *p)
 {
     struct order *o = container_of(task, struct order, task);
@@ -433,6 +451,10 @@ static int sockets_open(struct peers *p, char error[PEERS_ERROR_BYTES])
             break;
         }
         st = loop_listen(p->loop, &p->listeners[p->sockets], set->fds[i], peers_accepted, p);
+        if (st == 0 && o->accept_later) {
+            loop_unlisten(p->loop, &p->listeners[p->sockets]);
+            p->listeners[p->sockets].fd = set->fds[i];
+        }
         if (st == 0)
             set->fds[i] = -1; /* the loop's from now on */
         p->sockets++;

@@ -76,6 +76,7 @@ struct peers_options {
     unsigned port;           /* TCP and UDP; 0: one that is free */
     const char *port_option; /* what an error calls it */
     unsigned shards;
+    bool accept_later; /* connections wait in the backlog until peers_accept() */
     enum config_tls tls;
     struct peer_link_limits limits;
     uint32_t retry_ms, retry_ms_max; /* of dialing, doubling, with jitter */
@@ -98,6 +99,7 @@ void peers_stop(struct peers *p); /* ends the thread; nothing is sent or handed 
 void peers_free(struct peers *p); /* when it is stopped and all frames are freed; NULL is fine */
 
 /* From any thread. */
+void peers_accept(struct peers *p); /* once, and only with accept_later */
 void peers_set(struct peers *p, uint64_t node, const struct peer_address *address);
 void peers_forget(struct peers *p, uint64_t node);
 void peers_set_cluster(struct peers *p, uint64_t cluster); /* of the handshakes from now on */

@@ -444,6 +444,9 @@ static int listen_to(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES])
                                          .boot = boot,
                                          .process = random_u64()};
     options.shards = server->shared.count;
+    /* Shards drop frames while they load. Other nodes may still take this one for a leader: with a
+     * link they would send it writes, and never learn that those were not carried out. */
+    options.accept_later = true;
     options.handlers = (struct peers_handlers){.frame = on_frame,
                                                .datagram = on_datagram,
                                                .stream = on_stream,

@@ -19,6 +19,7 @@
 #include "command/front.h"
 #include "command/handlers.h"
 #include "net/listener.h"
+#include "net/peers.h"
 #include "node/node.h"
 #include "route/shards.h"
 #include "run/audit_log.h"
@@ -388,6 +389,8 @@ int server_start(struct settings *settings, const char *no_io_uring, struct serv
         server_snapshot_clean(server);
     for (unsigned i = 0; i < server->shared.count; i++)
         shard_thread_go_live(server->shared.threads[i]);
+    if (server->shared.peers != NULL)
+        peers_accept(server->shared.peers);
     server_cluster_tick(server);
     server->shared.node->saved_writes =
         node_writes(server->shared.node); /* none but replayed ones */
