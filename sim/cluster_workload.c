@@ -252,6 +252,29 @@ static bool take_out(struct run *r)
     return false;
 }
 
+/* Chosen by the seed's number, so that the seeds recorded for planted bugs keep their runs. */
+static bool is_timed(const struct world *w)
+{
+    return world_seed(w) % 8 == 7;
+}
+
+/* As CLUSTER SET does it: first the feature, then the value. */
+static void change_timeout(struct run *r)
+{
+    static const char *const values[] = {"300ms", "450ms", "1s", "2s"};
+    struct cluster_command c = {.code = CLUSTER_FEATURE,
+                                .feature = {.feature = WIRE_FEATURE_ELECTION_TIMEOUT}};
+    if (cluster_state_features(cluster_sim_newest(&r->sim)) >> WIRE_FEATURE_ELECTION_TIMEOUT & 1) {
+        const char *value = values[prng_below(&r->random, ARRAY_SIZE(values))];
+        c = (struct cluster_command){.code = CLUSTER_SET,
+                                     .set = {.name = slice_str("election-timeout"),
+                                             .present = 1,
+                                             .value = slice_str(value)}};
+        world_mark(r->sim.world, "election_timeout_set");
+    }
+    give(r, &c);
+}
+
 static void operate(struct world_event *event)
 {
     struct run *r = container_of(event, struct run, operator_event);
@@ -267,6 +290,8 @@ static void operate(struct world_event *event)
         change_space(r);
     if (r->healed || m == NULL)
         return;
+    if (is_timed(r->sim.world))
+        change_timeout(r);
     if (count > 3 && take_out(r))
         return;
     if (count < 3 || what < 4)
@@ -384,6 +409,8 @@ static struct run *create_run(struct world *w, bool sessions, struct net **ret_n
         r->sim.expect[i] = 3;
         r->sim.in[i] = r->sim.join[i] = true;
     }
+    for (unsigned i = 1; is_timed(w) && world_seed(w) % 16 == 7 && i <= NODES; i++)
+        r->sim.founding[i].election_ms = 1000;
     r->sim.join[2] = true;
     cluster_sim_begin(&r->sim);
     cluster_hang_init(&r->hang, &r->sim, &(struct cluster_hang_clients){clients_mark, served, r});

@@ -1,7 +1,8 @@
 /* The checkers of what a vote promises and breaks, by what came to the voter and what it said.
  *
  * A round of a leader that a replica answered is a promise: it gives no vote for election_ms from
- * the moment at which the round came (6.4.1), whatever happens to it meanwhile. Judged by the
+ * the moment at which the round came (6.4.1), whatever happens to it meanwhile. A
+ * HEARTBEAT_PROMISE is one for the time that it names. Judged by the
  * world's time, in which its clock may run as fast as clocks do. A transfer's votes are exempt
  * (3.10). */
 #include "sim/clock.h"
@@ -103,10 +104,25 @@ void check_round_answered(struct check_replica *r, uint64_t term, uint64_t round
     }
 }
 
-/* The shortest that election_ms of a clock can last. */
-static uint64_t promise_lasts_us(const struct raft_check *c)
+/* The shortest that promise_ms of a clock can last. */
+static uint64_t promise_lasts_us(uint32_t promise_ms)
 {
-    return c->plan->limits.election_ms * UINT64_C(1000) * PPM / (PPM + SIM_CLOCK_DRIFT_PPM_MAX);
+    return promise_ms * UINT64_C(1000) * PPM / (PPM + SIM_CLOCK_DRIFT_PPM_MAX);
+}
+
+void check_promise_given(struct check_replica *r, const struct raft_message *m)
+{
+    const struct message_heartbeat_promise *p = &m->heartbeat_promise;
+    check_round_answered(r, m->term, p->round);
+    for (unsigned i = 0; i < CHECK_ROUNDS; i++) {
+        const struct check_round *x = &r->rounds[i];
+        uint64_t end_us = x->at_us + promise_lasts_us(p->promise_ms);
+        if (x->term == m->term && x->round == p->round && end_us > r->long_end_us) {
+            r->long_us = x->at_us;
+            r->long_end_us = end_us;
+            r->long_term = m->term;
+        }
+    }
 }
 
 void check_vote_given(struct raft_check *c, struct check_replica *r, const struct raft_message *m)
@@ -123,9 +139,15 @@ void check_vote_given(struct raft_check *c, struct check_replica *r, const struc
                    asked->last_term);
     bool promised = r->promise_us != 0 && r->promise_term < m->term;
     if (!(m->vote.flags & VOTE_TRANSFER) && promised && asked->at_us >= r->promise_us &&
-        asked->at_us + 1 < r->promise_us + promise_lasts_us(c))
+        asked->at_us + 1 < r->promise_us + promise_lasts_us(c->plan->limits.election_ms))
         world_fail(c->world, "vote_in_lease",
                    "group %" PRIu32 " replica %016" PRIx64 " votes in term %" PRIu64 ", %" PRIu64
                    " us after the round of term %" PRIu64 " that it answered",
                    r->group, r->id, m->term, asked->at_us - r->promise_us, r->promise_term);
+    if (!(m->vote.flags & VOTE_TRANSFER) && r->long_term < m->term && asked->at_us >= r->long_us &&
+        asked->at_us + 1 < r->long_end_us)
+        world_fail(c->world, "vote_in_lease",
+                   "group %" PRIu32 " replica %016" PRIx64 " votes in term %" PRIu64 ", %" PRIu64
+                   " us before its promise of term %" PRIu64 " ends",
+                   r->group, r->id, m->term, r->long_end_us - asked->at_us, r->long_term);
 }

@@ -119,6 +119,9 @@ static void check_message(struct raft_check *c, const struct raft_message *m,
     case MESSAGE_HEARTBEAT_RESULT:
         check_round_answered(r, m->term, m->heartbeat_result.round);
         break;
+    case MESSAGE_HEARTBEAT_PROMISE:
+        check_promise_given(r, m);
+        break;
     case MESSAGE_SNAPSHOT_RESULT:
         if (m->snapshot_result.state == SNAPSHOT_INSTALLED)
             check_log_acked(r, m->term, m->snapshot_result.index);

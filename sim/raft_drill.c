@@ -7,8 +7,9 @@
 #include "sim/raft_app.h"
 #include "sim/raft_operator.h"
 
-#define RETRY_US 1000000 /* a start refused for want of space, or of a disk that works */
-#define NODES    (RAFT_PLAN_NODES_MAX + 1)
+#define RETRY_US     1000000 /* a start refused for want of space, or of a disk that works */
+#define LONG_PERCENT 600     /* a long election timeout, of the default one */
+#define NODES        (RAFT_PLAN_NODES_MAX + 1)
 
 /* What a drill waits for. */
 enum waiting { FOR_NOTHING, FOR_TIMEOUT_NOW, FOR_ASKING };
@@ -232,12 +233,94 @@ static uint64_t crash_at_vote(struct raft_drill *d)
     return timeout_us(d, 400, 400);
 }
 
+/* --- drills of a changing election timeout (plan.timed) --- */
+
+static void set_timeout(struct raft_drill *d, uint64_t nodes, unsigned percent)
+{
+    for (unsigned node = 1; node < NODES; node++)
+        if (nodes >> node & 1)
+            d->run->timeout_ms[node] = d->run->plan.limits.election_ms * percent / 100;
+}
+
+/* Each node has heard of another change last. */
+static void mix_timeouts(struct raft_drill *d)
+{
+    static const unsigned percent[] = {100, 100, 150, 300, LONG_PERCENT};
+    for (unsigned node = 1; node < NODES; node++)
+        set_timeout(d, UINT64_C(1) << node, percent[prng_below(&d->random, ARRAY_SIZE(percent))]);
+}
+
+static uint64_t followers(const struct raft_drill *d)
+{
+    return d->voters & ~(UINT64_C(1) << d->leader);
+}
+
+/* The timeout is raised. Only the leader has heard of it when it is cut off. */
+static uint64_t raised_at_leader(struct raft_drill *d)
+{
+    switch (d->step) {
+    case 0:
+        set_timeout(d, d->voters, LONG_PERCENT);
+        set_timeout(d, followers(d), 100);
+        return timeout_us(d, LONG_PERCENT, LONG_PERCENT + 100);
+    case 1:
+        cut_off(d, d->leader, true, true);
+        return timeout_us(d, LONG_PERCENT, LONG_PERCENT);
+    default:
+        return 0;
+    }
+}
+
+/* The timeout is lowered. The leader has not heard of it, and is cut off a few heartbeats later. */
+static uint64_t lowered_in_lease(struct raft_drill *d)
+{
+    switch (d->step) {
+    case 0:
+        set_timeout(d, d->voters, LONG_PERCENT);
+        return timeout_us(d, 100, 200);
+    case 1:
+        set_timeout(d, followers(d), 100);
+        return timeout_us(d, 50, 100);
+    case 2:
+        cut_off(d, d->leader, true, true);
+        return timeout_us(d, LONG_PERCENT, LONG_PERCENT);
+    default:
+        return 0;
+    }
+}
+
+/* The followers make long promises, and restart with a cluster state from before the change. */
+static uint64_t restart_in_long_lease(struct raft_drill *d)
+{
+    switch (d->step) {
+    case 0:
+        set_timeout(d, d->voters, LONG_PERCENT);
+        return timeout_us(d, 100, 200);
+    case 1:
+        cut_off(d, d->leader, true, true);
+        set_timeout(d, followers(d), 100);
+        for (unsigned node = 1; node < NODES; node++)
+            if (followers(d) >> node & 1)
+                restart(d, node, timeout_us(d, 1, 15));
+        return timeout_us(d, LONG_PERCENT, LONG_PERCENT);
+    default:
+        return 0;
+    }
+}
+
 static const struct script scripts[] = {
-    {"drill_lonely_leader", 2, lonely_leader},       {"drill_stalled_leader", 2, stalled_leader},
-    {"drill_late_transfer", 3, late_transfer},       {"drill_rival_transfer", 3, rival_transfer},
-    {"drill_restart_in_lease", 3, restart_in_lease}, {"drill_crash_at_vote", 2, crash_at_vote},
+    {"drill_lonely_leader", 2, lonely_leader},
+    {"drill_stalled_leader", 2, stalled_leader},
+    {"drill_late_transfer", 3, late_transfer},
+    {"drill_rival_transfer", 3, rival_transfer},
+    {"drill_restart_in_lease", 3, restart_in_lease},
+    {"drill_crash_at_vote", 2, crash_at_vote},
+    {"drill_raised_at_leader", 3, raised_at_leader},
+    {"drill_lowered_in_lease", 3, lowered_in_lease},
+    {"drill_restart_in_long_lease", 3, restart_in_long_lease},
 };
-#define SCRIPTS (sizeof(scripts) / sizeof(scripts[0]))
+#define SCRIPTS_TIMED 3 /* the last ones */
+#define SCRIPTS       (ARRAY_SIZE(scripts) - SCRIPTS_TIMED)
 
 /* --- who is in it --- */
 
@@ -322,6 +405,11 @@ bool raft_drill_begin(struct raft_drill *d, uint64_t extra)
         return false;
     d->script = &scripts[extra % SCRIPTS];
     d->random = prng_make(extra);
+    if (d->run->plan.timed) {
+        mix_timeouts(d);
+        if (prng_below(&d->random, 3) != 0)
+            d->script = &scripts[SCRIPTS + prng_below(&d->random, SCRIPTS_TIMED)];
+    }
     d->step = 0;
     if (!cast(d)) {
         d->script = NULL;

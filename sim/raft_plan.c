@@ -134,6 +134,20 @@ static void bound_load(struct raft_plan *plan)
         plan->pad_bytes_max = limits->append_bytes_max / PADS_AN_APPEND;
 }
 
+/* Chosen by the seed's number, so that the seeds recorded for planted bugs keep their runs. */
+static void draw_timed(const struct world *w, struct raft_plan *plan)
+{
+    struct raft_limits *limits = &plan->limits;
+    plan->timed = world_seed(w) % 5 == 4;
+    if (!plan->timed)
+        return;
+    limits->leases = true;
+    if (plan->net.delay_mean_us <= 5000) { /* leave room for promises that are much longer */
+        limits->election_ms = limits->transfer_ms = 200;
+        limits->heartbeat_ms = 30;
+    }
+}
+
 struct raft_plan raft_plan_draw(const struct world *w)
 {
     struct prng r = world_prng(w, "raft plan", 0);
@@ -155,6 +169,7 @@ struct raft_plan raft_plan_draw(const struct world *w)
     plan.stall_ppm = (unsigned)(chance(&r, 50) ? between(&r, 50, 500) : 0);
     plan.stall_mean_us = plan.limits.election_ms * between(&r, 500, 3000);
     draw_logs(w, &plan);
+    draw_timed(w, &plan);
     bound_load(&plan);
     return plan;
 }

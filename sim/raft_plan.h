@@ -34,6 +34,7 @@ struct raft_plan {
     uint64_t stall_mean_us;
     struct net_rates net;
     struct raft_limits limits;
+    bool timed; /* drills change the election timeout of each node */
 
     uint64_t table_bytes, cache_bytes, log_bytes, segment_bytes;
     uint64_t log_keep_bytes, log_rewrite_bytes;

@@ -27,6 +27,8 @@ struct raft_run {
     struct raft_operator *operator;
     struct raft_drill *drill;
     bool healed;
+    /* The election timeout that each node goes by; 0: the default, plan.limits.election_ms. */
+    uint32_t timeout_ms[RAFT_PLAN_NODES_MAX + 1];
 
     /* What groups begin with. */
     struct raft_config founders[RAFT_PLAN_GROUPS_MAX];
