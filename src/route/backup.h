@@ -14,7 +14,8 @@
  * at it finds the same ones. Otherwise all is dropped, and the next try follows after a second, for
  * a minute.
  *
- * - Writes stand still for BACKUP_STILL_US at most: who is not still by then lets all of them go.
+ * - Writes stand still for BACKUP_STILL_US at most, scaled by the election timeout
+ *   (node/timing.h). If one partition is not still by then, all are released.
  * - A partition without a leader is no partition that is left out: there is no backup then.
  * - Reads go on, but for those of a row that has just expired, which need an entry.
  *
