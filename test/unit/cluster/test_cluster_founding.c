@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "cluster/cluster_numbers.h"
 #include "cluster_check.h"
+#include "wire/version.h"
 
 static struct cluster_command make_quorum(unsigned replicas, unsigned read, unsigned write,
                                           struct buffer *incarnations)
@@ -108,12 +109,51 @@ static void test_differs(void **state)
     cluster_state_free(s);
 }
 
+static void test_timed_bytes(void **state)
+{
+    static const struct cluster_founding usual = {.election_ms = 300}, slow = {.election_ms = 5000};
+    BUFFER_AUTO struct buffer bytes = {0};
+    cluster_founding_put(&bytes, usual);
+    assert_int_equal(bytes.len, 0); /* older builds can found with it */
+    assert_true(cluster_founding_equal(usual, (struct cluster_founding){0}));
+    assert_false(cluster_founding_equal(usual, slow));
+    cluster_founding_put(&bytes, slow);
+    assert_int_equal(cluster_founding_get(buffer_slice(&bytes)).election_ms, 5000);
+}
+
+static void test_timed(void **state)
+{
+    char text[CLUSTER_HOLDS_BYTES];
+    struct cluster_found f = make_found(CHECK_PARTITIONS, 3, 3).found;
+    struct cluster_state *s = cluster_state_create();
+    struct cluster_command c = {.code = CLUSTER_TIMED_FOUND,
+                                .timed_found = {.cluster = f.cluster,
+                                                .partitions = f.partitions,
+                                                .replicas = f.replicas,
+                                                .founders = f.founders,
+                                                .mode = RING_QUORUM,
+                                                .election_ms = 299}};
+    assert_int_equal(apply(s, &c).st, ST_INVALID);
+    c.timed_found.election_ms = 5000;
+    assert_int_equal(apply(s, &c).st, 0);
+    assert_string_equal(cluster_state_setting(s, "election-timeout"), "5s");
+    assert_true(cluster_state_features(s) >> WIRE_FEATURE_ELECTION_TIMEOUT & 1);
+    assert_true(cluster_state_is_quorum(s, 0));
+    assert_false(cluster_founding_timeout_differs((struct cluster_founding){0}, s, text));
+    assert_false(
+        cluster_founding_timeout_differs((struct cluster_founding){.election_ms = 5000}, s, text));
+    assert_true(
+        cluster_founding_timeout_differs((struct cluster_founding){.election_ms = 300}, s, text));
+    assert_non_null(strstr(text, "has election-timeout 5s"));
+    cluster_state_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_founded),
-        cmocka_unit_test(test_bytes),
-        cmocka_unit_test(test_differs),
+        cmocka_unit_test(test_founded), cmocka_unit_test(test_bytes),
+        cmocka_unit_test(test_differs), cmocka_unit_test(test_timed_bytes),
+        cmocka_unit_test(test_timed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

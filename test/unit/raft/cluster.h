@@ -47,6 +47,7 @@ struct state { /* of the state machine: a hash over all that was applied */
 };
 
 struct disk {
+    uint16_t promise_ms;
     uint64_t term, vote, commit;
     struct log_row log[LOG_MAX]; /* by index; those up to base are not there */
     uint64_t last;
@@ -57,6 +58,7 @@ struct write { /* on its way to the disk */
     struct write *next;
     uint64_t seq;
     bool is_state;
+    uint16_t promise_ms;
     uint64_t term, vote, commit;
     uint64_t first;
     unsigned count;
@@ -77,6 +79,7 @@ struct node {
     bool forgets_reads; /* some questions for chunks are not answered */
     bool load_later;    /* the reader says ST_AGAIN until `loaded` */
     bool loaded;
+    const struct raft_limits *limits; /* NULL: the cluster's */
     struct raft *r;
     struct raft_actions actions;
     struct disk seen, durable; /* as given to persist; as persisted */
@@ -148,6 +151,7 @@ static inline void disk_copy(struct disk *to, const struct disk *from)
 {
     to->term = from->term;
     to->vote = from->vote;
+    to->promise_ms = from->promise_ms;
     to->commit = from->commit;
     to->last = from->last;
     to->base = from->base;
@@ -283,6 +287,7 @@ static inline void act_state(struct node *n, const struct raft_action *a)
     w->is_state = true;
     w->term = a->state.term;
     w->vote = a->state.vote;
+    n->seen.promise_ms = w->promise_ms = a->state.promise_ms;
     w->commit = a->state.commit;
     n->seen.term = w->term;
     n->seen.vote = w->vote;
@@ -415,6 +420,7 @@ static inline void install(struct node *n, const struct raft_snapshot_chunk *c)
         if (w->is_state) {
             n->durable.term = w->term;
             n->durable.vote = w->vote;
+            n->durable.promise_ms = w->promise_ms;
         }
         for (unsigned i = 0; i < w->count; i++)
             free((void *)(uintptr_t)w->rows[i].data.data);
@@ -516,6 +522,7 @@ static inline bool persist_one(struct cluster *c, uint64_t id)
         n->durable.term = w->term;
         n->durable.vote = w->vote;
         n->durable.commit = w->commit;
+        n->durable.promise_ms = w->promise_ms;
     } else {
         for (unsigned i = 0; i < w->count; i++) {
             row_set(&n->durable.log[w->first + i], w->rows[i].term, w->rows[i].type,
@@ -743,7 +750,8 @@ static inline void start(struct cluster *c, uint64_t id, bool fresh,
         .id = id,
         .seed = id,
         .now_us = node_now(n),
-        .limits = &c->limits,
+        .limits = n->limits != NULL ? n->limits : &c->limits,
+        .promise_ms = n->durable.promise_ms,
         .reader = &n->reader,
         .fresh = fresh,
         .term = n->durable.term,

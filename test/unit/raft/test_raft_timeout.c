@@ -1,0 +1,159 @@
+/* Replicas whose leader timeouts differ and change: the promises that leases rest on (raft/read.c),
+ * and what a long timeout may delay (raft/election.c). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "raft/cluster.h"
+
+#define VOTERS  3
+#define TIMEOUT (UINT64_C(30) * ELECTION)
+#define PROMISE (UINT64_C(10) * ELECTION)
+#define ROUND   (UINT64_C(2) * ELECTION + HEARTBEAT) /* the longest wait at the default */
+
+static struct raft_limits limits[VOTERS + 1];
+
+static void set_long(struct cluster *c, uint64_t id, bool is_long)
+{
+    limits[id].leader_timeout_ms = is_long ? TIMEOUT : 0;
+    limits[id].promise_ms = is_long ? PROMISE : 0;
+    if (c->nodes[id].up)
+        step(c, id, (struct raft_event){.type = RAFT_LIMITS});
+}
+
+/* Three voters without a leader. */
+static struct cluster *make(bool is_long)
+{
+    struct cluster *c = cluster_make();
+    struct raft_config config = {0};
+    c->quiet = c->limits.leases = true;
+    for (uint64_t id = 1; id <= VOTERS; id++)
+        assert_int_equal(raft_config_set(&config, id, id * 10, RAFT_VOTER), 0);
+    for (uint64_t id = 1; id <= VOTERS; id++) {
+        limits[id] = c->limits;
+        c->nodes[id].limits = &limits[id];
+        set_long(c, id, is_long);
+        start(c, id, true, &config);
+    }
+    return c;
+}
+
+/* Replica 1 leads, and all have answered its heartbeats. */
+static struct cluster *make_led(bool is_long)
+{
+    struct cluster *c = make(is_long);
+    elect(c, 1); /* within the default timeout, however long the leader timeout is */
+    run_ms(c, ELECTION);
+    return c;
+}
+
+static bool leased(const struct cluster *c)
+{
+    uint64_t index;
+    return c->nodes[1].up && raft_read_now(c->nodes[1].r, node_now(&c->nodes[1]), &index);
+}
+
+/* Milliseconds until 2 or 3 leads. The lease of replica 1 must be over by then. */
+static uint64_t replaced_ms(struct cluster *c)
+{
+    uint64_t ms = 0;
+    for (; status(c, 2).role != RAFT_LEADER && status(c, 3).role != RAFT_LEADER; ms += HEARTBEAT) {
+        assert_true(ms < 4 * TIMEOUT);
+        run_ms(c, HEARTBEAT);
+    }
+    assert_false(leased(c));
+    return ms;
+}
+
+static void test_long_timeout_keeps_a_silent_leader(void **state)
+{
+    struct cluster *c = make_led(true);
+    c->nodes[1].cut = true;
+    run_ms(c, PROMISE / 2);
+    assert_true(leased(c));
+    run_ms(c, PROMISE / 2);
+    assert_false(leased(c));
+    assert_int_equal(status(c, 1).role, RAFT_LEADER);
+    assert_in_range(PROMISE + replaced_ms(c), TIMEOUT, 2 * TIMEOUT + ROUND);
+    cluster_free(c);
+}
+
+static void test_raised_at_the_leader_only(void **state)
+{
+    struct cluster *c = make_led(false);
+    set_long(c, 1, true);
+    run_ms(c, ELECTION);
+    c->nodes[1].cut = true;
+    assert_true(replaced_ms(c) < PROMISE / 2);
+    cluster_free(c);
+}
+
+static void test_lowering_keeps_promises(void **state)
+{
+    struct cluster *c = make_led(true);
+    set_long(c, 2, false);
+    set_long(c, 3, false);
+    run_ms(c, ELECTION);
+    assert_int_equal(c->nodes[2].durable.promise_ms, PROMISE);
+    c->nodes[1].cut = true;
+    assert_in_range(replaced_ms(c), PROMISE - ELECTION, PROMISE + ROUND);
+    run_ms(c, ELECTION);
+    uint64_t follower = status(c, 2).role == RAFT_LEADER ? 3 : 2;
+    assert_int_equal(c->nodes[follower].durable.promise_ms, 0);
+    cluster_free(c);
+}
+
+static void test_restart_keeps_promises(void **state)
+{
+    struct cluster *c = make_led(true);
+    c->nodes[1].cut = true;
+    for (uint64_t id = 2; id <= VOTERS; id++) {
+        stop(c, id);
+        set_long(c, id, false);
+        restart(c, id);
+    }
+    assert_in_range(replaced_ms(c), PROMISE, PROMISE + 2 * ROUND);
+    cluster_free(c);
+}
+
+static void test_promise_waits_for_the_disk(void **state)
+{
+    struct cluster *c = make_led(false);
+    c->hold_writes = true;
+    for (uint64_t id = 1; id <= VOTERS; id++)
+        set_long(c, id, true);
+    run_ms(c, ELECTION);
+    assert_false(leased(c));
+    persist(c, 2);
+    deliver(c);
+    assert_true(leased(c));
+    cluster_free(c);
+}
+
+static void test_restarted_leader_is_not_waited_for(void **state)
+{
+    struct cluster *c = make_led(true);
+    uint64_t term = status(c, 1).term;
+    stop(c, 1);
+    restart(c, 1);
+    run_ms(c, PROMISE + 2 * ROUND);
+    assert_true(status(c, 2).term > term);
+    assert_int_not_equal(status(c, 2).leader, 0);
+    cluster_free(c);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_long_timeout_keeps_a_silent_leader),
+        cmocka_unit_test(test_raised_at_the_leader_only),
+        cmocka_unit_test(test_lowering_keeps_promises),
+        cmocka_unit_test(test_restart_keeps_promises),
+        cmocka_unit_test(test_promise_waits_for_the_disk),
+        cmocka_unit_test(test_restarted_leader_is_not_waited_for),
+    };
+    plant();
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
