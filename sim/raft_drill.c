@@ -8,7 +8,8 @@
 #include "sim/raft_operator.h"
 
 #define RETRY_US     1000000 /* a start refused for want of space, or of a disk that works */
-#define LONG_PERCENT 600     /* a long election timeout, of the default one */
+#define TIMED_US     UINT64_C(4000000) /* between drills of a changing timeout, on average */
+#define LONG_PERCENT 600               /* a long election timeout, of the default one */
 #define NODES        (RAFT_PLAN_NODES_MAX + 1)
 
 /* What a drill waits for. */
@@ -25,6 +26,8 @@ struct raft_drill {
     struct raft_run *run;
     struct prng random;
     struct world_event event, start;
+    struct world_event timed; /* plan.timed: begins drills beside those of the plan */
+    struct prng timed_random;
     const struct script *script; /* NULL: none under way */
     unsigned step;
     uint32_t group;
@@ -448,12 +451,23 @@ void raft_drill_sends(struct raft_drill *d, unsigned node, unsigned to,
     world_after(d->run->world, &d->event, 0);
 }
 
+static void timed_fire(struct world_event *event)
+{
+    struct raft_drill *d = container_of(event, struct raft_drill, timed);
+    raft_drill_begin(d, prng_u64(&d->timed_random));
+    world_after(d->run->world, event, 1 + prng_below(&d->timed_random, 2 * TIMED_US));
+}
+
 struct raft_drill *raft_drill_new(struct raft_run *run)
 {
     struct raft_drill *d = mem_zalloc(sizeof(*d));
     d->run = run;
     d->event.fire = step_fire;
     d->start.fire = start_fire;
+    d->timed.fire = timed_fire;
+    d->timed_random = world_prng(run->world, "raft timed drills", 0);
+    if (run->plan.timed)
+        world_after(run->world, &d->timed, TIMED_US);
     return d;
 }
 
@@ -462,6 +476,7 @@ void raft_drill_end(struct raft_drill *d)
     if (d->script != NULL)
         over(d);
     world_cancel(d->run->world, &d->start);
+    world_cancel(d->run->world, &d->timed);
     d->started = 0;
 }
 

@@ -186,6 +186,8 @@ static int dispatch(struct raft *r, const struct raft_event *event)
         return ST_OK;
     case RAFT_LIMITS:
         CHECK(limits_valid(r->limits));
+        if (PLANTED(promise_cut_by_lowering) && r->limits->promise_ms < r->promise_ms)
+            r->voting_from_us = 0;
         if (r->role != RAFT_LEADER)
             raft_election_reset(r);
         return ST_OK;

@@ -50,8 +50,6 @@ void raft_promise_answer(struct raft *r, const struct raft_message *heartbeat)
 {
     uint16_t promise_ms = r->limits->promise_ms;
     uint64_t end_us = r->now_us + raft_ms(raft_promise_ms(r, promise_ms));
-    if (PLANTED(promise_cut_by_lowering) && promise_ms < r->promise_ms)
-        r->voting_from_us = 0;
     /* The stored length shrinks only when no earlier promise outlasts this one. */
     bool last = end_us >= r->voting_from_us;
     if (promise_ms > r->promise_ms || (promise_ms < r->promise_ms && last)) {
