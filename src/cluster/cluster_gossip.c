@@ -207,6 +207,7 @@ static struct cluster_known known_make(const struct cluster_gossip *g)
     k.peer.draining = g->meta.len == 0 && g->peer.reach == CLUSTER_ALIVE;
     if (meta_decode(g->meta, &k.meta)) {
         k.peer.draining = k.meta.draining;
+        k.peer.entering = k.meta.cluster == 0 || k.meta.promised != 0;
         k.peer.disk_short = k.meta.disk_short;
         k.peer.clients_here = k.meta.clients_here;
         k.peer.disk_hung = k.meta.disk_hung;

@@ -51,6 +51,7 @@ struct cluster_peer {
     uint8_t reach;                     /* enum cluster_reach */
     bool clock_known;
     bool draining;     /* takes no leaderships: about to stop, or just started */
+    bool entering;     /* has not stored the cluster's id yet, and drops its frames until then */
     bool disk_short;   /* what is left of its disk is kept for deletes */
     bool disk_hung;    /* its disk does not answer: it is there, and acknowledges nothing */
     bool cut;          /* it does not hear some node that is there: their link is broken */

@@ -434,6 +434,13 @@ bool quorum_ends(const struct quorum *q)
     return q->ends;
 }
 
+bool quorum_starts(const struct quorum *q)
+{
+    if (q->blank || (q->clears && !is_first(q)))
+        return false; /* it has to get its rows from others */
+    return q->replica == NULL || replica_silent(q->replica);
+}
+
 /* false: later. */
 static bool end(struct quorum *q)
 {

@@ -44,6 +44,9 @@ bool quorum_is_blank(const struct quorum *q);
  * until then. */
 void quorums_destroy(struct groups *gs, uint32_t place);
 bool quorum_ends(const struct quorum *q);
+/* It is being opened, or waits for its first sync: it takes requests as soon as the disk answers.
+ */
+bool quorum_starts(const struct quorum *q);
 
 struct quorum *quorums_find(const struct groups *gs, uint32_t place); /* NULL: none here */
 struct quorum *quorums_next(const struct groups *gs, uint32_t *at);   /* as groups_next() */

@@ -359,6 +359,9 @@ static void item_done(struct route *r, struct route_item *i, uint64_t asked, str
     }
     if (outcome == MACHINE_STALE && !r->raw) {
         item_again(r, i, RETRY_US);
+        /* The keyspace was flushed, and this node's replica is well: it is asked again. */
+        if (asked == r->reach->self && route_is_quorum(r->reach, i->request.partition))
+            i->tries--;
         return;
     }
     if (r->raw) /* with its head */

@@ -60,6 +60,14 @@ static bool worth_asking(struct reach *reach, uint16_t partition, uint64_t node)
     return !reach_silent(reach, node);
 }
 
+/* A founder that is slower than the majority owns partitions before it takes any request: a write
+ * that is sent there would be uncertain. A node that is known to lead is past that. */
+static bool is_entering(const struct reach *reach, uint64_t node)
+{
+    const struct cluster_peer *peer = cluster_view_peer(reach->view, node);
+    return node != reach->self && peer != NULL && peer->entering;
+}
+
 /* There as the others say, and not reached from here: the link between the two is broken. */
 static bool is_cut_off(struct reach *reach, uint64_t node)
 {
@@ -74,7 +82,7 @@ static uint64_t other_member(struct reach *reach, unsigned tries)
     const struct cluster_view *view = reach->view;
     for (unsigned n = 0; n < view->peer_count; n++) {
         const struct cluster_peer *peer = &view->peers[(n + tries) % view->peer_count];
-        if (peer->node != reach->self && peer->reach == CLUSTER_ALIVE &&
+        if (peer->node != reach->self && peer->reach == CLUSTER_ALIVE && !peer->entering &&
             cluster_state_member(view->state, peer->node) != NULL &&
             !reach_silent(reach, peer->node))
             return peer->node;
@@ -95,7 +103,7 @@ static uint64_t any_owner(struct reach *reach, uint16_t partition, unsigned trie
         return reach->self;
     for (unsigned n = 0; n < count; n++) {
         uint64_t node = row->owners.list[(n + tries + partition) % count].node;
-        if (node != reach->self && !reach_silent(reach, node))
+        if (node != reach->self && !reach_silent(reach, node) && !is_entering(reach, node))
             return node;
     }
     return owns ? reach->self : 0;
@@ -125,7 +133,7 @@ uint64_t route_target(struct reach *reach, uint16_t partition, unsigned tries, u
     unsigned count = row != NULL ? owners_of(row, owners) : 0;
     for (unsigned n = 0; n < count; n++) {
         uint64_t owner = owners[(n + tries) % count];
-        if (worth_asking(reach, partition, owner))
+        if (worth_asking(reach, partition, owner) && !is_entering(reach, owner))
             return owner;
     }
     return *ret_pass ? other_member(reach, tries) : 0;

@@ -71,6 +71,7 @@ static void item_failed(struct serve_item *i, int st)
 
 #define PUSH_US    1000000 /* a holder is asked after when one has waited so long for it */
 #define LOCKING_US 20000   /* waited at most for LOCKs that are on their way */
+#define CREATED_US 100000  /* a local read waits at most so long for its replica to be created */
 #define SCANS_US   50000   /* scans that waited so long go before new LOCKs */
 
 void serve_block(struct serve_item *i, const struct machine_txn *holder)
@@ -82,6 +83,21 @@ void serve_block(struct serve_item *i, const struct machine_txn *holder)
     i->state = ITEM_BLOCKED;
     list_push_back(&f->reach->blocked, &i->blocked);
     reach_busy(f->reach);
+}
+
+bool serve_awaits_replica(struct serve_item *i, uint64_t limit_us)
+{
+    static const struct machine_txn nobody;
+    struct front *f = i->batch->front;
+    const struct ring_row *row = cluster_view_row(f->reach->view, i->request.partition);
+    if (row == NULL || !ring_set_has_node(&row->owners, f->reach->self))
+        return false;
+    if (node_disk_hung(f->node) || !shard_has_room(f->shard, SHARD_WRITE_BYTES))
+        return false;
+    if (i->blocked_us != 0 && front_now_us(f) - i->blocked_us >= limit_us)
+        return false;
+    serve_block(i, &nobody); /* the next tick checks again */
+    return true;
 }
 
 /* Whether it waits: for who has locked its keys, or for who may be about to. It does not become an
@@ -341,6 +357,8 @@ static void item_local(struct serve_item *i, struct group *g)
     struct group_status status;
     if (g != NULL)
         group_status(g, &status);
+    else if (serve_awaits_replica(i, CREATED_US))
+        return; /* a view that has just come is acted on at the end of the turn */
     if (g == NULL || status.state != GROUP_RUNNING) {
         item_refuse(i, "NOREPLICA this node has no replica of the key's partition");
         return;

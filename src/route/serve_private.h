@@ -41,6 +41,9 @@ void serve_end(struct serve_item *i, enum serve_outcome outcome);
 void serve_moved(struct serve_item *i, const struct group *g);
 /* The item waits for what is locked to be let go; holder: all 0 when it isn't known. */
 void serve_block(struct serve_item *i, const struct machine_txn *holder);
+/* This node's replica can't serve the item yet. true: the item waits for it, as the view names this
+ * node as an owner, its disk works, and less than limit_us have passed. */
+bool serve_awaits_replica(struct serve_item *i, uint64_t limit_us);
 /* The group's time is moved on; then the item begins anew. */
 void serve_move_time(struct serve_item *i, struct group *g);
 /* After something ended, from outside: goes on with the batch. */

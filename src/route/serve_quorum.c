@@ -463,6 +463,15 @@ bool serve_quorum_takes(const struct serve_item *i, struct quorum *q)
            (i->request.kind == SERVE_LOCAL || !replica_leaves(r));
 }
 
+/* A replica that is new, or whose node has just started, takes requests after one sync of the log.
+ * The request waits for that: another owner may be down without this node knowing yet, and a write
+ * that is sent there ends as uncertain. Half of cluster-timeout is left for the other owners. */
+static bool waits_for_start(struct serve_item *i, const struct quorum *q)
+{
+    return (q == NULL || quorum_starts(q)) &&
+           serve_awaits_replica(i, timing_command_us(i->batch->front->node) / 2);
+}
+
 void serve_quorum(struct serve_item *i)
 {
     struct front *f = i->batch->front;
@@ -471,7 +480,8 @@ void serve_quorum(struct serve_item *i)
     struct quorum *quorum = gs != NULL ? quorums_find(gs, i->request.partition) : NULL;
     struct machine_quorum *command;
     if (!serve_quorum_takes(i, quorum)) {
-        elsewhere(i);
+        if (!waits_for_start(i, quorum))
+            elsewhere(i);
         return;
     }
     if (machine_quorum_open(machine_of(i), i->request.partition, i->request.command, &command) !=

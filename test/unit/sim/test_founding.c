@@ -72,12 +72,36 @@ static void test_promise_kept(void **state)
     }
 }
 
+/* The others' views say so until it has stored the cluster's id: they send it no requests. */
+static void test_slow_founder_is_known(void **state)
+{
+    rig_start(&rig, 3);
+    for (unsigned i = 1; i <= 3; i++)
+        start(&rig, i, quorum);
+    rig_run(&rig, 1);
+    struct cluster_host *slow = NULL;
+    for (unsigned i = 0; slow == NULL || slow->identify == 0; i++) {
+        assert_true(i < 300000);
+        world_run_until(rig.world, world_now_us(rig.world) + 100);
+        slow = cluster_sim_host(&rig.sim, 3);
+    }
+    slow->identify_us += 10000000;
+    rig_run(&rig, 5000);
+    const struct shard *first = cluster_sim_host(&rig.sim, 1)->shard;
+    assert_false(cluster_view_peer(first->view, 2)->entering);
+    assert_true(cluster_view_peer(first->view, 3)->entering);
+    rig_run(&rig, 10000);
+    assert_false(cluster_view_peer(first->view, 3)->entering);
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_agreed),
         cmocka_unit_test(test_told_otherwise),
         cmocka_unit_test(test_promise_kept),
+        cmocka_unit_test(test_slow_founder_is_known),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
