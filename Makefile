@@ -6,6 +6,7 @@ PREFIX  ?= /usr/local
 SECONDS ?= 60
 ROUNDS  ?= 1000
 SEEDS   ?= 200
+IMAGE   ?= torc
 
 ## Build and run
 .PHONY: build
@@ -22,8 +23,14 @@ run: build ## three nodes as one cluster, until Ctrl-C (ARGS passes flags of tor
 	@echo
 	@TORC_BUILD=$(BUILD) exec tools/cluster run $(ARGS)
 
-.PHONY: cluster-down
-cluster-down: ## ends three nodes that were left behind
+.PHONY: dev-cluster
+dev-cluster: build ## the same three nodes in the background; returns when they serve
+	@echo
+	@TORC_BUILD=$(BUILD) tools/cluster dev $(ARGS)
+
+.PHONY: stop-cluster cluster-down
+stop-cluster: ## ends the three nodes, and keeps their data
+stop-cluster cluster-down:
 	@tools/cluster down
 
 .PHONY: run-one
@@ -146,6 +153,10 @@ package: build ## a .deb and a tarball, in build/release/package
 	tools/deps package
 	cmake --build $(BUILD) --target portable
 	TORC_BUILD=$(BUILD) tools/package
+
+.PHONY: docker-build
+docker-build: ## the image of deploy/Dockerfile, with docker or podman (IMAGE=torc names it; ARGS passes flags)
+	@tools/docker-build $(IMAGE) $(ARGS)
 
 ## Housekeeping
 .PHONY: format fmt

@@ -1,6 +1,6 @@
 # torcd and torc on Debian 12. From the root of the tree:
 #
-#   docker build -f deploy/Dockerfile -t torc .
+#   make docker-build        (which runs: docker build -f deploy/Dockerfile -t torc .)
 #   docker run -p 7400:7400 -v torc:/var/lib/torc -e TORC_PASSWORD=... torc
 #
 # deploy/compose.yaml starts three of them as a cluster.
