@@ -1,16 +1,21 @@
 """Rows of every kind that a release can store: written by the released build, compared by later ones.
 
 What is here stays as it is, or the archives of test/data/released no longer fit; a later release gets a sample of its own
-with what is new.
+with what is new. Clusters of 3ba37514 and later also have a quorum keyspace and a user.
 """
 
+import itertools
 import zlib
 
-from report import check_equal
+from report import check, check_equal, eventually
+from resp import ErrorReply
 
 EXPIRES_S = 4102444800  # 2100-01-01
 SESSION_TTL_S = 1000000000
 KEYS_IN_0 = 4000 + 4 + 50 + 5  # users, odd keys, those that live, single ones
+CARTS, CARTS_DELETED = 500, 100
+VIEWS_PER_NODE = 14
+USER, PASSWORD = "reader", "sample"
 
 
 def _value(i):
@@ -53,12 +58,11 @@ def write(conn):
 
 def compare(conn):
     """Every row, also those that must not be there."""
-    selected = None
-    for database, key, value in strings():
-        if database != selected:
-            conn.must("SELECT", database)
-            selected = database
-        check_equal(conn.must("GET", key), value, "database %d, key %r" % (database, key))
+    for database, rows in itertools.groupby(strings(), lambda row: row[0]):
+        conn.must("SELECT", database)
+        rows = list(rows)
+        for (_, key, value), got in zip(rows, conn.pipeline([("GET", key) for _, key, _ in rows])):
+            check_equal(got, value, "database %d, key %r" % (database, key))
     conn.must("SELECT", 0)
     check_equal(conn.must("MGET", *("gone:%d" % i for i in range(200))), [None] * 200, "deleted keys")
     for i in range(50):
@@ -71,3 +75,53 @@ def compare(conn):
     conn.must("KEYSPACE", "USE", "sessions")
     check_equal(conn.must("DBSIZE"), 100, "DBSIZE of the keyspace")
     check_equal(conn.must("TTL", "s1") > SESSION_TTL_S * 9 // 10, True, "the keyspace's time to live")
+
+
+def _check_error(reply, code, what):
+    check(isinstance(reply, ErrorReply) and reply.startswith(code), "%s: got %r, want the error %s", what, reply, code.decode())
+
+
+def write_cluster(conns):
+    """Through a connection to each of three nodes. All replicas have every write."""
+    first = conns[0]
+    first.must("ACL", "SETUSER", USER, "on", ">" + PASSWORD, "~user:*", "+get")
+    first.must("KEYSPACE", "CREATE", "carts", "MODE", "quorum", "REPLICAS", 3)
+    for conn in conns:
+        conn.must("KEYSPACE", "USE", "carts")
+        conn.must("CONSISTENCY", "all")
+        conn.must("INCRBY", "views", VIEWS_PER_NODE)
+    for i in range(CARTS):
+        first.must("SET", "q%d" % i, _value(i))
+    for i in range(CARTS_DELETED):
+        first.must("SET", "gone%d" % i, "x")
+        first.must("DEL", "gone%d" % i)
+    first.must("EXPIREAT", "q1", EXPIRES_S)
+
+
+def compare_quorum(conn, level="default"):
+    """Replicas that were restarted may refuse reads until they have heard one another. A wrong value fails at once."""
+    expected = [(("GET", "q%d" % i), _value(i)) for i in range(CARTS)]
+    expected += [(("GET", "gone%d" % i), None) for i in range(CARTS_DELETED)]
+    expected += [(("EXPIRETIME", "q1"), EXPIRES_S), (("EXPIRETIME", "q2"), -1), (("GET", "views"), b"%d" % (3 * VIEWS_PER_NODE)),
+                 (("DBSIZE",), CARTS + 1)]
+
+    def served():
+        replies = conn.pipeline([command for command, _ in expected])
+        errors = [reply for reply in replies if isinstance(reply, ErrorReply)]
+        check(not errors, "carts is not served: %s", errors[:1])
+        return replies
+
+    conn.must("KEYSPACE", "USE", "carts")
+    conn.must("CONSISTENCY", level)
+    for (command, want), got in zip(expected, eventually(served)):
+        check_equal(got, want, "carts, " + " ".join(command))
+    _check_error(conn.call("SET", "q0", "x", "NX"), b"NEEDSTRONG", "a command that quorum keyspaces refuse")
+
+
+def compare_user(conn):
+    """The password and the rights. The connection is the user's afterwards."""
+    _check_error(conn.call("AUTH", USER, "not " + PASSWORD), b"WRONGPASS", "the user with a wrong password")
+    check(not isinstance(conn.call("AUTH", USER, PASSWORD), ErrorReply), "the user's password is refused")
+    check_equal(conn.call("GET", "user:1"), _value(1), "a key that the user may read")
+    _check_error(conn.call("GET", "counter"), b"NOPERM", "a key that the user may not read")
+    _check_error(conn.call("SET", "user:1", _value(1)), b"NOPERM", "a command that the user may not run")
