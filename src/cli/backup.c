@@ -38,10 +38,11 @@ static void print(const struct buffer *text)
 
 /* Nodes on this machine get its processors, and with most schedulers its disk, whenever they want
  * them. Threads begun later are the same. Where the system refuses, the backup is made all the
- * same. */
+ * same. A scheduling policy that the caller has chosen is kept. */
 static void give_way(void)
 {
-    sched_setscheduler(0, SCHED_IDLE, &(struct sched_param){0});
+    if (sched_getscheduler(0) == SCHED_OTHER)
+        sched_setscheduler(0, SCHED_IDLE, &(struct sched_param){0});
 }
 
 static int follow(struct asked *a, struct failure *failure, bool *ret_new)

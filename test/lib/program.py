@@ -7,7 +7,9 @@ import names
 from report import check, check_equal
 from server import temp_dir
 
-TIMEOUT_S = 300  # `torc backup create` gets only the processor time that nobody else wants
+TIMEOUT_S = 300
+# Without a policy of its own, `torc backup create` gets only idle processor time, and a busy machine has none.
+EQUAL_SHARE = ["chrt", "--batch", "0"]
 
 
 def clean_env(**more):
@@ -31,7 +33,8 @@ class Result:
 
 
 def torc(*args, stdin=b"", env=None):
-    done = subprocess.run([names.TORC, *args], input=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+    share = EQUAL_SHARE if "backup" in args else []
+    done = subprocess.run([*share, names.TORC, *args], input=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                           timeout=TIMEOUT_S, env=env or clean_env())
     return Result(done)
 
