@@ -15,7 +15,7 @@ static uint64_t reached(const struct raft *r, uint64_t id, enum raft_quorum what
     if (p == NULL)
         return 0;
     if (what == QUORUM_LEASE)
-        return p->lease_us;
+        return raft_peer_lease_us(r, p);
     return what == QUORUM_MATCH ? p->match : what == QUORUM_ROUND ? p->round : p->heard_us;
 }
 

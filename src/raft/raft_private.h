@@ -103,11 +103,11 @@ struct raft_peer {
     uint64_t next;  /* sent next; above match */
     uint64_t round; /* last one answered */
     uint64_t heard_us;
-    uint64_t lease_us; /* its promises support a lease until then */
     uint32_t moved_ms; /* match rose, or it was asked where it stands; modulo 2^32 */
     uint8_t state;
-    bool paused;  /* PROBE: unanswered */
-    bool loading; /* the reader said ST_AGAIN */
+    bool paused : 1;   /* PROBE: unanswered */
+    bool loading : 1;  /* the reader said ST_AGAIN */
+    uint16_t lease_ms; /* from `round` on: the lease that its HEARTBEAT_PROMISEs support */
     union {
         struct raft_inflights *inflights; /* NULL: none */
         struct raft_sending *sending;     /* in SNAPSHOT, and never NULL there */
@@ -305,9 +305,11 @@ int raft_on_read(struct raft *r, uint64_t id);
 void raft_reads_advance(struct raft *r);
 void raft_reads_fail(struct raft *r);
 bool raft_leased(const struct raft *r);
-/* The follower answered `round`, and promised to grant no vote for promise_ms. */
-void raft_lease_extend(const struct raft *r, struct raft_peer *p, uint64_t round,
-                       uint32_t promise_ms);
+/* The follower answered `round`; promise_ms: as its HEARTBEAT_PROMISE says, else 0. */
+void raft_peer_answered(const struct raft *r, struct raft_peer *p, uint64_t round,
+                        uint16_t promise_ms);
+/* Until when its promises support a lease; 0: it has made none. */
+uint64_t raft_peer_lease_us(const struct raft *r, const struct raft_peer *p);
 /* A follower's answer to a heartbeat, with the promise that its limits ask for. */
 void raft_promise_answer(struct raft *r, const struct raft_message *heartbeat);
 

@@ -34,16 +34,30 @@ static bool leased_at(const struct raft *r, uint64_t now_us)
     return now_us < raft_quorum(r, QUORUM_LEASE);
 }
 
-void raft_lease_extend(const struct raft *r, struct raft_peer *p, uint64_t round,
-                       uint32_t promise_ms)
+static uint64_t lease_us(const struct raft *r, uint32_t promise_ms)
 {
-    if (PLANTED(lease_by_own_timeout))
-        promise_ms = raft_promise_ms(r, r->limits->promise_ms);
-    uint64_t lease = raft_ms(promise_ms) / 100 * (100 - r->limits->clock_drift_percent);
+    return raft_ms(promise_ms) / 100 * (100 - r->limits->clock_drift_percent);
+}
+
+void raft_peer_answered(const struct raft *r, struct raft_peer *p, uint64_t round,
+                        uint16_t promise_ms)
+{
+    uint64_t before_us = p->round + raft_ms(p->lease_ms), end_us = round + lease_us(r, promise_ms);
+    if (before_us > end_us)
+        end_us = before_us;
+    if (round > p->round)
+        p->round = round;
+    p->lease_ms = (uint16_t)((end_us - p->round) / 1000); /* rounded down */
+}
+
+uint64_t raft_peer_lease_us(const struct raft *r, const struct raft_peer *p)
+{
+    uint64_t least_us = lease_us(r, r->limits->election_ms), long_us = raft_ms(p->lease_ms);
     if (PLANTED(lease_too_long))
-        lease *= 3;
-    if (round != 0 && round + lease > p->lease_us)
-        p->lease_us = round + lease;
+        least_us *= 3;
+    if (PLANTED(lease_by_own_timeout))
+        long_us = lease_us(r, r->limits->promise_ms);
+    return p->round == 0 ? 0 : p->round + (long_us > least_us ? long_us : least_us);
 }
 
 void raft_promise_answer(struct raft *r, const struct raft_message *heartbeat)

@@ -364,9 +364,7 @@ bool raft_answer_check(struct raft *r, const struct raft_message *m, uint64_t ro
     if (round > r->round)
         return false;
     p->heard_us = r->now_us;
-    if (round > p->round)
-        p->round = round;
-    raft_lease_extend(r, p, round, r->limits->election_ms);
+    raft_peer_answered(r, p, round, 0);
     *ret_peer = p;
     return true;
 }
@@ -401,7 +399,7 @@ bool raft_recv_heartbeat_result(struct raft *r, const struct raft_message *m)
     if (p == NULL)
         return true;
     if (promises)
-        raft_lease_extend(r, p, round, m->heartbeat_promise.promise_ms);
+        raft_peer_answered(r, p, round, m->heartbeat_promise.promise_ms);
     bool stuck = now_ms(r) - p->moved_ms >= 2 * r->limits->heartbeat_ms;
     if (stuck)
         p->loading = false; /* asking the reader twice does no harm */
