@@ -288,10 +288,12 @@ static void on_written(struct replica_write *w, int st)
 }
 
 /* From then on the client may have an error, and write the key again: this write gets no stamp any
- * more. Some time before the asker gives up, as its clock is known here by messages only. */
+ * more. Some time before the asker gives up, as its clock is known here by messages only. That
+ * time does not grow with the election timeout: the asker's cluster-timeout may not have. */
 static uint64_t write_due_us(const struct serve_batch *b)
 {
-    uint64_t spare_us = timing_command_us(b->front->node) / DUE_SPARE_PART;
+    const struct settings *s = __atomic_load_n(&b->front->node->settings, __ATOMIC_ACQUIRE);
+    uint64_t spare_us = (uint64_t)s->cluster_timeout * 1000 / DUE_SPARE_PART;
     return b->due_us > spare_us ? b->due_us - spare_us : 1;
 }
 
