@@ -8,7 +8,8 @@
  * one. A lease lasts while the promises of a majority do, each counted from when its round was
  * *begun*; the number of a round is the time of that. The leader's own limits play no part, so
  * replicas may change theirs in any order. A follower keeps a promise when its limits are lowered.
- * It stores the length before it first promises it, and so keeps it over a restart, too.
+ * It stores the length before it first promises it, and so keeps it over a restart, too. Only
+ * answers to heartbeats carry a longer promise, so steady appends keep leases at election_ms.
  *
  * The clocks' rates differ by at most clock_drift_percent, so the leader counts that much less. It
  * has no lease

@@ -3,10 +3,10 @@
  * The core neither makes nor keeps them. The leader asks its caller for the chunk that the follower
  * wants next (SNAPSHOT_READ), sends it, and goes on where the answer says; the follower hands it to
  * its caller (SNAPSHOT_STORE) and passes the answer on. One chunk at a time on both sides, so what
- * is lost is asked for again by the leader after election_ms. (index, stream) names the bytes: a
+ * is lost is asked for again by the leader after answer_us(). (index, stream) names the bytes: a
  * follower goes on with a stream it has the begin of, and another leader's is another stream.
  * Within a stream it only goes forward, or begins anew when it has forgotten all: an answer that
- * wants less than was already sent is late, unless it is all that comes for election_ms (what was
+ * wants less than was already sent is late, unless it is all that comes for answer_us() (what was
  * forgotten may have come again in part, from a chunk that was on its way twice). So is a chunk
  * below one that came from the same leader: its streams only get newer.
  *
@@ -21,8 +21,7 @@
 #include "base/planted.h"
 #include "raft/raft_private.h"
 
-/* How long an answer may take. A promise is longer than any round trip that the group is set up
- * for. */
+/* How long an answer may take: as long as a promise, which has to outlast a round trip, too. */
 static uint64_t answer_us(const struct raft *r)
 {
     return raft_ms(raft_promise_ms(r, r->limits->promise_ms));

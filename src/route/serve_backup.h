@@ -10,10 +10,12 @@
  * In a keyspace of MODE quorum each owner is asked (route/backup_places.h): writes that come to it
  * wait, those that it coordinates end first, and from IMAGE on it takes none of others.
  *
- * A hold lapses after BACKUP_HOLD_US, whatever becomes of who asked for it. What follows the head
- * of command/machine.h: u8 step | u64 id | u32 the last incarnation of a keyspace that the
- * coordinator knows; earlier builds leave that out. An answer: u64 node | of an owner, the writes
- * that it has seen (replica/dots.h). */
+ * A hold lapses after BACKUP_HOLD_US, scaled by the election timeout (node/timing.h), whatever
+ * becomes of the node that asked for it.
+ *
+ * What follows the head of command/machine.h: u8 step | u64 id | u32 the last incarnation of a
+ * keyspace that the coordinator knows; earlier builds leave that out. An answer: u64 node | of an
+ * owner, the writes that it has seen (replica/dots.h). */
 #pragma once
 
 #include <stdbool.h>

@@ -1,7 +1,7 @@
 /* What the settings say of founding a cluster: mode, replicas, read-quorum, write-quorum,
- * election-timeout, expect. A
- * node that can't found as it is told does not start. One that is of a cluster already starts with
- * any of them: they may stand in its settings for ever, and its log says what holds. */
+ * election-timeout, expect. A node that can't found as it is told does not start. One that is of a
+ * cluster already starts with any of them: they may stand in its settings for ever, and its log
+ * says what holds. */
 #include <stdio.h>
 
 #include "base/status.h"
