@@ -124,8 +124,9 @@ simulate: configure ## each planted bug, and 20 seeds of each workload (LONG=1: 
 	TORC_BUILD=$(BUILD) test/simulate
 
 .PHONY: soak
-soak: ## all tiers with LONG=1: more rounds, longer faults; then all with epoll; hours
+soak: ## all unit tests under ASan; all tiers with LONG=1 (more rounds, longer faults), then with epoll; hours
 	$(prepare_tiers)
+	$(if $(SUITES),,$(MAKE) asan)
 	TORC_BUILD=$(BUILD) LONG=1 SUITE_SECONDS_MAX=7200 test/run $(SUITES); long=$$?; \
 	TORC_BUILD=$(BUILD) TORC_IO_BACKEND=epoll test/run $(SUITES) && exit $$long
 
