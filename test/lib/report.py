@@ -138,7 +138,9 @@ class Suite:
         sys.stdout.flush()
 
     def finish(self):
-        if self.passed + self.failed + self.skipped == 0:
+        # What ONLY names may be in another tier or suite. Then test/run, which sets the tier, judges the sum.
+        may_be_empty = os.environ.get("ONLY") and tiers.VARIABLE in os.environ
+        if self.passed + self.failed + self.skipped == 0 and not may_be_empty:
             print("no test was run")
             self.failed = 1
         print("%s: %.1f s" % (self.name, time.monotonic() - self.started))
