@@ -11,6 +11,7 @@
 
 #include "base/planted.h"
 #include "raft/random.h"
+#include "support/skip.h"
 
 #define SEEDS         600
 #define PLANTED_SEEDS 2000
@@ -90,15 +91,20 @@ static void test_planted(void **state)
     assert_int_equal(missed, 0);
 }
 
+#else
+
+static void test_planted(void **state)
+{
+    skip_because("this program has no planted bugs");
+}
+
 #endif
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random),
-#ifdef TORC_PLANTED
         cmocka_unit_test(test_planted),
-#endif
     };
     signal(SIGABRT, print_seed);
     return cmocka_run_group_tests(tests, NULL, NULL);
