@@ -8,7 +8,7 @@ import random
 import time
 
 import load
-import program
+from program import Client
 from report import check, check_equal, wait_for
 from resp import ErrorReply
 
@@ -87,14 +87,6 @@ class Loaded(load.Load):
         wrong = [text for client in self.clients for text in client.wrong]
         check(not wrong, "%d answers are wrong: %s", len(wrong), wrong[:3])
         check(self.clients[0].keyspace != "0" or any(client.moves for client in self.clients), "no money was moved")
-
-
-class Client(program.Client):
-    """torc with a timeout that a busy machine does not reach."""
-
-    def __init__(self, server):
-        super().__init__(server)
-        self.options += ["--timeout", "90s"]
 
 
 def tool(cluster, *args, i=None):

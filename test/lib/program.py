@@ -5,9 +5,12 @@ import subprocess
 
 import names
 from report import check, check_equal
+from resp import DEFAULT_TIMEOUT_S
 from server import temp_dir
 
 TIMEOUT_S = 300
+# torc's default of 10 s ends before a node of Cluster() gives up. A later --timeout replaces this one.
+LONG_TIMEOUT = ["--timeout", "%ds" % DEFAULT_TIMEOUT_S]
 # Without a policy of its own, `torc backup create` gets only idle processor time, and a busy machine has none.
 EQUAL_SHARE = ["chrt", "--batch", "0"]
 
@@ -40,10 +43,10 @@ def torc(*args, stdin=b"", env=None):
 
 
 class Client:
-    """torc with the options that name the server."""
+    """torc with the options that name the server, and a timeout that only a hang reaches."""
 
     def __init__(self, server):
-        self.options = ["-h", "127.0.0.1:%d" % server.port]
+        self.options = ["-h", "127.0.0.1:%d" % server.port, *LONG_TIMEOUT]
         self.server = server
 
     def __call__(self, *args, **options):

@@ -8,7 +8,7 @@ import contextlib
 import select
 import socket
 
-DEFAULT_TIMEOUT_S = 20
+DEFAULT_TIMEOUT_S = 90  # only a hang reaches it: a node of Cluster() may wait 14.4 s before it answers with an error
 
 
 class ErrorReply(bytes):
