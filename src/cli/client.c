@@ -33,10 +33,13 @@ const char *client_advice(const struct resp_reply *error)
             return table[i].advice;
     }
     static const char at_start[] = "immutable config"; /* Redis' words end in it */
-    if (client_error_is(error, "ERR CONFIG SET failed") &&
-        memmem(error->data, error->len, at_start, sizeof(at_start) - 1) != NULL)
-        return " (write it into the settings file, and restart the server)";
-    return "";
+    static const char of_cluster[] = "'election-timeout'";
+    if (!client_error_is(error, "ERR CONFIG SET failed") ||
+        memmem(error->data, error->len, at_start, sizeof(at_start) - 1) == NULL)
+        return "";
+    if (memmem(error->data, error->len, of_cluster, sizeof(of_cluster) - 1) != NULL)
+        return " (CLUSTER SET election-timeout changes it for the whole cluster)";
+    return " (write it into the settings file, and restart the server)";
 }
 
 void client_disconnect(struct client *client)

@@ -215,7 +215,7 @@ static void join_reply(const struct join *j, enum outcome outcome, const char *w
     else
         reply_error(j->c,
                     "ERR no node answers at %s (it takes the port of a node's peers, %u if not "
-                    "said)",
+                    "said); a build that is too old for this cluster says so in its own log",
                     j->address, PEER_PORT);
 }
 
