@@ -90,6 +90,8 @@ enum scope { EVERYWHERE, FOR_IMPORT, FOR_EXPORT, FOR_BOTH, FOR_CLUSTER, FOR_BENC
       "create, restore: users, too, with rights and hashes of passwords")                         \
     X(NEW_CLUSTER, "new-cluster", 0, NULL, FOR_BACKUP,                                            \
       "create: also if the last backup is of another cluster")                                    \
+    X(PARTIAL, "partial", 0, NULL, FOR_BACKUP,                                                    \
+      "create: also without partitions that are down; then exits with 1")                         \
     X(RESTORE, "restore", 0, NULL, FOR_BACKUP, "verify: restore it into a server of its own")     \
     X(KEEP, "keep", 0, "number|age", FOR_BACKUP, "prune: the latest 14 stay, or those of 14d")    \
     X(AT, "at", 0, "time|name", FOR_BACKUP, "restore: a point in time, the last one until then")  \
@@ -375,6 +377,9 @@ static int apply(struct args *args, enum option_id id, const char *value, struct
     case OPTION_NEW_CLUSTER:
         args->new_cluster = true;
         return 0;
+    case OPTION_PARTIAL:
+        args->partial = true;
+        return 0;
     case OPTION_WITH_USERS:
         args->with_users = true;
         return 0;
@@ -615,6 +620,7 @@ void args_print_help(FILE *to)
           "nothing was done\n"
           "             2 an error: wrong usage, no connection, or the server or a record said no\n"
           "             of backup restore --skip-damaged: 1 some rows were missing\n"
+          "             of backup create, verify and restore: 1 the backup is partial\n"
           "             of status: 0 all is well   1 degraded   3 something can't be served\n"
           "             130 interrupted\n"
           "\n"

@@ -62,7 +62,7 @@ struct args {
     bool all; /* keyspaces */
     bool watch;
     struct bench_options bench;
-    bool merge, restore, skip_damaged, with_users, new_cluster; /* of backup */
+    bool merge, restore, skip_damaged, with_users, new_cluster, partial; /* of backup */
     const char *key_file, *endpoint_url;
     const char *at;    /* a point in time; NULL: not said */
     uint64_t every_ms; /* 0: not said */
