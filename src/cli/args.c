@@ -67,10 +67,11 @@ enum scope { EVERYWHERE, FOR_IMPORT, FOR_EXPORT, FOR_BOTH, FOR_CLUSTER, FOR_BENC
     X(KEYS_AS_WRITTEN, "keys-as-written", 0, NULL, FOR_IMPORT,                                    \
       "keys of CSV like 1.2E+11 are no rounded numbers")                                          \
     X(RESUME, "resume", 0, NULL, FOR_IMPORT, "go on where an interrupted import stopped")         \
-    X(DRY_RUN, "dry-run", 0, NULL, FOR_IMPORT, "read and parse everything, store nothing")        \
+    X(DRY_RUN, "dry-run", 0, NULL, FOR_IMPORT,                                                    \
+      "import, backup restore: read everything, store nothing")                                   \
     X(ALL, "all", 0, NULL, FOR_BOTH, "all keyspaces, each record with the name of its own")       \
     X(MATCH, "match", 0, "pattern", FOR_BOTH,                                                     \
-      "only keys like this (export, and import from redis://)")                                   \
+      "only keys like this (export, import from redis://, backup restore)")                       \
     X(WATCH, "watch", 0, NULL, FOR_CLUSTER,                                                       \
       "go on showing, each second; moves until they are done")                                    \
     X(CLIENTS, "clients", 'c', "count", FOR_BENCH, "so many at a time (50)")                      \
@@ -84,6 +85,7 @@ enum scope { EVERYWHERE, FOR_IMPORT, FOR_EXPORT, FOR_BOTH, FOR_CLUSTER, FOR_BENC
       "uniform, zipf, latest: which keys are asked for more often")                               \
     X(THREADS, "threads", 0, "count", FOR_BENCH, "of the load itself (1)")                        \
     X(MERGE, "merge", 0, NULL, FOR_BACKUP, "restore: also into a server that holds keys")         \
+    X(INTO, "into", 0, "number|name", FOR_BACKUP, "restore: the keyspace of -n under this name")  \
     X(SKIP_DAMAGED, "skip-damaged", 0, NULL, FOR_BACKUP,                                          \
       "restore: all that is whole; exits with 1 if something is missing")                         \
     X(WITH_USERS, "with-users", 0, NULL, FOR_BACKUP,                                              \
@@ -356,6 +358,9 @@ static int apply(struct args *args, enum option_id id, const char *value, struct
     case OPTION_WATCH:
         args->watch = true;
         return 0;
+    case OPTION_INTO:
+        args->into = value;
+        return 0;
     case OPTION_AT:
         args->at = value;
         return 0;
@@ -434,7 +439,8 @@ static int take_option(struct args *args, int argc, char **argv, int *at, struct
     if (st < 0)
         return st;
     const struct option_row *row = &options[id];
-    if (!in_scope(row->scope, args->action))
+    bool of_restore = args->action == ARGS_BACKUP && (id == OPTION_MATCH || id == OPTION_DRY_RUN);
+    if (!of_restore && !in_scope(row->scope, args->action))
         return failure_set(failure, ST_INVALID, "option --%s is for torc %s, and stands behind it.",
                            row->name,
                            row->scope == FOR_BOTH      ? "import and export"

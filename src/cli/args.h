@@ -64,6 +64,7 @@ struct args {
     struct bench_options bench;
     bool merge, restore, skip_damaged, with_users, new_cluster, partial; /* of backup */
     const char *key_file, *endpoint_url;
+    const char *into;  /* of backup restore: a keyspace; NULL: not said */
     const char *at;    /* a point in time; NULL: not said */
     uint64_t every_ms; /* 0: not said */
     unsigned keep;     /* backups; 0: not said, or as a time */

@@ -475,6 +475,9 @@ static int run(const struct args *args, struct client *client, struct failure *f
         return failure_set(failure, ST_INVALID, "torc backup %s needs a DIRECTORY%s.", word,
                            verb != NULL && verb->names ? ", and may be given the NAME of a backup"
                                                        : " and nothing more");
+    if (args->into != NULL || args->match != NULL || args->dry_run)
+        return failure_set(failure, ST_INVALID,
+                           "torc backup %s takes none of --into, --match and --dry-run.", word);
     a.name = args->operand_count == 3 ? args->operands[2] : NULL;
     struct store_key key;
     int st = args->key_file != NULL ? store_key_read(args->key_file, failure, &key) : 0;
