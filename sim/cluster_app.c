@@ -492,6 +492,7 @@ static bool host_turn_end(struct process *p)
     }
     more |= cluster_parts_mail(h);
     cluster_watch_turn(h);
+    cluster_holds_turn(h);
     return cluster_conns_collect(h) || more;
 }
 

@@ -9,6 +9,7 @@
 #include "command/machine.h"
 #include "node/config.h"
 #include "node/node.h"
+#include "sim/cluster_holds.h"
 #include "sim/member_world.h"
 #include "sim/process.h"
 
@@ -58,6 +59,7 @@ struct cluster_host { /* one life of a process */
     struct list_head conns; /* sim/cluster_conn.h */
     /* sim/cluster_watch.h: epochs of the members of groups that it leads, 0: it does not */
     uint64_t led[CLUSTER_SIM_PARTITIONS], watched_lsn;
+    struct cluster_holds holds;
 };
 
 struct cluster_sim {
@@ -71,6 +73,7 @@ struct cluster_sim {
     uint64_t log_keep_bytes; /* of each group behind a flush, for who lags: else a snapshot */
     bool clock_reserved;     /* stamps are reserved ahead, as on real disks */
     bool commands;           /* no `machine`: nodes have sessions, and apply what torcd applies */
+    bool backed_up;          /* a caller makes backups: sim/cluster_holds.h checks them */
     bool sync_always;        /* replies wait for syncs; as the processes' option says */
     struct member_world
         *members; /* who tells nodes whether their clocks are right; NULL: all are */

@@ -387,6 +387,8 @@ static void on_reply(void *ctx, const struct resp_reply *r)
     resp_reply_free(&b->what);
     keep(&b->what, r);
     b->id = field(b, "id")->integer;
+    if (field(b, "nodes")->items[0].items[0].len > 0) /* a standalone node has no limit */
+        cluster_holds_reported(b->conn.host, (uint64_t)field(b, "still_us")->integer);
     b->node = 0;
     buffer_clear(&b->locks);
     buffer_clear(&b->data);
@@ -452,6 +454,7 @@ void cluster_callers_back_up(struct cluster_callers *c)
     b->conn.ops = &conn_ops;
     b->conn.ctx = b;
     c->backup = b;
+    c->sim->backed_up = true;
     again(b);
 }
 

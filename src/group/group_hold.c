@@ -5,6 +5,9 @@
 
 int group_hold(struct group *g, struct group_hold *h)
 {
+    /* Commands that waited for the previous hold must not wait for this one, too. */
+    if (g->work->entry_count > 0)
+        group_flush_entry(g);
     if (!group_settled(g))
         return ST_CLOSED;
     g->held = true;

@@ -25,7 +25,10 @@
 #define DROP_US      1000000
 #define VIEW_WAIT_US 2000
 #define CHANGED      "TRYAGAIN keyspaces were changed or flushed at that moment"
-#define BAD_ID       "ERR the id of a backup is the number that BACKUP BEGIN said"
+#define TOO_SLOW                                                                                  \
+    "TRYAGAIN the nodes needed more than %u ms to pause writes, the limit for a backup: it is a " \
+    "third of election-timeout"
+#define BAD_ID "ERR the id of a backup is the number that BACKUP BEGIN said"
 
 struct begin {
     struct call *call; /* NULL: the client is gone */
@@ -260,7 +263,7 @@ static void note_failure(struct begin *x, unsigned item)
         "TRYAGAIN partition %u of keyspace %s has no leader that is reached, or its writes did "
         "not stand still within %u ms: no backup leaves out a partition",
         slot_place_partition(place, partitions), keyspace,
-        (unsigned)(timing_scaled(x->front->node, BACKUP_STILL_US) / 1000));
+        (unsigned)(serve_backup_hold_us(x->front->node) / 1000));
 }
 
 static bool keyspaces_same(const struct cluster_state *a, const struct cluster_state *b)
@@ -330,6 +333,19 @@ static void keep_view(struct begin *x)
     x->view = cluster_view_ref(x->front->reach->view);
 }
 
+/* Measures the try so far. false: holds may have lapsed, so it is given up. */
+static bool in_time(struct begin *x)
+{
+    uint64_t most_us = serve_backup_hold_us(x->front->node);
+    if (PLANTED(backup_released_unseen))
+        return true;
+    x->still_us = front_now_us(x->front) - x->held_us;
+    if (x->still_us <= most_us || PLANTED(backup_holds_long))
+        return true;
+    snprintf(x->why, sizeof(x->why), TOO_SLOW, (unsigned)(most_us / 1000));
+    return false;
+}
+
 static void on_step(void *owner)
 {
     struct begin *x = owner;
@@ -342,6 +358,10 @@ static void on_step(void *owner)
     if (failed >= 0 || x->call == NULL) {
         if (failed >= 0)
             note_failure(x, (unsigned)failed);
+        ask(x, BACKUP_DROP);
+        return;
+    }
+    if (x->step != BACKUP_LOOK && !in_time(x)) {
         ask(x, BACKUP_DROP);
         return;
     }
@@ -369,7 +389,6 @@ static void on_step(void *owner)
             ask(x, BACKUP_DROP);
             return;
         }
-        x->still_us = front_now_us(f) - x->held_us;
         ask(x, BACKUP_LOOK);
         return;
     default:
@@ -393,10 +412,10 @@ static void ask(struct begin *x, enum backup_step step)
         route_added(x->route);
         route_last(x->route)->index = p->quorum ? p->node : 0;
     }
+    /* Half of the hold for each step: the rest is left for going on without a silent owner. */
     bool still = step == BACKUP_HOLD || step == BACKUP_IMAGE;
-    uint64_t most_us = still && !PLANTED(backup_released_unseen)
-                           ? timing_scaled(f->node, BACKUP_STILL_US)
-                           : timing_wait_us(f->node, DROP_US);
+    uint64_t most_us = still && !PLANTED(backup_released_unseen) ? serve_backup_hold_us(f->node) / 2
+                                                                 : timing_wait_us(f->node, DROP_US);
     route_passes(x->route, front_now_us(f) + most_us);
     if (route_go(x->route, on_step, x))
         on_step(x);

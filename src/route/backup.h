@@ -14,22 +14,20 @@
  * at it finds the same ones. Otherwise all is dropped, and the next try follows after a second, for
  * a minute.
  *
- * - Writes stand still for BACKUP_STILL_US at most, scaled by the election timeout
- *   (node/timing.h). If one partition is not still by then, all are released.
+ * - Each partition holds writes for a third of the election timeout at most, by its own node's
+ *   clock (serve_backup.h). The coordinator drops a try whose steps 1 and 2 took longer than that.
  * - A partition without a leader is no partition that is left out: there is no backup then.
  * - Reads go on, but for those of a row that has just expired, which need an entry.
  *
- * A node alone holds all of its shards instead. */
+ * A node alone holds all of its shards instead, without a time limit. */
 #pragma once
 
 #include "command/call.h"
 
-#define BACKUP_STILL_US 50000
-
 /* The commands BACKUP BEGIN, READ and END. BEGIN replies a map of what is there to be read, and
  * where:
  *
- *   id | moment_ms | still_us: for so long writes stood still | partitions
+ *   id | moment_ms | still_us: steps 1 and 2 of the try that succeeded | partitions
  *   keyspaces: [name, number of its rows, layer, ttl_ms, REPLICAS, READ, WRITE]
  *   nodes: [name, host, port, [places to be read there]]
  *

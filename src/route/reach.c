@@ -62,13 +62,12 @@ static void on_timer(struct env_timer *timer)
     serve_due(f, now_us);
     serve_tick(f, now_us);
     shared_tick(r, now_us);
-    serve_backup_tick(r, now_us);
     route_tick(r, now_us);
     bool pings = ping_silent(r, now_us);
     rpc_serve_tick(r);
     txn_push_tick(r, now_us);
     if (pings || r->unsent > 0 || r->push_asks > 0 || !list_empty(&r->batches) ||
-        !list_empty(&r->routes) || !list_empty(&r->stills))
+        !list_empty(&r->routes))
         reach_busy(r);
 }
 
@@ -143,7 +142,7 @@ void reach_free(struct front *f)
     backup_front_free(f);
     if (r == NULL)
         return;
-    serve_backup_tick(r, UINT64_MAX);
+    serve_backup_free(r);
     shared_free_all(r);
     txn_free_all(r);
     retire_free(r);

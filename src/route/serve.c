@@ -120,8 +120,7 @@ static bool item_waits(struct serve_item *i, struct group *g)
     return true;
 }
 
-/* Something may have been unlocked there. */
-static void unblock(struct front *f, int partition)
+void serve_unblock(struct front *f, int partition)
 {
     struct list_head some;
     list_init(&some);
@@ -151,7 +150,7 @@ void serve_tick(struct front *f, uint64_t now_us)
         i->blocked_us = now_us;
         txn_push(f, &i->holder, i->request.partition);
     }
-    unblock(f, -1);
+    serve_unblock(f, -1);
 }
 
 /* Whether the LOCK has to stand back, lest scans never find a moment without locks. Who locks in
@@ -237,7 +236,7 @@ static void on_applied(struct group_proposal *p, int st, struct slice result)
     }
     serve_advance(b);
     if (unblocks)
-        unblock(f, partition);
+        serve_unblock(f, partition);
 }
 
 static void item_propose(struct serve_item *i, struct group *g, struct slice command,

@@ -15,14 +15,21 @@
 
 struct still {             /* a leader that stands still, or whose leadership is looked at again */
     struct list_node link; /* reach.stills */
+    struct reach *reach;
     struct group_hold hold;
+    struct env_timer lapse;
     struct serve_item *item; /* waits for it; NULL: nobody does */
-    uint64_t id, until_us;
+    uint64_t id;
     uint64_t term, index; /* since it stands still; 0: not yet */
     uint16_t place;
     bool images; /* the rows are to be frozen */
     bool quorum; /* an owner in a keyspace of MODE quorum, and no leader */
 };
+
+uint64_t serve_backup_hold_us(const struct node *node)
+{
+    return timing_scaled(node, PLANTED(backup_holds_long) ? 2 * BACKUP_HOLD_US : BACKUP_HOLD_US);
+}
 
 void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id,
                         uint32_t incarnation)
@@ -62,16 +69,42 @@ static struct quorum *quorum_of(const struct reach *r, uint16_t place)
     return gs != NULL ? quorums_find(gs, place) : NULL;
 }
 
-static void release(struct reach *r, struct still *s)
+static void still_free(struct still *s)
 {
+    struct reach *r = s->reach;
+    struct env *env = r->front->shard->env;
     struct quorum *q = s->quorum ? quorum_of(r, s->place) : NULL;
     if (q != NULL)
         quorum_deafen(q, false);
     group_release(group_of(r, s->place), &s->hold);
     if (s->item != NULL)
         s->item->still = NULL;
+    if (s->lapse.armed)
+        env->ops->timer_cancel(env, &s->lapse);
     list_remove(&s->link);
     free(s);
+}
+
+/* A leader's writes wait in its group, an owner's among the blocked items. */
+static void release(struct still *s)
+{
+    struct front *f = s->reach->front;
+    uint16_t place = s->place;
+    bool parks = s->quorum;
+    still_free(s);
+    if (parks)
+        serve_unblock(f, place);
+}
+
+static void on_lapse(struct env_timer *timer)
+{
+    struct still *s = container_of(timer, struct still, lapse);
+    struct serve_item *i = s->item;
+    release(s);
+    if (i == NULL)
+        return;
+    serve_end(i, SERVE_BUSY);
+    serve_advance(i->batch);
 }
 
 /* --- answers --- */
@@ -102,7 +135,7 @@ static void image(struct serve_item *i, struct still *s)
 {
     int st = backup_image(i->batch->front, s->id, s->place);
     if (st != 0 && s->quorum) /* the backup may go on without it */
-        release(i->batch->front->reach, s);
+        release(s);
     if (st == 0)
         done(i);
     else
@@ -125,13 +158,13 @@ static void on_still(struct group_hold *h, int st)
     }
     if (st != 0 && s->quorum) {
         refuse(i, "TRYAGAIN a replica may lack writes that it acknowledged");
-        release(i->batch->front->reach, s); /* the backup may go on without it, and not come back */
+        release(s); /* the backup may go on without it, and not come back */
     } else if (st != 0) {
         serve_moved(i, serve_group(i));
     } else if (!s->images) {
         done(i);
         if (PLANTED(backup_released_unseen))
-            release(i->batch->front->reach, s);
+            release(s);
     } else if (s->term == h->term && s->index == h->index) {
         if (s->quorum)
             quorum_deafen(quorum_of(i->batch->front->reach, s->place), true);
@@ -164,18 +197,21 @@ static void hold(struct serve_item *i, struct group *g, uint64_t id)
         return;
     }
     if (s == NULL) {
+        struct env *env = r->front->shard->env;
         s = mem_zalloc(sizeof(*s));
+        s->reach = r;
         list_node_init(&s->hold.link);
         s->id = id;
         s->place = i->request.partition;
         s->quorum = serve_is_quorum(i);
-        s->until_us = front_now_us(r->front) + timing_scaled(r->front->node, BACKUP_HOLD_US);
+        s->lapse.fire = on_lapse;
+        env->ops->timer(env, &s->lapse,
+                        front_now_us(r->front) + serve_backup_hold_us(r->front->node));
         list_push_back(&r->stills, &s->link);
-        reach_busy(r);
     }
     wait_still(i, g, s);
     if (i->still == NULL)
-        release(r, s);
+        release(s);
 }
 
 static void on_confirmed(struct group_read *read, int st)
@@ -193,15 +229,14 @@ static void on_confirmed(struct group_read *read, int st)
  * this leader; that there was no other one is what a majority has to say. */
 static void look(struct serve_item *i, struct group *g, struct still *s)
 {
-    struct reach *r = i->batch->front->reach;
     if (s->quorum) {
-        release(r, s);
+        release(s);
         done(i);
         return;
     }
     i->still_term = s->term;
     bool same = group_applied(g) == s->index && raft_term(group_raft(g)) == s->term;
-    release(r, s);
+    release(s);
     i->read.done = on_confirmed;
     if (PLANTED(backup_released_unseen)) {
         done(i);
@@ -234,7 +269,7 @@ static void step(struct serve_item *i, enum backup_step step, uint64_t id)
     if (step == BACKUP_DROP) {
         struct serve_item *waits = s != NULL && s->id == id ? s->item : NULL;
         if (s != NULL && s->id == id)
-            release(r, s);
+            release(s);
         backup_free(r->front, id);
         done(i);
         if (waits != NULL) { /* for it to be still */
@@ -298,29 +333,12 @@ bool serve_backup_parks(struct serve_item *i)
     if (likely(list_empty(&r->stills)) || !i->request.write ||
         find(r, i->request.partition) == NULL)
         return false;
-    serve_block(i, &nobody); /* the next tick looks again */
+    serve_block(i, &nobody); /* until release() */
     return true;
 }
 
-static struct still *find_lapsed(const struct reach *r, uint64_t now_us)
+void serve_backup_free(struct reach *r)
 {
-    list_foreach (node, &r->stills) {
-        struct still *s = list_entry(node, struct still, link);
-        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): release() takes off the list what it frees */
-        if (now_us >= s->until_us)
-            return s;
-    }
-    return NULL;
-}
-
-void serve_backup_tick(struct reach *r, uint64_t now_us)
-{
-    for (struct still *s; (s = find_lapsed(r, now_us)) != NULL;) {
-        struct serve_item *i = s->item;
-        release(r, s);
-        if (i == NULL || now_us == UINT64_MAX) /* the end of all: items are stopped next */
-            continue;
-        serve_end(i, SERVE_BUSY);
-        serve_advance(i->batch);
-    }
+    list_foreach_safe (node, spare, &r->stills)
+        still_free(list_entry(node, struct still, link));
 }

@@ -41,6 +41,8 @@ void serve_end(struct serve_item *i, enum serve_outcome outcome);
 void serve_moved(struct serve_item *i, const struct group *g);
 /* The item waits for what is locked to be let go; holder: all 0 when it isn't known. */
 void serve_block(struct serve_item *i, const struct machine_txn *holder);
+/* Something may have been unlocked in the partition (-1: in any): its blocked items try again. */
+void serve_unblock(struct front *f, int partition);
 /* This node's replica can't serve the item yet. true: the item waits for it, as the view names this
  * node as an owner, its disk works, and less than limit_us have passed. */
 bool serve_awaits_replica(struct serve_item *i, uint64_t limit_us);
