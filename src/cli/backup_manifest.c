@@ -16,6 +16,7 @@
 #define TEXT_BYTES_MAX (UINT64_C(1) << 30)
 #define PARTITIONS_MAX 16384
 #define LAYERS_MAX     8
+#define SETTINGS_MAX   128
 
 void backup_manifest_free(struct backup_manifest *m)
 {
@@ -23,6 +24,7 @@ void backup_manifest_free(struct backup_manifest *m)
         free(m->keyspaces[i].pages);
     free(m->keyspaces);
     free(m->wholes);
+    free(m->settings);
     buffer_free(&m->users);
     *m = (struct backup_manifest){0};
 }
@@ -32,6 +34,19 @@ void backup_manifest_add_page(struct backup_keyspace *k, const struct backup_pag
     if ((k->page_count & (k->page_count - 1)) == 0) /* full, or empty: twice as many */
         k->pages = mem_realloc(k->pages, (k->page_count * 2 + 1) * sizeof(*k->pages));
     k->pages[k->page_count++] = *page;
+}
+
+bool backup_manifest_add_setting(struct backup_manifest *m, const char *name, const char *value)
+{
+    struct backup_setting s = {0};
+    if (m->setting_count == SETTINGS_MAX || strlen(name) >= sizeof(s.name) ||
+        strlen(value) >= sizeof(s.value))
+        return false;
+    strcpy(s.name, name);
+    strcpy(s.value, value);
+    m->settings = mem_realloc(m->settings, (m->setting_count + 1) * sizeof(s));
+    m->settings[m->setting_count++] = s;
+    return true;
 }
 
 uint64_t backup_manifest_rows(const struct backup_manifest *m)
@@ -113,6 +128,14 @@ static json_t *users_json(const struct buffer *users)
     return json_string(sodium_bin2hex(text, size, users->data, users->len));
 }
 
+static json_t *settings_json(const struct backup_manifest *m)
+{
+    json_t *o = json_object();
+    for (size_t i = 0; i < m->setting_count; i++)
+        json_object_set_new(o, m->settings[i].name, json_string(m->settings[i].value));
+    return o;
+}
+
 static char *manifest_text(const struct backup_manifest *m)
 {
     json_t *all = json_object(), *keyspaces = json_array();
@@ -127,6 +150,8 @@ static char *manifest_text(const struct backup_manifest *m)
     json_object_set_new(all, "keyspaces", keyspaces);
     if (m->users.len > 0)
         json_object_set_new(all, "users", users_json(&m->users));
+    if (m->setting_count > 0)
+        json_object_set_new(all, "settings", settings_json(m));
     json_object_set_new(all, "after", json_string(m->after));
     json_object_set_new(all, "wholes", wholes_json(m));
     char *text = json_dumps(all, JSON_COMPACT);
@@ -265,6 +290,16 @@ static bool read_users(const json_t *text, struct buffer *users)
     return len == chars / 2;
 }
 
+static bool read_settings(json_t *o, struct backup_manifest *m)
+{
+    for (void *at = json_object_iter(o); at != NULL; at = json_object_iter_next(o, at)) {
+        const char *value = json_string_value(json_object_iter_value(at));
+        if (value == NULL || !backup_manifest_add_setting(m, json_object_iter_key(at), value))
+            return false;
+    }
+    return o == NULL || json_is_object(o);
+}
+
 static bool read_manifest(const json_t *all, struct backup_manifest *m)
 {
     const json_t *keyspaces = json_object_get(all, "keyspaces");
@@ -278,7 +313,8 @@ static bool read_manifest(const json_t *all, struct backup_manifest *m)
     m->still_us = get_number(all, "still_us");
     m->partitions = (unsigned)get_number(all, "partitions");
     if (!json_is_array(keyspaces) || m->partitions == 0 || m->partitions > PARTITIONS_MAX ||
-        !read_point(all, m) || !read_users(json_object_get(all, "users"), &m->users))
+        !read_point(all, m) || !read_users(json_object_get(all, "users"), &m->users) ||
+        !read_settings(json_object_get(all, "settings"), m))
         return false;
     m->keyspaces = mem_zalloc((count + 1) * sizeof(*m->keyspaces));
     for (; m->keyspace_count < count; m->keyspace_count++)

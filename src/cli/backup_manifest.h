@@ -1,7 +1,8 @@
 /* What one backup holds, or one point in time (cli/backup_points.h): its keyspaces, and the pages
  * that have their rows. JSON, compressed, under backups/NAME; the name is the moment, as
  * 20261220T113000Z. Each is complete by itself. The zstd frame has a checksum; one without, as
- * earlier builds wrote them, is read, too. */
+ * earlier builds wrote them, is read, too. Readers ignore fields that they don't know, so a field
+ * that an older one can do without needs no new format. */
 #pragma once
 
 #include "cli/backup_page.h"
@@ -17,7 +18,7 @@ struct backup_keyspace {
     uint64_t ttl_ms;
     uint32_t space;       /* the number of its rows: another one once it was flushed */
     unsigned layer;       /* its partitions are those of this layer */
-    unsigned replicas;    /* 0: as databases 0 to 15 have them */
+    unsigned replicas;    /* 0: as databases 0 to 15 of the target have them */
     unsigned read, write; /* of MODE quorum; 0: it is strong */
     struct backup_sum sum;
     struct backup_page *pages;
@@ -28,6 +29,10 @@ struct backup_whole {
     unsigned layer, partition;
 };
 
+struct backup_setting { /* of the cluster: one that was given, by CLUSTER SET or the founders */
+    char name[64], value[256];
+};
+
 struct backup_manifest {
     int64_t id;                        /* by which nodes know it for a while; 0: unknown */
     char cluster[BACKUP_ID_CHARS + 1]; /* cli/backup_origin.h; "": an earlier build made it */
@@ -36,6 +41,8 @@ struct backup_manifest {
     struct backup_keyspace *keyspaces;
     size_t keyspace_count;
     struct buffer users; /* cli/backup_users.h; empty: they were left out */
+    struct backup_setting *settings;
+    size_t setting_count;
     /* of a point in time */
     char after[BACKUP_POINT_BYTES]; /* the point before it; "": the backup itself */
     struct backup_whole *wholes;    /* all rows of these are there, not only changed ones */
@@ -55,6 +62,8 @@ struct backup_later {
 
 void backup_manifest_free(struct backup_manifest *m);
 void backup_manifest_add_page(struct backup_keyspace *k, const struct backup_page *page);
+/* false: it is too long, or there are too many. */
+bool backup_manifest_add_setting(struct backup_manifest *m, const char *name, const char *value);
 uint64_t backup_manifest_rows(const struct backup_manifest *m);
 uint64_t backup_manifest_bytes(const struct backup_manifest *m); /* of its pages, as stored */
 

@@ -100,11 +100,23 @@ static void take_keyspaces(struct backup_source *s, const struct resp_reply *rep
         k->space = (uint32_t)item(row, 1)->integer;
         k->layer = (unsigned)item(row, 2)->integer;
         k->ttl_ms = (uint64_t)item(row, 3)->integer;
-        k->replicas = item(row, 2)->integer == 0 ? 0 : (unsigned)item(row, 4)->integer;
         k->read = (unsigned)item(row, 5)->integer;
         k->write = (unsigned)item(row, 6)->integer;
+        /* READ and WRITE mean nothing without the number of replicas. */
+        k->replicas = k->layer == 0 && k->write == 0 ? 0 : (unsigned)item(row, 4)->integer;
         m->keyspace_count++;
     }
+}
+
+/* An older server names none. */
+static bool take_settings(struct backup_manifest *m, const struct resp_reply *reply)
+{
+    for (size_t i = 0; i < fields_count(reply, "settings"); i++) {
+        const struct resp_reply *row = fields_item(reply, "settings", i);
+        if (!backup_manifest_add_setting(m, fields_text(row, "name"), fields_text(row, "value")))
+            return false;
+    }
+    return true;
 }
 
 static void take_node(struct backup_source *s, const struct resp_reply *row, struct client *client)
@@ -164,7 +176,8 @@ static int take_begin(struct backup_source *s, const struct resp_reply *reply,
     s->nodes = mem_zalloc((nodes + 1) * sizeof(*s->nodes));
     for (size_t i = 0; i < nodes; i++)
         take_node(s, fields_item(reply, "nodes", i), client);
-    if (s->id == 0 || s->partitions == 0 || s->image_count == 0 || m->keyspace_count == 0)
+    if (s->id == 0 || s->partitions == 0 || s->image_count == 0 || m->keyspace_count == 0 ||
+        !take_settings(m, reply))
         return failure_set(failure, ST_PROTOCOL,
                            "the server's answer to BACKUP BEGIN makes no "
                            "sense: is this torc older than the server?");

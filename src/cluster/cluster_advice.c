@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "cluster/cluster_backups.h"
 #include "cluster/cluster_builds.h"
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
@@ -124,6 +125,16 @@ static void steps_cluster(const struct cluster_facts *f, struct env *links,
         add_step(h, f->view->self, "set the clock of this node");
 }
 
+static void steps_restore(const struct cluster_facts *f, struct cluster_health *h)
+{
+    struct node_backups b = cluster_backups(f->node, f->view);
+    if (!cluster_backups_restoring(&b))
+        return;
+    add_step(h, 0, "if `torc backup restore` is not running any more, run the same command again");
+    set_command(add_step(h, 0, "or give that restore up, and keep the keys as they are"),
+                "BACKUP REPORT DISMISSED", "");
+}
+
 void cluster_advise(const struct cluster_facts *f, struct env *links, struct cluster_health *h)
 {
     char text[CLUSTER_REASON_BYTES], build[CLUSTER_REASON_BYTES];
@@ -139,6 +150,7 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
                  "see whether the disk of this node's audit-log-file is full, or hangs");
     if (h->risks != NULL) /* else it is no member, and of the others nothing is known */
         steps_cluster(f, links, h);
+    steps_restore(f, h);
     uint64_t older = h->risks != NULL ? cluster_builds_step(f, build) : 0;
     if (older != 0)
         add_step(h, older, "%s", build);

@@ -27,6 +27,7 @@ const char *cluster_backups_name(enum node_backups_report report)
         [NODE_BACKUPS_MADE] = "backup.made",         [NODE_BACKUPS_VERIFIED] = "backup.verified",
         [NODE_BACKUPS_FAILED] = "backup.failed",     [NODE_BACKUPS_UNSOUND] = "backup.unsound",
         [NODE_BACKUPS_ARCHIVED] = "backup.archived", [NODE_BACKUPS_MARKED] = "backup.marked",
+        [NODE_BACKUPS_RESTORE] = "backup.restore",
     };
     return names[report];
 }
@@ -94,6 +95,11 @@ bool cluster_backups_failed(const struct node_backups *b)
 bool cluster_backups_unsound(const struct node_backups *b)
 {
     return b->values[NODE_BACKUPS_UNSOUND_MS] > b->values[NODE_BACKUPS_CHECKED_MS];
+}
+
+bool cluster_backups_restoring(const struct node_backups *b)
+{
+    return b->values[NODE_BACKUPS_RESTORE_MS] != 0;
 }
 
 uint64_t cluster_backups_point_ms(const struct node_backups *b)

@@ -9,6 +9,7 @@
  *   backup.unsound   told=1766198410766
  *   backup.archived  moment=1766284800412 every=60000
  *   backup.marked    moment=1766281502118
+ *   backup.restore   moment=1766282400000 id=88412209 some=1      empty once it has finished
  *
  * Every build keeps settings that it does not know, so no feature has to be on. A node alone keeps
  * the same texts in its cold tier; in a cluster they hold until its log has others. */
@@ -35,6 +36,8 @@ bool cluster_backups_has(const struct node_backups *b, uint64_t moment_ms);
 bool cluster_backups_failed(const struct node_backups *b);
 /* Whether the last `verify` failed. */
 bool cluster_backups_unsound(const struct node_backups *b);
+/* Whether a restore has begun and not finished: it is running, or was interrupted. */
+bool cluster_backups_restoring(const struct node_backups *b);
 /* The last point in time; 0: there was none. */
 uint64_t cluster_backups_point_ms(const struct node_backups *b);
 /* The archive has stopped if it told of no other point until then; 0: there is none. */

@@ -8,6 +8,8 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "base/utc.h"
+#include "cluster/cluster_backups.h"
 #include "cluster/cluster_isolated.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_tls.h"
@@ -496,6 +498,20 @@ static void judge_node(const struct cluster_facts *f, bool alone, struct cluster
         add_reason(h, "degraded", "flushing fails here: %s", status_text(f->flush_error));
 }
 
+static void judge_restore(const struct cluster_facts *f, struct cluster_health *h)
+{
+    char moment[UTC_BYTES];
+    struct node_backups b = cluster_backups(f->node, f->view);
+    if (!cluster_backups_restoring(&b))
+        return;
+    utc_text(b.values[NODE_BACKUPS_RESTORE_MS], moment);
+    h->stands |= h->reason_count == 0;
+    add_reason(
+        h, "degraded",
+        "a restore of %s keys of %s has not finished: keys may be missing, and no backups are made",
+        b.values[NODE_BACKUPS_RESTORE_SOME] != 0 ? "selected" : "all", moment);
+}
+
 /* Whether this node is a member, and stays one; what it sees of the others says nothing else. */
 static bool judge_membership(const struct cluster_view *view, struct cluster_health *h)
 {
@@ -529,6 +545,7 @@ void cluster_health(const struct cluster_facts *f, struct env *links,
     if (!alone && judge_membership(f->view, ret_health))
         judge_cluster(f, links, ret_health);
     judge_node(f, alone, ret_health);
+    judge_restore(f, ret_health);
     cluster_advise(f, links, ret_health);
 }
 

@@ -277,7 +277,7 @@ void cluster_report_backup(const struct cluster_report *r)
     BUFFER_AUTO struct buffer says = {0}, points = {0};
     cluster_backups_say(&b, r->facts.wall_ms, &says);
     cluster_backups_say_points(&b, r->facts.wall_ms, &points);
-    put_map(r, 6 + ARRAY_SIZE(numbers));
+    put_map(r, 7 + ARRAY_SIZE(numbers));
     put_text(r, "says");
     reply_write_bulk(r->out, buffer_slice(&says));
     put_field_bool(r, "failed", cluster_backups_failed(&b));
@@ -288,6 +288,7 @@ void cluster_report_backup(const struct cluster_report *r)
     put_field_bool(r, "archive_stopped", due_ms != 0 && due_ms < r->facts.wall_ms);
     for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++)
         put_field_int(r, numbers[i].name, (int64_t)b.values[numbers[i].value]);
+    put_field_bool(r, "restore_unfinished", cluster_backups_restoring(&b));
 }
 
 void cluster_report_tls(const struct cluster_report *r)

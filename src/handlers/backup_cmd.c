@@ -222,6 +222,34 @@ static void report_ended(struct call *c, struct node_backups *b)
     tell(c, b, NODE_BACKUPS_ARCHIVED);
 }
 
+static void tell_restore(struct call *c, struct node_backups *b, uint64_t moment_ms, uint64_t id,
+                         bool some)
+{
+    b->values[NODE_BACKUPS_RESTORE_MS] = moment_ms;
+    b->values[NODE_BACKUPS_RESTORE_ID] = id;
+    b->values[NODE_BACKUPS_RESTORE_SOME] = some;
+    tell(c, b, NODE_BACKUPS_RESTORE);
+}
+
+static void report_restoring(struct call *c, struct node_backups *b)
+{
+    uint64_t said[2];
+    if (take_numbers(c, said, 2))
+        tell_restore(c, b, said[0], said[1], c->argc == 6);
+}
+
+/* Another restore that has begun meanwhile stays unfinished. */
+static void report_restored(struct call *c, struct node_backups *b)
+{
+    uint64_t id;
+    if (!take_numbers(c, &id, 1))
+        return;
+    if (id == b->values[NODE_BACKUPS_RESTORE_ID])
+        tell_restore(c, b, 0, 0, false);
+    else
+        reply_ok(c);
+}
+
 void cmd_backup_report(struct call *c)
 {
     struct node_backups b = cluster_backups(c->node, c->shard->view);
@@ -238,6 +266,13 @@ void cmd_backup_report(struct call *c)
         report_point(c, &b, false);
     } else if (call_arg_is(c, 2, "ended") && c->argc == 3) {
         report_ended(c, &b);
+    } else if (call_arg_is(c, 2, "restoring") &&
+               (c->argc == 5 || (c->argc == 6 && call_arg_is(c, 5, "some")))) {
+        report_restoring(c, &b);
+    } else if (call_arg_is(c, 2, "restored") && c->argc == 4) {
+        report_restored(c, &b);
+    } else if (call_arg_is(c, 2, "dismissed") && c->argc == 3) {
+        tell_restore(c, &b, 0, 0, false);
     } else {
         reply_syntax_error(c);
     }

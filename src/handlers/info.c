@@ -406,6 +406,9 @@ static void lines_backup(struct call *c, struct buffer *out)
     line(out, "backup_verify_failed", cluster_backups_unsound(&b));
     line(out, "backup_point_ms", cluster_backups_point_ms(&b));
     line(out, "backup_point_due_ms", cluster_backups_due_ms(&b));
+    line(out, "restore_unfinished", cluster_backups_restoring(&b));
+    line(out, "restore_moment_ms", b.values[NODE_BACKUPS_RESTORE_MS]);
+    line(out, "restore_id", b.values[NODE_BACKUPS_RESTORE_ID]);
 }
 
 static void info_torc(struct call *c, struct buffer *out, const struct figures *f)

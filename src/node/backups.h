@@ -1,5 +1,6 @@
-/* What `torc backup` last reported (BACKUP REPORT), for metrics, status and alerts: nothing is
- * decided by it. A node alone keeps it here, a cluster in its log (cluster/cluster_backups.h). */
+/* What `torc backup` last reported (BACKUP REPORT), for metrics, status and alerts. Only
+ * an unfinished restore has an effect: no backup begins. A node alone keeps it here, a cluster in
+ * its log (cluster/cluster_backups.h). */
 #pragma once
 
 #include <stdint.h>
@@ -7,7 +8,10 @@
 /* X(of which report, NAME, word in the text that is kept); 0: not known.
  *
  * BEFORE: the moments of the backups before that one, so that one of them can still be told from
- * another cluster's when it is verified late. */
+ * another cluster's when it is verified late.
+ *
+ * RESTORE: one that has begun and not finished. Its ID stands for the backup and the keys that were
+ * chosen; SOME is 1 if these are not all. */
 #define NODE_BACKUPS_TABLE(X)          \
     X(MADE, MOMENT_MS, "moment")       \
     X(MADE, TOLD_MS, "told")           \
@@ -24,7 +28,10 @@
     X(UNSOUND, UNSOUND_MS, "told")     \
     X(ARCHIVED, ARCHIVED_MS, "moment") \
     X(ARCHIVED, EVERY_MS, "every")     \
-    X(MARKED, MARKED_MS, "moment")
+    X(MARKED, MARKED_MS, "moment")     \
+    X(RESTORE, RESTORE_MS, "moment")   \
+    X(RESTORE, RESTORE_ID, "id")       \
+    X(RESTORE, RESTORE_SOME, "some")
 
 enum node_backups_report {
     NODE_BACKUPS_MADE,
@@ -33,6 +40,7 @@ enum node_backups_report {
     NODE_BACKUPS_UNSOUND,  /* a `verify` failed */
     NODE_BACKUPS_ARCHIVED, /* a point in time, with EVERY: others follow */
     NODE_BACKUPS_MARKED,   /* a point in time by itself */
+    NODE_BACKUPS_RESTORE,
     NODE_BACKUPS_REPORTS
 };
 

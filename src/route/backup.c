@@ -7,8 +7,10 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "cluster/cluster.h"
+#include "cluster/cluster_backups.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_numbers.h"
+#include "cluster/cluster_setting.h"
 #include "command/handlers.h"
 #include "command/pending.h"
 #include "node/timing.h"
@@ -29,6 +31,9 @@
     "TRYAGAIN the nodes needed more than %u ms to pause writes, the limit for a backup: it is a " \
     "third of election-timeout"
 #define BAD_ID "ERR the id of a backup is the number that BACKUP BEGIN said"
+#define RESTORING                                                                            \
+    "TRYAGAIN a restore has begun here and has not finished, so keys may be missing: `torc " \
+    "status` says what to do"
 
 struct begin {
     struct call *call; /* NULL: the client is gone */
@@ -75,6 +80,17 @@ static void fail(struct begin *x, const char *why)
     snprintf(x->why, sizeof(x->why), "%s", why);
 }
 
+/* A backup would have only a part of the keys, and look whole. Ends the tries. */
+static bool is_restoring(struct begin *x, const struct cluster_view *view)
+{
+    struct node_backups b = cluster_backups(x->front->node, view);
+    if (!cluster_backups_restoring(&b))
+        return false;
+    fail(x, RESTORING);
+    x->final = true;
+    return true;
+}
+
 /* Nothing is held, and there are no images. */
 static void attempt_over(struct begin *x)
 {
@@ -108,9 +124,28 @@ static void reply_keyspace(struct call *c, const char *name, uint32_t space, uns
     reply_int(c, numbers->write);
 }
 
+/* Only those that were given: a restore leaves the others as its target has them. */
+static void reply_settings(struct call *c, const struct cluster_view *view)
+{
+    unsigned count = 0;
+    const char *given[CLUSTER_SETTING_COUNT];
+    for (unsigned i = 0; i < CLUSTER_SETTING_COUNT && view != NULL; i++)
+        if (cluster_setting_given(view->state, i))
+            given[count++] = cluster_setting_name(i);
+    reply_text(c, "settings");
+    reply_array(c, count);
+    for (unsigned i = 0; i < count; i++) {
+        reply_map(c, 2);
+        reply_text(c, "name");
+        reply_text(c, given[i]);
+        reply_text(c, "value");
+        reply_text(c, cluster_state_setting(view->state, given[i]));
+    }
+}
+
 static void reply_head(struct call *c, const struct begin *x)
 {
-    reply_map(c, 6);
+    reply_map(c, 7);
     reply_text(c, "id");
     reply_int(c, (int64_t)x->id);
     reply_text(c, "moment_ms");
@@ -146,6 +181,7 @@ static void reply_alone(struct call *c, const struct begin *x)
     reply_array(c, c->node->partitions);
     for (unsigned p = 0; p < c->node->partitions; p++)
         reply_int(c, p);
+    reply_settings(c, NULL);
 }
 
 /* How many images the node has: that are to be read, or any. */
@@ -199,6 +235,7 @@ static void reply_cluster(struct call *c, const struct begin *x)
         reply_keyspace(c, all[i].name, all[i].incarnation, all[i].layer, all[i].ttl_ms, &numbers);
     }
     reply_nodes(c, x);
+    reply_settings(c, x->view);
 }
 
 static void succeed(struct begin *x)
@@ -229,6 +266,11 @@ static int images_alone(struct begin *x)
 static void on_held(struct shard_hold *hold)
 {
     struct begin *x = container_of(hold, struct begin, hold);
+    if (is_restoring(x, x->front->shard->view)) {
+        shard_release(hold);
+        attempt_over(x);
+        return;
+    }
     shard_settle(x->front->shard);
     int st = images_alone(x);
     x->moment_ms = front_wall_ms(x->front);
@@ -289,6 +331,10 @@ static void look_view(struct env_timer *timer)
     bool known = cluster_state_epoch(now) >= x->epoch;
     if (!known && !x->final && front_now_us(f) < x->due_us) {
         env->ops->timer(env, timer, front_now_us(f) + VIEW_WAIT_US);
+        return;
+    }
+    if (is_restoring(x, f->reach->view)) { /* it began during this try */
+        ask(x, BACKUP_DROP);
         return;
     }
     bool moved = backup_places_moved(&x->places, f->reach);
@@ -459,7 +505,7 @@ static void attempt(struct env_timer *timer)
         shard_acquire(f->shard, &x->hold, shards == 64 ? UINT64_MAX : (UINT64_C(1) << shards) - 1);
         return;
     }
-    const char *why = obstacle(x, text);
+    const char *why = is_restoring(x, f->reach->view) ? RESTORING : obstacle(x, text);
     if (why != NULL) {
         fail(x, why);
         x->final = true;

@@ -380,6 +380,11 @@ static void write_backup_unsound(struct page *p)
         sample(p, cluster_backups_unsound(&p->backups), NULL);
 }
 
+static void write_restore_unfinished(struct page *p)
+{
+    sample(p, cluster_backups_restoring(&p->backups), NULL);
+}
+
 static void write_backup_bytes(struct page *p)
 {
     if (p->backups.values[NODE_BACKUPS_MOMENT_MS] > 0)

@@ -215,6 +215,22 @@ static void test_manifest(void **state)
     assert_int_equal(backup_manifest_get(store, "../x", &why, &m), ST_INVALID);
 }
 
+static void test_settings(void **state)
+{
+    struct backup_manifest m = {.partitions = 4}, got;
+    char too_long[sizeof(m.settings->value) + 1] = "";
+    memset(too_long, 'x', sizeof(too_long) - 1);
+    assert_true(backup_manifest_add_setting(&m, "moves", "3"));
+    assert_false(backup_manifest_add_setting(&m, "long", too_long));
+    assert_true(backup_manifest_add_setting(&m, "notify-keyspace-events", ""));
+    assert_int_equal(backup_manifest_put_as(store, "backups/x", &m, &why), 0);
+    assert_int_equal(backup_manifest_get(store, "x", &why, &got), 0);
+    assert_int_equal(got.setting_count, 2);
+    assert_memory_equal(got.settings, m.settings, 2 * sizeof(*m.settings));
+    backup_manifest_free(&got);
+    backup_manifest_free(&m);
+}
+
 static void test_layers(void **state)
 {
     struct backup_keyspace k = {.name = "0", .layer = 7};
@@ -590,6 +606,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_pages_keep_their_order, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_damage, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_manifest, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_settings, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_layers, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_prune, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_left_behind, open_place, close_place),

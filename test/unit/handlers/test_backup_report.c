@@ -94,14 +94,37 @@ static void test_points(void **state)
     expect_in("STATUS", "\npoints      not archived; the last one 2 min ago (");
 }
 
+/* Only the end of the same restore, or the operator, ends what status says of one. */
+static void test_restore(void **state)
+{
+    static const char *const ends[] = {"BACKUP REPORT RESTORED 7\r\n",
+                                       "BACKUP REPORT DISMISSED\r\n"};
+    for (size_t i = 0; i < ARRAY_SIZE(ends); i++) {
+        fake_expect(client, "BACKUP REPORT RESTORING " MOMENT " 7\r\n", "+OK\r\n");
+        fake_expect(client, "BACKUP REPORT RESTORED 8\r\n", "+OK\r\n");
+        expect_in(
+            "STATUS",
+            "degraded: a restore of all keys of 2023-11-14 21:56:40.000 UTC has not finished");
+        expect_in("STATUS", "as they are: BACKUP REPORT DISMISSED\n");
+        expect_in("INFO torc",
+                  "\r\nrestore_unfinished:1\r\nrestore_moment_ms:" MOMENT "\r\nrestore_id:7\r\n");
+        fake_expect(client, ends[i], "+OK\r\n");
+        expect_in("INFO torc", "\r\nrestore_unfinished:0\r\n");
+    }
+    fake_expect(client, "BACKUP REPORT RESTORING " MOMENT " 7 SOME\r\n", "+OK\r\n");
+    expect_in("STATUS", "a restore of selected keys of ");
+}
+
 static void test_bad_input(void **state)
 {
     static const char *const lines[] = {
-        "BACKUP REPORT MADE 1 2 3\r\n", "BACKUP REPORT MADE 1 2 3 4 5\r\n",
-        "BACKUP REPORT VERIFIED\r\n",   "BACKUP REPORT FAILED 1\r\n",
-        "BACKUP REPORT SOMETHING\r\n",  "BACKUP REPORT CHECKED\r\n",
-        "BACKUP REPORT ARCHIVED 1\r\n", "BACKUP REPORT MARKED 1 2\r\n",
-        "BACKUP REPORT ENDED 1\r\n",    "BACKUP REPORT FAILED VERIFY 1\r\n",
+        "BACKUP REPORT MADE 1 2 3\r\n",  "BACKUP REPORT MADE 1 2 3 4 5\r\n",
+        "BACKUP REPORT VERIFIED\r\n",    "BACKUP REPORT FAILED 1\r\n",
+        "BACKUP REPORT SOMETHING\r\n",   "BACKUP REPORT CHECKED\r\n",
+        "BACKUP REPORT ARCHIVED 1\r\n",  "BACKUP REPORT MARKED 1 2\r\n",
+        "BACKUP REPORT ENDED 1\r\n",     "BACKUP REPORT FAILED VERIFY 1\r\n",
+        "BACKUP REPORT RESTORING 1\r\n", "BACKUP REPORT RESTORING 1 2 3\r\n",
+        "BACKUP REPORT RESTORED\r\n",    "BACKUP REPORT DISMISSED 1\r\n",
     };
     for (size_t i = 0; i < ARRAY_SIZE(lines); i++)
         fake_expect(client, lines[i], "-ERR syntax error\r\n");
@@ -158,7 +181,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         ALONE(test_says),   ALONE(test_verified_late), ALONE(test_verify_failed),
         ALONE(test_points), ALONE(test_bad_input),     THREE(test_cluster),
-        ALONE(test_texts),
+        ALONE(test_texts),  ALONE(test_restore),       THREE(test_restore),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
