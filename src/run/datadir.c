@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <libgen.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -474,6 +475,13 @@ static void log_copied(struct datadir *dir)
               "path=%s text=this file system takes new blocks for what is overwritten: writes are "
               "refused while there still is room for the log of deletes",
               dir->path);
+}
+
+bool datadir_exists(const char *path)
+{
+    char identity[PATH_MAX];
+    snprintf(identity, sizeof(identity), "%s/" IDENTITY_FILE, path);
+    return access(identity, F_OK) == 0;
 }
 
 int datadir_open(const struct settings *s, const struct config_sizes *sizes,

@@ -51,6 +51,9 @@ struct datadir {
     char name[65];       /* of the node */
 };
 
+/* Whether a server has kept data at `path`. Changes nothing there. */
+bool datadir_exists(const char *path);
+
 /* Locks, reads or makes the identity, opens the cold tier. `cold_files`: so many files of it may
  * stay open; 0: any number. */
 int datadir_open(const struct settings *s, const struct config_sizes *sizes,

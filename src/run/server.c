@@ -287,6 +287,19 @@ bool server_begins_alone(const struct server *server)
                                 server->settings->join[0] == '\0' && server->settings->expect < 2);
 }
 
+/* In Redis `appendonly no` still keeps snapshots, so an operator may not expect this. */
+static void warn_of_no_persistence(const char *data_dir)
+{
+    log_event(LOG_WARNING, "nothing_is_kept",
+              "text=persistence (appendonly) is no: all data is lost when the server stops, and "
+              "unlike Redis it takes no snapshots. Set persistence yes to keep data");
+    if (datadir_exists(data_dir))
+        log_event(LOG_WARNING, "data_left_unread",
+                  "data_dir=%s text=this directory holds data, which is neither served nor changed "
+                  "without persistence. Set persistence yes to serve it",
+                  data_dir);
+}
+
 static void banner(const struct server *server)
 {
     const char *host = server->listeners.host;
@@ -350,6 +363,8 @@ int server_start(struct settings *settings, const char *no_io_uring, struct serv
         .failed = policy_failed,
     };
     tell_emergency(settings);
+    if (!server->durable)
+        warn_of_no_persistence(settings->data_dir);
     int st = server_io_choose(server, no_io_uring, error);
     if (st == 0)
         st = files_prepare(server, error);
