@@ -13,6 +13,7 @@
 #include "base/unicode.h"
 #include "cli/client.h"
 #include "cli/dialect.h"
+#include "cli/options.h"
 #include "cli/verbs.h"
 
 #define PASSWORD_FILE_BYTES_MAX (4 * (ARGS_PASSWORD_BYTES_MAX + 2)) /* in UTF-32 */
@@ -20,106 +21,6 @@
 #define KEEP_MAX                1000000
 #define EVERY_MS_MIN            1000
 #define EVERY_MS_MAX            600000
-
-enum scope { EVERYWHERE, FOR_IMPORT, FOR_EXPORT, FOR_BOTH, FOR_CLUSTER, FOR_BENCH, FOR_BACKUP };
-
-/* id, long name, letter, argument, scope, help: the parser and --help are made from it. */
-#define OPTIONS(X)                                                                                \
-    X(SERVER, "server", 'h', "host[:port],...", EVERYWHERE,                                       \
-      "the server (127.0.0.1:7400; or TORC_SERVER); the first that serves")                       \
-    X(PORT, "port", 'p', "port", EVERYWHERE, "its port alone")                                    \
-    X(KEYSPACE, "keyspace", 'n', "number|name", EVERYWHERE, "the keyspace (database) to use")     \
-    X(CONSISTENCY, "consistency", 0, "level", EVERYWHERE,                                         \
-      "one, two, quorum, all: how many replicas answer (MODE quorum)")                            \
-    X(USER, "user", 0, "name", EVERYWHERE, "log in as this user (or TORC_USER)")                  \
-    X(PASSWORD, "password", 'a', "text", EVERYWHERE,                                              \
-      "the password; TORC_PASSWORD keeps it out of `ps`")                                         \
-    X(PASSWORD_FILE, "password-file", 0, "file", EVERYWHERE, "read it from the first line")       \
-    X(TLS, "tls", 0, NULL, EVERYWHERE, "encrypt, and check who the server is")                    \
-    X(CACERT, "cacert", 0, "file", EVERYWHERE,                                                    \
-      "its CA, else the system's; TORC_CACERT adds --tls")                                        \
-    X(CERT, "cert", 0, "file", EVERYWHERE, "this client's certificate, if the server asks")       \
-    X(KEY, "key", 0, "file", EVERYWHERE, "its key; else it is in the certificate's file")         \
-    X(INSECURE, "insecure", 0, NULL, EVERYWHERE, "with --tls, trust whoever answers")             \
-    X(TIMEOUT, "timeout", 't', "duration", EVERYWHERE,                                            \
-      "give up after 500ms, 10s (default), 5m; 0: never")                                         \
-    X(JSON, "json", 0, NULL, EVERYWHERE, "print replies as JSON")                                 \
-    X(RAW, "raw", 0, NULL, EVERYWHERE, "print bare values (default unless on a terminal)")        \
-    X(NO_RAW, "no-raw", 0, NULL, EVERYWHERE, "print replies as on a terminal")                    \
-    X(NO_NEWLINE, "no-newline", 'N', NULL, EVERYWHERE, "end bare values without a newline")       \
-    X(STDIN, "stdin", 'x', NULL, EVERYWHERE, "read the last argument from the standard input")    \
-    X(RESP2, "resp2", '2', NULL, EVERYWHERE, "speak RESP2 (default, but with --json)")            \
-    X(RESP3, "resp3", '3', NULL, EVERYWHERE, "speak RESP3")                                       \
-    X(HELP, "help", 0, NULL, EVERYWHERE, "print this page")                                       \
-    X(VERSION, "version", 'v', NULL, EVERYWHERE, "print the version")                             \
-    X(FORMAT, "format", 0, "jsonl|csv", FOR_BOTH, "the file's format, if its name does not tell") \
-    X(KEY_FIELD, "key-field", 0, "name", FOR_IMPORT,                                              \
-      "this field is the key; the value is the whole record")                                     \
-    X(VALUE_FIELD, "value-field", 0, "name", FOR_IMPORT, "... or this field alone")               \
-    X(KEY_PREFIX, "key-prefix", 0, "text", FOR_IMPORT, "put this before each key")                \
-    X(ENCODING, "encoding", 0, "name", EVERYWHERE,                                                \
-      "of a file or of piped commands: utf-8, windows-1252 ...")                                  \
-    X(SEPARATOR, "separator", 0, "char", FOR_IMPORT, "between the fields of CSV: ; , tab ...")    \
-    X(TTL_UNIT, "ttl-unit", 0, "s|ms|none", FOR_IMPORT,                                           \
-      "what a column \"ttl\" counts; none: it is ignored")                                        \
-    X(UTC, "utc", 0, NULL, FOR_IMPORT, "dates without a time zone are UTC")                       \
-    X(NO_HEADER, "no-header", 0, NULL, FOR_IMPORT, "CSV without names: key,value[,ttl_ms]")       \
-    X(KEYS_AS_WRITTEN, "keys-as-written", 0, NULL, FOR_IMPORT,                                    \
-      "keys of CSV like 1.2E+11 are no rounded numbers")                                          \
-    X(RESUME, "resume", 0, NULL, FOR_IMPORT, "go on where an interrupted import stopped")         \
-    X(DRY_RUN, "dry-run", 0, NULL, FOR_IMPORT,                                                    \
-      "import, backup restore: read everything, store nothing")                                   \
-    X(ALL, "all", 0, NULL, FOR_BOTH, "all keyspaces, each record with the name of its own")       \
-    X(MATCH, "match", 0, "pattern", FOR_BOTH,                                                     \
-      "only keys like this (export, import from redis://, backup restore)")                       \
-    X(WATCH, "watch", 0, NULL, FOR_CLUSTER,                                                       \
-      "go on showing, each second; moves until they are done")                                    \
-    X(CLIENTS, "clients", 'c', "count", FOR_BENCH, "so many at a time (50)")                      \
-    X(PIPELINE, "pipeline", 'P', "count", FOR_BENCH, "requests that each has under way (1)")      \
-    X(RATE, "rate", 0, "count", FOR_BENCH,                                                        \
-      "requests a second, due at fixed times (as many as it takes)")                              \
-    X(FOR, "for", 0, "duration", FOR_BENCH, "10s (default), 5m")                                  \
-    X(KEYS, "keys", 0, "count", FOR_BENCH, "made at first if they are not there (1000000)")       \
-    X(VALUE_BYTES, "value-bytes", 0, "count", FOR_BENCH, "of each value (100)")                   \
-    X(SPREAD, "spread", 0, "kind", FOR_BENCH,                                                     \
-      "uniform, zipf, latest: which keys are asked for more often")                               \
-    X(THREADS, "threads", 0, "count", FOR_BENCH, "of the load itself (1)")                        \
-    X(MERGE, "merge", 0, NULL, FOR_BACKUP, "restore: also into a server that holds keys")         \
-    X(INTO, "into", 0, "number|name", FOR_BACKUP, "restore: the keyspace of -n under this name")  \
-    X(SKIP_DAMAGED, "skip-damaged", 0, NULL, FOR_BACKUP,                                          \
-      "restore: all that is whole; exits with 1 if something is missing")                         \
-    X(WITH_USERS, "with-users", 0, NULL, FOR_BACKUP,                                              \
-      "create, restore: users, too, with rights and hashes of passwords")                         \
-    X(NEW_CLUSTER, "new-cluster", 0, NULL, FOR_BACKUP,                                            \
-      "create: also if the last backup is of another cluster")                                    \
-    X(PARTIAL, "partial", 0, NULL, FOR_BACKUP,                                                    \
-      "create: also without partitions that are down; then exits with 1")                         \
-    X(RESTORE, "restore", 0, NULL, FOR_BACKUP, "verify: restore it into a server of its own")     \
-    X(KEEP, "keep", 0, "number|age", FOR_BACKUP, "prune: the latest 14 stay, or those of 14d")    \
-    X(AT, "at", 0, "time|name", FOR_BACKUP, "restore: a point in time, the last one until then")  \
-    X(EVERY, "every", 0, "duration", FOR_BACKUP, "archive: a point in time each 60s (default)")   \
-    X(KEY_FILE, "key-file", 0, "file", FOR_BACKUP, "encrypt with the key in it (64 hex digits)")  \
-    X(ENDPOINT_URL, "endpoint-url", 0, "url", FOR_BACKUP,                                         \
-      "s3://: of another store than AWS (or AWS_ENDPOINT_URL)")
-
-enum option_id {
-#define X(id, ...) OPTION_##id,
-    OPTIONS(X)
-#undef X
-        OPTION_COUNT
-};
-
-static const struct option_row {
-    const char *name;
-    char letter;
-    const char *argument;
-    enum scope scope;
-    const char *help;
-} options[OPTION_COUNT] = {
-#define X(id, name, letter, argument, scope, help) {name, letter, argument, scope, help},
-    OPTIONS(X)
-#undef X
-};
 
 /* Reads a line, or all when the text is not of bytes. What follows the line may be commands that
  * are piped in, so that it is not read. */
@@ -198,7 +99,7 @@ static int apply_parsed(struct args *args, enum option_id id, const char *value,
     int64_t number = 0;
     char *password = NULL;
     int st = 0;
-    if (options[id].scope == FOR_BENCH)
+    if (options[id].section == OPTIONS_BENCH)
         return bench_option(&args->bench, options[id].name, value, failure);
     switch (id) {
     case OPTION_SERVER:
@@ -393,62 +294,17 @@ static int apply(struct args *args, enum option_id id, const char *value, struct
     }
 }
 
-static bool in_scope(enum scope scope, enum args_action action)
-{
-    if (scope == EVERYWHERE || scope == FOR_CLUSTER)
-        return scope == EVERYWHERE || action == ARGS_CLUSTER;
-    if (scope == FOR_BENCH)
-        return action == ARGS_BENCH;
-    if (scope == FOR_BACKUP)
-        return action == ARGS_BACKUP;
-    return (action == ARGS_IMPORT && scope != FOR_EXPORT) ||
-           (action == ARGS_EXPORT && scope != FOR_IMPORT);
-}
-
-/* The option that `text` (--name, --name=value, -x or -xvalue) names, and the value it holds. */
-static int find_option(const char *text, struct failure *failure, enum option_id *ret_id,
-                       const char **ret_value)
-{
-    for (size_t i = 0; i < OPTION_COUNT; i++) {
-        const struct option_row *row = &options[i];
-        size_t len = strlen(row->name);
-        if (text[1] != '-') {
-            if (row->letter != text[1])
-                continue;
-            *ret_value = text[2] ? text + 2 : NULL;
-        } else {
-            if (strncmp(text + 2, row->name, len) != 0 ||
-                (text[2 + len] != '\0' && text[2 + len] != '='))
-                continue;
-            *ret_value = text[2 + len] == '=' ? text + 3 + len : NULL;
-        }
-        if (*ret_value != NULL && row->argument == NULL)
-            return failure_set(failure, ST_INVALID, "option --%s takes no value.", row->name);
-        *ret_id = (enum option_id)i;
-        return 0;
-    }
-    return failure_set(failure, ST_INVALID, "unknown option %s; torc --help lists them.", text);
-}
-
 /* Takes the option at argv[*at] and moves *at behind it. */
 static int take_option(struct args *args, int argc, char **argv, int *at, struct failure *failure)
 {
     enum option_id id = 0;
     const char *value = NULL;
-    int st = find_option(argv[*at], failure, &id, &value);
+    int st = options_find(argv[*at], failure, &id, &value);
     if (st < 0)
         return st;
     const struct option_row *row = &options[id];
-    bool of_restore = args->action == ARGS_BACKUP && (id == OPTION_MATCH || id == OPTION_DRY_RUN);
-    if (!of_restore && !in_scope(row->scope, args->action))
-        return failure_set(failure, ST_INVALID, "option --%s is for torc %s, and stands behind it.",
-                           row->name,
-                           row->scope == FOR_BOTH      ? "import and export"
-                           : row->scope == FOR_EXPORT  ? "export"
-                           : row->scope == FOR_CLUSTER ? "status, ring and cluster"
-                           : row->scope == FOR_BENCH   ? "bench"
-                           : row->scope == FOR_BACKUP  ? "backup"
-                                                       : "import");
+    if (row->section != OPTIONS_GENERAL && args->action == ARGS_INTERACTIVE)
+        return options_refuse_early(id, failure);
     if (args->in_session && id < OPTION_JSON)
         return failure_set(failure, ST_INVALID,
                            "option --%s is for the start of torc; `connect HOST:PORT` talks to "
@@ -461,6 +317,8 @@ static int take_option(struct args *args, int argc, char **argv, int *at, struct
         value = argv[++*at];
     }
     ++*at;
+    args->given_twice |= args->given & OPTION_BIT(id);
+    args->given |= OPTION_BIT(id);
     return apply(args, id, value, failure);
 }
 
@@ -482,10 +340,30 @@ static int apply_environment(struct args *args, struct failure *failure)
     return st < 0 ? failure_set(failure, st, "TORC_SERVER: %s", failure->text) : 0;
 }
 
+/* Refuses what `verb` would ignore. The last value of a repeated option counts, which lets a line
+ * override an alias; but two selections of keys would be read as their union. */
+static int check_given(const struct args *args, const char *verb, struct failure *failure)
+{
+    if (args->action == ARGS_HELP || args->action == ARGS_VERSION)
+        return 0;
+    int st = options_check(args->given, verb, failure);
+    if (st < 0)
+        return st;
+    if (args->given_twice & OPTION_BIT(OPTION_MATCH))
+        return failure_set(failure, ST_INVALID, "--match takes one pattern: run torc for each.");
+    if ((args->given_twice & OPTION_BIT(OPTION_KEYSPACE)) && args->action == ARGS_BACKUP)
+        return failure_set(failure, ST_INVALID, "--keyspace takes one name: run torc for each.");
+    if ((args->given & OPTION_BIT(OPTION_RESP3)) && args->action == ARGS_BENCH)
+        return failure_set(failure, ST_INVALID, "bench speaks RESP2 only: leave out --resp3.");
+    return 0;
+}
+
 /* The words and options of an action of the client's own, which begins at argv[at]. */
 static int parse_verb(struct args *args, int argc, char **argv, int at, struct failure *failure)
 {
+    char verb[VERBS_NAME_BYTES];
     int st = 0;
+    verbs_name(argc - at, argv + at, verb);
     at += args->action != ARGS_CLUSTER; /* whose first word says what */
     args->operands = argv + at;
     args->operand_count = 0;
@@ -495,7 +373,7 @@ static int parse_verb(struct args *args, int argc, char **argv, int at, struct f
         else
             args->operands[args->operand_count++] = argv[at++];
     }
-    return st;
+    return st < 0 ? st : check_given(args, verb, failure);
 }
 
 int args_parse_line(const struct args *session, int argc, char **argv, struct failure *failure,
@@ -503,6 +381,7 @@ int args_parse_line(const struct args *session, int argc, char **argv, struct fa
 {
     struct args args = *session;
     args.in_session = true;
+    args.given = args.given_twice = 0;
     args.action = verbs_find(argc, argv);
     int st = args.action == ARGS_COMMAND ? 0 : parse_verb(&args, argc, argv, 0, failure);
     if (st == 0)
@@ -526,9 +405,10 @@ static int parse(int argc, char **argv, struct failure *failure, struct args *ar
     args->operands = argv + at;
     args->operand_count = argc - at;
     if (args->operand_count == 0)
-        return 0;
+        return check_given(args, OPTIONS_PROMPT, failure);
     args->action = is_command ? ARGS_COMMAND : verbs_find(argc - at, argv + at);
-    return args->action == ARGS_COMMAND ? 0 : parse_verb(args, argc, argv, at, failure);
+    return args->action == ARGS_COMMAND ? check_given(args, OPTIONS_COMMAND, failure)
+                                        : parse_verb(args, argc, argv, at, failure);
 }
 
 /* A copy from rediss:// needs them without --tls. */
@@ -536,7 +416,9 @@ static int check_secure(const struct args *args, struct failure *failure)
 {
     const struct secure *s = &args->secure;
     bool given = s->insecure || s->ca_file != NULL || s->cert_file != NULL || s->key_file != NULL;
-    if (!given || s->on || args->action == ARGS_IMPORT)
+    bool from_tls = args->action == ARGS_IMPORT && args->operand_count == 1 &&
+                    strncmp(args->operands[0], "rediss://", strlen("rediss://")) == 0;
+    if (!given || s->on || from_tls)
         return 0;
     return failure_set(failure, ST_INVALID,
                        "--cacert, --cert, --key and --insecure are about TLS: add --tls.");
@@ -569,20 +451,6 @@ void args_free(struct args *args)
     args->password = NULL;
 }
 
-static void print_options(FILE *to, enum scope first, enum scope last)
-{
-    for (size_t i = 0; i < OPTION_COUNT; i++) {
-        const struct option_row *row = &options[i];
-        if (row->scope < first || row->scope > last)
-            continue;
-        char left[64];
-        snprintf(left, sizeof(left), "%c%c%s--%s%s%s", row->letter ? '-' : ' ',
-                 row->letter ? row->letter : ' ', row->letter ? ", " : "  ", row->name,
-                 row->argument ? " " : "", row->argument ? row->argument : "");
-        fprintf(to, "  %-30s %s\n", left, row->help);
-    }
-}
-
 void args_print_help(FILE *to)
 {
     fputs("torc: the client of the Torc key-value store\n"
@@ -605,35 +473,39 @@ void args_print_help(FILE *to)
         "\n"
         "Options, before the command:\n",
         to);
-    print_options(to, EVERYWHERE, EVERYWHERE);
+    options_print(to, OPTIONS_GENERAL);
     fputs("\nOptions of import and export:\n", to);
-    print_options(to, FOR_IMPORT, FOR_BOTH);
+    options_print(to, OPTIONS_FILES);
     fputs("\nOptions of status, ring and cluster:\n", to);
-    print_options(to, FOR_CLUSTER, FOR_CLUSTER);
+    options_print(to, OPTIONS_CLUSTER);
     fputs("\nOptions of bench:\n", to);
-    print_options(to, FOR_BENCH, FOR_BENCH);
+    options_print(to, OPTIONS_BENCH);
     fputs("\nOptions of backup, whose DIRECTORY may be s3://BUCKET/PREFIX, too:\n", to);
-    print_options(to, FOR_BACKUP, FOR_BACKUP);
-    fputs("\n"
-          "FILE is JSON Lines, {\"key\":\"a\",\"value\":\"b\",\"ttl_ms\":1000}, or CSV with the "
-          "columns\n"
-          "key,value,ttl_ms, by its name (.csv) or --format; `-` is the standard input or output.\n"
-          "Bytes that are no text are in \"key_b64\" and \"value_b64\". What an import that "
-          "stopped has\n"
-          "done is in FILE.torc-import, where --resume finds it.\n"
-          "\n"
-          "Exit codes:  0 done   1 not found: the reply was nil, or 0 where that means that "
-          "nothing was done\n"
-          "             2 an error: wrong usage, no connection, or the server or a record said no\n"
-          "             of backup restore --skip-damaged: 1 some rows were missing\n"
-          "             of backup create, verify and restore: 1 the backup is partial\n"
-          "             of status: 0 all is well   1 degraded   3 something can't be served\n"
-          "             130 interrupted\n"
-          "\n"
-          "Examples:\n"
-          "  torc put nickname codejitsu && torc get nickname\n"
-          "  torc put page - < index.html\n"
-          "  torc import packages.jsonl --key-field Package --key-prefix pkg:\n"
-          "  torc -n 3 export backup.csv --match 'user:*'\n",
-          to);
+    options_print(to, OPTIONS_BACKUP);
+    fputs(
+        "\n"
+        "An option that a command would ignore is refused. Those that say how to reach the\n"
+        "server are accepted everywhere, though restore, backup list and backup prune need none.\n"
+        "\n"
+        "FILE is JSON Lines, {\"key\":\"a\",\"value\":\"b\",\"ttl_ms\":1000}, or CSV with the "
+        "columns\n"
+        "key,value,ttl_ms, by its name (.csv) or --format; `-` is the standard input or output.\n"
+        "Bytes that are no text are in \"key_b64\" and \"value_b64\". What an import that "
+        "stopped has\n"
+        "done is in FILE.torc-import, where --resume finds it.\n"
+        "\n"
+        "Exit codes:  0 done   1 not found: the reply was nil, or 0 where that means that "
+        "nothing was done\n"
+        "             2 an error: wrong usage, no connection, or the server or a record said no\n"
+        "             of backup restore --skip-damaged: 1 some rows were missing\n"
+        "             of backup create, verify and restore: 1 the backup is partial\n"
+        "             of status: 0 all is well   1 degraded   3 something can't be served\n"
+        "             130 interrupted\n"
+        "\n"
+        "Examples:\n"
+        "  torc put nickname codejitsu && torc get nickname\n"
+        "  torc put page - < index.html\n"
+        "  torc import packages.jsonl --key-field Package --key-prefix pkg:\n"
+        "  torc -n 3 export backup.csv --match 'user:*'\n",
+        to);
 }

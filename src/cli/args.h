@@ -39,6 +39,7 @@ enum args_file_format { FILE_BY_NAME, FILE_JSONL, FILE_CSV };
 /* Texts point into argv or the environment, except `password`, which is owned. */
 struct args {
     enum args_action action;
+    uint64_t given, given_twice; /* sets of OPTION_BIT() (cli/options.h): on this line */
     struct address_list servers;
     struct secure secure;
     const char *user;

@@ -449,14 +449,16 @@ static int64_t count_members(struct client *client)
 }
 
 /* Members come within seconds, or the log of a server says why not. */
-static int wait_for_more(struct client *client, int64_t before)
+static int wait_for_more(const struct args *args, struct client *client, int64_t before)
 {
     for (int waited_ms = 0; waited_ms < JOIN_WAIT_MS; waited_ms += JOIN_EVERY_MS) {
         int64_t now = count_members(client);
         if (now < 0)
             return CLI_ERROR;
         if (now > before && now > 1) {
-            printf("the cluster has %lld members now\n", (long long)now);
+            printf(args->output == OUTPUT_JSON ? "{\"members\":%lld}\n"
+                                               : "the cluster has %lld members now\n",
+                   (long long)now);
             fflush(stdout);
             return CLI_OK;
         }
@@ -484,7 +486,7 @@ static int run_join(const struct args *args, struct client *client)
     if (before < 0 || !ask(client, 2, (const char *[]){"JOIN", args->operands[2]}, &reply))
         return CLI_ERROR;
     resp_reply_free(&reply);
-    int code = wait_for_more(client, before);
+    int code = wait_for_more(args, client, before);
     return code == CLI_OK && args->watch ? watch_moves(args, client) : code;
 }
 
@@ -523,7 +525,9 @@ static int run_leave(const struct args *args, struct client *client)
     if (!ask(client, count, words, &reply))
         return CLI_ERROR;
     resp_reply_free(&reply);
-    puts("it gives its partitions away now, and is gone when it has none");
+    puts(args->output == OUTPUT_JSON
+             ? "{\"leaving\":true}"
+             : "it gives its partitions away now, and is gone when it has none");
     fflush(stdout);
     return args->watch ? watch_moves(args, client) : CLI_OK;
 }
@@ -532,6 +536,12 @@ int cluster_run(const struct args *args, struct client *client)
 {
     const char *what =
         word_is(args->operands[0], "cluster") ? args->operands[1] : args->operands[0];
+    bool is_page = word_is(what, "status") || word_is(what, "ring") || word_is(what, "moves");
+    if (is_page && args->operands[args->operand_count - 1] != what) {
+        fprintf(stderr, "torc: %s takes no argument: leave out \"%s\"\n", what,
+                args->operands[args->operand_count - 1]);
+        return CLI_ERROR;
+    }
     interrupt_install();
     if (word_is(what, "status"))
         return run_status(args, client);

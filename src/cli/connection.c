@@ -26,6 +26,7 @@ struct connection {
     struct buffer out;
     size_t sent; /* bytes of `out`, to the socket or to `tls` */
     struct resp_reply_reader *reader;
+    bool takes_pushes;
 };
 
 static int timed_out(const struct connection *c, const char *doing, struct failure *failure)
@@ -192,6 +193,11 @@ int connection_open(const struct address *address, const struct secure *secure, 
     return 0;
 }
 
+void connection_take_pushes(struct connection *c)
+{
+    c->takes_pushes = true;
+}
+
 void connection_set_timeout(struct connection *c, uint64_t timeout_ms)
 {
     c->timeout_ms = timeout_ms;
@@ -324,7 +330,7 @@ static int take_reply(struct connection *c, struct failure *failure, struct resp
 {
     for (;;) {
         int st = resp_reply_reader_next(c->reader, ret_reply);
-        if (st == 0 && ret_reply->type == RESP_REPLY_PUSH) {
+        if (st == 0 && ret_reply->type == RESP_REPLY_PUSH && !c->takes_pushes) {
             resp_reply_free(ret_reply);
             continue;
         }

@@ -16,6 +16,8 @@ struct connection;
 int connection_open(const struct address *address, const struct secure *secure, uint64_t timeout_ms,
                     struct failure *failure, struct connection **ret_connection);
 void connection_set_timeout(struct connection *connection, uint64_t timeout_ms);
+/* From now on the pushes of RESP3 are received like replies, instead of being skipped. */
+void connection_take_pushes(struct connection *c);
 void connection_close(struct connection *connection); /* NULL is allowed */
 /* Ends it, but leaves the socket to the caller, and its TLS (NULL: none). No reply is awaited,
  * nothing is queued. */

@@ -214,12 +214,18 @@ static void append_left(const struct export *ex, struct buffer *text)
 static void print_summary(const struct export *ex)
 {
     BUFFER_AUTO struct buffer text = {0};
-    buffer_append_str(&text, "exported ");
-    progress_append_number(&text, ex->counts.strings);
-    buffer_printf(&text, " record%s in %.1f s\n", ex->counts.strings == 1 ? "" : "s",
-                  progress_seconds(&ex->progress));
+    double seconds = progress_seconds(&ex->progress);
+    if (ex->args->output == OUTPUT_JSON) { /* never among the records */
+        fprintf(ex->path != NULL ? stdout : stderr, "{\"exported\":%" PRIu64 ",\"seconds\":%.3f}\n",
+                ex->counts.strings, seconds);
+    } else {
+        buffer_append_str(&text, "exported ");
+        progress_append_number(&text, ex->counts.strings);
+        buffer_printf(&text, " record%s in %.1f s\n", ex->counts.strings == 1 ? "" : "s", seconds);
+    }
     append_left(ex, &text);
-    fwrite(text.data, 1, text.len, stderr);
+    if (text.len > 0)
+        fwrite(text.data, 1, text.len, stderr);
 }
 
 int export_run(const struct args *args, struct client *client)

@@ -25,7 +25,7 @@ static struct slice text_of(const struct resp_reply *reply)
 /* message, channel, message; or pmessage, pattern, channel, message. */
 static bool is_message(const struct resp_reply *reply)
 {
-    if (reply->type != RESP_REPLY_ARRAY || reply->count < 3)
+    if ((reply->type != RESP_REPLY_ARRAY && reply->type != RESP_REPLY_PUSH) || reply->count < 3)
         return false;
     struct slice kind = text_of(&reply->items[0]);
     return reply->count == 3 ? slice_is_word(kind, "message") || slice_is_word(kind, "smessage")
@@ -103,10 +103,10 @@ static int follow(struct client *client, size_t argc, const struct slice *argv,
 {
     struct failure failure;
     struct resp_reply reply;
-    client->protocol = 2; /* messages are replies then */
     int st = client_connect(client, &failure);
     if (st == 0) {
         connection_set_timeout(client->connection, 0);
+        connection_take_pushes(client->connection);
         connection_queue(client->connection, argc, argv);
     }
     while (st == 0 && (st = connection_receive(client->connection, &failure, &reply)) == 0) {
@@ -144,7 +144,7 @@ static int check_tells(struct client *client, struct failure *failure)
     if (st < 0)
         return st;
     struct slice letters = slice_str("K?"); /* where it may not be asked, it may be so */
-    if (reply.type == RESP_REPLY_ARRAY && reply.count == 2)
+    if ((reply.type == RESP_REPLY_ARRAY || reply.type == RESP_REPLY_MAP) && reply.count == 2)
         letters = text_of(&reply.items[1]);
     bool tells = letters.len > 1 && memchr(letters.data, 'K', letters.len) != NULL;
     resp_reply_free(&reply);
@@ -170,7 +170,6 @@ int follow_watch(const struct args *args, struct client *client)
     if (args->output == OUTPUT_AUTO && f.mode == FORMAT_RAW)
         f.mode = FORMAT_JSON;
     struct failure failure;
-    client->protocol = 2; /* as follow() wants it */
     int st = args->operand_count > 1
                  ? failure_set(&failure, ST_INVALID, "watch takes one prefix of keys.")
                  : check_tells(client, &failure);

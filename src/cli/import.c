@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "base/glob.h"
 #include "base/utf8.h"
 #include "cli/interrupt.h"
 #include "cli/keyspaces.h"
@@ -139,10 +140,18 @@ static int follow_keyspace(struct import *im, struct slice name, struct failure 
     return 0;
 }
 
+static bool is_selected(const struct import *im, struct slice key)
+{
+    struct slice pattern = slice_str(im->args->match != NULL ? im->args->match : "*");
+    return glob_is_all(pattern) || glob_match(pattern, key, false);
+}
+
 static int take_entry(struct import *im, const struct entry *entry, uint64_t line,
                       struct failure *failure)
 {
     struct sink_mark mark = {.line = line, .behind = input_place(im->input)};
+    if (!is_selected(im, buffer_slice(&entry->key)))
+        return 0;
     if (entry->expires_at_ms > 0 && entry->expires_at_ms <= wall_ms()) {
         im->expired++;
         return 0;
@@ -254,6 +263,7 @@ static void describe_options(const struct args *args, char to[RESUME_OPTIONS_BYT
     append_option(&out, "utc", args->utc ? "" : NULL);
     append_option(&out, "no-header", args->no_header ? "" : NULL);
     append_option(&out, "keys-as-written", args->keys_as_written ? "" : NULL);
+    append_option(&out, "match", args->match);
     append_option(&out, "all", args->all ? "" : NULL);
     copy_text(to, RESUME_OPTIONS_BYTES, buffer_slice(&out));
 }

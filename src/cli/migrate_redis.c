@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "cli/interrupt.h"
 #include "cli/limits.h"
+#include "cli/options.h"
 #include "cli/progress.h"
 #include "cli/quote.h"
 #include "cli/redis_source.h"
@@ -187,6 +188,10 @@ static int copy(struct migration *m, const struct address_url *url, struct clien
         st = redis_source_open(url, &m->args->secure, m->args->timeout_ms, failure, &m->source);
     if (st < 0)
         return st;
+    if (m->args->all && !m->source->is_cluster && (m->args->given & OPTION_BIT(OPTION_KEYSPACE)))
+        return failure_set(failure, ST_INVALID,
+                           "--all copies each database into the keyspace of its number: leave out "
+                           "--keyspace.");
     if (m->args->all && !m->source->is_cluster)
         return copy_all(m, target, failure);
     st = copy_database(m, m->database, failure);

@@ -157,6 +157,8 @@ int oneshot_run(const struct args *args, struct client *client)
     int st = make_request(args, &input, argv, &failure);
     if (st == 0 && refuse_stream(argv[0], &failure))
         st = failure.status;
+    if (st == 0 && follow_knows(argv[0]) && args->no_newline)
+        st = failure_set(&failure, ST_INVALID, "each message is a line: leave out --no-newline.");
     if (st == 0 && follow_knows(argv[0]))
         return follow_run(args, client, argc, argv);
     if (st == 0)

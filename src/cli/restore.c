@@ -416,6 +416,11 @@ int restore_run(const struct args *args)
         failure_print(&failure);
         return CLI_ERROR;
     }
+    if (args->output == OUTPUT_JSON) {
+        printf("{\"files\":%" PRIu64 ",\"linked\":%" PRIu64 ",\"copied_bytes\":%" PRIu64 "}\n",
+               totals.files, totals.linked, totals.bytes);
+        return CLI_OK;
+    }
     restore_append_advice(args->operands[1], &advice);
     printf("restored %" PRIu64 " files to %s (%" PRIu64 " linked, %" PRIu64 " MiB copied)\n%.*s",
            totals.files, args->operands[1], totals.linked, totals.bytes >> 20, (int)advice.len,

@@ -213,6 +213,12 @@ static int begin(struct source *s, const char *path, struct failure *failure)
     if (s->format == FILE_CSV && foreign_is_json(beginning))
         return failure_set(failure, ST_INVALID,
                            "%s is JSON, not CSV: say --format jsonl. Nothing was stored.", path);
+    if (s->format == FILE_JSONL &&
+        (s->args->separator != 0 || s->args->no_header || s->args->keys_as_written))
+        return failure_set(failure, ST_INVALID,
+                           "--separator, --no-header and --keys-as-written are for CSV, and %s is "
+                           "read as JSON: leave them out, or say --format csv.",
+                           path);
     if (s->format == FILE_CSV) {
         st = begin_csv(s, beginning, failure);
     } else {

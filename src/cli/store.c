@@ -110,6 +110,11 @@ static int open_place(const char *where, const struct store_options *options,
                            "backups are kept in a directory or at s3://BUCKET/PREFIX, not at %s: "
                            "mount the place, or copy the directory there.",
                            s3_address_public(where));
+    if (options->endpoint_url != NULL)
+        return failure_set(failure, ST_INVALID,
+                           "--endpoint-url is for S3, and %.200s is a directory: write "
+                           "s3://BUCKET/PREFIX, or leave the option out.",
+                           where);
     return store_dir_open(where, options->create, failure, ret_place);
 }
 

@@ -46,19 +46,36 @@ static bool asks_for_help(const struct verb *v, int words, int argc, char *const
     return false;
 }
 
-enum args_action verbs_find(int argc, char *const *argv)
+static const struct verb *find(int argc, char *const *argv, bool *ret_help)
 {
     int words = words_of(argc, argv);
-    bool help = false;
+    *ret_help = false;
     for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
         const struct verb *v = &verbs[i];
         if (strcasecmp(argv[0], v->first) != 0 || (v->words_max > 0 && words > v->words_max))
             continue;
         if (v->second[0] == '\0' || (words > 1 && strcasecmp(argv[1], v->second) == 0))
-            return v->action;
-        help = help || asks_for_help(v, words, argc, argv);
+            return v;
+        *ret_help = *ret_help || asks_for_help(v, words, argc, argv);
     }
-    return help ? ARGS_HELP : ARGS_COMMAND;
+    return NULL;
+}
+
+enum args_action verbs_find(int argc, char *const *argv)
+{
+    bool help;
+    const struct verb *v = find(argc, argv, &help);
+    return v != NULL ? v->action : help ? ARGS_HELP : ARGS_COMMAND;
+}
+
+void verbs_name(int argc, char *const *argv, char ret_name[VERBS_NAME_BYTES])
+{
+    bool help;
+    const struct verb *v = find(argc, argv, &help);
+    ret_name[0] = '\0';
+    if (v != NULL)
+        snprintf(ret_name, VERBS_NAME_BYTES, "%s%s%s", v->first, v->second[0] ? " " : "",
+                 v->second);
 }
 
 int verbs_run(const struct args *args, struct client *client)

@@ -12,6 +12,11 @@
  * argc > 0. */
 enum args_action verbs_find(int argc, char *const *argv);
 
+#define VERBS_NAME_BYTES 32
+
+/* The verb's words as the table has them, such as "backup create"; "" if the words are no verb. */
+void verbs_name(int argc, char *const *argv, char ret_name[VERBS_NAME_BYTES]);
+
 /* One of the actions above; returns the exit code. */
 int verbs_run(const struct args *args, struct client *client);
 

@@ -232,8 +232,10 @@ static void test_cluster(void **state)
     assert_int_equal(a.action, ARGS_COMMAND);
     a = good("-- status");
     assert_int_equal(a.action, ARGS_COMMAND);
-    bad("status --dry-run", "is for torc import");
-    bad("import x --watch", "status, ring and cluster");
+    bad("status --dry-run", "It is for torc import and torc backup restore.");
+    bad("import x --watch", "has no effect on torc import");
+    bad("cluster plan join --watch", "has no effect on torc cluster plan");
+    bad("-n sessions backup create d", "--keyspace has no effect on torc backup create");
 }
 
 int main(void)
