@@ -147,7 +147,7 @@ static int serve(struct settings *settings)
         log_file_tell("torcd: %s", error);
         return EXIT_FAILURE;
     }
-    int status = server_run(server);
+    int status = server != NULL ? server_run(server) : EXIT_SUCCESS;
     server_free(server);
     audit_log_close();
     return status;

@@ -114,6 +114,13 @@ struct group_machine *cluster_machine(struct cluster *c)
     return &c->machine;
 }
 
+void cluster_set_host(struct cluster *c, const char *host)
+{
+    CHECK(strlen(host) <= RING_HOST_BYTES_MAX);
+    free((char *)c->options.host);
+    c->options.host = text_copy(host);
+}
+
 /* --- small things --- */
 
 void cluster_wake(struct cluster *c)

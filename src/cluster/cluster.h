@@ -128,6 +128,8 @@ bool cluster_has_data(const struct cluster *c);
 
 void cluster_gossip(struct cluster *c, const struct cluster_gossip *all, unsigned count,
                     bool clock_ok);
+/* This node has another address; gossip says so next. Also before cluster_recovered(). */
+void cluster_set_host(struct cluster *c, const char *host);
 /* Says in a node's own meta whether its disk hangs, without its shard's thread: that may be waiting
  * for the disk. */
 void cluster_meta_set_hung(uint8_t *meta, size_t len, bool hung);

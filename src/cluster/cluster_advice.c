@@ -142,6 +142,8 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
     bool first = renew && cluster_certificate(f).expired > 0 && strcmp(h->word, "down") != 0;
     if (first)
         add_step(h, cluster_certificate(f).node, "%s", text);
+    if (__atomic_load_n(&f->node->awaited_name, __ATOMIC_RELAXED) != NULL)
+        add_step(h, 0, "check the setting advertise-host, and that DNS has a record for that name");
     if (cluster_view_clustered(f->view) && f->view->removed)
         add_step(h, f->view->self,
                  "stop this node; empty its data directory if it is to join again");

@@ -478,7 +478,10 @@ static void judge_cluster(const struct cluster_facts *f, struct env *links,
 /* This node's own: of one that stands alone it is all there is. */
 static void judge_node(const struct cluster_facts *f, bool alone, struct cluster_health *h)
 {
-    if (node_loading(f->node))
+    const char *awaited = __atomic_load_n(&f->node->awaited_name, __ATOMIC_RELAXED);
+    if (awaited != NULL)
+        add_reason(h, "down", "this node waits for an address of advertise-host %s", awaited);
+    else if (node_loading(f->node))
         add_reason(h, "down", "loading: %llu records replayed so far",
                    (unsigned long long)__atomic_load_n(&f->node->replayed, __ATOMIC_RELAXED));
     if (alone && node_disk_hung(f->node))

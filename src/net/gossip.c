@@ -509,6 +509,21 @@ void gossip_part(struct gossip *g)
     order(g, run_part, 0, slice_make(NULL, 0));
 }
 
+/* The others may have given this node up at its old address, and it them: so it joins again. */
+static void run_address(struct gossip *g, const struct order *o)
+{
+    struct member_event event = {.type = MEMBER_SET, .set.address = slice_make(o->bytes, o->len)};
+    CHECK(step(g, event) == 0);
+    if (g->seeds_count > 0)
+        join(g);
+    picture_soon(g);
+}
+
+void gossip_set_address(struct gossip *g, const char *address)
+{
+    order(g, run_address, 0, slice_str(address));
+}
+
 static void run_meta(struct gossip *g, const struct order *o)
 {
     buffer_clear(&g->meta);

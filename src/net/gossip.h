@@ -70,7 +70,8 @@ void gossip_stream(struct gossip *g, uint64_t link, const struct peer_address *f
 void gossip_join(struct gossip *g, const char *address, enum gossip_seed seed);
 /* Nobody waits for the address any more; it is forgotten unless it is to be kept. */
 void gossip_give_up(struct gossip *g, const char *address);
-void gossip_part(struct gossip *g); /* MEMBER_PART */
+void gossip_part(struct gossip *g);                             /* MEMBER_PART */
+void gossip_set_address(struct gossip *g, const char *address); /* this node's has changed */
 void gossip_set_meta(struct gossip *g, struct slice meta);
 void gossip_set_cluster(struct gossip *g, uint64_t cluster);
 void gossip_set_epoch(struct gossip *g, uint64_t epoch); /* of the map: what is told of it */

@@ -111,13 +111,32 @@ int peer_address_valid(struct slice text)
     return split(text, host, &port);
 }
 
-int peer_address_parse(struct slice text, struct peer_address *ret_address)
+int peer_address_parse_host(struct slice text, unsigned default_port,
+                            struct peer_address *ret_address)
 {
     char host[HOST_BYTES_MAX];
-    unsigned port = 0;
+    unsigned port = default_port;
     if (split(text, host, &port) < 0 || port == 0)
         return ST_INVALID;
     return parse_host(host, port, ret_address);
+}
+
+int peer_address_parse(struct slice text, struct peer_address *ret_address)
+{
+    return peer_address_parse_host(text, 0, ret_address);
+}
+
+bool peer_address_is_name(struct slice text)
+{
+    char host[HOST_BYTES_MAX];
+    unsigned port = 0;
+    if (split(text, host, &port) < 0 || host[0] == '.' || strstr(host, "..") != NULL)
+        return false;
+    for (const char *at = host; *at != '\0'; at++)
+        if (isascii(*at) && !isalnum(*at) && strchr("-._", *at) == NULL)
+            return false;
+    /* Digits and dots are a mistyped address, unless the resolver reads them as one: "127.1". */
+    return host[strspn(host, "0123456789.")] != '\0' || inet_aton(host, &(struct in_addr){0}) != 0;
 }
 
 int peer_address_resolve_all(struct slice text, unsigned default_port,
@@ -147,16 +166,6 @@ int peer_address_resolve_all(struct slice text, unsigned default_port,
     }
     freeaddrinfo(list);
     return (int)count;
-}
-
-int peer_address_resolve(struct slice text, unsigned default_port, struct peer_address *ret_address)
-{
-    struct peer_address all[PEER_ADDRESSES_OF_NAME];
-    int count = peer_address_resolve_all(text, default_port, all);
-    if (count < 0)
-        return count;
-    *ret_address = all[0];
-    return 0;
 }
 
 bool peer_address_equal(const struct peer_address *a, const struct peer_address *b)

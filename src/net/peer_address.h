@@ -18,11 +18,14 @@ struct peer_address {
 
 /* Numbers only; nothing is looked up. ST_INVALID */
 int peer_address_parse(struct slice text, struct peer_address *ret_address);
+/* The same, with a port that may be missing. */
+int peer_address_parse_host(struct slice text, unsigned default_port,
+                            struct peer_address *ret_address);
+/* Whether DNS could ever have a record for the host in it. */
+bool peer_address_is_name(struct slice text);
 /* Names too, and a port that may be missing. Asks the resolver and waits for it: never on the
- * thread of a loop. ST_NOTFOUND: it does not know; ST_INVALID: no name can be so. */
-int peer_address_resolve(struct slice text, unsigned default_port,
-                         struct peer_address *ret_address);
-/* All addresses of a name, each once: how many there are, at least 1, or a status as above. */
+ * thread of a loop. ST_NOTFOUND: it does not know; ST_INVALID: no name can be so. Else how many
+ * addresses the name has, at least 1; each is there once. */
 int peer_address_resolve_all(struct slice text, unsigned default_port,
                              struct peer_address ret_addresses[PEER_ADDRESSES_OF_NAME]);
 bool peer_address_equal(const struct peer_address *a, const struct peer_address *b);
@@ -31,7 +34,7 @@ bool peer_address_equal(const struct peer_address *a, const struct peer_address 
 void peer_address_learn_link(const struct peer_address *address);
 void peer_address_format(const struct peer_address *address, char out[PEER_ADDRESS_TEXT_BYTES]);
 bool peer_address_loopback(const struct peer_address *address);
-/* Whether peer_address_resolve() could make something of it: ST_INVALID. */
+/* Whether peer_address_resolve_all() could make something of it: ST_INVALID. */
 int peer_address_valid(struct slice text);
 bool peer_address_wildcard(const struct peer_address *address); /* 0.0.0.0, [::] */
 /* Whether it is of this machine (or container), as the system sees it. */

@@ -12,7 +12,7 @@
 
 #define TEXT_BYTES_MAX 264
 #define UNKNOWN_S      2 /* to the next try */
-#define KNOWN_S        30
+#define KNOWN_S        5 /* the record may be a stale one, as of a pod that has just moved */
 
 struct sought {
     char text[TEXT_BYTES_MAX];
@@ -73,6 +73,10 @@ static void look_up(struct seeker *s, struct sought *sought)
     if (s->freed || sought->dropped || strcmp(sought->text, text) != 0)
         return; /* or another has its place */
     sought->due_s = now_s() + (count > 0 ? KNOWN_S : UNKNOWN_S);
+    if (s->options.answered != NULL) {
+        s->options.answered(s->options.ctx, found, count > 0 ? (unsigned)count : 0);
+        return;
+    }
     if (count < 0 && sought->known_count == 0 && !sought->told) {
         sought->told = true;
         log_event(LOG_WARNING, "name_unknown",

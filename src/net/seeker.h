@@ -1,4 +1,4 @@
-/* Looks up the names of other nodes, on a thread of its own, as the resolver may take long. A name
+/* Looks up the names of nodes, on a thread of its own, as the resolver may take long. A name
  * may have many addresses (DNS round robin, a headless service): all of them are found. A name that
  * is not known yet is asked for again and again; one that is, now and then, as what runs under it
  * may have another address by then. Numbers need no resolver. */
@@ -15,6 +15,9 @@ struct seeker_options {
     /* An address that the name did not have at the last answer, and each one that is known when the
      * name is added again; not after seeker_free(). `asked`: as seeker_add() was told. */
     void (*found)(void *ctx, const char *text, const struct peer_address *address, bool asked);
+    /* Instead of `found`, for names alone: each whole answer of the resolver. count 0: it knows no
+     * address. Not after seeker_free(). */
+    void (*answered)(void *ctx, const struct peer_address *addresses, unsigned count);
     void *ctx;
 };
 

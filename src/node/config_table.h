@@ -66,7 +66,7 @@
       "system choose one")                                                                         \
     X(TEXT, http_address, "http-address", NULL, "", 0, 1024, NULL, START,                          \
       "addresses to serve HTTP on, as in address; empty: none. From other machines all but "       \
-      "/livez and /readyz takes HTTPS and a login")                                                \
+      "the probes /livez, /readyz and /healthz takes HTTPS and a login")                           \
     X(MILLIS, peer_timeout, "peer-timeout", NULL, "10000", 3000, 600000, NULL, START,              \
       "close a link to another node that has taken or answered nothing for so long")               \
     X(TEXT, join, "join", NULL, "", 0, 2000, NULL, START,                                          \
@@ -90,8 +90,8 @@
       "silent leader. An existing cluster keeps its value: CLUSTER SET changes it")                \
     X(TEXT, advertise_host, "advertise-host", NULL, "", 0, 253, NULL, START,                       \
       "host name or address that other nodes and cluster clients use for this node; a name is "    \
-      "looked up at the start; empty: taken from peer-address, or from the route to the other "    \
-      "nodes")                                                                                     \
+      "waited for at the start, and looked up again every few seconds; empty: taken from "         \
+      "peer-address, or from the route to the other nodes")                                        \
     X(ENUM, advertise_endpoint, "advertise-endpoint", "cluster-preferred-endpoint-type", "ip", 0,  \
       0, "ip|hostname|unknown-endpoint", LIVE,                                                     \
       "what clients of Redis Cluster are told to connect to: the nodes' addresses, their names "   \

@@ -191,6 +191,7 @@ struct node {
     unsigned places;
     bool durable, commit_on_sync;
     bool loading;             /* commands get -LOADING; atomic: node_loading() */
+    const char *awaited_name; /* advertise-host, while the start waits for it; relaxed atomic */
     unsigned io_uring_shards; /* that serve clients with it; relaxed atomic */
     /* Data may grow by so many bytes, until the log ends there, before the disk's room is looked at
      * again. 0: what is left is kept for deletes, and for giving space back. Relaxed atomics. */

@@ -389,25 +389,16 @@ static bool first_seed(const struct server *server, struct peer_address *ret_add
     return seed.found;
 }
 
-static int host_choose(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES])
+/* advertise-host replaces it before it is told to anybody (run/server_advertise.h). */
+static void host_choose(struct cluster_peers *p)
 {
-    const struct settings *s = p->server->settings;
     struct peer_address own, seed;
-    if (s->advertise_host[0] != '\0') {
-        if (peer_address_resolve(slice_str(s->advertise_host), 1, &own) < 0) {
-            snprintf(error, CONFIG_ERROR_BYTES, "advertise-host: nobody knows an address for '%s'",
-                     s->advertise_host);
-            return ST_NOTFOUND;
-        }
-    } else {
-        peers_first_address(p->peers, &own);
-        if (peer_address_wildcard(&own) &&
-            (!first_seed(p->server, &seed) || peer_address_own(&seed, &own) < 0) &&
-            peer_address_own(NULL, &own) < 0)
-            CHECK(peer_address_parse(slice_str("127.0.0.1:1"), &own) == 0);
-    }
+    peers_first_address(p->peers, &own);
+    if (peer_address_wildcard(&own) &&
+        (!first_seed(p->server, &seed) || peer_address_own(&seed, &own) < 0) &&
+        peer_address_own(NULL, &own) < 0)
+        CHECK(peer_address_parse(slice_str("127.0.0.1:1"), &own) == 0);
     peer_address_host(&own, p->host);
-    return 0;
 }
 
 static void own_address(const struct cluster_peers *p, char out[PEER_ADDRESS_TEXT_BYTES])
@@ -492,10 +483,10 @@ int cluster_peers_open(struct server *server, struct cluster_peers **ret_peers,
         return 0;
     }
     server->shared.peers = p->peers;
-    if (st == 0)
-        st = host_choose(p, error);
-    if (st == 0)
+    if (st == 0) {
+        host_choose(p);
         st = join_check(p, error);
+    }
     *ret_peers = p; /* on failure too: it is stopped and freed as ever */
     return st;
 }
@@ -544,6 +535,15 @@ void cluster_peers_free(struct cluster_peers *p)
 const char *cluster_peers_host(const struct cluster_peers *p)
 {
     return p->host;
+}
+
+void cluster_peers_set_host(struct cluster_peers *p, const char *host)
+{
+    char address[PEER_ADDRESS_TEXT_BYTES];
+    snprintf(p->host, sizeof(p->host), "%s", host);
+    own_address(p, address);
+    if (p->begun_us != 0)
+        gossip_set_address(p->gossip, address);
 }
 
 unsigned cluster_peers_port(const struct cluster_peers *p)

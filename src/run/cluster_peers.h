@@ -20,6 +20,7 @@ void cluster_peers_stop(struct cluster_peers *p);       /* nothing comes or goes
 void cluster_peers_free(struct cluster_peers *p); /* when all frames are freed; NULL is fine */
 
 const char *cluster_peers_host(const struct cluster_peers *p); /* of this node, as others see it */
+void cluster_peers_set_host(struct cluster_peers *p, const char *host); /* main thread */
 unsigned cluster_peers_port(const struct cluster_peers *p);
 
 /* From any thread. */

@@ -161,6 +161,8 @@ static void tell(const struct figures_board *b, const struct server_figures *f)
         [NODE_LOAD_disk_free_bytes] = (int64_t)f->free_bytes,
         [NODE_LOAD_certificate_expires_s] = expires_s == 0 ? -1 : expires_s,
         [NODE_LOAD_build] = build_stamp(build_name()),
+        [NODE_LOAD_conflicts] = (int64_t)(f->node.metrics.quorum_conflicts_listed +
+                                          f->node.metrics.quorum_conflicts_dropped),
     };
     for (unsigned i = 0; i < NODE_LOAD_COUNT; i++)
         __atomic_store_n(&own->values[i], values[i], __ATOMIC_RELAXED);

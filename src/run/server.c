@@ -29,6 +29,7 @@
 #include "run/machine.h"
 #include "run/notify.h"
 #include "run/password.h"
+#include "run/server_advertise.h"
 #include "run/server_http.h"
 #include "run/server_private.h"
 #include "run/server_ready.h"
@@ -382,11 +383,19 @@ int server_start(struct settings *settings, const char *no_io_uring, struct serv
     if (st == 0 && server->durable)
         st = server_cluster_open(server, error);
     if (st == 0)
+        st = server_advertise_open(server, error);
+    if (st == 0)
         st = threads_start(server, error);
     if (st == 0)
         st = server_io_check(server, error);
     if (st == 0) /* it tells of a long replay, too */
         st = server_http_start(server, error);
+    if (st == 0 && server_advertise_wait(server) < 0) { /* the log has not been opened yet */
+        server_free(server);
+        log_event(LOG_NOTICE, "stopped", "clean=yes");
+        *ret_server = NULL;
+        return 0;
+    }
     if (st == 0 && server->durable)
         st = server_recover(server, error);
     if (st == 0) {
@@ -465,6 +474,7 @@ static void tick(struct server *server)
     __atomic_store_n(&server->shared.node->audit, (uint8_t)audit_log_look(server_mono_us()),
                      __ATOMIC_RELAXED);
     if (server->durable) {
+        server_advertise_tick(server);
         server_cluster_tick(server);
         clock_reserve(server);
         clock_keep(server);
@@ -479,11 +489,16 @@ static void tick(struct server *server)
     }
 }
 
-static bool stop_signal(struct server *server, const sigset_t *set)
+bool server_stop_awaited(struct server *server)
 {
+    sigset_t set;
+    sigemptyset(&set);
+    sigaddset(&set, SIGTERM);
+    sigaddset(&set, SIGINT);
+    sigaddset(&set, SIGHUP);
     struct timespec timeout = {.tv_nsec = TICK_MS * 1000000L};
     siginfo_t info;
-    int signal = sigtimedwait(set, &info, &timeout);
+    int signal = sigtimedwait(&set, &info, &timeout);
     if (signal == SIGHUP) {
         log_file_reopen();
         server_tls_renew(server->shared.tls);
@@ -545,12 +560,7 @@ static uint64_t last_stamp(const struct server *server)
 
 int server_run(struct server *server)
 {
-    sigset_t set;
-    sigemptyset(&set);
-    sigaddset(&set, SIGTERM);
-    sigaddset(&set, SIGINT);
-    sigaddset(&set, SIGHUP);
-    while (!stop_signal(server, &set))
+    while (!server_stop_awaited(server))
         tick(server);
     notify_manager("STOPPING=1");
     server_stop_watch();
@@ -578,6 +588,7 @@ void server_free(struct server *server)
         return;
     struct node *node = server->shared.node;
     struct shard *shards[NODE_SHARDS_MAX] = {NULL};
+    server_advertise_free(server);
     server_http_stop(server);
     server_watch_stop(server);
     server_cluster_close(server);

@@ -14,7 +14,8 @@
 struct server;
 
 /* no_io_uring: why clients can't be served by it, as loop_probe() said before the first thread
- * began; "": they can. `error` says in one sentence for a person why the server can't start. */
+ * began; "": they can. `error` says in one sentence for a person why the server can't start.
+ * *ret_server is NULL if it was told to stop while it waited for advertise-host. */
 int server_start(struct settings *settings, const char *no_io_uring, struct server **ret_server,
                  char error[CONFIG_ERROR_BYTES]);
 /* Until it is told to stop; returns the exit status of the process. */

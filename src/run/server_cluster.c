@@ -344,6 +344,18 @@ void server_cluster_tick(struct server *server)
     tell_leaders(sc);
 }
 
+static void set_host(struct shard_thread *t, void *ctx)
+{
+    cluster_set_host(t->groups.cluster, cluster_peers_host(ctx));
+}
+
+void server_cluster_set_host(struct server *server, const char *host)
+{
+    struct server_cluster *sc = server->cluster;
+    cluster_peers_set_host(sc->peers, host);
+    shard_thread_call(home_of(sc), set_host, sc->peers);
+}
+
 /* --- messages, on the shards' threads --- */
 
 static void on_message(void *ctx, uint64_t from, const struct raft_message *message)

@@ -21,6 +21,8 @@ int server_cluster_open(struct server *server, char error[CONFIG_ERROR_BYTES]);
 /* After it: the groups take part again, gossip begins. */
 int server_cluster_recover(struct server *server, char error[CONFIG_ERROR_BYTES]);
 void server_cluster_tick(struct server *server); /* now and then: what was left to this thread */
+/* Other nodes reach this one at that address from now on. It has peers, and the threads run. */
+void server_cluster_set_host(struct server *server, const char *host);
 /* Gives leaderships away and says goodbye, no longer than until end_us; clients are served on. */
 void server_cluster_leave(struct server *server, uint64_t end_us);
 void server_cluster_close(struct server *server); /* the peers' thread has ended behind it */

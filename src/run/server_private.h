@@ -23,6 +23,7 @@
 struct figures_board;
 struct http;
 struct http_login;
+struct server_advertise;
 
 struct server {
     struct settings *settings; /* as at the start: for what can't change */
@@ -38,7 +39,8 @@ struct server {
     struct http *http;              /* run/server_http.h; NULL: http-address is empty */
     struct http_login *logins;      /* with it, as is: */
     struct figures_board *figures;
-    atomic_bool ready; /* run/server_ready.h */
+    struct server_advertise *advertise; /* NULL: advertise-host is not set, or not needed */
+    atomic_bool ready;                  /* run/server_ready.h */
     bool durable, reserve_failed;
     bool keyspaces_unstored, untruncated; /* server_truncate() failed there last, and has told it */
     uint64_t clock_kept;                  /* as the file has it: run/clock_kept.h */
@@ -61,6 +63,9 @@ struct server {
 uint64_t server_mono_us(void); /* the monotonic clock */
 /* Ends this server, which can't be part of its cluster. Any thread. */
 void server_give_up(struct server *server, int exit_status);
+
+/* Main thread: handles signals for one tick. true: the server is to stop. */
+bool server_stop_awaited(struct server *server);
 
 /* It is of no cluster, and was not told to become a member of one. */
 bool server_begins_alone(const struct server *server);

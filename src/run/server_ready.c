@@ -45,6 +45,11 @@ static bool look_at_cluster(const struct server *server, const struct cluster_vi
 static bool look(struct server *server, char *why, size_t why_bytes)
 {
     const struct node *node = server->shared.node;
+    const char *awaited = __atomic_load_n(&node->awaited_name, __ATOMIC_RELAXED);
+    if (awaited != NULL) {
+        snprintf(why, why_bytes, "this node waits for an address of advertise-host %s", awaited);
+        return false;
+    }
     if (node_loading(node)) {
         snprintf(why, why_bytes, "loading: %" PRIu64 " records replayed so far",
                  __atomic_load_n(&node->replayed, __ATOMIC_RELAXED));

@@ -108,6 +108,7 @@ class Pod:
         self.name = "torc-%d" % i
         self.volume = temp_dir()
         self.process = self.container = None
+        self.log_start = 0  # where the lines of this process begin
         self.ready = False  # the service leads clients to it
 
     @property
@@ -121,6 +122,7 @@ class Pod:
     def start(self):
         self.container = self.of(self)
         with open(os.path.join(self.volume, "log"), "ab") as log:
+            self.log_start = log.tell()
             self.process = subprocess.Popen(self.container.words(self.container.spec["command"]), env=self.env(),
                                             cwd=self.volume, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
@@ -136,6 +138,16 @@ class Pod:
                 return answer.status == 200
         except OSError:
             return False
+
+    def wait_wrong_name(self):
+        """Until it has found its name unknown, or with an address that is not its own. It is alive then."""
+        def found():
+            with open(os.path.join(self.volume, "log"), "rb") as file:
+                file.seek(self.log_start)
+                return re.search(rb" advertise_host_unknown | of_this_machine=no", file.read())
+
+        wait_for(self.name + " to look up its name", lambda: self.process.poll() is not None or found(), pause_s=0.1)
+        check(self.probe("livenessProbe"), "%s is not alive without its name:\n%s", self.name, self.log())
 
     def wait_ready(self):
         try:

@@ -533,7 +533,7 @@ static void check_link_local(void)
     assert_int_equal(peer_address_parse(slice_str("[fe80::1%nosuch]:7401"), &link), ST_INVALID);
     assert_int_equal(peer_address_parse(slice_str("[fe80::1]:7401"), &link), 0);
     assert_int_equal(((struct sockaddr_in6 *)&link.at)->sin6_scope_id, 0);
-    assert_int_equal(peer_address_resolve(slice_str("[fe80::1%lo]"), 7401, &link), 0);
+    assert_int_equal(peer_address_parse_host(slice_str("[fe80::1%lo]"), 7401, &link), 0);
     assert_int_equal(((struct sockaddr_in6 *)&link.at)->sin6_scope_id, loopback);
     peer_address_format(&link, text);
     assert_string_equal(text, "[fe80::1%lo]:7401");
@@ -581,10 +581,11 @@ static void test_addresses(void **state)
     for (size_t i = 0; i < ARRAY_SIZE(bad); i++)
         assert_int_equal(peer_address_parse(slice_str(bad[i]), &a1), ST_INVALID);
     check_link_local();
-    assert_int_equal(peer_address_resolve(slice_str("localhost"), 7401, &a1), 0);
-    assert_int_equal(peer_address_port(&a1), 7401);
-    assert_true(peer_address_loopback(&a1));
-    assert_int_equal(peer_address_resolve(slice_str("127.0.0.9:80"), 7401, &a1), 0);
+    struct peer_address all[PEER_ADDRESSES_OF_NAME];
+    assert_true(peer_address_resolve_all(slice_str("localhost"), 7401, all) > 0);
+    assert_int_equal(peer_address_port(&all[0]), 7401);
+    assert_true(peer_address_loopback(&all[0]));
+    assert_int_equal(peer_address_parse_host(slice_str("127.0.0.9:80"), 7401, &a1), 0);
     assert_int_equal(peer_address_port(&a1), 80);
 }
 
