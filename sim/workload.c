@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "sim/cluster_workload.h"
+#include "sim/drills.h"
 #include "sim/lives_workload.h"
 #include "sim/quorum_workload.h"
 #include "sim/raft_workload.h"
@@ -10,8 +11,17 @@
 #include "sim/toy.h"
 
 const struct workload *const workloads[] = {
-    &workload_toy,    &workload_canary, &workload_raft,   &workload_cluster, &workload_scrub,
-    &workload_backup, &workload_lives,  &workload_quorum, &workload_replica, NULL,
+    &workload_toy,
+    &workload_canary,
+    &workload_raft,
+    &workload_cluster,
+    &workload_scrub,
+    &workload_backup,
+    &workload_lives,
+    &workload_quorum,
+    &workload_replica,
+    &workload_drills,
+    NULL,
 };
 
 const struct workload *workload_find(const char *name)

@@ -18,7 +18,11 @@
  *   | u32 crc32c
  *
  * Of these there are as many as let the text fit a cookie; those that brought nothing new for the
- * longest time are left out. */
+ * longest time are left out.
+ *
+ * No client reads the cluster log, so its partition has no index to name. It holds the highest
+ * stamp that the connection has seen in quorum keyspaces instead (token_stamp_place). Older builds
+ * pass that on like any index, and their own tokens have none. */
 #pragma once
 
 #include <stdint.h>
@@ -28,6 +32,12 @@
 #include "command/shown_places.h"
 
 #define TOKEN_TEXT_BYTES 3840 /* partitions of quorum keyspaces are named up to here */
+
+/* partitions: of the cluster, as founded. */
+static inline unsigned token_stamp_place(unsigned partitions)
+{
+    return partitions;
+}
 
 /* index: of each partition; 0: it is not named. shown: NULL: nothing. */
 void token_write(struct buffer *out, uint64_t cluster, const uint64_t *index, unsigned partitions,

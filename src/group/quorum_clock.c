@@ -49,3 +49,12 @@ uint64_t quorum_before(void *ctx, uint64_t then_us)
     /* It has merged stamps of nodes whose clocks were ahead, and its own may be behind. */
     return then + hlc_stamp(2 * (uint64_t)settings->max_clock_skew, 0);
 }
+
+uint64_t quorum_stamp_ahead_ms(struct quorum *q, uint64_t stamp)
+{
+    struct shard *s = quorum_shard(q);
+    uint64_t now_ms = groups_stamp_ms(q->of), above_ms = hlc_wall_ms(stamp) + 1;
+    if (PLANTED(shown_stamp_merged))
+        hlc_merge(&s->quorum_clock, stamp, s->wall_ms, quorum_skew_ms(s->node));
+    return s->quorum_clock.last >= stamp || now_ms >= above_ms ? 0 : above_ms - now_ms;
+}

@@ -69,6 +69,8 @@ static inline uint64_t quorum_skew_ms(const struct node *node)
 /* It may hold records of incarnations that are gone, which outlive that, and has yet to move them:
  * the rows are to stay. */
 bool quorum_moves(struct quorum *q);
+/* How long it takes until this node's stamps are above that one by its own clock; 0: they are. */
+uint64_t quorum_stamp_ahead_ms(struct quorum *q, uint64_t stamp);
 /* Above all stamps that nodes have given by now, if their clocks are right; 0: the time is not
  * known.
  */

@@ -284,7 +284,7 @@ struct replica_read {
     bool heard;
     /* Set by the caller, too; NULL: nothing. What is shown is not older than what was shown with
      * these dots, as far as it can be found: at a replica that has seen them all, else at all that
-     * can be reached. With SHOWN_FIRM these have to be a majority, else it is ST_NOTFOUND. */
+     * can be reached. If shown_required() these have to be a majority, else it is ST_NOTFOUND. */
     const struct shown *after;
     /* the replica's */
     struct list_node link;

@@ -8,8 +8,8 @@
  * it held then is no answer either once its doubt has ended: it looks again.
  *
  * A read may name what its client was shown before, at another replica (replica/shown.h). Then all
- * owners are asked. One answer of who has seen all of that is enough; else a majority is, with
- * whoever else answers soon. */
+ * owners are asked. One answer from a replica that has seen all of that is enough. Otherwise a
+ * majority is, once the other reachable owners have answered or had a tenth of the timeout. */
 #include <stdlib.h>
 
 #include "base/hash.h"
@@ -18,9 +18,10 @@
 #include "base/status.h"
 #include "replica/replica_private.h"
 
-#define LOOKS_MAX 65536u
-#define CHAINS    64u
-#define LATE_US   20000 /* then all owners are asked, not only as many as are needed */
+#define LOOKS_MAX     65536u
+#define CHAINS        64u
+#define LATE_US       20000 /* then all owners are asked, not only as many as are needed */
+#define PATIENCE_PART 10    /* of the timeout */
 
 uint64_t look_versions(const struct record *record)
 {
@@ -156,6 +157,16 @@ static bool all_answered(const struct replica_look *l)
     return true;
 }
 
+/* Owners that have not answered by now count as unreachable. With SHOWN_MORE no owner can say that
+ * it has everything, so none is worth a long wait. */
+static bool look_waited(const struct replica_look *l, bool majority)
+{
+    const struct replica *r = l->r;
+    bool hasty = majority && ((l->after.flags & SHOWN_MORE) != 0 || PLANTED(shown_majority_hasty));
+    return r->ops->now_us(r->ctx) >=
+           l->begun_us + (hasty ? LATE_US : r->timeout_us / PATIENCE_PART);
+}
+
 /* Who has answered has what was named, as far as it can be found. */
 static bool look_has(const struct replica_look *l, uint32_t answers)
 {
@@ -167,8 +178,9 @@ static bool look_has(const struct replica_look *l, uint32_t answers)
             return true;
     if (!replica_answers(r))
         answers &= ~(1u << r->self);
-    return ((l->after.flags & SHOWN_FIRM) == 0 || replica_enough(r, answers, REPLICA_MAJORITY)) &&
-           (all_answered(l) || r->ops->now_us(r->ctx) >= l->begun_us + LATE_US);
+    bool majority = replica_enough(r, answers, REPLICA_MAJORITY);
+    return (majority || !shown_required(&l->after)) &&
+           (all_answered(l) || look_waited(l, majority));
 }
 
 /* So many can't answer, and that does not change soon. */
@@ -184,6 +196,21 @@ static bool too_few(const struct replica_look *l, unsigned need)
     return !replica_enough(r, may, need) && !doubt_ends(r, there, may, need, l->begun_us);
 }
 
+static void look_counts(const struct replica_look *l, uint32_t *ret_answers, uint32_t *ret_same);
+
+/* What was named can't be found from here: no majority can answer, or none did in time. */
+static bool look_lacks(const struct replica_look *l)
+{
+    uint32_t answers, same;
+    if (!l->names || !shown_required(&l->after))
+        return false;
+    if (all_answered(l) && too_few(l, REPLICA_MAJORITY))
+        return true;
+    look_counts(l, &answers, &same);
+    return !l->fetching && look_waited(l, false) && replica_enough(l->r, answers, l->need) &&
+           !look_has(l, answers);
+}
+
 /* It ends, as too few can answer. */
 static bool look_hopeless(struct replica_look *l)
 {
@@ -191,8 +218,7 @@ static bool look_hopeless(struct replica_look *l)
         return false;
     if (l->need > 1 && too_few(l, l->need))
         look_end(l, ST_DENIED);
-    else if (l->names && (l->after.flags & SHOWN_FIRM) != 0 && all_answered(l) &&
-             too_few(l, REPLICA_MAJORITY))
+    else if (look_lacks(l))
         look_end(l, ST_NOTFOUND);
     return l->ended;
 }

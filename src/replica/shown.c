@@ -5,7 +5,8 @@
 #include "base/bytes.h"
 #include "base/codec.h"
 
-#define COUNT_MASK 15
+#define COUNT_MASK  15
+#define STAMP_ACTOR 0
 
 _Static_assert(SHOWN_ACTORS_MAX <= COUNT_MASK, "flags are above it");
 
@@ -44,10 +45,17 @@ bool shown_add(struct shown *s, struct dot dot)
     return dot.counter != 0 && add(s, half(dot.actor), dot.counter);
 }
 
+void shown_raise(struct shown *s, uint64_t stamp)
+{
+    if (stamp > s->stamp)
+        s->stamp = stamp;
+}
+
 bool shown_merge(struct shown *into, const struct shown *from)
 {
     bool news = (from->flags & ~into->flags & SHOWN_MORE) != 0;
     into->flags |= from->flags & SHOWN_MORE;
+    shown_raise(into, from->stamp);
     for (unsigned i = from->count; i-- > 0;)
         news |= add(into, from->actor[i], from->counter[i]);
     return news;
@@ -113,6 +121,29 @@ bool shown_decode(struct slice *bytes, struct shown *ret_shown)
             return false;
     }
     *bytes = left;
+    *ret_shown = s;
+    return true;
+}
+
+void shown_encode_stamped(struct buffer *out, const struct shown *s)
+{
+    struct shown stamped = *s;
+    if (s->stamp != 0)
+        add(&stamped, STAMP_ACTOR, s->stamp);
+    shown_encode(out, &stamped);
+}
+
+bool shown_decode_stamped(struct slice *bytes, struct shown *ret_shown)
+{
+    struct shown s;
+    if (!shown_decode(bytes, &s))
+        return false;
+    if (s.count > 0 && s.actor[0] == STAMP_ACTOR) {
+        s.stamp = s.counter[0];
+        s.count--;
+        memmove(s.actor, s.actor + 1, s.count * sizeof(*s.actor));
+        memmove(s.counter, s.counter + 1, s.count * sizeof(*s.counter));
+    }
     *ret_shown = s;
     return true;
 }

@@ -101,6 +101,7 @@ void version_shown(const struct record *r, struct shown *shown)
     for (struct slice more = parts_dots(r); parts_take_dot(&more, &dot);)
         shown_add(shown, dot);
     shown_add(shown, (struct dot){r->actor, r->counter});
+    shown_raise(shown, r->stamp);
 }
 
 struct version_base version_expired(const struct record *r)

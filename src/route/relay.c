@@ -16,6 +16,7 @@
 #include "command/dispatch.h"
 #include "command/eval.h"
 #include "command/multi.h"
+#include "command/token.h"
 #include "command/user.h"
 #include "group/groups.h"
 #include "node/timing.h"
@@ -124,8 +125,10 @@ static void quorum_item(struct relay *y, uint8_t level, uint16_t partition)
     const struct session *s = y->gather.session;
     struct shown shown;
     route_last(y->route)->level = level;
-    if (shown_places_find(&s->shown, partition, &shown))
-        route_after(y->route, &shown);
+    if (!shown_places_find(&s->shown, partition, &shown))
+        return;
+    shown.stamp = s->token[token_stamp_place(s->front->node->partitions)];
+    route_after(y->route, &shown);
 }
 
 void relay_item_add(struct relay *y, const struct call *c, const struct slice *argv, int argc,

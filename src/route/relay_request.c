@@ -90,7 +90,8 @@ bool relay_token(struct relay *y, const struct relay_answer *answer, struct repl
     for (unsigned i = s->shown.count; i-- > 0;)
         shown_places_merge(&shown, s->shown.of[i].place, &s->shown.of[i].shown);
     if (s->touched != NULL)
-        route_shown_collect(s->front->reach, s->touched, &shown);
+        route_shown_collect(s->front->reach, s->touched, &shown,
+                            &index[token_stamp_place(s->front->node->partitions)]);
     token_write(&text, s->front->reach->view->cluster, index, places, &shown);
     shown_places_free(&shown);
     reply_write_bulk(reply, buffer_slice(&text));

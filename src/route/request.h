@@ -46,7 +46,7 @@ struct route_request {
     /* LOCAL, in a quorum keyspace: when what the other owners said of themselves is older, they are
      * asked again first; 0: never. */
     uint64_t news_us;
-    /* Of a read in a quorum keyspace: what its client was shown before; NULL: nothing. */
+    /* In a quorum keyspace: what its client was shown before; NULL: nothing. */
     const struct shown *after;
     uint16_t partition;
     uint8_t kind; /* enum serve_kind */

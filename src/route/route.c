@@ -47,10 +47,11 @@ struct route_item {
     struct route_part *part;
     const struct shown *after; /* what its session was shown elsewhere */
     uint16_t tries;
-    bool gathered; /* for the round at hand */
-    bool pass;     /* who is asked in this round does not lead, and passes it on */
-    bool waited;   /* the leader had it wait for others' commands, and has not begun it */
-    bool unsure;   /* it was sent, and may have been carried out */
+    uint8_t passed_by; /* owners that have passed it back (SHOWN_PASS), a bit each */
+    bool gathered;     /* for the round at hand */
+    bool pass;         /* who is asked in this round does not lead, and passes it on */
+    bool waited;       /* the leader had it wait for others' commands, and has not begun it */
+    bool unsure;       /* it was sent, and may have been carried out */
     uint8_t state;
 };
 
@@ -320,6 +321,11 @@ static uint64_t target_of(const struct route *r, struct route_item *i)
         return r->reach->self;
     if (unlikely(r->named) && i->request.index != 0)
         return i->request.index;
+    if (unlikely(i->passed_by != 0)) {
+        uint64_t left = route_owner_left(r->reach, i->request.partition, i->passed_by);
+        if (left != 0)
+            return left;
+    }
     uint64_t to = route_target(r->reach, i->request.partition, i->tries, told, &i->pass);
     i->pass = i->pass && !r->passed;
     return to;
@@ -380,6 +386,8 @@ static void item_moved(struct route *r, struct route_item *i, uint64_t asked, ui
     bool news = leader != 0 && leader != asked;
     if (news)
         reach_learn(r->reach->front, i->request.partition, leader);
+    if (i->request.after != NULL)
+        i->passed_by |= route_owner_bit(r->reach, i->request.partition, asked);
     /* Of a quorum keyspace any other owner may do it. */
     bool other = news || route_is_quorum(r->reach, i->request.partition);
     item_again(r, i, other && i->tries < ROUTE_AT_ONCE ? 0 : RETRY_US);
@@ -626,8 +634,14 @@ static uint64_t target_before(const struct route *r, const struct route_item *i,
 static void name_after(struct route *r, struct route_item *i, uint64_t to)
 {
     struct shown shown;
-    bool names = route_shown_names(r->reach, &i->request, to, i->after, &shown);
-    i->request.after = names ? after_keep(r, &shown) : NULL;
+    uint16_t partition = i->request.partition;
+    i->request.after = NULL;
+    if (!route_shown_names(r->reach, &i->request, to, i->after, &shown))
+        return;
+    uint8_t asked = i->passed_by | route_owner_bit(r->reach, partition, to);
+    if (route_owner_left(r->reach, partition, asked) != 0 && !PLANTED(shown_not_passed))
+        shown.flags |= SHOWN_PASS;
+    i->request.after = after_keep(r, &shown);
 }
 
 /* Those that may go now and have somebody to go to. */

@@ -2,15 +2,18 @@
 
 #include <stdlib.h>
 
+#include "base/bytes.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "command/front_state.h"
 #include "route/request.h"
 #include "route/route_target.h"
 
 struct reach_shown {
     struct shown shown;
-    uint64_t node; /* has all of it; 0: nobody does, as far as is known */
-    uint32_t link; /* ... since that link to it */
+    uint64_t node;      /* answered last, */
+    uint32_t link;      /* ... over that link to it */
+    struct shown other; /* shown before that, and not known to be at that node */
     uint64_t news_us;
 };
 
@@ -24,13 +27,13 @@ bool route_shown_names(struct reach *r, const struct route_request *request, uin
 {
     const struct reach_shown *s = r->parts[request->partition].shown;
     bool local = request->kind == SERVE_LOCAL; /* which may be behind, but for a token */
-    if (request->write)
+    if (request->write && PLANTED(shown_writes_unnamed))
         return false;
     *ret_shown = named != NULL ? *named : (struct shown){0};
     if (named != NULL)
         ret_shown->flags |= SHOWN_FIRM;
-    if (s != NULL && !local && !is_same(r, s, node))
-        shown_merge(ret_shown, &s->shown);
+    if (s != NULL && !local)
+        shown_merge(ret_shown, is_same(r, s, node) ? &s->other : &s->shown);
     return shown_any(ret_shown);
 }
 
@@ -46,23 +49,26 @@ struct slice route_shown_learn(struct reach *r, uint16_t partition, uint64_t nod
     result.len -= len + 1;
     if (!shown_decode(&bytes, &shown))
         return result;
+    if (bytes.len >= sizeof(shown.stamp))
+        shown.stamp = bytes_get_u64(bytes.data);
     if (part->shown == NULL)
         part->shown = mem_zalloc(sizeof(*part->shown));
     struct reach_shown *s = part->shown;
     uint64_t now_us = front_now_us(r->front);
-    bool has = (shown.flags & SHOWN_HAS) != 0;
-    if (asked != NULL && !has && now_us > s->news_us + SHOWN_KEEP_US)
-        s->shown = (struct shown){0};
-    shown.flags = 0;
-    if ((asked != NULL && has && shown_cover(asked, &s->shown)) || !shown_any(&s->shown)) {
+    bool has = asked != NULL && (shown.flags & SHOWN_HAS) != 0;
+    bool level = (shown.flags & SHOWN_LEVEL) != 0 || PLANTED(shown_forgotten_idle);
+    if (!is_same(r, s, node)) {
+        s->other = s->shown;
         s->node = node;
         s->link = reach_link(r, node);
     }
-    if (!shown_merge(&s->shown, &shown))
-        return result;
-    s->news_us = now_us;
-    if (!is_same(r, s, node))
-        s->node = 0;
+    if (has && shown_cover(asked, &s->other))
+        s->other = (struct shown){0};
+    else if (asked != NULL && !has && level && now_us > s->news_us + SHOWN_KEEP_US)
+        s->shown = s->other = (struct shown){0};
+    shown.flags = 0;
+    if (shown_merge(&s->shown, &shown))
+        s->news_us = now_us;
     return result;
 }
 
@@ -79,7 +85,8 @@ static int by_date(const void *a, const void *b)
     return x->place < y->place ? -1 : x->place > y->place;
 }
 
-void route_shown_collect(const struct reach *r, const uint64_t *places, struct shown_places *all)
+void route_shown_collect(const struct reach *r, const uint64_t *places, struct shown_places *all,
+                         uint64_t *stamp)
 {
     unsigned count = 0, most = r->front->node->places;
     MEM_AUTO struct dated *found = mem_alloc(most * sizeof(*found));
@@ -88,8 +95,12 @@ void route_shown_collect(const struct reach *r, const uint64_t *places, struct s
             route_is_quorum(r, (uint16_t)i))
             found[count++] = (struct dated){r->parts[i].shown->news_us, i};
     qsort(found, count, sizeof(*found), by_date);
-    for (unsigned i = 0; i < count; i++)
-        shown_places_merge(all, found[i].place, &r->parts[found[i].place].shown->shown);
+    for (unsigned i = 0; i < count; i++) {
+        const struct shown *shown = &r->parts[found[i].place].shown->shown;
+        shown_places_merge(all, found[i].place, shown);
+        if (shown->stamp > *stamp && !PLANTED(shown_token_unstamped))
+            *stamp = shown->stamp;
+    }
 }
 
 void route_shown_free(struct reach *r)
@@ -102,5 +113,6 @@ void route_shown_add(struct buffer *result, const struct shown *shown)
 {
     size_t at = result->len;
     shown_encode(result, shown);
+    buffer_append_u64(result, shown->stamp);
     buffer_append_u8(result, (uint8_t)(result->len - at));
 }

@@ -1,19 +1,21 @@
-/* Reads of quorum keyspaces never go back, also when another replica answers than before.
+/* Session guarantees in quorum keyspaces: a command never misses what its client has seen or
+ * written, also when another replica takes it than before.
  *
  * For each partition a shard keeps what its clients were shown there or wrote (replica/shown.h),
- * and which node has all of that. While the same node is asked, nothing more is needed. Another one
- * is told what it must not miss, until it says that it has all of it. Clients of one shard share
- * that: so it costs a connection nothing. What SESSION TOKEN gave out elsewhere is a session's own
- * (command/shown_places.h).
+ * and which node answered last. A request to another node names all of that. A request to the same
+ * node names what others had shown before, until the node says that it has it. Clients of one shard
+ * share this state, so it costs a connection nothing. What SESSION TOKEN gave out elsewhere is a
+ * session's own (command/shown_places.h).
  *
- * Not guaranteed without a token: what was shown at level ONE, when no replica that has it can be
- * reached; and what nobody has had for SHOWN_KEEP_US, as after a power cut. */
+ * A replica that lacks what is named fetches the key from the others first (serve_quorum.c). If it
+ * can't, it passes the request back, and the next owner is asked. The last one refuses a session
+ * with a token, and answers any other with what it has.
+ *
+ * What no replica has had for SHOWN_KEEP_US, as after a power cut, is forgotten. */
 #pragma once
 
 #include "command/shown_places.h"
 #include "route/reach.h"
-
-#define SHOWN_KEEP_US 60000000
 
 struct route_request;
 
@@ -25,9 +27,12 @@ bool route_shown_names(struct reach *r, const struct route_request *request, uin
  * without what was shown. */
 struct slice route_shown_learn(struct reach *r, uint16_t partition, uint64_t node,
                                const struct shown *asked, struct slice result);
-/* Adds what clients of this shard were shown in these places, a bit each. */
-void route_shown_collect(const struct reach *r, const uint64_t *places, struct shown_places *all);
+/* Adds what clients of this shard were shown in these places, a bit each, and raises *stamp to the
+ * highest of it. */
+void route_shown_collect(const struct reach *r, const uint64_t *places, struct shown_places *all,
+                         uint64_t *stamp);
 void route_shown_free(struct reach *r);
 
-/* The result's end: what was shown, and the length of that. */
+/* The result's end: what was shown | u64 stamp | u8 length of both. Older builds send no stamp, and
+ * ignore one. */
 void route_shown_add(struct buffer *result, const struct shown *shown);

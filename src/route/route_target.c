@@ -109,6 +109,29 @@ static uint64_t any_owner(struct reach *reach, uint16_t partition, unsigned trie
     return owns ? reach->self : 0;
 }
 
+_Static_assert(RING_REPLICAS_MAX <= 8, "a bit each in a byte");
+
+uint8_t route_owner_bit(const struct reach *reach, uint16_t partition, uint64_t node)
+{
+    const struct ring_row *row = cluster_view_row(reach->view, partition);
+    for (unsigned n = 0; row != NULL && n < row->owners.count; n++)
+        if (row->owners.list[n].node == node)
+            return (uint8_t)(1u << n);
+    return 0;
+}
+
+uint64_t route_owner_left(struct reach *reach, uint16_t partition, uint8_t asked)
+{
+    const struct ring_row *row = cluster_view_row(reach->view, partition);
+    for (unsigned n = 0; row != NULL && n < row->owners.count; n++) {
+        uint64_t node = row->owners.list[n].node;
+        if ((asked >> n & 1) == 0 &&
+            (node == reach->self || (!reach_silent(reach, node) && !is_entering(reach, node))))
+            return node;
+    }
+    return 0;
+}
+
 uint64_t route_target(struct reach *reach, uint16_t partition, unsigned tries, uint64_t told,
                       bool *ret_pass)
 {

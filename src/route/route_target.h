@@ -12,6 +12,10 @@ uint64_t route_leader_here(const struct reach *reach, uint16_t partition, bool *
  */
 uint64_t route_target(struct reach *reach, uint16_t partition, unsigned tries, uint64_t told,
                       bool *ret_pass);
+/* The node's bit in a set of the partition's owners; 0: it is no owner. */
+uint8_t route_owner_bit(const struct reach *reach, uint16_t partition, uint64_t node);
+/* An owner that answers and is not in the set `asked`; 0: there is none. */
+uint64_t route_owner_left(struct reach *reach, uint16_t partition, uint8_t asked);
 /* Whether a majority of the partition's replicas is on nodes that are taken for dead here: then no
  * leader is to come before one of them is back, and nobody waits for that. Of a quorum keyspace:
  * whether none of them can be reached. */

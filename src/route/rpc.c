@@ -51,7 +51,7 @@ static void item_write(struct buffer *body, const struct route_request *q)
     size_t at = body->len;
     buffer_append_u32(body, 0);
     if (unlikely(q->after != NULL))
-        shown_encode(body, q->after);
+        (q->write ? shown_encode_stamped : shown_encode)(body, q->after);
     buffer_append_slice(body, q->command);
     bytes_put_u32(body->data + at, (uint32_t)(body->len - at - 4));
 }

@@ -231,7 +231,7 @@ static bool after_take(struct incoming *in, unsigned at, struct route_request *q
     if (in->after == NULL)
         in->after = mem_zalloc(in->count * sizeof(*in->after));
     q->after = &in->after[at];
-    return shown_decode(&q->command, &in->after[at]);
+    return (q->write ? shown_decode_stamped : shown_decode)(&q->command, &in->after[at]);
 }
 
 /* Items of the body, counted by shard first. false: it is no body. */

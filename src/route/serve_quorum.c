@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "cluster/cluster_numbers.h"
 #include "command/admit.h"
@@ -59,6 +60,15 @@ static void elsewhere(struct serve_item *i)
     serve_end(i, SERVE_MOVED);
 }
 
+/* The replica can't get what the client has seen before. */
+static void behind(struct serve_item *i, const char *text)
+{
+    if (i->request.after->flags & SHOWN_PASS)
+        elsewhere(i);
+    else
+        serve_refuse(i, text);
+}
+
 static void failed(struct item_quorum *q)
 {
     struct serve_item *i = q->item;
@@ -80,8 +90,8 @@ static void failed(struct item_quorum *q)
         return;
     }
     if (q->st == ST_NOTFOUND) {
-        serve_refuse(i, "BEHIND no replica that can be reached has all that the session's token "
-                        "names, and they are no majority");
+        behind(i, "BEHIND no replica that can be reached has all that the session's token "
+                  "names, and they are no majority");
         return;
     }
     if (q->st == ST_UNCERTAIN)
@@ -124,6 +134,7 @@ static void written(struct item_quorum *q)
     for (unsigned n = 0; n < q->command->key_count; n++) {
         const struct version_base *v = &q->parts[n].write.version;
         shown_add(&q->shown, (struct dot){v->actor, v->counter});
+        shown_raise(&q->shown, v->stamp);
         if (unlikely(q->parts[n].notices.bytes.len > 0))
             notices_send(i->batch->front, &q->parts[n].notices, 0);
     }
@@ -208,6 +219,15 @@ static void look(struct item_quorum *q)
         serve_end(i, SERVE_BUSY); /* it is here now: it comes and goes */
 }
 
+/* The replica holds what the write has to build on now. The write begins anew, so that it passes
+ * all checks again, and a backup's hold. */
+static void write_after_read(struct serve_item *i)
+{
+    i->request.after = NULL;
+    i->state = ITEM_WAITS;
+    serve_quorum_free(i);
+}
+
 static void on_read(struct replica_read *read, int st, const struct record *record)
 {
     struct part *p = container_of(read, struct part, read);
@@ -220,19 +240,28 @@ static void on_read(struct replica_read *read, int st, const struct record *reco
     struct serve_batch *b = q->item->batch;
     if (q->st != 0)
         failed(q);
+    else if (q->command->write)
+        write_after_read(q->item);
     else
         look(q);
     serve_advance(b);
 }
 
-static void begin_read(struct item_quorum *q)
+/* What the request names, if this replica lacks some of it; else NULL. The answer says which. */
+static const struct shown *lacked(struct item_quorum *q)
+{
+    const struct replica *r = quorum_replica(q->quorum);
+    const struct shown *after = q->item->request.after;
+    if (after == NULL)
+        return NULL;
+    bool has = shown_within(after, replica_seen(r));
+    q->shown.flags = has ? SHOWN_HAS : replica_behind_us(r) < SHOWN_KEEP_US ? SHOWN_LEVEL : 0;
+    return has ? NULL : after;
+}
+
+static void begin_read(struct item_quorum *q, const struct shown *after)
 {
     struct replica *r = quorum_replica(q->quorum);
-    const struct shown *after = q->item->request.after;
-    if (after != NULL && shown_within(after, replica_seen(r))) {
-        q->shown.flags = SHOWN_HAS;
-        after = NULL;
-    }
     if (after == NULL && replica_suffices(r, q->asks)) {
         q->rows.get = get_own;
         look(q);
@@ -268,6 +297,8 @@ static void run_write(struct replica_write *w, struct version_edit *edit)
         q->command->notices = &p->notices;
     const struct front *f = q->item->batch->front;
     uint64_t now_ms = groups_now_ms(f->node->groups[f->shard->id]);
+    if (edit->present && !edit->changed) /* its reply may show the record */
+        version_shown(&edit->record, &q->shown);
     machine_quorum_write(machine_of(q->item), q->command, n, edit, now_ms, &q->replies[n]);
 }
 
@@ -429,12 +460,36 @@ static bool waits_for_token(struct serve_item *i, const struct replica *r)
 {
     static const struct machine_txn nobody;
     const struct shown *after = i->request.after;
-    if (i->request.kind != SERVE_LOCAL || after == NULL || shown_within(after, replica_seen(r)))
+    if (i->request.kind != SERVE_LOCAL || after == NULL || shown_within(after, replica_seen(r)) ||
+        PLANTED(shown_local_unwaited))
         return false;
     if (front_now_us(i->batch->front) >= i->request.index_due_us)
         serve_refuse(i, SERVE_BEHIND_TEXT);
     else
         serve_block(i, &nobody); /* the next tick looks again */
+    return true;
+}
+
+/* A write has to win over what its client has seen. A replica that has all of that has merged its
+ * stamps. Any other one waits until it has, or until its own clock has passed them. It never merges
+ * the client's stamp, which may be forged. */
+static bool waits_for_stamp(struct serve_item *i, struct quorum *quorum)
+{
+    static const struct machine_txn nobody;
+    const struct shown *after = i->request.after;
+    if (!i->request.write || after == NULL ||
+        shown_within(after, replica_seen(quorum_replica(quorum))))
+        return false;
+    uint64_t ahead_ms = quorum_stamp_ahead_ms(quorum, after->stamp);
+    bool far = ahead_ms > timing_command_us(i->batch->front->node) / 2000;
+    if (ahead_ms == 0 || (far && !shown_required(after)))
+        return false;
+    if (far)
+        behind(i, "BEHIND the session's token names a write that this replica lacks, and whose "
+                  "time is far ahead of its clock: nothing was done. Check the clocks, or drop "
+                  "the token");
+    else
+        serve_block(i, &nobody); /* the next tick checks again */
     return true;
 }
 
@@ -502,7 +557,8 @@ void serve_quorum(struct serve_item *i)
         machine_quorum_free(command);
         return;
     }
-    if (waits_for_news(i, quorum) || waits_for_token(i, quorum_replica(quorum))) {
+    if (waits_for_news(i, quorum) || waits_for_token(i, quorum_replica(quorum)) ||
+        waits_for_stamp(i, quorum)) {
         machine_quorum_free(command);
         return;
     }
@@ -520,13 +576,17 @@ void serve_quorum(struct serve_item *i)
         q->parts[n].notices.classes = s->notices != NULL ? s->notices->classes : 0;
     }
     i->quorum = q;
-    metrics_add(command->write ? &f->node->metrics[s->id].quorum_writes
-                               : &f->node->metrics[s->id].quorum_reads,
+    /* INCR and EXPIRE build on the key's value, so they read it first where it may be old. */
+    const struct shown *after = lacked(q);
+    bool builds = after != NULL && machine_quorum_builds(command) && !PLANTED(shown_builds_unread);
+    bool writes = command->write && !builds;
+    metrics_add(writes ? &f->node->metrics[s->id].quorum_writes
+                       : &f->node->metrics[s->id].quorum_reads,
                 keys);
-    if (command->write)
+    if (writes)
         begin_write(q);
     else
-        begin_read(q);
+        begin_read(q, after);
     quorum_busy(quorum);
 }
 
@@ -544,7 +604,7 @@ void serve_quorum_free(struct serve_item *i)
         struct part *p = &q->parts[n];
         if (r != NULL && q->command->write)
             replica_write_cancel(r, &p->write);
-        else if (r != NULL)
+        if (r != NULL)
             replica_read_cancel(r, &p->read);
         buffer_free(&p->record);
         notices_free(&p->notices);

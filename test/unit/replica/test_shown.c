@@ -107,6 +107,27 @@ static void test_lives_of_one_replica(void **state)
     dots_free(&seen);
 }
 
+/* The stamp takes the place of the oldest actor at most, and an older build can parse the bytes. */
+static void test_stamped(void **state)
+{
+    for (unsigned count = 0; count <= SHOWN_ACTORS_MAX; count++) {
+        for (unsigned stamped = 0; stamped < 2; stamped++) {
+            BUFFER_AUTO struct buffer out = {0};
+            struct shown s = {.flags = SHOWN_PASS, .stamp = stamped ? UINT64_MAX : 0}, back;
+            for (unsigned a = 0; a < count; a++)
+                shown_add(&s, (struct dot){actor(a), 5 + a});
+            shown_encode_stamped(&out, &s);
+            struct slice bytes = buffer_slice(&out), old = bytes;
+            assert_true(shown_decode(&old, &back) && old.len == 0);
+            assert_true(shown_decode_stamped(&bytes, &back) && bytes.len == 0);
+            assert_true(back.stamp == s.stamp && back.flags == s.flags);
+            assert_int_equal(back.count, count - (stamped && count == SHOWN_ACTORS_MAX));
+            assert_memory_equal(back.actor, s.actor, back.count * sizeof(*s.actor));
+            assert_memory_equal(back.counter, s.counter, back.count * sizeof(*s.counter));
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -114,6 +135,7 @@ int main(void)
         cmocka_unit_test(test_within),
         cmocka_unit_test(test_limits),
         cmocka_unit_test(test_bytes),
+        cmocka_unit_test(test_stamped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,22 @@
+/* The drills of the workload `drills` (sim/drill.h). X(name): the function is drills_name(), and a
+ * failure has that name. Each begins with a healthy cluster and new keys. */
+#pragma once
+
+#include "sim/drill.h"
+#include "sim/workload.h"
+
+#define DRILLS_TABLE(X)    \
+    /* drills_session.c */ \
+    X(own_reads)           \
+    X(own_writes)          \
+    X(switched_writes)     \
+    X(slow_holder)         \
+    X(nobody_has_it)       \
+    X(forged_token)        \
+    X(local_reads)
+
+#define X(name) void drills_##name(struct drill *d);
+DRILLS_TABLE(X)
+#undef X
+
+extern const struct workload workload_drills;
