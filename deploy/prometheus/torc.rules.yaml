@@ -144,6 +144,14 @@ groups:
           summary: "the last `torc backup verify` failed"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
+      - alert: TorcRestoreUnfinished
+        expr: max by (job) (torc_restore_unfinished) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "a `torc backup restore` has not finished"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
       - alert: TorcBackupNotVerified
         expr: time() - max by (job) (torc_backup_last_verified_timestamp_seconds) > 8 * 86400
         for: 1m

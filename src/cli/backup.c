@@ -8,6 +8,7 @@
 #include <strings.h>
 #include <time.h>
 
+#include "base/json_text.h"
 #include "base/mem.h"
 #include "base/utc.h"
 #include "cli/backup_choice.h"
@@ -18,6 +19,7 @@
 #include "cli/backup_report.h"
 #include "cli/backup_restore.h"
 #include "cli/interrupt.h"
+#include "cli/keyspaces.h"
 #include "cli/layout.h"
 #include "cli/progress.h"
 
@@ -310,16 +312,9 @@ static int verify(struct asked *a, struct failure *failure)
     return st;
 }
 
-static struct backup_restore_options restore_options(const struct asked *a)
-{
-    return (struct backup_restore_options){.merge = a->args->merge,
-                                           .skip_damaged = a->args->skip_damaged,
-                                           .with_users = a->args->with_users};
-}
-
 /* The last one is restored only if it is likely meant. */
-static int check_choice(struct asked *a, const char *name, const struct backup_manifest *m,
-                        struct failure *failure)
+static int check_choice(struct asked *a, const struct backup_restore_options *options,
+                        const char *name, const struct backup_manifest *m, struct failure *failure)
 {
     BUFFER_AUTO struct buffer text = {0};
     struct backup_origin target;
@@ -331,12 +326,17 @@ static int check_choice(struct asked *a, const char *name, const struct backup_m
         return st;
     backup_origin_free(&target);
     utc_text(m->moment_ms, moment);
-    buffer_printf(&text, "restoring the last backup, of %s: ", moment);
-    progress_append_number(&text, backup_manifest_rows(m));
-    buffer_append_str(&text, backup_manifest_rows(m) == 1 ? " key\n" : " keys\n");
-    print(&text);
+    if (backup_selection_is_all(&options->only) && !options->dry_run) {
+        buffer_printf(&text, "restoring the last backup, of %s: ", moment);
+        progress_append_number(&text, backup_manifest_rows(m));
+        buffer_append_str(&text, backup_manifest_rows(m) == 1 ? " key\n" : " keys\n");
+    } else {
+        buffer_printf(&text, "reading the last backup, of %s\n", moment);
+    }
+    if (!options->json)
+        print(&text);
     fflush(stdout);
-    backup_choice_tell_points(a->store, m);
+    backup_choice_tell_points(a->store, m, backup_selection_is_all(&options->only));
     return 0;
 }
 
@@ -359,73 +359,131 @@ static void go_on(struct asked *a, const char *name)
     backup_manifest_free(&m);
 }
 
-/* The end of the line that says what was restored. */
-static void append_rest(struct asked *a, const struct backup_restored *done, struct buffer *out)
+/* at: it was asked for by --at. */
+static void print_restored(const struct backup_restore_options *o, const struct backup_point *point,
+                           bool at, const struct backup_restored *done)
 {
-    if (done->users > 0)
-        buffer_printf(out, ", %u user%s", done->users, done->users == 1 ? "" : "s");
-    if (done->expired > 0)
-        buffer_printf(out, "; %" PRIu64 " have expired since", done->expired);
-    a->incomplete = done->missing.pages > 0 || done->missing.differs;
-    if (done->missing.pages > 0)
-        buffer_printf(out, "; %" PRIu64 " are missing, as the backup is damaged",
-                      done->missing.rows);
-    buffer_append_u8(out, '\n');
-}
-
-static int restore_at(struct asked *a, struct failure *failure)
-{
-    const struct backup_restore_options options = restore_options(a);
     BUFFER_AUTO struct buffer text = {0};
-    struct backup_restored done;
-    struct backup_point point;
     char moment[UTC_BYTES];
-    if (a->name != NULL)
-        return failure_set(
-            failure, ST_INVALID,
-            "a backup and --at are two ways to say what to restore: give one of them.");
-    int st = backup_restore_at(a->client, a->store, a->args->at, &options, failure, &point, &done);
-    if (st < 0)
-        return st;
-    utc_text(point.moment_ms, moment);
-    buffer_printf(&text, "restored what was there on %s", moment);
-    done.expired = 0;
-    append_rest(a, &done, &text);
+    utc_text(point->moment_ms, moment);
+    buffer_append_str(&text, o->dry_run ? "would restore " : "restored ");
+    if (at)
+        buffer_printf(&text, "what was there on %s", moment);
+    else
+        buffer_printf(&text, "backup %s", point->backup);
+    /* Scripts read the time at the end of the line of a whole restore. */
+    if (!at || o->dry_run || !backup_selection_is_all(&o->only)) {
+        buffer_append_str(&text, ": ");
+        progress_append_number(&text, done->rows);
+        buffer_append_str(&text, done->rows == 1 ? " key" : " keys");
+    }
+    if (o->only.match != NULL)
+        buffer_printf(&text, " matching %s", o->only.match);
+    if (o->only.keyspace != NULL)
+        buffer_printf(&text, " of keyspace %s", o->only.keyspace);
+    if (o->only.into != NULL)
+        buffer_printf(&text, " into %s", o->only.into);
+    if (done->users > 0)
+        buffer_printf(&text, ", %u user%s", done->users, done->users == 1 ? "" : "s");
+    if (done->expired > 0 && !at)
+        buffer_printf(&text, "; %" PRIu64 " have expired since", done->expired);
+    if (done->missing.pages > 0)
+        buffer_printf(&text, "; %" PRIu64 " are missing, as the backup is damaged",
+                      done->missing.rows);
+    buffer_append_str(&text, o->dry_run ? "; nothing was changed\n" : "\n");
     print(&text);
-    go_on(a, point.backup);
-    return 0;
 }
 
-static int restore(struct asked *a, struct failure *failure)
+static void print_restored_json(const struct backup_restore_options *o,
+                                const struct backup_point *point,
+                                const struct backup_restored *done)
 {
-    if (a->args->at != NULL)
-        return restore_at(a, failure);
-    const struct backup_restore_options options = restore_options(a);
+    BUFFER_AUTO struct buffer text = {0};
+    buffer_append_str(&text, "{\"name\":");
+    json_text_append_bytes(&text, slice_str(point->backup));
+    buffer_printf(&text,
+                  ",\"moment_ms\":%" PRIu64 ",\"keys\":%" PRIu64 ",\"missing\":%" PRIu64
+                  ",\"users\":%u,\"dry_run\":%s}\n",
+                  point->moment_ms, done->rows, done->missing.rows, done->users,
+                  o->dry_run ? "true" : "false");
+    print(&text);
+}
+
+static int restore_backup(struct asked *a, const struct backup_restore_options *options,
+                          struct failure *failure, struct backup_point *ret_point,
+                          struct backup_restored *ret_done)
+{
     struct backup_manifest m = {0};
-    struct backup_restored done;
     struct backup_missing missing = {0};
-    char name[BACKUP_NAME_BYTES];
-    int st = choose(a, failure, name, &m);
+    int st = choose(a, failure, ret_point->backup, &m);
     if (st < 0)
         return st;
-    st = a->name == NULL ? check_choice(a, name, &m, failure) : 0;
+    ret_point->moment_ms = m.moment_ms;
+    st = a->name == NULL ? check_choice(a, options, ret_point->backup, &m, failure) : 0;
     if (st == 0)
-        st = options.skip_damaged
+        st = backup_selection_apply(&options->only, &m, failure);
+    if (st == 0)
+        st = options->skip_damaged
                  ? backup_skip_damaged(a->store, &m, failure, &missing)
                  : backup_verify_pages(a->store, &m, failure); /* before any write */
     if (st == 0)
-        st = backup_restore(a->client, a->store, &m, &options, failure, &done);
-    if (st == 0) {
-        done.missing = missing;
-        BUFFER_AUTO struct buffer text = {0};
-        buffer_printf(&text, "restored backup %s: ", name);
-        progress_append_number(&text, done.rows);
-        buffer_append_str(&text, done.rows == 1 ? " key" : " keys");
-        append_rest(a, &done, &text);
-        print(&text);
-        go_on(a, name);
-    }
+        st = backup_restore(a->client, a->store, &m, options, failure, ret_done);
+    ret_done->missing = missing;
     backup_manifest_free(&m);
+    return st;
+}
+
+static int restore_with(struct asked *a, const struct backup_restore_options *options,
+                        struct failure *failure)
+{
+    const char *at = a->args->at;
+    struct backup_point point = {0};
+    struct backup_restored done = {0};
+    if (at != NULL && a->name != NULL)
+        return failure_set(
+            failure, ST_INVALID,
+            "a backup and --at are two ways to say what to restore: give one of them.");
+    int st = backup_selection_check(&options->only, options->with_users, failure);
+    if (st == 0)
+        st = at != NULL
+                 ? backup_restore_at(a->client, a->store, at, options, failure, &point, &done)
+                 : restore_backup(a, options, failure, &point, &done);
+    if (st < 0)
+        return st;
+    a->incomplete = done.missing.pages > 0 || done.missing.differs;
+    if (options->json)
+        print_restored_json(options, &point, &done);
+    else
+        print_restored(options, &point, at != NULL, &done);
+    if (backup_selection_is_all(&options->only) && !options->dry_run)
+        go_on(a, point.backup);
+    return 0;
+}
+
+/* -n names a keyspace of the backup, which the server may not have. So a restore has a connection
+ * of its own, which also leaves a session at the prompt in its keyspace. */
+static int restore(struct asked *a, struct failure *failure)
+{
+    const struct args *args = a->args;
+    char keyspace[CLIENT_KEYSPACE_BYTES_MAX + 1];
+    const struct backup_restore_options options = {
+        .only = {.keyspace = args->keyspace_given ? keyspaces_current(a->client, keyspace) : NULL,
+                 .into = args->into,
+                 .match = args->match},
+        .merge = args->merge,
+        .dry_run = args->dry_run,
+        .json = args->output == OUTPUT_JSON,
+        .skip_damaged = args->skip_damaged,
+        .with_users = args->with_users};
+    struct client *session = a->client, own = *session;
+    own.connection = NULL;
+    own.interactive = false;
+    own.keyspace = 0;
+    own.keyspace_name[0] = '\0';
+    a->client = &own;
+    int st = restore_with(a, &options, failure);
+    a->client = session;
+    client_disconnect(&own);
     return st;
 }
 
@@ -475,9 +533,6 @@ static int run(const struct args *args, struct client *client, struct failure *f
         return failure_set(failure, ST_INVALID, "torc backup %s needs a DIRECTORY%s.", word,
                            verb != NULL && verb->names ? ", and may be given the NAME of a backup"
                                                        : " and nothing more");
-    if (args->into != NULL || args->match != NULL || args->dry_run)
-        return failure_set(failure, ST_INVALID,
-                           "torc backup %s takes none of --into, --match and --dry-run.", word);
     a.name = args->operand_count == 3 ? args->operands[2] : NULL;
     struct store_key key;
     int st = args->key_file != NULL ? store_key_read(args->key_file, failure, &key) : 0;

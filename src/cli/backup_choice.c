@@ -69,7 +69,7 @@ int backup_choice_check(struct store *s, const char *name, const struct backup_m
 }
 
 /* Of all backups: points may rest on an older one than the last (cli/backup_points.h). */
-void backup_choice_tell_points(struct store *s, const struct backup_manifest *m)
+void backup_choice_tell_points(struct store *s, const struct backup_manifest *m, bool whole)
 {
     struct backup_point *points;
     const struct backup_point *last = NULL;
@@ -92,9 +92,10 @@ void backup_choice_tell_points(struct store *s, const struct backup_manifest *m)
         fprintf(
             stderr,
             "torc: WARNING: %zu point%s in time %s newer than this backup, and not restored. The "
-            "latest is of %s: `torc backup restore DIRECTORY --at %s` restores it, into an empty "
-            "server.\n",
-            newer, newer == 1 ? "" : "s", newer == 1 ? "is" : "are", moment, last->name);
+            "latest is of %s: %s--at %s` %s.\n",
+            newer, newer == 1 ? "" : "s", newer == 1 ? "is" : "are", moment,
+            whole ? "`torc backup restore DIRECTORY " : "add `", last->name,
+            whole ? "restores it, into an empty server" : "to this command to restore from it");
     }
     free(points);
 }

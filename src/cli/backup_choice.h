@@ -9,5 +9,6 @@
  * cluster and has keys, it says so on the standard error. */
 int backup_choice_check(struct store *s, const char *name, const struct backup_manifest *m,
                         const struct backup_origin *target, struct failure *failure);
-/* Says on the standard error when there are points in time behind `m`, and how to get the last. */
-void backup_choice_tell_points(struct store *s, const struct backup_manifest *m);
+/* Says on the standard error when there are points in time behind `m`, and how to get the last.
+ * whole: no keys are selected. */
+void backup_choice_tell_points(struct store *s, const struct backup_manifest *m, bool whole);

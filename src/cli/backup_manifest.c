@@ -36,6 +36,18 @@ void backup_manifest_add_page(struct backup_keyspace *k, const struct backup_pag
     k->pages[k->page_count++] = *page;
 }
 
+void backup_manifest_keep(struct backup_manifest *m, uint32_t space)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < m->keyspace_count; i++) {
+        if (m->keyspaces[i].space == space && kept == 0)
+            m->keyspaces[kept++] = m->keyspaces[i];
+        else
+            free(m->keyspaces[i].pages);
+    }
+    m->keyspace_count = kept;
+}
+
 bool backup_manifest_add_setting(struct backup_manifest *m, const char *name, const char *value)
 {
     struct backup_setting s = {0};

@@ -62,6 +62,8 @@ struct backup_later {
 
 void backup_manifest_free(struct backup_manifest *m);
 void backup_manifest_add_page(struct backup_keyspace *k, const struct backup_page *page);
+/* Removes all keyspaces but the one with that `space`, if it is there. */
+void backup_manifest_keep(struct backup_manifest *m, uint32_t space);
 /* false: it is too long, or there are too many. */
 bool backup_manifest_add_setting(struct backup_manifest *m, const char *name, const char *value);
 uint64_t backup_manifest_rows(const struct backup_manifest *m);

@@ -22,7 +22,8 @@ struct step { /* a point on the way */
 struct replay {
     struct backup_later later;
     struct store *store;
-    struct step *steps; /* the first one after the backup first */
+    struct backup_selection only; /* changes of other keyspaces are not read */
+    struct step *steps;           /* the first one after the backup first */
     size_t count;
     unsigned layers, partitions;
     size_t *begins; /* by layer and partition: steps before that one, and the backup when it is not
@@ -297,6 +298,8 @@ static int verify_changes(struct replay *r, struct failure *failure)
     const struct backup_manifest *last = &r->steps[r->count - 1].m;
     int st = 0;
     for (size_t i = 0; i < last->keyspace_count && st >= 0; i++) {
+        if (!backup_selection_has_keyspace(&r->only, last->keyspaces[i].name))
+            continue;
         begin(r);
         while ((st = next(&r->later, &last->keyspaces[i], failure, &rows)) == 0)
             if (interrupt_pending())
@@ -359,35 +362,71 @@ int backup_verify_points(struct store *store, const char *backup, struct failure
 
 /* --- the restore --- */
 
-/* The keyspaces as they were at the point, with pages of the backup that are not outdated. */
+/* At most so many rows of the keyspace are among the changes. */
+static uint64_t changed_rows(const struct replay *r, uint32_t space)
+{
+    uint64_t rows = 0;
+    for (size_t i = 0; i < r->count; i++) {
+        const struct backup_manifest *m = &r->steps[i].m;
+        size_t k = find_keyspace(m, space);
+        for (size_t n = 0; k < m->keyspace_count && n < m->keyspaces[k].page_count; n++)
+            rows += m->keyspaces[k].pages[n].rows;
+    }
+    return rows;
+}
+
+/* The keyspaces as they were at the point, with pages of the backup that are not outdated. Their
+ * numbers of rows are upper bounds. */
 static void build(const struct replay *r, const struct backup_manifest *base,
                   struct backup_manifest *m)
 {
     const struct backup_manifest *last = &r->steps[r->count - 1].m;
     m->moment_ms = last->moment_ms;
-    m->longest = base->longest;
-    backup_longest_add(&m->longest, r->longest.key_bytes, r->longest.value_bytes);
+    m->longest = r->longest;
     buffer_append_slice(&m->users, buffer_slice(&base->users));
+    for (size_t i = 0; i < last->setting_count; i++)
+        CHECK(backup_manifest_add_setting(m, last->settings[i].name, last->settings[i].value));
     m->keyspaces = mem_zalloc((last->keyspace_count + 1) * sizeof(*m->keyspaces));
     for (; m->keyspace_count < last->keyspace_count; m->keyspace_count++) {
         struct backup_keyspace *k = &m->keyspaces[m->keyspace_count];
         *k = last->keyspaces[m->keyspace_count];
         k->pages = NULL;
         k->page_count = 0;
+        k->sum = (struct backup_sum){.rows = changed_rows(r, k->space)};
         size_t old = find_keyspace(base, k->space);
         for (size_t n = 0; old < base->keyspace_count && n < base->keyspaces[old].page_count; n++) {
             const struct backup_page *page = &base->keyspaces[old].pages[n];
-            if (page->partition < r->partitions && *begins(r, k->layer, page->partition) == 0)
-                backup_manifest_add_page(k, page);
+            if (page->partition >= r->partitions || *begins(r, k->layer, page->partition) != 0)
+                continue;
+            backup_manifest_add_page(k, page);
+            k->sum.rows += page->rows;
         }
     }
+}
+
+/* m: what is restored, which may be `base` itself. A keyspace is selected by its name at the point:
+ * its rows may have had another one in the backup (SWAPDB), or have begun since (FLUSHDB). */
+static int verify_selected(struct store *store, const struct backup_restore_options *options,
+                           struct backup_manifest *base, struct backup_manifest *m,
+                           struct failure *failure, struct backup_missing *missing)
+{
+    int st = backup_selection_apply(&options->only, m, failure);
+    if (st < 0)
+        return st;
+    if (options->skip_damaged)
+        return backup_skip_damaged(store, m, failure, missing);
+    if (options->only.keyspace != NULL)
+        backup_manifest_keep(base, m->keyspaces[0].space);
+    st = backup_verify_pages(store, base, failure);
+    backup_longest_add(&m->longest, base->longest.key_bytes, base->longest.value_bytes);
+    return st;
 }
 
 int backup_restore_at(struct client *client, struct store *store, const char *at,
                       const struct backup_restore_options *options, struct failure *failure,
                       struct backup_point *ret_point, struct backup_restored *ret_restored)
 {
-    struct replay r = {.store = store, .later.next = next};
+    struct replay r = {.store = store, .only = options->only, .later.next = next};
     struct backup_manifest base = {0}, m = {.later = &r.later};
     struct backup_restored restored;
     struct backup_missing missing = {0};
@@ -397,12 +436,10 @@ int backup_restore_at(struct client *client, struct store *store, const char *at
         st = prepare(&r, ret_point, failure);
     if (st == 0)
         st = backup_manifest_get(store, ret_point->backup, failure, &base);
-    if (st == 0 && !options->skip_damaged)
-        st = backup_verify_pages(store, &base, failure);
     if (st == 0 && replays)
         build(&r, &base, &m);
-    if (st == 0 && options->skip_damaged)
-        st = backup_skip_damaged(store, replays ? &m : &base, failure, &missing);
+    if (st == 0)
+        st = verify_selected(store, options, &base, replays ? &m : &base, failure, &missing);
     if (st == 0)
         st = backup_restore(client, store, replays ? &m : &base, options, failure, &restored);
     restored.missing = missing;

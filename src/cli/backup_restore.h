@@ -1,24 +1,26 @@
 /* torc backup restore: the rows of a backup as writes to a server of any size; and whether they
- * came to be what they were. */
+ * came to be what they were. A restore goes in these steps:
+ *
+ *   1. Checks, which change nothing. A dry run ends here.
+ *   2. Keyspaces are created (cli/backup_keyspaces.h), and sessions of numbered requests are ended.
+ *   3. The target records that a restore has begun (cli/backup_unfinished.h).
+ *   4. Rows are written, then the cluster's settings (cli/backup_settings.h).
+ *   5. The record is removed.
+ *   6. Users are written. They come last, as they may take this client's rights away.
+ *
+ * A restore of selected keys leaves sessions, settings, users and existing keyspaces as they are.
+ */
 #pragma once
 
-#include "cli/backup_manifest.h"
-
-/* Reads all pages: each must be there and undamaged, and their sums those of the manifest. Notes
- * m->longest, as backup_skip_damaged() does. */
-int backup_verify_pages(struct store *store, struct backup_manifest *m, struct failure *failure);
-
-struct backup_missing {
-    uint64_t pages, rows;
-    bool differs; /* what is there is not what the backup says that it had */
-};
-/* Takes the pages out of *m that are missing or damaged, and names each on the standard error.
- * ST_CORRUPT: nothing would be left. */
-int backup_skip_damaged(struct store *store, struct backup_manifest *m, struct failure *failure,
-                        struct backup_missing *ret_missing);
+#include "cli/backup_selection.h"
+#include "cli/backup_verify.h"
 
 struct backup_restore_options {
-    bool merge;        /* also into a server that holds keys; else that is ST_EXISTS */
+    struct backup_selection
+        only;          /* the caller of backup_restore() has applied it to the manifest */
+    bool merge;        /* also where the target holds such keys; else that is ST_EXISTS */
+    bool dry_run;      /* prints a line for each keyspace, and changes nothing */
+    bool json;         /* the standard output takes only JSON */
     bool skip_damaged; /* backup_skip_damaged(); whoever calls backup_restore() has done so */
     bool with_users;
     bool rows_only; /* of a trial: keyspaces are made without their modes and replicas */
@@ -26,6 +28,7 @@ struct backup_restore_options {
 
 struct backup_restored {
     uint64_t rows, expired; /* expired: since the backup, so not written */
+    uint64_t overwritten;   /* of the rows; counted only by a dry run */
     unsigned users;
     struct backup_missing missing;
 };

@@ -5,10 +5,28 @@
 #include <string.h>
 
 #include "cli/fields.h"
+#include "cli/keyspaces.h"
 #include "cli/quote.h"
 
 #define WORDS_BYTES     20 /* beside key and value: SET, PXAT and a time, or SETRANGE and an offset */
 #define KEY_SHOWN_BYTES 60
+
+static void learn_cluster(struct client *client, struct backup_target *t)
+{
+    struct failure ignored;
+    struct resp_reply reply;
+    if (client_call_words(client, &ignored, &reply, 2, (const char *[]){"CLUSTER", "STATUS"}) < 0)
+        return;
+    for (size_t i = 0; i < fields_count(&reply, "members"); i++) {
+        const struct resp_reply *member = fields_item(&reply, "members", i);
+        const char *state = fields_text(member, "state");
+        t->members += fields_int(member, "weight", 0) > 0 &&
+                      (strcmp(state, "active") == 0 || strcmp(state, "joining") == 0);
+    }
+    for (size_t i = 0; i < fields_count(&reply, "features"); i++)
+        t->features |= UINT64_C(1) << (fields_item(&reply, "features", i)->integer & 63);
+    resp_reply_free(&reply);
+}
 
 struct backup_target backup_target_learn(struct client *client)
 {
@@ -21,11 +39,15 @@ struct backup_target backup_target_learn(struct client *client)
     t.clustered =
         reply.data != NULL && memmem(reply.data, reply.len, clustered, strlen(clustered)) != NULL;
     resp_reply_free(&reply);
-    if (t.clustered)
-        limits_learn_one(client, "cluster-command-bytes-max", &t.command_bytes_max);
+    if (!t.clustered)
+        return t;
+    limits_learn_one(client, "cluster-command-bytes-max", &t.command_bytes_max);
+    learn_cluster(client, &t);
     struct backup_target_keyspace zero = {0};
-    if (backup_target_keyspace(client, "0", &ignored, &zero) == 0)
+    if (backup_target_keyspace(client, "0", &ignored, &zero) == 0) {
         t.replicas = zero.replicas;
+        t.quorum = zero.write > 0;
+    }
     return t;
 }
 
@@ -38,14 +60,16 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_ERROR)
-        st = failure_set(failure, ST_DENIED, "keyspace %s: %.*s", name, (int)reply.len,
-                         (const char *)reply.data);
+        st = failure_set(
+            failure, client_error_is(&reply, "ERR there is no keyspace") ? ST_NOTFOUND : ST_DENIED,
+            "keyspace %s: %.*s", name, (int)reply.len, (const char *)reply.data);
     else
         *ret_keyspace = (struct backup_target_keyspace){
             .replicas = (unsigned)fields_int(&reply, "replicas_wanted", 0),
             .read = (unsigned)fields_int(&reply, "read", 0),
             .write = (unsigned)fields_int(&reply, "write", 0),
             .ttl_s = (uint64_t)fields_int(&reply, "ttl", 0),
+            .keys = (uint64_t)fields_int(&reply, "keys", 0),
         };
     resp_reply_free(&reply);
     return st;
@@ -53,56 +77,67 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
 
 /* --- keyspaces that are there already --- */
 
-static void compare_mode(const struct backup_keyspace *k,
+static void compare_mode(const struct backup_keyspace *k, const char *name,
                          const struct backup_target_keyspace *there)
 {
+    const char *remedy =
+        keyspaces_is_numbered(name)
+            ? "Databases 0 to 15 have the mode that their cluster was founded with (--mode). With "
+              "-n and --into, a new keyspace gets the backup's mode."
+            : "To get it as it was, drop it (KEYSPACE DROP) and restore again.";
     if (k->write == 0 && there->write > 0)
         fprintf(
             stderr,
             "torc: WARNING: keyspace %s is strong in the backup, but stays of MODE quorum here: "
-            "it has no transactions, and reads may be stale. To get it as it was, drop it "
-            "(KEYSPACE DROP) and restore again.\n",
-            k->name);
+            "it has no transactions, and reads may be stale. %s\n",
+            name, remedy);
     else if (k->write > 0 && there->write == 0)
         fprintf(stderr,
-                "torc: keyspace %s is of MODE quorum in the backup, but stays strong here.\n",
-                k->name);
+                "torc: WARNING: keyspace %s is of MODE quorum in the backup, but stays strong "
+                "here. %s\n",
+                name, remedy);
     else if (k->read != there->read || k->write != there->write)
         fprintf(stderr,
                 "torc: keyspace %s has READ %u WRITE %u in the backup, but keeps READ %u WRITE %u "
                 "here.\n",
-                k->name, k->read, k->write, there->read, there->write);
+                name, k->read, k->write, there->read, there->write);
 }
 
-static void compare_ttl(const struct backup_keyspace *k, const struct backup_target_keyspace *there)
+static void compare_ttl(const struct backup_keyspace *k, const char *name, bool whole,
+                        const struct backup_target_keyspace *there)
 {
     uint64_t ttl_s = (k->ttl_ms + 999) / 1000;
-    if (there->ttl_s == 0 || there->ttl_s == ttl_s)
+    if (there->ttl_s == ttl_s)
         return;
     if (ttl_s == 0)
         fprintf(stderr,
                 "torc: keyspace %s has no TTL in the backup, but keeps TTL %" PRIu64
                 " here. Restored keys don't get it until they are written again; `KEYSPACE ALTER "
                 "%s TTL 0` removes it.\n",
-                k->name, there->ttl_s, k->name);
-    else
+                name, there->ttl_s, name);
+    else if (!whole)
+        fprintf(stderr,
+                "torc: keyspace %s has TTL %" PRIu64 " in the backup, but keeps TTL %" PRIu64
+                " here.\n",
+                name, ttl_s, there->ttl_s);
+    else if (there->ttl_s != 0)
         fprintf(stderr,
                 "torc: keyspace %s gets TTL %" PRIu64 " from the backup, in place of TTL %" PRIu64
                 ".\n",
-                k->name, ttl_s, there->ttl_s);
+                name, ttl_s, there->ttl_s);
 }
 
 void backup_target_compare(const struct backup_target *t, const struct backup_keyspace *k,
-                           const struct backup_target_keyspace *there)
+                           const char *name, bool whole, const struct backup_target_keyspace *there)
 {
     unsigned replicas = k->replicas != 0 ? k->replicas : t->replicas;
-    compare_mode(k, there);
+    compare_mode(k, name, there);
     if (t->clustered && replicas != 0 && replicas != there->replicas)
         fprintf(
             stderr,
             "torc: keyspace %s would have REPLICAS %u by the backup, but keeps REPLICAS %u here.\n",
-            k->name, replicas, there->replicas);
-    compare_ttl(k, there);
+            name, replicas, there->replicas);
+    compare_ttl(k, name, whole, there);
 }
 
 /* --- lengths --- */

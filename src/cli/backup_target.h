@@ -8,23 +8,28 @@ struct backup_target {
     struct limits limits;
     bool clustered;
     unsigned replicas;          /* of keyspace 0; 0: it does not say */
+    bool quorum;                /* keyspace 0 is of MODE quorum */
+    unsigned members;           /* that can hold replicas; 0: it does not say */
+    uint64_t features;          /* that are on, a bit each */
     uint64_t command_bytes_max; /* UINT64_MAX: it stands alone, or does not say */
 };
 
 struct backup_target_keyspace {
     unsigned replicas;
     unsigned read, write; /* of MODE quorum; 0: it is strong */
-    uint64_t ttl_s;
+    uint64_t ttl_s, keys;
 };
 
 /* Limits that the server does not tell refuse nothing. */
 struct backup_target backup_target_learn(struct client *client);
-/* ST_DENIED: there is none of that name, or the server does not tell. */
+/* ST_NOTFOUND: there is none of that name. */
 int backup_target_keyspace(struct client *client, const char *name, struct failure *failure,
                            struct backup_target_keyspace *ret_keyspace);
 
-/* Says on the standard error in what `there` is not the keyspace that the backup has. */
+/* Says on the standard error in what `there` is not the keyspace that the backup has. name: its
+ * own. whole: the restore will set the backup's TTL. */
 void backup_target_compare(const struct backup_target *t, const struct backup_keyspace *k,
+                           const char *name, bool whole,
                            const struct backup_target_keyspace *there);
 
 /* Whether the server takes every row of these lengths with one SET. */

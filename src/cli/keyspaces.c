@@ -100,6 +100,13 @@ void keyspaces_free(struct keyspaces *list)
     *list = (struct keyspaces){0};
 }
 
+bool keyspaces_is_numbered(const char *name)
+{
+    int64_t number;
+    return number_parse_i64(slice_str(name), &number) == 0 && number >= 0 &&
+           number < KEYSPACES_NUMBERED;
+}
+
 const char *keyspaces_current(const struct client *client, char text[CLIENT_KEYSPACE_BYTES_MAX + 1])
 {
     if (client->keyspace_name[0] != '\0')
@@ -111,8 +118,7 @@ const char *keyspaces_current(const struct client *client, char text[CLIENT_KEYS
 static int ask(struct client *client, const char *word, const char *name, struct failure *failure)
 {
     struct resp_reply reply;
-    int64_t number;
-    bool select = number_parse_i64(slice_str(name), &number) == 0 && strcmp(word, "USE") == 0;
+    bool select = strcmp(word, "SELECT") == 0;
     int st = client_call_words(client, failure, &reply, select ? 2 : 3,
                                select ? (const char *[]){"SELECT", name}
                                       : (const char *[]){"KEYSPACE", word, name});
@@ -133,7 +139,12 @@ int keyspaces_use(struct client *client, const char *name, bool create, struct f
         number_parse_i64(slice_str(name), &number) == 0 && number >= 0 && number <= INT16_MAX;
     if (!is_number && (name[0] == '\0' || strlen(name) > CLIENT_KEYSPACE_BYTES_MAX))
         return failure_set(failure, ST_INVALID, "\"%.80s\" is no name of a keyspace", name);
-    int st = ask(client, "USE", name, failure);
+    struct failure ignored;
+    int st = ask(client, is_number ? "SELECT" : "USE", name, failure);
+    if (st == ST_DENIED && is_number && ask(client, "USE", name, &ignored) == 0) {
+        is_number = false; /* a name of digits, such as 2026 */
+        st = 0;
+    }
     *ret_created = false;
     if (st == ST_DENIED && create && !is_number && ask(client, "CREATE", name, failure) == 0) {
         *ret_created = true;

@@ -4,7 +4,8 @@
 
 #include "cli/client.h"
 
-#define KEYSPACES_MAX 4096
+#define KEYSPACES_MAX      4096
+#define KEYSPACES_NUMBERED 16 /* databases that a Torc always has */
 
 struct keyspaces {
     size_t count;
@@ -18,6 +19,9 @@ struct keyspaces {
 int keyspaces_list(struct client *client, bool count, struct failure *failure,
                    struct keyspaces *ret_list);
 void keyspaces_free(struct keyspaces *list);
+
+/* Whether it is one of the databases 0 to 15. */
+bool keyspaces_is_numbered(const char *name);
 
 /* The one that a client uses now. */
 const char *keyspaces_current(const struct client *client,

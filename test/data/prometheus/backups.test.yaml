@@ -38,6 +38,18 @@ tests:
           - exp_labels: {severity: warning, job: torc}
             exp_annotations: {summary: the last backup that was restored for a trial is 9d 0h 0m 0s old, manual: '/usr/share/doc/torc/trouble.md#alerts'}
 
+  - name: a restore that does not finish
+    interval: 4m
+    input_series:
+      - {series: 'torc_restore_unfinished{job="torc", instance="n1"}', values: '0x15 1x30'}
+    alert_rule_test:
+      - {eval_time: 100m, alertname: TorcRestoreUnfinished}
+      - eval_time: 140m
+        alertname: TorcRestoreUnfinished
+        exp_alerts:
+          - exp_labels: {severity: warning, job: torc}
+            exp_annotations: {summary: a `torc backup restore` has not finished, manual: '/usr/share/doc/torc/trouble.md#alerts'}
+
   - name: nobody makes backups
     interval: 4m
     input_series:
