@@ -31,13 +31,14 @@ static void learn_cluster(struct client *client, struct backup_target *t)
 struct backup_target backup_target_learn(struct client *client)
 {
     static const char clustered[] = "cluster_enabled:1";
-    struct backup_target t = {.limits = limits_learn(client), .command_bytes_max = UINT64_MAX};
+    struct backup_target t = {
+        .limits = limits_learn(client), .clustered = true, .command_bytes_max = UINT64_MAX};
     struct failure ignored; /* the next request meets it, too */
     struct resp_reply reply;
     if (client_call_words(client, &ignored, &reply, 2, (const char *[]){"INFO", "cluster"}) < 0)
         return t;
-    t.clustered =
-        reply.data != NULL && memmem(reply.data, reply.len, clustered, strlen(clustered)) != NULL;
+    t.clustered = reply.type == RESP_REPLY_ERROR || reply.data == NULL ||
+                  memmem(reply.data, reply.len, clustered, strlen(clustered)) != NULL;
     resp_reply_free(&reply);
     if (!t.clustered)
         return t;

@@ -6,7 +6,7 @@
 
 struct backup_target {
     struct limits limits;
-    bool clustered;
+    bool clustered;             /* also if it does not say: else a keyspace would lose its mode */
     unsigned replicas;          /* of keyspace 0; 0: it does not say */
     bool quorum;                /* keyspace 0 is of MODE quorum */
     unsigned members;           /* that can hold replicas; 0: it does not say */
