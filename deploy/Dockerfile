@@ -22,7 +22,7 @@ RUN useradd --system --uid 999 --home-dir /var/lib/torc --create-home --shell /u
 USER torc
 WORKDIR /var/lib/torc
 VOLUME /var/lib/torc
-# 7400 for clients; 7401, TCP and UDP, for the other nodes; 7402 for probes (/livez, /readyz). Without TORC_PASSWORD
+# 7400 for clients; 7401, TCP and UDP, for the other nodes; 7402 for probes (/livez, /readyz, /healthz). Without TORC_PASSWORD
 # no client from outside is served, without TORC_CLUSTER_SECRET no other node.
 EXPOSE 7400 7401/tcp 7401/udp 7402
 # They count before the settings file.

@@ -204,18 +204,33 @@ static void append_command(const char *command, const char *torc, struct buffer 
     }
 }
 
+static void append_step(const char *text, const char *command, const char *torc, struct buffer *out)
+{
+    layout_clean(out, text);
+    if (command[0] != '\0') { /* a line of its own, to be copied */
+        buffer_append_str(out, ":\n              ");
+        append_command(command, torc, out);
+    }
+    buffer_append_str(out, "\n");
+}
+
 void cluster_page_next(const struct resp_reply *status, const char *torc, struct buffer *out)
 {
     for (size_t i = 0; i < fields_count(status, "next"); i++) {
         const struct resp_reply *step = fields_item(status, "next", i);
-        const char *command = fields_text(step, "command");
         buffer_append_str(out, i == 0 ? "next        " : "            ");
-        layout_clean(out, fields_text(step, "text"));
-        if (command[0] != '\0') { /* a line of its own, to be copied */
-            buffer_append_str(out, ":\n              ");
-            append_command(command, torc, out);
-        }
-        buffer_append_str(out, "\n");
+        append_step(fields_text(step, "text"), fields_text(step, "command"), torc, out);
+    }
+}
+
+static void append_warnings(const struct resp_reply *status, const char *torc, struct buffer *out)
+{
+    for (size_t i = 0; i < fields_count(status, "warnings"); i++) {
+        const struct resp_reply *warning = fields_item(status, "warnings", i);
+        buffer_append_str(out, "at risk     ");
+        layout_clean(out, fields_text(warning, "text"));
+        buffer_append_str(out, "\n            ");
+        append_step(fields_text(warning, "remedy"), fields_text(warning, "command"), torc, out);
     }
 }
 
@@ -254,10 +269,10 @@ static void append_may_fail(const struct resp_reply *status, struct buffer *out)
 }
 
 /* Older servers say nothing of it. */
-static void append_says(const struct resp_reply *status, const char *head, const char *of,
-                        const char *field, struct buffer *out)
+static void append_says(const struct resp_reply *of, const char *head, const char *field,
+                        struct buffer *out)
 {
-    const char *says = fields_text(fields_get(status, of), field);
+    const char *says = fields_text(of, field);
     if (*says == '\0')
         return;
     buffer_append_str(out, head);
@@ -284,18 +299,16 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
     buffer_append_str(out, "\n");
     append_health(status, out);
     cluster_page_next(status, torc, out);
+    append_warnings(status, torc, out);
     append_may_fail(status, out);
     append_log(status, out);
     append_partitions(status, out);
-    if (fields_text(status, "builds_say")[0] != '\0') {
-        buffer_append_str(out, "builds      ");
-        layout_clean(out, fields_text(status, "builds_say"));
-        buffer_append_str(out, "\n");
-    }
-    append_says(status, "backup      ", "backup", "says", out);
-    append_says(status, "points      ", "backup", "points_say", out);
-    append_says(status, "certificate ", "tls", "certificate_says", out);
-    append_says(status, "plain links ", "tls", "plain_says", out);
+    append_says(status, "conflicts   ", "conflicts_say", out);
+    append_says(status, "builds      ", "builds_say", out);
+    append_says(fields_get(status, "backup"), "backup      ", "says", out);
+    append_says(fields_get(status, "backup"), "points      ", "points_say", out);
+    append_says(fields_get(status, "tls"), "certificate ", "certificate_says", out);
+    append_says(fields_get(status, "tls"), "plain links ", "plain_says", out);
     buffer_append_str(out, "\n");
     for (unsigned i = 0; i < TABLE_COLUMNS_MAX; i++)
         table_text(&t, i, heads[i]);

@@ -13,6 +13,7 @@
 #include "cluster/cluster_isolated.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_tls.h"
+#include "cluster/cluster_tolerance.h"
 #include "group/groups.h"
 #include "group/quorums.h"
 #include "ring/slot.h"
@@ -162,8 +163,7 @@ uint64_t cluster_leader(const struct cluster_facts *f, unsigned place, bool ours
     return f->view != NULL && cluster_look_how(f->view, leader) >= CLUSTER_DEAD ? 0 : leader;
 }
 
-/* This node's replica has known no leader since it began, however short that is. */
-static bool is_unsure(const struct cluster_facts *f, unsigned place, const struct ring_row *row)
+bool cluster_row_unsure(const struct cluster_facts *f, unsigned place, const struct ring_row *row)
 {
     return ring_set_has_node(&row->owners, f->view->self) && !cluster_view_quorum(f->view, place) &&
            __atomic_load_n(&f->node->parts[place].leader_found, __ATOMIC_RELAXED) == 0;
@@ -280,7 +280,7 @@ static void count_row(const struct cluster_facts *f, unsigned layer, unsigned pl
     t->lacking +=
         late > 0 && lives && led && reached && able >= wanted && row->stage == RING_SETTLED;
     count_doubts(f, place, row, t);
-    t->unsure += lives && led && reached && is_unsure(f, place, row);
+    t->unsure += lives && led && reached && cluster_row_unsure(f, place, row);
     t->gone += cluster_row_gone(f, place, row);
     t->full += lives && !cluster_row_grows(f, place, row, 0);
     t->differing += __atomic_load_n(&f->node->parts[place].scrub_wrong, __ATOMIC_RELAXED) != 0;
@@ -577,6 +577,14 @@ void cluster_health_say(const struct cluster_facts *f, const struct cluster_heal
                         struct buffer *out)
 {
     bool down = strcmp(h->word, "down") == 0;
+    struct cluster_warnings warnings;
+    cluster_warnings(f, h, &warnings);
+    if (h->reason_count == 0 && warnings.count > 0) {
+        const struct cluster_warning *w = &warnings.list[0];
+        buffer_printf(out, "All keys are served. %c%s. Next: %s.",
+                      toupper((unsigned char)w->text[0]), w->text + 1, w->remedy.text);
+        return;
+    }
     if (h->reason_count == 0)
         buffer_append_str(out, "All is well: everything is served.");
     else if (h->stands)

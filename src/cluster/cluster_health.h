@@ -72,6 +72,8 @@ uint64_t cluster_leader(const struct cluster_facts *f, unsigned place, bool ours
 /* It is not served, and no member that is heard has a replica with any of its data: it comes back
  * only with its owners. */
 bool cluster_row_gone(const struct cluster_facts *f, unsigned place, const struct ring_row *row);
+/* This node's replica has known no leader since it began, however short that is. */
+bool cluster_row_unsure(const struct cluster_facts *f, unsigned place, const struct ring_row *row);
 /* This node has a replica of it, which has found no leader for long. */
 bool cluster_row_stuck(const struct cluster_facts *f, unsigned place, const struct ring_row *row);
 
@@ -105,6 +107,8 @@ struct cluster_lack {
 struct cluster_lack cluster_lacks(const struct cluster_facts *f, uint64_t node);
 /* What a member said last that it is doing; -1: not known. */
 int64_t cluster_load(const struct cluster_facts *f, uint64_t node, enum node_load_field field);
+/* How many writes lost against concurrent ones, by member; nothing where none did. */
+void cluster_conflicts_say(const struct cluster_facts *f, struct buffer *out);
 
 struct cluster_kept {
     uint64_t node, since_ms; /* for whom deletes since then (wall time) stay on disk */

@@ -5,8 +5,10 @@
  *
  * A later version may tell more of them, an earlier one fewer, or nothing. */
 #include "base/bytes.h"
+#include "base/mem.h"
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_inner.h"
+#include "cluster/cluster_look.h"
 
 #define TELL_US 5000000
 
@@ -86,4 +88,20 @@ int64_t cluster_load(const struct cluster_facts *f, uint64_t node, enum node_loa
             return __atomic_load_n(&loads[i].values[field], __ATOMIC_RELAXED);
     }
     return -1;
+}
+
+/* No sum: two members may count the same write. */
+void cluster_conflicts_say(const struct cluster_facts *f, struct buffer *out)
+{
+    unsigned count, named = 0;
+    MEM_AUTO const struct ring_member **members = cluster_look_sorted(f->view->state, &count);
+    for (unsigned i = 0; i < count; i++) {
+        int64_t lost = cluster_load(f, members[i]->id, NODE_LOAD_conflicts);
+        if (lost > 0)
+            buffer_printf(out, "%s %lld at %s",
+                          named++ == 0 ? "writes lost against concurrent ones:" : ",",
+                          (long long)lost, cluster_look_name(f->view, members[i]->id));
+    }
+    if (named > 0)
+        buffer_append_str(out, "; CONFLICTS lists them in their keyspace");
 }

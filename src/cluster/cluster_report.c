@@ -10,6 +10,7 @@
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_tls.h"
+#include "cluster/cluster_tolerance.h"
 #include "group/groups.h"
 #include "ring/diff.h"
 
@@ -262,6 +263,21 @@ static void put_may_fail(const struct cluster_report *r, const struct cluster_vi
         put_text(r, cluster_look_name(view, sorted[i]->id));
 }
 
+static void put_warnings(const struct cluster_report *r, const struct cluster_health *h)
+{
+    struct cluster_facts f = risky(r);
+    struct cluster_warnings warnings;
+    cluster_warnings(&f, h, &warnings);
+    put_text(r, "warnings");
+    put_array(r, warnings.count);
+    for (unsigned i = 0; i < warnings.count; i++) {
+        put_map(r, 3);
+        put_field(r, "text", warnings.list[i].text);
+        put_field(r, "remedy", warnings.list[i].remedy.text);
+        put_field(r, "command", warnings.list[i].remedy.command);
+    }
+}
+
 void cluster_report_backup(const struct cluster_report *r)
 {
     static const struct {
@@ -314,7 +330,7 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
 {
     const struct cluster_view *view = r->facts.view;
     char id[CLUSTER_ID_BYTES];
-    put_map(r, r->apart ? 13 : 15);
+    put_map(r, r->apart ? 15 : 17);
     put_field(r, "cluster", cluster_look_id(cluster_state_id(view->state), id));
     put_field_int(r, "epoch", (int64_t)cluster_state_epoch(view->state));
     put_field(r, "self", cluster_look_name(view, view->self));
@@ -336,16 +352,20 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
     put_members(r, view);
     put_next(r, h);
     put_may_fail(r, view, h);
-    BUFFER_AUTO struct buffer builds = {0};
+    BUFFER_AUTO struct buffer builds = {0}, conflicts = {0};
     cluster_builds_say(facts, &builds);
     put_text(r, "builds_say"); /* "": all run the same */
     reply_write_bulk(r->out, buffer_slice(&builds));
-    if (r->apart)
-        return;
-    put_text(r, "backup");
-    cluster_report_backup(r);
-    put_text(r, "tls");
-    cluster_report_tls(r);
+    if (!r->apart) {
+        put_text(r, "backup");
+        cluster_report_backup(r);
+        put_text(r, "tls");
+        cluster_report_tls(r);
+    }
+    put_warnings(r, h);
+    cluster_conflicts_say(facts, &conflicts);
+    put_text(r, "conflicts_say"); /* "": there were none */
+    reply_write_bulk(r->out, buffer_slice(&conflicts));
 }
 
 /* --- MOVES --- */

@@ -6,6 +6,7 @@
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_builds.h"
 #include "cluster/cluster_tls.h"
+#include "cluster/cluster_tolerance.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"
 #include "command/front_state.h"
@@ -57,6 +58,18 @@ static void append_keys(struct buffer *out, const struct node *node, const struc
     buffer_append_str(out, any ? "\n" : "none\n");
 }
 
+static void append_warnings(struct call *c, const struct cluster_health *h, struct buffer *out)
+{
+    struct cluster_facts f = cluster_look_risky(c);
+    struct cluster_warnings warnings;
+    cluster_warnings(&f, h, &warnings);
+    for (unsigned i = 0; i < warnings.count; i++) {
+        const struct cluster_warning *w = &warnings.list[i];
+        buffer_printf(out, "at risk     %s\n            %s%s%s\n", w->text, w->remedy.text,
+                      w->remedy.command[0] != '\0' ? ": " : "", w->remedy.command);
+    }
+}
+
 /* The word that CLUSTER STATUS has for it, and why; of a node that stands alone and is well:
  * "well". */
 static void append_health(struct call *c, struct buffer *out, const struct figures *f)
@@ -74,6 +87,7 @@ static void append_health(struct call *c, struct buffer *out, const struct figur
     for (unsigned i = 0; i < h.step_count; i++)
         buffer_printf(out, "%s%s%s%s\n", i == 0 ? "next        " : "            ", h.steps[i].text,
                       h.steps[i].command[0] != '\0' ? ": " : "", h.steps[i].command);
+    append_warnings(c, &h, out);
     cluster_health_done(&h);
 }
 

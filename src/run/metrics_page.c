@@ -58,8 +58,14 @@ static void write_build_info(struct page *p)
 
 static void write_ready(struct page *p)
 {
-    char why[512];
-    sample(p, server_is_ready(p->server, why, sizeof(why)), NULL);
+    char why[SERVER_WHY_BYTES];
+    sample(p, server_is_ready(p->server, why), NULL);
+}
+
+static void write_serving(struct page *p)
+{
+    char why[SERVER_WHY_BYTES];
+    sample(p, server_is_serving(p->server, why), NULL);
 }
 
 static void write_health(struct page *p)
@@ -345,6 +351,13 @@ static void write_clock_offset(struct page *p)
 static void write_scrub_differences(struct page *p)
 {
     sample(p, p->figures->groups.counters.scrub_differences, NULL);
+}
+
+static void write_conflicts(struct page *p)
+{
+    const struct shard_metrics *m = &p->figures->node.metrics;
+    sample(p, m->quorum_conflicts_listed, "listed=\"yes\"");
+    sample(p, m->quorum_conflicts_dropped, "listed=\"no\"");
 }
 
 /* --- backups --- */

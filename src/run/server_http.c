@@ -1,7 +1,5 @@
 #include "run/server_http.h"
 
-#include <inttypes.h>
-
 #include "base/check.h"
 #include "base/logger.h"
 #include "run/figures_board.h"
@@ -14,10 +12,6 @@
 #include "run/server_tls.h"
 #include "run/status_page.h"
 
-/* A shard that has not turned for so long hangs, unless it runs a script: no other command, flush
- * or sync takes that long. */
-#define ALIVE_US 30000000
-
 static void say(struct http_answer *a, unsigned status, const char *text)
 {
     a->status = status;
@@ -27,33 +21,25 @@ static void say(struct http_answer *a, unsigned status, const char *text)
 
 /* --- probes --- */
 
-/* Whether a restart would help. So it looks at nothing outside of the process: no other nodes, no
- * room on a disk. */
 static void page_livez(struct server *server, struct http_answer *a)
 {
-    uint64_t now_us = server_mono_us();
-    const struct settings *settings =
-        __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
-    uint64_t alive_us = ALIVE_US + (uint64_t)settings->script_time_max * 1000;
-    for (unsigned i = 0; i < server->shared.count; i++) {
-        uint64_t ticked_us =
-            atomic_load_explicit(&server->shared.threads[i]->ticked_us, memory_order_relaxed);
-        if (ticked_us == 0 || now_us < ticked_us + alive_us)
-            continue;
-        a->status = 503;
-        a->type = "text/plain";
-        buffer_printf(&a->made, "shard %u has stood still for %" PRIu64 " s\n", i,
-                      (now_us - ticked_us) / 1000000);
-        return;
-    }
-    say(a, 200, "alive");
+    char why[SERVER_WHY_BYTES];
+    bool alive = server_is_alive(server, why);
+    say(a, alive ? 200 : 503, alive ? "alive" : why);
+}
+
+static void page_healthz(struct server *server, struct http_answer *a)
+{
+    char why[SERVER_WHY_BYTES];
+    bool serving = server_is_serving(server, why);
+    say(a, serving ? 200 : 503, serving ? "serving" : why);
 }
 
 static void page_readyz(struct server *server, struct http_answer *a)
 {
-    char why[512];
+    char why[SERVER_WHY_BYTES];
     char cut_off[CLUSTER_REASON_BYTES];
-    bool ready = server_is_ready(server, why, sizeof(why));
+    bool ready = server_is_ready(server, why);
     a->status = ready ? 200 : 503;
     a->type = "text/plain";
     buffer_append_str(&a->made, ready ? "ready" : why);
@@ -97,9 +83,8 @@ static const struct page {
     bool for_all; /* else for this machine, and who logs in */
     void (*make)(struct server *server, struct http_answer *ret_answer);
 } pages[] = {
-    {"/livez", true, page_livez},
-    {"/readyz", true, page_readyz},
-    {"/metrics", false, page_metrics},
+    {"/livez", true, page_livez},         {"/readyz", true, page_readyz},
+    {"/healthz", true, page_healthz},     {"/metrics", false, page_metrics},
     {"/status.json", false, page_status},
 };
 
@@ -113,9 +98,9 @@ static bool refuse(struct server *server, const struct http_request *request,
     enum login login = asked ? http_login(server->logins, request->login, reader) : LOGIN_NONE;
     if (from == HTTP_FROM_PLAIN)
         say(a, 403,
-            "Without TLS other machines are shown /livez and /readyz only. To see the rest from "
-            "there, "
-            "set tls-cert-file and a password, or forward a port: ssh -L 7402:localhost:7402 "
+            "Without TLS other machines are shown /livez, /readyz and /healthz only. To see the "
+            "rest from there, set tls-cert-file and a password, or forward a port: ssh -L "
+            "7402:localhost:7402 "
             "this-machine");
     else if (login == LOGIN_WAITS)
         say(a, 503,
@@ -153,7 +138,7 @@ static void answer(void *ctx, const struct http_request *request, const struct h
         page->make(server, ret_answer);
     else if (!page_file(request->path, ret_answer))
         say(ret_answer, 404,
-            "There is no such page. There are: / /status.json /metrics /livez /readyz");
+            "There is no such page. There are: / /status.json /metrics /livez /readyz /healthz");
 }
 
 static struct tls_context *on_tls(void *ctx)

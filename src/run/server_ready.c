@@ -4,25 +4,54 @@
 #include <stdio.h>
 
 #include "cluster/cluster_look.h"
+#include "cluster/cluster_serving.h"
 #include "run/server_private.h"
 
-/* Replicas here that have yet to reach what was committed when they found their leaders. */
-static unsigned behind(const struct server *server, const struct cluster_view *view)
+/* A shard that has not turned for so long hangs, unless it runs a script: no other command, flush
+ * or sync takes that long. */
+#define ALIVE_US 30000000
+
+bool server_is_alive(struct server *server, char why[SERVER_WHY_BYTES])
 {
-    unsigned count = 0;
-    for (unsigned p = 0; p < cluster_view_places(view); p++) {
-        const struct ring_row *row = cluster_view_row(view, p);
-        count += row != NULL && ring_set_has_node(&row->owners, view->self) &&
-                 __atomic_load_n(&server->shared.node->parts[p].level, __ATOMIC_RELAXED) == 0;
+    uint64_t now_us = server_mono_us();
+    const struct settings *settings =
+        __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
+    uint64_t alive_us = ALIVE_US + (uint64_t)settings->script_time_max * 1000;
+    for (unsigned i = 0; i < server->shared.count; i++) {
+        uint64_t ticked_us =
+            atomic_load_explicit(&server->shared.threads[i]->ticked_us, memory_order_relaxed);
+        if (ticked_us == 0 || now_us < ticked_us + alive_us)
+            continue;
+        snprintf(why, SERVER_WHY_BYTES, "shard %u has stood still for %" PRIu64 " s", i,
+                 (now_us - ticked_us) / 1000000);
+        return false;
     }
-    return count;
+    return true;
 }
 
-static bool look_at_cluster(const struct server *server, const struct cluster_view *view, char *why,
-                            size_t why_bytes)
+/* The start is over, and the stop has not begun. */
+static bool is_running(struct server *server, char why[SERVER_WHY_BYTES])
+{
+    const struct node *node = server->shared.node;
+    const char *awaited = __atomic_load_n(&node->awaited_name, __ATOMIC_RELAXED);
+    if (atomic_load(&server->stop))
+        snprintf(why, SERVER_WHY_BYTES, "this node is about to stop");
+    else if (awaited != NULL)
+        snprintf(why, SERVER_WHY_BYTES, "this node waits for an address of advertise-host %s",
+                 awaited);
+    else if (node_loading(node))
+        snprintf(why, SERVER_WHY_BYTES, "loading: %" PRIu64 " records replayed so far",
+                 __atomic_load_n(&node->replayed, __ATOMIC_RELAXED));
+    else
+        return true;
+    return false;
+}
+
+static bool is_standalone_or_member(const struct server *server, const struct cluster_view *view,
+                                    char why[SERVER_WHY_BYTES])
 {
     if (view == NULL && !server_begins_alone(server)) {
-        snprintf(why, why_bytes, "this node has yet to see whether it is of a cluster");
+        snprintf(why, SERVER_WHY_BYTES, "this node has yet to see whether it is of a cluster");
         return false;
     }
     if (!cluster_view_clustered(view))
@@ -30,49 +59,59 @@ static bool look_at_cluster(const struct server *server, const struct cluster_vi
     bool known = view->state != NULL && cluster_state_map(view->state) != NULL;
     if (view->removed || !known || cluster_look_self(view) == NULL) {
         const char *awaited = view->removed ? NULL : cluster_look_awaited(view);
-        snprintf(why, why_bytes, "this node is no member of its cluster%s%s",
+        snprintf(why, SERVER_WHY_BYTES, "this node is no member of its cluster%s%s",
                  awaited != NULL ? " yet: "
                  : view->removed ? " any more"
                                  : " yet",
                  awaited != NULL ? awaited : "");
         return false;
     }
-    unsigned late = behind(server, view);
-    snprintf(why, why_bytes, "%u replicas here have yet to catch up", late);
+    return true;
+}
+
+/* All replicas here have reached what was committed when they found their leaders. */
+static bool has_caught_up(const struct server *server, const struct cluster_view *view,
+                          char why[SERVER_WHY_BYTES])
+{
+    unsigned late = 0;
+    for (unsigned p = 0; cluster_view_clustered(view) && p < cluster_view_places(view); p++) {
+        const struct ring_row *row = cluster_view_row(view, p);
+        late += row != NULL && ring_set_has_node(&row->owners, view->self) &&
+                __atomic_load_n(&server->shared.node->parts[p].level, __ATOMIC_RELAXED) == 0;
+    }
+    snprintf(why, SERVER_WHY_BYTES, "%u replicas here have yet to catch up", late);
     return late == 0;
 }
 
-static bool look(struct server *server, char *why, size_t why_bytes)
+bool server_is_ready(struct server *server, char why[SERVER_WHY_BYTES])
 {
-    const struct node *node = server->shared.node;
-    const char *awaited = __atomic_load_n(&node->awaited_name, __ATOMIC_RELAXED);
-    if (awaited != NULL) {
-        snprintf(why, why_bytes, "this node waits for an address of advertise-host %s", awaited);
+    if (!is_running(server, why))
         return false;
-    }
-    if (node_loading(node)) {
-        snprintf(why, why_bytes, "loading: %" PRIu64 " records replayed so far",
-                 __atomic_load_n(&node->replayed, __ATOMIC_RELAXED));
-        return false;
-    }
+    if (atomic_load(&server->ready))
+        return true;
     struct cluster_view *view = server_cluster_view(server);
-    bool ready = look_at_cluster(server, view, why, why_bytes);
+    bool ready = is_standalone_or_member(server, view, why) && has_caught_up(server, view, why);
     cluster_view_unref(view);
     return ready;
 }
 
 void server_ready_look(struct server *server)
 {
-    char why[CLUSTER_WAITS_BYTES + 100];
-    if (!atomic_load(&server->ready) && look(server, why, sizeof(why)))
+    char why[SERVER_WHY_BYTES];
+    if (server_is_ready(server, why))
         atomic_store(&server->ready, true);
 }
 
-bool server_is_ready(struct server *server, char *why, size_t why_bytes)
+bool server_is_serving(struct server *server, char why[SERVER_WHY_BYTES])
 {
-    if (atomic_load(&server->stop)) {
-        snprintf(why, why_bytes, "this node is about to stop");
+    if (!is_running(server, why) || !server_is_alive(server, why))
         return false;
-    }
-    return atomic_load(&server->ready) || look(server, why, why_bytes);
+    struct cluster_view *view = server_cluster_view(server);
+    struct cluster_facts facts = {
+        .view = view, .node = server->shared.node, .now_us = server_mono_us()};
+    struct env *links = &server->shared.threads[0]->env; /* its link() is for any thread */
+    bool serving = is_standalone_or_member(server, view, why) &&
+                   cluster_serving(&facts, links, why, SERVER_WHY_BYTES);
+    cluster_view_unref(view);
+    return serving;
 }

@@ -104,7 +104,7 @@ static void append_cluster(const struct server_look *look, struct buffer *out)
 static void append_node(struct server *server, const struct server_look *look,
                         const struct server_figures *f, struct buffer *out)
 {
-    char why[512];
+    char why[SERVER_WHY_BYTES];
     const char *name = look->known       ? cluster_look_name(look->view, look->view->self)
                        : server->durable ? server->dir.name
                                          : "";
@@ -116,7 +116,8 @@ static void append_node(struct server *server, const struct server_look *look,
         uint64_t value;
     } numbers[] = {
         {"port", server->listeners.port},
-        {"ready", server_is_ready(server, why, sizeof(why))},
+        {"ready", server_is_ready(server, why)},
+        {"serving", server_is_serving(server, why)},
         {"figures_ms_ago", f->at_us == 0 || f->at_us > look->facts.now_us
                                ? 0
                                : (look->facts.now_us - f->at_us) / 1000},

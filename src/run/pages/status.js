@@ -2,7 +2,7 @@
 "use strict";
 
 const EVERY_MS = 2000;
-const WORDS = { ok: "Well", degraded: "Needs care", down: "Trouble" };
+const WORDS = { ok: "Well", risk: "At risk", degraded: "Needs care", down: "Trouble" };
 const $ = (id) => document.getElementById(id);
 let heardAt = 0; // when the node last answered
 
@@ -84,15 +84,20 @@ function tile(name, value, more, drawing) {
     drawing || "");
 }
 
+// Warnings lead where nothing else is wrong; else they follow the reasons, without their remedies.
 function drawHealth(s) {
-  document.body.dataset.health = s.health;
-  document.title = `${WORDS[s.health]} – Torc ${s.node.name}`;
-  $("word").textContent = WORDS[s.health];
+  const warnings = s.cluster ? s.cluster.warnings : [];
+  const atRisk = s.health === "ok" && warnings.length > 0, state = atRisk ? "risk" : s.health;
+  const reasons = [...s.reasons, ...warnings.map((w) => w.text)];
+  const steps = [...(atRisk ? warnings.map((w) => ({ text: w.remedy, command: w.command })) : []), ...s.next];
+  document.body.dataset.health = state;
+  document.title = `${WORDS[state]} – Torc ${s.node.name}`;
+  $("word").textContent = WORDS[state];
   if ($("says").textContent !== s.says) $("says").textContent = s.says; // else it would be read out again
-  $("reasons").replaceChildren(...s.reasons.slice(1).map((reason) => make("li", "", `Also: ${reason}.`)));
+  $("reasons").replaceChildren(...reasons.slice(1).map((reason) => make("li", "", `Also: ${reason}.`)));
   // The text of the first step is in the sentence above, so its command stands right below it.
-  $("next").replaceChildren(...s.next.filter((step, i) => i > 0 || step.command).map((step) =>
-    make("li", "", step === s.next[0] ? "" : `Then ${step.text}${step.command ? ": " : "."}`,
+  $("next").replaceChildren(...steps.filter((step, i) => i > 0 || step.command).map((step) =>
+    make("li", "", step === steps[0] ? "" : `Then ${step.text}${step.command ? ": " : "."}`,
       step.command ? make("code", "", typed(step.command)) : "")));
 }
 
@@ -195,6 +200,8 @@ function draw(s) {
     drawPartitions(s.cluster.partitions);
     drawMoves(s.moves);
   }
+  $("conflicts").textContent = clustered ? s.cluster.conflicts_say : "";
+  $("conflicts-part").hidden = $("conflicts").textContent === "";
   $("backup").textContent = s.backup.says;
   $("backup").className = s.backup.failed || s.backup.verify_failed ? "bad" : "faint";
   $("points-part").hidden = s.backup.points_say === "";

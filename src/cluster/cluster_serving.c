@@ -1,0 +1,91 @@
+#include "cluster/cluster_serving.h"
+
+#include <stdio.h>
+
+#include "cluster/cluster_look.h"
+#include "cluster/cluster_numbers.h"
+#include "ring/slot.h"
+
+static bool reaches(const struct cluster_facts *f, struct env *links, uint64_t node)
+{
+    const struct cluster_peer *peer = cluster_view_peer(f->view, node);
+    if (node == f->view->self)
+        return true;
+    if (peer == NULL || peer->reach >= CLUSTER_DEAD || peer->unlinked || peer->disk_hung)
+        return false;
+    return links == NULL || links->ops->link == NULL || links->ops->link(links, node) != 0;
+}
+
+/* The fewest replicas with which a quorum keyspace of the layer takes both reads and writes. */
+static unsigned fewest_needed(const struct cluster_state *state, unsigned layer)
+{
+    unsigned count, fewest = RING_REPLICAS_MAX;
+    const struct cluster_keyspace *list = cluster_state_keyspaces(state, &count);
+    for (unsigned i = 0; i < count && cluster_state_is_quorum(state, layer); i++) {
+        if (list[i].layer != layer)
+            continue;
+        struct cluster_numbers n = cluster_numbers(state, &list[i]);
+        unsigned needed = n.read > n.write ? n.read : n.write;
+        fewest = needed < fewest ? needed : fewest;
+    }
+    return fewest;
+}
+
+/* A majority of the owners is enough, and so are `fewest` of them. */
+static bool is_usable(const struct cluster_facts *f, struct env *links, unsigned place,
+                      unsigned fewest)
+{
+    const struct ring_row *row = cluster_view_row(f->view, place);
+    unsigned reached = 0;
+    if (row == NULL || cluster_row_unsure(f, place, row) || !cluster_row_led(f, place, row))
+        return false;
+    for (unsigned i = 0; i < row->owners.count; i++)
+        reached += reaches(f, links, row->owners.list[i].node);
+    return reached >= fewest || 2 * reached > row->owners.count;
+}
+
+static bool partitions_served(const struct cluster_facts *f, struct env *links, char *why,
+                              size_t why_bytes)
+{
+    const struct ring_map *map = cluster_state_map(f->view->state);
+    unsigned count, reached = 0, all = 0, usable = 0, partitions = ring_map_partitions(map);
+    const struct ring_member *members = ring_map_members(map, &count);
+    for (unsigned i = 0; i < count; i++)
+        reached += reaches(f, links, members[i].id);
+    for (unsigned used = cluster_state_layers(f->view->state); used != 0; used &= used - 1) {
+        unsigned layer = (unsigned)__builtin_ctz(used);
+        unsigned fewest = fewest_needed(f->view->state, layer);
+        for (unsigned i = 0; i < partitions; i++)
+            usable += is_usable(f, links, slot_place(layer, i, partitions), fewest);
+        all += partitions;
+    }
+    snprintf(why, why_bytes, "this node reaches %u of %u members, and can use %u of %u partitions",
+             reached, count, usable, all);
+    return usable == all || (usable > 0 && 2 * reached >= count);
+}
+
+/* Why it refuses commands that another node would take; NULL: it does not. */
+static const char *own_fault(const struct cluster_facts *f)
+{
+    if (node_disk_hung(f->node))
+        return "the disk of this node does not answer";
+    if (__atomic_load_n(&f->node->audit, __ATOMIC_RELAXED) == NODE_AUDIT_REFUSES)
+        return "the audit log of this node is required, and can't be written";
+    if (!cluster_view_clustered(f->view))
+        return NULL;
+    if (cluster_look_self(f->view)->state == RING_REMOVING)
+        return "this node is being removed from its cluster";
+    if (!f->view->clock_ok)
+        return "the clock of this node is off, so it takes no writes";
+    return NULL;
+}
+
+bool cluster_serving(const struct cluster_facts *f, struct env *links, char *why, size_t why_bytes)
+{
+    const char *fault = own_fault(f);
+    if (fault != NULL) {
+        snprintf(why, why_bytes, "%s", fault);
+        return false;
+    }
+    return !cluster_view_clustered(f->view) || partitions_served(f, links, why, why_bytes);
+}

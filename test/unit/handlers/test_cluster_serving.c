@@ -1,0 +1,115 @@
+/* Whether a node serves, as /healthz says it, in clusters made by hand. */
+#include "cluster/cluster_serving.h"
+#include "handlers/fake_relay.h"
+#include "wire/version.h"
+
+/* NULL: it serves. */
+static void expect_why(const char *wanted)
+{
+    char why[200];
+    const struct shard *s = node->shards[0].shard;
+    struct cluster_facts f = {.view = s->view, .node = node->node, .now_us = node->mono_us};
+    bool serving = cluster_serving(&f, s->env, why, sizeof(why));
+    assert_string_equal(serving ? "serving" : why, wanted == NULL ? "serving" : wanted);
+}
+
+static void change(const char *command)
+{
+    node->group->relay = &part_ops;
+    fake_features(wire_versions.features);
+    expect_in(command, "+OK");
+}
+
+static void set_reach(enum cluster_reach second, enum cluster_reach third)
+{
+    fake_reach[1] = second;
+    fake_reach[2] = third;
+    fake_publish();
+}
+
+static void test_cut_off(void **state)
+{
+    expect_why(NULL);
+    set_reach(CLUSTER_SUSPECT, CLUSTER_SUSPECT); /* while the links stand */
+    expect_why(NULL);
+    set_reach(CLUSTER_DEAD, CLUSTER_ALIVE);
+    expect_why(NULL);
+    node->unlinked = fake_member(2);
+    expect_why("this node reaches 1 of 3 members, and can use 0 of 256 partitions");
+    node->unlinked = 0;
+    node->shards[0].shard->view->peers[1].unlinked = true; /* only its own link stands */
+    expect_why("this node reaches 1 of 3 members, and can use 0 of 256 partitions");
+}
+
+/* Lost partitions take no node out, but a node that has only its own ones is out. */
+static void test_some_partitions(void **state)
+{
+    change("KEYSPACE CREATE one REPLICAS 1");
+    set_reach(CLUSTER_DEAD, CLUSTER_ALIVE);
+    expect_in("STATUS", "health      down: ");
+    expect_why(NULL);
+    set_reach(CLUSTER_DEAD, CLUSTER_DEAD);
+    expect_why("this node reaches 1 of 3 members, and can use 86 of 512 partitions");
+}
+
+static void test_election(void **state)
+{
+    node->mono_us += 60000000;
+    for (unsigned p = 0; p < FAKE_PARTITIONS; p++)
+        node->node->parts[p].leaderless_us = node->mono_us;
+    set_reach(CLUSTER_DEAD, CLUSTER_ALIVE);
+    node->mono_us += NODE_LEADERLESS_US - 1;
+    expect_why(NULL);
+    node->mono_us++;
+    expect_why("this node reaches 2 of 3 members, and can use 0 of 256 partitions");
+    node->node->parts[7].leaderless_us = 0;
+    expect_why(NULL);
+    node->node->parts[7].leader_found = 0; /* as just after a start */
+    expect_why("this node reaches 2 of 3 members, and can use 0 of 256 partitions");
+}
+
+/* A quorum keyspace that needs one replica is usable at a node that is cut off. */
+static void test_quorum(void **state)
+{
+    change("KEYSPACE CREATE q MODE quorum READ 1 WRITE 3");
+    set_reach(CLUSTER_DEAD, CLUSTER_DEAD);
+    expect_why("this node reaches 1 of 3 members, and can use 0 of 512 partitions");
+    set_reach(CLUSTER_ALIVE, CLUSTER_ALIVE);
+    change("KEYSPACE ALTER q WRITE 1");
+    set_reach(CLUSTER_DEAD, CLUSTER_DEAD);
+    expect_why("this node reaches 1 of 3 members, and can use 256 of 512 partitions");
+}
+
+static void test_own_faults(void **state)
+{
+    node->node->grow_bytes = 0; /* a full disk */
+    expect_why(NULL);
+    node->shards[0].shard->view->clock_ok = false;
+    expect_why("the clock of this node is off, so it takes no writes");
+    struct cluster_command c = {.code = CLUSTER_MARK,
+                                .mark = {.node = FAKE_SELF, .state = RING_REMOVING}};
+    assert_int_equal(fake_apply(&c).st, 0);
+    fake_publish();
+    expect_why("this node is being removed from its cluster");
+}
+
+static void test_standalone(void **state)
+{
+    expect_why(NULL);
+    node->node->audit = NODE_AUDIT_REFUSES;
+    expect_why("the audit log of this node is required, and can't be written");
+    node->node->audit = NODE_AUDIT_FAILS;
+    expect_why(NULL);
+    node->node->disk_hung = true;
+    expect_why("the disk of this node does not answer");
+    node->node->disk_hung = false;
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        THREE(test_cut_off), THREE(test_some_partitions), THREE(test_election),
+        THREE(test_quorum),  THREE(test_own_faults),      ALONE(test_standalone),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
