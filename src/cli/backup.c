@@ -550,6 +550,8 @@ static int run(const struct args *args, struct client *client, struct failure *f
                 (verb->run == archive && st == ST_EXISTS); /* another cluster's place */
     if (st < 0 && told && !interrupt_pending())
         backup_report_failed(client, verb->run == verify);
+    if (st < 0 && verb->run == archive && !interrupt_pending())
+        backup_report_archive_failed(client);
     store_close(a.store);
     *ret_incomplete = a.incomplete;
     return st;
@@ -559,10 +561,12 @@ int backup_run(const struct args *args, struct client *client)
 {
     struct failure failure;
     bool incomplete = false;
-    interrupt_install();
+    interrupt_defer_exit(); /* locks, images and temporary files have to go first */
     int st = run(args, client, &failure, &incomplete);
+    if (st < 0)
+        failure_print(&failure);
+    interrupt_allow_exit();
     if (st == 0)
         return incomplete ? CLI_NOT_FOUND : CLI_OK;
-    failure_print(&failure);
     return st == ST_AGAIN && interrupt_pending() ? CLI_INTERRUPTED : CLI_ERROR;
 }

@@ -25,7 +25,8 @@
 #define SETTLE_MS      2000 /* for leaders to settle before the second one; doubled each time */
 #define AGAIN_MS       1000
 #define FAILED_MS      5000
-#define GONE_MS        1 /* a key that went expired then */
+#define REFUSED_MS     60000 /* for somebody to renew keys or rights */
+#define GONE_MS        1     /* a key that went expired then */
 #define REPORT_MS      60000
 #define REST_FACTOR    4 /* after a backup in vain, no other one for so many times as long */
 
@@ -452,12 +453,25 @@ static void report_point(struct client *client, const struct backup_point *p, ui
     *told = backup_report_archived(client, p, every_ms, !*told);
 }
 
+/* Whether errors that waiting does not fix have lasted too long: refused keys, passwords or rights,
+ * a bucket that is gone, backups of a later version. *since_ms: of the first in a row; 0: none. */
+static bool refused_for_good(int st, uint64_t *since_ms)
+{
+    if (st != ST_DENIED && st != ST_INVALID && st != ST_VERSION && st != ST_READONLY) {
+        *since_ms = 0;
+        return false;
+    }
+    if (*since_ms == 0)
+        *since_ms = now_ms();
+    return now_ms() - *since_ms >= REFUSED_MS;
+}
+
 static int make_points(struct client *client, struct store *store, uint64_t every_ms,
                        struct backup_aside *aside, struct failure *failure)
 {
     struct backup_point last = {0}, point;
     char unfit[BACKUP_NAME_BYTES] = "";
-    uint64_t reported_ms = 0;
+    uint64_t reported_ms = 0, refused_ms = 0;
     bool failed = false, told = true;
     while (!interrupt_pending()) {
         uint64_t begin_ms = now_ms();
@@ -467,11 +481,16 @@ static int make_points(struct client *client, struct store *store, uint64_t ever
         bool begins = last.name[0] == '\0' && !failed;
         if (st == ST_EXISTS || (st < 0 && st != ST_LIMIT && begins))
             return st;
+        const char *since = last.name[0] != '\0' ? last.name : "the backup";
+        if (refused_for_good(st, &refused_ms))
+            return failure_set(failure, st,
+                               "the archive ends, as it was refused for a minute. There is no "
+                               "point in time since %s: %.380s",
+                               since, failure->text);
         if (st < 0 && !failed) {
             const char *stop = strrchr(failure->text, '.'); /* a server's text ends without one */
-            fprintf(stderr, "torc: no point in time since %s: %s%s Trying on.\n",
-                    last.name[0] != '\0' ? last.name : "the backup", failure->text,
-                    stop != NULL && stop[1] == '\0' ? "" : ".");
+            fprintf(stderr, "torc: no point in time since %s: %s%s Trying on.\n", since,
+                    failure->text, stop != NULL && stop[1] == '\0' ? "" : ".");
         }
         if (st == 0 && (failed || last.name[0] == '\0'))
             printf("point in time %s%s\n", point.name, failed ? ": it goes on" : ", others follow");

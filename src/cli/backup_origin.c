@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/backup_source.h"
+
 #define MARK_BYTES (sizeof(BACKUP_FOLLOWS) + BACKUP_ID_CHARS)
 
 int backup_origin_get(struct client *client, struct failure *failure,
@@ -14,8 +16,7 @@ int backup_origin_get(struct client *client, struct failure *failure,
     int st = client_call_words(client, failure, &reply, 2, (const char *[]){"BACKUP", "CLUSTER"});
     if (st == 0 && reply.type == RESP_REPLY_ERROR && !client_error_is(&reply, "ERR") &&
         !client_error_is(&reply, "NOPERM")) /* those: an older build, or a user who may not ask */
-        st = failure_set(failure, ST_DENIED, "no backup can begin: %.*s%s", (int)reply.len,
-                         (const char *)reply.data, client_advice(&reply));
+        st = backup_source_refused(&reply, failure);
     for (size_t i = 0; reply.type == RESP_REPLY_ARRAY && i < reply.count; i++) {
         struct slice id = resp_reply_text(&reply.items[i]);
         if (id.len == BACKUP_ID_CHARS)

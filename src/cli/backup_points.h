@@ -47,7 +47,8 @@ int backup_points_list(struct store *s, const char *backup, struct failure *fail
  * and each time the nodes did not know what had changed since. */
 int backup_point_make(struct client *client, struct store *store, const char *label,
                       struct failure *failure, struct backup_point *ret_point);
-/* Makes one every so often, until SIGINT. Fails only when the first one does, unless nodes knew too
- * little (ST_LIMIT): else it says what is wrong, and tries again. */
+/* Makes one every so often, until an interrupt. It fails when the first one does, unless nodes knew
+ * too little (ST_LIMIT), and when the store or the server has refused it for a minute. After other
+ * errors it says what is wrong, and tries again. */
 int backup_archive(struct client *client, struct store *store, uint64_t every_ms,
                    struct failure *failure);

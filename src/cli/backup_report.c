@@ -51,6 +51,11 @@ void backup_report_failed(struct client *client, bool verify)
     report(client, true, verify ? 4 : 3, (const char *[]){"BACKUP", "REPORT", "FAILED", "VERIFY"});
 }
 
+void backup_report_archive_failed(struct client *client)
+{
+    report(client, true, 4, (const char *[]){"BACKUP", "REPORT", "FAILED", "ARCHIVE"});
+}
+
 void backup_report_marked(struct client *client, const struct backup_point *p)
 {
     report_moment(client, false, "MARKED", p->moment_ms);

@@ -10,6 +10,8 @@ void backup_report_made(struct client *client, const struct backup_manifest *m);
 void backup_report_sound(struct client *client, const struct backup_manifest *m, bool restored);
 /* Of a `create`, or a `verify`. */
 void backup_report_failed(struct client *client, bool verify);
+/* An archive ends with an error. */
+void backup_report_archive_failed(struct client *client);
 void backup_report_marked(struct client *client, const struct backup_point *p);
 /* false: the servers were not told. quiet: that is no news. */
 bool backup_report_archived(struct client *client, const struct backup_point *p, uint64_t every_ms,

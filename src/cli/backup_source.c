@@ -185,6 +185,14 @@ static int take_begin(struct backup_source *s, const struct resp_reply *reply,
     return check_complete(s, failure);
 }
 
+int backup_source_refused(const struct resp_reply *reply, struct failure *failure)
+{
+    bool lasts = client_error_is(reply, "ERR") || client_error_is(reply, "NOPERM") ||
+                 client_error_is(reply, "NOAUTH");
+    return failure_set(failure, lasts ? ST_DENIED : ST_AGAIN, "no backup can begin: %.*s%s",
+                       (int)reply->len, (const char *)reply->data, client_advice(reply));
+}
+
 int backup_source_begin(struct client *client, struct failure *failure,
                         struct backup_manifest *ret_manifest, struct backup_source **ret_source)
 {
@@ -200,8 +208,7 @@ int backup_source_begin(struct client *client, struct failure *failure,
     if (client->connection != NULL)
         connection_set_timeout(client->connection, timeout_ms);
     if (st == 0 && reply.type == RESP_REPLY_ERROR)
-        st = failure_set(failure, ST_DENIED, "no backup can begin: %.*s%s", (int)reply.len,
-                         reply.data, client_advice(&reply));
+        st = backup_source_refused(&reply, failure);
     if (st == 0)
         st = take_begin(s, &reply, client, failure);
     resp_reply_free(&reply);
@@ -213,11 +220,9 @@ int backup_source_begin(struct client *client, struct failure *failure,
 }
 
 /* Also when the backup was interrupted: else they would keep the images for half an hour. */
-static void drop_images(struct backup_source *s)
+static void drop_images(struct backup_source *s, bool interrupted)
 {
     char id[24];
-    bool interrupted = interrupt_pending();
-    interrupt_clear();
     snprintf(id, sizeof(id), "%" PRId64, s->id);
     for (size_t i = 0; i < s->node_count && !interrupt_pending(); i++) {
         struct resp_reply reply = {0};
@@ -234,16 +239,19 @@ static void drop_images(struct backup_source *s)
         if (client->connection != NULL)
             connection_set_timeout(client->connection, timeout_ms);
     }
-    if (interrupted)
-        interrupt_again();
 }
 
 void backup_source_end(struct backup_source *s)
 {
     if (s == NULL)
         return;
-    if (s->id != 0)
-        drop_images(s);
+    if (s->id != 0 && !interrupt_pending())
+        drop_images(s, false);
+    if (s->id != 0 && interrupt_pending()) { /* it may have come just now */
+        interrupt_clear();
+        drop_images(s, true);
+        interrupt_again();
+    }
     for (size_t i = 0; i < s->node_count; i++)
         client_disconnect(&s->nodes[i].client);
     buffer_free(&s->decided);

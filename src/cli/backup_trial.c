@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -57,6 +58,7 @@ static void become_server(const struct trial *t, const char *torcd)
     sigset_t none;
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
+    prctl(PR_SET_PDEATHSIG, SIGKILL); /* also when torc is killed */
     dup2(log, STDOUT_FILENO);
     dup2(log, STDERR_FILENO);
     char password[sizeof("TORC_PASSWORD=") + sizeof(t->password)];

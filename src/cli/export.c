@@ -98,6 +98,7 @@ static int open_output(struct export *ex, struct failure *failure)
     int n = snprintf(ex->temporary, sizeof(ex->temporary), "%s.%d.tmp", ex->target, (int)getpid());
     if (n < 0 || (size_t)n >= sizeof(ex->temporary))
         return failure_set(failure, ST_LIMIT, "the name %s is too long.", ex->path);
+    interrupt_defer_exit(); /* the temporary file has to go first */
     ex->fd = open(ex->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
     return ex->fd < 0 ? failure_errno(failure, errno, "can't create", ex->temporary) : 0;
 }
@@ -256,6 +257,7 @@ int export_run(const struct args *args, struct client *client)
     progress_start(&ex.progress, 0);
     int st = run(&ex, client, &failure);
     progress_end(&ex.progress);
+    interrupt_allow_exit();
     buffer_free(&ex.out);
     if (st < 0) {
         keyspaces_free(&ex.others);

@@ -199,7 +199,7 @@ static int on_progress(void *ctx, int64_t down_all, int64_t down, int64_t up_all
         c->moved_at_ms = now;
     }
     c->still = most > 0 && now - c->moved_at_ms > most;
-    c->interrupted = interrupt_pending_for(c->request->tidy_ms);
+    c->interrupted = interrupt_overdue(c->request->begun_ms, c->request->tidy_ms);
     return c->still || c->interrupted;
 }
 

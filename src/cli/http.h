@@ -13,7 +13,8 @@ struct http_request {
     const char *ca_file;       /* NULL: the system's */
     uint64_t still_ms_max;     /* without a byte in either direction; 0: for ever */
     uint64_t answer_bytes_max; /* of its body */
-    uint64_t tidy_ms;          /* it goes on for so long after SIGINT */
+    uint64_t tidy_ms;          /* it goes on for so long after an interrupt, */
+    uint64_t begun_ms;         /* ... or after its first try began, if that was later */
 };
 
 struct http_answer { /* a zeroed one is empty; `body` is the caller's */

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "cli/http.h"
 #include "cli/interrupt.h"
+#include "cli/now.h"
 #include "cli/s3_address.h"
 #include "cli/s3_error.h"
 #include "cli/s3_sign.h"
@@ -21,12 +22,23 @@
 #define TIDY_MS          5000
 #define MD5_CHARS        sodium_base64_ENCODED_LEN(S3_MD5_BYTES, sodium_base64_VARIANT_ORIGINAL)
 
+struct keys {
+    char id[S3_KEY_BYTES], secret[S3_KEY_BYTES], token[S3_TOKEN_BYTES];
+};
+
+struct call { /* of s3_call() */
+    const struct s3_ask *ask;
+    char body_hash[S3_HASH_CHARS + 1];
+    uint64_t begun_ms;
+    struct keys keys; /* a copy: other threads may renew them */
+};
+
 struct s3 {
     char *where;
     struct s3_settings settings;
     struct s3_address address;
     uint64_t still_ms_max;
-    pthread_mutex_t lock; /* of the connections below */
+    pthread_mutex_t lock; /* of the keys in `settings`, and of the connections below */
     struct http *idle[IDLE_MAX];
     unsigned idle_count;
 };
@@ -98,6 +110,37 @@ static void give_back(struct s3 *s, struct http *h)
     http_free(h);
 }
 
+/* --- keys --- */
+
+static void copy_keys(struct s3 *s, struct keys *keys)
+{
+    pthread_mutex_lock(&s->lock);
+    strcpy(keys->id, s->settings.key_id);
+    strcpy(keys->secret, s->settings.secret);
+    strcpy(keys->token, s->settings.token);
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* true: there are other keys than the refused ones. A file that is just being replaced may have
+ * none: then the old ones stay. */
+static bool renew_keys(struct s3 *s, const struct keys *refused)
+{
+    struct s3_settings fresh, *own = &s->settings;
+    struct failure ignored;
+    pthread_mutex_lock(&s->lock);
+    if (s3_settings_read(own->endpoint[0] != '\0' ? own->endpoint : NULL, &ignored, &fresh) == 0) {
+        strcpy(own->key_id, fresh.key_id);
+        strcpy(own->secret, fresh.secret);
+        strcpy(own->token, fresh.token);
+    }
+    bool other = strcmp(own->key_id, refused->id) != 0 ||
+                 strcmp(own->secret, refused->secret) != 0 ||
+                 strcmp(own->token, refused->token) != 0;
+    pthread_mutex_unlock(&s->lock);
+    explicit_bzero(&fresh, sizeof(fresh));
+    return other;
+}
+
 /* --- requests --- */
 
 static void append_path(const struct s3 *s, const struct s3_ask *ask, struct buffer *out)
@@ -116,9 +159,10 @@ static uint64_t tidy_ms(const struct s3_ask *ask)
 }
 
 /* With the time of now, so that each try is signed anew. */
-static int call_once(struct s3 *s, struct http *http, const struct s3_ask *ask,
-                     const char *body_hash, struct failure *failure, struct http_answer *answer)
+static int call_once(struct s3 *s, struct http *http, const struct call *c, struct failure *failure,
+                     struct http_answer *answer)
 {
+    const struct s3_ask *ask = c->ask;
     BUFFER_AUTO struct buffer path = {0};
     BUFFER_AUTO struct buffer url = {0};
     BUFFER_AUTO struct buffer headers = {0};
@@ -138,12 +182,12 @@ static int call_once(struct s3 *s, struct http *http, const struct s3_ask *ask,
     const struct s3_header all_headers[] = {
         {"content-md5", md5},
         {"host", s->address.host},
-        {"x-amz-content-sha256", body_hash},
+        {"x-amz-content-sha256", c->body_hash},
         {"x-amz-date", moment},
-        {"x-amz-security-token", s->settings.token},
+        {"x-amz-security-token", c->keys.token},
     };
     const struct s3_header *signed_headers = all_headers + (ask->md5 == NULL);
-    size_t count = ARRAY_SIZE(all_headers) - (ask->md5 == NULL) - (s->settings.token[0] == '\0');
+    size_t count = ARRAY_SIZE(all_headers) - (ask->md5 == NULL) - (c->keys.token[0] == '\0');
     buffer_append(&headers, always, sizeof(always));
     for (size_t i = 0; i < count; i++) {
         buffer_printf(&headers, "%s: %s", signed_headers[i].name, signed_headers[i].value);
@@ -155,9 +199,9 @@ static int call_once(struct s3 *s, struct http *http, const struct s3_ask *ask,
                                  .query = ask->query,
                                  .headers = signed_headers,
                                  .header_count = count,
-                                 .body_hash = body_hash,
+                                 .body_hash = c->body_hash,
                                  .time = moment},
-            s->settings.key_id, s->settings.secret, s->settings.region, &headers);
+            c->keys.id, c->keys.secret, s->settings.region, &headers);
     buffer_append(&headers, "\0", 2); /* its end, and that of all */
     const struct http_request r = {.method = ask->method,
                                    .url = (char *)url.data,
@@ -167,41 +211,45 @@ static int call_once(struct s3 *s, struct http *http, const struct s3_ask *ask,
                                    .still_ms_max = s->still_ms_max,
                                    .answer_bytes_max =
                                        long_answer ? OBJECT_BYTES_MAX : ANSWER_BYTES_MAX,
-                                   .tidy_ms = tidy_ms(ask)};
+                                   .tidy_ms = tidy_ms(ask),
+                                   .begun_ms = c->begun_ms};
     return http_call(http, &r, failure, answer);
 }
 
 /* Whether it is worth another try, after a while. */
-static bool wait_for_try(unsigned tries, uint64_t tidy_ms)
+static bool wait_for_try(const struct call *c, unsigned tries)
 {
     uint32_t wait_ms = FIRST_WAIT_MS << (tries - 1);
     if (tries >= S3_TRIES_MAX)
         return false;
     int wait = (int)(wait_ms / 2 + randombytes_uniform(wait_ms));
-    if (tidy_ms > 0)
-        poll(NULL, 0, wait); /* which SIGINT does not end */
+    if (tidy_ms(c->ask) > 0)
+        poll(NULL, 0, wait); /* which an interrupt does not end */
     else
         interrupt_poll(NULL, 0, wait);
-    return !interrupt_pending_for(tidy_ms);
+    return !interrupt_overdue(c->begun_ms, tidy_ms(c->ask));
 }
 
 int s3_call(struct s3 *s, const struct s3_ask *ask, struct failure *failure,
             struct http_answer *answer)
 {
-    char body_hash[S3_HASH_CHARS + 1];
+    struct call c = {.ask = ask, .begun_ms = now_ms()};
     struct http *http;
     int st = take(s, failure, &http);
     if (st < 0)
         return st;
-    s3_hash(ask->body, body_hash);
+    s3_hash(ask->body, c.body_hash);
     for (unsigned tries = 1;; tries++) {
-        st = call_once(s, http, ask, body_hash, failure, answer);
+        copy_keys(s, &c.keys);
+        st = call_once(s, http, &c, failure, answer);
         bool passes = st == ST_CLOSED || st == ST_TIMEOUT;
         if (st == 0 && answer->status / 100 != 2)
             st = s3_error(s->where, answer->status, buffer_slice(&answer->body), failure, &passes);
-        if (st == 0 || !passes || !wait_for_try(tries, tidy_ms(ask)))
+        passes = passes || (st == ST_DENIED && renew_keys(s, &c.keys));
+        if (st == 0 || !passes || !wait_for_try(&c, tries))
             break;
     }
+    explicit_bzero(&c.keys, sizeof(c.keys));
     if (interrupt_pending() && st < 0)
         st = failure_set(failure, ST_AGAIN, "interrupted.");
     give_back(s, http);

@@ -2,8 +2,11 @@
  * a moment of weakness. Each can be repeated: they put, read, remove and list whole objects.
  * Several threads may use one.
  *
- * SIGINT ends each request, but DELETE only after 5 s: so what would be in the way of others can
- * still be removed. */
+ * When the store refuses the keys, they are read again (cli/s3_settings.h). If they have changed,
+ * the request is repeated, and all later ones use the new keys.
+ *
+ * An interrupt ends each request, but DELETE only after 5 s: so what would be in the way of others
+ * can still be removed. */
 #pragma once
 
 #include "base/buffer.h"
@@ -20,7 +23,7 @@ struct s3_ask {
     const char *query; /* as struct s3_request has it; "" */
     struct slice body;
     const uint8_t *md5; /* of the body; NULL: the store is not told */
-    bool tidies;        /* SIGINT ends it as late as a DELETE */
+    bool tidies;        /* an interrupt ends it as late as a DELETE */
 };
 
 struct http_answer; /* cli/http.h */

@@ -15,8 +15,12 @@
 
 #include "cli/failure.h"
 
+#define S3_KEY_BYTES   256
+#define S3_TOKEN_BYTES 8192
+
 struct s3_settings {
-    char key_id[256], secret[256], token[8192]; /* token: "" when there is none */
+    char key_id[S3_KEY_BYTES], secret[S3_KEY_BYTES];
+    char token[S3_TOKEN_BYTES]; /* "": there is none */
     char region[64];
     char endpoint[512]; /* http[s]://...; "": AWS */
     char ca_file[4096]; /* "": the system's */

@@ -114,8 +114,13 @@ static int s3_put(struct store_place *p, const char *name, struct slice bytes,
     struct http_answer answer = {0};
     uint8_t md5[S3_MD5_BYTES]; /* unknown where this machine's rules forbid it */
     bool known = EVP_Digest(bytes.data, bytes.len, md5, NULL, EVP_md5(), NULL) == 1;
-    const struct s3_ask ask = {
-        .method = "PUT", .name = name, .query = "", .body = bytes, .md5 = known ? md5 : NULL};
+    /* An empty object may be a lock. If its PUT were cut off, it could land after its DELETE. */
+    const struct s3_ask ask = {.method = "PUT",
+                               .name = name,
+                               .query = "",
+                               .body = bytes,
+                               .md5 = known ? md5 : NULL,
+                               .tidies = bytes.len == 0};
     int st = s3_call(s3_of(p), &ask, failure, &answer);
     buffer_free(&answer.body);
     if (st < 0 || (known && is_md5(answer.etag, md5)))

@@ -112,6 +112,8 @@ uint64_t cluster_backups_point_ms(const struct node_backups *b)
 uint64_t cluster_backups_due_ms(const struct node_backups *b)
 {
     uint64_t every_ms = b->values[NODE_BACKUPS_EVERY_MS];
+    if (every_ms != 0 && b->values[NODE_BACKUPS_BROKEN_MS] != 0)
+        return b->values[NODE_BACKUPS_BROKEN_MS] - 1; /* overdue from that moment on */
     return every_ms == 0 ? 0 : b->values[NODE_BACKUPS_ARCHIVED_MS] + 2 * every_ms + LATE_MS;
 }
 
@@ -184,7 +186,9 @@ void cluster_backups_say_points(const struct node_backups *b, uint64_t wall_ms, 
     if (point_ms == 0)
         return;
     utc_text(point_ms, moment);
-    buffer_append_str(out, due_ms == 0        ? "not archived; the last one "
+    bool broken = b->values[NODE_BACKUPS_BROKEN_MS] != 0;
+    buffer_append_str(out, due_ms == 0 ? "not archived; the last one "
+                           : broken ? "`torc backup archive` STOPPED with an error; the last one "
                            : due_ms < wall_ms ? "`torc backup archive` STOPPED; the last one "
                                               : "archived until ");
     say_ago(point_ms, wall_ms, out);

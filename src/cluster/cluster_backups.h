@@ -7,7 +7,7 @@
  *   backup.verified  moment=1766282400000 told=1766284512009
  *   backup.failed    told=1766196065123
  *   backup.unsound   told=1766198410766
- *   backup.archived  moment=1766284800412 every=60000
+ *   backup.archived  moment=1766284800412 every=60000, and failed=1766284870031 after an error
  *   backup.marked    moment=1766281502118
  *   backup.restore   moment=1766282400000 id=88412209 some=1      empty once it has finished
  *

@@ -206,19 +206,25 @@ static void report_point(struct call *c, struct node_backups *b, bool archived)
         (archived && !call_arg_range(c, 4, 1, EVERY_MS_MAX, NULL, &every_ms)))
         return;
     b->values[archived ? NODE_BACKUPS_ARCHIVED_MS : NODE_BACKUPS_MARKED_MS] = moment_ms;
-    if (archived)
+    if (archived) {
         b->values[NODE_BACKUPS_EVERY_MS] = (uint64_t)every_ms;
+        b->values[NODE_BACKUPS_BROKEN_MS] = 0;
+    }
     tell(c, b, archived ? NODE_BACKUPS_ARCHIVED : NODE_BACKUPS_MARKED);
 }
 
-/* No other point is to be expected, so nobody is warned of that. */
-static void report_ended(struct call *c, struct node_backups *b)
+/* No other point is to be expected. failed: status and alerts say so at once; else they never do.
+ * Where no archive was expected, neither changes anything. */
+static void report_ended(struct call *c, struct node_backups *b, bool failed)
 {
     if (b->values[NODE_BACKUPS_EVERY_MS] == 0) {
         reply_ok(c);
         return;
     }
-    b->values[NODE_BACKUPS_EVERY_MS] = 0;
+    if (failed)
+        b->values[NODE_BACKUPS_BROKEN_MS] = front_wall_ms(c->front);
+    else
+        b->values[NODE_BACKUPS_EVERY_MS] = 0;
     tell(c, b, NODE_BACKUPS_ARCHIVED);
 }
 
@@ -265,7 +271,9 @@ void cmd_backup_report(struct call *c)
     } else if (call_arg_is(c, 2, "marked") && c->argc == 4) {
         report_point(c, &b, false);
     } else if (call_arg_is(c, 2, "ended") && c->argc == 3) {
-        report_ended(c, &b);
+        report_ended(c, &b, false);
+    } else if (call_arg_is(c, 2, "failed") && c->argc == 4 && call_arg_is(c, 3, "archive")) {
+        report_ended(c, &b, true);
     } else if (call_arg_is(c, 2, "restoring") &&
                (c->argc == 5 || (c->argc == 6 && call_arg_is(c, 5, "some")))) {
         report_restoring(c, &b);

@@ -28,6 +28,7 @@
     X(UNSOUND, UNSOUND_MS, "told")     \
     X(ARCHIVED, ARCHIVED_MS, "moment") \
     X(ARCHIVED, EVERY_MS, "every")     \
+    X(ARCHIVED, BROKEN_MS, "failed")   \
     X(MARKED, MARKED_MS, "moment")     \
     X(RESTORE, RESTORE_MS, "moment")   \
     X(RESTORE, RESTORE_ID, "id")       \
@@ -38,7 +39,7 @@ enum node_backups_report {
     NODE_BACKUPS_VERIFIED, /* with CHECKED: or only read, and found whole */
     NODE_BACKUPS_FAILED,
     NODE_BACKUPS_UNSOUND,  /* a `verify` failed */
-    NODE_BACKUPS_ARCHIVED, /* a point in time, with EVERY: others follow */
+    NODE_BACKUPS_ARCHIVED, /* a point in time, with EVERY: others follow; BROKEN: they don't */
     NODE_BACKUPS_MARKED,   /* a point in time by itself */
     NODE_BACKUPS_RESTORE,
     NODE_BACKUPS_REPORTS

@@ -45,7 +45,7 @@ def signed_by_botocore(method, path, headers, region):
     return auth.signature(auth.string_to_sign(request, auth.canonical_request(request)), request)
 
 
-def signed_here(method, path, headers, region):
+def signed_here(method, path, headers, region, secret=SECRET):
     """The same by the standard library, for the quick tier. It trusts the request's own encoding of path and query."""
     path, _, query = path.partition("?")
     names = sorted(headers)
@@ -54,7 +54,7 @@ def signed_here(method, path, headers, region):
                  *("%s:%s" % (name, headers[name]) for name in names), "", ";".join(names), headers["x-amz-content-sha256"]]
     scope = [headers["x-amz-date"][:8], region, "s3", "aws4_request"]
     text = ["AWS4-HMAC-SHA256", headers["x-amz-date"], "/".join(scope), hashlib.sha256("\n".join(canonical).encode()).hexdigest()]
-    key = ("AWS4" + SECRET).encode()
+    key = ("AWS4" + secret).encode()
     for part in *scope, "\n".join(text):
         key = hmac.digest(key, part.encode(), "sha256")
     return key.hex()

@@ -15,8 +15,8 @@ spec:
       labels:
         app.kubernetes.io/name: torc-archive
     spec:
-      # It needs no end of its own: the next one continues.
-      terminationGracePeriodSeconds: 5
+      # Time to remove the lock of a backup that it is making. The next one continues.
+      terminationGracePeriodSeconds: 20
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true

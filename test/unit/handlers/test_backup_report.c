@@ -115,6 +115,24 @@ static void test_restore(void **state)
     expect_in("STATUS", "a restore of selected keys of ");
 }
 
+static void test_archive_failed(void **state)
+{
+    fake_expect(client, "BACKUP REPORT FAILED ARCHIVE\r\n", "+OK\r\n"); /* none was expected */
+    expect_in("INFO torc", "\r\nbackup_point_due_ms:0\r\n");
+    fake_expect(client,
+                "BACKUP REPORT ARCHIVED 1700000000000 60000\r\nBACKUP REPORT FAILED ARCHIVE\r\n",
+                "+OK\r\n+OK\r\n");
+    expect_in("STATUS",
+              "\npoints      `torc backup archive` STOPPED with an error; the last one 0 min");
+    expect_in("STATUS", "\nbackup      none yet\n");
+    expect_in("INFO torc", "\r\nbackup_point_due_ms:1699999999999\r\n");
+    fake_expect(client, "BACKUP REPORT ARCHIVED 1700000000000 60000\r\n", "+OK\r\n");
+    expect_in("STATUS", "\npoints      archived until 0 min ago");
+    fake_expect(client, "BACKUP REPORT FAILED ARCHIVE\r\nBACKUP REPORT ENDED\r\n",
+                "+OK\r\n+OK\r\n");
+    expect_in("STATUS", "\npoints      not archived; the last one 0 min");
+}
+
 static void test_bad_input(void **state)
 {
     static const char *const lines[] = {
@@ -179,9 +197,10 @@ static void test_texts(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        ALONE(test_says),   ALONE(test_verified_late), ALONE(test_verify_failed),
-        ALONE(test_points), ALONE(test_bad_input),     THREE(test_cluster),
-        ALONE(test_texts),  ALONE(test_restore),       THREE(test_restore),
+        ALONE(test_says),           ALONE(test_verified_late), ALONE(test_verify_failed),
+        ALONE(test_points),         ALONE(test_bad_input),     THREE(test_cluster),
+        ALONE(test_texts),          ALONE(test_restore),       THREE(test_restore),
+        ALONE(test_archive_failed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
