@@ -13,6 +13,7 @@
 #include "base/utc.h"
 #include "cli/backup_choice.h"
 #include "cli/backup_create.h"
+#include "cli/backup_partial.h"
 #include "cli/backup_points.h"
 #include "cli/backup_prune.h"
 #include "cli/backup_replay.h"
@@ -29,6 +30,7 @@ struct asked {
     struct store *store;
     const char *name; /* NULL: the last one */
     bool incomplete;  /* it was done, but not with all rows */
+    bool partial;     /* the backup is */
 };
 
 static void print(const struct buffer *text)
@@ -68,7 +70,7 @@ static int create(struct asked *a, struct failure *failure)
     int st = a->args->new_cluster ? follow(a, failure, &other) : 0;
     if (st < 0)
         return st;
-    st = backup_create(a->client, a->store, failure, &m, &made);
+    st = backup_create(a->client, a->store, a->args->partial, failure, &m, &made);
     if (st < 0)
         return st;
     uint64_t rows = backup_manifest_rows(&m);
@@ -76,8 +78,10 @@ static int create(struct asked *a, struct failure *failure)
         buffer_printf(
             &text,
             "{\"name\":\"%s\",\"moment_ms\":%" PRIu64 ",\"keys\":%" PRIu64
-            ",\"stored_bytes\":%" PRIu64 ",\"new_bytes\":%" PRIu64 ",\"still_us\":%" PRIu64 "}\n",
+            ",\"stored_bytes\":%" PRIu64 ",\"new_bytes\":%" PRIu64 ",\"still_us\":%" PRIu64,
             made.name, m.moment_ms, rows, backup_manifest_bytes(&m), made.new_bytes, m.still_us);
+        backup_partial_json(&m, &text);
+        buffer_append_str(&text, "}\n");
     } else {
         buffer_printf(&text, "backup %s: ", made.name);
         progress_append_number(&text, rows);
@@ -88,6 +92,10 @@ static int create(struct asked *a, struct failure *failure)
         buffer_printf(&text, " are new; writes waited for %.1f ms\n", (double)m.still_us / 1000);
     }
     print(&text);
+    fflush(stdout);
+    a->partial = backup_partial_warn(made.name, &m);
+    if (a->partial) /* no whole one could be made */
+        backup_report_failed(a->client, false);
     backup_report_made(a->client, &m);
     backup_manifest_free(&m);
     return 0;
@@ -179,9 +187,11 @@ static void append_row(struct buffer *out, const struct asked *a, const char *na
     if (a->args->output == OUTPUT_JSON) {
         buffer_printf(out,
                       "{\"name\":\"%s\",\"moment_ms\":%" PRIu64 ",\"keys\":%" PRIu64
-                      ",\"stored_bytes\":%" PRIu64 ",\"restored\":%s,\"cluster\":\"%s\"}\n",
+                      ",\"stored_bytes\":%" PRIu64 ",\"restored\":%s,\"cluster\":\"%s\"",
                       name, m->moment_ms, backup_manifest_rows(m), backup_manifest_bytes(m),
                       verified ? "true" : "false", m->cluster);
+        backup_partial_json(m, out);
+        buffer_append_str(out, "}\n");
         return;
     }
     buffer_printf(out, "%-20s  %s  ", name, moment);
@@ -189,13 +199,14 @@ static void append_row(struct buffer *out, const struct asked *a, const char *na
     buffer_append_str(out, " keys  ");
     layout_bytes(out, backup_manifest_bytes(m));
     buffer_append_str(out, verified ? "  restored for a trial\n" : "  never restored\n");
+    backup_partial_say(m, out);
 }
 
 static int list(struct asked *a, struct failure *failure)
 {
     struct store_list all, verified;
     unsigned bad = 0;
-    int st = backup_manifest_list(a->store, failure, &all);
+    int st = backup_partial_list_all(a->store, failure, &all);
     if (st < 0)
         return st;
     st = store_list(a->store, BACKUP_VERIFIED, failure, &verified);
@@ -231,24 +242,17 @@ static int list(struct asked *a, struct failure *failure)
 
 /* --- verify, restore --- */
 
-/* The one that was named, else the last one. */
+/* The one that was named, else the last whole one. */
 static int choose(struct asked *a, struct failure *failure, char name[BACKUP_NAME_BYTES],
                   struct backup_manifest *ret_manifest)
 {
-    struct store_list all = {0};
-    int st = a->name == NULL ? backup_manifest_list(a->store, failure, &all) : 0;
-    if (st == 0 && a->name == NULL && all.count == 0)
-        st = failure_set(failure, ST_NOTFOUND,
-                         "there are no backups: `torc backup create` makes "
-                         "one.");
+    int st = a->name == NULL ? backup_partial_last_whole(a->store, failure, name) : 0;
     if (st == 0)
-        st = backup_manifest_get(
-            a->store, a->name ? a->name : all.items[all.count - 1].name + BACKUP_FOLDER_BYTES,
-            failure, ret_manifest);
+        st = backup_manifest_get(a->store, a->name != NULL ? a->name : name, failure, ret_manifest);
+    if (st == 0 && a->name != NULL)
+        snprintf(name, BACKUP_NAME_BYTES, "%s", a->name);
     if (st == 0)
-        snprintf(name, BACKUP_NAME_BYTES, "%s",
-                 a->name ? a->name : all.items[all.count - 1].name + BACKUP_FOLDER_BYTES);
-    store_list_free(&all);
+        a->partial = backup_partial_warn(name, ret_manifest);
     return st;
 }
 
@@ -302,7 +306,8 @@ static int verify(struct asked *a, struct failure *failure)
     }
     if (st == 0) {
         BUFFER_AUTO struct buffer text = {0};
-        buffer_printf(&text, "backup %s is whole: ", name);
+        buffer_printf(&text, "backup %s is %s: ", name,
+                      a->partial ? "partial, and undamaged" : "whole");
         progress_append_number(&text, backup_manifest_rows(&m));
         buffer_append_str(&text, a->args->restore ? " keys, equal once restored\n" : " keys\n");
         print(&text);
@@ -546,14 +551,14 @@ static int run(const struct args *args, struct client *client, struct failure *f
                         failure, &a.store);
     if (st == 0)
         st = verb->run(&a, failure);
-    bool told = verb->run == create || verb->run == verify ||
+    bool told = verb->run == create || (verb->run == verify && !a.partial) ||
                 (verb->run == archive && st == ST_EXISTS); /* another cluster's place */
     if (st < 0 && told && !interrupt_pending())
         backup_report_failed(client, verb->run == verify);
     if (st < 0 && verb->run == archive && !interrupt_pending())
         backup_report_archive_failed(client);
     store_close(a.store);
-    *ret_incomplete = a.incomplete;
+    *ret_incomplete = a.incomplete || a.partial;
     return st;
 }
 

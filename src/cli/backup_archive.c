@@ -342,7 +342,7 @@ static int make_backup(struct client *client, struct store *store, struct failur
 {
     struct backup_manifest m;
     struct backup_made made;
-    int st = backup_create(client, store, failure, &m, &made);
+    int st = backup_create(client, store, false, failure, &m, &made);
     if (st < 0)
         return st;
     backup_report_made(client, &m);

@@ -24,7 +24,7 @@ struct create {
     struct backup_page page;
     struct buffer rows;
     uint64_t new_bytes, rows_done;
-    bool store_failed, users_failed;
+    bool partial, store_failed, users_failed;
     struct progress progress;
 };
 
@@ -138,7 +138,8 @@ static int read_once(struct create *c, struct client *client, struct failure *fa
         st = backup_page_distrust(c->store, &c->there, failure, &c->notes);
     if (st < 0)
         return st;
-    st = backup_source_begin(client, failure, m, &source);
+    st = c->partial ? backup_source_begin_partial(client, failure, m, &source)
+                    : backup_source_begin(client, failure, m, &source);
     backup_origin_name(&c->origin, m->cluster);
     *ret_again = st == 0;
     if (st == 0)
@@ -171,11 +172,11 @@ static int read_all(struct create *c, struct client *client, struct failure *fai
     }
 }
 
-int backup_create(struct client *client, struct store *store, struct failure *failure,
+int backup_create(struct client *client, struct store *store, bool partial, struct failure *failure,
                   struct backup_manifest *ret_manifest, struct backup_made *ret_made)
 {
     struct turn turn;
-    struct create c = {.store = store, .turn = &turn};
+    struct create c = {.store = store, .turn = &turn, .partial = partial};
     struct backup_manifest m = {0};
     struct backup_made made = {0};
     int st = turn_begin(store, false, failure, &turn);
@@ -194,10 +195,10 @@ int backup_create(struct client *client, struct store *store, struct failure *fa
         st = backup_manifest_put(store, &m, failure, made.name);
     if (st == 0)
         st = store_sync(store, failure);
-    if (st == 0) {
+    if (st == 0 && m.lack_count == 0)
         backup_origin_followed(store, &c.origin);
+    if (st == 0)
         remove_notes(&c, &m);
-    }
     made.new_bytes = c.new_bytes;
     turn_end(&turn);
     buffer_free(&c.rows);

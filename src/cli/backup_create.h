@@ -11,6 +11,7 @@ struct backup_made {
     uint64_t new_bytes; /* that had to be written */
 };
 
-/* ST_EXISTS: the last backup there is of another cluster (cli/backup_origin.h). */
-int backup_create(struct client *client, struct store *store, struct failure *failure,
+/* partial: it may lack partitions that are down (cli/backup_partial.h).
+ * ST_EXISTS: the last backup there is of another cluster (cli/backup_origin.h). */
+int backup_create(struct client *client, struct store *store, bool partial, struct failure *failure,
                   struct backup_manifest *ret_manifest, struct backup_made *ret_made);

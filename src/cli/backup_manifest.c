@@ -11,11 +11,12 @@
 #include "cli/packed.h"
 
 #define FORMAT         1
+#define FORMAT_PARTIAL 2
+#define PARTIAL        "-partial" /* in the name */
 #define LEVEL          3
 #define NAMES_TRIED    100
 #define TEXT_BYTES_MAX (UINT64_C(1) << 30)
 #define PARTITIONS_MAX 16384
-#define LAYERS_MAX     8
 #define SETTINGS_MAX   128
 
 void backup_manifest_free(struct backup_manifest *m)
@@ -24,6 +25,7 @@ void backup_manifest_free(struct backup_manifest *m)
         free(m->keyspaces[i].pages);
     free(m->keyspaces);
     free(m->wholes);
+    free(m->lacks);
     free(m->settings);
     buffer_free(&m->users);
     *m = (struct backup_manifest){0};
@@ -46,6 +48,12 @@ void backup_manifest_keep(struct backup_manifest *m, uint32_t space)
             free(m->keyspaces[i].pages);
     }
     m->keyspace_count = kept;
+}
+
+void backup_manifest_add_lack(struct backup_manifest *m, unsigned layer, unsigned partition)
+{
+    m->lacks = mem_realloc(m->lacks, (m->lack_count + 1) * sizeof(*m->lacks));
+    m->lacks[m->lack_count++] = (struct backup_whole){.layer = layer, .partition = partition};
 }
 
 bool backup_manifest_add_setting(struct backup_manifest *m, const char *name, const char *value)
@@ -120,16 +128,16 @@ static json_t *keyspace_json(const struct backup_keyspace *k)
     return o;
 }
 
-static json_t *wholes_json(const struct backup_manifest *m)
+static json_t *partitions_json(const struct backup_whole *items, size_t count)
 {
-    json_t *wholes = json_array();
-    for (size_t i = 0; i < m->whole_count; i++) {
-        json_t *whole = json_array();
-        json_array_append_new(whole, number(m->wholes[i].layer));
-        json_array_append_new(whole, number(m->wholes[i].partition));
-        json_array_append_new(wholes, whole);
+    json_t *all = json_array();
+    for (size_t i = 0; i < count; i++) {
+        json_t *one = json_array();
+        json_array_append_new(one, number(items[i].layer));
+        json_array_append_new(one, number(items[i].partition));
+        json_array_append_new(all, one);
     }
-    return wholes;
+    return all;
 }
 
 /* Patterns in them may be any bytes, and JSON's texts may not. */
@@ -153,7 +161,7 @@ static char *manifest_text(const struct backup_manifest *m)
     json_t *all = json_object(), *keyspaces = json_array();
     for (size_t i = 0; i < m->keyspace_count; i++)
         json_array_append_new(keyspaces, keyspace_json(&m->keyspaces[i]));
-    json_object_set_new(all, "format", number(FORMAT));
+    json_object_set_new(all, "format", number(m->lack_count > 0 ? FORMAT_PARTIAL : FORMAT));
     json_object_set_new(all, "id", number((uint64_t)m->id));
     json_object_set_new(all, "cluster", json_string(m->cluster));
     json_object_set_new(all, "moment_ms", number(m->moment_ms));
@@ -165,7 +173,9 @@ static char *manifest_text(const struct backup_manifest *m)
     if (m->setting_count > 0)
         json_object_set_new(all, "settings", settings_json(m));
     json_object_set_new(all, "after", json_string(m->after));
-    json_object_set_new(all, "wholes", wholes_json(m));
+    json_object_set_new(all, "wholes", partitions_json(m->wholes, m->whole_count));
+    if (m->lack_count > 0)
+        json_object_set_new(all, "lacks", partitions_json(m->lacks, m->lack_count));
     char *text = json_dumps(all, JSON_COMPACT);
     json_decref(all);
     return text;
@@ -178,20 +188,29 @@ void backup_manifest_name(uint64_t moment_ms, char ret_name[BACKUP_NAME_BYTES])
     strftime(ret_name, BACKUP_NAME_BYTES, "%Y%m%dT%H%M%SZ", gmtime_r(&seconds, &utc));
 }
 
+void backup_manifest_object(const char *name, char ret_object[STORE_NAME_BYTES_MAX + 1])
+{
+    snprintf(ret_object, STORE_NAME_BYTES_MAX + 1, "%s%.40s",
+             strstr(name, PARTIAL) != NULL ? BACKUP_PARTIAL_FOLDER : BACKUP_FOLDER, name);
+}
+
 /* A free name. */
-static int find_name(struct store *s, uint64_t moment_ms, struct failure *failure,
+static int find_name(struct store *s, const struct backup_manifest *m, struct failure *failure,
                      char name[BACKUP_NAME_BYTES])
 {
     struct store_list all;
-    int st = backup_manifest_list(s, failure, &all);
+    int st =
+        store_list(s, m->lack_count > 0 ? BACKUP_PARTIAL_FOLDER : BACKUP_FOLDER, failure, &all);
     if (st < 0)
         return st;
-    char moment[BACKUP_NAME_BYTES], object[BACKUP_FOLDER_BYTES + BACKUP_NAME_BYTES];
-    backup_manifest_name(moment_ms, moment);
+    char moment[BACKUP_NAME_BYTES], object[STORE_NAME_BYTES_MAX + 1];
+    backup_manifest_name(m->moment_ms, moment);
+    if (m->lack_count > 0)
+        strcat(moment, PARTIAL);
     bool taken = true;
     for (unsigned i = 1; i < NAMES_TRIED && taken; i++) {
         snprintf(name, BACKUP_NAME_BYTES, i == 1 ? "%.30s" : "%.30s-%02u", moment, i);
-        snprintf(object, sizeof(object), BACKUP_FOLDER "%s", name);
+        backup_manifest_object(name, object);
         taken = store_list_find(&all, object) != NULL;
     }
     store_list_free(&all);
@@ -203,10 +222,12 @@ static int find_name(struct store *s, uint64_t moment_ms, struct failure *failur
 int backup_manifest_put(struct store *s, const struct backup_manifest *m, struct failure *failure,
                         char ret_name[BACKUP_NAME_BYTES])
 {
-    char object[BACKUP_FOLDER_BYTES + BACKUP_NAME_BYTES];
-    int st = find_name(s, m->moment_ms, failure, ret_name);
-    snprintf(object, sizeof(object), BACKUP_FOLDER "%s", ret_name);
-    return st == 0 ? backup_manifest_put_as(s, object, m, failure) : st;
+    char object[STORE_NAME_BYTES_MAX + 1];
+    int st = find_name(s, m, failure, ret_name);
+    if (st < 0)
+        return st;
+    backup_manifest_object(ret_name, object);
+    return backup_manifest_put_as(s, object, m, failure);
 }
 
 int backup_manifest_put_as(struct store *s, const char *object, const struct backup_manifest *m,
@@ -259,7 +280,7 @@ static bool read_keyspace(const json_t *o, unsigned partitions, struct backup_ke
         .expiring_rows = get_number(o, "expiring_rows"),
         .expiring_hash = get_number(o, "expiring_sum"),
     };
-    if (k->layer >= LAYERS_MAX)
+    if (k->layer >= BACKUP_LAYERS_MAX)
         return false;
     for (size_t i = 0; i < json_array_size(pages); i++) {
         struct backup_page page;
@@ -288,6 +309,20 @@ static bool read_point(const json_t *all, struct backup_manifest *m)
         };
     }
     return true;
+}
+
+static bool read_lacks(const json_t *all, struct backup_manifest *m)
+{
+    const json_t *lacks = json_object_get(all, "lacks");
+    for (size_t i = 0; i < json_array_size(lacks); i++) {
+        const json_t *lack = json_array_get(lacks, i);
+        uint64_t layer = (uint64_t)json_integer_value(json_array_get(lack, 0));
+        uint64_t partition = (uint64_t)json_integer_value(json_array_get(lack, 1));
+        if (json_array_size(lack) != 2 || layer >= BACKUP_LAYERS_MAX || partition >= m->partitions)
+            return false;
+        backup_manifest_add_lack(m, (unsigned)layer, (unsigned)partition);
+    }
+    return get_number(all, "format") == (m->lack_count > 0 ? FORMAT_PARTIAL : FORMAT);
 }
 
 static bool read_users(const json_t *text, struct buffer *users)
@@ -325,7 +360,8 @@ static bool read_manifest(const json_t *all, struct backup_manifest *m)
     m->still_us = get_number(all, "still_us");
     m->partitions = (unsigned)get_number(all, "partitions");
     if (!json_is_array(keyspaces) || m->partitions == 0 || m->partitions > PARTITIONS_MAX ||
-        !read_point(all, m) || !read_users(json_object_get(all, "users"), &m->users) ||
+        !read_point(all, m) || !read_lacks(all, m) ||
+        !read_users(json_object_get(all, "users"), &m->users) ||
         !read_settings(json_object_get(all, "settings"), m))
         return false;
     m->keyspaces = mem_zalloc((count + 1) * sizeof(*m->keyspaces));
@@ -341,11 +377,11 @@ static bool read_manifest(const json_t *all, struct backup_manifest *m)
 int backup_manifest_get(struct store *s, const char *name, struct failure *failure,
                         struct backup_manifest *ret_manifest)
 {
-    char object[BACKUP_FOLDER_BYTES + BACKUP_NAME_BYTES];
+    char object[STORE_NAME_BYTES_MAX + 1];
     if (strlen(name) >= BACKUP_NAME_BYTES || strchr(name, '/') != NULL)
         return failure_set(failure, ST_INVALID,
                            "%.80s is no name of a backup: `torc backup list` shows them.", name);
-    snprintf(object, sizeof(object), BACKUP_FOLDER "%s", name);
+    backup_manifest_object(name, object);
     int st = backup_manifest_get_as(s, object, failure, ret_manifest);
     if (st == ST_NOTFOUND)
         failure_set(failure, st, "there is no backup %s: `torc backup list` shows them.", name);
@@ -365,10 +401,10 @@ int backup_manifest_get_as(struct store *s, const char *object, struct failure *
                       ? json_loadb((const char *)text.data, text.len, 0, NULL)
                       : NULL;
     uint64_t format = get_number(all, "format");
-    if (all != NULL && format > FORMAT)
+    if (all != NULL && format > FORMAT_PARTIAL)
         st = failure_set(failure, ST_VERSION,
                          "backup %s was written by a later version of torc: use that one.", name);
-    else if (all == NULL || format != FORMAT || !read_manifest(all, &m))
+    else if (all == NULL || !read_manifest(all, &m))
         st = failure_set(failure, ST_CORRUPT,
                          "the list of pages of backup %s is damaged: use another backup.", name);
     json_decref(all);

@@ -2,7 +2,10 @@
  * that have their rows. JSON, compressed, under backups/NAME; the name is the moment, as
  * 20261220T113000Z. Each is complete by itself. The zstd frame has a checksum; one without, as
  * earlier builds wrote them, is read, too. Readers ignore fields that they don't know, so a field
- * that an older one can do without needs no new format. */
+ * that an older one can do without needs no new format.
+ *
+ * A partial backup is under partial/NAME, and its name is like 20261220T113000Z-partial. It has
+ * format 2, which builds that don't know its field "lacks" refuse. */
 #pragma once
 
 #include "cli/backup_page.h"
@@ -10,6 +13,7 @@
 
 #define BACKUP_NAME_BYTES   40
 #define BACKUP_POINT_BYTES  96 /* the name of a point in time */
+#define BACKUP_LAYERS_MAX   8
 #define BACKUP_ID_CHARS     16 /* of a cluster's id */
 #define BACKUP_SECOND_CHARS 15 /* of any of these names: the moment without its zone */
 
@@ -43,6 +47,9 @@ struct backup_manifest {
     struct buffer users; /* cli/backup_users.h; empty: they were left out */
     struct backup_setting *settings;
     size_t setting_count;
+    struct backup_whole
+        *lacks;        /* partitions that a partial backup lacks, ascending in each layer */
+    size_t lack_count; /* 0: it is whole */
     /* of a point in time */
     char after[BACKUP_POINT_BYTES]; /* the point before it; "": the backup itself */
     struct backup_whole *wholes;    /* all rows of these are there, not only changed ones */
@@ -64,6 +71,7 @@ void backup_manifest_free(struct backup_manifest *m);
 void backup_manifest_add_page(struct backup_keyspace *k, const struct backup_page *page);
 /* Removes all keyspaces but the one with that `space`, if it is there. */
 void backup_manifest_keep(struct backup_manifest *m, uint32_t space);
+void backup_manifest_add_lack(struct backup_manifest *m, unsigned layer, unsigned partition);
 /* false: it is too long, or there are too many. */
 bool backup_manifest_add_setting(struct backup_manifest *m, const char *name, const char *value);
 uint64_t backup_manifest_rows(const struct backup_manifest *m);
@@ -71,6 +79,8 @@ uint64_t backup_manifest_bytes(const struct backup_manifest *m); /* of its pages
 
 /* The name of a backup of that moment; names are ordered as moments are. */
 void backup_manifest_name(uint64_t moment_ms, char ret_name[BACKUP_NAME_BYTES]);
+/* The object of the backup with that name, whole or partial. */
+void backup_manifest_object(const char *name, char ret_object[STORE_NAME_BYTES_MAX + 1]);
 /* Writes it under the name of its moment, or one that follows when that is taken. */
 int backup_manifest_put(struct store *s, const struct backup_manifest *m, struct failure *failure,
                         char ret_name[BACKUP_NAME_BYTES]);
@@ -81,7 +91,10 @@ int backup_manifest_put_as(struct store *s, const char *object, const struct bac
                            struct failure *failure);
 int backup_manifest_get_as(struct store *s, const char *object, struct failure *failure,
                            struct backup_manifest *ret_manifest);
-/* Names of all, the oldest first; without the folder: item.name + BACKUP_FOLDER_BYTES. */
-#define BACKUP_FOLDER       "backups/"
-#define BACKUP_FOLDER_BYTES (sizeof(BACKUP_FOLDER) - 1)
+/* Names of all whole ones, the oldest first; without the folder: item.name + BACKUP_FOLDER_BYTES.
+ */
+#define BACKUP_FOLDER         "backups/"
+#define BACKUP_PARTIAL_FOLDER "partial/"
+#define BACKUP_FOLDER_BYTES   (sizeof(BACKUP_FOLDER) - 1)
+_Static_assert(sizeof(BACKUP_PARTIAL_FOLDER) == sizeof(BACKUP_FOLDER), "names begin at one offset");
 int backup_manifest_list(struct store *s, struct failure *failure, struct store_list *ret_list);

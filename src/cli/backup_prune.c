@@ -29,6 +29,8 @@ static int add_named(struct store *s, struct turn *turn, const char *name, struc
 {
     struct backup_manifest m;
     struct failure why;
+    char object[STORE_NAME_BYTES_MAX + 1];
+    backup_manifest_object(name, object);
     int st = turn_renew(turn, failure);
     if (st < 0)
         return st;
@@ -36,8 +38,8 @@ static int add_named(struct store *s, struct turn *turn, const char *name, struc
     if (st < 0)
         return failure_set(failure, st,
                            "nothing was removed, as backup %s may need any page: %.300s Or delete "
-                           "backups/%s; its pages go with the next prune.",
-                           name, why.text, name);
+                           "%s; its pages go with the next prune.",
+                           name, why.text, object);
     for (size_t i = 0; i < m.keyspace_count; i++)
         for (size_t n = 0; n < m.keyspaces[i].page_count; n++, named->count++)
             buffer_append(&named->ids, m.keyspaces[i].pages[n].id, ID_BYTES);
@@ -60,7 +62,7 @@ static int remove_backup(struct store *s, struct turn *turn, const char *name,
     char object[STORE_NAME_BYTES_MAX + 1];
     snprintf(object, sizeof(object), BACKUP_VERIFIED "%.40s", name);
     int st = remove_object(s, turn, object, failure);
-    snprintf(object, sizeof(object), BACKUP_FOLDER "%.40s", name);
+    backup_manifest_object(name, object);
     return st == 0 ? remove_object(s, turn, object, failure) : st;
 }
 
@@ -224,6 +226,35 @@ static void keep_full(struct store *s, struct store_list *all, size_t *goes)
     }
 }
 
+/* Puts the partial backups into `all`: those that go before the whole ones, the others behind. */
+static int add_partial(struct store *s, struct backup_keep keep, uint64_t from_ms,
+                       struct store_list *all, size_t *goes, struct failure *failure)
+{
+    struct store_list partial, both = {0};
+    const char *oldest = NULL; /* whole one that stays */
+    int st = store_list(s, BACKUP_PARTIAL_FOLDER, failure, &partial);
+    if (st < 0)
+        return st;
+    for (size_t i = *goes; i < all->count; i++)
+        if (oldest == NULL || strcmp(all->items[i].name + BACKUP_FOLDER_BYTES, oldest) < 0)
+            oldest = all->items[i].name + BACKUP_FOLDER_BYTES;
+    size_t old = count_old(&partial, keep, from_ms);
+    while (oldest != NULL && old < partial.count &&
+           strncmp(partial.items[old].name + BACKUP_FOLDER_BYTES, oldest, BACKUP_SECOND_CHARS) < 0)
+        old++;
+    for (size_t i = 0; i < old; i++)
+        store_list_add(&both, partial.items[i].name, 0, 0);
+    for (size_t i = 0; i < all->count; i++)
+        store_list_add(&both, all->items[i].name, 0, 0);
+    for (size_t i = old; i < partial.count; i++)
+        store_list_add(&both, partial.items[i].name, 0, 0);
+    store_list_free(&partial);
+    store_list_free(all);
+    *all = both;
+    *goes += old;
+    return 0;
+}
+
 static int prune(struct store *s, struct backup_keep keep, struct turn *turn,
                  struct failure *failure, struct backup_pruned *pruned)
 {
@@ -237,6 +268,8 @@ static int prune(struct store *s, struct backup_keep keep, struct turn *turn,
     size_t goes = count_old(&all, keep, from_ms);
     keep_full(s, &all, &goes);
     st = keep_ground(s, &all, from_ms, &goes, failure);
+    if (st == 0)
+        st = add_partial(s, keep, from_ms, &all, &goes, failure);
     /* All are read before anything is removed: a list that can't be read may name any page. */
     for (size_t i = 0; i < all.count && st == 0; i++)
         st = add_named(s, turn, all.items[i].name + BACKUP_FOLDER_BYTES, failure,

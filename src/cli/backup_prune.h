@@ -12,7 +12,8 @@ struct backup_pruned {
 };
 
 /* What stays: the latest `count`; when that is 0, all that is needed to restore any moment of the
- * last `ms`. */
+ * last `ms`. Whole and partial backups are counted apart. A partial one also goes when all whole
+ * ones that stay are later. */
 struct backup_keep {
     unsigned count;
     uint64_t ms;

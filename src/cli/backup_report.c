@@ -34,6 +34,8 @@ void backup_report_made(struct client *client, const struct backup_manifest *m)
                                 m->still_us};
     char texts[4][24];
     const char *words[7] = {"BACKUP", "REPORT", "MADE"};
+    if (m->lack_count > 0)
+        return;
     for (unsigned i = 0; i < 4; i++) {
         snprintf(texts[i], sizeof(texts[i]), "%" PRIu64, numbers[i]);
         words[3 + i] = texts[i];
@@ -43,7 +45,8 @@ void backup_report_made(struct client *client, const struct backup_manifest *m)
 
 void backup_report_sound(struct client *client, const struct backup_manifest *m, bool restored)
 {
-    report_moment(client, !restored, restored ? "VERIFIED" : "CHECKED", m->moment_ms);
+    if (m->lack_count == 0)
+        report_moment(client, !restored, restored ? "VERIFIED" : "CHECKED", m->moment_ms);
 }
 
 void backup_report_failed(struct client *client, bool verify)

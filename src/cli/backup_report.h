@@ -1,5 +1,6 @@
 /* Tells the server how a backup went (BACKUP REPORT): metrics, alerts and status of all nodes come
- * from that. A backup is as good without it, so nothing here fails. */
+ * from that. A backup is as good without it, so nothing here fails. A partial backup is
+ * never reported as made or sound. */
 #pragma once
 
 #include "cli/backup_manifest.h"

@@ -39,6 +39,7 @@ struct write { /* of a transaction in progress */
 struct backup_source {
     struct backup_manifest *manifest;
     int64_t id;
+    bool partial; /* partitions may be missing */
     unsigned partitions;
     struct node *nodes;
     size_t node_count;
@@ -146,21 +147,35 @@ static void take_node(struct backup_source *s, const struct resp_reply *row, str
 }
 
 /* Else the backup would look whole, as its sums are of what was read. */
-static int check_complete(const struct backup_source *s, struct failure *failure)
+static int check_layer(const struct backup_source *s, const struct backup_keyspace *k,
+                       struct failure *failure)
 {
-    for (size_t i = 0; i < s->manifest->keyspace_count; i++) {
-        const struct backup_keyspace *k = &s->manifest->keyspaces[i];
-        for (unsigned n = 0; n < s->partitions; n++) {
-            const struct image wanted = {.place =
-                                             k->layer == 0 ? n : k->layer * s->partitions + 1 + n};
-            if (bsearch(&wanted, s->images, s->image_count, sizeof(wanted), by_place) == NULL)
-                return failure_set(failure, ST_AGAIN,
-                                   "no node has an image of partition %u of keyspace %s, and no "
-                                   "backup leaves one out: try again.",
-                                   n, k->name);
-        }
+    for (unsigned n = 0; n < s->partitions; n++) {
+        const struct image wanted = {.place = k->layer == 0 ? n : k->layer * s->partitions + 1 + n};
+        if (bsearch(&wanted, s->images, s->image_count, sizeof(wanted), by_place) != NULL)
+            continue;
+        if (!s->partial)
+            return failure_set(failure, ST_AGAIN,
+                               "no node has an image of partition %u of keyspace %s, and no "
+                               "backup leaves one out: try again.",
+                               n, k->name);
+        backup_manifest_add_lack(s->manifest, k->layer, n);
     }
     return 0;
+}
+
+static int check_complete(const struct backup_source *s, struct failure *failure)
+{
+    const struct backup_keyspace *all = s->manifest->keyspaces;
+    int st = 0;
+    for (size_t i = 0; i < s->manifest->keyspace_count && st == 0; i++) {
+        size_t first = 0;
+        while (all[first].layer != all[i].layer)
+            first++;
+        if (first == i)
+            st = check_layer(s, &all[i], failure);
+    }
+    return st;
 }
 
 static int take_begin(struct backup_source *s, const struct resp_reply *reply,
@@ -193,22 +208,28 @@ int backup_source_refused(const struct resp_reply *reply, struct failure *failur
                        (int)reply->len, (const char *)reply->data, client_advice(reply));
 }
 
-int backup_source_begin(struct client *client, struct failure *failure,
-                        struct backup_manifest *ret_manifest, struct backup_source **ret_source)
+static int begin(struct client *client, bool partial, struct failure *failure,
+                 struct backup_manifest *ret_manifest, struct backup_source **ret_source)
 {
     struct backup_source *s = mem_zalloc(sizeof(*s));
     struct resp_reply reply = {0};
     uint64_t timeout_ms = client->timeout_ms;
     s->manifest = ret_manifest;
+    s->partial = partial;
     int st = client_connect(client, failure);
     if (st == 0 && timeout_ms != 0 && timeout_ms < BEGIN_TIMEOUT_MS)
         connection_set_timeout(client->connection, BEGIN_TIMEOUT_MS);
     if (st == 0)
-        st = client_call_words(client, failure, &reply, 2, (const char *[]){"BACKUP", "BEGIN"});
+        st = client_call_words(client, failure, &reply, partial ? 3 : 2,
+                               (const char *[]){"BACKUP", "BEGIN", "PARTIAL"});
     if (client->connection != NULL)
         connection_set_timeout(client->connection, timeout_ms);
     if (st == 0 && reply.type == RESP_REPLY_ERROR)
         st = backup_source_refused(&reply, failure);
+    if (st == ST_DENIED && partial && strstr(failure->text, "wrong number of arguments") != NULL)
+        failure_set(failure, st,
+                    "this node's build makes no partial backups: upgrade it, or name an upgraded "
+                    "one with -h.");
     if (st == 0)
         st = take_begin(s, &reply, client, failure);
     resp_reply_free(&reply);
@@ -217,6 +238,19 @@ int backup_source_begin(struct client *client, struct failure *failure,
     else
         backup_source_end(s);
     return st;
+}
+
+int backup_source_begin(struct client *client, struct failure *failure,
+                        struct backup_manifest *ret_manifest, struct backup_source **ret_source)
+{
+    return begin(client, false, failure, ret_manifest, ret_source);
+}
+
+int backup_source_begin_partial(struct client *client, struct failure *failure,
+                                struct backup_manifest *ret_manifest,
+                                struct backup_source **ret_source)
+{
+    return begin(client, true, failure, ret_manifest, ret_source);
 }
 
 /* Also when the backup was interrupted: else they would keep the images for half an hour. */

@@ -10,6 +10,10 @@ struct backup_source;
 /* Also fills keyspaces, partitions and the moment of *ret_manifest, which has no pages yet. */
 int backup_source_begin(struct client *client, struct failure *failure,
                         struct backup_manifest *ret_manifest, struct backup_source **ret_source);
+/* The same, but partitions that are down are left out: the manifest lists them as lacking. */
+int backup_source_begin_partial(struct client *client, struct failure *failure,
+                                struct backup_manifest *ret_manifest,
+                                struct backup_source **ret_source);
 /* The failure for a server's error reply. ST_DENIED: waiting won't help; else ST_AGAIN. */
 int backup_source_refused(const struct resp_reply *reply, struct failure *failure);
 /* Lets the nodes forget the images. NULL is allowed. */

@@ -49,6 +49,7 @@ static void clear_dead(struct store *s)
     static const char *const folders[] = {
         "",
         BACKUP_FOLDER,
+        BACKUP_PARTIAL_FOLDER,
         BACKUP_PAGES,
         BACKUP_DAMAGED,
         BACKUP_POINTS,

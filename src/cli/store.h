@@ -3,6 +3,7 @@
  *   torc-backup.json       marks the place, with the format of what is in it
  *   pages/ab/abcdef...     rows (cli/backup_page.h), named by their contents
  *   backups/NAME           written last (cli/backup_manifest.h): without it there is no such backup
+ *   partial/NAME           the same of a backup that lacks partitions (cli/backup_partial.h)
  *   verified/NAME          that backup was restored and compared
  *   damaged/ID             that page is to be stored anew (cli/backup_page.h)
  *   follows/ID             that cluster goes on with these backups (cli/backup_origin.h)

@@ -47,6 +47,7 @@ struct begin {
     uint64_t epoch; /* of the second look at the cluster log; 0: not yet */
     struct backup_places places;
     uint64_t id, due_us, held_us, still_us, moment_ms;
+    bool partial;
     bool final; /* final: another try would fare no better */
     char why[BACKUP_WHY_BYTES];
 };
@@ -303,7 +304,7 @@ static void note_failure(struct begin *x, unsigned item)
     snprintf(
         x->why, sizeof(x->why),
         "TRYAGAIN partition %u of keyspace %s has no leader that is reached, or its writes did "
-        "not stand still within %u ms: no backup leaves out a partition",
+        "not stand still within %u ms. " BACKUP_PARTIAL_ADVICE,
         slot_place_partition(place, partitions), keyspace,
         (unsigned)(serve_backup_hold_us(x->front->node) / 1000));
 }
@@ -350,12 +351,12 @@ static void look_view(struct env_timer *timer)
 static void on_looked(struct cluster_proposal *p, int st, const struct cluster_result *result)
 {
     struct begin *x = container_of(p, struct begin, look);
-    if (st != 0) {
+    if (st != 0 && x->places.left_out == 0) {
         fail(x, "CLUSTERDOWN nobody leads the cluster log, which says what keyspaces there are");
         ask(x, BACKUP_DROP);
         return;
     }
-    x->epoch = result->epoch;
+    x->epoch = st == 0 ? result->epoch : 0;
     look_view(&x->timer);
 }
 
@@ -513,7 +514,7 @@ static void attempt(struct env_timer *timer)
         return;
     }
     keep_view(x);
-    if (backup_places_find(&x->places, f->reach, x->why))
+    if (backup_places_find(&x->places, f->reach, x->partial, x->why))
         ask(x, BACKUP_HOLD);
     else
         attempt_over(x);
@@ -522,8 +523,13 @@ static void attempt(struct env_timer *timer)
 static void command_begin(struct call *c)
 {
     struct env *env = c->shard->env;
+    if (c->argc > 3 || (c->argc == 3 && !call_arg_is(c, 2, "partial"))) {
+        reply_syntax_error(c);
+        return;
+    }
     struct begin *x = mem_zalloc(sizeof(*x));
     x->call = c;
+    x->partial = c->argc == 3;
     x->front = c->front;
     x->due_us = front_now_us(c->front) + TRIES_US;
     x->timer.fire = attempt;

@@ -17,6 +17,9 @@
  * - Each partition holds writes for a third of the election timeout at most, by its own node's
  *   clock (serve_backup.h). The coordinator drops a try whose steps 1 and 2 took longer than that.
  * - A partition without a leader is no partition that is left out: there is no backup then.
+ *   BEGIN PARTIAL leaves out those that are down (backup_places.h); its reply names no node for
+ *   them. If it has left some out and the cluster log has no leader, this node's view says which
+ *   keyspaces there are.
  * - Reads go on, but for those of a row that has just expired, which need an entry.
  *
  * A node alone holds all of its shards instead, without a time limit. */

@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_numbers.h"
 #include "replica/dots.h"
@@ -42,6 +43,29 @@ static bool is_there(const struct reach *r, uint64_t node)
     return node == r->self || (peer != NULL && peer->reach == CLUSTER_ALIVE);
 }
 
+static unsigned count_there(const struct reach *r, const struct ring_set *set)
+{
+    unsigned there = 0;
+    for (unsigned i = 0; i < set->count; i++)
+        there += is_there(r, set->list[i].node);
+    return there;
+}
+
+static bool is_down(const struct reach *r, unsigned layer, unsigned place)
+{
+    const struct cluster_facts facts = {
+        .view = r->view, .node = r->front->node, .now_us = front_now_us(r->front)};
+    const struct ring_row *row = cluster_view_row(r->view, place);
+    if (row == NULL || !cluster_row_led(&facts, place, row))
+        return true;
+    if (!cluster_state_is_quorum(r->view->state, layer))
+        return !cluster_row_acks(&facts, place, row, 0);
+    unsigned there = count_there(r, &row->owners);
+    if (row->stage != RING_SETTLED)
+        return there < row->owners.count || count_there(r, &row->other) < row->other.count;
+    return there < needed_of(r->view->state, layer, row->owners.count);
+}
+
 static bool add_owners(struct backup_places *p, const struct reach *r, unsigned layer,
                        unsigned partition, char why[BACKUP_WHY_BYTES])
 {
@@ -51,7 +75,8 @@ static bool add_owners(struct backup_places *p, const struct reach *r, unsigned 
     const char *keyspace = cluster_look_keyspace(r->view, layer);
     if (row == NULL || row->stage != RING_SETTLED) {
         snprintf(why, BACKUP_WHY_BYTES,
-                 "TRYAGAIN partition %u of keyspace %s moves: CLUSTER MOVES shows how far it is",
+                 "TRYAGAIN partition %u of keyspace %s moves: CLUSTER MOVES shows how far it "
+                 "is. " BACKUP_PARTIAL_ADVICE,
                  partition, keyspace);
         return false;
     }
@@ -72,12 +97,13 @@ static bool add_owners(struct backup_places *p, const struct reach *r, unsigned 
     snprintf(
         why, BACKUP_WHY_BYTES,
         "TRYAGAIN keyspace %s: of the %u replicas of partition %u only %u are there, and %u are "
-        "needed to have all that was acknowledged",
+        "needed to have all that was acknowledged. " BACKUP_PARTIAL_ADVICE,
         keyspace, row->owners.count, partition, there, needed);
     return false;
 }
 
-bool backup_places_find(struct backup_places *p, const struct reach *r, char why[BACKUP_WHY_BYTES])
+bool backup_places_find(struct backup_places *p, const struct reach *r, bool partial,
+                        char why[BACKUP_WHY_BYTES])
 {
     unsigned partitions = r->front->node->partitions;
     unsigned layers = cluster_state_layers(r->view->state);
@@ -89,14 +115,19 @@ bool backup_places_find(struct backup_places *p, const struct reach *r, char why
         unsigned layer = (unsigned)__builtin_ctz(layers);
         bool quorum = cluster_state_is_quorum(r->view->state, layer);
         for (unsigned n = 0; n < partitions && found; n++) {
-            if (quorum)
+            if (partial && is_down(r, layer, slot_place(layer, n, partitions)))
+                p->left_out++;
+            else if (quorum)
                 found = add_owners(p, r, layer, n, why);
             else
                 p->items[p->count++] = (struct backup_place){
                     .place = (uint16_t)slot_place(layer, n, partitions), .reads = true};
         }
     }
-    return found;
+    if (found && p->count == 0)
+        snprintf(why, BACKUP_WHY_BYTES,
+                 "CLUSTERDOWN all partitions are down: there is nothing to back up");
+    return found && p->count > 0;
 }
 
 bool backup_places_moved(const struct backup_places *p, const struct reach *r)

@@ -19,7 +19,8 @@ struct dots;
 struct reach;
 struct route;
 
-#define BACKUP_WHY_BYTES 300
+#define BACKUP_WHY_BYTES      300
+#define BACKUP_PARTIAL_ADVICE "`torc backup create --partial` leaves out partitions that are down"
 
 struct backup_place {
     uint16_t place;
@@ -33,11 +34,14 @@ struct backup_place {
 struct backup_places {          /* zeroed: none */
     struct backup_place *items; /* those of one place together */
     unsigned count;
+    unsigned left_out; /* partitions */
 };
 
 void backup_places_free(struct backup_places *p);
-/* false: `why` says what can't be had now. */
-bool backup_places_find(struct backup_places *p, const struct reach *r, char why[BACKUP_WHY_BYTES]);
+/* false: `why` says what can't be had now. partial: partitions are left out that STATUS counts as
+ * not served, or that wait for an owner that is down. One that is only slow is never left out. */
+bool backup_places_find(struct backup_places *p, const struct reach *r, bool partial,
+                        char why[BACKUP_WHY_BYTES]);
 /* An owner's dots as it answers a step: with BACKUP_DOT_MORE if they lack some. */
 void backup_places_put_seen(struct buffer *out, const struct dots *seen);
 /* A step was answered: item n of the route is items[n]. Owners that are not needed are asked no

@@ -1,5 +1,5 @@
 /* How long a write waits for a backup whose coordinator sends no further step
- * (route/serve_backup.h). */
+ * (route/serve_backup.h), and what a backup answers that can hold nothing. */
 #include "node/timing.h"
 #include "reach_rig.h"
 #include "route/reach.h"
@@ -102,6 +102,24 @@ static void test_a_write_waits_for_one_hold_only(void **state)
     assert_true(slice_equal(buffer_slice(&client->out), slice_str("+OK\r\n")));
 }
 
+/* After its minute of tries. */
+static void test_the_refusal_names_partial_backups(void **state)
+{
+    for (unsigned i = 1; i <= 3; i++)
+        if (i != at) {
+            process_die(rig.p[i], PROCESS_KILL);
+            rig.dead |= 1u << i;
+        }
+    rig_views(&rig);
+    client_expect(client, "BACKUP BEGIN SOME", "-ERR syntax error\r\n");
+    client_ask(client, "BACKUP BEGIN", 0);
+    rig_run(&rig, 65000000);
+    assert_non_null(memmem(client->out.data, client->out.len, "create --partial", 16));
+    client_ask(client, "BACKUP BEGIN PARTIAL", 0);
+    rig_run(&rig, 65000000);
+    assert_non_null(memmem(client->out.data, client->out.len, "all partitions are down", 23));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -110,6 +128,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_write_waits_for_one_hold_only, setup_strong,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_write_waits_for_one_hold_only, setup_quorum,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_the_refusal_names_partial_backups, setup_strong,
                                         teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
