@@ -6,6 +6,7 @@
 #       static_configs: [{targets: [localhost:7402]}]
 #
 # The job has to be called torc. `manual` says where the package puts the page on what to do.
+# The rules work with a scrape interval of one minute, Prometheus' default, or less: no range is shorter than five minutes.
 groups:
   - name: torc
     rules:
@@ -15,6 +16,32 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
+      # All other rules need a series, and are silent when the targets have vanished.
+      - alert: TorcNoNodeAnswers
+        expr: absent(up{job="torc"} == 1)
+        for: 2m
+        labels: {severity: critical, job: torc}
+        annotations:
+          summary: "no node answers, or Prometheus has no target in the job torc"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
+      # As the other members see it: service discovery may have dropped its target.
+      - alert: TorcMemberDown
+        expr: max by (job) (sum by (job, instance) (torc_members{state!~"alive|suspect"})) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} members of the cluster are down or unreachable"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
+      - alert: TorcNodeNotServing
+        expr: torc_serving == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} runs, but serves no clients: its /healthz says why"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
       - alert: TorcPartitionNotServed
@@ -42,7 +69,7 @@ groups:
           manual: /usr/share/doc/torc/trouble.md#alerts
 
       - alert: TorcWritesRefused
-        expr: rate(torc_writes_refused_total[1m]) > 0
+        expr: rate(torc_writes_refused_total[5m]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses writes: {{ $labels.reason }}"
@@ -86,6 +113,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} found replicas that differ"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
+      - alert: TorcConflicts
+        expr: sum by (job) (increase(torc_conflicts_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "writes of MODE quorum lost against concurrent ones: see CONFLICTS"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
       - alert: TorcCertificateExpires

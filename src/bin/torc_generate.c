@@ -248,6 +248,10 @@ static void append_panel(struct buffer *out, const struct panel *p, unsigned id,
                   "     \"targets\": [{\"refId\": \"A\", \"legendFormat\": ",
                   column * PANEL_WIDTH, y, PANEL_WIDTH, PANEL_HEIGHT, p->unit);
     json_text_append(out, slice_str(p->legend));
+    /* Grafana makes $__rate_interval four times this. Without it, it assumes a scrape each 15 s,
+     * and has no two samples for a rate at Prometheus' default of a minute. */
+    if (strstr(p->query, "[$t]") != NULL)
+        buffer_append_str(out, ", \"interval\": \"1m\"");
     buffer_append_str(out, ",\n       \"expr\": ");
     append_query(out, p->query);
     buffer_append_str(out, "}]}");
