@@ -119,7 +119,7 @@ int backup_partial_last_whole(struct store *s, struct failure *failure,
     struct store_list all;
     const char *whole = NULL, *partial = NULL; /* the last ones; partial: only if it is later */
     int st = backup_partial_list_all(s, failure, &all);
-    if (st < 0)
+    if (st != 0)
         return st;
     for (size_t i = all.count; i > 0 && whole == NULL; i--) {
         const char *object = all.items[i - 1].name;
