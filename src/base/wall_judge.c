@@ -26,9 +26,10 @@ static void tell(struct wall_judge *j, uint64_t now_us, int64_t truth_ms)
     j->told_us = now_us;
 }
 
-static int64_t aged_ms(const struct wall_judge *j, uint64_t now_us)
+/* How far two clocks may have drifted apart since then. */
+static int64_t drift_ms(uint64_t since_us, uint64_t now_us)
 {
-    uint64_t age_us = now_us > j->told_us ? now_us - j->told_us : 0;
+    uint64_t age_us = now_us > since_us ? now_us - since_us : 0;
     return (int64_t)(age_us / 1000 * RATE_PERCENT / 100);
 }
 
@@ -40,7 +41,7 @@ static bool outvoted(const struct wall_judge *j, uint64_t now_us, const int64_t 
     if (!j->bad || count == 0 || PLANTED(clock_verdict_dropped))
         return false;
     int64_t apart_ms = llabs(others_ms[(count - 1) / 2] - j->truth_ms);
-    return j->awaits || apart_ms <= skew_ms + aged_ms(j, now_us);
+    return j->awaits || apart_ms <= skew_ms + drift_ms(j->told_us, now_us);
 }
 
 void wall_judge_hear(struct wall_judge *j, uint64_t now_us, int64_t own_ms, int64_t *others_ms,
@@ -73,19 +74,30 @@ void wall_judge_hear(struct wall_judge *j, uint64_t now_us, int64_t own_ms, int6
     wall_judge_look(j, now_us, own_ms, skew_ms);
 }
 
-bool wall_judge_look(struct wall_judge *j, uint64_t now_us, int64_t own_ms, int64_t skew_ms)
+bool wall_judge_stepped(struct wall_judge *j, uint64_t now_us, int64_t own_ms, int64_t skew_ms)
 {
+    bool stepped =
+        j->looked_us != 0 && llabs(own_ms - j->own_ms) > skew_ms + drift_ms(j->looked_us, now_us);
+    j->own_ms = own_ms;
+    j->looked_us = now_us;
     if (!j->known || j->awaits)
-        return !j->bad;
+        return false;
     int64_t off_ms = own_ms - j->truth_ms, most_ms = skew_ms;
-    most_ms += aged_ms(j, now_us);
+    if (j->bad || !stepped)
+        most_ms += drift_ms(j->told_us, now_us);
     if (j->bad && most_ms > skew_ms + llabs(j->off_ms) / 2)
         most_ms = skew_ms + llabs(j->off_ms) / 2;
     bool bad = llabs(off_ms) > most_ms;
     if (bad && !j->bad)
         j->off_ms = off_ms;
     j->bad = bad;
-    return !bad;
+    return stepped && bad && !PLANTED(clock_step_confirmed_by_past);
+}
+
+bool wall_judge_look(struct wall_judge *j, uint64_t now_us, int64_t own_ms, int64_t skew_ms)
+{
+    wall_judge_stepped(j, now_us, own_ms, skew_ms);
+    return !j->bad;
 }
 
 int64_t wall_judge_time(const struct wall_judge *j, int64_t own_ms)

@@ -13,6 +13,9 @@
  *   majority agrees with it, or when it was put right by the difference that was measured.
  * - Clocks run at different rates, so old evidence is less exact. The older it is, the larger a
  *   difference has to be to make a good clock bad. Age alone never makes a bad clock good.
+ * - A step is no drift: a good clock that jumps away from the truth is bad, however old that is.
+ * - What others showed before such a step does not confirm the new time. They may have been set
+ *   right since, and clocks that are wrong one after the other are no majority.
  * - A clock that was bad has no voice: against it one other clock is enough.
  * - Doubt: before any majority was heard, two clocks may differ. Neither is called bad then, and
  * the earlier one is the time: no key dies early that is there already. */
@@ -30,8 +33,10 @@ struct wall_judge { /* zeroed: nothing is known */
     bool awaits; /* bad until a majority tells the truth, whatever our clock shows */
     bool heard;  /* lately, another clock that its node takes to be right, or that agrees */
     int64_t truth_ms;
-    int64_t off_ms;   /* our clock less the truth when it was found to be bad */
-    uint64_t told_us; /* monotonic: when a majority told the truth */
+    int64_t off_ms;     /* our clock less the truth when it was found to be bad */
+    uint64_t told_us;   /* monotonic: when a majority told the truth */
+    int64_t own_ms;     /* our clock at the last look, */
+    uint64_t looked_us; /* ... and when that was; 0: never */
 };
 
 /* The others' clocks as heard lately (they are sorted in place), of `members` nodes, this one among
@@ -40,7 +45,11 @@ struct wall_judge { /* zeroed: nothing is known */
  * the new time is that of the majority as soon as more than half have it. */
 void wall_judge_hear(struct wall_judge *j, uint64_t now_us, int64_t own_ms, int64_t *others_ms,
                      size_t count, size_t agree, size_t members, int64_t skew_ms);
-/* Compares our clock with the truth again: it may have been stepped. Whether it is good. */
+/* Compares our clock with the truth again; call it before wall_judge_hear(), too. true: the clock
+ * was stepped to a wrong time since the last look. The caller then forgets the clocks that it has
+ * heard and that agree with that time. */
+bool wall_judge_stepped(struct wall_judge *j, uint64_t now_us, int64_t own_ms, int64_t skew_ms);
+/* The same, for a caller that keeps no other clocks. Whether ours is good. */
 bool wall_judge_look(struct wall_judge *j, uint64_t now_us, int64_t own_ms, int64_t skew_ms);
 /* The clock to go by, after a look: ours, unless it is bad or in doubt. */
 int64_t wall_judge_time(const struct wall_judge *j, int64_t own_ms);

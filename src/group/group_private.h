@@ -292,7 +292,7 @@ void groups_peers_free(struct groups *gs);
 
 /* --- groups_clock.c --- */
 
-uint64_t groups_clock_stamp(const struct groups *gs); /* for a frame that leaves now */
+uint64_t groups_clock_stamp(struct groups *gs); /* for a frame that leaves now */
 void groups_clock_heard(struct groups *gs, uint64_t node, uint64_t stamp);
 void groups_wall_judge(struct groups *gs); /* by what was heard so far */
 void groups_clock_turn(struct groups *gs); /* ... now and then */

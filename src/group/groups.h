@@ -129,6 +129,8 @@ bool groups_clock_bad(struct groups *gs);
 bool groups_clock_behind(struct groups *gs, uint64_t node, uint64_t ms);
 /* Whether a majority's clocks have confirmed that time. */
 bool groups_clock_known(const struct groups *gs);
+/* By how much the rates of two nodes' monotonic clocks may differ. */
+unsigned groups_drift_percent(const struct groups *gs);
 
 /* Hands away a leadership or two when this shard leads more than its share. */
 void groups_balance(struct groups *gs);

@@ -2,7 +2,8 @@
  *
  * A frame says what its sender's wall clock was when it left. Less the receiver's monotonic clock
  * that is a lower bound of the sender's clock (base/wall_judge.h), off by what the frame took on
- * its way; the highest of the last seconds is taken.
+ * its way; the highest of the last seconds is taken. A frame also says whether its sender knows
+ * that its clock is off. When that changes the clock was set, and earlier frames no longer count.
  *
  * A node whose clock is off by more than max-clock-skew hands its leaderships to nodes whose clocks
  * are right. Where nobody can take one over it goes on leading, and the time of its entries is that
@@ -13,6 +14,7 @@
 #include "base/hlc.h"
 #include "base/logger.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "group/group_private.h"
 #include "node/config.h"
 
@@ -37,9 +39,14 @@ static int64_t own_ms(const struct groups *gs)
     return (int64_t)gs->shard->wall_ms - mono_ms(gs);
 }
 
-uint64_t groups_clock_stamp(const struct groups *gs)
+unsigned groups_drift_percent(const struct groups *gs)
 {
-    return hlc_stamp(gs->shard->wall_ms, gs->clock.bad ? CLOCK_OFF : 0);
+    return gs->options.limits.clock_drift_percent;
+}
+
+uint64_t groups_clock_stamp(struct groups *gs)
+{
+    return hlc_stamp(gs->shard->wall_ms, groups_clock_bad(gs) ? CLOCK_OFF : 0);
 }
 
 void groups_clock_heard(struct groups *gs, uint64_t node, uint64_t stamp)
@@ -50,7 +57,10 @@ void groups_clock_heard(struct groups *gs, uint64_t node, uint64_t stamp)
     if (peer == NULL)
         return; /* nothing of ours went there: no leader asks for its clock */
     struct groups_peer_clock *c = &peer->clock;
-    c->off = stamp == hlc_stamp(hlc_wall_ms(stamp), CLOCK_OFF);
+    bool off = stamp == hlc_stamp(hlc_wall_ms(stamp), CLOCK_OFF);
+    if (off != c->off && !PLANTED(clock_set_right_unnoticed))
+        c->end_us = 0;
+    c->off = off;
     if (now_us >= c->end_us) {
         /* A node that stood still finds old frames first: what it knew before is better. */
         c->before_ms = c->end_us != 0 ? c->best_ms : INT64_MIN;
@@ -114,6 +124,20 @@ static void judged(struct groups *gs)
     __atomic_store_n(&s->node->clock_first_ms, first_ms, __ATOMIC_RELAXED);
 }
 
+/* Compares this node's clock with the truth: it may have been stepped. */
+static void look(struct groups *gs)
+{
+    if (likely(!wall_judge_stepped(&gs->clock, gs->shard->now_us, own_ms(gs), skew_ms(gs))))
+        return;
+    size_t at = 0;
+    int64_t clock_ms;
+    uint64_t node;
+    void *peer;
+    while (map64_next(gs->peers, &at, &node, &peer))
+        if (clock_of_peer(gs, peer, &clock_ms) && llabs(clock_ms - own_ms(gs)) <= skew_ms(gs))
+            ((struct groups_peer *)peer)->clock.end_us = 0;
+}
+
 void groups_wall_judge(struct groups *gs)
 {
     size_t at = 0, count = 0, agree = 0;
@@ -121,6 +145,7 @@ void groups_wall_judge(struct groups *gs)
     uint64_t node;
     void *peer;
     gs->clock_us = gs->shard->now_us;
+    look(gs);
     MEM_AUTO int64_t *others = mem_alloc((map64_count(gs->peers) + 1) * sizeof(*others));
     while (map64_next(gs->peers, &at, &node, &peer)) {
         if (!clock_of_peer(gs, peer, &clock_ms))
@@ -143,7 +168,7 @@ void groups_clock_turn(struct groups *gs)
 
 bool groups_clock_bad(struct groups *gs)
 {
-    wall_judge_look(&gs->clock, gs->shard->now_us, own_ms(gs), skew_ms(gs));
+    look(gs);
     if (gs->clock.bad && !gs->clock_told)
         groups_wall_judge(gs); /* it was stepped: what do those say who are there? */
     else if (gs->clock.bad != gs->clock_told)

@@ -26,6 +26,16 @@ static void judged(struct member_core *c)
     member_out_action(c, MEMBER_ACTION_CLOCK);
 }
 
+/* Compares our clock with the truth: it may have been stepped. */
+static void look(struct member_core *c)
+{
+    if (!wall_judge_stepped(&c->clock, member_now_us(c), own_ms(c), c->limits.skew_ms_max))
+        return;
+    for (size_t i = 0; i < c->order_len; i++)
+        if (llabs(c->order[i]->clock_ms - own_ms(c)) <= c->limits.skew_ms_max)
+            c->order[i]->m.clock_known = false;
+}
+
 static void judge(struct member_core *c)
 {
     MEM_AUTO int64_t *others = mem_alloc((c->order_len + 1) * sizeof(*others));
@@ -43,6 +53,7 @@ static void judge(struct member_core *c)
 
 void member_clock_measured(struct member_core *c, struct peer *p, int64_t ahead_ms)
 {
+    look(c);
     p->m.clock_known = true;
     p->m.clock_ahead_ms = ahead_ms;
     p->clock_ms = own_ms(c) + ahead_ms;
@@ -53,8 +64,8 @@ void member_clock_measured(struct member_core *c, struct peer *p, int64_t ahead_
 
 void member_clock_look(struct member_core *c)
 {
-    if (wall_judge_look(&c->clock, member_now_us(c), own_ms(c), c->limits.skew_ms_max) !=
-        !c->clock_bad)
+    look(c);
+    if (c->clock.bad != c->clock_bad)
         judge(c); /* it was stepped: what do those say who are there? */
     judged(c);
 }

@@ -64,7 +64,7 @@ struct peer {
 struct probe {
     bool active;
     uint64_t target, boot, sequence;
-    uint64_t sent_us, sent_wall_ms;
+    uint64_t sent_us;
     bool indirect;
     unsigned nacks_wanted, nacks;
 };

@@ -71,8 +71,7 @@ void member_probe_period(struct member_core *c, struct member_timer *timer)
                               .target = p->m.id,
                               .boot = p->m.boot,
                               .sequence = prng_u64(&c->prng),
-                              .sent_us = member_now_us(c),
-                              .sent_wall_ms = c->event->wall_ms};
+                              .sent_us = member_now_us(c)};
     member_timer_arm(c, &c->probe_late_timer, c->limits.probe_timeout_ms * MS_US * (c->health + 1));
     send_ping(c, p, c->probe.sequence);
 }
@@ -107,7 +106,7 @@ void member_probe_late(struct member_core *c, struct member_timer *timer)
 static void probe_clock(struct member_core *c, struct peer *p, uint64_t wall_ms)
 {
     int64_t round_ms = (int64_t)((member_now_us(c) - c->probe.sent_us) / MS_US);
-    int64_t middle_ms = (int64_t)c->probe.sent_wall_ms + round_ms / 2;
+    int64_t middle_ms = (int64_t)c->event->wall_ms - round_ms / 2; /* ours may have been stepped */
     member_clock_measured(c, p, (int64_t)wall_ms - middle_ms);
 }
 

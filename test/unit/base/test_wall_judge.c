@@ -126,6 +126,19 @@ static void test_old_evidence(void **state)
     assert_false(wall_judge_look(&j, 1003 * SECOND, BASE + HOURS, SKEW));
 }
 
+/* A node that has been cut off for long: so much may be drift, but not within a second. */
+static void test_step_is_no_drift(void **state)
+{
+    struct wall_judge j = {0};
+    hear(&j, 1, 0, 3, 2, 0, 0);
+    assert_false(wall_judge_stepped(&j, 3600 * SECOND, BASE, SKEW));
+    assert_true(wall_judge_stepped(&j, 3601 * SECOND, BASE + 60000, SKEW));
+    assert_false(wall_judge_stepped(&j, 3602 * SECOND, BASE + 60000, SKEW)); /* said once */
+    assert_true(j.bad);
+    assert_false(wall_judge_stepped(&j, 3603 * SECOND, BASE, SKEW)); /* not to a wrong time */
+    assert_false(j.bad);
+}
+
 static void test_restart(void **state)
 {
     struct wall_judge j = {0};
@@ -176,6 +189,7 @@ int main(void)
         cmocka_unit_test(test_doubt),
         cmocka_unit_test(test_alone_is_right),
         cmocka_unit_test(test_old_evidence),
+        cmocka_unit_test(test_step_is_no_drift),
         cmocka_unit_test(test_restart),
         cmocka_unit_test(test_reboot),
     };

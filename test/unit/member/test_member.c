@@ -684,6 +684,21 @@ static void test_clock_stays_bad(void **state)
     rig_end(&rig);
 }
 
+/* What node 3 last measured of node 2 is no witness for its own step. */
+static void test_clocks_wrong_in_turn(void **state)
+{
+    rig_begin(&rig, 3);
+    rig.quiet = true;
+    rig_run(&rig, 10000);
+    rig.wall_ahead_ms[2] = 60000;
+    rig_run(&rig, 10000);
+    rig_down(&rig, 2);
+    rig.wall_ahead_ms[3] = 60000;
+    rig_run(&rig, 2000);
+    assert_false(member_clock_ok(rig.cores[3]));
+    rig_end(&rig);
+}
+
 /* Nobody can tell which of two is wrong, but who was set knows it. */
 static void test_two_clocks(void **state)
 {
@@ -749,6 +764,7 @@ int main(void)
         cmocka_unit_test(test_without_the_secret),
         cmocka_unit_test(test_clock),
         cmocka_unit_test(test_clock_stays_bad),
+        cmocka_unit_test(test_clocks_wrong_in_turn),
         cmocka_unit_test(test_two_clocks),
         cmocka_unit_test(test_create_refuses),
     };
