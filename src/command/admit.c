@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "cluster/cluster_numbers.h"
+#include "command/abandoned.h"
 #include "command/admit.h"
 #include "command/audit.h"
 #include "command/dispatch.h"
@@ -163,6 +164,10 @@ enum verdict admit_command(struct session *s, struct request *q, struct call *c)
         reject(s, c, "NOAUTH Authentication required.");
         return VERDICT_DONE;
     }
+    if (s->abandoned) {
+        reject(s, c, "%s", abandoned_refusal(s));
+        return VERDICT_DONE;
+    }
     char error[PERMIT_TEXT_BYTES];
     if (!s->unrestricted && !is_permitted(s, q, c, error)) {
         reject(s, c, "%s", error);
@@ -188,6 +193,7 @@ enum verdict admit_command(struct session *s, struct request *q, struct call *c)
     if (is_paused(s, cmd)) {
         if (gather_first(s))
             return VERDICT_PARKED;
+        abandoned_suspect(s);
         session_park(s, WAIT_PAUSE);
         list_push_back(&s->front->paused, &s->wait_link);
         return VERDICT_PARKED;

@@ -419,7 +419,7 @@ static bool execute(struct session *s, struct request *q)
     const uint32_t may_carry = CMD_SESSION | CMD_OWN; /* another command */
     const struct command *cmd = q->command;
     if (cmd == NULL || !command_arity_ok(cmd, c.argc) || cmd->does == DO_none || !s->unrestricted ||
-        s->multi != NULL || s->subscribed || s->front->pause_until_us != 0 ||
+        s->multi != NULL || s->subscribed || s->abandoned || s->front->pause_until_us != 0 ||
         node_loading(s->front->node)) {
         if (!may_run(s, &c, output_start, admit_command(s, q, &c), &over))
             return over;

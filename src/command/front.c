@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "command/abandoned.h"
 #include "command/admit.h"
 #include "command/auth.h"
 #include "command/dispatch.h"
@@ -171,6 +172,7 @@ bool front_hands_out(const struct front *f)
 void front_turn_end(struct front *f, bool loading)
 {
     struct list_node *node;
+    abandoned_turn_end(f);
     notices_turn_end(f);
     pubsub_turn_end(f, loading);
     while ((node = list_pop_front(&f->doomed)) != NULL) {

@@ -7,6 +7,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "cluster/cluster_numbers.h"
+#include "command/abandoned.h"
 #include "command/dispatch.h"
 #include "command/fetch.h"
 #include "command/gather.h"
@@ -45,6 +46,7 @@ struct session *session_create(struct front *home, const struct session_options 
     list_init(&s->versions);
     list_node_init(&s->wait_link);
     list_node_init(&s->doom_link);
+    abandoned_suspect(s);
     list_push_back(&home->sessions, &s->link);
     return s;
 }
@@ -172,6 +174,7 @@ enum session_state session_run(struct session *s)
         return SESSION_BLOCKED;
     if (s->closing)
         return SESSION_CLOSING;
+    abandoned_look(s);
     s->running = true;
     enum session_state state = dispatch_run(s);
     s->running = false;

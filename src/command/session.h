@@ -25,6 +25,9 @@ struct session_host_ops {
     void (*close)(void *host);
     /* The client sends nothing more; whether it still reads, nobody knows. */
     bool (*ended)(void *host);
+    /* If the client has closed the connection or its sending side, also behind input that was not
+     * read yet: the time since its last bytes arrived. Else 0. Rarely called. NULL: not known. */
+    uint64_t (*left_us)(void *host);
     /* There is something to send, though nothing was executed: a message that it is subscribed to.
      * From front_turn_end(). NULL: wake() is called. */
     void (*output)(void *host);

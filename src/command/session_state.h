@@ -84,13 +84,15 @@ struct session {
     int fetch_error;           /* why the keys of the command at hand could not be read */
     struct shard_hold hold;
     struct call_pending *pending;
-    bool running;   /* in session_run() */
-    bool holding;   /* the command at hand has the shards it needs */
-    bool acquiring; /* in shard_acquire() */
-    bool closing;   /* after what is queued was sent */
-    bool dead;      /* freed; only the hold is waited for */
-    bool killed;    /* the host was told to close */
-    bool ended;     /* no more input comes */
+    bool running;                     /* in session_run() */
+    bool holding;                     /* the command at hand has the shards it needs */
+    bool acquiring;                   /* in shard_acquire() */
+    bool closing;                     /* after what is queued was sent */
+    bool dead;                        /* freed; only the hold is waited for */
+    bool killed;                      /* the host was told to close */
+    bool ended;                       /* no more input comes */
+    bool abandoned, abandoned_logged; /* abandoned.h: its commands are refused */
+    unsigned stalls_seen;             /* ... front->stalls at the last look */
     bool protocol_error;
     bool write_slowed; /* the command at hand has waited its delay */
 

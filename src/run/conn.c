@@ -159,6 +159,18 @@ static bool host_ended(void *host)
     return ((struct conn *)host)->socket.ended;
 }
 
+/* The kernel knows of the end before any byte ahead of it is read, with or without TLS or a ring.
+ */
+static uint64_t host_left_us(void *host)
+{
+    struct tcp_info info = {0};
+    socklen_t len = sizeof(info);
+    if (getsockopt(((struct conn *)host)->socket.fd, IPPROTO_TCP, TCP_INFO, &info, &len) < 0 ||
+        info.tcpi_state == TCP_ESTABLISHED)
+        return 0;
+    return info.tcpi_last_data_recv * UINT64_C(1000);
+}
+
 static void host_output(void *host)
 {
     struct conn *c = host;
@@ -183,6 +195,7 @@ static const struct session_host_ops host_ops = {
     .wake = host_wake,
     .close = host_close,
     .ended = host_ended,
+    .left_us = host_left_us,
     .output = host_output,
     .has_room = host_has_room,
 };

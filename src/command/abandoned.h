@@ -1,0 +1,27 @@
+/* Commands whose client gave up while the node stalled are not carried out. They would undo what
+ * the client, or another one, has written through other nodes since.
+ *
+ * A session is abandoned when both hold:
+ * - Its commands were held up by the node: its shard did not run for cluster-timeout, or they
+ *   waited for CLIENT PAUSE, or the connection is new and may have waited to be accepted.
+ * - Its client has closed the connection, and has sent nothing for cluster-timeout.
+ *
+ * All further commands of such a session get an error (admit.c): a client that closed only its
+ * sending side still reads. A client that sends and closes at once loses nothing on a node that
+ * runs, however long its pipeline takes.
+ *
+ * Not guaranteed: anything about a close that has not reached this machine, or about a command that
+ * had been admitted when the stall began. */
+#pragma once
+
+struct front;
+struct session;
+
+/* At the end of each turn: the shard runs. */
+void abandoned_turn_end(struct front *f);
+/* The session's commands may be held up without a stall: the next look asks its host. */
+void abandoned_suspect(struct session *s);
+/* Before the session executes commands. Sets s->abandoned. */
+void abandoned_look(struct session *s);
+/* The error for a command of an abandoned session. Logs the first one. */
+const char *abandoned_refusal(struct session *s);
