@@ -24,6 +24,7 @@
 #include "route/retire.h"
 #include "route/route.h"
 #include "route/rpc.h"
+#include "route/rpc_deadline.h"
 #include "route/rpc_serve.h"
 #include "route/serve.h"
 #include "route/serve_backup.h"
@@ -80,6 +81,7 @@ static void on_sweep(struct env_timer *timer)
     if (reach_look(f)) {
         txn_sweep(f, now_us);
         retire_tick(f);
+        rpc_deadline_refresh(r);
     }
     env->ops->timer(env, &r->sweep_timer, now_us + REACH_TXN_SWEEP_US);
 }
@@ -132,6 +134,7 @@ static struct reach *reach_create(struct front *f)
     CHECK(machine_create(f->shard, &r->machine) == 0);
     /* Above all ids of earlier lives: fewer rpcs than stamps are made in a millisecond. */
     r->rpc_last = hlc_now(&f->shard->hlc, f->shard->now_ms);
+    rpc_deadline_init(r);
     f->reach = r;
     return r;
 }

@@ -47,8 +47,9 @@ struct reach_peer { /* another node */
     bool scripts_mute;        /* script_nodes.c's: the same */
     uint64_t silent_since_us; /* it has owed something since then and has not been heard */
     uint64_t pinged_us;
-    bool idle;           /* pubsub_idle.c's: it has no subscribers, */
-    unsigned idle_turns; /* turns with something for it since it was asked */
+    uint64_t clock, clock_heard_us; /* rpc_deadline.c's: its deadline clock; when that was heard */
+    bool idle;                      /* pubsub_idle.c's: it has no subscribers, */
+    unsigned idle_turns;            /* turns with something for it since it was asked */
     uint64_t idle_asked_us, idle_said_us;
     struct reach_window *windows[NODE_SHARDS_MAX]; /* of its shards' rpcs */
 };

@@ -1,4 +1,4 @@
-/* The wall clock by which nodes tell one another until when a write may begin (rpc_format.h). */
+/* The wall clock by which older builds are told until when a write may begin (rpc_deadline.h). */
 #include "command/front_state.h"
 #include "route/reach.h"
 

@@ -346,6 +346,7 @@ static void item_again(struct route *r, struct route_item *i, uint64_t wait_us)
 static void item_unknown(struct route *r, struct route_item *i, uint64_t wait_us)
 {
     i->unsure |= i->request.numbered;
+    i->waited = false;
     bool again =
         !i->request.write || i->request.numbered || r->repeats || PLANTED(route_uncertain_again);
     if (!again)
@@ -384,6 +385,7 @@ static void item_done(struct route *r, struct route_item *i, uint64_t asked, str
 static void item_moved(struct route *r, struct route_item *i, uint64_t asked, uint64_t leader)
 {
     bool news = leader != 0 && leader != asked;
+    i->waited = false;
     if (news)
         reach_learn(r->reach->front, i->request.partition, leader);
     if (i->request.after != NULL)
@@ -411,7 +413,7 @@ static void item_back(struct route *r, struct route_part *part, unsigned n,
         item_moved(r, i, asked, leader);
         return;
     case SERVE_BUSY:
-        i->waited = leader == asked;
+        i->waited |= leader == asked; /* a last try may come after its deadline */
         item_again(r, i, RETRY_US);
         return;
     case SERVE_REFUSED:
@@ -548,7 +550,7 @@ static void part_take(struct route_part *part, unsigned at)
     struct route_item *i = item_of(r, at);
     i->state = ITEM_SENT;
     i->part = part;
-    i->gathered = i->waited = false;
+    i->gathered = false;
     part->pass |= i->pass;
     if (part->node == r->reach->self)
         part->serve[part->count].request = i->request;
@@ -585,7 +587,7 @@ static bool part_send(struct route_part *part)
         part->count <= FEW ? few : mem_alloc(part->count * sizeof(*requests));
     for (unsigned n = 0; n < part->count; n++)
         requests[n] = &item_of(r, part->items[n])->request;
-    struct rpc_terms terms = {.due_us = r->repeats ? 0 : begin_until_us(r),
+    struct rpc_terms terms = {.due_us = r->repeats ? 0 : r->due_us,
                               .pass = part->pass,
                               .queues = r->queues && !part->pass};
     part->owner = (struct rpc_owner){on_answered, on_over};

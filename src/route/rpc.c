@@ -1,8 +1,9 @@
 /* Requests to other nodes, and their answers: the sender's side. The other one is rpc_serve.c.
  *
  * A message is sent once: whoever gets no answer does not know what came of its writes. Its writes
- * are not begun after its deadline. Ids go up over restarts; a node whose disk was replaced by an
- * older copy of it gives ids that were used before: it is told so, and goes on above them. */
+ * are not begun after its deadline (rpc_deadline.h). Ids go up over restarts; a node whose disk was
+ * replaced by an older copy of it gives ids that were used before: it is told so, and goes on above
+ * them. */
 #include "route/rpc.h"
 
 #include <stdlib.h>
@@ -14,6 +15,7 @@
 #include "node/timing.h"
 #include "replica/shown.h"
 #include "route/reach.h"
+#include "route/rpc_deadline.h"
 #include "route/rpc_format.h"
 #include "route/rpc_serve.h"
 
@@ -29,16 +31,6 @@ struct rpc {
     bool dropped;       /* perhaps: its id is one of an earlier life's */
     uint64_t queues_us; /* then it still stood in a queue */
 };
-
-/* When that moment of this node's monotonic clock comes, by its wall clock. 0: that clock was set
- * moments ago, and the others do not know yet how it differs from theirs. */
-static uint64_t until_ms(struct reach *r, uint64_t due_us)
-{
-    uint64_t now_us = front_now_us(r->front);
-    if (!reach_clock_steady(r))
-        return 0;
-    return reach_wall_ms(r) + (due_us > now_us ? (due_us - now_us) / 1000 : 0);
-}
 
 _Static_assert(SERVE_COORDINATES < ASK_AFTER && RING_REPLICAS_MAX < 16,
                "they fit a byte, with write");
@@ -77,11 +69,12 @@ struct rpc *rpc_send(struct front *f, uint64_t node, const struct route_request 
         .group = requests[0]->partition,
         .ask = {.id = x->id,
                 .shard = (uint16_t)f->shard->id,
-                .until = (terms->due_us != 0 ? until_ms(r, terms->due_us) : 0) |
-                         (terms->pass ? ASK_UNTIL_PASS : 0) |
-                         (terms->queues ? ASK_UNTIL_QUEUES : 0),
+                .until =
+                    (terms->pass ? ASK_UNTIL_PASS : 0) | (terms->queues ? ASK_UNTIL_QUEUES : 0),
                 .body = buffer_slice(body)},
     };
+    if (terms->due_us != 0)
+        rpc_deadline_put(r, node, terms->due_us, &m);
     groups_tell(f->node->groups[f->shard->id], node, &m);
     reach_buffer_rest(body);
     return x;
@@ -198,10 +191,12 @@ void rpc_message(struct front *f, uint64_t from, const struct raft_message *mess
 {
     if (!reach_look(f))
         return; /* of no cluster as far as this shard knows: asked too early */
-    if (message->code == MESSAGE_ASK)
-        rpc_serve(f, from, &message->ask);
-    else if (message->code == MESSAGE_ANSWER)
+    if (message->code == MESSAGE_ASK) {
+        rpc_serve(f, from, message);
+    } else if (message->code == MESSAGE_ANSWER) {
+        rpc_deadline_heard(f->reach, from, message->term);
         on_answer(f, from, &message->answer);
+    }
 }
 
 void rpc_free_all(struct reach *r)

@@ -21,7 +21,7 @@ struct rpc_owner {
 struct rpc_terms {
     uint64_t due_us; /* the sender gives up then: no write is begun later. 0: whenever */
     bool pass;       /* the node is to pass the requests on to who leads: we don't reach that one */
-    bool queues;     /* ... and is to say now and then that they are still waited for */
+    bool queues; /* a script that came in time may wait for others; the node says that it does */
 };
 struct rpc *rpc_send(struct front *f, uint64_t node, const struct route_request *const *requests,
                      unsigned count, const struct rpc_terms *terms, struct rpc_owner *owner);

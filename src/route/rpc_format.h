@@ -13,9 +13,11 @@
  * items but with the u64 highest id that is remembered of the asker, is for an ask that was
  * dropped.
  *
- * `until` of an ASK says how long its writes may begin: the asker's wall clock in milliseconds when
- * it gives up, and flags. Earlier builds send the epoch of their map there, which is far smaller,
- * and do not read it. */
+ * Deadlines (rpc_deadline.h), in microseconds: `term` in the head of an ANSWER is its sender's
+ * deadline clock, and that of an ASK is the deadline by that clock. Older builds send 0 there and
+ * do not read it. An ASK with 0 goes by `until`: the asker's wall clock in milliseconds when it
+ * gives up, or 0, and flags. The oldest builds send the epoch of their map in `until`, which is far
+ * smaller, and do not read it. */
 #pragma once
 
 #define ASK_FORMAT            1

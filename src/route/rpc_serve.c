@@ -4,9 +4,7 @@
  * be late: the last REACH_WINDOW of each shard of each node; older ones are dropped, as are those
  * of an earlier life.
  *
- * One that is late begins no write any more once its sender has given up: the sender's deadline
- * comes by its own wall clock, and gossip measures how that differs from ours. Where the difference
- * is not known, the time counts from when the message came.
+ * One that is late begins no write any more once its sender has given up (rpc_deadline.h).
  *
  * Who does not reach a leader has another node pass the requests on. That goes over one node: what
  * is passed on is never passed on again. */
@@ -21,6 +19,7 @@
 #include "replica/shown.h"
 #include "route/reach.h"
 #include "route/route.h"
+#include "route/rpc_deadline.h"
 #include "route/rpc_format.h"
 #include "route/serve.h"
 #include "wire/version.h"
@@ -44,9 +43,9 @@ struct incoming {
     uint64_t from, id;
     uint16_t shard; /* of the asker */
     unsigned count, left;
-    uint64_t due_us;  /* the asker gives up, or we do: */
-    uint64_t last_us; /* ... the asker alone */
-    uint64_t told_us; /* that it waits; 0: the asker does not want to hear it */
+    struct rpc_deadline deadline;
+    uint64_t link_due_us; /* its answer waits for a link until then, also past the deadline */
+    uint64_t told_us;     /* that it waits; 0: the asker does not want to hear it */
     bool unsent;
     struct route *passed; /* NULL: it is carried out by groups of this node */
     uint8_t *body;
@@ -96,8 +95,10 @@ static void answer_add(struct buffer *body, enum serve_outcome outcome, uint64_t
 static void answer_send(struct front *f, uint64_t to, unsigned shard, uint64_t id,
                         struct slice body)
 {
-    struct raft_message m = {
-        .code = MESSAGE_ANSWER, .group = shard, .answer = {.id = id, .body = body}};
+    struct raft_message m = {.code = MESSAGE_ANSWER,
+                             .group = shard,
+                             .term = rpc_deadline_clock(f->reach),
+                             .answer = {.id = id, .body = body}};
     groups_tell(f->node->groups[f->shard->id], to, &m);
 }
 
@@ -173,7 +174,7 @@ static void answer_items(struct incoming *in)
 static void incoming_answer(struct incoming *in)
 {
     struct reach *r = in->front->reach;
-    if (reach_link(r, in->from) == 0 && front_now_us(in->front) < in->due_us) {
+    if (reach_link(r, in->from) == 0 && front_now_us(in->front) < in->link_due_us) {
         r->unsent += !in->unsent;
         in->unsent = true;
         reach_busy(r);
@@ -332,7 +333,7 @@ static void incoming_pass(struct incoming *in)
 {
     struct route *r = in->passed = route_create(in->front);
     route_raw(r);
-    route_passes(r, in->due_us);
+    route_passes(r, in->deadline.due_us);
     for (unsigned i = 0; i < in->count; i++) {
         const struct route_request *q = &in->order[i]->request;
         struct buffer *bytes;
@@ -358,21 +359,6 @@ void rpc_serve_stop(struct reach *r)
 
 /* --- what comes in --- */
 
-/* Until when the asker waits, by this node's monotonic clock. If that is not known, longest. */
-static uint64_t incoming_last_us(struct front *f, uint64_t from, uint64_t until)
-{
-    uint64_t until_ms = until & ~ASK_UNTIL_FLAGS;
-    const struct cluster_peer *peer = cluster_view_peer(f->reach->view, from);
-    if (until_ms < ASK_UNTIL_MS_MIN || until_ms > INT64_MAX / 2 || peer == NULL ||
-        !peer->clock_known || !reach_clock_steady(f->reach))
-        return reach_due_us(f) + (until & ASK_UNTIL_QUEUES ? ROUTE_QUEUE_US - ASK_WORD_US : 0);
-    int64_t there_ms = (int64_t)reach_wall_ms(f->reach) + peer->clock_ahead_ms;
-    int64_t left_ms = (int64_t)until_ms - there_ms;
-    if (left_ms <= 0)
-        return front_now_us(f);
-    return front_now_us(f) + (uint64_t)left_ms * 1000;
-}
-
 static void incoming_begin(struct incoming *in)
 {
     struct reach *r = in->front->reach;
@@ -384,8 +370,8 @@ static void incoming_begin(struct incoming *in)
     r->answering++;
     in->left = count + 1;
     for (unsigned i = 0; i < count; i++) {
-        parts[i]->batch.due_us = in->due_us;
-        parts[i]->batch.last_us = in->last_us;
+        parts[i]->batch.due_us = in->deadline.due_us;
+        parts[i]->batch.last_us = in->deadline.last_us;
         if (serve_send(&parts[i]->batch, in->front))
             in->left--;
     }
@@ -416,9 +402,10 @@ static void answer_dropped(struct front *f, uint64_t from, unsigned shard)
     answer_send(f, from, shard, ASK_TOLD_ID, buffer_slice(&body));
 }
 
-void rpc_serve(struct front *f, uint64_t from, const struct message_ask *m)
+void rpc_serve(struct front *f, uint64_t from, const struct raft_message *ask)
 {
     struct reach *r = f->reach;
+    const struct message_ask *m = &ask->ask;
     if (m->body.len < ASK_HEAD_BYTES || m->body.data[0] != ASK_FORMAT ||
         m->shard >= NODE_SHARDS_MAX)
         return;
@@ -443,13 +430,13 @@ void rpc_serve(struct front *f, uint64_t from, const struct message_ask *m)
         incoming_free(in);
         return;
     }
-    in->last_us = incoming_last_us(f, from, m->until);
-    in->due_us = reach_due_us(f) < in->last_us ? reach_due_us(f) : in->last_us;
+    in->deadline = rpc_deadline_take(r, from, ask);
+    in->link_due_us = reach_due_us(f);
     if (m->until & ASK_UNTIL_QUEUES) {
         in->told_us = front_now_us(f) - ASK_WORD_US / 2;
         r->queued++;
     }
-    if (m->until & ASK_UNTIL_PASS && may_pass(in))
+    if (m->until & ASK_UNTIL_PASS && front_now_us(f) < in->deadline.due_us && may_pass(in))
         incoming_pass(in);
     else
         incoming_begin(in);

@@ -5,10 +5,10 @@
 #include <stdint.h>
 
 struct front;
-struct message_ask;
+struct raft_message;
 struct reach;
 
-void rpc_serve(struct front *f, uint64_t from, const struct message_ask *m);
+void rpc_serve(struct front *f, uint64_t from, const struct raft_message *ask);
 void rpc_serve_tick(struct reach *r);
 /* Whether some are not answered yet. */
 bool rpc_serve_busy(const struct reach *r);

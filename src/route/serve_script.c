@@ -57,7 +57,7 @@ bool serve_script(struct serve_item *i)
 {
     if (likely(i->request.command.len < 2 || i->request.command.data[1] != MACHINE_SCRIPT))
         return false;
-    bool late = front_now_us(i->batch->front) >= i->batch->last_us;
+    bool late = front_now_us(i->batch->front) >= i->batch->due_us;
     int st = late ? ST_AGAIN : open_script(i);
     if (st == ST_AGAIN) {
         serve_end(i, SERVE_BUSY);

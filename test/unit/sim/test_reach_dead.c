@@ -136,7 +136,10 @@ static void test_older_disk(void **state)
     process_restore(rig.p[4], copy);
     process_copy_free(copy);
     assert_int_equal(process_start(rig.p[4]), 0);
+    for (unsigned i = 1; i <= 3; i++)
+        net_block(rig.net, 4, i); /* or its pings would find it out before a client asks */
     rig_run(&rig, 1000000);
+    net_heal(rig.net);
     assert_true(host_of(&rig, 4)->front->reach->rpc_last < last);
     c = client_connect(&rig, 4);
     assert_true(ask_timed(c, "MGET a b c d", "*4\r\n$1\r\n1\r\n") < 500000);

@@ -2,20 +2,10 @@
  * holds back what is sent over it. */
 #include "sim/reach_rig.h"
 
-#define KEYS 16
+#include "route/reach.h"
+#include "route/rpc_deadline.h"
 
-/* Gossip has measured how the clocks differ. */
-static void clocks_measured(void)
-{
-    for (unsigned i = 1; i <= rig.count; i++) {
-        struct cluster_view *view = host_of(&rig, i)->on.shard->view;
-        for (unsigned n = 0; n < view->peer_count; n++) {
-            view->peers[n].clock_known = true;
-            view->peers[n].clock_ahead_ms =
-                (int64_t)(process_wall_ms(rig.p[n + 1]) - process_wall_ms(rig.p[i]));
-        }
-    }
-}
+#define KEYS 16
 
 static void expect_all(struct client *c, const char *verb, const char *rest, const char *reply)
 {
@@ -50,37 +40,127 @@ static void test_one_link_broken(void **state)
     rig_end(&rig);
 }
 
-/* What waits in a link until its client was told -UNCERTAIN has no effect when it arrives. */
-static void test_late_write(void **state)
+/* --- writes that are held up --- */
+
+#define HELD_US 7000000 /* longer than cluster-timeout, and the second after it */
+
+/* Node 4 has no replica, so it forwards all writes. */
+static void start_with_outsider(uint64_t seed)
 {
-    rig_start(&rig, 32, 3, 3);
+    rig_start(&rig, seed, 4, 3);
     rig_leaders(&rig);
-    unsigned late = 0;
-    for (unsigned a = 1; a <= 3; a++) {
-        for (unsigned k = 0; k < 6; k++) {
-            char line[64];
-            clocks_measured();
-            struct client *asker = client_connect(&rig, a),
-                          *other = client_connect(&rig, a % 3 + 1);
-            for (unsigned i = 1; i <= 3; i++)
-                if (i != a)
-                    net_clog(rig.net, a, i, world_now_us(rig.world) + 6000000);
-            snprintf(line, sizeof(line), "SET k%u old", k);
-            struct slice got = client_ask(asker, line, 5);
-            late += (got.len > 10 && memcmp(got.data, "-UNCERTAIN", 10) == 0);
-            snprintf(line, sizeof(line), "SET k%u new", k);
-            client_expect(other, line, "+OK\r\n");
-            rig_run(&rig, 3000000);
-            snprintf(line, sizeof(line), "GET k%u", k);
-            client_expect(other, line, "$3\r\nnew\r\n");
-            client_free(asker);
-            client_free(other);
-        }
+    struct client *c = client_connect(&rig, 4);
+    client_expect(c, "SET k first", "+OK\r\n");
+    client_free(c);
+}
+
+static unsigned leader_of_k(void)
+{
+    return leader_of(&rig, front_key(host_of(&rig, 1)->front, 0, slice_str("k")).partition);
+}
+
+static void clog_from(unsigned node, uint64_t us)
+{
+    for (unsigned i = 1; i <= rig.count; i++)
+        if (i != node)
+            net_clog(rig.net, node, i, world_now_us(rig.world) + us);
+}
+
+/* Node 4 gives the write up; a later one at the leader stays when the first one has arrived. */
+static void expect_later_stays(const char *write)
+{
+    struct client *asker = client_connect(&rig, 4), *other = client_connect(&rig, leader_of_k());
+    uint64_t sent_us = world_now_us(rig.world);
+    struct slice got = client_ask(asker, write, 10);
+    assert_memory_equal(got.data, "-UNCERTAIN", 10);
+    world_run_until(rig.world, sent_us + 6000000);
+    client_expect(other, "SET k new", "+OK\r\n");
+    rig_run(&rig, 4000000);
+    client_expect(other, "GET k", "$3\r\nnew\r\n");
+    client_free(asker);
+    client_free(other);
+}
+
+static void test_late_after_clock_step(void **state)
+{
+    static const char *const writes[] = {"SET k old",
+                                         "EVAL \"return redis.call('SET', KEYS[1], 'old')\" 1 k"};
+    start_with_outsider(32);
+    for (unsigned i = 0; i < ARRAY_SIZE(writes); i++) {
+        sim_clock_step(process_clock(rig.p[4]), world_now_us(rig.world), -200000);
+        clog_from(4, HELD_US);
+        expect_later_stays(writes[i]);
     }
-    print_message("%u writes arrived late\n", late);
-    assert_true(late > 3);
     rig_end(&rig);
 }
+
+/* The third node gets the write in time, and has less than a whole cluster-timeout left for it. */
+static void test_late_through_third_node(void **state)
+{
+    start_with_outsider(34);
+    unsigned leader = leader_of_k(), third = leader % 3 + 1, other = third % 3 + 1;
+    net_block(rig.net, 4, leader);
+    net_block(rig.net, 4, other);
+    struct client *c = client_connect(&rig, 4);
+    client_expect(c, "GET k", "$5\r\nfirst\r\n"); /* finds the way */
+    rig_run(&rig, 1000000);
+    client_expect(c, "GET k", "$5\r\nfirst\r\n");
+    client_expect(c, "SET k second", "+OK\r\n");
+    client_free(c);
+    net_clog(rig.net, 4, third, world_now_us(rig.world) + 4000000);
+    net_clog(rig.net, third, leader, world_now_us(rig.world) + HELD_US);
+    expect_later_stays("SET k old");
+    rig_end(&rig);
+}
+
+/* The asker's reading is of the leader's earlier process: the write is sent again, and counts once.
+ */
+static void test_reading_of_earlier_boot(void **state)
+{
+    rig_start(&rig, 35, 2, 1);
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 2);
+    client_expect(c, "INCR k", ":1\r\n");
+    process_die(rig.p[1], PROCESS_STOP);
+    sim_clock_boot(process_clock(rig.p[1]), world_now_us(rig.world));
+    assert_int_equal(process_start(rig.p[1]), 0);
+    rig_run(&rig, 500000);
+    client_expect(c, "INCR k", ":2\r\n");
+    client_free(c);
+    rig_end(&rig);
+}
+
+/* Readings are kept fresh, so a write after a long silence is not sent twice. */
+static void test_idle_asker(void **state)
+{
+    start_with_outsider(36);
+    struct client *c = client_connect(&rig, 4);
+    rig_run(&rig, 60000000);
+    uint64_t sent_us = world_now_us(rig.world);
+    client_expect(c, "SET k v", "+OK\r\n");
+    assert_in_range(world_now_us(rig.world) - sent_us, 0, REACH_TICK_US);
+    client_free(c);
+    rig_end(&rig);
+}
+
+/* Older builds send and read only the deadline by the asker's wall clock. */
+static void test_older_builds(void **state)
+{
+    start_with_outsider(37);
+    struct reach *asker = host_of(&rig, 4)->front->reach, *asked = host_of(&rig, 1)->front->reach;
+    struct cluster_peer *measured = &asked->view->peers[4 - 1];
+    measured->clock_known = true;
+    measured->clock_ahead_ms = (int64_t)(process_wall_ms(rig.p[4]) - process_wall_ms(rig.p[1]));
+    struct raft_message ask = {.code = MESSAGE_ASK};
+    rpc_deadline_put(asker, 1, process_mono_us(rig.p[4]) + 1000000, &ask);
+    ask.term = 0;
+    assert_int_equal(rpc_deadline_take(asked, 4, &ask).due_us, process_mono_us(rig.p[1]) + 1000000);
+    rig_run(&rig, 1500000);
+    assert_int_equal(rpc_deadline_take(asked, 4, &ask).due_us, process_mono_us(rig.p[1]));
+    rig_end(&rig);
+}
+
+/* --- a leader leaves --- */
 
 static uint64_t member_at(const struct group *g, unsigned node)
 {
@@ -133,7 +213,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_one_link_broken),
-        cmocka_unit_test(test_late_write),
+        cmocka_unit_test(test_late_after_clock_step),
+        cmocka_unit_test(test_late_through_third_node),
+        cmocka_unit_test(test_reading_of_earlier_boot),
+        cmocka_unit_test(test_idle_asker),
+        cmocka_unit_test(test_older_builds),
         cmocka_unit_test(test_goodbye),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,117 @@
+#include "route/rpc_deadline.h"
+
+#include "base/planted.h"
+#include "command/front_state.h"
+#include "group/groups.h"
+#include "node/timing.h"
+#include "route/reach.h"
+#include "route/route.h"
+#include "route/rpc.h"
+#include "route/rpc_format.h"
+
+#define PASSED       1                    /* a deadline: below every clock */
+#define AHEAD_US_MAX UINT64_C(3600000000) /* of a deadline: longer than any cluster-timeout */
+#define REFRESH_PART 4                    /* of cluster-timeout: a reading is old after that */
+#define QUEUE_US     (ROUTE_QUEUE_US - ASK_WORD_US) /* a script may wait so much longer */
+
+static uint64_t queue_us(const struct raft_message *ask)
+{
+    return (ask->ask.until & ASK_UNTIL_QUEUES) != 0 ? QUEUE_US : 0;
+}
+
+/* --- by the wall clock, with older builds --- */
+
+/* 0: no deadline. */
+static uint64_t wall_until_ms(struct reach *r, uint64_t last_us)
+{
+    uint64_t now_us = front_now_us(r->front);
+    if (!reach_clock_steady(r))
+        return 0;
+    return reach_wall_ms(r) + (last_us > now_us ? (last_us - now_us) / 1000 : 0);
+}
+
+/* For how long the asker still waits. If that is not known, the longest time. */
+static uint64_t wall_left_us(struct reach *r, uint64_t from, const struct raft_message *ask)
+{
+    uint64_t until_ms = ask->ask.until & ~ASK_UNTIL_FLAGS;
+    const struct cluster_peer *peer = cluster_view_peer(r->view, from);
+    if (until_ms < ASK_UNTIL_MS_MIN || until_ms > INT64_MAX / 2 || peer == NULL ||
+        !peer->clock_known || !reach_clock_steady(r))
+        return timing_command_us(r->front->node) + queue_us(ask);
+    int64_t left_ms = (int64_t)until_ms - ((int64_t)reach_wall_ms(r) + peer->clock_ahead_ms);
+    return left_ms > 0 ? (uint64_t)left_ms * 1000 : 0;
+}
+
+/* --- by the receiver's deadline clock --- */
+
+/* The first shard that gets here draws the offset for all. */
+void rpc_deadline_init(struct reach *r)
+{
+    struct env *env = r->front->shard->env;
+    uint64_t *shared = &r->front->group->deadline_offset_us, none = 0;
+    uint64_t drawn = PLANTED(route_deadline_of_last_boot) ? 0 : env->ops->random(env) >> 2;
+    __atomic_compare_exchange_n(shared, &none, PASSED + drawn, false, __ATOMIC_RELAXED,
+                                __ATOMIC_RELAXED);
+}
+
+uint64_t rpc_deadline_clock(const struct reach *r)
+{
+    return front_now_us(r->front) +
+           __atomic_load_n(&r->front->group->deadline_offset_us, __ATOMIC_RELAXED);
+}
+
+/* At least so much passes on any node's monotonic clock while `us` pass on another one's. */
+static uint64_t at_least_us(const struct reach *r, uint64_t us)
+{
+    const struct shard *s = r->front->shard;
+    return us / 100 * (100 - groups_drift_percent(s->node->groups[s->id]));
+}
+
+void rpc_deadline_put(struct reach *r, uint64_t node, uint64_t due_us, struct raft_message *ask)
+{
+    const struct reach_peer *p = reach_peer(r, node);
+    ask->ask.until |= wall_until_ms(r, due_us + queue_us(ask));
+    if (PLANTED(route_deadline_by_wall_clock))
+        return;
+    bool known = p->clock != 0 && due_us > p->clock_heard_us;
+    ask->term = known ? p->clock + at_least_us(r, due_us - p->clock_heard_us) : PASSED;
+}
+
+void rpc_deadline_heard(struct reach *r, uint64_t node, uint64_t clock)
+{
+    struct reach_peer *p = reach_peer(r, node);
+    p->clock = clock;
+    p->clock_heard_us = front_now_us(r->front);
+}
+
+void rpc_deadline_refresh(struct reach *r)
+{
+    uint64_t now_us = front_now_us(r->front);
+    uint64_t old_us = timing_command_us(r->front->node) / REFRESH_PART;
+    for (unsigned i = 0; i < r->view->peer_count; i++) {
+        const struct cluster_peer *peer = &r->view->peers[i];
+        if (peer->node == r->self || peer->reach != CLUSTER_ALIVE ||
+            cluster_state_member(r->view->state, peer->node) == NULL ||
+            reach_link(r, peer->node) == 0)
+            continue;
+        const struct reach_peer *p = reach_peer(r, peer->node);
+        if (p->clock_heard_us == 0 || now_us - p->clock_heard_us >= old_us)
+            rpc_ping(r->front, peer->node);
+    }
+}
+
+struct rpc_deadline rpc_deadline_take(struct reach *r, uint64_t from,
+                                      const struct raft_message *ask)
+{
+    uint64_t now_us = front_now_us(r->front), own_us = timing_command_us(r->front->node);
+    uint64_t left_us, last_us;
+    if (ask->term == 0) {
+        last_us = left_us = wall_left_us(r, from, ask);
+    } else {
+        left_us = ask->term - rpc_deadline_clock(r); /* wraps when the deadline has passed */
+        left_us = left_us <= AHEAD_US_MAX ? left_us : 0;
+        last_us = left_us + at_least_us(r, queue_us(ask));
+    }
+    return (struct rpc_deadline){.due_us = now_us + (left_us < own_us ? left_us : own_us),
+                                 .last_us = now_us + last_us};
+}

@@ -1,0 +1,46 @@
+/* Until when another node may begin the writes of an ASK: never after the asker has given up,
+ * however long the message was held up, and whatever happens to wall clocks.
+ *
+ * Each process has a deadline clock: its monotonic clock plus a random offset.
+ *
+ *   1. Every ANSWER carries a reading of its sender's deadline clock.
+ *   2. The asker adds the time from that answer's arrival until it gives up, less what the rates of
+ *      clocks may differ. The sum is the deadline. An answer that was delayed makes it earlier.
+ *   3. The receiver compares the deadline with its own clock. A deadline that is too far ahead was
+ *      meant for an earlier process with another offset, and counts as passed.
+ *
+ * An asker without a reading sends a deadline that has passed. Its writes come back as SERVE_BUSY
+ * with a reading, and are sent again. That is rare, because idle members are pinged.
+ *
+ * Older builds know only a deadline by the asker's wall clock, which every ASK still carries
+ * (rpc_format.h). With them there is no deadline for a minute after a wall clock was stepped. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct raft_message;
+struct reach;
+
+void rpc_deadline_init(struct reach *r);
+
+/* --- the asker --- */
+
+/* Writes the deadline into an ASK for that node, whose flags are set. due_us: by this node's
+ * monotonic clock. */
+void rpc_deadline_put(struct reach *r, uint64_t node, uint64_t due_us, struct raft_message *ask);
+/* An ANSWER of that node has come. clock 0: it is of an older build. */
+void rpc_deadline_heard(struct reach *r, uint64_t node, uint64_t clock);
+/* Several times a second: pings the members whose readings are old. */
+void rpc_deadline_refresh(struct reach *r);
+
+/* --- the receiver --- */
+
+uint64_t rpc_deadline_clock(const struct reach *r); /* for an ANSWER; never 0 */
+
+struct rpc_deadline { /* by this node's monotonic clock, as in struct serve_batch */
+    uint64_t due_us;  /* no write is begun from then on; at most cluster-timeout from now */
+    uint64_t last_us; /* the same for a script that came in time, and waits for others */
+};
+struct rpc_deadline rpc_deadline_take(struct reach *r, uint64_t from,
+                                      const struct raft_message *ask);
