@@ -571,6 +571,9 @@ static void gossip_to(struct cluster_sim *s, unsigned to)
             .peer = {.node = i,
                      .boot = process_life(s->p[i]),
                      .heard_us = s->unheard[to][i] ? 0 : heard_us,
+                     .clock_known = true,
+                     .clock_ahead_ms =
+                         (int64_t)(process_wall_ms(s->p[i]) - process_wall_ms(s->p[to])),
                      .version_min = 1,
                      .version_max = 1,
                      .reach =

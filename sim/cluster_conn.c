@@ -27,10 +27,17 @@ static bool on_ended(void *host)
     return false;
 }
 
+static uint64_t on_left_us(void *host)
+{
+    const struct cluster_conn *c = host;
+    return c->left_us != 0 ? world_now_us(c->host->sim->world) - c->left_us : 0;
+}
+
 static const struct session_host_ops host_ops = {
     .wake = on_wake,
     .close = on_close,
     .ended = on_ended,
+    .left_us = on_left_us,
 };
 
 void cluster_conn_open(struct cluster_conn *c, struct cluster_host *h, unsigned shard)
@@ -47,6 +54,7 @@ void cluster_conn_open(struct cluster_conn *c, struct cluster_host *h, unsigned 
     c->host = h;
     c->state = SESSION_IDLE;
     c->runnable = c->to_close = false;
+    c->left_us = 0;
     c->reader = resp_reply_reader_create(&resp_reply_default_limits);
     list_push_back(&h->conns, &c->link);
     c->session = session_create(h->parts[shard].front, &options);
@@ -63,6 +71,12 @@ void cluster_conn_close(struct cluster_conn *c)
     c->host = NULL;
     c->session = NULL;
     c->reader = NULL;
+}
+
+void cluster_conn_leave(struct cluster_conn *c)
+{
+    CHECK(c->host != NULL && c->in.len > 0); /* the end is read with that */
+    c->left_us = world_now_us(c->host->sim->world);
 }
 
 void cluster_conn_send(struct cluster_conn *c, struct slice bytes)
@@ -117,6 +131,8 @@ static void read_some(struct cluster_conn *c)
         at += take;
     }
     buffer_clear(&c->in);
+    if (c->left_us != 0)
+        session_end(c->session);
 }
 
 bool cluster_conns_run(struct cluster_host *h)

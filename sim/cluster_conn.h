@@ -23,10 +23,13 @@ struct cluster_conn { /* the caller's, zeroed */
     struct list_node link;
     enum session_state state;
     bool runnable, to_close;
+    uint64_t left_us; /* the client closed its end then; 0: it has not */
 };
 
 void cluster_conn_open(struct cluster_conn *c, struct cluster_host *h, unsigned shard);
 void cluster_conn_close(struct cluster_conn *c); /* nothing when it is */
+/* The client closes its end. The node still reads what was sent, as from a socket. */
+void cluster_conn_leave(struct cluster_conn *c);
 /* Stays where it is, mostly; else to any node that serves clients. false: none does. */
 bool cluster_conn_any(struct cluster_conn *c, struct cluster_sim *s, struct prng *random);
 void cluster_conn_send(struct cluster_conn *c, struct slice bytes);

@@ -10,7 +10,8 @@
  * Checked: each key is linearizable and transactions are strictly serializable, what was written
  * before there was a cluster included; after healing all moves come to their end, everybody knows
  * the newest state, every partition serves, nothing stays locked; others take over from a node
- * whose disk hangs (sim/cluster_hang.h); then the owners of a partition hold the same rows.
+ * whose disk hangs (sim/cluster_hang.h); writes that are held up undo no later ones
+ * (sim/cluster_late.h); then the owners of a partition hold the same rows.
  *
  * The workload `scrub` is the same with replicas' rows compared all the time; `backup` is that with
  * sessions, one of which makes backups. */
@@ -25,6 +26,7 @@
 #include "sim/cluster_clients.h"
 #include "sim/cluster_damage.h"
 #include "sim/cluster_hang.h"
+#include "sim/cluster_late.h"
 #include "sim/cluster_rows.h"
 #include "sim/cluster_scrubs.h"
 #include "sim/kv_machine.h"
@@ -58,6 +60,7 @@ struct run {
     struct order orders[ORDERS_MAX];
     struct cluster_damage damage;
     struct cluster_hang hang;
+    struct cluster_late late;
     struct cluster_scrubs scrubs; /* zeroed: none */
     bool healed, quiet, audit;
     bool apart; /* keys are in CLUSTER_CALLERS_SPACE */
@@ -414,6 +417,7 @@ static struct run *create_run(struct world *w, bool sessions, struct net **ret_n
     r->sim.join[2] = true;
     cluster_sim_begin(&r->sim);
     cluster_hang_init(&r->hang, &r->sim, &(struct cluster_hang_clients){clients_mark, served, r});
+    cluster_late_init(&r->late, &r->sim, NULL);
     add_processes(r);
     for (unsigned i = 0; i < NODES; i++)
         CHECK(process_start(r->processes[i]) == 0);
@@ -441,6 +445,7 @@ static void *create_backed_up(struct world *w, struct net **ret_net,
 {
     struct run *r = create_run(w, true, ret_net, ret_processes, ret_count);
     cluster_callers_back_up(r->callers);
+    r->late.step = CLUSTER_LATE_OVER; /* the judge of backups does not know its keys */
     return r;
 }
 
@@ -500,14 +505,15 @@ static const char *at_rest(struct run *r)
 static bool finished(void *run)
 {
     struct run *r = run;
-    if (cluster_hang_lasts(&r->hang)) {
+    if (cluster_hang_lasts(&r->hang) || cluster_late_lasts(&r->late)) {
         r->deadline_us = world_now_us(r->sim.world) + LIVELY_US;
         return false;
     }
     const char *why = cluster_sim_unsettled(&r->sim, 0);
     if (!r->quiet && why == NULL && !lively(r))
         why = "a partition, or a kind of transaction, serves nobody";
-    if (!r->quiet && why == NULL && cluster_hang_begins(&r->hang))
+    if (!r->quiet && why == NULL &&
+        (cluster_hang_begins(&r->hang) || cluster_late_begins(&r->late)))
         return false;
     if (!r->quiet && why == NULL) {
         r->quiet = true;

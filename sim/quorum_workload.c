@@ -13,6 +13,8 @@
  * Then, while all is at rest, sim/quorum_drill.h and sim/quorum_outlive.h do what chance hardly
  * ever does, and sim/quorum_cut.h sees that a majority of the owners is enough.
  *
+ * At last sim/cluster_late.h holds writes up, and sim/quorum_turns.h makes clocks wrong in turn.
+ *
  * All the time the owners' rows are compared.
  *
  * Checked: what sim/cluster_values.h says of each key of that keyspace, and sim/cluster_callers.h
@@ -32,6 +34,7 @@
 #include "sim/cluster_clocks.h"
 #include "sim/cluster_damage.h"
 #include "sim/cluster_hang.h"
+#include "sim/cluster_late.h"
 #include "sim/cluster_rows.h"
 #include "sim/cluster_scrubs.h"
 #include "sim/cluster_values.h"
@@ -39,6 +42,7 @@
 #include "sim/quorum_cut.h"
 #include "sim/quorum_drill.h"
 #include "sim/quorum_outlive.h"
+#include "sim/quorum_turns.h"
 
 #define NODES      6
 #define FOUNDERS   4
@@ -56,6 +60,8 @@ struct run {
     struct cluster_callers *callers; /* of keyspace 0, a strong one */
     struct process *processes[NODES];
     struct cluster_hang hang;
+    struct cluster_late late;
+    struct quorum_turns turns;
     struct cluster_damage damage;
     struct quorum_drill drill;
     struct quorum_cut cut;
@@ -337,6 +343,8 @@ static void *create(struct world *w, struct net **ret_net, struct process ***ret
     r->callers = cluster_callers_new(&r->sim, 0, false);
     cluster_callers_beside(r->callers);
     cluster_hang_init(&r->hang, &r->sim, &(struct cluster_hang_clients){clients_mark, served, r});
+    cluster_late_init(&r->late, &r->sim, CLUSTER_VALUES_SPACE);
+    quorum_turns_init(&r->turns, &r->sim);
     cluster_sim_begin(&r->sim);
     for (unsigned i = 0; i < NODES; i++) {
         struct process_options options = {
@@ -412,10 +420,17 @@ static const char *at_rest(struct run *r)
     return why != NULL ? why : cluster_values_apart(r->values);
 }
 
+static bool clocks_in_turn(struct run *r)
+{
+    cluster_clocks_end(&r->clocks);
+    return quorum_turns_begins(&r->turns);
+}
+
 static bool finished(void *run)
 {
     struct run *r = run;
-    if (cluster_hang_lasts(&r->hang) || quorum_drill_lasts(&r->drill) ||
+    if (cluster_late_lasts(&r->late) || quorum_turns_lasts(&r->turns) ||
+        cluster_hang_lasts(&r->hang) || quorum_drill_lasts(&r->drill) ||
         quorum_cut_lasts(&r->cut) || quorum_outlive_lasts(&r->outlive)) {
         r->deadline_us = world_now_us(r->sim.world) + LIVELY_US;
         return false;
@@ -427,6 +442,8 @@ static bool finished(void *run)
         why = unserved(r, 0);
     if (why == NULL && (quorum_drill_begins(&r->drill, LAYER) || quorum_cut_begins(&r->cut) ||
                         quorum_outlive_begins(&r->outlive) || cluster_hang_begins(&r->hang)))
+        return false;
+    if (why == NULL && (cluster_late_begins(&r->late) || clocks_in_turn(r)))
         return false;
     if (why == NULL && !r->rests) {
         r->rests = true;

@@ -1,6 +1,9 @@
 /* For LD_PRELOAD: the wall clock of one process is CLOCK_AHEAD_MS ahead of the machine's (or
  * behind: negative), and gains CLOCK_GAINS_PPM; the monotonic clock is as it is. libfaketime does
- * more, but not under jemalloc, which looks at the clock before libfaketime has begun. */
+ * more, but not under jemalloc, which looks at the clock before libfaketime has begun.
+ *
+ * CLOCK_AHEAD_LINK names a symbolic link whose target is a number of further milliseconds: by
+ * replacing it a test steps the clock. */
 #define _GNU_SOURCE
 #include <stdint.h>
 #include <stdlib.h>
@@ -15,6 +18,13 @@ static int64_t setting(const char *name)
 {
     const char *text = getenv(name);
     return text == NULL ? 0 : strtoll(text, NULL, 10);
+}
+
+static int64_t stepped_ms(void)
+{
+    char text[24] = {0};
+    const char *link = getenv("CLOCK_AHEAD_LINK");
+    return link != NULL && readlink(link, text, sizeof(text) - 1) > 0 ? strtoll(text, NULL, 10) : 0;
 }
 
 static int64_t read_ns(clockid_t clock)
@@ -34,7 +44,7 @@ __attribute__((constructor)) static void begin(void)
 static int64_t wall_ns(void)
 {
     int64_t ran_ns = begun_ns == 0 ? 0 : read_ns(CLOCK_MONOTONIC) - begun_ns;
-    return read_ns(CLOCK_REALTIME) + setting("CLOCK_AHEAD_MS") * 1000000 +
+    return read_ns(CLOCK_REALTIME) + (setting("CLOCK_AHEAD_MS") + stepped_ms()) * 1000000 +
            ran_ns / 1000000 * setting("CLOCK_GAINS_PPM");
 }
 

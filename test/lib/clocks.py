@@ -15,3 +15,16 @@ def clock_library(where):
     source = os.path.join(os.path.dirname(os.path.abspath(__file__)), "clock_ahead.c")
     subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, source], check=True)
     return library
+
+
+class SettableClock:
+    """The wall clock of a process that is started with `env`, which can be stepped while it runs."""
+
+    def __init__(self, where, name):
+        self.link = os.path.join(where, name)
+        library = os.path.join(where, "clock_ahead.so")
+        self.env = {"LD_PRELOAD": library if os.path.exists(library) else clock_library(where), "CLOCK_AHEAD_LINK": self.link}
+
+    def set(self, ahead_ms):
+        os.symlink(str(ahead_ms), self.link + ".new")
+        os.rename(self.link + ".new", self.link)

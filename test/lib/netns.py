@@ -86,6 +86,10 @@ class Net:
         """What sender says does not reach receiver any more."""
         self._nft(receiver, "add", "rule", "inet", "cut", "input", "ip", "saddr", self.address(sender), "drop")
 
+    def stall(self, sender, receiver):
+        """The same for TCP alone: gossip goes on, so the links stay, and deliver what they hold after heal()."""
+        self._nft(receiver, "add", "rule", "inet", "cut", "input", "ip", "saddr", self.address(sender), "meta", "l4proto", "tcp", "drop")
+
     def cut(self, a, b):
         self.cut_one_way(a, b)
         self.cut_one_way(b, a)
