@@ -357,3 +357,5 @@ void cluster_shard_step(struct cluster_shard *cs, unsigned partition, const stru
 
 /* true: the partition moves, and this node may have to bring that on. */
 bool cluster_quorum_look(struct cluster_shard *cs, unsigned place);
+/* Whether this node is the first owner that is up. It has the duties of a single owner. */
+bool cluster_quorum_is_first(const struct cluster_view *view, const struct ring_row *row);

@@ -40,6 +40,22 @@ static unsigned rank_of(const struct cluster_view *view, const struct ring_row *
     return UINT32_MAX;
 }
 
+/* A suspect node counts as up: most suspicions are refuted, and it goes on with its duties. */
+static bool is_up(const struct cluster_view *view, uint64_t node)
+{
+    const struct cluster_peer *peer = cluster_view_peer(view, node);
+    enum cluster_reach how = cluster_look_how(view, node);
+    return (how == CLUSTER_ALIVE || how == CLUSTER_SUSPECT) && (peer == NULL || !peer->disk_hung);
+}
+
+bool cluster_quorum_is_first(const struct cluster_view *view, const struct ring_row *row)
+{
+    for (unsigned i = 0; i < row->owners.count; i++)
+        if (is_up(view, row->owners.list[i].node))
+            return row->owners.list[i].node == view->self;
+    return false;
+}
+
 bool cluster_quorum_look(struct cluster_shard *cs, unsigned place)
 {
     const struct cluster_view *view = cs->shard->view;
@@ -51,14 +67,16 @@ bool cluster_quorum_look(struct cluster_shard *cs, unsigned place)
     enum ring_stage next;
     cluster_sizes_blank(cs, place, q != NULL && quorum_is_blank(q));
     if (own != 0 && (q == NULL || quorum_is_left(q))) {
-        if (cluster_lost_below(view->state, view->self, gs, place, &lost) == 0)
-            quorums_add(gs, place, own, row, own <= lost);
+        if (cluster_lost_below(view->state, view->self, gs, place, &lost) == 0 &&
+            quorums_add(gs, place, own, row, own <= lost) == 0)
+            quorum_set_first(quorums_find(gs, place), cluster_quorum_is_first(view, row));
         return false;
     }
     if (q == NULL)
         quorums_look_left(gs, place);
     if (q == NULL || quorum_id(q) == 0)
         return false;
+    quorum_set_first(q, row != NULL && quorum_id(q) == own && cluster_quorum_is_first(view, row));
     if (row == NULL || quorum_id(q) != own) {
         /* What this picture does not know yet is left alone. */
         if (quorum_id(q) <= cluster_state_replica_last(view->state))

@@ -214,11 +214,11 @@ void cluster_sizes_measure(struct cluster_shard *cs)
 
 /* --- the node --- */
 
-/* Of a partition without a leader the first owner tells the size. */
+/* Of a partition without a leader the first owner that is up tells the size. */
 static bool is_first_of_quorum(const struct cluster *c, unsigned p)
 {
     const struct ring_row *row = cluster_lags_row(c, p);
-    return row != NULL && row->owners.count > 0 && row->owners.list[0].node == c->options.self;
+    return row != NULL && cluster_quorum_is_first(c->view, row);
 }
 
 static unsigned put_sizes(const struct cluster *c, struct buffer *out)

@@ -5,15 +5,14 @@
  *
  *   a node alone       unless that was before its start: it may have told it then
  *   a group            who led it at that time of its log, and still does (group_led_at())
- *   a quorum keyspace  the partition's first owner
+ *   a quorum keyspace  the first owner that was up at that time, and still is (quorum_first_at())
  *
  * Rows of a group expire by the time in its log, which stands still while nothing is written. So
  * its leader has an entry bring the time when somebody waits for the event. */
-#include "cluster/cluster_state.h"
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
 #include "group/groups.h"
-#include "ring/map.h"
+#include "group/quorums.h"
 
 static struct front *front_of(struct engine_expiry *x)
 {
@@ -26,10 +25,11 @@ static struct group *group_of(const struct front *f, uint16_t partition)
     return gs != NULL ? groups_find(gs, partition) : NULL;
 }
 
-static bool is_first_owner(const struct cluster_view *view, uint16_t partition)
+static bool was_first_owner(const struct front *f, uint16_t partition, uint64_t ms)
 {
-    const struct ring_row *row = cluster_view_row(view, partition);
-    return row != NULL && row->owners.count > 0 && row->owners.list[0].node == view->self;
+    const struct groups *gs = f->node->groups[f->shard->id];
+    const struct quorum *q = gs != NULL ? quorums_find(gs, partition) : NULL;
+    return q != NULL && quorum_first_at(q, ms);
 }
 
 /* put_stamp: of the record that took its place; 0: upkeep has found it. */
@@ -43,7 +43,7 @@ static void on_over(struct engine_expiry *x, const struct key *key, uint64_t exp
         return;
     bool tells = g != NULL ? group_led_at(g, expire_ms)
                  : cluster_view_clustered(f->shard->view)
-                     ? is_first_owner(f->shard->view, key->partition)
+                     ? was_first_owner(f, key->partition, expire_ms)
                      : expire_ms > f->born_ms;
     if (tells)
         notices_event(&f->notices, EVENT_EXPIRED, key);

@@ -133,6 +133,7 @@ static void on_put(void *ctx, const struct key *key, const struct record *record
     if (unlikely(k.keyspace == ROW_KEYSPACE_LOST))
         quorum_lost_put(q, &k, record);
     shard_put_record(quorum_shard(q), &k, record);
+    quorum_first_put(q, record);
 }
 
 struct key quorum_state_key(const struct quorum *q, uint8_t bytes[QUORUM_STATE_KEY_BYTES])

@@ -5,6 +5,7 @@
  *   quorum_clock.c   where stamps go on after a start
  *   quorum_walk.c    rows read for another replica
  *   quorum_give.c    when a replica may look up rows for another one
+ *   quorum_first.c   which replica reports that a key has expired
  *   quorum_frozen.c  which records need not be compared with what is on disk
  *   quorum_scrub.c   when the rows of its owners are compared
  *   quorum_lost.c    how much may be listed of what lost against concurrent writes */
@@ -78,6 +79,8 @@ struct quorum {
     struct quorum_ledger ledger;
     uint64_t step_us; /* since when the row may go to the stage `step`; 0: it may not */
     enum ring_stage step;
+    uint64_t first_ms; /* it is the first owner that is up since this wall time; 0: it is not */
+    uint64_t first_us; /* when that was last checked */
 };
 
 /* No record that was frozen by then has a later stamp. */
@@ -139,6 +142,11 @@ void quorum_fetched(struct quorums *qs);
 
 void quorum_clock_begin(struct quorums *qs);         /* after the replay */
 uint64_t quorum_before(void *ctx, uint64_t then_us); /* replica_ops.before */
+
+/* --- quorum_first.c --- */
+
+void quorum_first_new(struct quorum *q); /* the partition is new: no other replica had the duty */
+void quorum_first_put(struct quorum *q, const struct record *record);
 
 /* --- quorum_frozen.c --- */
 

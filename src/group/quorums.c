@@ -249,6 +249,8 @@ static void replica_open(struct quorum *q, uint64_t kept, uint64_t bound, struct
     q->ahead.highest = 0;
     q->ahead.first = UINT32_MAX;
     q->spaces = q->flushed = q->outlived = q->moved.gone = 0;
+    if (start.past == REPLICA_NEW)
+        quorum_first_new(q);
     int st = replica_create(&start, &q->replica);
     seen_free(seen);
     if (st != 0) {

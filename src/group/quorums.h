@@ -58,6 +58,11 @@ uint64_t quorum_epoch(const struct quorum *q);
  * same turn. */
 struct replica *quorum_replica(struct quorum *q);
 void quorum_busy(struct quorum *q);
+/* Whether this is the first owner that is up. To be said several times a second, and before the
+ * replica is opened. */
+void quorum_set_first(struct quorum *q, bool first);
+/* Whether it surely was that at this wall time, and still is (quorum_first.c). */
+bool quorum_first_at(const struct quorum *q, uint64_t ms);
 /* The node of the nth owner, from 0, that can't be reached; 0: there are no more. */
 uint64_t quorum_missing(struct quorum *q, unsigned n);
 /* Stamps further ahead of a node's clock than this are refused there. */
