@@ -14,15 +14,24 @@
  *             meanwhile. The first question arrives at `one` again, late, and then the one for the
  *             second page: pages of two snapshots must not be counted together.
  *   compared  The first replica has read its rows to compare them. The others hear of that late:
- *             once a key is deleted, and the delete is forgotten. Nobody has lost that key. */
+ *             once a key is deleted, and the delete is forgotten. Nobody has lost that key.
+ *   leaves    `one` is cut off, and the partition is to move away from it. Then one side writes at
+ *             level one and the other reads at all, or the reverse. If both are answered, the read
+ *             shows the write: else `overlap`.
+ *   fenced    `one` is cut off, and the partition moves away from `other`. Then these two meet,
+ *             and are a majority of the row that `one` knows. They write, and a majority of the
+ *             new owners reads: the same check. */
 #include "sim/replica_drill.h"
 
+#include "sim/replica_moves.h"
 #include "sim/replica_post.h"
 
-#define STEP_US   50000
-#define STEPS_MAX 4000
-#define LONG_US   (UINT64_C(10000) * 1000000) /* a write does not end by itself */
-#define KEY       0                           /* the first one */
+#define STEP_US      50000
+#define STEPS_MAX    4000
+#define MOVE_STEPS   600 /* a move that waits for nobody takes fewer */
+#define ANSWER_STEPS 10
+#define LONG_US      (UINT64_C(10000) * 1000000) /* a write does not end by itself */
+#define KEY          0                           /* the first one */
 
 struct drill {
     const struct replica_apart *a;
@@ -57,8 +66,12 @@ static void step(struct drill *d, bool syncs)
     struct raft_message m;
     world_run_until(rig->world, world_now_us(rig->world) + STEP_US);
     replica_net_step(&rig->net, ++rig->step);
-    for (unsigned i = 0; i < rig->count; i++)
+    uint64_t ended = rig->replicas != rig->count ? moves_step(rig, false) : 0;
+    for (unsigned i = 0; i < rig->count; i++) {
+        if (ended >> i & 1)
+            clients_forget(d->a->clients, i);
         host_step(&rig->hosts[i]);
+    }
     for (unsigned left = rig->net.flying.count; left > 0; left--)
         if (replica_net_take(&rig->net, &letter) && !crosses(d, &letter) &&
             replica_post_read(rig, &letter, &m) &&
@@ -98,6 +111,7 @@ static bool is_equal(struct drill *d)
 static bool all_well(struct drill *d)
 {
     d->arrives = NULL;
+    d->rig->unaware = 0;
     split(d, 0);
     bool well = until(d, is_equal, true);
     if (!well)
@@ -305,6 +319,74 @@ static void compared(struct drill *d)
     until(d, was_compared, true);
 }
 
+/* --- leaves, fenced --- */
+
+/* Takes one of the hosts out of the set. */
+static unsigned draw(struct prng *random, uint64_t *inout_hosts)
+{
+    uint64_t hosts = *inout_hosts;
+    for (uint64_t n = prng_below(random, (unsigned)__builtin_popcountll(hosts)); n > 0; n--)
+        hosts &= hosts - 1;
+    *inout_hosts &= ~(hosts & -hosts);
+    return (unsigned)__builtin_ctzll(hosts);
+}
+
+/* These hosts hear neither the others nor the cluster log. */
+static void cut_off(struct drill *d, uint64_t hosts)
+{
+    d->rig->unaware = hosts;
+    split(d, hosts);
+}
+
+/* Whether the one request under way is answered without an error. */
+static bool is_answered(struct drill *d)
+{
+    uint64_t before = clients_counts(d->a->clients)->answered;
+    some_steps(d, ANSWER_STEPS, true);
+    return clients_counts(d->a->clients)->answered > before;
+}
+
+/* The replica that coordinates a read holds what it has shown. */
+static void overlap(struct drill *d, unsigned writer, unsigned writes, unsigned reader,
+                    unsigned reads)
+{
+    clients_write(d->a->clients, writer, KEY, CLIENT_SET, writes, false);
+    if (!is_answered(d))
+        return;
+    uint64_t stamp = host_record(&d->rig->hosts[writer], KEY)->stamp;
+    clients_read(d->a->clients, reader, KEY, reads);
+    if (!is_answered(d))
+        return;
+    const struct record *shown = host_record(&d->rig->hosts[reader], KEY);
+    if (shown == NULL || shown->stamp < stamp)
+        world_fail(d->rig->world, "overlap", "a read of %u replicas misses a write to %u of %u",
+                   reads, writes, d->rig->replicas);
+}
+
+static void moves_away(struct drill *d, struct prng *random, bool fenced)
+{
+    struct replica_rig *rig = d->rig;
+    uint64_t owners = moves_owners(rig), rest = owners;
+    uint64_t spare = ~owners & ((UINT64_C(1) << rig->count) - 1);
+    d->one = draw(random, &rest);
+    d->other = draw(random, &rest);
+    unsigned third = draw(random, &rest), heir = draw(random, &spare);
+    uint64_t one = UINT64_C(1) << d->one, other = UINT64_C(1) << d->other;
+    cut_off(d, one);
+    moves_begin(rig, (owners & ~(fenced ? other : one)) | UINT64_C(1) << heir);
+    for (unsigned n = 0; n < MOVE_STEPS && rig->row.stage != RING_CLEANUP && !fails(d); n++)
+        step(d, true);
+    world_mark(rig->world, fenced ? "drill_fenced" : "drill_leaves");
+    cut_off(d, fenced ? one | other : one);
+    some_steps(d, 2, true); /* the others have heard of the last stage */
+    if (fenced)
+        overlap(d, d->one, rig->majority, third, rig->majority);
+    else if (prng_below(random, 2) == 0)
+        overlap(d, d->one, 1, third, rig->replicas);
+    else
+        overlap(d, third, rig->replicas, d->one, 1);
+}
+
 /* --- */
 
 void replica_drill(const struct replica_apart *a)
@@ -313,13 +395,15 @@ void replica_drill(const struct replica_apart *a)
     struct drill d = {.a = a, .rig = rig};
     struct prng random = world_prng(rig->world, "drill", 0);
     uint64_t x = prng_below(&random, 4);
-    if (rig->replicas != rig->count || x == 0)
-        return; /* where the partition moves its owners come and go */
+    if (x == 0)
+        return;
     d.one = (unsigned)prng_below(&random, rig->count);
     d.other = (d.one + 1 + (unsigned)prng_below(&random, rig->count - 1)) % rig->count;
     if (!all_well(&d))
         return;
-    if (rig->count == 5 && !rig->always)
+    if (rig->replicas != rig->count)
+        moves_away(&d, &random, x == 1);
+    else if (rig->count == 5 && !rig->always)
         forgets(&d);
     else if (x == 1)
         streams(&d);

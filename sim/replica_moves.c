@@ -33,18 +33,18 @@ void moves_init(struct replica_rig *rig)
         rig->row.owners.list[rig->row.owners.count++] = (struct ring_replica){i + 1, i + 1};
 }
 
+uint64_t moves_owners(const struct replica_rig *rig)
+{
+    uint64_t nodes = 0;
+    for (unsigned i = 0; i < rig->count; i++)
+        nodes |= (uint64_t)(id_in(&rig->row.owners, i) != 0) << i;
+    return nodes;
+}
+
 /* Who stays keeps its replica; who comes gets a new one. */
-static void begin(struct replica_rig *rig)
+void moves_begin(struct replica_rig *rig, uint64_t nodes)
 {
     struct ring_row *row = &rig->row;
-    uint64_t nodes = 0;
-    bool same = true;
-    while ((unsigned)__builtin_popcountll(nodes) < rig->replicas)
-        nodes |= UINT64_C(1) << prng_below(&rig->random, rig->count);
-    for (unsigned i = 0; i < rig->count; i++)
-        same &= (nodes >> i & 1) == (id_in(&row->owners, i) != 0);
-    if (same)
-        return;
     world_mark(rig->world, "move");
     rig->moves++;
     row->other.count = 0;
@@ -56,6 +56,15 @@ static void begin(struct replica_rig *rig)
     }
     row->stage = RING_WRITE_BOTH;
     row->epoch++;
+}
+
+static void begin(struct replica_rig *rig)
+{
+    uint64_t nodes = 0;
+    while ((unsigned)__builtin_popcountll(nodes) < rig->replicas)
+        nodes |= UINT64_C(1) << prng_below(&rig->random, rig->count);
+    if (nodes != moves_owners(rig))
+        moves_begin(rig, nodes);
 }
 
 /* As ring_map_step() does. */
@@ -104,7 +113,8 @@ uint64_t moves_step(struct replica_rig *rig, bool begins)
     enum ring_stage next;
     for (unsigned i = 0; i < rig->count; i++) {
         struct replica_host *h = &rig->hosts[i];
-        if (h->row.epoch < rig->row.epoch && (rig->healed || chance(rig, FOLLOW_PERMILLE)))
+        if (h->row.epoch < rig->row.epoch && (rig->unaware >> i & 1) == 0 &&
+            (rig->healed || chance(rig, FOLLOW_PERMILLE)))
             ended |= (uint64_t)follow(rig, h) << i;
         if (h->core != NULL && h->row.epoch == rig->row.epoch &&
             id_in(&rig->row.owners, i) == h->id && replica_may_step(h->core, &next) &&

@@ -5,6 +5,9 @@
 #include "sim/replica_rig.h"
 
 void moves_init(struct replica_rig *rig); /* the first nodes own it */
+/* The row is settled. nodes: a bit for each that is to own the partition. */
+void moves_begin(struct replica_rig *rig, uint64_t nodes);
+uint64_t moves_owners(const struct replica_rig *rig); /* a bit for each host */
 /* Returns a bit for each node whose replica has ended. begins: new moves may. */
 uint64_t moves_step(struct replica_rig *rig, bool begins);
 /* Whether its answers count for a majority, as the row is now. */

@@ -22,6 +22,7 @@ struct replica_rig {
     unsigned replicas, majority; /* of the partition: all hosts have one, unless it moves */
     struct ring_row row;         /* of the map */
     uint64_t moves;              /* begun so far */
+    uint64_t unaware;            /* a bit for each host that hears of no new row */
     uint64_t step;
     uint64_t floor;    /* the highest of any replica */
     bool healed;       /* nothing goes wrong any more */

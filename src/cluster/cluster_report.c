@@ -437,10 +437,12 @@ static void put_waits_for(const struct cluster_report *r, const struct cluster_v
 {
     char text[CLUSTER_REASON_BYTES] = "";
     const struct cluster_facts *f = &r->facts;
-    bool quorum = cluster_view_quorum(view, place); /* there who leaves hands over in the end */
+    bool quorum =
+        cluster_view_quorum(view, place); /* there each stage waits for nodes that leave */
     const struct ring_set *to = row->stage == RING_CLEANUP && !quorum ? &row->owners : &row->other;
-    for (unsigned i = 0; i < to->count && text[0] == '\0'; i++) {
-        uint64_t node = to->list[i].node;
+    unsigned count = to->count + (quorum && row->stage != RING_CLEANUP ? row->owners.count : 0);
+    for (unsigned i = 0; i < count && text[0] == '\0'; i++) {
+        uint64_t node = i < to->count ? to->list[i].node : row->owners.list[i - to->count].node;
         const struct ring_member *m = ring_map_member(cluster_state_map(view->state), node);
         if (quorum && m != NULL && m->state == RING_REMOVING)
             continue;

@@ -341,6 +341,9 @@ struct replica_status {
 };
 void replica_status(const struct replica *r, struct replica_status *ret_status);
 const struct dots *replica_seen(const struct replica *r);
+/* Nothing that it has acknowledged can be missing here, and nothing that outlives a flush is yet to
+ * be moved. */
+bool replica_answers(const struct replica *r);
 /* Others have writes that have not come here for a second or more, or that this one may have lost:
  * what it shows may be old. */
 bool replica_lacks(const struct replica *r);

@@ -23,11 +23,17 @@
  *   from cleanup      and what only a leaving replica had, which can be destroyed then. That one
  *                     begins no requests any more, and tells once those under way have ended
  *
+ * Each stage also waits for every replica that leaves, reachable or not. A replica that is cut off
+ * goes on answering requests that need less than a majority, by the row that it knows. As long as
+ * it counts for the others, too, a read and a write that together need more than all replicas have
+ * one in common. A replica that stays counts in both sets, so it is not waited for.
+ *
  * While both sets count, and the new one is not there, the move goes back a stage. Who is taken for
  * dead by the cluster is not waited for.
  *
  * Not guaranteed: with fsync everysec a power cut of a majority of the old set, at the moment of a
- * step, can make them forget that they refuse older requests. */
+ * step, can make them forget that they refuse older requests. A node that is removed while it is
+ * only cut off goes on answering requests that need less than a majority. */
 #include <string.h>
 
 #include "base/check.h"
@@ -327,11 +333,13 @@ bool replica_may_step(const struct replica *r, enum ring_stage *ret_next)
     bool told = (there & ~marked) == 0 && (there & r->to & ~level) == 0;
     bool to = is_majority(level & there, r->to) || (r->to & ~gone & ~level) == 0;
     bool from = is_majority(marked, r->from) || (r->from & ~gone & ~marked) == 0;
-    if (!told || !to || (there & all) == 0)
+    bool leavers_told = (leave & ~gone & ~marked) == 0 ||
+                        (PLANTED(quorum_leaver_unheard) && r->stage != RING_CLEANUP);
+    if (!told || !to || !leavers_told || (there & all) == 0)
         return false;
     if (r->stage == RING_CLEANUP) {
         *ret_next = RING_SETTLED;
-        return (leave & ~gone & ~marked) == 0;
+        return true;
     }
     *ret_next = r->stage == RING_WRITE_BOTH ? RING_READ_NEW : RING_CLEANUP;
     return from && (come & ~level) == 0;

@@ -352,8 +352,6 @@ void members_told(struct replica *r, unsigned member, bool sure, const struct do
 /* Others wait for what this replica has to tell, so that the partition moves on. */
 bool members_wait(const struct replica *r);
 bool replica_sure(const struct replica *r);
-/* ... and what a key holds is known: nothing that outlives a flush is yet to be moved there. */
-bool replica_answers(const struct replica *r);
 /* It knows more of the cluster than this node does since its start: it takes no part. */
 bool replica_is_behind(const struct replica *r);
 /* Whether these members are as many as are needed (replica_write.need), in each set that counts. */

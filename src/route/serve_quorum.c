@@ -392,18 +392,49 @@ static void begin_write(struct item_quorum *q)
 
 /* --- items --- */
 
+/* The size of the largest set that may count: above REPLICAS until the partition has shrunk. */
+static unsigned owners_most(const struct serve_item *i)
+{
+    const struct cluster_view *view = i->batch->front->reach->view;
+    const struct ring_row *row = cluster_view_row(view, i->request.partition);
+    if (row == NULL)
+        return 0;
+    bool more = row->stage != RING_CLEANUP && row->other.count > row->owners.count;
+    return more ? row->other.count : row->owners.count;
+}
+
+/* Whether the request has to overlap with one that needs less than a majority. In a set larger than
+ * REPLICAS it then needs all replicas, or the two could miss each other. */
+static bool meets_minority(const struct cluster_numbers *n, enum cluster_level level, bool write)
+{
+    unsigned own = write ? n->write : n->read, other = write ? n->read : n->write;
+    if (level != CLUSTER_LEVEL_DEFAULT)
+        return level == CLUSTER_LEVEL_ALL;
+    return 2 * other <= n->replicas && own + other > n->replicas;
+}
+
+/* NULL: there is none. */
+static const struct cluster_keyspace *keyspace_of(const struct cluster_state *s, uint32_t id)
+{
+    unsigned count;
+    const struct cluster_keyspace *k = cluster_state_keyspaces(s, &count);
+    for (; count > 0 && k->id != id; k++)
+        count--;
+    return count > 0 ? k : NULL;
+}
+
 unsigned serve_need(const struct serve_item *i, uint32_t keyspace, uint32_t incarnation, bool write)
 {
     const struct cluster_state *s = i->batch->front->reach->view->state;
-    unsigned count;
-    const struct cluster_keyspace *k = cluster_state_keyspaces(s, &count);
-    for (; count > 0 && k->id != keyspace; k++)
-        count--;
-    if (count == 0 || k->incarnation != incarnation)
+    const struct cluster_keyspace *k = keyspace_of(s, keyspace);
+    if (k == NULL || k->incarnation != incarnation)
         return 0;
     if (i->request.kind == SERVE_LOCAL)
         return 1;
     struct cluster_numbers numbers = cluster_numbers(s, k);
+    if (unlikely(meets_minority(&numbers, i->request.level, write)) &&
+        owners_most(i) > numbers.replicas)
+        return owners_most(i);
     if (i->request.level != CLUSTER_LEVEL_DEFAULT)
         return cluster_level_replicas(i->request.level, numbers.replicas);
     return write ? numbers.write : numbers.read;
@@ -432,7 +463,21 @@ unsigned serve_asks(const struct serve_item *i, unsigned need)
     unsigned replicas = ring_map_layer(map, layer)->replicas;
     if (need == replicas / 2 + 1)
         return REPLICA_MAJORITY;
-    return need == replicas ? REPLICA_ALL : need;
+    bool all = need == replicas || (unlikely(need > replicas) && need == owners_most(i));
+    return all ? REPLICA_ALL : need;
+}
+
+/* READ 1 shows every acknowledged write where WRITE is all replicas. A replica that may have lost
+ * some leaves such reads to the others. */
+static bool may_be_old(const struct serve_item *i, const struct replica *r,
+                       const struct machine_quorum *command, unsigned need)
+{
+    if (need > 1 || command->write || i->request.level != CLUSTER_LEVEL_DEFAULT ||
+        i->request.kind == SERVE_LOCAL || likely(replica_answers(r)))
+        return false;
+    const struct cluster_state *s = i->batch->front->reach->view->state;
+    struct cluster_numbers numbers = cluster_numbers(s, keyspace_of(s, command->keyspace));
+    return meets_minority(&numbers, CLUSTER_LEVEL_DEFAULT, true);
 }
 
 /* Whether it can be answered now, as far as this replica knows; else it has ended. */
@@ -445,6 +490,10 @@ static bool may_begin(struct serve_item *i, struct quorum *quorum,
     bool more = asks <= RING_REPLICAS_MAX && asks > reach.owners;
     if (!reached || more) {
         serve_too_few(i, quorum, more ? need : reach.needed, &reach);
+        return false;
+    }
+    if (unlikely(may_be_old(i, r, command, need))) {
+        elsewhere(i);
         return false;
     }
     bool sure = command->write && machine_quorum_builds(command);

@@ -286,6 +286,101 @@ static void test_moves_and_deaths(void **state)
     }
 }
 
+static void cut_off(unsigned node)
+{
+    for (unsigned i = 1; i <= rig.count; i++) {
+        if (i != node) {
+            net_block(rig.net, node, i);
+            net_block(rig.net, i, node);
+        }
+    }
+    rig.dead = 1u << node;
+    rig_views(&rig);
+}
+
+static void alter(unsigned replicas, unsigned read, unsigned write)
+{
+    struct cluster_command c = {.code = CLUSTER_QUORUM_ALTER};
+    c.quorum_alter.keyspace = cluster_state_keyspace(rig.state, slice_str("2"))->id;
+    c.quorum_alter.replicas = (uint8_t)replicas;
+    c.quorum_alter.read = (uint8_t)read;
+    c.quorum_alter.write = (uint8_t)write;
+    rig_obey(&rig, &c);
+    rig_views(&rig);
+}
+
+#define THIRD_MISSING \
+    "-CLUSTERDOWN 2 of 3 replicas can be reached, 3 are needed: nothing was done. Missing: n3\r\n"
+
+/* REPLICAS was lowered to two, and the third replica is cut off before it has left. It may answer
+ * by itself what needs one replica. So what needs both of two needs all three. */
+static void test_all_of_fewer_replicas(void **state)
+{
+    begin(30, 3);
+    struct client *c = client_in_quorum(&rig, 1);
+    client_expect(c, "AT all SET k old", "+OK\r\n");
+    cut_off(3);
+    alter(2, 0, 0);
+    client_expect(c, "SET k new\r\nGET k", "+OK\r\n$3\r\nnew\r\n");
+    client_expect(c, "AT all SET k v", THIRD_MISSING);
+    alter(2, 1, 2);
+    client_expect(c, "SET k v", THIRD_MISSING);
+    client_expect(c, "GET k\r\nAT one SET k new", "$3\r\nnew\r\n+OK\r\n");
+    alter(2, 2, 1);
+    client_expect(c, "GET k", THIRD_MISSING);
+    client_expect(c, "SET k v", "+OK\r\n");
+    client_free(c);
+    end();
+}
+
+/* READ 1 WRITE 3: a replica that has lost its disk leaves reads to the others until it has caught
+ * up. Level one promises nothing, and is answered. */
+static void test_read_one_in_doubt(void **state)
+{
+    begin(32, 3);
+    alter(3, 1, 3);
+    ask(1, "SET k v", "+OK\r\n");
+    process_die(rig.p[3], PROCESS_POWERCUT);
+    process_wipe(rig.p[3]);
+    rig.wiped = 1u << 3;
+    assert_int_equal(process_start(rig.p[3]), 0);
+    cut_off(3);
+    struct client *c = client_in_quorum(&rig, 3);
+    client_expect(c, "AT one GET k", "$-1\r\n");
+    assert_memory_equal(client_ask(c, "GET k", 5).data, "-CLUS", 5);
+    net_heal(rig.net);
+    rig.dead = 0;
+    rig_views(&rig);
+    client_expect(c, "GET k", "$1\r\nv\r\n");
+    client_free(c);
+    end();
+}
+
+static void expect_stage(enum ring_stage stage)
+{
+    rig_run(&rig, 10000000);
+    for (unsigned p = 0; p < PARTITIONS; p++)
+        assert_int_equal(row_of(p)->stage, stage);
+}
+
+/* A move waits for a replica that is cut off only if that one leaves, and not once it is removed.
+ */
+static void test_waits_for_leaver(void **state)
+{
+    begin(31, 3);
+    cut_off(3);
+    move_to(134);
+    expect_stage(RING_SETTLED);
+    move_to(145);
+    expect_stage(RING_WRITE_BOTH);
+    const struct ring_member *m = ring_map_member(cluster_state_map(rig.state), 3);
+    struct cluster_command remove = {
+        .code = CLUSTER_MARK, .mark = {.node = 3, .epoch = m->epoch, .state = RING_REMOVING}};
+    rig_obey(&rig, &remove);
+    expect_stage(RING_SETTLED);
+    end();
+}
+
 static bool tombstones_go(void *ctx)
 {
     return true;
@@ -353,9 +448,9 @@ static void test_moved_rows_are_left(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_moved_rows_are_left),
-        cmocka_unit_test(test_moves),
-        cmocka_unit_test(test_moves_under_load),
+        cmocka_unit_test(test_moved_rows_are_left),   cmocka_unit_test(test_moves),
+        cmocka_unit_test(test_waits_for_leaver),      cmocka_unit_test(test_read_one_in_doubt),
+        cmocka_unit_test(test_all_of_fewer_replicas), cmocka_unit_test(test_moves_under_load),
         cmocka_unit_test(test_moves_and_deaths),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
