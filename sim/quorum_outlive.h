@@ -11,18 +11,17 @@
  * never comes back. Else: `outlive`. */
 #pragma once
 
-#include "sim/cluster_app.h"
-#include "sim/cluster_conn.h"
-
-#define QUORUM_OUTLIVE_KEYS 8
+#include "sim/cluster_talk.h"
 
 struct quorum_outlive {
     struct cluster_sim *sim;
     struct prng random;
     enum {
         QUORUM_OUTLIVE_COMES,
+        QUORUM_OUTLIVE_CREATES,
         QUORUM_OUTLIVE_FILLS,
         QUORUM_OUTLIVE_FLUSHES,
+        QUORUM_OUTLIVE_REWRITES,
         QUORUM_OUTLIVE_WAITS,
         QUORUM_OUTLIVE_WRITES,
         QUORUM_OUTLIVE_DIES,
@@ -31,11 +30,7 @@ struct quorum_outlive {
     } step;
     unsigned node, friend; /* who is cut off, and another one */
     uint64_t since_us;     /* the step lasts */
-    struct cluster_conn conn;
-    uint64_t sent_us;           /* what was said last; 0: nothing */
-    unsigned replies, expected; /* that came; of so many */
-    bool refused;               /* one of them was an error */
-    char shown[QUORUM_OUTLIVE_KEYS][16];
+    struct cluster_talk talk;
     unsigned written; /* keys, a bit each, that the node has said it wrote */
 };
 

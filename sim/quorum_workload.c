@@ -10,7 +10,7 @@
  *
  * Clocks drift and jump, but are right (sim/cluster_clocks.h).
  *
- * Then, while all is at rest, sim/quorum_drill.h and sim/quorum_outlive.h do what chance hardly
+ * Then, while all is at rest, sim/quorum_missed.h and sim/quorum_outlive.h do what chance hardly
  * ever does, and sim/quorum_cut.h sees that a majority of the owners is enough.
  *
  * At last sim/cluster_late.h holds writes up, and sim/quorum_turns.h makes clocks wrong in turn.
@@ -40,7 +40,7 @@
 #include "sim/cluster_values.h"
 #include "sim/faults.h"
 #include "sim/quorum_cut.h"
-#include "sim/quorum_drill.h"
+#include "sim/quorum_missed.h"
 #include "sim/quorum_outlive.h"
 #include "sim/quorum_turns.h"
 
@@ -63,7 +63,7 @@ struct run {
     struct cluster_late late;
     struct quorum_turns turns;
     struct cluster_damage damage;
-    struct quorum_drill drill;
+    struct quorum_missed missed;
     struct quorum_cut cut;
     struct quorum_outlive outlive;
     struct cluster_scrubs scrubs;
@@ -103,7 +103,6 @@ static void stopping(struct cluster_host *h)
 {
     struct run *r = h->sim->ctx;
     r->ordered = r->ordered == h ? NULL : r->ordered; /* its memory is the process' */
-    quorum_drill_stopping(&r->drill, h);
 }
 
 /* One who stands outside comes in. */
@@ -367,7 +366,7 @@ static void *create(struct world *w, struct net **ret_net, struct process ***ret
     r->damage = (struct cluster_damage){
         .sim = &r->sim, .random = &r->random, .spares = spares_one, .ctx = r};
     cluster_damage_init(&r->damage);
-    quorum_drill_init(&r->drill, &r->sim);
+    quorum_missed_init(&r->missed, &r->sim);
     quorum_cut_init(&r->cut, &r->sim, r->values);
     quorum_outlive_init(&r->outlive, &r->sim);
     cluster_scrubs_begin(&r->scrubs, &r->sim, &r->damage, LAYER);
@@ -430,7 +429,7 @@ static bool finished(void *run)
 {
     struct run *r = run;
     if (cluster_late_lasts(&r->late) || quorum_turns_lasts(&r->turns) ||
-        cluster_hang_lasts(&r->hang) || quorum_drill_lasts(&r->drill) ||
+        cluster_hang_lasts(&r->hang) || quorum_missed_lasts(&r->missed) ||
         quorum_cut_lasts(&r->cut) || quorum_outlive_lasts(&r->outlive)) {
         r->deadline_us = world_now_us(r->sim.world) + LIVELY_US;
         return false;
@@ -440,7 +439,7 @@ static bool finished(void *run)
         why = "the operator is not done";
     if (why == NULL && !r->rests)
         why = unserved(r, 0);
-    if (why == NULL && (quorum_drill_begins(&r->drill, LAYER) || quorum_cut_begins(&r->cut) ||
+    if (why == NULL && (quorum_missed_begins(&r->missed) || quorum_cut_begins(&r->cut) ||
                         quorum_outlive_begins(&r->outlive) || cluster_hang_begins(&r->hang)))
         return false;
     if (why == NULL && (cluster_late_begins(&r->late) || clocks_in_turn(r)))
@@ -471,6 +470,7 @@ static void end(void *run, struct workload_counts *ret_counts)
     cluster_scrubs_end(&r->scrubs);
     cluster_damage_end(&r->damage);
     cluster_clocks_end(&r->clocks);
+    quorum_missed_end(&r->missed);
     quorum_outlive_end(&r->outlive);
     for (unsigned i = 0; i < NODES; i++)
         process_free(r->processes[i]);

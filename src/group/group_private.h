@@ -195,6 +195,7 @@ struct groups {
     struct wire_refusals refusals;
     struct groups_counters counters;
     uint64_t epoch;       /* of the map, for frames */
+    uint64_t epoch_heard; /* the highest in frames of others */
     uint64_t upkeep_us;   /* next */
     uint64_t rewrite_lsn; /* all logs are written forward up to there, one at a time; 0: not */
     uint32_t rewrite_group, rewrite_next; /* the one under way; where to go on */

@@ -101,6 +101,7 @@ void groups_tell(struct groups *gs, uint64_t node, const struct raft_message *me
 /* A frame of its own, behind all others (env's send_behind()). false: it is dropped. */
 bool groups_tell_behind(struct groups *gs, uint64_t node, const struct raft_message *message);
 void groups_set_epoch(struct groups *gs, uint64_t epoch); /* what frames say of the map */
+uint64_t groups_epoch_heard(const struct groups *gs);     /* the highest in frames of others */
 /* The cluster's election timeout (node/timing.h). promises: every member knows
  * WIRE_FEATURE_ELECTION_TIMEOUT. From the shard's thread, also between turns. */
 void groups_set_timeout(struct groups *gs, uint32_t election_ms, bool promises);

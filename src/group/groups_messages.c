@@ -54,6 +54,11 @@ void groups_set_epoch(struct groups *gs, uint64_t epoch)
     gs->epoch = epoch;
 }
 
+uint64_t groups_epoch_heard(const struct groups *gs)
+{
+    return gs->epoch_heard;
+}
+
 void groups_set_cluster(struct groups *gs, uint64_t cluster)
 {
     CHECK(gs->options.cluster == 0 || gs->options.cluster == cluster);
@@ -244,6 +249,8 @@ void groups_message(struct groups *gs, struct slice bytes)
         return;
     }
     gs->counters.frames_in++;
+    if (frame.head.epoch > gs->epoch_heard)
+        gs->epoch_heard = frame.head.epoch;
     if (gs->options.epoch != NULL)
         gs->options.epoch(gs->options.ctx, frame.head.from, frame.head.epoch);
     groups_clock_heard(gs, frame.head.from, frame.head.stamp);

@@ -79,6 +79,7 @@ static void on_sweep(struct env_timer *timer)
     struct env *env = f->shard->env;
     uint64_t now_us = front_now_us(f);
     if (reach_look(f)) {
+        reach_confirm_tick(r, now_us);
         txn_sweep(f, now_us);
         retire_tick(f);
         rpc_deadline_refresh(r);

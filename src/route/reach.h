@@ -19,6 +19,7 @@
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
 #include "command/machine.h"
+#include "route/reach_confirm.h"
 
 #define REACH_TICK_US      10000
 #define REACH_TXN_SWEEP_US 200000  /* transactions that were left are looked for */
@@ -47,6 +48,7 @@ struct reach_peer { /* another node */
     bool scripts_mute;        /* script_nodes.c's: the same */
     uint64_t silent_since_us; /* it has owed something since then and has not been heard */
     uint64_t pinged_us;
+    uint64_t confirmed_id;          /* reach_confirm.c's: an rpc that it has answered */
     uint64_t clock, clock_heard_us; /* rpc_deadline.c's: its deadline clock; when that was heard */
     bool idle;                      /* pubsub_idle.c's: it has no subscribers, */
     unsigned idle_turns;            /* turns with something for it since it was asked */
@@ -77,6 +79,7 @@ struct reach {
     uint64_t quorum;                             /* databases of MODE QUORUM: a bit each */
     struct cluster_numbers numbers[NODE_SPACES]; /* of those */
     uint64_t looked_us; /* the clock in this session's share of the turn: for leases */
+    struct reach_confirm confirm;
 
     struct recent *recent;   /* what commands took that went through groups */
     struct list_head routes; /* struct route: of this front, under way */

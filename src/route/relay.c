@@ -495,10 +495,18 @@ enum verdict relay_script(struct session *s, struct call *c)
     return relay_gathered(y, c);
 }
 
+/* No leader would correct what an old view makes of the command. */
+static bool needs_confirmed_view(const struct session *s, const struct call *c)
+{
+    return c->command->does == DO_keyspace_use || (in_quorum(s, c) && needs_cluster(s, c));
+}
+
 static enum verdict relay_take(struct session *s, struct call *c)
 {
     if (cluster_unknown(s) && needs_cluster(s, c))
         return wait_known(s, c); /* nothing was gathered before */
+    if (unlikely(needs_confirmed_view(s, c)) && relay_quorum_waits(s))
+        return VERDICT_PARKED;
     s->unknown_since_us = 0;
     if (unlikely(c->command->does == DO_req))
         return relay_request(s, c);

@@ -66,6 +66,8 @@ bool relay_may_ask(struct session *s, struct call *c);
 /* Whether the command may be asked for in these databases, a bit each, at its level: else it is
  * answered. All that a client asks of a keyspace of MODE QUORUM comes through here. */
 bool relay_quorum_admits(struct session *s, struct call *c, uint64_t dbs);
+/* Whether the session was parked, as the view is not confirmed yet. */
+bool relay_quorum_waits(struct session *s);
 uint64_t relay_dbs(const struct session *s, const struct call *c); /* that it has keys in */
 bool relay_fits(struct session *s, struct call *c);                /* else it is answered */
 enum verdict relay_txn_gathered(struct session *s, struct call *c, struct relay *y,

@@ -1,7 +1,10 @@
 /* What is different for a client in keyspaces of MODE QUORUM: commands that need a strong one are
- * refused before anything is sent, and so is a level that the keyspace has too few replicas for. */
+ * refused before anything is sent, and so is a level that the keyspace has too few replicas for.
+ * After a start or a pause commands wait until the view is confirmed (route/reach_confirm.h). */
 #include "command/strong.h"
 #include "route/relay_private.h"
+
+#define CONFIRM_POLL_US 5000
 
 bool relay_quorum_admits(struct session *s, struct call *c, uint64_t dbs)
 {
@@ -21,4 +24,19 @@ bool relay_quorum_admits(struct session *s, struct call *c, uint64_t dbs)
                 cluster_level_name((enum cluster_level)c->level),
                 cluster_view_db(r->view, db)->name, replicas);
     return false;
+}
+
+bool relay_quorum_waits(struct session *s)
+{
+    struct reach *r = s->front->reach;
+    uint64_t now_us = r->looked_us; /* taken after the command was received */
+    if (likely(!reach_confirm_waits(r, now_us)))
+        return false;
+    if (s->unknown_since_us == 0)
+        s->unknown_since_us = now_us;
+    if (now_us >= s->unknown_since_us + reach_confirm_wait_us_max(r))
+        return false; /* the node has paused again since this command came */
+    if (!gather_first(s))
+        session_delay(s, CONFIRM_POLL_US);
+    return true;
 }
