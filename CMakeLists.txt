@@ -9,6 +9,7 @@ set(CMAKE_C_EXTENSIONS ON)
 set(CMAKE_CXX_STANDARD 17) # RocksDB's headers; clang's default is older
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(TORC_SANITIZE "" CACHE STRING "sanitizers, as -fsanitize takes them")
+set(TORC_ROCKSDB "" CACHE PATH "prefix of another RocksDB than the system's: see CONTRIBUTING.md")
 option(TORC_FUZZ "build the libFuzzer targets (clang)" OFF)
 option(TORC_COVERAGE "count executed lines for gcov, for tools/coverage" OFF)
 option(TORC_PLANTED "build in the planted bugs of src/base/planted.def, for torc-sim --bug" OFF)
@@ -48,9 +49,24 @@ include_directories(${CMAKE_SOURCE_DIR}/src ${CMAKE_BINARY_DIR}/generated)
 
 find_package(Threads REQUIRED)
 find_package(PkgConfig REQUIRED)
-find_library(ROCKSDB_STATIC NAMES librocksdb.a REQUIRED)
 find_library(LUA_STATIC NAMES liblua5.1.a REQUIRED)
-set(ROCKSDB_LIBS ${ROCKSDB_STATIC} snappy z bz2 lz4 zstd Threads::Threads dl stdc++)
+set(ROCKSDB_STDCXX stdc++)
+if(TORC_ROCKSDB)
+  find_library(ROCKSDB_STATIC NAMES librocksdb.a PATHS ${TORC_ROCKSDB}/lib NO_DEFAULT_PATH REQUIRED)
+  # Only RocksDB's headers are taken from there, not those of other libraries beside them.
+  file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/generated)
+  file(CREATE_LINK ${TORC_ROCKSDB}/include/rocksdb ${CMAKE_BINARY_DIR}/generated/rocksdb SYMBOLIC)
+  set(CMAKE_CXX_STANDARD 20) # its headers need that since version 10.7
+  if(EXISTS ${TORC_ROCKSDB}/lib/libstdc++.so) # it was built by another compiler
+    set(ROCKSDB_STDCXX ${TORC_ROCKSDB}/lib/libstdc++.so)
+  endif()
+else()
+  find_library(ROCKSDB_STATIC NAMES librocksdb.a REQUIRED)
+endif()
+# src/store/rocks_errors.cc has the wrappers.
+set(ROCKSDB_WRAPS -Wl,--wrap=_ZN7rocksdb12BlockFetcher17ReadBlockContentsEv
+  -Wl,--wrap=_ZN7rocksdb24NewErrorInternalIteratorINS_5SliceEEEPNS_20InternalIteratorBaseIT_EERKNS_6StatusEPNS_5ArenaE)
+set(ROCKSDB_LIBS ${ROCKSDB_WRAPS} ${ROCKSDB_STATIC} snappy z bz2 lz4 zstd Threads::Threads dl ${ROCKSDB_STDCXX})
 
 add_custom_target(libraries) # all of src but the programs
 add_custom_target(programs)  # what a user runs

@@ -18,6 +18,7 @@
 #include <rocksdb/env.h>
 #include <rocksdb/file_system.h>
 
+#include "store/rocks_errors.h"
 #include "store/rocks_reads.h"
 
 /* As RocksDB's db/c.cc has it, which is what reads it. */
@@ -163,6 +164,10 @@ class no_file : public rocksdb::FSWritableFile
     {
         return rocksdb::IOStatus::OK();
     }
+    uint64_t GetFileSize(const rocksdb::IOOptions &, rocksdb::IODebugContext *) override
+    {
+        return 0;
+    }
 };
 
 class directory : public rocksdb::FSDirectoryWrapper
@@ -276,11 +281,14 @@ class file_system : public rocksdb::FileSystemWrapper
     {
         return frozen ? rocksdb::IOStatus::OK() : target()->DeleteFile(name, options, debug);
     }
+    /* An ingest reads its files' first and last keys, and then links them. It ignores a failure of
+     * that read, and would enter the file with a key range that hides its rows. */
     rocksdb::IOStatus LinkFile(const std::string &from, const std::string &to,
                                const rocksdb::IOOptions &options,
                                rocksdb::IODebugContext *debug) override
     {
-        return told(target()->LinkFile(from, to, options, debug));
+        rocksdb::IOStatus unread = rocks_errors_first();
+        return unread.ok() ? told(target()->LinkFile(from, to, options, debug)) : unread;
     }
 };
 

@@ -31,6 +31,11 @@ bool rocks_recovers(rocksdb_t *db)
     return db->rep->Resume().IsBusy();
 }
 
+bool rocks_recovery_enables_deletions(void)
+{
+    return ROCKSDB_MAJOR < 9;
+}
+
 rocksdb_cache_t *rocks_cache_create(size_t bytes)
 {
     return new rocksdb_cache_t{rocksdb::NewLRUCache(bytes, -1, false, FILTERS_AND_INDEXES)};

@@ -11,6 +11,8 @@
  * - Deletes, rows whose record is expired (before the purge time) and those of a dropped keyspace
  *   may vanish by themselves: the tier asks tier_policy, and `keep` for the first two
  * (tier_keep.h).
+ * - What can't be read is an error, never ST_NOTFOUND or a row that is skipped. An iterator that
+ *   has failed is only closed.
  * - Errors: ST_NOSPACE and ST_SCARCE (may be retried later), ST_IO, ST_CORRUPT. */
 #pragma once
 

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "store/pace.h"
+#include "store/rocks_errors.h"
 #include "store/rocks_files.h"
 #include "store/rocks_options.h"
 #include "store/rocks_reads.h"
@@ -31,6 +32,7 @@ struct rocks_iter { /* struct tier_iter */
     rocksdb_iterator_t *it;
     rocksdb_readoptions_t *read;
     struct buffer start, end; /* the bounds; RocksDB keeps pointers to them */
+    int st;                   /* the first failure, with which every later call ends */
     bool reverse, once;
     bool positioned; /* a row (or the end) is at hand and was not returned yet */
     bool moving;     /* the row at hand was returned: move on first */
@@ -46,7 +48,8 @@ static bool tells(const char *text, int error)
     return strstr(text, strerror(error)) != NULL;
 }
 
-/* RocksDB's C API tells errors as text only: "<code>: <message>: <what strerror() says>". */
+/* RocksDB's C API tells errors as text only: "<code>: <message>: <what strerror() says>".
+ * Never ST_NOTFOUND, which callers take for an absent row or the end of the rows. */
 static int status_of(const char *text)
 {
     if (tells(text, ENOSPC) || tells(text, EDQUOT) || strstr(text, "NoSpace") != NULL)
@@ -60,8 +63,6 @@ static int status_of(const char *text)
         return ST_LOCKED;
     if (tells(text, EMFILE) || tells(text, ENFILE) || tells(text, ENOMEM))
         return ST_SCARCE;
-    if (starts(text, "Invalid argument") && strstr(text, "does not exist") != NULL)
-        return ST_NOTFOUND;
     return ST_IO;
 }
 
@@ -145,14 +146,15 @@ static int rocks_iter(struct tier *t, struct tier_snapshot *s, struct slice star
         rocksdb_readoptions_set_readahead_size(it->read, SCAN_READAHEAD_BYTES);
         rocksdb_readoptions_set_background_purge_on_iterator_cleanup(it->read, 1);
     }
-    it->it = rocksdb_create_iterator(r->db, it->read);
+    rocks_errors_begin();
+    it->it = rocksdb_create_iterator(r->db, it->read); /* opens the files of level 0 */
+    it->st = rocks_status(r, rocks_errors_end());
     *ret_iter = (struct tier_iter *)it;
     return 0;
 }
 
-static int rocks_iter_next(struct tier_iter *iter, struct slice *ret_row, struct slice *ret_value)
+static void move_next(struct rocks_iter *it)
 {
-    struct rocks_iter *it = (struct rocks_iter *)iter;
     if (it->positioned) {
         it->positioned = false;
     } else if (!it->moving) {
@@ -167,11 +169,50 @@ static int rocks_iter_next(struct tier_iter *iter, struct slice *ret_row, struct
             rocksdb_iter_next(it->it);
     }
     it->moving = true;
-    if (!rocksdb_iter_valid(it->it)) {
-        char *error = NULL;
-        rocksdb_iter_get_error(it->it, &error);
-        return error != NULL ? rocks_status(it->rocks, error) : ST_NOTFOUND;
+}
+
+static void move_to(struct rocks_iter *it, struct slice row)
+{
+    it->positioned = true;
+    if (!it->reverse) {
+        rocksdb_iter_seek(it->it, (const char *)row.data, row.len);
+        return;
     }
+    rocksdb_iter_seek_for_prev(it->it, (const char *)row.data, row.len);
+    if (rocksdb_iter_valid(it->it)) {
+        size_t len;
+        const char *data = rocksdb_iter_key(it->it, &len);
+        if (slice_equal(slice_make(data, len), row))
+            rocksdb_iter_prev(it->it);
+    }
+}
+
+/* Every move goes through here; `row` NULL: to the next one. After a failure that RocksDB has
+ * dropped, its iterator is valid but lacks a level: it skips rows, and shows overwritten ones. */
+static int move(struct rocks_iter *it, const struct slice *row)
+{
+    if (it->st != 0)
+        return it->st;
+    rocks_errors_begin();
+    if (row != NULL)
+        move_to(it, *row);
+    else
+        move_next(it);
+    char *error = rocks_errors_end();
+    if (error == NULL && !rocksdb_iter_valid(it->it))
+        rocksdb_iter_get_error(it->it, &error);
+    it->st = rocks_status(it->rocks, error);
+    return it->st;
+}
+
+static int rocks_iter_next(struct tier_iter *iter, struct slice *ret_row, struct slice *ret_value)
+{
+    struct rocks_iter *it = (struct rocks_iter *)iter;
+    int st = move(it, NULL);
+    if (st != 0)
+        return st;
+    if (!rocksdb_iter_valid(it->it))
+        return ST_NOTFOUND;
     size_t len;
     const char *data = rocksdb_iter_key(it->it, &len);
     struct slice row = slice_make(data, len);
@@ -184,20 +225,7 @@ static int rocks_iter_next(struct tier_iter *iter, struct slice *ret_row, struct
 
 static int rocks_iter_seek(struct tier_iter *iter, struct slice row)
 {
-    struct rocks_iter *it = (struct rocks_iter *)iter;
-    it->positioned = true;
-    if (!it->reverse) {
-        rocksdb_iter_seek(it->it, (const char *)row.data, row.len);
-        return 0;
-    }
-    rocksdb_iter_seek_for_prev(it->it, (const char *)row.data, row.len);
-    if (rocksdb_iter_valid(it->it)) {
-        size_t len;
-        const char *data = rocksdb_iter_key(it->it, &len);
-        if (slice_equal(slice_make(data, len), row))
-            rocksdb_iter_prev(it->it);
-    }
-    return 0;
+    return move((struct rocks_iter *)iter, &row);
 }
 
 static void rocks_iter_close(struct tier_iter *iter)

@@ -122,6 +122,9 @@ static rocksdb_options_t *options_make(struct tier_rocks *r, const struct tier_r
         rocksdb_options_set_table_cache_numshardbits(options, FEW_FILES_PARTS_BITS);
     rocksdb_options_set_create_if_missing(options, o->create);
     rocksdb_options_set_paranoid_checks(options, 1);
+    /* By default a damaged record ends the replay of the log in silence, and meta rows are lost. */
+    rocksdb_options_set_wal_recovery_mode(options,
+                                          rocksdb_tolerate_corrupted_tail_records_recovery);
     rocksdb_options_set_write_buffer_size(options, META_MEMTABLE_BYTES);
     rocksdb_options_set_compression(options, rocksdb_lz4_compression);
     rocksdb_options_set_info_log(options, r->logger);
@@ -178,6 +181,11 @@ static int find_first_row(struct tier_rocks *r)
     return 0;
 }
 
+static bool is_missing(const char *error)
+{
+    return strstr(error, "Invalid argument") == error && strstr(error, "does not exist") != NULL;
+}
+
 static int rocks_open_db(struct tier_rocks *r, const struct tier_rocks_options *o, char *error,
                          size_t error_bytes)
 {
@@ -185,13 +193,18 @@ static int rocks_open_db(struct tier_rocks *r, const struct tier_rocks_options *
     r->db = rocksdb_open(r->options, o->path, &text);
     if (text != NULL) {
         snprintf(error, error_bytes, "%s", text);
-        return rocks_status(r, text);
+        if (!is_missing(text))
+            return rocks_status(r, text);
+        rocksdb_free(text);
+        return ST_NOTFOUND;
     }
     BUFFER_AUTO struct buffer dir = {0};
     buffer_printf(&dir, "%s/bulk", o->path);
     buffer_append_u8(&dir, 0);
     r->bulk_dir = mem_strdup((const char *)dir.data);
     int st = bulk_dir_prepare(r->bulk_dir);
+    if (st == 0)
+        st = rocks_sequence_begin(r);
     if (st == 0)
         st = find_first_row(r);
     if (st == 0)

@@ -71,6 +71,8 @@ int rocks_ingest(struct tier_rocks *r, const char *const *files, size_t count);
 int rocks_set_option(struct tier_rocks *r, const char *name, const char *value);
 int rocks_flush_meta(struct tier_rocks *r);
 
+/* At the opening: takes sequence number 1, so that no snapshot has number 0. */
+int rocks_sequence_begin(struct tier_rocks *r);
 void rocks_close_db(struct tier_rocks *r);
 
 /* Of tier_ops, for the files beside the one they are in. */

@@ -18,6 +18,7 @@
 #include <time.h>
 
 #include "base/status.h"
+#include "store/rocks_errors.h"
 #include "store/rocks_files.h"
 #include "store/rocks_options.h"
 #include "store/tier_rocks_private.h"
@@ -38,11 +39,20 @@ static void write_nothing(struct tier_rocks *r, const rocksdb_writeoptions_t *ho
     rocksdb_delete(r->db, how, (const char *)ROCKS_META_PREFIX, sizeof(ROCKS_META_PREFIX), error);
 }
 
+int rocks_sequence_begin(struct tier_rocks *r)
+{
+    char *error = NULL;
+    if (rocksdb_get_latest_sequence_number(r->db) == 0)
+        write_nothing(r, r->write_unlogged, &error);
+    return rocks_status(r, error);
+}
+
 static void stop(struct tier_rocks *r)
 {
     char *error = NULL; /* each call frees the one before */
     write_nothing(r, r->write_unlogged, &error);
-    rocksdb_disable_file_deletions(r->db, &error);
+    if (rocks_recovery_enables_deletions())
+        rocksdb_disable_file_deletions(r->db, &error);
     rocks_files_refuse(true);
     write_nothing(r, r->write_synced, &error);
     rocks_files_refuse(false);
@@ -91,7 +101,9 @@ int rocks_ingest(struct tier_rocks *r, const char *const *files, size_t count)
     int st = turn_begin(r);
     if (st != 0)
         return st;
+    rocks_errors_begin(); /* for LinkFile() in rocks_files.cc */
     rocksdb_ingest_external_file(r->db, files, count, r->ingest, &error);
+    rocksdb_free(rocks_errors_end());
     return turn_end(r, error);
 }
 
