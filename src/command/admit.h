@@ -8,9 +8,10 @@
 #define PRESSURE_FULL      1000  /* engine_pressure(): none may */
 /* Behind the name of a command that Redis has and Torc has not. */
 #define FOREIGN_TEXT "(Torc stores strings: it has no lists, hashes, sets, sorted sets or streams)"
-#define DISKFULL_TEXT                                                         \
-    "DISKFULL no space left for writes; reads go on, and writes resume when " \
-    "there is room: deletes make some"
+#define DISKFULL_TEXT                                                                       \
+    "DISKFULL no space left for writes; reads go on, and writes resume when "               \
+    "there is room: deletes make some, and so do expired keys after ten minutes, unless a " \
+    "snapshot holds them"
 #define MISCONF_TEXT                                                                   \
     "MISCONF flushing to the cold tier fails, see the log: writes stop, reads go on; " \
     "what was acknowledged is in the commit log. Mend the disk and restart"

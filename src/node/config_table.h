@@ -222,8 +222,8 @@
     X(SECONDS, snapshot_every, "snapshot-every", NULL, "0", 0, INT32_MAX, NULL, LIVE,              \
       "take a snapshot so often; 0: only by SAVE and BGSAVE")                                      \
     X(SECONDS, cold_rewrite_after, "cold-rewrite-after", NULL, "604800", 0, INT32_MAX, NULL, LIVE, \
-      "rewrite files of the cold tier that are so old and may hold expired keys, so that their "   \
-      "space comes back; 0: never")                                                                \
+      "rewrite files of the cold tier that are so old and may hold expired or deleted keys, so "   \
+      "that their space comes back; 0: only when the disk is running full")                        \
     X(TEXT, snapshot_dir, "snapshot-dir", NULL, "", 0, 1024, NULL, START,                          \
       "directory of snapshots, on the data directory's file system; empty: data-dir/snapshots")    \
     X(INT, snapshot_keep, "snapshot-keep", NULL, "3", 1, 1000, NULL, LIVE,                         \

@@ -22,7 +22,9 @@
 
 #define ASK_US     1000000 /* who has not answered is asked again */
 #define GIVE_UP_US 30000000
-#define QUIET_US   UINT64_C(3600000000) /* without rounds: something may have expired since */
+/* Without rounds; something may have expired since. With the two rounds that follow that makes ten
+ * minutes, for which other keyspaces keep expired rows, too. A full disk waits for it. */
+#define QUIET_US UINT64_C(480000000)
 
 void floor_free(struct replica *r)
 {

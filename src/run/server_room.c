@@ -19,6 +19,9 @@
 #define GROW_BYTES_PLENTY  (UINT64_C(4) << 30) /* not written between two looks */
 #define LEVEL0_FILES_NEAR  2
 #define LEVEL0_FILES_SHORT 1
+#define PURGE_PERCENT      50 /* a rewrite then writes no more than it gives back */
+#define QUIET_MS           30000
+#define QUIET_LOG_BYTES    (UINT64_C(16) << 20) /* with fewer in that time the node is quiet */
 
 struct room {
     uint64_t free_bytes, kept_bytes;
@@ -124,6 +127,26 @@ static void allow(struct server *server, const struct room *r, bool waits)
     __atomic_store_n(&node->grow_bytes, waits ? UINT64_MAX : bytes, __ATOMIC_RELAXED);
 }
 
+/* Rows that have expired or were dropped leave the disk with the compactions that writes cause.
+ * Those don't come when there are few writes, and not soon enough when room runs out. */
+static void purge(struct server *server, const struct room *r, uint64_t now_ms)
+{
+    struct server_room *room = &server->room;
+    const struct settings *s = __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
+    uint64_t lsn = committer_end_lsn(server->shared.committer);
+    if (now_ms >= room->quiet_look_ms) {
+        room->quiet = lsn - room->quiet_lsn < QUIET_LOG_BYTES;
+        room->quiet_lsn = lsn;
+        room->quiet_look_ms = now_ms + QUIET_MS;
+    }
+    bool worth = r->near || (room->quiet && s->cold_rewrite_after != 0);
+    unsigned percent = r->is_short ? TIER_ROCKS_PURGE_ANY
+                       : worth     ? PURGE_PERCENT
+                                   : TIER_ROCKS_PURGE_NONE;
+    /* Under a snapshot of the file system a rewrite only takes room. */
+    tier_rocks_purge(server->dir.tier, room->shared ? TIER_ROCKS_PURGE_NONE : percent, now_ms);
+}
+
 static void tell(struct server *server, const struct room *r)
 {
     if (r->is_short == server->room.told)
@@ -178,6 +201,7 @@ void server_room_tick(struct server *server)
     lend(server, &r);
     make_do(server, &r);
     allow(server, &r, waits);
+    purge(server, &r, now_ms);
     if (!waits)
         tell(server, &r);
     server->room.waits = waits ? server->room.waits + !images : 0;

@@ -3,7 +3,7 @@
  * What was deleted gives its room back when a compaction has written the rest anew, which takes
  * room first. So writes that grow data are refused while there still is enough for that
  * (node_disk_short()); deletes go on, what is unflushed is flushed, and the cold tier compacts
- * until nothing is left of what was deleted. Then writes go on by themselves.
+ * until nothing is left of what was deleted or has expired. Then writes go on by themselves.
  *
  * What is kept: level 0 of the cold tier and at most 1 GiB of the other levels, twice what is
  * unflushed, a segment of the log, and the ballast (run/ballast.h). On a small disk that is about
@@ -30,7 +30,9 @@ struct server_room {
     unsigned waits;    /* looks for which writers have waited */
     bool told;         /* in the log: it is short */
     bool shared;       /* a snapshot of the file system has the ballast's blocks */
+    bool quiet;        /* little was written before quiet_lsn */
     uint64_t shared_look_ms;
+    uint64_t quiet_look_ms, quiet_lsn;
 };
 
 void server_room_tick(struct server *server);

@@ -115,10 +115,18 @@ struct tier_rocks_options {
     struct tier_policy policy;
 };
 
-/* Has files that lie there for longer written anew in the background, without what policy lets go;
- * 0: none. To be called now and then, from any thread; it may write to the disk. Does nothing until
- * rows that expire were put. */
+/* In the background, rows older than that move to the last level, and what they delete or overwrite
+ * leaves the disk. Once rows that expire were put, files of that age are also rewritten without
+ * what policy lets go. 0: neither. To be called now and then, from any thread; it may write to the
+ * disk. */
 int tier_rocks_rewrite(struct tier *t, uint64_t older_than_s);
+
+#define TIER_ROCKS_PURGE_ANY  1
+#define TIER_ROCKS_PURGE_NONE 101
+/* In the background, files are rewritten of which policy lets at least `percent` go, by an
+ * estimate. Files that a checkpoint shares are left alone. To be called often, from one thread,
+ * with the percentage that holds from now on; it does not block. now_ms never goes back. */
+void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms);
 
 /* Begins the compactions that compact_later held back. Again as often as one likes, from any
  * thread; it may write to the disk. */

@@ -6,8 +6,9 @@
  * (few, small) go through memtable and WAL, under a prefix that no partition has.
  *
  * What policy lets go leaves with the compaction that meets it. The last level meets none by
- * itself: tier_rocks_rewrite() has its files compacted by age, once rows that expire have been
- * there, which a meta row remembers. */
+ * itself: tier_rocks_purge() has those of its files compacted of which much may go, and
+ * tier_rocks_rewrite() all by age, once rows that expire have been there, which a meta row
+ * remembers. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -280,9 +281,10 @@ int tier_rocks_rewrite(struct tier *t, uint64_t older_than_s)
 {
     struct tier_rocks *r = rocks_of(t);
     char text[24];
-    if (!atomic_load(&r->expiring))
-        return 0;
     snprintf(text, sizeof(text), "%llu", (unsigned long long)older_than_s);
+    int st = rocks_set_option(r, "ttl", text); /* despite its name, it only moves rows down */
+    if (st != 0 || !atomic_load(&r->expiring))
+        return st;
     return rocks_set_option(r, "periodic_compaction_seconds", text);
 }
 

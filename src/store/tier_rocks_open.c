@@ -13,6 +13,7 @@
 #include "store/rocks_files.h"
 #include "store/rocks_logger.h"
 #include "store/rocks_options.h"
+#include "store/rocks_purge.h"
 #include "store/tier_rocks_private.h"
 
 #define SST_FILE_BYTES       (64u << 20) /* of those that compaction writes */
@@ -34,16 +35,22 @@ static bool is_meta(const char *key, size_t key_len)
            memcmp(key, ROCKS_META_PREFIX, sizeof(ROCKS_META_PREFIX)) == 0;
 }
 
+bool rocks_may_forget(void *rocks, const char *key, size_t key_len, const char *value,
+                      size_t value_len)
+{
+    const struct tier_rocks *r = rocks;
+    return !is_meta(key, key_len) && /* its value is no record */
+           tier_may_forget(&r->base.keep, &r->policy, slice_make(key, key_len),
+                           slice_make(value, value_len));
+}
+
 static unsigned char filter_row(void *ctx, int level, const char *key, size_t key_len,
                                 const char *value, size_t value_len, char **ret_value,
                                 size_t *ret_len, unsigned char *ret_changed)
 {
-    const struct tier_rocks *r = ctx;
     *ret_changed = 0;
     pace_row(key_len + value_len);
-    return !is_meta(key, key_len) && /* its value is no record */
-           tier_may_forget(&r->base.keep, &r->policy, slice_make(key, key_len),
-                           slice_make(value, value_len));
+    return rocks_may_forget(ctx, key, key_len, value, value_len);
 }
 
 static const char *filter_name(void *ctx)
@@ -133,6 +140,7 @@ static rocksdb_options_t *options_make(struct tier_rocks *r, const struct tier_r
     rocksdb_options_set_stats_persist_period_sec(options, 0);
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
     options_table(r, options);
+    rocks_purge_options(options);
     return options;
 }
 

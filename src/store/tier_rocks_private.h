@@ -3,6 +3,7 @@
  *   tier_rocks.c        points, iterators, checkpoints, room, figures
  *   tier_rocks_bulk.c   files of rows and of deleted ranges, written and ingested
  *   tier_rocks_open.c   options, what compactions let go, opening and closing
+ *   tier_rocks_purge.c  rewrites files of which much may be forgotten
  *   tier_rocks_write.c  what has RocksDB write its log or manifest, so that it survives a failure
  */
 #pragma once
@@ -19,6 +20,15 @@
 #define EXPIRING_NAME        "rows expire" /* a meta row: some ever did */
 
 static const uint8_t ROCKS_META_PREFIX[2] = {0xff, 0xff};
+
+struct rocks_purge {
+    _Atomic unsigned percent; /* as tier_rocks_purge() was told last */
+    _Atomic bool ended;       /* the thread is to be joined */
+    bool runs;
+    pthread_t thread;
+    uint64_t files; /* that the last pass looked at */
+    uint64_t next_ms;
+};
 
 struct tier_rocks {
     struct tier base;
@@ -47,6 +57,7 @@ struct tier_rocks {
     _Atomic uint64_t opened_rows; /* were there when it was opened; 0: unknown by now */
     _Atomic bool expiring;        /* EXPIRING_NAME is there */
     atomic_flag keep_storing;     /* a thread stores TIER_KEEP_NAME */
+    struct rocks_purge purge;
     _Atomic uint64_t permille, permille_bytes; /* raw_permille(), of so many bytes in files */
 };
 
@@ -65,6 +76,10 @@ uint64_t rocks_level0_files(struct tier_rocks *r);
 void rocks_files_sums(struct tier_rocks *r, const char *const *names, unsigned count,
                       uint64_t *ret_sums);
 void rocks_meta_key(struct buffer *out, struct slice name);
+/* What the compaction filter says of a row; `rocks` is the tier. */
+bool rocks_may_forget(void *rocks, const char *key, size_t key_len, const char *value,
+                      size_t value_len);
+void rocks_purge_wait(struct tier_rocks *r); /* for the end of a pass */
 
 /* These and rocks_put_meta() fail with ST_NOSPACE or ST_SCARCE while RocksDB recovers from that. */
 int rocks_ingest(struct tier_rocks *r, const char *const *files, size_t count);

@@ -255,8 +255,8 @@ static uint64_t purged_to(const char *key)
     return status.purge;
 }
 
-/* What is over is not shown; and an hour after the last round of the floor there is another one, so
- * that the rows may leave the disk although nobody deletes anything. */
+/* What is over is not shown; and within ten minutes the floor has passed it, so that the rows may
+ * leave the disk although nobody deletes anything. */
 static void test_over(void **state)
 {
     rig_start_quorum(&rig, 64, 3);
@@ -268,10 +268,8 @@ static void test_over(void **state)
     rig_run(&rig, 600 * UINT64_C(1000000));
     assert_int_equal(says(c, "CONFLICTS", "*0\r\n"), 1);
     assert_true(purged_to("a") < over);
-    for (unsigned n = 0; purged_to("a") < over; n++) {
-        assert_true(n < 50);
-        rig_run(&rig, 300 * UINT64_C(1000000));
-    }
+    rig_run(&rig, 610 * UINT64_C(1000000));
+    assert_true(purged_to("a") >= over);
     client_free(c);
     rig_end(&rig);
 }

@@ -29,6 +29,7 @@
 #define AT_ONCE      100
 #define CASE_SECONDS 60 /* longer has failed */
 #define WAIT_MS      50
+#define DROPPED      2 /* a keyspace */
 #define NEVER        1000000
 
 enum way {
@@ -84,13 +85,21 @@ static void sleep_ms(unsigned ms)
     nanosleep(&(struct timespec){.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000L}, NULL);
 }
 
+static bool is_dropped(void *ctx, uint32_t keyspace)
+{
+    return keyspace == DROPPED;
+}
+
 static struct tier *open_tier(const struct run *run)
 {
     char path[96], error[512] = "";
     struct tier *tier = NULL;
     snprintf(path, sizeof(path), "%s/cold", run->dir);
-    struct tier_rocks_options options = {
-        .path = path, .cache_bytes = 1 << 20, .background_threads = 1, .create = true};
+    struct tier_rocks_options options = {.path = path,
+                                         .cache_bytes = 1 << 20,
+                                         .background_threads = 1,
+                                         .create = true,
+                                         .policy.keyspace_dropped = is_dropped};
     if (tier_rocks_open(&options, error, sizeof(error), &tier) != 0)
         fprintf(stderr, "%s\n", error);
     CHECK(tier != NULL);
@@ -148,6 +157,22 @@ static bool compacted(struct tier *tier)
     return stats.level0_files == 0 && !tier_rocks_compacts(tier);
 }
 
+/* Returns at the first failure, while the purge may go on. */
+static void purge_a_file(struct tier *tier, const struct run *run)
+{
+    BUFFER_AUTO struct buffer row = {0}, out = {0};
+    struct tier_bulk *bulk;
+    row_key_encode(&row, 2, 0, DROPPED, name_of(0));
+    CHECK(tier->ops->bulk(tier, &bulk) == 0);
+    if (done(tier->ops->bulk_add(bulk, buffer_slice(&row), slice_str("v"))))
+        done(tier->ops->bulk_finish(bulk));
+    else
+        tier->ops->bulk_abort(bulk);
+    tier_rocks_purge(tier, TIER_ROCKS_PURGE_ANY, 0);
+    while (run->calls <= run->first && tier->ops->get(tier, buffer_slice(&row), false, &out) == 0)
+        sleep_ms(1);
+}
+
 /* Each thing that has RocksDB write, and a meta row after each. */
 static void write_all_kinds(struct tier *tier, struct run *run)
 {
@@ -160,6 +185,7 @@ static void write_all_kinds(struct tier *tier, struct run *run)
     done(tier_rocks_level0_files(tier, 1));
     while (run->calls <= run->first && !compacted(tier))
         sleep_ms(1);
+    purge_a_file(tier, run);
     run->meta[0] |= put_meta(tier, 0);
 }
 

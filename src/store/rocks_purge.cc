@@ -1,0 +1,133 @@
+#include "store/rocks_purge.h"
+
+#include <cstring>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include <rocksdb/db.h>
+#include <rocksdb/table_properties.h>
+
+#include "store/tier_sample.h"
+
+/* As RocksDB's db/c.cc has it. */
+struct rocksdb_t {
+    rocksdb::DB *rep;
+};
+struct rocksdb_options_t {
+    rocksdb::Options rep;
+};
+
+namespace
+{
+
+constexpr size_t GENERATION_BYTES = 6; /* of a row key: partition and generation (record.h) */
+
+class sampler : public rocksdb::TablePropertiesCollector
+{
+  public:
+    rocksdb::Status AddUserKey(const rocksdb::Slice &key, const rocksdb::Slice &value,
+                               rocksdb::EntryType type, rocksdb::SequenceNumber, uint64_t) override
+    {
+        if (type == rocksdb::kEntryRangeDeletion) { /* the value is its end */
+            drops_generation_ |= key.difference_offset(value) < GENERATION_BYTES;
+            return rocksdb::Status::OK();
+        }
+        /* An older version of a row is there for a snapshot, and no filter is asked about it. */
+        bool stays = type != rocksdb::kEntryPut || key == previous_;
+        previous_.assign(key.data(), key.size());
+        tier_sample_add(&sample_, key.data(), key.size(), value.data(), value.size(), stays);
+        return rocksdb::Status::OK();
+    }
+    rocksdb::Status Finish(rocksdb::UserCollectedProperties *properties) override
+    {
+        char bytes[TIER_SAMPLE_BYTES_MAX];
+        (*properties)[TIER_SAMPLE_NAME].assign(bytes, tier_sample_encode(&sample_, bytes));
+        return rocksdb::Status::OK();
+    }
+    bool NeedCompact() const override
+    {
+        return drops_generation_;
+    }
+    rocksdb::UserCollectedProperties GetReadableProperties() const override
+    {
+        return {};
+    }
+    const char *Name() const override
+    {
+        return TIER_SAMPLE_NAME;
+    }
+
+  private:
+    tier_sample sample_ = {};
+    std::string previous_;
+    bool drops_generation_ = false;
+};
+
+class samplers : public rocksdb::TablePropertiesCollectorFactory
+{
+  public:
+    rocksdb::TablePropertiesCollector *CreateTablePropertiesCollector(Context) override
+    {
+        return new sampler();
+    }
+    const char *Name() const override
+    {
+        return TIER_SAMPLE_NAME;
+    }
+};
+
+bool failed(const rocksdb::Status &st, char **error)
+{
+    if (!st.ok())
+        *error = strdup(st.ToString().c_str());
+    return !st.ok();
+}
+
+} // namespace
+
+void rocks_purge_options(rocksdb_options_t *options)
+{
+    options->rep.table_properties_collector_factories.push_back(std::make_shared<samplers>());
+}
+
+void rocks_purge_list(rocksdb_t *db, void (*each)(void *ctx, const struct rocks_file *file),
+                      void *ctx, char **error)
+{
+    std::vector<rocksdb::LiveFileMetaData> files;
+    rocksdb::TablePropertiesCollection tables;
+    db->rep->GetLiveFilesMetaData(&files);
+    if (failed(db->rep->GetPropertiesOfAllTables(&tables), error))
+        return;
+    for (const rocksdb::LiveFileMetaData &f : files) {
+        auto table = tables.find(f.directory + "/" + f.relative_filename);
+        if (table == tables.end())
+            continue; /* compacted meanwhile */
+        const rocksdb::UserCollectedProperties &own = table->second->user_collected_properties;
+        auto sample = own.find(TIER_SAMPLE_NAME);
+        const rocks_file file = {
+            table->first.c_str(),
+            f.level,
+            f.size,
+            f.smallestkey.data(),
+            f.largestkey.data(),
+            sample != own.end() ? sample->second.data() : nullptr,
+            f.smallestkey.size(),
+            f.largestkey.size(),
+            sample != own.end() ? sample->second.size() : 0,
+        };
+        each(ctx, &file);
+    }
+}
+
+/* CompactFiles() could rewrite one file alone. But in version 7.8 it begins no recovery when its
+ * write to the manifest fails (tier_rocks_write.c). */
+void rocks_purge_range(rocksdb_t *db, const char *first, size_t first_len, const char *last,
+                       size_t last_len, char **error)
+{
+    const rocksdb::Slice from(first, first_len), to(last, last_len);
+    rocksdb::CompactRangeOptions options;
+    options.exclusive_manual_compaction = false;
+    options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
+    failed(db->rep->CompactRange(options, &from, &to), error);
+}

@@ -1,0 +1,149 @@
+/* Gives back the space of rows that the policy lets go, where no compaction would meet them.
+ *
+ * A pass judges the sample of each file (tier_sample.h) as the compaction filter judges rows. It
+ * has the files of the last level rewritten that are worth it, the best one first. Files of the
+ * levels above span many of those, so they are judged together, against the size of the whole tier.
+ *
+ * A pass has a thread of its own, which waits while RocksDB's threads compact. */
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "base/status.h"
+#include "store/rocks_purge.h"
+#include "store/rocks_room.h"
+#include "store/tier_rocks_private.h"
+#include "store/tier_sample.h"
+
+#define PAUSE_MS      5000 /* between passes; below FULL_TRY_MS, so that one falls into each try */
+#define PAUSE_FILE_MS 10   /* and so much more for each file that the last one looked at */
+
+/* Behind all rows, and before the meta rows: compacting these would flush the memtable. */
+static const uint8_t ROWS_END[] = {0xff, 0xfe};
+
+struct file {
+    char *path;
+    struct buffer first, last;
+    uint64_t bytes;
+    int level;
+    unsigned percent; /* of it may go */
+};
+
+struct pass {
+    struct tier_rocks *rocks;
+    struct file *files;
+    size_t count, cap;
+    int last_level;
+};
+
+static void file_add(void *ctx, const struct rocks_file *from)
+{
+    struct pass *p = ctx;
+    if (p->count == p->cap) {
+        p->cap = p->cap > 0 ? p->cap * 2 : 16;
+        p->files = mem_realloc(p->files, p->cap * sizeof(*p->files));
+    }
+    struct file *f = &p->files[p->count++];
+    *f = (struct file){.path = mem_strdup(from->path), .bytes = from->bytes, .level = from->level};
+    p->last_level = f->level > p->last_level ? f->level : p->last_level;
+    struct slice first = slice_make(from->first, from->first_len);
+    struct slice last = slice_make(from->last, from->last_len);
+    struct slice end = slice_make(ROWS_END, sizeof(ROWS_END));
+    if (slice_compare(first, end) >= 0)
+        return;
+    buffer_append_slice(&f->first, first);
+    buffer_append_slice(&f->last, slice_compare(last, end) < 0 ? last : end);
+    if (from->sample != NULL)
+        f->percent =
+            tier_sample_percent(from->sample, from->sample_len, rocks_may_forget, p->rocks);
+    else if (atomic_load(&p->rocks->expiring))
+        f->percent = TIER_ROCKS_PURGE_ANY; /* an older build wrote it: worth a try on a full disk */
+}
+
+static int best_first(const void *a, const void *b)
+{
+    const struct file *x = a, *y = b;
+    if (x->percent != y->percent)
+        return x->percent > y->percent ? -1 : 1;
+    return slice_compare(buffer_slice(&x->first), buffer_slice(&y->first));
+}
+
+static bool is_worth(const struct pass *p, uint64_t percent)
+{
+    return percent >= atomic_load(&p->rocks->purge.percent);
+}
+
+/* It is still there, and no checkpoint has a link to it that would keep its space. */
+static bool gives_space(const struct file *f)
+{
+    struct stat info;
+    return stat(f->path, &info) == 0 && info.st_nlink == 1;
+}
+
+static void purge_upper_levels(const struct pass *p)
+{
+    uint64_t bytes = 0, percent_bytes = 0;
+    for (const struct file *f = p->files; f < p->files + p->count; f++) {
+        bytes += f->bytes;
+        if (f->level < p->last_level && f->percent > 0 && gives_space(f))
+            percent_bytes += f->percent * f->bytes;
+    }
+    if (bytes > 0 && is_worth(p, percent_bytes / bytes))
+        rocks_room_reclaim(p->rocks->db);
+}
+
+static void purge_last_level(const struct pass *p, char **error)
+{
+    for (const struct file *f = p->files; f < p->files + p->count && *error == NULL; f++)
+        if (f->level == p->last_level && is_worth(p, f->percent) && gives_space(f))
+            rocks_purge_range(p->rocks->db, (const char *)f->first.data, f->first.len,
+                              (const char *)f->last.data, f->last.len, error);
+}
+
+static void *pass_run(void *argument)
+{
+    struct tier_rocks *r = argument;
+    struct pass p = {.rocks = r};
+    char *error = NULL;
+    pthread_setname_np(pthread_self(), "torc-purge");
+    rocks_purge_list(r->db, file_add, &p, &error);
+    if (p.count > 0) {
+        qsort(p.files, p.count, sizeof(*p.files), best_first);
+        purge_last_level(&p, &error);
+        purge_upper_levels(&p);
+    }
+    if (atomic_load(&r->purge.percent) == TIER_ROCKS_PURGE_NONE)
+        rocksdb_free(error); /* the tier may be closing */
+    else
+        rocks_status(r, error); /* tells of it; the next pass tries again */
+    for (size_t i = 0; i < p.count; i++) {
+        free(p.files[i].path);
+        buffer_free(&p.files[i].first);
+        buffer_free(&p.files[i].last);
+    }
+    free(p.files);
+    r->purge.files = p.count;
+    atomic_store(&r->purge.ended, true);
+    return NULL;
+}
+
+void rocks_purge_wait(struct tier_rocks *r)
+{
+    if (r->purge.runs)
+        pthread_join(r->purge.thread, NULL);
+    r->purge.runs = false;
+}
+
+void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms)
+{
+    struct tier_rocks *r = rocks_of(t);
+    struct rocks_purge *purge = &r->purge;
+    CHECK(percent >= TIER_ROCKS_PURGE_ANY);
+    atomic_store(&purge->percent, percent);
+    if (atomic_exchange(&purge->ended, false)) {
+        rocks_purge_wait(r);
+        purge->next_ms = now_ms + PAUSE_MS + purge->files * PAUSE_FILE_MS;
+    }
+    if (!purge->runs && percent != TIER_ROCKS_PURGE_NONE && now_ms >= purge->next_ms)
+        purge->runs = pthread_create(&purge->thread, NULL, pass_run, r) == 0; /* else next time */
+}
