@@ -108,7 +108,7 @@ static int create(struct asked *a, struct failure *failure)
 static int archive(struct asked *a, struct failure *failure)
 {
     return backup_archive(a->client, a->store, a->args->every_ms > 0 ? a->args->every_ms : EVERY_MS,
-                          failure);
+                          a->args->output == OUTPUT_JSON, failure);
 }
 
 static int mark(struct asked *a, struct failure *failure)
@@ -282,7 +282,8 @@ static int verify_ground(struct asked *a, const char *last_name, uint64_t last_m
     if (st < 0)
         return failure_set(failure, st, "the latest point in time rests on backup %s: %.420s",
                            latest.backup, failure->text);
-    printf("backup %s, on which the latest point in time rests, is whole\n", latest.backup);
+    if (a->args->output != OUTPUT_JSON)
+        printf("backup %s, on which the latest point in time rests, is whole\n", latest.backup);
     return 0;
 }
 
@@ -304,15 +305,20 @@ static int verify(struct asked *a, struct failure *failure)
         if (st == 0)
             st = store_touch(a->store, mark, failure);
     }
-    if (st == 0) {
+    if (st == 0 && a->args->output == OUTPUT_JSON) {
+        printf("{\"name\":\"%s\",\"keys\":%" PRIu64 ",\"whole\":%s,\"restored\":%s}\n", name,
+               backup_manifest_rows(&m), a->partial ? "false" : "true",
+               a->args->restore ? "true" : "false");
+    } else if (st == 0) {
         BUFFER_AUTO struct buffer text = {0};
         buffer_printf(&text, "backup %s is %s: ", name,
                       a->partial ? "partial, and undamaged" : "whole");
         progress_append_number(&text, backup_manifest_rows(&m));
         buffer_append_str(&text, a->args->restore ? " keys, equal once restored\n" : " keys\n");
         print(&text);
-        backup_report_sound(a->client, &m, a->args->restore);
     }
+    if (st == 0)
+        backup_report_sound(a->client, &m, a->args->restore);
     backup_manifest_free(&m);
     return st;
 }
@@ -505,6 +511,11 @@ static int prune(struct asked *a, struct failure *failure)
     int st = backup_prune(a->store, keep, failure, &done);
     if (st < 0)
         return st;
+    if (a->args->output == OUTPUT_JSON) {
+        printf("{\"removed\":%" PRIu64 ",\"removed_bytes\":%" PRIu64 "}\n", done.backups,
+               done.bytes);
+        return 0;
+    }
     BUFFER_AUTO struct buffer text = {0};
     buffer_printf(&text, "removed %" PRIu64 " backup%s and ", done.backups,
                   done.backups == 1 ? "" : "s");

@@ -466,7 +466,7 @@ static bool refused_for_good(int st, uint64_t *since_ms)
     return now_ms() - *since_ms >= REFUSED_MS;
 }
 
-static int make_points(struct client *client, struct store *store, uint64_t every_ms,
+static int make_points(struct client *client, struct store *store, uint64_t every_ms, bool json,
                        struct backup_aside *aside, struct failure *failure)
 {
     struct backup_point last = {0}, point;
@@ -492,7 +492,9 @@ static int make_points(struct client *client, struct store *store, uint64_t ever
             fprintf(stderr, "torc: no point in time since %s: %s%s Trying on.\n", since,
                     failure->text, stop != NULL && stop[1] == '\0' ? "" : ".");
         }
-        if (st == 0 && (failed || last.name[0] == '\0'))
+        if (st == 0 && json)
+            printf("{\"moment_ms\":%" PRIu64 "}\n", point.moment_ms);
+        else if (st == 0 && (failed || last.name[0] == '\0'))
             printf("point in time %s%s\n", point.name, failed ? ": it goes on" : ", others follow");
         fflush(stdout);
         failed = st < 0;
@@ -510,11 +512,11 @@ static int make_points(struct client *client, struct store *store, uint64_t ever
     return 0;
 }
 
-int backup_archive(struct client *client, struct store *store, uint64_t every_ms,
+int backup_archive(struct client *client, struct store *store, uint64_t every_ms, bool json,
                    struct failure *failure)
 {
     struct backup_aside aside = {0};
-    int st = make_points(client, store, every_ms, &aside, failure);
+    int st = make_points(client, store, every_ms, json, &aside, failure);
     backup_aside_end(&aside);
     return st;
 }

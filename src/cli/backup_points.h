@@ -50,5 +50,5 @@ int backup_point_make(struct client *client, struct store *store, const char *la
 /* Makes one every so often, until an interrupt. It fails when the first one does, unless nodes knew
  * too little (ST_LIMIT), and when the store or the server has refused it for a minute. After other
  * errors it says what is wrong, and tries again. */
-int backup_archive(struct client *client, struct store *store, uint64_t every_ms,
+int backup_archive(struct client *client, struct store *store, uint64_t every_ms, bool json,
                    struct failure *failure);
