@@ -490,7 +490,7 @@ static bool host_turn_end(struct process *p)
         if (part->front != NULL)
             front_turn_end(part->front, false);
     }
-    more |= cluster_parts_mail(h);
+    more |= cluster_parts_have_mail(h);
     cluster_watch_turn(h);
     cluster_holds_turn(h);
     return cluster_conns_collect(h) || more;

@@ -174,6 +174,14 @@ bool cluster_parts_mail(struct cluster_host *h)
     return any;
 }
 
+bool cluster_parts_have_mail(const struct cluster_host *h)
+{
+    for (unsigned i = 0; i < h->shards; i++)
+        if (h->parts[i].mail != NULL || h->parts[i].unheld)
+            return true;
+    return false;
+}
+
 /* --- frames, as src/net/peers_frames.c shares them out --- */
 
 void cluster_parts_frame(struct cluster_host *h, struct slice bytes)

@@ -9,4 +9,7 @@
 void cluster_parts_tap(struct cluster_host *h);
 /* Runs what was posted, and what that posts. true: there was something. */
 bool cluster_parts_mail(struct cluster_host *h);
+/* Mail that is posted at the end of a turn waits for the next one, as a shard runs tasks only
+ * inside a turn. */
+bool cluster_parts_have_mail(const struct cluster_host *h);
 void cluster_parts_frame(struct cluster_host *h, struct slice bytes);

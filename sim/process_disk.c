@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "sim/process_private.h"
 
@@ -18,7 +19,7 @@ struct process_copy {
 
 static int policy_sync_log(void *ctx)
 {
-    return process_log_sync_now(ctx);
+    return PLANTED(single_flush_before_log) ? 0 : process_log_sync_now(ctx);
 }
 
 struct tier *process_tier(struct process *p)

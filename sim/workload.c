@@ -4,6 +4,7 @@
 
 #include "sim/cluster_workload.h"
 #include "sim/drills.h"
+#include "sim/keys_workload.h"
 #include "sim/lives_workload.h"
 #include "sim/quorum_workload.h"
 #include "sim/raft_workload.h"
@@ -21,6 +22,8 @@ const struct workload *const workloads[] = {
     &workload_quorum,
     &workload_replica,
     &workload_drills,
+    &workload_keys,
+    &workload_single,
     NULL,
 };
 

@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "ring/map.h"
 
@@ -475,7 +476,7 @@ int node_replay(struct node *node, uint64_t lsn, const struct log_record *record
             break;
         if (st == 0)
             st = replay_operation(node, &op);
-        if (st < 0)
+        if (st < 0 || PLANTED(single_replay_first_write))
             return st;
     }
     if (++node->replayed % REPLAY_TURN_RECORDS == 0)

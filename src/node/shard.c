@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "node/config.h"
 #include "node/latency.h"
@@ -15,7 +16,7 @@
 #define STAMPS_MIN (UINT64_C(1) << 22)
 /* A wall clock behind by more than this was set back. Then time goes on at this rate. */
 #define CLOCK_BEHIND_MS    10
-#define CLOCK_SLEW_PERCENT 95
+#define CLOCK_SLEWED_MS_US (100000 / 95) /* a slowed millisecond: 95 % of real time */
 /* The node is told of the clock in such steps: far less than what is reserved ahead of it. */
 #define CLOCK_TOLD_MS    100
 #define FIRST_STAMP_MASK 0xffffff /* 256 ms: less than a start reserves at least */
@@ -119,16 +120,18 @@ static void clock_update(struct shard *s)
 {
     uint64_t wall_ms = s->env->ops->now_wall_ms(s->env);
     uint64_t mono_us = s->env->ops->now_mono_us(s->env);
+    /* The time since the last turn counts also if the wall clock has caught up meanwhile. */
+    if (wall_ms + CLOCK_BEHIND_MS < s->now_ms || s->wall_ms + CLOCK_BEHIND_MS < s->now_ms) {
+        uint64_t slewed_ms = (mono_us - s->slew_base_us) / CLOCK_SLEWED_MS_US;
+        s->now_ms += slewed_ms;
+        s->slew_base_us += slewed_ms * CLOCK_SLEWED_MS_US; /* the remainder counts next time */
+        if (PLANTED(single_slew_drops_rest) && slewed_ms > 0)
+            s->slew_base_us = mono_us;
+    }
     if (wall_ms + CLOCK_BEHIND_MS >= s->now_ms) {
         if (wall_ms > s->now_ms)
             s->now_ms = wall_ms;
         s->slew_base_us = mono_us;
-    } else {
-        uint64_t slewed_ms = (mono_us - s->slew_base_us) / 1000 * CLOCK_SLEW_PERCENT / 100;
-        if (slewed_ms > 0) {
-            s->now_ms += slewed_ms;
-            s->slew_base_us = mono_us;
-        }
     }
     s->wall_ms = wall_ms;
     s->now_us = mono_us;
@@ -185,7 +188,7 @@ static void batch_write(struct shard *s)
     if (s->written != NULL)
         s->written->written(s->written, &s->batch, lsn);
     log_batch_clear(&s->batch);
-    if (s->node->commit_on_sync)
+    if (s->node->commit_on_sync && !PLANTED(single_reply_before_sync))
         pending_add(s, lsn);
 }
 

@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "base/planted.h"
 #include "command/multi.h"
 #include "command/watch.h"
 #include "route/relay_private.h"
@@ -121,6 +122,8 @@ static bool take_local(struct relay *y, const struct relay_answer *answer, struc
     struct slice result = route_result(y->route, answer->item);
     uint64_t behind_us = bytes_get_u64(take_tail(&result, 8).data);
     int64_t behind_ms = behind_us == UINT64_MAX ? -1 : (int64_t)(behind_us / 1000);
+    if (PLANTED(keys_maxstale_ignored))
+        behind_ms = 0;
     if (answer->behind_ms_max >= 0 && (behind_ms < 0 || behind_ms > answer->behind_ms_max)) {
         char text[128];
         if (behind_ms < 0)

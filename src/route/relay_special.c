@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/planted.h"
 #include "command/dispatch.h"
 #include "command/multi.h"
 #include "command/watch.h"
@@ -147,7 +148,7 @@ static enum verdict inner_gather(struct session *s, struct call *c, struct call 
     relay_item_add(y, inner, inner->argv, inner->argc, inner->keys[0].key.partition);
     route_last(y->route)->kind = (uint8_t)kind;
     route_last(y->route)->news_us = news_us(options);
-    if (kind == SERVE_LOCAL && s->token != NULL)
+    if (kind == SERVE_LOCAL && s->token != NULL && !PLANTED(keys_token_ignored))
         route_last(y->route)->index = s->token[inner->keys[0].key.partition];
     return relay_gathered(y, c);
 }

@@ -486,6 +486,8 @@ static void on_over(struct rpc_owner *o)
 static bool in_order(struct route *r, unsigned at)
 {
     struct route_item *i = item_of(r, at);
+    if (PLANTED(keys_retry_out_of_order))
+        return true;
     for (unsigned n = 0; n < at && !r->apart; n++) {
         const struct route_item *before = item_of(r, n);
         if (before->request.partition == i->request.partition && before->state != ITEM_ENDED &&

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "command/cluster_call.h"
 #include "command/session_state.h"
 #include "route/reach.h"
@@ -88,7 +89,7 @@ static void on_done(void *owner)
     struct partitions *x = s->asked;
     unsigned count = route_count(x->route);
     int failed = route_layer_failed(x->route), st = 0;
-    if (failed >= 0) {
+    if (failed >= 0 && !PLANTED(keys_failed_partition_empty)) {
         route_item_error(x->route, (unsigned)failed, s->call->reply);
         s->call->errors++;
         scatter_replied(s);
