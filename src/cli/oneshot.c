@@ -9,6 +9,7 @@
 #include "cli/docs.h"
 #include "cli/follow.h"
 #include "cli/paging.h"
+#include "cli/tolerance.h"
 #include "cli/verbs.h"
 
 #define STDIN_BYTES_MAX ((size_t)512 << 20)
@@ -176,6 +177,7 @@ int oneshot_run(const struct args *args, struct client *client)
     if (code == CLI_OK && reply.type == RESP_REPLY_INTEGER && reply.integer == 0 &&
         zero_is_no(argv[0]))
         code = CLI_NOT_FOUND;
+    tolerance_warn(client, argc, argv, &reply);
     resp_reply_free(&reply);
     return code;
 }

@@ -23,6 +23,7 @@
 #include "cli/offers.h"
 #include "cli/oneshot.h"
 #include "cli/quote.h"
+#include "cli/tolerance.h"
 #include "cli/verbs.h"
 
 #define HISTORY_NAME ".torc_history"
@@ -225,6 +226,7 @@ static void run_command(struct repl *r, size_t argc, const struct slice *argv)
         print_reply(r, argc, argv, &reply);
     if (r->terminal && seconds >= SLOW_SECONDS)
         printf("(%.2fs)\n", seconds);
+    tolerance_warn(r->client, argc, argv, &reply);
     follow(r, argc, argv, &reply);
     resp_reply_free(&reply);
 }
