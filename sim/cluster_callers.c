@@ -305,6 +305,11 @@ struct cluster_callers *cluster_callers_new(struct cluster_sim *s, unsigned alon
     return c;
 }
 
+void cluster_callers_lossy(struct cluster_callers *c)
+{
+    c->lossy = true;
+}
+
 void cluster_callers_beside(struct cluster_callers *c)
 {
     c->beside = true;

@@ -36,6 +36,8 @@ struct cluster_callers *cluster_callers_new(struct cluster_sim *s, unsigned alon
 void cluster_callers_free(struct cluster_callers *c);
 /* They are few, beside clients of other keyspaces, which their flushes leave alone. */
 void cluster_callers_beside(struct cluster_callers *c);
+/* Parts of transactions may be lost: sums and rows are not checked. */
+void cluster_callers_lossy(struct cluster_callers *c);
 
 void cluster_callers_begin(struct cluster_callers *c);
 /* One more makes backups from now on (cluster_callers_backup.c). */

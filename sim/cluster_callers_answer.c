@@ -83,7 +83,7 @@ static void take_sum(struct sim_caller *a, const struct resp_reply *r)
         else
             sum += value != LINEAR_ABSENT ? value : 0;
     }
-    if (sum != 0)
+    if (sum != 0 && !a->of->lossy)
         world_fail(a->of->sim->world, "sum", "the sum of the accounts is %" PRId64, sum);
     caller_succeeded(a, 0);
 }
@@ -152,7 +152,7 @@ static void take_row(struct sim_caller *a, const struct resp_reply *r)
             return;
         }
     }
-    if (values[0] != values[1] || values[1] != values[2])
+    if ((values[0] != values[1] || values[1] != values[2]) && !a->of->lossy)
         world_fail(a->of->sim->world, "torn",
                    "row %" PRIu64 " has %" PRId64 ", %" PRId64 ", %" PRId64 " at once",
                    a->key - ROW_ID, values[0], values[1], values[2]);

@@ -88,7 +88,7 @@ struct cluster_callers {
     struct sim_caller callers[CLUSTER_CALLERS];
     unsigned alone;
     bool apart;
-    bool flushes, numbers;
+    bool flushes, numbers, lossy;
     bool beside; /* other clients: no FLUSHALL */
     struct prng flush_random, number_random, script_random;
     uint64_t clock, done;

@@ -8,23 +8,18 @@
 #include "sim/lives_workload.h"
 #include "sim/quorum_workload.h"
 #include "sim/raft_workload.h"
+#include "sim/rebuild_workload.h"
 #include "sim/replica_workload.h"
 #include "sim/toy.h"
 
 const struct workload *const workloads[] = {
-    &workload_toy,
-    &workload_canary,
-    &workload_raft,
-    &workload_cluster,
-    &workload_scrub,
-    &workload_backup,
-    &workload_lives,
-    &workload_quorum,
-    &workload_replica,
-    &workload_drills,
-    &workload_keys,
-    &workload_single,
-    NULL,
+    &workload_toy,     &workload_canary,
+    &workload_raft,    &workload_cluster,
+    &workload_scrub,   &workload_backup,
+    &workload_lives,   &workload_quorum,
+    &workload_replica, &workload_drills,
+    &workload_keys,    &workload_single,
+    &workload_rebuild, NULL,
 };
 
 const struct workload *workload_find(const char *name)

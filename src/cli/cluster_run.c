@@ -9,6 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/cluster_losses.h"
 #include "cli/cluster_page.h"
 #include "cli/fields.h"
 #include "cli/format.h"
@@ -532,6 +533,30 @@ static int run_leave(const struct args *args, struct client *client)
     return args->watch ? watch_moves(args, client) : CLI_OK;
 }
 
+/* --- rebuild --- */
+
+static int run_rebuild(const struct args *args, struct client *client)
+{
+    struct resp_reply reply;
+    BUFFER_AUTO struct buffer page = {0};
+    bool force = word_is(args->operands[args->operand_count - 1], "force");
+    if (args->watch && !force) {
+        fputs("torc: --watch needs force: without it nothing is rebuilt\n", stderr);
+        return CLI_ERROR;
+    }
+    if (!ask(client, (size_t)args->operand_count, (const char *const *)args->operands, &reply))
+        return CLI_ERROR;
+    if (force || args->output == OUTPUT_JSON) {
+        oneshot_print(&reply, oneshot_mode(args), true, false);
+        fflush(stdout);
+    } else {
+        cluster_losses_page(&reply, width(), &page);
+        print(&page);
+    }
+    resp_reply_free(&reply);
+    return args->watch ? watch_moves(args, client) : CLI_OK;
+}
+
 int cluster_run(const struct args *args, struct client *client)
 {
     const char *what =
@@ -551,5 +576,7 @@ int cluster_run(const struct args *args, struct client *client)
         return run_moves(args, client);
     if (word_is(what, "plan"))
         return run_plan(args, client);
+    if (word_is(what, "rebuild"))
+        return run_rebuild(args, client);
     return word_is(what, "join") ? run_join(args, client) : run_leave(args, client);
 }

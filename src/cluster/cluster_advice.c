@@ -9,6 +9,7 @@
 #include "cluster/cluster_builds.h"
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
+#include "cluster/cluster_rebuild.h"
 #include "cluster/cluster_tls.h"
 
 /* The step's place, with its text; NULL: there are enough. */
@@ -103,10 +104,28 @@ static void steps_members(const struct cluster_facts *f, struct env *links,
         step_member(f, sorted[i], tls_fails, &h->risks[sorted[i] - members], h);
 }
 
+/* The nodes may only be cut off, so the command is the one that lists and changes nothing. */
+static void step_rebuild(const struct cluster_facts *f, struct cluster_health *h)
+{
+    if (h->tally.without_majority == 0 || !cluster_log_acks(f, 0))
+        return;
+    struct cluster_nodes lost = cluster_rebuild_unreachable(f->view);
+    unsigned count = cluster_rebuild_count(f->view, &lost);
+    if (count > 0)
+        set_command(
+            add_step(h, 0,
+                     "if %s%s gone for good, see what a rebuild of %u partitions from their "
+                     "surviving replicas may lose",
+                     lost.count == 1 ? cluster_look_name(f->view, lost.list[0]) : "",
+                     lost.count == 1 ? " is" : "these nodes are", count),
+            "CLUSTER REBUILD", "");
+}
+
 static void steps_cluster(const struct cluster_facts *f, struct env *links,
                           struct cluster_health *h)
 {
     steps_members(f, links, h);
+    step_rebuild(f, h);
     unsigned gone = h->tally.gone, unled = h->tally.without_leader;
     if (gone > 0)
         set_command(add_step(h, 0,

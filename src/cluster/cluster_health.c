@@ -109,6 +109,10 @@ static bool row_stands(const struct cluster_facts *f, unsigned place, const stru
     bool joint = row->stage == RING_JOINT || row->stage == RING_READ_NEW;
     uint64_t late = late_owners(f, place) | refusing(f, place, &row->owners) |
                     (cluster_acks(f, without) ? cluster_doubtful(f, place) : 0);
+    for (unsigned i = 0; row->stage == RING_REBUILD && i < row->owners.count; i++) {
+        if (row->owners.list[i].node == without || !cluster_acks(f, row->owners.list[i].node))
+            return false; /* a rebuild waits for every survivor */
+    }
     return set_stands(f, &row->owners, late, without, roomy) &&
            (!joint || set_stands(f, &row->other, refusing(f, place, &row->other), without, roomy));
 }
@@ -200,6 +204,8 @@ bool cluster_row_gone(const struct cluster_facts *f, unsigned place, const struc
 {
     bool blank = __atomic_load_n(&f->node->parts[place].blank, __ATOMIC_RELAXED) != 0;
     if (cluster_view_quorum(f->view, place) && !cluster_row_led(f, place, row))
+        return true;
+    if (ring_row_surveyed(row) && row->survey.best == 0)
         return true;
     for (unsigned i = 0; i < row->owners.count; i++) {
         uint64_t node = row->owners.list[i].node;

@@ -349,9 +349,19 @@ bool cluster_lead_away(struct cluster_shard *cs, struct group *g, const struct r
 
 /* --- cluster_shard.c --- */
 
+/* Does nothing while a proposal for the partition is under way, or too many others are. */
+void cluster_shard_propose(struct cluster_shard *cs, unsigned partition,
+                           const struct cluster_command *command);
 /* Proposes the next stage of the row's move. */
 void cluster_shard_step(struct cluster_shard *cs, unsigned partition, const struct ring_row *row,
                         enum ring_stage stage);
+
+/* --- cluster_survivor.c --- */
+
+/* The row is in RING_REBUILD; g: the replica here, or NULL. false: the replica is to be destroyed
+ * or begun as in any other stage. */
+bool cluster_survivor_look(struct cluster_shard *cs, unsigned place, const struct ring_row *row,
+                           struct group *g);
 
 /* --- cluster_quorum.c --- */
 

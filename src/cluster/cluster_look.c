@@ -113,8 +113,9 @@ const char *cluster_look_stage(unsigned ring_stage)
     static const char *const names[] = {
         [RING_SETTLED] = "settled",       [RING_LEARN] = "learn",       [RING_JOINT] = "joint",
         [RING_WRITE_BOTH] = "write both", [RING_READ_NEW] = "read new", [RING_CLEANUP] = "cleanup",
+        [RING_REBUILD] = "rebuild",
     };
-    return names[ring_stage <= RING_CLEANUP ? ring_stage : 0];
+    return names[ring_stage <= RING_REBUILD ? ring_stage : 0];
 }
 
 /* --- who is there --- */

@@ -258,10 +258,11 @@ static int check_death(const struct cluster_state *s, uint64_t id, struct cluste
     for (unsigned layer = 0; layer < ring_map_layers(s->map); layer++) {
         for (unsigned i = 0; i < partitions; i++) {
             if (!cluster_row_lives(s, ring_map_row(s->map, layer, i), id))
-                return cluster_refuse(result, ST_DENIED,
-                                      "without node %s partition %u of keyspace %s has no majority",
-                                      name_of(s, id), slot_place(layer, i, partitions),
-                                      keyspace_of(s, layer));
+                return cluster_refuse(
+                    result, ST_DENIED,
+                    "without node %s partition %u of keyspace %s has no majority: "
+                    "see CLUSTER REBUILD",
+                    name_of(s, id), slot_place(layer, i, partitions), keyspace_of(s, layer));
         }
     }
     return 0;

@@ -213,7 +213,7 @@ static void count_busy(struct next *n)
     for (unsigned layer = 0; layer < ring_map_layers(map); layer++) {
         for (unsigned i = 0; i < ring_map_partitions(map); i++) {
             const struct ring_row *row = ring_map_row(map, layer, i);
-            if (row->stage == RING_SETTLED)
+            if (row->stage == RING_SETTLED || row->stage == RING_REBUILD)
                 continue;
             n->under_way++;
             count_set(n, &row->owners, &row->other);

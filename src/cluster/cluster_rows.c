@@ -10,10 +10,15 @@
 #include "wire/version.h"
 
 /* In JOINT and READ_NEW nothing goes on without the other set; before that it can be given up, and
- * in CLEANUP it is the past. */
+ * in CLEANUP it is the past. A rebuild needs all of its survivors. */
 bool cluster_row_lives(const struct cluster_state *s, const struct ring_row *row, uint64_t without)
 {
     bool both = row->stage == RING_JOINT || row->stage == RING_READ_NEW;
+    for (unsigned i = 0; row->stage == RING_REBUILD && i < row->owners.count; i++) {
+        struct ring_set one = {.count = 1, .list = {row->owners.list[i]}};
+        if (!cluster_set_lives(s, &one, without))
+            return false;
+    }
     return row->owners.count == 0 || (cluster_set_lives(s, &row->owners, without) &&
                                       (!both || cluster_set_lives(s, &row->other, without)));
 }

@@ -23,6 +23,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/logger.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
@@ -97,6 +98,30 @@ static void obey_settings(struct shard *s, const struct cluster_state *state)
     __atomic_store_n(&node->scrub_every_us, every_ms * 1000, __ATOMIC_RELAXED);
 }
 
+/* The replicas of a strong keyspace that has too few to keep a majority without one; else 0. */
+static unsigned fragile_replicas(const struct cluster_state *state,
+                                 const struct cluster_keyspace *k)
+{
+    const struct ring_layer *l =
+        k != NULL ? ring_map_layer(cluster_state_map(state), k->layer) : NULL;
+    return l != NULL && l->mode == RING_STRONG && l->replicas < 3 ? l->replicas : 0;
+}
+
+/* Of keyspaces that were created or altered. Keyspace 0 speaks for the other numbers. */
+static void warn_fragile(const struct cluster_state *before, const struct cluster_state *state)
+{
+    unsigned count;
+    const struct cluster_keyspace *all = cluster_state_keyspaces(state, &count);
+    for (const struct cluster_keyspace *k = all; k < all + count; k++) {
+        unsigned replicas = fragile_replicas(state, k);
+        if (replicas != 0 && (k->place == 0 || k->place >= CLUSTER_FOUND_KEYSPACES_MAX) &&
+            replicas !=
+                fragile_replicas(before, cluster_state_keyspace(before, slice_str(k->name))))
+            log_event(LOG_WARNING, "keyspace_tolerates_no_failure", "keyspace=%s replicas=%u do=%s",
+                      k->name, replicas, "give it 3 replicas if it has to survive a lost node");
+    }
+}
+
 void cluster_shard_view(struct cluster_shard *cs, struct cluster_view *view)
 {
     struct shard *s = cs->shard;
@@ -109,6 +134,8 @@ void cluster_shard_view(struct cluster_shard *cs, struct cluster_view *view)
     cs->changed = true;
     if (cluster_state_id(view->state) != 0)
         obey_settings(s, view->state);
+    if (s->id == 0 && old != NULL && cluster_state_id(old->state) != 0)
+        warn_fragile(old->state, view->state);
     groups_set_timeout(s->node->groups[s->id], view->election_ms,
                        cluster_state_features(view->state) >> WIRE_FEATURE_ELECTION_TIMEOUT & 1);
     groups_set_epoch(s->node->groups[s->id], cluster_state_epoch(view->state));
@@ -144,8 +171,8 @@ static struct cluster_slot *slot_for(struct cluster_shard *cs, unsigned partitio
     return found;
 }
 
-static void propose(struct cluster_shard *cs, unsigned partition,
-                    const struct cluster_command *command)
+void cluster_shard_propose(struct cluster_shard *cs, unsigned partition,
+                           const struct cluster_command *command)
 {
     BUFFER_AUTO struct buffer bytes = {0};
     struct cluster_slot *slot = slot_for(cs, partition);
@@ -169,7 +196,7 @@ void cluster_shard_step(struct cluster_shard *cs, unsigned partition, const stru
                  .partition = (uint16_t)slot_place_partition(partition, partitions),
                  .epoch = row->epoch,
                  .stage = (uint8_t)stage}};
-    propose(cs, partition, &command);
+    cluster_shard_propose(cs, partition, &command);
 }
 
 static uint64_t replica_of(const struct ring_set *set, uint64_t node)
@@ -212,7 +239,7 @@ static void propose_anew(struct cluster_shard *cs, unsigned partition, const str
         if (row->owners.list[i].node == self)
             command.move.anew = (uint8_t)(1u << i);
     }
-    propose(cs, partition, &command);
+    cluster_shard_propose(cs, partition, &command);
 }
 
 /* --- replicas come and go --- */
@@ -402,6 +429,8 @@ static void look_at(struct cluster_shard *cs, unsigned partition, unsigned *inou
             end_unplaced(cs, partition, g);
         return;
     }
+    if (row->stage == RING_REBUILD && cluster_survivor_look(cs, partition, row, g))
+        return;
     if (row->stage != RING_SETTLED && (g == NULL || group_leads(g)))
         cs->soon = true;
     if (row->stage == RING_LEARN || row->stage == RING_JOINT)

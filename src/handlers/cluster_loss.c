@@ -3,7 +3,8 @@
  *
  * Nothing is given up that may still be there: ALL takes those of which no member that is heard has
  * a replica with data. One that a minority of its replicas is left of has to be named, at a node
- * that has one and knows at first hand that it finds no leader.
+ * that has one and knows at first hand that it finds no leader. The replies then name CLUSTER
+ * REBUILD, which keeps that replica's data.
  *
  * Without FORCE it lists only. */
 #include <stdio.h>
@@ -78,6 +79,18 @@ static void reply_lost(struct call *c, const struct cluster_facts *f, unsigned p
     }
 }
 
+/* Whether a replica on a node that is heard would be dropped with the partition. */
+static bool has_survivor(const struct cluster_facts *f, unsigned place)
+{
+    const struct ring_row *row = cluster_view_row(f->view, place);
+    for (unsigned i = 0; row->stage != RING_REBUILD && i < row->other.count; i++) {
+        if (row->stage != RING_CLEANUP && cluster_look_live(f->view, row->other.list[i].node) &&
+            !ring_set_has_node(&row->owners, row->other.list[i].node))
+            return true;
+    }
+    return !cluster_row_gone(f, place, row);
+}
+
 /* What to do when nothing can be given up. */
 static const char *next_of_none(const struct cluster_facts *f, int64_t from, int64_t to)
 {
@@ -85,8 +98,8 @@ static const char *next_of_none(const struct cluster_facts *f, int64_t from, int
         const struct ring_row *row = cluster_view_row(f->view, (unsigned)p);
         if (row != NULL && !cluster_row_acks(f, (unsigned)p, row, 0))
             return "a minority of replicas is left of what has no majority: start the nodes that "
-                   "have the others. If they are gone for good, name a partition by its number, at "
-                   "a node that has a replica of it";
+                   "have the others. If they are gone for good, CLUSTER REBUILD goes on with the "
+                   "replicas that survived";
     }
     return "nothing is lost: all else is on nodes that are heard";
 }
@@ -94,10 +107,12 @@ static const char *next_of_none(const struct cluster_facts *f, int64_t from, int
 static void list(struct call *c, const struct cluster_facts *f, int64_t from, int64_t to)
 {
     unsigned count = 0, holders = 0;
+    bool survivor = false;
     for (int64_t p = from; p <= to; p++) {
         if (!is_wanted(f, (unsigned)p, from == to))
             continue;
         count++;
+        survivor |= has_survivor(f, (unsigned)p);
         holders += count_had(f, (unsigned)p);
     }
     reply_map(c, 3);
@@ -110,6 +125,8 @@ static void list(struct call *c, const struct cluster_facts *f, int64_t from, in
     }
     reply_field(c, "next",
                 count == 0 ? next_of_none(f, from, to)
+                : survivor ? "nothing was changed. FORCE would drop a replica that survived: "
+                             "CLUSTER REBUILD keeps its data, so use that instead"
                 : holders == 0
                     ? "nothing was changed: with FORCE these begin anew, empty. No member "
                       "ever had them: their data is with other nodes of the cluster that "
@@ -197,6 +214,16 @@ static void renewed(struct call *c, const struct cluster_result *result)
     reply_status(c, text);
 }
 
+static void renewed_over_survivor(struct call *c, const struct cluster_result *result)
+{
+    char text[160];
+    snprintf(text, sizeof(text),
+             "OK: %u partitions begin anew, empty; a replica that survived was dropped: CLUSTER "
+             "REBUILD keeps the data of such partitions",
+             (unsigned)result->value);
+    reply_status(c, text);
+}
+
 static void renew(struct call *c)
 {
     int64_t from, to;
@@ -207,13 +234,14 @@ static void renew(struct call *c)
     if (!parse(c, f.view, &from, &to))
         return;
     struct candidates all = find_candidates(&f);
-    bool nobody = false;
+    bool nobody = false, survivor = false;
     for (int64_t p = from; p <= to && places.count < CLUSTER_PLACES_MAX && !nobody; p++) {
         if (!is_wanted(&f, (unsigned)p, from == to))
             continue;
         unsigned layer = slot_place_layer((unsigned)p, c->node->partitions);
         struct cluster_nodes nodes = choose(&all, ring_map_layer(map, layer)->replicas);
         nobody = nodes.count == 0;
+        survivor |= has_survivor(&f, (unsigned)p);
         cluster_places_add(&bytes, &places, (uint16_t)p, &nodes);
     }
     free(all.owned);
@@ -226,7 +254,7 @@ static void renew(struct call *c)
     else if (places.count == 0)
         reply_error(c, "ERR nothing of that is lost: CLUSTER STATUS says what is missing");
     else
-        cluster_change(c, &command, renewed);
+        cluster_change(c, &command, survivor ? renewed_over_survivor : renewed);
 }
 
 static void renew_behind_feature(struct call *c, const struct cluster_result *result)

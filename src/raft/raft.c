@@ -184,6 +184,10 @@ static int dispatch(struct raft *r, const struct raft_event *event)
     case RAFT_SNAPSHOT_STORED:
         raft_on_stored(r, event);
         return ST_OK;
+    case RAFT_FENCE:
+        return raft_on_fence(r, event->fence_id);
+    case RAFT_REBUILD:
+        return raft_on_rebuild(r, event->rebuild.config, event->rebuild.term);
     case RAFT_LIMITS:
         CHECK(limits_valid(r->limits));
         if (PLANTED(promise_cut_by_lowering) && r->limits->promise_ms < r->promise_ms)

@@ -119,6 +119,9 @@ enum raft_event_type {
     RAFT_SNAPSHOT_CHUNK,  /* answers RAFT_ACTION_SNAPSHOT_READ */
     RAFT_SNAPSHOT_STORED, /* answers RAFT_ACTION_SNAPSHOT_STORE */
     RAFT_LIMITS,          /* the caller changed the times in struct raft_limits */
+    /* For a group that has lost its majority for good (raft/rebuild.c). */
+    RAFT_FENCE,   /* the replica takes a new id, which no member knows. ST_AGAIN */
+    RAFT_REBUILD, /* a fenced replica appends a configuration in which it votes. ST_LIMIT */
 };
 
 struct raft_snapshot_chunk {
@@ -143,6 +146,11 @@ struct raft_event {
         uint64_t read_id;                 /* the caller's */
         const struct raft_config *change; /* without RAFT_VOTER_OLD */
         uint64_t transfer_to;             /* 0: whoever is best */
+        uint64_t fence_id;
+        struct {
+            const struct raft_config *config;
+            uint64_t term; /* no member of it has seen a higher one */
+        } rebuild;
         uint64_t applied;
         uint64_t compacted; /* <= applied */
         struct {
@@ -238,6 +246,10 @@ int raft_step(struct raft *r, const struct raft_event *event, struct raft_action
 /* Whether a lease held at now_us lets a read that was asked for before be served without a READ,
  * once *ret_index is applied. */
 bool raft_read_now(const struct raft *r, uint64_t now_us, uint64_t *ret_index);
+
+/* After RAFT_FENCE: the new id and the whole log are durable, and no lease rests on this replica.
+ */
+bool raft_fenced(const struct raft *r, uint64_t now_us);
 
 /* When it wants a RAFT_TICK at the latest. */
 uint64_t raft_due_us(const struct raft *r);

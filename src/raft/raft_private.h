@@ -7,7 +7,7 @@
  *   commit.c     majorities, the commit index
  *   log.c        the log itself: tail in memory, terms of what is behind, configurations in it
  *   persist.c    what is durable, and what is held back until it is
- *   read.c change.c transfer.c snapshot.c    as they are called
+ *   read.c change.c transfer.c snapshot.c rebuild.c    as they are called
  *   actions.c    the answers of one step
  *
  * Invariants: base <= applied <= commit <= last; durable <= last; only a leader has peers; what is
@@ -318,6 +318,10 @@ int raft_on_change(struct raft *r, const struct raft_config *to);
 void raft_change_advance(struct raft *r);
 bool raft_change_back(struct raft *r); /* false: it can't be, or there is none */
 void raft_config_append(struct raft *r, const struct raft_config *config);
+
+/* --- rebuild.c --- */
+int raft_on_fence(struct raft *r, uint64_t id);
+int raft_on_rebuild(struct raft *r, const struct raft_config *config, uint64_t term);
 
 /* --- transfer.c --- */
 int raft_on_transfer(struct raft *r, uint64_t to);

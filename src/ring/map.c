@@ -167,8 +167,24 @@ static bool sets_same(const struct ring_set *a, const struct ring_set *b)
     return same == a->count && same == b->count;
 }
 
+static bool rebuild_valid(const struct ring_map *map, const struct ring_row *row)
+{
+    if (row->first || !ring_set_valid(map, &row->owners) || !ring_set_valid(map, &row->other) ||
+        row->other.count != row->owners.count || row->survey.best > row->owners.count ||
+        row->survey.reported >> row->owners.count != 0)
+        return false;
+    for (unsigned i = 0; i < row->owners.count; i++) {
+        if (row->other.list[i].node != row->owners.list[i].node ||
+            row->other.list[i].id >= row->owners.list[i].id)
+            return false;
+    }
+    return true;
+}
+
 bool ring_row_valid(const struct ring_map *map, uint8_t mode, const struct ring_row *row)
 {
+    if (row->stage == RING_REBUILD)
+        return mode == RING_STRONG && rebuild_valid(map, row);
     if (row->owners.count == 0) /* of a layer that was cleared */
         return row->stage == RING_SETTLED && row->other.count == 0 && !row->first;
     if (!ring_stage_valid(mode, row->stage) || !ring_set_valid(map, &row->owners))
@@ -376,6 +392,29 @@ int ring_map_renew(struct ring_map *map, unsigned layer, unsigned partition,
     return 0;
 }
 
+void ring_map_rebuild(struct ring_map *map, unsigned layer, unsigned partition,
+                      const struct ring_set *survivors, const struct ring_set *fenced)
+{
+    struct ring_row *row = find_row(map, layer, partition);
+    struct ring_row rebuilt = {.epoch = map->epoch, .owners = *survivors};
+    CHECK(row != NULL);
+    if (map->layers[layer].mode == RING_STRONG)
+        rebuilt = (struct ring_row){
+            .epoch = map->epoch, .stage = RING_REBUILD, .owners = *fenced, .other = *survivors};
+    CHECK(ring_row_valid(map, map->layers[layer].mode, &rebuilt));
+    *row = rebuilt;
+}
+
+void ring_map_survey(struct ring_map *map, unsigned layer, unsigned partition,
+                     const struct ring_survey *survey)
+{
+    struct ring_row *row = find_row(map, layer, partition);
+    CHECK(row != NULL);
+    row->survey = *survey;
+    row->epoch = map->epoch;
+    CHECK(rebuild_valid(map, row));
+}
+
 int ring_map_move(struct ring_map *map, unsigned layer, unsigned partition,
                   const struct ring_set *to, bool keeps_first)
 {
@@ -401,6 +440,8 @@ bool ring_map_may_step(const struct ring_map *map, unsigned layer, unsigned part
     const struct ring_row *row = find_row(map, layer, partition);
     if (row == NULL)
         return false;
+    if (row->stage == RING_REBUILD)
+        return stage == RING_SETTLED && ring_row_surveyed(row) && row->survey.best != 0;
     const uint8_t *path = path_of(map->layers[layer].mode);
     unsigned at = 1;
     while (at < STAGES - 1 && path[at] != row->stage)
@@ -418,6 +459,7 @@ int ring_map_step(struct ring_map *map, unsigned layer, unsigned partition, enum
     if (!ring_map_may_step(map, layer, partition, stage))
         return ST_INVALID;
     row->stage = (uint8_t)stage;
+    row->survey = (struct ring_survey){0};
     row->epoch = map->epoch;
     row->first &= stage == RING_SETTLED; /* back: else somebody leads */
     if (stage == RING_CLEANUP) {

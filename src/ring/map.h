@@ -37,6 +37,9 @@ enum ring_stage {
         3,             /* quorum: writes to both, reads from the owners; who comes is streamed to */
     RING_READ_NEW = 4, /* quorum: writes to both, reads from the other */
     RING_CLEANUP = 5,  /* done, and no way back: `owners` is the new set, `other` the old */
+    /* strong, and no move: the majority is lost (cluster/cluster_rebuild.h). `owners` are the
+     * survivors under new ids, `other` the same nodes in the same order under their former ids. */
+    RING_REBUILD = 6,
 };
 
 struct ring_replica {
@@ -48,6 +51,15 @@ struct ring_set {
     struct ring_replica list[RING_REPLICAS_MAX];
 };
 
+/* What the survivors of a partition in RING_REBUILD have reported of their logs so far. */
+struct ring_survey {
+    uint8_t reported;               /* a bit for each owner, by its place */
+    uint8_t best;                   /* 1 + the place of the owner with the best log; 0: none */
+    uint64_t term;                  /* the highest that any of them has seen */
+    uint64_t commit, commit_term;   /* the highest entry that any knows to be committed */
+    uint64_t last_index, last_term; /* of the best log */
+};
+
 struct ring_row {
     uint64_t epoch; /* 0: never placed; without owners: not placed now */
     uint8_t stage;
@@ -56,7 +68,14 @@ struct ring_row {
     bool first;
     struct ring_set owners;
     struct ring_set other; /* empty unless it moves: the set it moves to; in CLEANUP: came from */
+    struct ring_survey survey; /* zero unless in RING_REBUILD */
 };
+
+/* It is being rebuilt, and all survivors have reported. */
+static inline bool ring_row_surveyed(const struct ring_row *row)
+{
+    return row->stage == RING_REBUILD && row->survey.reported == (1u << row->owners.count) - 1;
+}
 
 struct ring_layer {
     uint64_t epoch;
@@ -99,6 +118,12 @@ int ring_map_alone(struct ring_map *map, uint64_t node, uint64_t self, uint64_t 
  * ST_INVALID: the set. */
 int ring_map_renew(struct ring_map *map, unsigned layer, unsigned partition,
                    const struct ring_set *owners);
+/* The partition, which has owners, goes on with the survivors. A strong one enters RING_REBUILD
+ * with the ids in `fenced`; a step to SETTLED ends that once a survey has found the best log. */
+void ring_map_rebuild(struct ring_map *map, unsigned layer, unsigned partition,
+                      const struct ring_set *survivors, const struct ring_set *fenced);
+void ring_map_survey(struct ring_map *map, unsigned layer, unsigned partition,
+                     const struct ring_survey *survey);
 /* Nobody owns its partitions any more, until they are placed anew. */
 int ring_map_clear(struct ring_map *map, unsigned layer);
 /* The first owners. ST_NOTFOUND: no such row; ST_EXISTS: it has some; ST_INVALID: the set. */

@@ -44,6 +44,17 @@ static void put_set(struct buffer *out, const struct ring_set *set)
     }
 }
 
+static void put_survey(struct buffer *out, const struct ring_survey *survey)
+{
+    buffer_append_u8(out, survey->reported);
+    buffer_append_u8(out, survey->best);
+    buffer_append_u64(out, survey->term);
+    buffer_append_u64(out, survey->commit);
+    buffer_append_u64(out, survey->commit_term);
+    buffer_append_u64(out, survey->last_index);
+    buffer_append_u64(out, survey->last_term);
+}
+
 static void put_members(struct buffer *out, const struct ring_map *map, uint64_t since)
 {
     size_t head = out->len;
@@ -83,6 +94,8 @@ static void put_rows(struct buffer *out, const struct ring_map *map, uint64_t si
             buffer_append_u8(out, row->stage | (row->first ? ROW_FIRST : 0));
             put_set(out, &row->owners);
             put_set(out, &row->other);
+            if (row->stage == RING_REBUILD)
+                put_survey(out, &row->survey);
             count++;
         }
     }
@@ -174,6 +187,17 @@ static void get_set(struct reader *r, struct ring_set *set)
         set->list[i].id = get_u64(r);
         set->list[i].node = get_u64(r);
     }
+}
+
+static void get_survey(struct reader *r, struct ring_survey *survey)
+{
+    survey->reported = get_u8(r);
+    survey->best = get_u8(r);
+    survey->term = get_u64(r);
+    survey->commit = get_u64(r);
+    survey->commit_term = get_u64(r);
+    survey->last_index = get_u64(r);
+    survey->last_term = get_u64(r);
 }
 
 struct head {
@@ -308,6 +332,8 @@ static bool apply_rows(struct ring_map *map, const struct head *h, struct reader
         row.first = (stage & ROW_FIRST) != 0;
         get_set(r, &row.owners);
         get_set(r, &row.other);
+        if (row.stage == RING_REBUILD)
+            get_survey(r, &row.survey);
         uint64_t place = (uint64_t)layer * PARTITIONS_MAX + partition;
         if (r->failed || layer >= map->layer_count || partition >= map->partitions ||
             place < next || !fresh(h, row.epoch) || row.epoch < map->rows[layer][partition].epoch)

@@ -12,6 +12,9 @@
  *             u8 layer | u16 partition | u64 epoch | u8 stage | set | set
  *             stage: + 0x80 when the row never moved
  *             set: u8 n | n x (u64 replica | u64 node)
+ *             in RING_REBUILD, which needs WIRE_FEATURE_REBUILD, there follows
+ *             u8 reported | u8 best | u64 term | u64 commit | u64 commit term | u64 last index
+ *             | u64 last term
  *
  * Decoding trusts nothing: what comes out satisfies the invariants of ring/map.h, or an error
  * does. For one map and one `since` there is one encoding. */

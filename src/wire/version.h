@@ -53,6 +53,9 @@ enum wire_feature {
     /* The setting election-timeout: the message `heartbeat_promise`, and promises in the state of
      * replicas. Switched on by the first value other than the default. */
     WIRE_FEATURE_ELECTION_TIMEOUT = 22,
+    /* The cluster log has CLUSTER_REBUILD and CLUSTER_SURVEY, the map RING_REBUILD. Switched on by
+     * the first CLUSTER REBUILD with FORCE. */
+    WIRE_FEATURE_REBUILD = 23,
 };
 
 /* Version 1 is the first, so it has nobody before it. */

@@ -288,6 +288,7 @@ static void test_acceptloss(void **state)
               "$2\r\nn2\r\n$2\r\nn3\r\n"); /* not n1, which never had any of it */
     expect_in("CLUSTER STATUS", "$22\r\nCLUSTER ACCEPTLOSS ALL\r\n");
     expect_in("CLUSTER ACCEPTLOSS 9", "$4\r\nlost\r\n:1\r\n");
+    expect_in("CLUSTER ACCEPTLOSS 9", "a replica that survived: CLUSTER REBUILD keeps its data");
     expect_in("CLUSTER ACCEPTLOSS 8", "$4\r\nlost\r\n:0\r\n");
     assert_int_equal(fake_log.proposed, 0);
     expect_in("CLUSTER ACCEPTLOSS 8 FORCE", "-ERR node n1 does not know feature 11: upgrade it");
@@ -306,7 +307,9 @@ static void test_acceptloss(void **state)
     const struct ring_map *map = cluster_state_map(fake_state);
     assert_int_equal(ring_map_row(map, 0, 7)->owners.count, 1); /* who is heard */
     assert_int_equal(ring_map_row(map, 0, 9)->owners.count, 3);
-    expect_in("CLUSTER ACCEPTLOSS 9 FORCE", "+OK: 1 partitions begin anew, empty\r\n");
+    expect_in("CLUSTER ACCEPTLOSS 9 FORCE",
+              "+OK: 1 partitions begin anew, empty; a replica that survived was dropped: CLUSTER "
+              "REBUILD");
     assert_int_equal(ring_map_row(map, 0, 9)->owners.list[0].node, FAKE_SELF);
 }
 

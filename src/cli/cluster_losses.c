@@ -1,0 +1,80 @@
+#include "cli/cluster_losses.h"
+
+#include <string.h>
+
+#include "cli/fields.h"
+#include "cli/layout.h"
+
+static const char *text_at(const struct resp_reply *map, const char *name, size_t i)
+{
+    const struct resp_reply *item = fields_item(map, name, i);
+    return item != NULL && item->data != NULL ? (const char *)item->data : "";
+}
+
+static void append_names(const struct resp_reply *map, const char *name, struct buffer *out)
+{
+    for (size_t i = 0; i < fields_count(map, name); i++) {
+        buffer_append_str(out, i > 0 ? " " : "");
+        layout_clean(out, text_at(map, name, i));
+    }
+}
+
+static bool is_alike(const struct resp_reply *a, const struct resp_reply *b)
+{
+    return strcmp(text_at(a, "keyspaces", 0), text_at(b, "keyspaces", 0)) == 0 &&
+           strcmp(fields_text(a, "may_lose"), fields_text(b, "may_lose")) == 0;
+}
+
+/* How many partitions are like the one at `at`; 0: an earlier one is, and has counted it. */
+static size_t count_alike(const struct resp_reply *listing, size_t at)
+{
+    const struct resp_reply *partition = fields_item(listing, "partitions", at);
+    size_t count = 0;
+    for (size_t i = 0; i < fields_count(listing, "partitions"); i++) {
+        if (!is_alike(partition, fields_item(listing, "partitions", i)))
+            continue;
+        if (i < at)
+            return 0;
+        count++;
+    }
+    return count;
+}
+
+static void append_table(const struct resp_reply *listing, unsigned width, struct buffer *out)
+{
+    struct table t = {.columns = 3, .numbers = 1, .keep = 1};
+    table_text(&t, 0, "partitions");
+    table_text(&t, 1, "may lose");
+    table_text(&t, 2, "keyspaces");
+    for (size_t i = 0; i < fields_count(listing, "partitions"); i++) {
+        BUFFER_AUTO struct buffer keyspaces = {0};
+        const struct resp_reply *partition = fields_item(listing, "partitions", i);
+        size_t count = count_alike(listing, i);
+        if (count == 0)
+            continue;
+        append_names(partition, "keyspaces", &keyspaces);
+        table_number(&t, 0, (int64_t)count);
+        table_text(&t, 1, fields_text(partition, "may_lose"));
+        table_cell(&t, 2, &keyspaces);
+    }
+    table_print(&t, width, out);
+}
+
+void cluster_losses_page(const struct resp_reply *listing, unsigned width, struct buffer *out)
+{
+    if (fields_count(listing, "nodes") == 0) {
+        buffer_append_str(out, "No node is unreachable, so no partition needs a rebuild.\n");
+        return;
+    }
+    buffer_append_str(out, "Nothing was changed. Without ");
+    append_names(listing, "nodes", out);
+    buffer_printf(out, ", %zu partitions have no majority.\n\n",
+                  fields_count(listing, "partitions"));
+    if (fields_count(listing, "partitions") > 0) {
+        append_table(listing, width, out);
+        buffer_append_str(out, "\n");
+    }
+    buffer_append_str(out, "next        ");
+    layout_clean(out, fields_text(listing, "next"));
+    buffer_append_str(out, "\n");
+}

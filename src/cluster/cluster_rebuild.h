@@ -1,0 +1,55 @@
+/* Rebuilds partitions that have lost their majority for good from the replicas that survived.
+ *
+ * 1. CLUSTER_REBUILD names the lost nodes, and the cluster log takes them for dead. Each strong
+ *    partition that has no majority without them enters RING_REBUILD. Its owners are the survivors
+ *    under new replica ids; `other` has their former ids. A partition of MODE quorum just keeps its
+ *    survivors as owners: they catch up with one another as always.
+ * 2. Each survivor fences its replica: it stores the new id, which the lost nodes don't know
+ *    (raft/rebuild.c). It waits until that is durable and all leases that it granted have ended.
+ * 3. It then reports how far its log goes, by CLUSTER_SURVEY. The row keeps the best report.
+ * 4. When all survivors have reported, the best one appends a configuration of the survivors to its
+ *    log, and is elected. The others keep their logs and follow it.
+ * 5. The leader settles the row once that configuration is committed. Ordinary moves then bring
+ *    the missing replicas, and the lost nodes are forgotten.
+ *
+ * The best log is the most up-to-date one (dissertation 3.6.1) among those that hold every entry
+ * which any survivor knows to be committed. A report of a higher commit index therefore voids the
+ * earlier reports, and those survivors report again.
+ *
+ * Every step may be repeated after a crash. If a survivor is lost as well, another CLUSTER_REBUILD
+ * starts over with new ids; so does the report of a survivor whose replica is damaged in step 4.
+ * If no survivor has data, the row stays in RING_REBUILD until CLUSTER_RENEW gives it up.
+ *
+ * Guarantees
+ * - Nothing is served before every survivor is fenced. From then on no vote, lease or entry of a
+ *   lost node counts.
+ * - No survivor loses an entry that it knows to be committed.
+ * - No acknowledged write is lost if the lost nodes were no majority by themselves (1 of 2, 2 of
+ * 4).
+ *
+ * Not guaranteed: writes that only the lost nodes had, and the atomicity of transactions with such
+ * a write. Lost nodes that still run and reach a majority of a partition among themselves go on
+ * serving it until they hear of the decision. */
+#pragma once
+
+#include "cluster/cluster_view.h"
+
+/* What a rebuild means for one partition, from best to worst. */
+enum cluster_loss {
+    CLUSTER_LOSS_UNTOUCHED, /* it keeps a majority, and is not rebuilt */
+    CLUSTER_LOSS_NOTHING,   /* every acknowledged write is on a survivor */
+    CLUSTER_LOSS_LATEST,    /* acknowledged writes may be on the lost nodes only */
+    CLUSTER_LOSS_ALL,       /* no replica survives */
+};
+
+/* Without the `lost` nodes and those that are taken for dead already. *ret_survivors: the replicas
+ * that are left, under the ids that they have on their disks. */
+enum cluster_loss cluster_rebuild_loss(const struct cluster_state *s,
+                                       const struct cluster_nodes *lost, unsigned layer,
+                                       const struct ring_row *row, struct ring_set *ret_survivors);
+
+/* The members that this node does not hear and that are not taken for dead yet; the first
+ * RING_REPLICAS_MAX of them by name. */
+struct cluster_nodes cluster_rebuild_unreachable(const struct cluster_view *view);
+/* How many partitions would be rebuilt from a survivor. */
+unsigned cluster_rebuild_count(const struct cluster_view *view, const struct cluster_nodes *lost);
