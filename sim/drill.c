@@ -82,44 +82,52 @@ static void on_lost(void *ctx)
 
 static const struct cluster_conn_ops conn_ops = {.reply = on_reply, .lost = on_lost};
 
-static void send_line(struct drill_client *c, const char *command)
+void drill_send(struct drill_client *c, const char *command)
 {
+    struct drill *d = c->drill;
     BUFFER_AUTO struct buffer line = {0};
     for (const char *at = command; *at != '\0'; at++) {
         if (*at == '@')
-            buffer_printf(&line, "{%u}", c->drill->tag);
+            buffer_printf(&line, "{%u}", d->tag);
         else
             buffer_append_u8(&line, (uint8_t)*at);
     }
     buffer_append_str(&line, "\r\n");
+    buffer_clear(&c->reply);
+    c->answered = false;
+    c->sent_ms = now_ms(d);
+    d->commands++;
+    if (failed(d) || c->conn.host == NULL)
+        return;
+    world_note(d->sim.world, c->node, "drill sends %s", command);
     cluster_conn_send(&c->conn, buffer_slice(&line));
+}
+
+const char *drill_reply(struct drill_client *c)
+{
+    struct drill *d = c->drill;
+    while (!failed(d) && !c->answered) {
+        if (now_ms(d) > c->sent_ms + PATIENCE_MS)
+            world_fail(d->sim.world, d->name, "node %u does not answer", c->node);
+        drill_wait(d, 1);
+    }
+    buffer_append_u8(&c->reply, 0);
+    c->took_ms = now_ms(d) - c->sent_ms;
+    if (c->answered)
+        world_note(d->sim.world, c->node, "drill gets %s", (const char *)c->reply.data);
+    return (const char *)c->reply.data;
 }
 
 const char *drill_ask(struct drill_client *c, const char *format, ...)
 {
-    struct drill *d = c->drill;
     char command[COMMAND_BYTES];
     va_list args;
     va_start(args, format);
     int len = vsnprintf(command, sizeof(command), format, args);
     va_end(args);
     CHECK(len > 0 && len < COMMAND_BYTES);
-    uint64_t begin_ms = now_ms(d);
-    buffer_clear(&c->reply);
-    c->answered = false;
-    if (!failed(d) && c->conn.host != NULL)
-        send_line(c, command);
-    while (!failed(d) && !c->answered) {
-        if (now_ms(d) > begin_ms + PATIENCE_MS)
-            world_fail(d->sim.world, d->name, "node %u does not answer %s", c->node, command);
-        drill_wait(d, 1);
-    }
-    buffer_append_u8(&c->reply, 0);
-    c->took_ms = now_ms(d) - begin_ms;
-    d->commands++;
-    if (c->answered)
-        world_note(d->sim.world, c->node, "drill: %s -> %s", command, (const char *)c->reply.data);
-    return (const char *)c->reply.data;
+    drill_send(c, command);
+    return drill_reply(c);
 }
 
 static bool matches(const char *wanted, const char *reply)
@@ -267,6 +275,7 @@ static const char *replicas_differ(struct drill *d)
 void drill_heal(struct drill *d)
 {
     net_heal(d->sim.net);
+    d->sim.unseen = 0;
     for (unsigned i = 1; i <= DRILL_NODES; i++)
         drill_start(d, i);
     drill_wait(d, HEARD_MS);
@@ -299,6 +308,20 @@ void drill_next(struct drill *d)
             d->outsider = i;
     world_note(d->sim.world, 0, "drill %s: owners %u %u %u, outsider %u", d->name, d->owner[0],
                d->owner[1], d->owner[2], d->outsider);
+}
+
+void drill_find_preferred(struct drill *d)
+{
+    for (unsigned i = 0; i < DRILL_OWNERS; i++)
+        drill_cut(d, d->owner[i], d->owner[(i + 1) % DRILL_OWNERS]);
+    drill_expect(drill_connect(d, d->outsider), "AT one SET @probe 1", "OK");
+    for (unsigned i = 1; i < DRILL_OWNERS; i++) {
+        unsigned node = d->owner[i];
+        if (strcmp(drill_ask(drill_connect(d, node), "AT LOCAL GET @probe"), "1") != 0)
+            continue;
+        d->owner[i] = d->owner[0];
+        d->owner[0] = node;
+    }
 }
 
 static void start_node(struct drill *d, unsigned node)

@@ -22,8 +22,8 @@ struct drill_client {
     struct cluster_conn conn;
     unsigned node;
     bool answered;
-    struct buffer reply; /* as text, with a NUL behind it */
-    uint64_t took_ms;    /* of the last command */
+    struct buffer reply;       /* as text, with a NUL behind it */
+    uint64_t sent_ms, took_ms; /* of the last command */
 };
 
 struct drill {
@@ -44,6 +44,9 @@ struct drill *drill_new(struct world *w); /* founds the cluster, and creates the
 void drill_free(struct drill *d);
 /* Heals the cluster, closes all connections, and draws new keys and roles. */
 void drill_next(struct drill *d);
+/* Makes owner[0] the replica that the outsider asks first. Leaves the owners cut off from each
+ * other. */
+void drill_find_preferred(struct drill *d);
 bool drill_coin(struct drill *d);
 void drill_wait(struct drill *d, uint64_t ms);
 /* Fails the run unless it holds. */
@@ -67,6 +70,9 @@ struct drill_client *drill_follow(struct drill_client *from, unsigned node);
 /* Returns the reply as text: "nil" for none, "-" before an error, spaces between items. */
 const char *drill_ask(struct drill_client *c, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* The same in two steps, so that other clients can act in between. */
+void drill_send(struct drill_client *c, const char *command);
+const char *drill_reply(struct drill_client *c);
 /* `wanted` is a pattern as for KEYS. */
 void drill_expect(struct drill_client *c, const char *command, const char *wanted);
 /* Repeats the command until it has that reply, for up to a minute. */

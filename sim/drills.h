@@ -13,7 +13,23 @@
     X(slow_holder)         \
     X(nobody_has_it)       \
     X(forged_token)        \
-    X(local_reads)
+    X(full_token)          \
+    X(local_reads)         \
+    /* drills_levels.c */  \
+    X(levels)              \
+    X(too_few)             \
+    X(no_wait)             \
+    X(give_way)            \
+    X(uncertain)           \
+    X(split)               \
+    X(power_cut)           \
+    X(needs_strong)        \
+    X(many_keys)           \
+    X(scans)               \
+    X(flush)               \
+    X(flush_decided)       \
+    X(flush_merged)        \
+    X(drop)
 
 #define X(name) void drills_##name(struct drill *d);
 DRILLS_TABLE(X)

@@ -51,14 +51,17 @@ static void use_new(struct drill_client *c)
     }
 }
 
-enum route_to_stale { SAME_CONNECTION, TOKEN_AT_OUTSIDER, TOKEN_AT_STALE };
+enum route_to_stale { SAME_CONNECTION, IDLE_CONNECTION, TOKEN_AT_OUTSIDER, TOKEN_AT_STALE };
 
 /* The stale replica is cut off from the other owners, or has just been connected to them. */
 static void stale_round(struct drill *d, enum route_to_stale how)
 {
+    drill_find_preferred(d);
+    drill_heal(d);
     unsigned stale = d->owner[0];
+    bool token = how >= TOKEN_AT_OUTSIDER, idles = how == IDLE_CONNECTION;
     struct drill_client *other = drill_connect(d, d->owner[1]);
-    struct drill_client *c = drill_connect(d, how == SAME_CONNECTION ? d->outsider : d->owner[2]);
+    struct drill_client *c = drill_connect(d, token ? d->owner[2] : d->outsider);
     drill_expect(other, "AT all MSET @set old @del old @ttl old @sum 1 @base 1", "OK");
     isolate_noticed(d, stale);
     bool writes = drill_coin(d);
@@ -66,11 +69,10 @@ static void stale_round(struct drill *d, enum route_to_stale how)
     if (!writes)
         read_new(c);
     drill_join(d, stale, d->outsider);
-    bool idles = how == SAME_CONNECTION && prng_below(&d->random, 4) == 0;
     drill_wait(d, HEARD_MS + (idles ? SHOWN_KEEP_US / 1000 : 0));
-    if (how == TOKEN_AT_STALE || drill_coin(d))
+    if (how == TOKEN_AT_STALE || idles || drill_coin(d))
         net_heal(d->sim.net);
-    if (how != SAME_CONNECTION)
+    if (token)
         c = drill_follow(c, how == TOKEN_AT_STALE ? stale : d->outsider);
     use_new(c);
     drill_heal(d);
@@ -78,17 +80,13 @@ static void stale_round(struct drill *d, enum route_to_stale how)
     drill_expect(other, "AT all TTL @born", "[89]???");
 }
 
-/* A session reads what it has written or read, and its INCR and EXPIRE build on that. The outsider
- * prefers one of the three owners, so its cases run more often. */
+/* A session reads what it has written or read, and its INCR and EXPIRE build on that. */
 void drills_own_reads(struct drill *d)
 {
-    static const enum route_to_stale rounds[] = {SAME_CONNECTION,   SAME_CONNECTION,
-                                                 SAME_CONNECTION,   TOKEN_AT_OUTSIDER,
-                                                 TOKEN_AT_OUTSIDER, TOKEN_AT_STALE};
-    for (unsigned i = 0; i < ARRAY_SIZE(rounds); i++) {
-        if (i > 0)
+    for (enum route_to_stale how = SAME_CONNECTION; how <= TOKEN_AT_STALE; how++) {
+        if (how != SAME_CONNECTION)
             drill_next(d);
-        stale_round(d, rounds[i]);
+        stale_round(d, how);
     }
 }
 
@@ -130,18 +128,9 @@ void drills_own_writes(struct drill *d)
  * the writes so far. The first write there is the last one, and has to win. */
 void drills_switched_writes(struct drill *d)
 {
-    struct drill_client *c = drill_connect(d, d->outsider), *at[DRILL_OWNERS], *preferred = NULL;
-    for (unsigned i = 0; i < DRILL_OWNERS; i++) {
-        at[i] = drill_connect(d, d->owner[i]);
-        drill_cut(d, d->owner[i], d->owner[(i + 1) % DRILL_OWNERS]);
-    }
-    drill_expect(c, "AT one SET @probe 1", "OK");
-    for (unsigned i = 0; i < DRILL_OWNERS; i++)
-        if (strcmp(drill_ask(at[i], "AT LOCAL GET @probe"), "1") == 0)
-            preferred = at[i];
-    drill_check(d, preferred != NULL, "no replica has an acknowledged write");
-    if (preferred == NULL)
-        return;
+    drill_find_preferred(d);
+    struct drill_client *c = drill_connect(d, d->outsider);
+    struct drill_client *preferred = drill_connect(d, d->owner[0]);
     drill_cut(d, d->outsider, preferred->node);
     drill_expect(c, "AT one GET @none", "nil");
     drill_wait(d, HEARD_MS);
@@ -207,23 +196,44 @@ static uint64_t latest_clock_ms(struct drill *d)
     return latest_ms;
 }
 
-/* A connection whose token names a write that no replica has, with that stamp. */
-static struct drill_client *forge(struct drill *d, uint64_t stamp)
+/* A connection at that node whose token names these places, and has that stamp. */
+static struct drill_client *forge_at(struct drill *d, unsigned node,
+                                     const struct shown_places *places, uint64_t stamp)
 {
-    struct drill_client *c = drill_connect(d, drill_coin(d) ? d->owner[0] : d->outsider);
-    const struct cluster_host *h = cluster_sim_life(&d->sim, c->node);
+    struct drill_client *c = drill_connect(d, node);
+    const struct cluster_host *h = cluster_sim_life(&d->sim, node);
     MEM_AUTO uint64_t *index = mem_zalloc(h->node->places * sizeof(*index));
     BUFFER_AUTO struct buffer text = {0};
+    index[token_stamp_place(h->node->partitions)] = stamp;
+    token_write(&text, h->shard->view->cluster, index, h->node->places, places);
+    const char *reply = drill_ask(c, "SESSION TOKEN %.*s", (int)text.len, (const char *)text.data);
+    drill_check(d, strcmp(reply, "OK") == 0, "a well-formed token is refused");
+    return c;
+}
+
+/* The token names a write that no replica has. */
+static struct drill_client *forge(struct drill *d, uint64_t stamp)
+{
     struct shown shown = {0};
     struct shown_places places = {0};
     shown_add(&shown, (struct dot){prng_u64(&d->random), 1});
     shown_places_merge(&places, d->place, &shown);
-    index[token_stamp_place(h->node->partitions)] = stamp;
-    token_write(&text, h->shard->view->cluster, index, h->node->places, &places);
+    struct drill_client *c = forge_at(d, drill_coin(d) ? d->owner[0] : d->outsider, &places, stamp);
     shown_places_free(&places);
-    const char *reply = drill_ask(c, "SESSION TOKEN %.*s", (int)text.len, (const char *)text.data);
-    drill_check(d, strcmp(reply, "OK") == 0, "a well-formed token is refused");
     return c;
+}
+
+/* A token had no room for this partition. It still shows what was written at quorum. */
+void drills_full_token(struct drill *d)
+{
+    struct drill_client *c = drill_connect(d, d->owner[1]);
+    drill_expect(c, "AT all MSET @k old @sum 1", "OK");
+    drill_isolate(d, d->owner[0]);
+    drill_expect(c, "MSET @k new @sum 10", "OK");
+    c = forge_at(d, d->owner[0], &(struct shown_places){.more = true}, 0);
+    net_heal(d->sim.net);
+    drill_expect(c, "AT one GET @k", "new");
+    drill_expect(c, "AT one INCR @sum", "11");
 }
 
 /* A stamp in a token delays or refuses the writes of its own connection, and moves no clock. A

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/planted.h"
 
 void shown_places_free(struct shown_places *all)
 {
@@ -44,5 +45,5 @@ bool shown_places_find(const struct shown_places *all, unsigned place, struct sh
     *ret_shown = (struct shown){.flags = SHOWN_MORE};
     if (at < all->count)
         *ret_shown = all->of[at].shown;
-    return at < all->count || all->more;
+    return at < all->count || (all->more && !PLANTED(shown_more_ignored));
 }

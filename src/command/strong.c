@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/planted.h"
 
 #define STRONG(text) "NEEDSTRONG " text
 #define OTHERWISE    ", or use a strong keyspace"
@@ -65,7 +66,7 @@ const char *command_needs_strong(const struct command *cmd, const struct slice *
     default:
         break;
     }
-    if (!(cmd->flags & CMD_STRONG))
+    if (!(cmd->flags & CMD_STRONG) || PLANTED(level_strong_admitted))
         return NULL;
     switch (cmd->does) {
     case DO_setnx:

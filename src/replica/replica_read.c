@@ -503,7 +503,7 @@ void looks_tick(struct replica *r, uint64_t now_us)
             look_end(l, ST_TIMEOUT);
         } else if (!l->fetching &&
                    (!l->all || now_us >= l->sent_us + replica_resend_us(r, now_us))) {
-            l->all = true;
+            l->all |= !PLANTED(level_waits_for_dead);
             l->sent_us = now_us;
             if (l->repairs)
                 repair_send(l);

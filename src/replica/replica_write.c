@@ -549,7 +549,7 @@ static void open_give_way(struct replica_open *o, uint64_t now_us)
     if (now_us < o->begun_us + r->timeout_us / GIVE_WAY_PART || replica_enough(r, has, o->need))
         return;
     unsigned need = replica_need_both(need_met(r, &o->writes, has), need_met(r, &o->waiting, has));
-    if (need == 0)
+    if (need == 0 || PLANTED(level_never_gives_way))
         return;
     o->need = need;
     list_foreach (node, &o->writes) {

@@ -6,6 +6,7 @@
 
 #include "base/hlc.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "replica/parts.h"
 
@@ -202,7 +203,7 @@ static enum version_merged merge_parts(const struct record *first, const struct 
     struct version_base last_a = parts_latest(first), last_b = parts_latest(other);
     unsigned last = newer(&last_a, &last_b), expiry = newer(&a.expiry, &b.expiry);
     unsigned from = last | expiry | merge_sums(&a, &b, &both);
-    if (from != (FROM_FIRST | FROM_OTHER)) {
+    if (from != (FROM_FIRST | FROM_OTHER) || PLANTED(level_sums_unmerged)) {
         *ret_record = from == FROM_OTHER ? *other : *first;
         return from == FROM_OTHER ? VERSION_OTHER : VERSION_FIRST;
     }

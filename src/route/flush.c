@@ -222,6 +222,8 @@ static void on_decided(struct cluster_proposal *p, int st, const struct cluster_
         reply_error(x->call, "CLUSTERDOWN nobody leads the cluster log: %s",
                     x->sessions ? "no session was ended" : "nothing was flushed");
         flush_end(x);
+    } else if (st != 0 && PLANTED(level_flush_undecided)) {
+        flush_fail(x, UNCONFIRMED_TEXT);
     } else if (st != 0) {
         flush_fail(x, x->then.code != 0 ? UNBEGUN_TEXT : UNKNOWN_TEXT);
     } else if (result->st != 0 && !(x->sessions && result->st == ST_EXISTS)) {

@@ -33,6 +33,8 @@ static int first_failed(const struct relay *y, const struct relay_answer *answer
 {
     bool text = answer->merge != RELAY_WATCH; /* else it is versions */
     for (unsigned i = 0; i < answer->items; i++) {
+        if (i > 0 && PLANTED(level_failed_part_hidden))
+            break;
         struct slice result = route_result(y->route, answer->item + i);
         if (route_outcome(y->route, answer->item + i) != ROUTE_DONE ||
             (text && result.len > 0 && result.data[0] == '-'))

@@ -94,7 +94,7 @@ static void failed(struct item_quorum *q)
                   "names, and they are no majority");
         return;
     }
-    if (q->st == ST_UNCERTAIN)
+    if (q->st == ST_UNCERTAIN && !PLANTED(level_uncertain_as_refused))
         snprintf(text, sizeof(text),
                  "UNCERTAIN %u of %u replicas have it: it may still take effect", q->has, q->need);
     else
@@ -181,7 +181,7 @@ static void on_rows(struct cold_rows *rows, int st)
 /* As of when the read came: waiting for the others' answers makes it no older. */
 static uint64_t behind_us(const struct serve_item *i, const struct replica *r)
 {
-    uint64_t behind = replica_behind_us(r);
+    uint64_t behind = PLANTED(level_staleness_hidden) ? 0 : replica_behind_us(r);
     uint64_t waited = i->blocked_us != 0 ? front_now_us(i->batch->front) - i->blocked_us : 0;
     if (behind == UINT64_MAX)
         return behind;
@@ -345,7 +345,7 @@ static bool others_grow(const struct item_quorum *q, bool own_short)
 static void begin_write(struct item_quorum *q)
 {
     struct serve_item *i = q->item;
-    uint64_t due_us = write_due_us(i->batch);
+    uint64_t due_us = PLANTED(level_begun_late) ? UINT64_MAX : write_due_us(i->batch);
     struct replica *r = quorum_replica(q->quorum);
     uint64_t bytes = i->request.command.len + SHARD_WRITE_BYTES;
     if (front_now_us(i->batch->front) >= due_us) {
@@ -435,7 +435,7 @@ unsigned serve_need(const struct serve_item *i, uint32_t keyspace, uint32_t inca
     if (unlikely(meets_minority(&numbers, i->request.level, write)) &&
         owners_most(i) > numbers.replicas)
         return owners_most(i);
-    if (i->request.level != CLUSTER_LEVEL_DEFAULT)
+    if (i->request.level != CLUSTER_LEVEL_DEFAULT && !PLANTED(level_ignored))
         return cluster_level_replicas(i->request.level, numbers.replicas);
     return write ? numbers.write : numbers.read;
 }
@@ -488,7 +488,7 @@ static bool may_begin(struct serve_item *i, struct quorum *quorum,
     struct replica_reach reach;
     bool reached = replica_reach(r, asks, &reach);
     bool more = asks <= RING_REPLICAS_MAX && asks > reach.owners;
-    if (!reached || more) {
+    if ((!reached && !PLANTED(level_unmet_begun)) || more) {
         serve_too_few(i, quorum, more ? need : reach.needed, &reach);
         return false;
     }

@@ -10,6 +10,7 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "command/machine_private.h"
 #include "group/quorums.h"
@@ -133,7 +134,7 @@ static bool is_whole_here(struct serve_item *i, struct quorum *q, uint32_t keysp
     struct replica *r = quorum_replica(q);
     struct replica_reach reach;
     unsigned need = serve_need(i, keyspace, incarnation, false);
-    if (need <= 1)
+    if (need <= 1 || PLANTED(level_scan_unchecked))
         return true;
     if (!replica_reach(r, serve_asks(i, need), &reach)) {
         serve_too_few(i, q, reach.needed, &reach);
@@ -141,7 +142,8 @@ static bool is_whole_here(struct serve_item *i, struct quorum *q, uint32_t keysp
     }
     /* To be level with replicas that have forgotten writes says nothing. */
     enum replica_hope hope = replica_hope(r, serve_asks(i, need), &reach);
-    if (likely(hope == REPLICA_NOW && replica_was_level(r) && !replica_lacks(r)))
+    if (likely(hope == REPLICA_NOW && replica_was_level(r) && !replica_lacks(r)) ||
+        PLANTED(level_scan_lacking))
         return true;
     if (hope == REPLICA_WAITS || !is_early(i)) {
         serve_lacking(i, q);
