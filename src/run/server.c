@@ -79,7 +79,8 @@ static bool policy_keyspace_dropped(void *ctx, uint32_t keyspace)
 /* Behind the clock, as tier_policy wants it, and behind that of all replicas. */
 static uint64_t policy_purge_before_ms(void *ctx)
 {
-    uint64_t replicas_ms = server_cluster_purge_ms(ctx), now_ms = wall_ms();
+    struct server *server = ctx;
+    uint64_t replicas_ms = atomic_load(&server->purge_ms), now_ms = wall_ms();
     now_ms = replicas_ms < now_ms ? replicas_ms : now_ms;
     return now_ms > PURGE_LAG_MS ? now_ms - PURGE_LAG_MS : 0;
 }
@@ -481,6 +482,7 @@ static void tick(struct server *server)
         server_truncate(server);
         server_snapshot_tick(server);
         ballast_keep(&server->dir.ballast);
+        atomic_store(&server->purge_ms, server_cluster_purge_ms(server));
         server_room_tick(server);
         tier_rocks_files_max(server->dir.tier, atomic_load(&server->cold_files));
         tier_rocks_compact(server->dir.tier); /* what fails is tried again, and told */

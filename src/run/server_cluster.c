@@ -760,8 +760,6 @@ bool server_cluster_keyspace_gone(struct server *server, uint32_t keyspace)
 uint64_t server_cluster_purge_ms(const struct server *server)
 {
     uint64_t earliest = UINT64_MAX;
-    if (__atomic_load_n(&server->cluster, __ATOMIC_ACQUIRE) == NULL)
-        return 0;
     for (unsigned i = 0; i < server->shared.count; i++) {
         uint64_t ms =
             atomic_load_explicit(&server->shared.threads[i]->groups.purge_ms, memory_order_relaxed);

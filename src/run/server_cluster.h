@@ -40,7 +40,7 @@ void server_cluster_messages(const struct server *server, uint64_t *ret_sent,
 /* The clock of the majority before this node's, as INFO says it; 0 where there are no others. */
 int64_t server_cluster_clock_ahead_ms(const struct server *server);
 
-/* Whether the cold tier may forget the keyspace's rows, and those that expired before; any thread.
- */
+/* Whether the cold tier may forget the keyspace's rows; any thread. */
 bool server_cluster_keyspace_gone(struct server *server, uint32_t keyspace);
+/* No replica needs the rows that expired before. Only while the shards' threads exist. */
 uint64_t server_cluster_purge_ms(const struct server *server);

@@ -41,6 +41,8 @@ struct server {
     struct figures_board *figures;
     struct server_advertise *advertise; /* NULL: advertise-host is not set, or not needed */
     atomic_bool ready;                  /* run/server_ready.h */
+    /* server_cluster_purge_ms() at the last tick: compactions outlive the shards' threads. */
+    _Atomic uint64_t purge_ms;
     bool durable, reserve_failed;
     bool keyspaces_unstored, untruncated; /* server_truncate() failed there last, and has told it */
     uint64_t clock_kept;                  /* as the file has it: run/clock_kept.h */
