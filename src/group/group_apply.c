@@ -539,6 +539,8 @@ static int apply_entry(struct group *g, const struct raft_entry *entry)
             g->work->half = 0;
         g->applied_stamp = apply.stamp;
         p->judge_ms = group_judge_ms(apply.stamp);
+        if (p->unflushed_stamp == 0)
+            p->unflushed_stamp = apply.stamp;
     }
     proposal_of(g, entry->index, entry->term, GROUP_COMMANDS_MAX); /* those it took the place of */
     uint64_t index = entry->index;

@@ -6,6 +6,9 @@
 
 #define CUT_US  500000  /* what the log is kept for is asked so often */
 #define LOOK_US 1000000 /* leaders and the groups' time likewise */
+/* A command that is not flushed keeps expired rows on disk: it is flushed at this age. */
+#define UNFLUSHED_MS   3600000
+#define FLUSH_AGAIN_US 60000000 /* a replica that catches up applies old commands all the time */
 
 /* When it has grown long: what is flushed soon is flushed, what stays is written anew. */
 static void rewrite(struct shard_thread *t, uint64_t end_lsn, uint64_t cut_lsn)
@@ -46,6 +49,26 @@ static uint64_t time_ms(const struct group_status *status, uint64_t now_ms)
     return level && now_ms != 0 ? now_ms : hlc_wall_ms(status->applied_stamp);
 }
 
+/* The time of the first command that a start would apply again, or a replica that gets a snapshot
+ * from here; UINT64_MAX: there is none. It has to find the rows that were live then: a PERSIST of a
+ * row that the cold tier has forgotten would lose the key. */
+static uint64_t unflushed_ms(struct shard_thread *t, const struct group *group)
+{
+    const struct engine_partition *p =
+        engine_partition(t->shard->engine, (uint16_t)group_id(group));
+    bool any = p->index > p->flushed_index && p->unflushed_stamp != 0;
+    return any ? hlc_wall_ms(p->unflushed_stamp) : UINT64_MAX;
+}
+
+static void flush_old(struct shard_thread *t, uint64_t oldest_ms, uint64_t now_ms)
+{
+    if (oldest_ms > now_ms || now_ms - oldest_ms < UNFLUSHED_MS ||
+        t->shard->now_us < t->groups.flush_us)
+        return;
+    t->groups.flush_us = t->shard->now_us + FLUSH_AGAIN_US;
+    shard_flush(t->shard);
+}
+
 static void look(struct shard_thread *t)
 {
     struct shard_groups *g = &t->groups;
@@ -54,6 +77,7 @@ static void look(struct shard_thread *t)
         return;
     g->look_us = t->shard->now_us + LOOK_US;
     uint64_t now_ms = groups_now_ms(g->groups), earliest_ms = now_ms, changes = 0;
+    uint64_t oldest_ms = UINT64_MAX;
     bool known = groups_clock_known(g->groups);
     unsigned unfit = 0;
     struct group *group;
@@ -62,11 +86,17 @@ static void look(struct shard_thread *t)
         group_status(group, &status);
         uint64_t ms = time_ms(&status, known ? now_ms : 0), leader = group_leader_node(group);
         uint64_t *last = &g->leaders[group_id(group)];
-        earliest_ms = group_id(group) != node->partitions && ms < earliest_ms ? ms : earliest_ms;
+        if (group_id(group) != node->partitions) {
+            uint64_t again_ms = unflushed_ms(t, group);
+            earliest_ms = ms < earliest_ms ? ms : earliest_ms;
+            oldest_ms = again_ms < oldest_ms ? again_ms : oldest_ms;
+        }
         changes += leader != 0 && *last != 0 && leader != *last;
         *last = leader != 0 ? leader : *last;
         unfit += status.state != GROUP_RUNNING;
     }
+    flush_old(t, oldest_ms, now_ms);
+    earliest_ms = oldest_ms < earliest_ms ? oldest_ms : earliest_ms;
     atomic_store_explicit(&g->purge_ms, earliest_ms, memory_order_relaxed);
     atomic_store_explicit(&g->unfit, unfit, memory_order_relaxed);
     atomic_fetch_add_explicit(&g->leader_changes, changes, memory_order_relaxed);

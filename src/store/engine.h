@@ -50,6 +50,9 @@ struct engine_partition {
     uint64_t counter;
     uint64_t stamp; /* of a replicated partition: time of the last entry put; else 0 */
     uint64_t flushed_index;
+    /* Of a replicated partition: no command above flushed_index has an earlier stamp; 0: there is
+     * none. Its group sets it, a flush raises it. Not stored. */
+    uint64_t unflushed_stamp;
     uint64_t last_write_turn; /* the shard's, for gating reads behind a sync; not stored */
     uint32_t generation;      /* of ownership: prefix of all its rows */
     /* Whether a row has expired is judged by this time, and not by the clock; 0: by the clock. Of

@@ -216,7 +216,12 @@ static void flush_visible(struct engine *e, struct engine_generation *g)
         const struct flush_watermark *w = &g->flush.watermarks[i];
         if (w->stale)
             continue;
-        engine_part(e, w->partition)->pub.flushed_index = w->index;
+        struct engine_partition *p = &engine_part(e, w->partition)->pub;
+        p->flushed_index = w->index;
+        if (p->index == w->index)
+            p->unflushed_stamp = 0;
+        else if (p->unflushed_stamp != 0 && p->unflushed_stamp < w->stamp)
+            p->unflushed_stamp = w->stamp;
     }
     engine_counts_visible(e, g);
     engine_changed_visible(e, g);

@@ -250,6 +250,7 @@ static void switch_partition(struct engine *e, const struct flush_watermark *w)
     }
     part->pub.generation = w->generation;
     part->pub.index = part->pub.flushed_index = part->frozen_index = w->index;
+    part->pub.unflushed_stamp = 0;
     part->pub.actor = w->actor;
     part->pub.counter = w->counter;
     part->pub.stamp = w->stamp;
