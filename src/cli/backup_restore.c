@@ -340,6 +340,13 @@ static int check_allowed(struct restore *r, struct failure *failure)
         return 0;
     }
     utc_text(other.moment_ms, moment);
+    /* Backups go on during a restore of selected keys, so the last one may be another by now. */
+    if (!r->whole && other.id == backup_selection_id(&o->only, other.moment_ms))
+        return failure_set(failure, ST_EXISTS,
+                           "nothing was restored: a restore of these keys as of another moment, "
+                           "%s, has not finished. Finish it with `--at %" PRIu64
+                           "`, or give it up: `torc BACKUP REPORT DISMISSED`.",
+                           moment, other.moment_ms);
     if (other.id != 0 && !r->whole)
         return failure_set(
             failure, ST_EXISTS,

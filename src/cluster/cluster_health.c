@@ -515,10 +515,9 @@ static void judge_restore(const struct cluster_facts *f, struct cluster_health *
         return;
     utc_text(b.values[NODE_BACKUPS_RESTORE_MS], moment);
     h->stands |= h->reason_count == 0;
-    add_reason(
-        h, "degraded",
-        "a restore of %s keys of %s has not finished: keys may be missing, and no backups are made",
-        b.values[NODE_BACKUPS_RESTORE_SOME] != 0 ? "selected" : "all", moment);
+    bool some = b.values[NODE_BACKUPS_RESTORE_SOME] != 0;
+    add_reason(h, "degraded", "a restore of %s keys of %s has not finished: keys may be missing%s",
+               some ? "selected" : "all", moment, some ? "" : ", and no backups are made");
 }
 
 /* Whether this node is a member, and stays one; what it sees of the others says nothing else. */

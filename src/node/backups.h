@@ -1,6 +1,6 @@
 /* What `torc backup` last reported (BACKUP REPORT), for metrics, status and alerts. Only
- * an unfinished restore has an effect: no backup begins. A node alone keeps it here, a cluster in
- * its log (cluster/cluster_backups.h). */
+ * an unfinished restore of all keys has an effect: no backup begins. A node alone keeps it here, a
+ * cluster in its log (cluster/cluster_backups.h). */
 #pragma once
 
 #include <stdint.h>

@@ -81,11 +81,12 @@ static void fail(struct begin *x, const char *why)
     snprintf(x->why, sizeof(x->why), "%s", why);
 }
 
-/* A backup would have only a part of the keys, and look whole. Ends the tries. */
+/* During a whole restore a backup would have only a part of the keys, and look whole. Ends the
+ * tries. A restore of selected keys goes into a server in use, whose other keys need backups. */
 static bool is_restoring(struct begin *x, const struct cluster_view *view)
 {
     struct node_backups b = cluster_backups(x->front->node, view);
-    if (!cluster_backups_restoring(&b))
+    if (!cluster_backups_restoring(&b) || b.values[NODE_BACKUPS_RESTORE_SOME] != 0)
         return false;
     fail(x, RESTORING);
     x->final = true;
