@@ -19,6 +19,7 @@
 #include "cli/backup_replay.h"
 #include "cli/backup_report.h"
 #include "cli/backup_restore.h"
+#include "cli/fields.h"
 #include "cli/interrupt.h"
 #include "cli/keyspaces.h"
 #include "cli/layout.h"
@@ -60,6 +61,22 @@ static int follow(struct asked *a, struct failure *failure, bool *ret_new)
     return st;
 }
 
+/* The server tries for a minute before it names the option, as the partitions may come back. */
+static void advise_partial(struct client *client)
+{
+    struct failure ignored; /* only the advice is lost */
+    struct resp_reply status;
+    if (client_call_words(client, &ignored, &status, 2, (const char *[]){"CLUSTER", "STATUS"}) < 0)
+        return;
+    const struct resp_reply *counts = fields_get(&status, "partitions");
+    if (fields_int(counts, "without_majority", 0) > 0 ||
+        fields_int(counts, "without_leader", 0) > 0)
+        fputs("torc: partitions are down: waiting up to a minute for them. `torc backup create "
+              "--partial` leaves them out.\n",
+              stderr);
+    resp_reply_free(&status);
+}
+
 static int create(struct asked *a, struct failure *failure)
 {
     struct backup_manifest m;
@@ -70,6 +87,8 @@ static int create(struct asked *a, struct failure *failure)
     int st = a->args->new_cluster ? follow(a, failure, &other) : 0;
     if (st < 0)
         return st;
+    if (!a->args->partial)
+        advise_partial(a->client);
     st = backup_create(a->client, a->store, a->args->partial, failure, &m, &made);
     if (st < 0)
         return st;
