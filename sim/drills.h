@@ -29,7 +29,9 @@
     X(flush)               \
     X(flush_decided)       \
     X(flush_merged)        \
-    X(drop)
+    X(drop)                \
+    /* drills_moves.c */   \
+    X(moved_back)
 
 #define X(name) void drills_##name(struct drill *d);
 DRILLS_TABLE(X)

@@ -66,7 +66,7 @@ bool cluster_quorum_look(struct cluster_shard *cs, unsigned place)
     uint64_t own = own_replica(row, view->self), lost;
     enum ring_stage next;
     cluster_sizes_blank(cs, place, q != NULL && quorum_is_blank(q));
-    if (own != 0 && (q == NULL || quorum_is_left(q))) {
+    if (own != 0 && (q == NULL || (quorum_is_left(q) && quorum_id(q) <= own))) {
         if (cluster_lost_below(view->state, view->self, gs, place, &lost) == 0 &&
             quorums_add(gs, place, own, row, own <= lost) == 0)
             quorum_set_first(quorums_find(gs, place), cluster_quorum_is_first(view, row));

@@ -292,8 +292,8 @@ static struct slice state_in(struct slice value)
     return value.len > head ? slice_make(value.data + head, value.len - head) : slice_make(NULL, 0);
 }
 
-/* Goes on with the replica's state as it was kept. Where that is another's, or none, it begins
- * anew. */
+/* Goes on with the replica's state as it was kept. Where that is an earlier replica's, or there is
+ * none, it begins anew. */
 static void open_on(struct quorum *q)
 {
     struct engine *e = quorum_shard(q)->engine;
@@ -314,6 +314,7 @@ static void open_on(struct quorum *q)
         buffer_append_slice(&copy, record.value);
     const struct slice state = state_in(buffer_slice(&copy));
     uint64_t id = replica_state_id(state);
+    q->left |= id > q->id; /* the map that named q->id is older than these rows */
     if (q->left) {
         q->id = id;
         if (id == 0)

@@ -24,7 +24,9 @@ struct quorum;
 
 /* The replica `id` of the partition, which is in one of the row's sets. It goes on as it was if it
  * is found here, else it begins, after what the place had before is cleared. `lost`: it may have
- * been here, and the directory was lost or is an old copy. ST_AGAIN: later; ST_NOSPACE. */
+ * been here, and the directory was lost or is an old copy. ST_AGAIN: later; ST_NOSPACE.
+ * Rows of a replica with a higher id are not cleared, as a start may go by an old map: they are
+ * found as by quorums_look_left(). */
 int quorums_add(struct groups *gs, uint32_t place, uint64_t id, const struct ring_row *row,
                 bool lost);
 /* The row has changed; the replica is still in it. */
