@@ -6,6 +6,8 @@
 #include "base/check.h"
 #include "sim/cluster_callers_private.h"
 
+#define APART_MS 60000 /* that a session may begin ahead of a partition's time */
+
 /* --- the records --- */
 
 static void note(struct sim_caller *a, enum linear_kind kind, int64_t arg, int64_t expected)
@@ -58,12 +60,29 @@ static bool writes(const struct sim_caller *a)
     return a->second || (kinds >> a->kind & 1);
 }
 
-/* The number stands before EXEC, or before the one command; half of the writes have none. */
+/* Faults step wall clocks for good. Then the cluster may have no common time, and may refuse every
+ * session as too old or as begun in the future (docs/sessions.md). */
+static bool clocks_apart(const struct cluster_sim *s)
+{
+    uint64_t first_ms = UINT64_MAX, last_ms = 0;
+    for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
+        if (s->p[i] == NULL)
+            continue;
+        uint64_t wall_ms = process_wall_ms(s->p[i]);
+        first_ms = wall_ms < first_ms ? wall_ms : first_ms;
+        last_ms = wall_ms > last_ms ? wall_ms : last_ms;
+    }
+    return last_ms - first_ms > APART_MS;
+}
+
+/* The number stands before EXEC, or before the one command; half of the writes have none. All swaps
+ * have one while sessions have to work, so `liveness` fails if they don't. */
 static void number(struct sim_caller *a, unsigned replies, char text[SAID_BYTES])
 {
     struct cluster_callers *c = a->of;
-    if (!c->numbers || a->entering || !writes(a) ||
-        (a->kind != KIND_SWAP && prng_below(&c->number_random, 2) == 0))
+    if (!c->numbers || a->entering || !writes(a))
+        return;
+    if ((a->kind != KIND_SWAP || clocks_apart(c->sim)) && prng_below(&c->number_random, 2) == 0)
         return;
     const char *exec = strstr(text, "EXEC\r\n");
     int before = exec != NULL ? (int)(exec - text) : 0;

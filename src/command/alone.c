@@ -43,7 +43,7 @@ static void token_alone(struct call *c)
 
 void cmd_session(struct call *c)
 {
-    if (!inner_session(c->session, c, true))
+    if (!inner_session(c->session, c, true, c->session->shard->now_ms))
         token_alone(c);
 }
 

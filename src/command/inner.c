@@ -152,13 +152,13 @@ static void id_reply(const struct session *s, struct call *c)
     reply_text(c, text);
 }
 
-static void session_resume(struct session *s, struct call *c)
+static void session_resume(struct session *s, struct call *c, uint64_t now_ms)
 {
     struct slice id = c->argv[1];
     uint64_t born_ms, salt;
     if (id.len != ID_BYTES || !id_half(slice_make(id.data, ID_BYTES / 2), &born_ms) ||
         !id_half(slice_make(id.data + ID_BYTES / 2, ID_BYTES / 2), &salt) || born_ms == 0 ||
-        born_ms > s->shard->now_ms + MACHINE_REQUEST_LIFE_MS) {
+        born_ms > now_ms + MACHINE_REQUEST_LIFE_MS) {
         reply_error(c, "ERR this is no id of a session: SESSION NEW gives one");
         return;
     }
@@ -167,7 +167,7 @@ static void session_resume(struct session *s, struct call *c)
     reply_ok(c);
 }
 
-bool inner_session(struct session *s, struct call *c, bool alone)
+bool inner_session(struct session *s, struct call *c, bool alone, uint64_t now_ms)
 {
     struct env *env = s->shard->env;
     if (c->argc == 1 && s->request_born_ms == 0) {
@@ -175,7 +175,7 @@ bool inner_session(struct session *s, struct call *c, bool alone)
     } else if (c->argc == 1) {
         id_reply(s, c);
     } else if (c->argc == 2 && call_arg_is(c, 1, "NEW")) {
-        s->request_born_ms = s->shard->now_ms;
+        s->request_born_ms = now_ms;
         s->request_salt = env->ops->random(env) & ~SALT_ALONE;
         s->request_salt |= alone ? SALT_ALONE : 0;
         s->request_salt = salt_owned(s);
@@ -183,7 +183,7 @@ bool inner_session(struct session *s, struct call *c, bool alone)
     } else if (c->argc <= 3 && call_arg_is(c, 1, "TOKEN")) {
         return false;
     } else if (c->argc == 2) {
-        session_resume(s, c);
+        session_resume(s, c, now_ms);
     } else {
         reply_syntax_error(c);
     }

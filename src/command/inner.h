@@ -24,8 +24,9 @@ struct inner_at {
 };
 bool inner_at_parse(struct call *c, struct inner_at *ret_at); /* false: replied */
 
-/* SESSION, all but TOKEN. false: it is SESSION TOKEN [token], the caller's. */
-bool inner_session(struct session *s, struct call *c, bool alone);
+/* SESSION, all but TOKEN. now_ms: the time by which partitions will judge the session's age.
+ * false: it is SESSION TOKEN [token], the caller's. */
+bool inner_session(struct session *s, struct call *c, bool alone, uint64_t now_ms);
 /* REQ: *c becomes the command inside, with keys, or EXEC; the number is 0 for one that only reads.
  * false: replied. */
 bool inner_request(struct session *s, struct call *c, bool alone, uint64_t *ret_number);

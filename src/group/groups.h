@@ -124,6 +124,9 @@ void groups_rewrite(struct groups *gs, uint64_t lsn);
 uint64_t groups_now_ms(struct groups *gs);
 /* The same, but a shard that hears no other node goes by the first shard. 0: neither hears one. */
 uint64_t groups_heard_ms(struct groups *gs);
+/* The latest time that a partition with a replica on this shard goes by. It is ahead of
+ * groups_now_ms() after all clocks were set back. Without replicas: the shard's own time. */
+uint64_t groups_logs_now_ms(struct groups *gs);
 /* This node's clock is off: it must not lead by it, nor stamp what others are to take. */
 bool groups_clock_bad(struct groups *gs);
 /* That node's clock is so far behind the time, as far as it was heard lately. */

@@ -251,6 +251,16 @@ uint64_t group_now_ms(const struct group *g)
     return log_ms + (g->shard->now_us - g->log_us) * SLEW_PERCENT / 100 / 1000;
 }
 
+uint64_t groups_logs_now_ms(struct groups *gs)
+{
+    uint64_t latest_ms = gs->count == 0 ? gs->shard->now_ms : 0;
+    for (unsigned i = 0; i < gs->count; i++) {
+        uint64_t now_ms = group_now_ms(gs->sorted[i]);
+        latest_ms = now_ms > latest_ms ? now_ms : latest_ms;
+    }
+    return latest_ms;
+}
+
 void group_time_moved(struct group *g, uint64_t stamp)
 {
     uint64_t log_ms = hlc_wall_ms(g->log_stamp), ms = hlc_wall_ms(stamp);

@@ -13,6 +13,7 @@
 #include "base/status.h"
 #include "command/dispatch.h"
 #include "command/token.h"
+#include "group/groups.h"
 #include "route/relay_private.h"
 #include "route/route_shown.h"
 
@@ -100,7 +101,8 @@ bool relay_token(struct relay *y, const struct relay_answer *answer, struct repl
 
 enum verdict relay_session(struct session *s, struct call *c)
 {
-    if (inner_session(s, c, false))
+    struct groups *gs = s->front->node->groups[s->shard->id];
+    if (inner_session(s, c, false, groups_logs_now_ms(gs)))
         return VERDICT_DONE;
     if (c->argc == 2)
         return token_ask(s, c);

@@ -6,6 +6,7 @@
 #include "support/skip.h"
 
 #define ID_BYTES 32
+#define HOURS_US (INT64_C(2) * 3600 * 1000000) /* longer than a session lives */
 
 static void session_new(struct client *c, char id[ID_BYTES + 1])
 {
@@ -507,14 +508,61 @@ static void test_planted(void **state)
     assert_true(wrong[0] != '\0');
 }
 
+static void step_clock(unsigned node, int64_t us)
+{
+    sim_clock_step(process_clock(rig.p[node]), world_now_us(rig.world), us);
+}
+
+static void expect_new_session_works(unsigned node)
+{
+    char id[ID_BYTES + 1];
+    struct client *c = client_connect(&rig, node);
+    session_new(c, id);
+    session_go_on(c, id);
+    client_expect(c, "REQ 1 SET k v", "+OK\r\n");
+    client_free(c);
+}
+
+/* The shard's own time stays ahead for 20 times as long as the clock was ahead. */
+static void test_clock_was_ahead(void **state)
+{
+    rig_start(&rig, 7, 3, 3);
+    rig_leaders(&rig);
+    step_clock(2, HOURS_US);
+    rig_run(&rig, 3000000);
+    step_clock(2, -HOURS_US);
+    rig_run(&rig, 5000000);
+    expect_new_session_works(2);
+    rig_end(&rig);
+}
+
+/* The time of the logs stays ahead of the clocks. */
+static void test_all_clocks_set_back(void **state)
+{
+    rig_start(&rig, 8, 3, 3);
+    rig_leaders(&rig);
+    expect_new_session_works(2);
+    for (unsigned i = 1; i <= 3; i++)
+        step_clock(i, -HOURS_US);
+    rig_run(&rig, 10000000);
+    expect_new_session_works(2);
+    rig_end(&rig);
+}
+
 /* test_requests [seeds [first seed]] */
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_answered_again), cmocka_unit_test(test_several_partitions),
-        cmocka_unit_test(test_watched),        cmocka_unit_test(test_forgotten),
-        cmocka_unit_test(test_over),           cmocka_unit_test(test_tokens),
-        cmocka_unit_test(test_faults),         cmocka_unit_test(test_planted),
+        cmocka_unit_test(test_answered_again),
+        cmocka_unit_test(test_several_partitions),
+        cmocka_unit_test(test_watched),
+        cmocka_unit_test(test_forgotten),
+        cmocka_unit_test(test_over),
+        cmocka_unit_test(test_tokens),
+        cmocka_unit_test(test_faults),
+        cmocka_unit_test(test_planted),
+        cmocka_unit_test(test_clock_was_ahead),
+        cmocka_unit_test(test_all_clocks_set_back),
     };
     if (argc > 1)
         seeds = (unsigned)strtoul(argv[1], NULL, 10);
