@@ -4,6 +4,7 @@
 
 #include "base/logger.h"
 #include "base/planted.h"
+#include "cluster/cluster_view.h"
 #include "command/session_state.h"
 #include "node/timing.h"
 
@@ -21,6 +22,24 @@ void abandoned_turn_end(struct front *f)
     count_stall(f);
 }
 
+void abandoned_heartbeat(struct front_group *group, uint64_t now_us)
+{
+    uint64_t last_us = __atomic_load_n(&group->heartbeat_us, __ATOMIC_ACQUIRE);
+    if (last_us != 0 && now_us >= last_us + timing_command_us(group->node))
+        __atomic_store_n(&group->resumed_us, now_us, __ATOMIC_RELAXED);
+    __atomic_store_n(&group->heartbeat_us, now_us, __ATOMIC_RELEASE);
+}
+
+/* Whether a pause of the process ended in the last `us`. A shard may run before the first heartbeat
+ * after the pause. */
+static bool was_paused(const struct front *f, uint64_t us)
+{
+    uint64_t last_us = __atomic_load_n(&f->group->heartbeat_us, __ATOMIC_ACQUIRE);
+    uint64_t resumed_us = __atomic_load_n(&f->group->resumed_us, __ATOMIC_RELAXED);
+    return f->ran_us >= last_us + timing_command_us(f->node) ||
+           (resumed_us != 0 && resumed_us + us > f->ran_us);
+}
+
 void abandoned_suspect(struct session *s)
 {
     s->stalls_seen = s->front->stalls - 1;
@@ -33,8 +52,9 @@ void abandoned_look(struct session *s)
     if (likely(s->stalls_seen == f->stalls) || PLANTED(serve_abandoned_commands))
         return;
     s->stalls_seen = f->stalls;
-    s->abandoned |=
-        s->ops->left_us != NULL && s->ops->left_us(s->host) >= timing_command_us(f->node);
+    uint64_t left_us = s->ops->left_us != NULL ? s->ops->left_us(s->host) : 0;
+    s->abandoned |= left_us >= timing_command_us(f->node) &&
+                    (cluster_view_clustered(f->shard->view) || was_paused(f, left_us));
 }
 
 const char *abandoned_refusal(struct session *s)

@@ -1,10 +1,13 @@
 /* Commands whose client gave up while the node stalled are not carried out. They would undo what
  * the client, or another one, has written through other nodes since.
  *
- * A session is abandoned when both hold:
+ * A session is abandoned when all of these hold:
  * - Its commands were held up by the node: its shard did not run for cluster-timeout, or they
  *   waited for CLIENT PAUSE, or the connection is new and may have waited to be accepted.
  * - Its client has closed the connection, and has sent nothing for cluster-timeout.
+ * - The node is in a cluster, or its whole process was paused since the client last sent. A
+ *   standalone node that is only busy (a long script, a slow disk, CLIENT PAUSE) drops nothing: no
+ *   other node takes writes in its place, and a client that does not wait would never be told.
  *
  * All further commands of such a session get an error (admit.c): a client that closed only its
  * sending side still reads. A client that sends and closes at once loses nothing on a node that
@@ -14,9 +17,15 @@
  * had been admitted when the stall began. */
 #pragma once
 
+#include <stdint.h>
+
 struct front;
+struct front_group;
 struct session;
 
+/* Several times a second, from threads that execute no commands: the process is not paused.
+ * Without these calls every stall counts as a pause. */
+void abandoned_heartbeat(struct front_group *group, uint64_t now_us);
 /* At the end of each turn: the shard runs. */
 void abandoned_turn_end(struct front *f);
 /* The session's commands may be held up without a stall: the next look asks its host. */

@@ -36,12 +36,13 @@ struct front_group {
     const struct relay_ops *relay;     /* NULL: never of a cluster */
     uint64_t next_slowlog_id;          /* relaxed atomic, as are: */
     uint64_t next_client_id;
-    uint64_t watches;            /* of all sessions */
-    uint64_t pubsub_serial;      /* of the last message published */
-    struct users *users;         /* at first, and when they were changed here last: users.h */
-    uint64_t users_version;      /* atomic: how often they were stored */
-    uint64_t audit_serial;       /* atomic: lines of the audit log */
-    uint64_t deadline_offset_us; /* atomic: route/rpc_deadline.c's; 0: not drawn yet */
+    uint64_t watches;                  /* of all sessions */
+    uint64_t pubsub_serial;            /* of the last message published */
+    struct users *users;               /* at first, and when they were changed here last: users.h */
+    uint64_t users_version;            /* atomic: how often they were stored */
+    uint64_t audit_serial;             /* atomic: lines of the audit log */
+    uint64_t deadline_offset_us;       /* atomic: route/rpc_deadline.c's; 0: not drawn yet */
+    uint64_t heartbeat_us, resumed_us; /* atomic: abandoned.c's; resumed: after a pause */
     struct front_saves saves;
     struct front_rates rates;
     /* What CONFIG SET replaced: kept for a while, because threads that are not held meanwhile (the

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "base/wall_judge.h"
+#include "command/abandoned.h"
 #include "command/front.h"
 #include "command/handlers.h"
 #include "net/listener.h"
@@ -468,6 +469,7 @@ static void cold_rewrite(struct server *server)
 
 static void tick(struct server *server)
 {
+    abandoned_heartbeat(server->fronts, server_mono_us());
     server_tls_tick(server->shared.tls, server_mono_us() / 1000);
     if (server->http != NULL)
         server_ready_look(server);

@@ -18,6 +18,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "command/abandoned.h"
 #include "command/auth.h"
 #include "net/thread.h"
 #include "run/disk_watch.h"
@@ -217,6 +218,7 @@ static void *body(void *argument)
         unsigned waits_ms;
         uint64_t now_ms = mono_ms();
         bool hung = disk_watch_look(w->disk, now_ms, &waits_ms), still = any_still(w, now_ms);
+        abandoned_heartbeat(w->server->fronts, server_mono_us()); /* the main thread may wait */
         tell(w, hung);
         if (still && waits_ms == 0)
             disk_watch_ask(w->disk);

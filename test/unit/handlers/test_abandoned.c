@@ -2,6 +2,8 @@
  * carried out otherwise. */
 #include "handlers/fake_fixture.h"
 
+#include "cluster/cluster_view.h"
+#include "command/abandoned.h"
 #include "command/session_state.h"
 
 #define TIMEOUT_US 5000000 /* cluster-timeout */
@@ -28,6 +30,7 @@ static int begin(void **state)
 {
     setup(state);
     left_at_us = 0;
+    abandoned_heartbeat(node->group, node->mono_us);
     connect_leaver();
     fake_expect(leaver, "SET k first\r\n", "+OK\r\n");
     return 0;
@@ -42,8 +45,26 @@ static int end(void **state)
 /* Time passes, and the shard has its turns. */
 static void run_us(uint64_t us)
 {
-    for (; us > 0; us -= TURN_US)
+    for (; us > 0; us -= TURN_US) {
         fake_sleep(leaver, TURN_US);
+        abandoned_heartbeat(node->group, node->mono_us);
+    }
+}
+
+/* Time passes without a turn of the shard, while the other threads run. */
+static void leave_while_busy(uint64_t us)
+{
+    left_at_us = node->mono_us;
+    for (; us > 0; us -= TURN_US) {
+        node->mono_us += TURN_US;
+        abandoned_heartbeat(node->group, node->mono_us);
+    }
+}
+
+static void set_clustered(bool clustered)
+{
+    static struct cluster_view view = {.grouped = true};
+    leaver->session->shard->view = clustered ? &view : NULL;
 }
 
 static void leave_and_stall(uint64_t us)
@@ -95,9 +116,30 @@ static void test_client_pause(void **state)
     fake_expect(client, "CLIENT PAUSE 6000 WRITE\r\n", "+OK\r\n");
     assert_int_equal(ask(leaver, "SET k old").len, 0);
     left_at_us = node->mono_us;
+    set_clustered(true);
     run_us(7000000);
+    set_clustered(false);
     assert_true(contains(buffer_slice(&leaver->out), "-TRYAGAIN"));
     expect_dropped();
+}
+
+static void test_busy_member(void **state)
+{
+    leave_while_busy(2 * (uint64_t)TIMEOUT_US);
+    set_clustered(true);
+    assert_true(contains(ask(leaver, "SET k old"), "-TRYAGAIN"));
+    set_clustered(false);
+}
+
+static void test_busy_standalone(void **state)
+{
+    node->mono_us += TIMEOUT_US; /* an earlier pause does not count */
+    run_us(TURN_US);
+    leave_while_busy(2 * (uint64_t)TIMEOUT_US);
+    fake_expect(leaver, "SET k v\r\n", "+OK\r\n");
+    fake_disconnect(leaver);
+    connect_leaver();
+    fake_expect(leaver, "SET k v\r\n", "+OK\r\n");
 }
 
 static void test_short_stall(void **state)
@@ -135,6 +177,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_accepted_after_stall, begin, end),
         cmocka_unit_test_setup_teardown(test_transaction, begin, end),
         cmocka_unit_test_setup_teardown(test_client_pause, begin, end),
+        cmocka_unit_test_setup_teardown(test_busy_member, begin, end),
+        cmocka_unit_test_setup_teardown(test_busy_standalone, begin, end),
         cmocka_unit_test_setup_teardown(test_short_stall, begin, end),
         cmocka_unit_test_setup_teardown(test_client_still_waits, begin, end),
         cmocka_unit_test_setup_teardown(test_sent_after_stall, begin, end),
