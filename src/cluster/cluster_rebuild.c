@@ -37,16 +37,25 @@ static bool keeps_majority(const struct cluster_state *s, const struct cluster_n
     return 2 * count_dead(s, lost, set) < set->count;
 }
 
-/* Whether a write may have been committed without any replica that still has its data. */
-static bool commits_alone(const struct cluster_state *s, const struct cluster_nodes *lost,
-                          const struct ring_set *set)
+/* The replicas that survive with their data. In MODE quorum one that lost it catches up under the
+ * same id, so the id tells nothing. */
+static unsigned count_intact(const struct cluster_state *s, const struct cluster_nodes *lost,
+                             unsigned layer, const struct ring_set *set)
 {
-    unsigned gone = 0;
+    unsigned intact = 0;
     for (unsigned i = 0; i < set->count; i++) {
         const struct ring_replica *r = &set->list[i];
-        gone += is_dead(s, lost, r->node) || r->id <= cluster_state_member(s, r->node)->lost_below;
+        bool wiped = r->id <= cluster_state_member(s, r->node)->lost_below;
+        intact += !is_dead(s, lost, r->node) && (!wiped || cluster_state_is_quorum(s, layer));
     }
-    return 2 * gone > set->count;
+    return intact;
+}
+
+/* Whether a write may have been committed without any replica that still has its data. */
+static bool commits_alone(const struct cluster_state *s, const struct cluster_nodes *lost,
+                          unsigned layer, const struct ring_set *set)
+{
+    return 2 * count_intact(s, lost, layer, set) < set->count;
 }
 
 /* A node that is in the set already keeps the later of its two replicas. false: the set is full. */
@@ -68,14 +77,17 @@ static bool add_survivors(const struct cluster_state *s, const struct cluster_no
     return true;
 }
 
-/* false: they don't fit into a set. */
+/* false: they don't fit into a set. In CLEANUP a strong replica that leaves is destroyed at once;
+ * one of MODE quorum stays until the stage ends. */
 static bool find_survivors(const struct cluster_state *s, const struct cluster_nodes *lost,
-                           const struct ring_row *row, struct ring_set *ret_survivors)
+                           unsigned layer, const struct ring_row *row,
+                           struct ring_set *ret_survivors)
 {
     *ret_survivors = (struct ring_set){0};
     if (row->stage != RING_REBUILD)
         add_survivors(s, lost, &row->owners, ret_survivors);
-    return row->stage == RING_CLEANUP || add_survivors(s, lost, &row->other, ret_survivors);
+    return (row->stage == RING_CLEANUP && !cluster_state_is_quorum(s, layer)) ||
+           add_survivors(s, lost, &row->other, ret_survivors);
 }
 
 enum cluster_loss cluster_rebuild_loss(const struct cluster_state *s,
@@ -83,17 +95,22 @@ enum cluster_loss cluster_rebuild_loss(const struct cluster_state *s,
                                        const struct ring_row *row, struct ring_set *ret_survivors)
 {
     bool both = row->stage == RING_JOINT || row->stage == RING_READ_NEW;
+    bool copying = row->stage == RING_LEARN || row->stage == RING_WRITE_BOTH;
     bool again = row->stage == RING_REBUILD;
     bool stands = again ? count_dead(s, lost, &row->owners) == 0
                         : keeps_majority(s, lost, &row->owners) &&
                               (!both || keeps_majority(s, lost, &row->other));
-    find_survivors(s, lost, row, ret_survivors);
+    find_survivors(s, lost, layer, row, ret_survivors);
     if (row->owners.count == 0 || stands)
         return CLUSTER_LOSS_UNTOUCHED;
     if (ret_survivors->count == 0)
         return CLUSTER_LOSS_ALL;
-    if (again || cluster_state_is_quorum(s, layer) || commits_alone(s, lost, &row->owners) ||
-        (both && commits_alone(s, lost, &row->other)))
+    if (count_intact(s, lost, layer, again ? &row->owners : ret_survivors) == 0)
+        return CLUSTER_LOSS_WIPED;
+    if (copying && count_intact(s, lost, layer, &row->owners) == 0)
+        return CLUSTER_LOSS_UNCOPIED;
+    if (again || cluster_state_is_quorum(s, layer) || commits_alone(s, lost, layer, &row->owners) ||
+        (both && commits_alone(s, lost, layer, &row->other)))
         return CLUSTER_LOSS_LATEST;
     return CLUSTER_LOSS_NOTHING;
 }
@@ -120,7 +137,7 @@ unsigned cluster_rebuild_count(const struct cluster_view *view, const struct clu
             struct ring_set survivors;
             enum cluster_loss loss =
                 cluster_rebuild_loss(s, lost, layer, ring_map_row(s->map, layer, i), &survivors);
-            count += loss == CLUSTER_LOSS_NOTHING || loss == CLUSTER_LOSS_LATEST;
+            count += loss != CLUSTER_LOSS_UNTOUCHED && loss != CLUSTER_LOSS_ALL;
         }
     }
     return count;
@@ -132,9 +149,19 @@ static void begin_rebuild(struct cluster_state *s, unsigned layer, unsigned part
                           const struct ring_set *survivors)
 {
     struct ring_set fenced = *survivors;
-    for (unsigned i = 0; i < fenced.count && !cluster_state_is_quorum(s, layer); i++)
+    for (unsigned i = 0; i < fenced.count; i++)
         fenced.list[i].id = ++s->replica_last;
     ring_map_rebuild(s->map, layer, partition, survivors, &fenced);
+}
+
+static void drop_dead(struct cluster_state *s, const struct cluster_nodes *lost, unsigned layer,
+                      unsigned partition)
+{
+    const struct ring_row *row = ring_map_row(s->map, layer, partition);
+    struct ring_set owners = {0}, other = {0};
+    add_survivors(s, lost, &row->owners, &owners);
+    add_survivors(s, lost, &row->other, &other);
+    ring_map_shrink(s->map, layer, partition, &owners, &other);
 }
 
 static int check_rows(const struct cluster_state *s, const struct cluster_nodes *lost,
@@ -151,7 +178,7 @@ static int check_rows(const struct cluster_state *s, const struct cluster_nodes 
                                       "no replica of partition %u survives: give it up with "
                                       "CLUSTER ACCEPTLOSS first",
                                       slot_place(layer, i, partitions));
-            if (loss != CLUSTER_LOSS_UNTOUCHED && !find_survivors(s, lost, row, &survivors))
+            if (loss != CLUSTER_LOSS_UNTOUCHED && !find_survivors(s, lost, layer, row, &survivors))
                 return cluster_refuse(result, ST_LIMIT,
                                       "partition %u is moving, and more than %u of its replicas "
                                       "survive: name one of their nodes as lost, too",
@@ -199,7 +226,10 @@ int cluster_do_rebuild(struct cluster_state *s, const struct cluster_rebuild *c,
             const struct ring_row *row = ring_map_row(s->map, layer, i);
             if (cluster_rebuild_loss(s, &c->lost, layer, row, &survivors) == CLUSTER_LOSS_UNTOUCHED)
                 continue;
-            begin_rebuild(s, layer, i, &survivors);
+            if (cluster_state_is_quorum(s, layer))
+                drop_dead(s, &c->lost, layer, i);
+            else
+                begin_rebuild(s, layer, i, &survivors);
             result->value++;
         }
     }

@@ -2,8 +2,9 @@
  *
  * 1. CLUSTER_REBUILD names the lost nodes, and the cluster log takes them for dead. Each strong
  *    partition that has no majority without them enters RING_REBUILD. Its owners are the survivors
- *    under new replica ids; `other` has their former ids. A partition of MODE quorum just keeps its
- *    survivors as owners: they catch up with one another as always.
+ *    under new replica ids; `other` has their former ids. A partition of MODE quorum only loses the
+ *    dead replicas from its row. A move goes on among the survivors, so that reads don't wait for a
+ *    newcomer to catch up.
  * 2. Each survivor fences its replica: it stores the new id, which the lost nodes don't know
  *    (raft/rebuild.c). It waits until that is durable and all leases that it granted have ended.
  * 3. It then reports how far its log goes, by CLUSTER_SURVEY. The row keeps the best report.
@@ -24,8 +25,7 @@
  * - Nothing is served before every survivor is fenced. From then on no vote, lease or entry of a
  *   lost node counts.
  * - No survivor loses an entry that it knows to be committed.
- * - No acknowledged write is lost if the lost nodes were no majority by themselves (1 of 2, 2 of
- * 4).
+ * - No acknowledged write is lost if the lost nodes were no majority by themselves, as 1 of 2.
  *
  * Not guaranteed: writes that only the lost nodes had, and the atomicity of transactions with such
  * a write. Lost nodes that still run and reach a majority of a partition among themselves go on
@@ -39,6 +39,8 @@ enum cluster_loss {
     CLUSTER_LOSS_UNTOUCHED, /* it keeps a majority, and is not rebuilt */
     CLUSTER_LOSS_NOTHING,   /* every acknowledged write is on a survivor */
     CLUSTER_LOSS_LATEST,    /* acknowledged writes may be on the lost nodes only */
+    CLUSTER_LOSS_UNCOPIED,  /* only newcomers have data, as far as a move has copied it */
+    CLUSTER_LOSS_WIPED,     /* the surviving nodes have lost their replicas, too */
     CLUSTER_LOSS_ALL,       /* no replica survives */
 };
 

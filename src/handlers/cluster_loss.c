@@ -83,8 +83,9 @@ static void reply_lost(struct call *c, const struct cluster_facts *f, unsigned p
 static bool has_survivor(const struct cluster_facts *f, unsigned place)
 {
     const struct ring_row *row = cluster_view_row(f->view, place);
+    bool destroyed = row->stage == RING_CLEANUP && !cluster_view_quorum(f->view, place);
     for (unsigned i = 0; row->stage != RING_REBUILD && i < row->other.count; i++) {
-        if (row->stage != RING_CLEANUP && cluster_look_live(f->view, row->other.list[i].node) &&
+        if (!destroyed && cluster_look_live(f->view, row->other.list[i].node) &&
             !ring_set_has_node(&row->owners, row->other.list[i].node))
             return true;
     }

@@ -90,15 +90,12 @@ static void reply_partition(struct call *c, const struct cluster_view *view, uns
 {
     static const char *const losses[] = {[CLUSTER_LOSS_NOTHING] = "nothing",
                                          [CLUSTER_LOSS_LATEST] = "latest writes",
+                                         [CLUSTER_LOSS_UNCOPIED] = "what a move has not copied",
+                                         [CLUSTER_LOSS_WIPED] = "everything",
                                          [CLUSTER_LOSS_ALL] = "everything"};
     char slots[24];
     unsigned partitions = c->node->partitions, each = SLOT_COUNT / partitions;
     unsigned first = slot_place_partition(place, partitions) * each;
-    const struct ring_row *row = cluster_view_row(view, place);
-    bool owner_left = false;
-    for (unsigned i = 0; i < survivors->count; i++)
-        owner_left |= ring_set_has_node(&row->owners, survivors->list[i].node);
-    bool copying = row->stage == RING_LEARN || row->stage == RING_WRITE_BOTH;
     snprintf(slots, sizeof(slots), "%u-%u", first, first + each - 1);
     reply_map(c, 5);
     reply_field_int(c, "partition", place);
@@ -109,9 +106,7 @@ static void reply_partition(struct call *c, const struct cluster_view *view, uns
     reply_array(c, survivors->count);
     for (unsigned i = 0; i < survivors->count; i++)
         reply_text(c, cluster_look_name(view, survivors->list[i].node));
-    reply_field(c, "may_lose",
-                loss == CLUSTER_LOSS_LATEST && copying && !owner_left ? "what a move has not copied"
-                                                                      : losses[loss]);
+    reply_field(c, "may_lose", losses[loss]);
 }
 
 static void append_next(struct call *c, const struct cluster_view *view,
@@ -127,7 +122,7 @@ static void append_next(struct call *c, const struct cluster_view *view,
                       "CLUSTER ACCEPTLOSS ALL lists them, and a rebuild is refused until they are "
                       "given up",
                       counts[CLUSTER_LOSS_ALL]);
-    } else if (counts[CLUSTER_LOSS_NOTHING] + counts[CLUSTER_LOSS_LATEST] == 0) {
+    } else if (counts[CLUSTER_LOSS_UNTOUCHED] == cluster_view_places(view)) {
         buffer_append_str(out,
                           "no partition needs a rebuild: each keeps a majority. CLUSTER REMOVE "
                           "removes a node that is gone for good");

@@ -396,13 +396,25 @@ void ring_map_rebuild(struct ring_map *map, unsigned layer, unsigned partition,
                       const struct ring_set *survivors, const struct ring_set *fenced)
 {
     struct ring_row *row = find_row(map, layer, partition);
-    struct ring_row rebuilt = {.epoch = map->epoch, .owners = *survivors};
+    struct ring_row rebuilt = {
+        .epoch = map->epoch, .stage = RING_REBUILD, .owners = *fenced, .other = *survivors};
     CHECK(row != NULL);
-    if (map->layers[layer].mode == RING_STRONG)
-        rebuilt = (struct ring_row){
-            .epoch = map->epoch, .stage = RING_REBUILD, .owners = *fenced, .other = *survivors};
     CHECK(ring_row_valid(map, map->layers[layer].mode, &rebuilt));
     *row = rebuilt;
+}
+
+void ring_map_shrink(struct ring_map *map, unsigned layer, unsigned partition,
+                     const struct ring_set *owners, const struct ring_set *other)
+{
+    struct ring_row *row = find_row(map, layer, partition);
+    struct ring_row shrunk = {.epoch = map->epoch, .owners = owners->count > 0 ? *owners : *other};
+    CHECK(row != NULL && map->layers[layer].mode != RING_STRONG);
+    if (other->count > 0 && !sets_same(&shrunk.owners, other)) {
+        shrunk.stage = row->stage;
+        shrunk.other = *other;
+    }
+    CHECK(shrunk.owners.count > 0 && ring_row_valid(map, map->layers[layer].mode, &shrunk));
+    *row = shrunk;
 }
 
 void ring_map_survey(struct ring_map *map, unsigned layer, unsigned partition,

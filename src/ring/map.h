@@ -118,10 +118,14 @@ int ring_map_alone(struct ring_map *map, uint64_t node, uint64_t self, uint64_t 
  * ST_INVALID: the set. */
 int ring_map_renew(struct ring_map *map, unsigned layer, unsigned partition,
                    const struct ring_set *owners);
-/* The partition, which has owners, goes on with the survivors. A strong one enters RING_REBUILD
- * with the ids in `fenced`; a step to SETTLED ends that once a survey has found the best log. */
+/* A strong partition enters RING_REBUILD: the survivors take the ids in `fenced`. A step to SETTLED
+ * ends that once a survey has found the best log. */
 void ring_map_rebuild(struct ring_map *map, unsigned layer, unsigned partition,
                       const struct ring_set *survivors, const struct ring_set *fenced);
+/* A partition of MODE quorum keeps only these parts of its two sets. Its move goes on, unless one
+ * part is empty or both are the same. */
+void ring_map_shrink(struct ring_map *map, unsigned layer, unsigned partition,
+                     const struct ring_set *owners, const struct ring_set *other);
 void ring_map_survey(struct ring_map *map, unsigned layer, unsigned partition,
                      const struct ring_survey *survey);
 /* Nobody owns its partitions any more, until they are placed anew. */

@@ -1,15 +1,17 @@
 /* The cluster log's part of a rebuild: which partitions it takes, and which survivor it chooses. */
 #include "cluster/cluster_rebuild.h"
 
+#include "base/check.h"
 #include "cluster_check.h"
 
 #define NODES 9 /* 1 to 3 vote in the cluster log; the others have partition 0 */
 
 static struct cluster_state *s;
+static uint8_t layer; /* of the partition */
 
 static const struct ring_row *row(void)
 {
-    return ring_map_row(cluster_state_map(s), 0, 0);
+    return ring_map_row(cluster_state_map(s), layer, 0);
 }
 
 /* Each state must also come through its encoding unchanged. */
@@ -34,24 +36,44 @@ static struct cluster_nodes nodes(const char *digits)
     return list;
 }
 
-static void place_at(const char *owners)
+static void place(const char *owners)
 {
     BUFFER_AUTO struct buffer bytes = {0};
     struct cluster_nodes first = nodes(owners);
+    struct cluster_command c = {.code = CLUSTER_PLACE, .place = {.layer = layer}};
+    cluster_places_add(&bytes, &c.place.places, 0, &first);
+    c.place.places.bytes = buffer_slice(&bytes);
+    assert_int_equal(obey(c), 0);
+}
+
+static int switch_on(enum wire_feature feature)
+{
+    return obey((struct cluster_command){.code = CLUSTER_FEATURE, .feature = {feature}});
+}
+
+static void place_at(const char *owners)
+{
+    layer = 0;
     s = cluster_state_create();
     assert_int_equal(obey(make_found(CHECK_PARTITIONS, 3, 3)), 0);
     for (uint64_t id = 1; id <= NODES; id++) {
         struct cluster_command add = make_add(id);
-        add.add.features |= UINT64_C(1) << WIRE_FEATURE_REBUILD;
+        add.add.features |= UINT64_C(1) << WIRE_FEATURE_REBUILD |
+                            UINT64_C(1) << WIRE_FEATURE_LAYERS | UINT64_C(1) << WIRE_FEATURE_QUORUM;
         assert_int_equal(obey(add), 0);
     }
-    struct cluster_command c = {.code = CLUSTER_PLACE};
-    cluster_places_add(&bytes, &c.place.places, 0, &first);
-    c.place.places.bytes = buffer_slice(&bytes);
-    assert_int_equal(obey(c), 0);
-    c = (struct cluster_command){.code = CLUSTER_REBUILD, .rebuild = {nodes("4")}};
+    place(owners);
+    struct cluster_command c = {.code = CLUSTER_REBUILD, .rebuild = {nodes("4")}};
     assert_int_equal(obey(c), ST_VERSION); /* an older build would refuse it in the log */
-    c = (struct cluster_command){.code = CLUSTER_FEATURE, .feature = {WIRE_FEATURE_REBUILD}};
+    assert_int_equal(switch_on(WIRE_FEATURE_REBUILD), 0);
+}
+
+/* anew: a bit for each node that gets a new replica. */
+static void move_to(const char *to, uint8_t anew)
+{
+    struct cluster_command c = {
+        .code = CLUSTER_MOVE,
+        .move = {.layer = layer, .epoch = row()->epoch, .to = nodes(to), .anew = anew}};
     assert_int_equal(obey(c), 0);
 }
 
@@ -70,13 +92,13 @@ static enum cluster_loss loss(const char *lost)
 {
     struct cluster_nodes list = nodes(lost);
     struct ring_set survivors;
-    return cluster_rebuild_loss(s, &list, 0, row(), &survivors);
+    return cluster_rebuild_loss(s, &list, layer, row(), &survivors);
 }
 
 static int step_to(enum ring_stage stage)
 {
-    return obey((struct cluster_command){.code = CLUSTER_STEP,
-                                         .step = {.epoch = row()->epoch, .stage = stage}});
+    return obey((struct cluster_command){
+        .code = CLUSTER_STEP, .step = {.layer = layer, .epoch = row()->epoch, .stage = stage}});
 }
 
 static void report(uint64_t node, struct cluster_survey survey)
@@ -180,9 +202,7 @@ static void test_no_survivor_has_data(void **state)
 static void test_joint_configuration(void **state)
 {
     place_at("456");
-    struct cluster_command move = {.code = CLUSTER_MOVE,
-                                   .move = {.epoch = row()->epoch, .to = nodes("567")}};
-    assert_int_equal(obey(move), 0);
+    move_to("567", 0);
     assert_int_equal(loss("67"), CLUSTER_LOSS_UNTOUCHED);
     assert_int_equal(step_to(RING_JOINT), 0);
     assert_int_equal(loss("67"), CLUSTER_LOSS_LATEST);
@@ -190,6 +210,81 @@ static void test_joint_configuration(void **state)
     report(7, log_of(10, 12, 1));
     report(4, log_of(10, 11, 1));
     assert_int_equal(chosen(), 7);
+}
+
+/* The listing must not promise data that the surviving node no longer has. */
+static void test_survivor_has_lost_its_replica(void **state)
+{
+    place_at("456");
+    struct cluster_add add = make_add(6).add;
+    const struct cluster_member *m = cluster_state_member(s, 6);
+    struct cluster_command restored = {.code = CLUSTER_UPDATE,
+                                       .update = {.node = 6,
+                                                  .host = add.host,
+                                                  .client_port = add.client_port,
+                                                  .peer_port = add.peer_port,
+                                                  .version_min = m->version_min,
+                                                  .version_max = m->version_max,
+                                                  .features = m->features,
+                                                  .birth = m->birth + 1}};
+    assert_int_equal(obey(restored), 0);
+    assert_int_equal(loss("45"), CLUSTER_LOSS_WIPED);
+    move_to("456", 1 << 2);
+    assert_int_equal(loss("45"), CLUSTER_LOSS_UNCOPIED);
+}
+
+/* A partition of MODE quorum is in that stage of a move from nodes 4, 5, 6 to nodes 6, 7, 8. */
+static void move_quorum(enum ring_stage stage)
+{
+    struct cluster_command create = {
+        .code = CLUSTER_KEYSPACE_CREATE,
+        .keyspace_create = {.name = slice_str("q"), .mode = RING_QUORUM, .replicas = 3}};
+    place_at("123");
+    assert_int_equal(switch_on(WIRE_FEATURE_LAYERS), 0);
+    assert_int_equal(switch_on(WIRE_FEATURE_QUORUM), 0);
+    assert_int_equal(obey(create), 0);
+    layer = cluster_state_keyspace(s, slice_str("q"))->layer;
+    place("456");
+    move_to("678", 0);
+    while (row()->stage != stage)
+        assert_int_equal(step_to(row()->stage + 1), 0);
+}
+
+static void check_set(const struct ring_set *set, const char *digits)
+{
+    struct cluster_nodes expected = nodes(digits);
+    assert_int_equal(set->count, expected.count);
+    for (unsigned i = 0; i < set->count; i++)
+        assert_int_equal(set->list[i].node, expected.list[i]);
+}
+
+/* As owners, newcomers would hold up reads until they have caught up. Leaving replicas survive. */
+static void test_quorum_move_goes_on(void **state)
+{
+    static const struct {
+        enum ring_stage before;
+        const char *lost;
+        enum cluster_loss loss;
+        enum ring_stage after;
+        const char *owners, *other;
+    } cases[] = {
+        {RING_WRITE_BOTH, "45", CLUSTER_LOSS_LATEST, RING_WRITE_BOTH, "6", "678"},
+        {RING_WRITE_BOTH, "456", CLUSTER_LOSS_UNCOPIED, RING_SETTLED, "78", ""},
+        {RING_WRITE_BOTH, "4578", CLUSTER_LOSS_LATEST, RING_SETTLED, "6", ""},
+        {RING_READ_NEW, "67", CLUSTER_LOSS_LATEST, RING_READ_NEW, "45", "8"},
+        {RING_READ_NEW, "678", CLUSTER_LOSS_LATEST, RING_SETTLED, "45", ""},
+        {RING_CLEANUP, "67", CLUSTER_LOSS_LATEST, RING_CLEANUP, "8", "45"},
+        {RING_CLEANUP, "678", CLUSTER_LOSS_LATEST, RING_SETTLED, "45", ""},
+    };
+    for (unsigned i = 0; i < ARRAY_SIZE(cases); i++) {
+        move_quorum(cases[i].before);
+        assert_int_equal(loss(cases[i].lost), cases[i].loss);
+        assert_int_equal(rebuild(cases[i].lost), 0);
+        assert_int_equal(row()->stage, cases[i].after);
+        check_set(&row()->owners, cases[i].owners);
+        check_set(&row()->other, cases[i].other);
+        end(state);
+    }
 }
 
 int main(void)
@@ -201,6 +296,8 @@ int main(void)
         cmocka_unit_test_teardown(test_chosen_survivor_is_lost, end),
         cmocka_unit_test_teardown(test_no_survivor_has_data, end),
         cmocka_unit_test_teardown(test_joint_configuration, end),
+        cmocka_unit_test_teardown(test_survivor_has_lost_its_replica, end),
+        cmocka_unit_test(test_quorum_move_goes_on),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
