@@ -389,6 +389,22 @@ int args_parse_line(const struct args *session, int argc, char **argv, struct fa
     return st;
 }
 
+/* What follows a command goes to the server, so `torc del k --dry-run` would delete k. */
+static int check_delete(const struct args *args, struct failure *failure)
+{
+    struct slice command = slice_str(args->operands[0]);
+    if (!slice_is_word(command, "del") && !slice_is_word(command, "delete") &&
+        !slice_is_word(command, "unlink"))
+        return 0;
+    for (int i = 1; i < args->operand_count; i++)
+        if (strcmp(args->operands[i], "--dry-run") == 0)
+            return failure_set(failure, ST_INVALID,
+                               "%s has no --dry-run; `exists` counts the keys. If that is the name "
+                               "of a key, write `torc -- %s ...`.",
+                               args->operands[0], args->operands[0]);
+    return 0;
+}
+
 static int parse(int argc, char **argv, struct failure *failure, struct args *args)
 {
     int st = apply_environment(args, failure), at = 1;
@@ -407,8 +423,10 @@ static int parse(int argc, char **argv, struct failure *failure, struct args *ar
     if (args->operand_count == 0)
         return check_given(args, OPTIONS_PROMPT, failure);
     args->action = is_command ? ARGS_COMMAND : verbs_find(argc - at, argv + at);
-    return args->action == ARGS_COMMAND ? check_given(args, OPTIONS_COMMAND, failure)
-                                        : parse_verb(args, argc, argv, at, failure);
+    if (args->action != ARGS_COMMAND)
+        return parse_verb(args, argc, argv, at, failure);
+    st = is_command ? 0 : check_delete(args, failure);
+    return st < 0 ? st : check_given(args, OPTIONS_COMMAND, failure);
 }
 
 /* A copy from rediss:// needs them without --tls. */

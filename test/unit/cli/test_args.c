@@ -124,6 +124,9 @@ static void test_refuses(void **state)
     bad("-n 12345678901234567890123456789012345678901234567890123456789012345x ping",
         "--keyspace must be");
     bad("--timeout soon ping", "--timeout must be");
+    bad("del k --dry-run", "has no --dry-run");
+    assert_int_equal(good("-- del k --dry-run").operand_count, 3);
+    assert_int_equal(good("set k --dry-run").operand_count, 3);
     bad("--resume ping", "torc import");
     bad("export --resume", "torc import");
     bad("import f --format xml", "--format must be");
