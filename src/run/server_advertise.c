@@ -1,5 +1,6 @@
 #include "run/server_advertise.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -67,11 +68,26 @@ static void on_answer(void *ctx, const struct peer_address *found, unsigned coun
 
 /* --- the main thread --- */
 
+/* "pod:7401", "10.0.0.1:7401", "[::1]:7401"; the colons of a bare IPv6 address are no port. */
+static bool has_port(const char *name)
+{
+    const char *colon = strrchr(name, ':');
+    return colon != NULL && isdigit((unsigned char)colon[1]) &&
+           (colon == strchr(name, ':') || colon[-1] == ']');
+}
+
 int server_advertise_open(struct server *server, char error[CONFIG_ERROR_BYTES])
 {
     const char *name = server->settings->advertise_host;
     if (name[0] == '\0' || server->shared.peers == NULL)
         return 0;
+    if (has_port(name)) {
+        snprintf(error, CONFIG_ERROR_BYTES,
+                 "advertise-host: '%s' has a port: give only the host name or address, '%.*s'. The "
+                 "ports are the settings port and peer-port",
+                 name, (int)(strrchr(name, ':') - name), name);
+        return ST_INVALID;
+    }
     struct server_advertise *a = mem_zalloc(sizeof(*a));
     a->name = name;
     pthread_mutex_init(&a->lock, NULL);
