@@ -516,6 +516,7 @@ void args_print_help(FILE *to)
         "nothing was done\n"
         "             2 an error: wrong usage, no connection, or the server or a record said no\n"
         "             of backup restore --skip-damaged: 1 some rows were missing\n"
+        "             of backup restore --match: 1 no key matches\n"
         "             of backup create, verify and restore: 1 the backup is partial\n"
         "             of status: 0 all is well   1 degraded   3 something can't be served\n"
         "             130 interrupted\n"

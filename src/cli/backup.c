@@ -485,6 +485,13 @@ static int restore_with(struct asked *a, const struct backup_restore_options *op
         print_restored_json(options, &point, &done);
     else
         print_restored(options, &point, at != NULL, &done);
+    if (options->only.match != NULL && done.rows + done.expired == 0 && !a->incomplete) {
+        fflush(stdout);
+        fprintf(stderr, "torc: no key of the backup matches %s%s%s.\n", options->only.match,
+                options->only.keyspace != NULL ? " in keyspace " : "",
+                options->only.keyspace != NULL ? options->only.keyspace : "");
+        a->incomplete = true;
+    }
     if (backup_selection_is_all(&options->only) && !options->dry_run)
         go_on(a, point.backup);
     return 0;
