@@ -75,6 +75,13 @@ groups:
           summary: "{{ $labels.instance }} refuses writes: {{ $labels.reason }}"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
+      - alert: TorcFileDamaged
+        expr: torc_damaged_files > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a damaged file: `torc status` there names it"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
       - alert: TorcSyncSlow
         expr: rate(torc_log_sync_duration_seconds_sum[5m]) / rate(torc_log_sync_duration_seconds_count[5m]) > 0.1
         for: 5m

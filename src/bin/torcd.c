@@ -4,6 +4,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/build.h"
@@ -18,8 +19,10 @@
 #include "run/password.h"
 #include "run/server.h"
 #include "run/server_tls.h"
+#include "store/rocks_verify.h"
 
 #define EXIT_USAGE              64 /* EX_USAGE: a bad setting */
+#define EXIT_DAMAGED            65 /* EX_DATAERR: `torc restore` relies on it */
 #define PASSWORD_LINE_BYTES_MAX 4096
 
 extern char **environ;
@@ -65,6 +68,7 @@ static int show(void (*print)(struct buffer *out), const char *heading)
 static const char usage[] =
     "Usage: torcd [PORT] [--config FILE] [--SETTING VALUE ...]\n"
     "       torcd --hash-password      (reads it from standard input, prints its hash)\n"
+    "       torcd --verify-table FILE  (checks a file rocks/*.sst; exits with 65 if damaged)\n"
     "The Torc key-value server. Settings come from flags, else from the environment\n"
     "(TORC_DATA_DIR=...), else from the file, else they have the value in brackets.\n\n";
 
@@ -88,6 +92,20 @@ static int print_hash(void)
         return EXIT_FAILURE;
     }
     return printf("%s\n", hash) > 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
+
+static int verify_table(int count, char **paths)
+{
+    char why[CONFIG_ERROR_BYTES];
+    if (count != 1) {
+        fprintf(stderr, "torcd: --verify-table takes one FILE, and no settings\n");
+        return EXIT_USAGE;
+    }
+    int st = rocks_verify_table(paths[0], why, sizeof(why));
+    if (st == 0)
+        return EXIT_SUCCESS;
+    fprintf(stderr, "torcd: %s\n", why);
+    return st == ST_CORRUPT ? EXIT_DAMAGED : EXIT_FAILURE;
 }
 
 /* Signals are waited for by the main thread, and blocked in all others. */
@@ -158,6 +176,8 @@ extern const char torc_build_name[]; /* written by tools/build-name */
 int main(int argc, char **argv)
 {
     build_set(torc_build_name);
+    if (argc > 1 && strcmp(argv[1], "--verify-table") == 0)
+        return verify_table(argc - 2, argv + 2);
     char error[CONFIG_ERROR_BYTES];
     struct config_request request;
     struct settings *settings = settings_new();

@@ -487,11 +487,9 @@ static int make_points(struct client *client, struct store *store, uint64_t ever
                                "the archive ends, as it was refused for a minute. There is no "
                                "point in time since %s: %.380s",
                                since, failure->text);
-        if (st < 0 && !failed) {
-            const char *stop = strrchr(failure->text, '.'); /* a server's text ends without one */
+        if (st < 0 && !failed)
             fprintf(stderr, "torc: no point in time since %s: %s%s Trying on.\n", since,
-                    failure->text, stop != NULL && stop[1] == '\0' ? "" : ".");
-        }
+                    failure->text, failure_full_stop(failure));
         if (st == 0 && json)
             printf("{\"moment_ms\":%" PRIu64 "}\n", point.moment_ms);
         else if (st == 0 && (failed || last.name[0] == '\0'))

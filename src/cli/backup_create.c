@@ -162,7 +162,7 @@ static int read_all(struct create *c, struct client *client, struct failure *fai
         if (st == 0 || !again || tries == TRIES_MAX)
             return st;
         progress_end(&c->progress);
-        fprintf(stderr, "torc: %s Beginning again.\n", failure->text);
+        fprintf(stderr, "torc: %s%s Beginning again.\n", failure->text, failure_full_stop(failure));
         backup_manifest_free(m);
         buffer_clear(&c->rows);
         c->keyspace = NULL;

@@ -21,6 +21,12 @@ int failure_errno(struct failure *failure, int err, const char *what, const char
     return failure_set(failure, status_from_errno(err), "%s %s: %s.", what, name, strerror(err));
 }
 
+const char *failure_full_stop(const struct failure *failure)
+{
+    size_t len = strlen(failure->text);
+    return len == 0 || strchr(".?!", failure->text[len - 1]) != NULL ? "" : ".";
+}
+
 void failure_print(const struct failure *failure)
 {
     fflush(stdout);

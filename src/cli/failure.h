@@ -22,5 +22,9 @@ int failure_set(struct failure *failure, int status, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 int failure_errno(struct failure *failure, int err, const char *what, const char *name);
 
+/* What has to follow the text before another sentence does: "." or "". A server's error has no full
+ * stop of its own. */
+const char *failure_full_stop(const struct failure *failure);
+
 /* "torc: <text>" to stderr. */
 void failure_print(const struct failure *failure);

@@ -18,6 +18,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "cli/folder.h"
+#include "cli/restore_verify.h"
 
 #define DEPTH_MAX      8 /* directories below a snapshot */
 #define COPY_BYTES     (1u << 20)
@@ -184,13 +185,12 @@ static bool is_immutable(const char *dir, const char *name)
            strcmp(dir + dir_len - 6, "/rocks") == 0;
 }
 
-/* A table file that was cut off, or whose end is something else. What is inside is checked by the
- * server, block by block, as it reads. */
+/* A table file that was cut off, or whose end is something else. */
 static int check_table(const char *path, struct failure *failure)
 {
     uint8_t end[TABLE_MAGIC_BYTES] = {0};
     struct stat st = {0};
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (fd < 0 || fstat(fd, &st) < 0) {
         int err = errno;
         if (fd >= 0)
@@ -207,12 +207,31 @@ static int check_table(const char *path, struct failure *failure)
     return 0;
 }
 
+static int check_tables(const char *snapshot, const char *torcd, struct failure *failure)
+{
+    char rocks[PATH_MAX], path[PATH_MAX];
+    int result = join(rocks, snapshot, "rocks", failure);
+    if (result < 0)
+        return result;
+    DIR *dir = opendir(rocks);
+    if (dir == NULL)
+        return failure_errno(failure, errno, "can't read", rocks);
+    for (const char *entry; (entry = folder_next(dir, rocks, failure, &result)) != NULL;) {
+        if (!is_immutable(rocks, entry))
+            continue;
+        result = join(path, rocks, entry, failure);
+        if (result == 0)
+            result = check_table(path, failure);
+        if (result == 0 && torcd != NULL)
+            result = restore_verify_table(torcd, path, failure);
+    }
+    closedir(dir);
+    return result;
+}
+
 static int take_file(const char *from, const char *to, bool immutable, mode_t mode,
                      struct restore_totals *totals, struct failure *failure)
 {
-    int result = immutable ? check_table(from, failure) : 0;
-    if (result < 0)
-        return result;
     totals->files++;
     if (immutable && link(from, to) == 0) {
         totals->linked++;
@@ -276,8 +295,8 @@ static void trim_slashes(char path[PATH_MAX], const char *text)
         path[len - 1] = '\0';
 }
 
-int restore_copy(const char *snapshot, const char *data_dir, struct restore_totals *ret_totals,
-                 struct failure *failure)
+int restore_copy(const char *snapshot, const char *data_dir, const char *torcd,
+                 struct restore_totals *ret_totals, struct failure *failure)
 {
     char from[PATH_MAX], target[PATH_MAX], temporary[PATH_MAX + 8], parent[PATH_MAX];
     if (strlen(snapshot) >= PATH_MAX || strlen(data_dir) >= PATH_MAX - 8 || data_dir[0] == '\0')
@@ -297,6 +316,9 @@ int restore_copy(const char *snapshot, const char *data_dir, struct restore_tota
                            "first.",
                            temporary);
     struct restore_totals totals = {0};
+    result = check_tables(from, torcd, failure);
+    if (result < 0)
+        return result;
     result = copy_tree(from, temporary, 0, &totals, failure);
     if (result == 0 && rename(temporary, target) < 0)
         result = failure_errno(failure, errno, "can't rename the restored directory to", target);
@@ -408,14 +430,19 @@ int restore_run(const struct args *args)
     struct failure failure;
     struct restore_totals totals = {0};
     BUFFER_AUTO struct buffer advice = {0};
+    char path[PATH_MAX];
+    const char *torcd = restore_find_torcd(path) ? path : NULL;
     int st =
         args->operand_count == 2
-            ? restore_copy(args->operands[0], args->operands[1], &totals, &failure)
+            ? restore_copy(args->operands[0], args->operands[1], torcd, &totals, &failure)
             : failure_set(&failure, ST_INVALID, "restore needs a SNAPSHOT_DIR and a DATA_DIR.");
     if (st < 0) {
         failure_print(&failure);
         return CLI_ERROR;
     }
+    if (torcd == NULL)
+        fprintf(stderr, "torc: the checksums of the files were not checked: that needs torcd, "
+                        "beside torc or on the PATH.\n");
     if (args->output == OUTPUT_JSON) {
         printf("{\"files\":%" PRIu64 ",\"linked\":%" PRIu64 ",\"copied_bytes\":%" PRIu64 "}\n",
                totals.files, totals.linked, totals.bytes);

@@ -7,8 +7,8 @@
  *   snapshot/rocks/...       all others are copied
  *
  * Everything is made in DATA_DIR.tmp and synced, then renamed: DATA_DIR is complete or not there.
- * It must not hold anything before. The snapshot is not changed. A table file that was cut off is
- * refused; other damage is found by the server. */
+ * It must not hold anything before. The snapshot is not changed. A damaged table file is refused
+ * (cli/restore_verify.h); damage in other files is found by the server when it starts. */
 #pragma once
 
 #include <limits.h>
@@ -22,8 +22,9 @@ struct restore_totals {
     uint64_t files, linked, bytes;
 };
 
-int restore_copy(const char *snapshot, const char *data_dir, struct restore_totals *ret_totals,
-                 struct failure *failure);
+/* torcd: the program that checks table files; NULL: only their ends are checked. */
+int restore_copy(const char *snapshot, const char *data_dir, const char *torcd,
+                 struct restore_totals *ret_totals, struct failure *failure);
 
 /* The server that belongs to this program: the one beside it, else the one on the PATH. */
 bool restore_find_torcd(char path[PATH_MAX]);

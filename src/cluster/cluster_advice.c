@@ -154,6 +154,21 @@ static void steps_restore(const struct cluster_facts *f, struct cluster_health *
                 "BACKUP REPORT DISMISSED", "");
 }
 
+static void step_damage(const struct cluster_facts *f, struct cluster_health *h)
+{
+    if (__atomic_load_n(&f->node->damaged_files, __ATOMIC_RELAXED) == 0)
+        return;
+    if (cluster_view_clustered(f->view))
+        add_step(h, f->view->self,
+                 "check this node's disk. If the damage stays and other nodes have replicas of its "
+                 "data, remove it from the cluster, and let it join again with an empty data "
+                 "directory");
+    else
+        add_step(h, 0,
+                 "check the disk, then restore a backup, or a snapshot from another disk, into a "
+                 "new data directory: default snapshots are hard links to the same files");
+}
+
 void cluster_advise(const struct cluster_facts *f, struct env *links, struct cluster_health *h)
 {
     char text[CLUSTER_REASON_BYTES], build[CLUSTER_REASON_BYTES];
@@ -171,6 +186,7 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
                  "see whether the disk of this node's audit-log-file is full, or hangs");
     if (h->risks != NULL) /* else it is no member, and of the others nothing is known */
         steps_cluster(f, links, h);
+    step_damage(f, h);
     steps_restore(f, h);
     uint64_t older = h->risks != NULL ? cluster_builds_step(f, build) : 0;
     if (older != 0)

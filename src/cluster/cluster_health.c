@@ -507,6 +507,21 @@ static void judge_node(const struct cluster_facts *f, bool alone, struct cluster
         add_reason(h, "degraded", "flushing fails here: %s", status_text(f->flush_error));
 }
 
+static void judge_damage(const struct cluster_facts *f, struct cluster_health *h)
+{
+    char name[40] = "in rocks/", others[40] = "";
+    unsigned long long count = __atomic_load_n(&f->node->damaged_files, __ATOMIC_RELAXED);
+    unsigned long long number = __atomic_load_n(&f->node->damaged_file, __ATOMIC_RELAXED);
+    if (count == 0)
+        return;
+    if (number != 0)
+        snprintf(name, sizeof(name), "rocks/%06llu.sst", number);
+    if (count > 1)
+        snprintf(others, sizeof(others), " (and %llu more)", count - 1);
+    h->stands |= h->reason_count == 0;
+    add_reason(h, "degraded", "this node has a damaged file %s%s: reads of it fail", name, others);
+}
+
 static void judge_restore(const struct cluster_facts *f, struct cluster_health *h)
 {
     char moment[UTC_BYTES];
@@ -553,6 +568,7 @@ void cluster_health(const struct cluster_facts *f, struct env *links,
     if (!alone && judge_membership(f->view, ret_health))
         judge_cluster(f, links, ret_health);
     judge_node(f, alone, ret_health);
+    judge_damage(f, ret_health);
     judge_restore(f, ret_health);
     cluster_advise(f, links, ret_health);
 }

@@ -271,6 +271,11 @@ static void write_disk_free(struct page *p)
         sample(p, p->figures->free_bytes, NULL);
 }
 
+static void write_damaged_files(struct page *p)
+{
+    sample(p, __atomic_load_n(&p->server->shared.node->damaged_files, __ATOMIC_RELAXED), NULL);
+}
+
 static void write_writes_refused(struct page *p)
 {
     sample(p, p->figures->node.metrics.writes_refused_diskfull, "reason=\"disk_full\"");

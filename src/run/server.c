@@ -323,6 +323,9 @@ static void banner(const struct server *server)
         log_file_tell("torcd %s listens on port %u, and serves as soon as its cluster does. How "
                       "that is: torc -h %s:%u status",
                       TORC_VERSION, port, host, port);
+    if (!server->durable)
+        log_file_tell("Nothing is kept: persistence (appendonly) is no, so all data is lost when "
+                      "torcd stops.");
 }
 
 /* --- requests to stop, from any thread; the main thread looks each TICK_MS --- */
@@ -489,6 +492,7 @@ static void tick(struct server *server)
         tier_rocks_files_max(server->dir.tier, atomic_load(&server->cold_files));
         tier_rocks_compact(server->dir.tier); /* what fails is tried again, and told */
         tier_alarm_look(&server->alarm, server->dir.tier);
+        tier_alarm_publish(&server->alarm, server->dir.path, server->shared.node);
         cold_rewrite(server);
     }
 }

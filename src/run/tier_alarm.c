@@ -1,9 +1,13 @@
 #include "run/tier_alarm.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/logger.h"
 #include "base/status.h"
@@ -43,10 +47,23 @@ static void file_named(const char *why, char name[FILE_NAME_BYTES])
     snprintf(name, FILE_NAME_BYTES, "%.*s", (int)(end + 4 - start), start);
 }
 
+/* With the lock held. */
+static void note_damaged(struct tier_alarm *a, uint64_t number)
+{
+    for (unsigned i = 0; i < a->damaged_count; i++)
+        if (a->damaged[i] == number)
+            return;
+    if (a->damaged_count < ALARM_FILES_MAX)
+        a->damaged[a->damaged_count++] = number;
+}
+
 void tier_alarm_failed(struct tier_alarm *a, int st, const char *why)
 {
     char file[FILE_NAME_BYTES];
+    file_named(why, file);
     pthread_mutex_lock(&a->lock);
+    if (st == ST_CORRUPT)
+        note_damaged(a, strtoull(file, NULL, 10));
     uint64_t now_ms = mono_ms(), unsaid = a->unsaid;
     if (a->st == 0) {
         a->st = st;
@@ -59,7 +76,6 @@ void tier_alarm_failed(struct tier_alarm *a, int st, const char *why)
     pthread_mutex_unlock(&a->lock);
     if (!say)
         return;
-    file_named(why, file);
     log_event(LOG_ERROR, st == ST_CORRUPT ? "cold_tier_damaged" : "cold_tier_failed",
               "file=%s why=%s more=%" PRIu64, file, why, unsaid);
 }
@@ -79,6 +95,30 @@ void tier_alarm_look(struct tier_alarm *a, struct tier *tier)
     tier->ops->put_meta(tier, slice_str(META_ALARM), slice_str("")); /* its failure is told */
 }
 
+static bool is_gone(const char *data_dir, uint64_t number)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s/rocks/%06" PRIu64 ".sst", data_dir, number);
+    return number != 0 && access(path, F_OK) < 0 && errno == ENOENT;
+}
+
+/* The lock is not held while the disk is asked. Other threads only append, so `i` stays valid. */
+void tier_alarm_publish(struct tier_alarm *a, const char *data_dir, struct node *node)
+{
+    pthread_mutex_lock(&a->lock);
+    for (unsigned i = a->damaged_count; i-- > 0;) {
+        uint64_t number = a->damaged[i];
+        pthread_mutex_unlock(&a->lock);
+        bool gone = is_gone(data_dir, number);
+        pthread_mutex_lock(&a->lock);
+        if (gone)
+            a->damaged[i] = a->damaged[--a->damaged_count];
+    }
+    __atomic_store_n(&node->damaged_file, a->damaged[0], __ATOMIC_RELAXED);
+    __atomic_store_n(&node->damaged_files, a->damaged_count, __ATOMIC_RELAXED);
+    pthread_mutex_unlock(&a->lock);
+}
+
 void tier_alarm_explain(struct tier_alarm *a, char *error, size_t bytes)
 {
     size_t len = strlen(error);
@@ -88,6 +128,8 @@ void tier_alarm_explain(struct tier_alarm *a, char *error, size_t bytes)
     if (a->st == ST_CORRUPT && len < bytes)
         snprintf(error + len, bytes - len,
                  ". It is damaged, and nothing was changed. Restore a snapshot into a new "
-                 "directory: torc restore SNAPSHOT DIRECTORY");
+                 "directory: torc restore SNAPSHOT DIRECTORY. By default snapshots are hard links "
+                 "to the same files, and are damaged with them: then use a copy from another "
+                 "disk, or a backup");
     pthread_mutex_unlock(&a->lock);
 }

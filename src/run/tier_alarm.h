@@ -2,16 +2,19 @@
  * ALARM_EVERY_MS however often it is met, and the words for a start that failed because of it.
  *
  * Reads that meet damage answer an error by themselves, and a flush that fails stops writes; this
- * is for the person who has to mend it. */
+ * is for the person who has to mend it. Damaged files are remembered until they are gone or the
+ * process ends, for the node's health. */
 #pragma once
 
 #include <pthread.h>
 #include <stddef.h>
 #include <stdint.h>
 
+#include "node/node.h"
 #include "store/tier.h"
 
 #define ALARM_WORDS_BYTES_MAX 512
+#define ALARM_FILES_MAX       64 /* a further one is noted when it is read and there is a place */
 
 struct tier_alarm {
     pthread_mutex_t lock;
@@ -19,6 +22,8 @@ struct tier_alarm {
     char first[ALARM_WORDS_BYTES_MAX];
     uint64_t said_ms, unsaid; /* when the last line was written; failures since then */
     uint64_t background_errors, looked_ms;
+    uint64_t damaged[ALARM_FILES_MAX]; /* numbers of table files; 0: RocksDB named no file */
+    unsigned damaged_count;
 };
 
 void tier_alarm_init(struct tier_alarm *a);
@@ -27,6 +32,9 @@ void tier_alarm_free(struct tier_alarm *a);
 void tier_alarm_failed(struct tier_alarm *a, int st, const char *why);
 /* Now and then: whether background work of the tier failed, which nobody hears of otherwise. */
 void tier_alarm_look(struct tier_alarm *a, struct tier *tier);
+/* Forgets the damaged files that have left `data_dir`, and tells `node` of the others. From one
+ * thread only. */
+void tier_alarm_publish(struct tier_alarm *a, const char *data_dir, struct node *node);
 /* The start failed with `error` (at most `bytes` long): adds what the tier said about it, and what
  * can be done. Nothing when it said nothing. */
 void tier_alarm_explain(struct tier_alarm *a, char *error, size_t bytes);

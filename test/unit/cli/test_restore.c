@@ -84,7 +84,7 @@ static void refuse(const char *snapshot, const char *data_dir, int status, const
 {
     struct restore_totals totals;
     struct failure failure;
-    assert_int_equal(restore_copy(at(snapshot), at(data_dir), &totals, &failure), status);
+    assert_int_equal(restore_copy(at(snapshot), at(data_dir), NULL, &totals, &failure), status);
     assert_non_null(strstr(failure.text, reason));
 }
 
@@ -92,7 +92,7 @@ static void test_restores(void **state)
 {
     struct restore_totals totals;
     struct failure failure;
-    assert_int_equal(restore_copy(at("snap/"), at("data//"), &totals, &failure), 0);
+    assert_int_equal(restore_copy(at("snap/"), at("data//"), NULL, &totals, &failure), 0);
     assert_int_equal(totals.files, 5);
     assert_int_equal(totals.linked, 1);
     expect_file("data/torc.identity", "identity");
@@ -111,7 +111,7 @@ static void test_into_empty_directory(void **state)
     struct restore_totals totals;
     struct failure failure;
     mkdir(at("data"), 0755);
-    assert_int_equal(restore_copy(at("snap"), at("data"), &totals, &failure), 0);
+    assert_int_equal(restore_copy(at("snap"), at("data"), NULL, &totals, &failure), 0);
     expect_file("data/torc.identity", "identity");
 }
 

@@ -94,6 +94,16 @@ static void test_disk_hung(void **state)
     node->node->disk_hung = false;
 }
 
+static void test_damaged_files(void **state)
+{
+    node->node->damaged_files = 3;
+    node->node->damaged_file = 12;
+    expect_in("STATUS", "degraded: this node has a damaged file rocks/000012.sst (and 2 more)");
+    expect_in("CLUSTER STATUS", "let it join again with an empty data directory\r\n");
+    node->node->damaged_files = 0;
+    expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n");
+}
+
 /* Where two nodes don't hear each other, the third one may not stop: neither of them could lead. */
 static void test_link_broken(void **state)
 {
@@ -539,6 +549,7 @@ int main(void)
         THREE(test_scrub),
         THREE(test_status),
         THREE(test_disk_hung),
+        THREE(test_damaged_files),
         THREE(test_link_broken),
         THREE(test_link_gone),
         THREE(test_one_truth),
