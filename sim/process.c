@@ -178,6 +178,7 @@ void process_die(struct process *p, enum process_death how)
     p->options.app->stop(p);
     CHECK(p->jobs_count == 0);
     CHECK(heap_top(&p->timers) == NULL);
+    heap_free(&p->timers); /* stop() may have armed and cancelled one */
     log_free(p->log);
     p->log = NULL;
     synced_file_close(p->synced_file);

@@ -68,12 +68,16 @@ static void on_answer(void *ctx, const struct peer_address *found, unsigned coun
 
 /* --- the main thread --- */
 
-/* "pod:7401", "10.0.0.1:7401", "[::1]:7401"; the colons of a bare IPv6 address are no port. */
-static bool has_port(const char *name)
+/* "pod:7401", "10.0.0.1:7401", "[::1]:7401"; the colons of a bare IPv6 address are no port. One of
+ * the node's own ports is redundant but true, and released builds started with it. */
+static bool has_other_port(const char *name, const struct settings *s)
 {
     const char *colon = strrchr(name, ':');
-    return colon != NULL && isdigit((unsigned char)colon[1]) &&
-           (colon == strchr(name, ':') || colon[-1] == ']');
+    if (colon == NULL || !isdigit((unsigned char)colon[1]) ||
+        (colon != strchr(name, ':') && colon[-1] != ']'))
+        return false;
+    long port = strtol(colon + 1, NULL, 10);
+    return port != s->peer_port && port != s->port;
 }
 
 int server_advertise_open(struct server *server, char error[CONFIG_ERROR_BYTES])
@@ -81,7 +85,7 @@ int server_advertise_open(struct server *server, char error[CONFIG_ERROR_BYTES])
     const char *name = server->settings->advertise_host;
     if (name[0] == '\0' || server->shared.peers == NULL)
         return 0;
-    if (has_port(name)) {
+    if (has_other_port(name, server->settings)) {
         snprintf(error, CONFIG_ERROR_BYTES,
                  "advertise-host: '%s' has a port: give only the host name or address, '%.*s'. The "
                  "ports are the settings port and peer-port",
