@@ -18,18 +18,37 @@ static bool is_clustered(struct client *client)
     return clustered;
 }
 
-static void warn(const struct resp_reply *keyspace)
+static void warn_strong(const char *name, int64_t replicas)
 {
-    const char *name = fields_text(keyspace, "name");
-    int64_t replicas = fields_int(keyspace, "replicas", REPLICAS_TOLERANT);
-    if (strcmp(fields_text(keyspace, "mode"), "strong") != 0 || replicas >= REPLICAS_TOLERANT)
-        return;
-    fflush(stdout);
     fprintf(stderr,
             "torc: warning: keyspace %s tolerates no failure: with %s, a part of its keys is "
             "unavailable while any one of its nodes is down. KEYSPACE ALTER %s REPLICAS 3 survives "
             "a lost node.\n",
             name, replicas == 1 ? "1 replica" : "2 replicas", name);
+}
+
+static void warn_quorum(const char *name, int64_t replicas, bool reads, bool writes)
+{
+    long long enough = replicas < REPLICAS_TOLERANT ? REPLICAS_TOLERANT : replicas;
+    const char *both = reads && writes ? " and " : "";
+    fprintf(stderr,
+            "torc: warning: keyspace %s tolerates no failure: %s%s%s at its default level need "
+            "every replica. KEYSPACE ALTER %s%s READ %lld WRITE %lld survives a lost node.\n",
+            name, reads ? "reads" : "", both, writes ? "writes" : "", name,
+            replicas < enough ? " REPLICAS 3" : "", enough / 2 + 1, enough / 2 + 1);
+}
+
+static void warn(const struct resp_reply *keyspace)
+{
+    const char *name = fields_text(keyspace, "name"), *mode = fields_text(keyspace, "mode");
+    int64_t replicas = fields_int(keyspace, "replicas", REPLICAS_TOLERANT);
+    bool reads = fields_int(keyspace, "read", 0) >= replicas;
+    bool writes = fields_int(keyspace, "write", 0) >= replicas;
+    fflush(stdout);
+    if (strcmp(mode, "strong") == 0 && replicas < REPLICAS_TOLERANT)
+        warn_strong(name, replicas);
+    else if (strcmp(mode, "quorum") == 0 && (reads || writes))
+        warn_quorum(name, replicas, reads, writes);
 }
 
 void tolerance_warn(struct client *client, size_t argc, const struct slice *argv,

@@ -1,4 +1,4 @@
-/* Tells a person that a strong keyspace which was just created or altered tolerates no failure. The
+/* Tells a person that a keyspace which was just created or altered tolerates no failure. The
  * server replies a plain OK, because programs compare that reply. */
 #pragma once
 

@@ -9,7 +9,7 @@
 #include "cluster/cluster_builds.h"
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
-#include "cluster/cluster_rebuild.h"
+#include "cluster/cluster_outlook.h"
 #include "cluster/cluster_tls.h"
 
 /* The step's place, with its text; NULL: there are enough. */
@@ -73,7 +73,11 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
                         const struct cluster_risk *risk, struct cluster_health *h)
 {
     const char *name = cluster_look_name(f->view, m->id);
-    if (m->state == RING_REMOVING)
+    unsigned stalled = cluster_outlook_stalls(f, m->id).count;
+    if (stalled > 0)
+        add_step(h, m->id, "start node %s again: without it %u partitions elect no leader", name,
+                 stalled);
+    else if (m->state == RING_REMOVING)
         set_command(add_step(h, m->id, "wait until others have the replicas of node %s", name),
                     "CLUSTER MOVES", "");
     else if (cluster_look_how(f->view, m->id) != CLUSTER_ALIVE)
@@ -91,6 +95,17 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
             "CLUSTER LINKS", "");
 }
 
+/* This node can't tell whether the voters are down or it is cut off from them. */
+static bool may_be_cut_off(const struct cluster_view *view)
+{
+    uint64_t epoch;
+    const struct ring_set *voters = cluster_state_voters(view->state, &epoch);
+    unsigned heard = 0;
+    for (unsigned i = 0; i < voters->count; i++)
+        heard += cluster_look_how(view, voters->list[i].node) == CLUSTER_ALIVE;
+    return 2 * heard <= voters->count;
+}
+
 static void steps_members(const struct cluster_facts *f, struct env *links,
                           struct cluster_health *h)
 {
@@ -100,6 +115,10 @@ static void steps_members(const struct cluster_facts *f, struct env *links,
     bool tls_fails = false;
     for (unsigned i = 0; i < count; i++)
         tls_fails |= step_tls(f, sorted[i]->id, cluster_tls(f, links, sorted[i]->id), h);
+    if (may_be_cut_off(f->view))
+        add_step(h, f->view->self,
+                 "this node may be cut off, as it reaches no majority of the voters: check the "
+                 "network, and ask another node for its status");
     for (unsigned i = 0; i < count; i++)
         step_member(f, sorted[i], tls_fails, &h->risks[sorted[i] - members], h);
 }
@@ -107,10 +126,10 @@ static void steps_members(const struct cluster_facts *f, struct env *links,
 /* The nodes may only be cut off, so the command is the one that lists and changes nothing. */
 static void step_rebuild(const struct cluster_facts *f, struct cluster_health *h)
 {
-    if (h->tally.without_majority == 0 || !cluster_log_acks(f, 0))
+    if (h->tally.without_majority + h->tally.without_leader == 0 || !cluster_log_acks(f, 0))
         return;
-    struct cluster_nodes lost = cluster_rebuild_unreachable(f->view);
-    unsigned count = cluster_rebuild_count(f->view, &lost);
+    struct cluster_nodes lost = cluster_outlook_unreachable(f);
+    unsigned count = cluster_outlook_count(f, &lost);
     if (count > 0)
         set_command(
             add_step(h, 0,
@@ -127,7 +146,7 @@ static void steps_cluster(const struct cluster_facts *f, struct env *links,
     steps_members(f, links, h);
     step_rebuild(f, h);
     unsigned gone = h->tally.gone, unled = h->tally.without_leader;
-    if (gone > 0)
+    if (gone > 0 && cluster_log_acks(f, 0))
         set_command(add_step(h, 0,
                              "if the nodes that had them are gone for good, see what is lost of %u "
                              "partitions, and accept it",

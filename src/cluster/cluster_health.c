@@ -12,13 +12,15 @@
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_isolated.h"
 #include "cluster/cluster_look.h"
+#include "cluster/cluster_outlook.h"
 #include "cluster/cluster_tls.h"
 #include "cluster/cluster_tolerance.h"
 #include "group/groups.h"
 #include "group/quorums.h"
 #include "ring/slot.h"
 
-#define CLOCK_FAR_MS 10000
+#define CLOCK_FAR_MS    10000
+#define NAMES_BYTES_MAX 100 /* of keyspaces in one reason */
 
 /* --- members and partitions --- */
 
@@ -184,12 +186,25 @@ static bool is_leaderless(const struct cluster_facts *f, const struct node_part 
     return told_us != 0 && f->now_us < told_us + NODE_LEADERLESS_TOLD_US;
 }
 
+/* Whether the node's replica is being replaced by a new one. That one is a learner, which holds no
+ * elections, and so does not notice that its leader has stepped down. */
+static bool is_relearning(const struct ring_row *row, uint64_t node)
+{
+    for (unsigned i = 0; row->stage == RING_LEARN && i < row->owners.count; i++) {
+        for (unsigned j = 0; row->owners.list[i].node == node && j < row->other.count; j++) {
+            if (row->other.list[j].node == node)
+                return row->other.list[j].id != row->owners.list[i].id;
+        }
+    }
+    return false;
+}
+
 bool cluster_row_led(const struct cluster_facts *f, unsigned place, const struct ring_row *row)
 {
     const struct node_part *part = &f->node->parts[place];
     unsigned led = 0;
     /* What others said may be over; what is known here is not. */
-    if (ring_set_has_node(&row->owners, f->view->self) &&
+    if (ring_set_has_node(&row->owners, f->view->self) && !is_relearning(row, f->view->self) &&
         __atomic_load_n(&part->leaderless_us, __ATOMIC_RELAXED) == 0)
         return true;
     for (unsigned i = 0; i < row->owners.count; i++) {
@@ -290,10 +305,8 @@ static void count_row(const struct cluster_facts *f, unsigned layer, unsigned pl
     t->gone += cluster_row_gone(f, place, row);
     t->full += lives && !cluster_row_grows(f, place, row, 0);
     t->differing += __atomic_load_n(&f->node->parts[place].scrub_wrong, __ATOMIC_RELAXED) != 0;
-    if (!lives && t->lost == NULL)
-        t->lost = cluster_look_keyspace(f->view, layer);
-    if (!led && t->unled == NULL && !cluster_view_quorum(f->view, place))
-        t->unled = cluster_look_keyspace(f->view, layer);
+    t->lost |= (unsigned)!lives << layer;
+    t->unled |= (unsigned)(!led && !cluster_view_quorum(f->view, place)) << layer;
 }
 
 static void count_rows(const struct cluster_facts *f, struct cluster_tally *t)
@@ -325,14 +338,46 @@ static void judge_isolated(const struct cluster_facts *f, struct env *links,
         add_reason(h, "down", "clients of this node can't use %u partitions: %s", unserved, why);
 }
 
-static void judge_partitions(const struct cluster_tally *t, struct cluster_health *h)
+/* "keyspace a's", "in keyspaces a, b": those of the layers. Keyspace 0 stands for the numbers that
+ * share its layer. Names that don't fit are left out. */
+static const char *name_keyspaces(const struct cluster_view *view, unsigned layers,
+                                  struct buffer *out)
 {
+    BUFFER_AUTO struct buffer names = {0};
+    unsigned count, found = 0, named = 0;
+    const struct cluster_keyspace *all = cluster_state_keyspaces(view->state, &count);
+    for (const struct cluster_keyspace *k = all; k < all + count; k++) {
+        bool number = k != all && k->place < CLUSTER_FOUND_KEYSPACES_MAX && k->layer == all->layer;
+        if (number || (layers >> k->layer & 1) == 0)
+            continue;
+        found++;
+        if (names.len + strlen(k->name) <= NAMES_BYTES_MAX)
+            buffer_printf(&names, "%s%s", named++ > 0 ? ", " : "", k->name);
+    }
+    buffer_clear(out);
+    buffer_append_str(out, found == 1 ? "keyspace " : "in keyspaces ");
+    buffer_append_slice(out, buffer_slice(&names));
+    buffer_append_str(out, found == 1 ? "'s" : named < found ? " and others" : "");
+    buffer_append_u8(out, 0);
+    return (const char *)out->data;
+}
+
+static void judge_partitions(const struct cluster_facts *f, struct cluster_health *h)
+{
+    BUFFER_AUTO struct buffer names = {0};
+    const struct cluster_tally *t = &h->tally;
+    struct cluster_stalls stalls = cluster_outlook_stalls(f, 0);
     if (t->without_majority > 0)
-        add_reason(h, "down", "%u partitions have no majority of their replicas, keyspace %s's",
-                   t->without_majority, t->lost);
+        add_reason(h, "down", "%u partitions have no majority of their replicas, %s",
+                   t->without_majority, name_keyspaces(f->view, t->lost, &names));
     if (t->without_leader > 0)
-        add_reason(h, "down", "%u partitions have no leader, keyspace %s's", t->without_leader,
-                   t->unled);
+        add_reason(h, "down", "%u partitions have no leader, %s", t->without_leader,
+                   name_keyspaces(f->view, t->unled, &names));
+    if (stalls.count > 0)
+        add_reason(h, "down",
+                   "a replica on a live node may be stopped or lost in %u partitions, partition %u "
+                   "first",
+                   stalls.count, stalls.first);
     if (t->without_rows > 0)
         add_reason(h, "down", "the data of %u partitions of MODE quorum is lost: no replica has it",
                    t->without_rows);
@@ -448,7 +493,7 @@ static void judge_cluster(const struct cluster_facts *f, struct env *links,
     bool hit = t->isolated && cluster_unserved(t) > 0;
     if (hit)
         judge_isolated(f, links, h);
-    judge_partitions(t, h);
+    judge_partitions(f, h);
     judge_certificates(f, h);
     if (!hit)
         judge_tls(f, links, h);

@@ -128,8 +128,8 @@ struct cluster_tally {
     unsigned count, placed, moving, fewer, without_majority, without_leader;
     unsigned without_rows; /* of MODE quorum: no replica has their data */
     unsigned least, most;  /* replicas that they are to have */
-    const char *lost;      /* a keyspace with some that have no majority */
-    const char *unled;     /* ... that have one, but no leader for some time */
+    unsigned lost;         /* the layers, a bit each, with some that have no majority */
+    unsigned unled;        /* ... that have one, but no leader for some time */
     unsigned late;         /* a replica that is there has to catch up */
     unsigned unsure;       /* this node looks for their leaders since it started */
     unsigned full;         /* have one, but too few of it have room on their disks */

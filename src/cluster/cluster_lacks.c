@@ -38,6 +38,8 @@ struct cluster_kept cluster_kept(const struct cluster_facts *f)
         const struct node_part *part = &f->node->parts[place];
         if (!is_fresh(f, &part->kept_us) || !cluster_view_quorum(f->view, place))
             continue;
+        if (cluster_state_member(f->view->state, get(&part->kept_for)) == NULL)
+            continue; /* the node was removed after the report */
         if (kept.partitions++ == 0 || get(&part->kept_ms) < kept.since_ms) {
             kept.since_ms = get(&part->kept_ms);
             kept.node = get(&part->kept_for);

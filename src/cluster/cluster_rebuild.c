@@ -2,10 +2,8 @@
 #include "cluster/cluster_rebuild.h"
 
 #include "base/check.h"
-#include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
-#include "cluster/cluster_look.h"
 #include "cluster/cluster_private.h"
 #include "ring/slot.h"
 #include "wire/version.h"
@@ -92,14 +90,18 @@ static bool find_survivors(const struct cluster_state *s, const struct cluster_n
 
 enum cluster_loss cluster_rebuild_loss(const struct cluster_state *s,
                                        const struct cluster_nodes *lost, unsigned layer,
-                                       const struct ring_row *row, struct ring_set *ret_survivors)
+                                       const struct ring_row *row, bool stalled,
+                                       struct ring_set *ret_survivors)
 {
     bool both = row->stage == RING_JOINT || row->stage == RING_READ_NEW;
     bool copying = row->stage == RING_LEARN || row->stage == RING_WRITE_BOTH;
     bool again = row->stage == RING_REBUILD;
-    bool stands = again ? count_dead(s, lost, &row->owners) == 0
-                        : keeps_majority(s, lost, &row->owners) &&
-                              (!both || keeps_majority(s, lost, &row->other));
+    bool needs_all = again || stalled;
+    unsigned dead =
+        count_dead(s, lost, &row->owners) + (both ? count_dead(s, lost, &row->other) : 0);
+    bool stands = needs_all ? dead == 0
+                            : keeps_majority(s, lost, &row->owners) &&
+                                  (!both || keeps_majority(s, lost, &row->other));
     find_survivors(s, lost, layer, row, ret_survivors);
     if (row->owners.count == 0 || stands)
         return CLUSTER_LOSS_UNTOUCHED;
@@ -109,38 +111,11 @@ enum cluster_loss cluster_rebuild_loss(const struct cluster_state *s,
         return CLUSTER_LOSS_WIPED;
     if (copying && count_intact(s, lost, layer, &row->owners) == 0)
         return CLUSTER_LOSS_UNCOPIED;
-    if (again || cluster_state_is_quorum(s, layer) || commits_alone(s, lost, layer, &row->owners) ||
+    if (needs_all || cluster_state_is_quorum(s, layer) ||
+        commits_alone(s, lost, layer, &row->owners) ||
         (both && commits_alone(s, lost, layer, &row->other)))
         return CLUSTER_LOSS_LATEST;
     return CLUSTER_LOSS_NOTHING;
-}
-
-struct cluster_nodes cluster_rebuild_unreachable(const struct cluster_view *view)
-{
-    struct cluster_nodes nodes = {0};
-    unsigned count;
-    MEM_AUTO const struct ring_member **members = cluster_look_sorted(view->state, &count);
-    for (unsigned i = 0; i < count && nodes.count < RING_REPLICAS_MAX; i++) {
-        if (members[i]->state != RING_REMOVING &&
-            cluster_look_how(view, members[i]->id) != CLUSTER_ALIVE)
-            nodes.list[nodes.count++] = members[i]->id;
-    }
-    return nodes;
-}
-
-unsigned cluster_rebuild_count(const struct cluster_view *view, const struct cluster_nodes *lost)
-{
-    const struct cluster_state *s = view->state;
-    unsigned count = 0;
-    for (unsigned layer = 0; layer < ring_map_layers(s->map); layer++) {
-        for (unsigned i = 0; i < ring_map_partitions(s->map); i++) {
-            struct ring_set survivors;
-            enum cluster_loss loss =
-                cluster_rebuild_loss(s, lost, layer, ring_map_row(s->map, layer, i), &survivors);
-            count += loss != CLUSTER_LOSS_UNTOUCHED && loss != CLUSTER_LOSS_ALL;
-        }
-    }
-    return count;
 }
 
 /* --- CLUSTER_REBUILD --- */
@@ -164,15 +139,29 @@ static void drop_dead(struct cluster_state *s, const struct cluster_nodes *lost,
     ring_map_shrink(s->map, layer, partition, &owners, &other);
 }
 
-static int check_rows(const struct cluster_state *s, const struct cluster_nodes *lost,
+static enum cluster_loss loss_by(const struct cluster_state *s, const struct cluster_rebuild *c,
+                                 unsigned layer, unsigned partition, struct ring_set *ret_survivors)
+{
+    struct cluster_places places = c->stalled;
+    struct cluster_nodes unused;
+    uint16_t place;
+    bool stalled = false;
+    while (!stalled && cluster_places_next(&places, &place, &unused))
+        stalled = place == slot_place(layer, partition, ring_map_partitions(s->map));
+    return cluster_rebuild_loss(s, &c->lost, layer, ring_map_row(s->map, layer, partition), stalled,
+                                ret_survivors);
+}
+
+static int check_rows(const struct cluster_state *s, const struct cluster_rebuild *c,
                       struct cluster_result *result)
 {
+    const struct cluster_nodes *lost = &c->lost;
     unsigned partitions = ring_map_partitions(s->map);
     for (unsigned layer = 0; layer < ring_map_layers(s->map); layer++) {
         for (unsigned i = 0; i < partitions; i++) {
             struct ring_set survivors;
             const struct ring_row *row = ring_map_row(s->map, layer, i);
-            enum cluster_loss loss = cluster_rebuild_loss(s, lost, layer, row, &survivors);
+            enum cluster_loss loss = loss_by(s, c, layer, i, &survivors);
             if (loss == CLUSTER_LOSS_ALL)
                 return cluster_refuse(result, ST_DENIED,
                                       "no replica of partition %u survives: give it up with "
@@ -188,9 +177,10 @@ static int check_rows(const struct cluster_state *s, const struct cluster_nodes 
     return 0;
 }
 
-static int check_rebuild(const struct cluster_state *s, const struct cluster_nodes *lost,
+static int check_rebuild(const struct cluster_state *s, const struct cluster_rebuild *c,
                          struct cluster_result *result)
 {
+    const struct cluster_nodes *lost = &c->lost;
     struct ring_member m;
     if (!(s->features >> WIRE_FEATURE_REBUILD & 1))
         return cluster_refuse(result, ST_VERSION, "feature %u is not on", WIRE_FEATURE_REBUILD);
@@ -205,13 +195,13 @@ static int check_rebuild(const struct cluster_state *s, const struct cluster_nod
         return cluster_refuse(result, ST_DENIED,
                               "without these nodes the cluster log has no majority: found-anew "
                               "begins a new cluster with what one node has");
-    return check_rows(s, lost, result);
+    return check_rows(s, c, result);
 }
 
 int cluster_do_rebuild(struct cluster_state *s, const struct cluster_rebuild *c,
                        struct cluster_result *result)
 {
-    int st = check_rebuild(s, &c->lost, result);
+    int st = check_rebuild(s, c, result);
     if (st != 0)
         return st;
     cluster_begin(s);
@@ -223,8 +213,7 @@ int cluster_do_rebuild(struct cluster_state *s, const struct cluster_rebuild *c,
     for (unsigned layer = 0; layer < ring_map_layers(s->map); layer++) {
         for (unsigned i = 0; i < ring_map_partitions(s->map); i++) {
             struct ring_set survivors;
-            const struct ring_row *row = ring_map_row(s->map, layer, i);
-            if (cluster_rebuild_loss(s, &c->lost, layer, row, &survivors) == CLUSTER_LOSS_UNTOUCHED)
+            if (loss_by(s, c, layer, i, &survivors) == CLUSTER_LOSS_UNTOUCHED)
                 continue;
             if (cluster_state_is_quorum(s, layer))
                 drop_dead(s, &c->lost, layer, i);
@@ -260,6 +249,16 @@ static void take_report(struct ring_survey *survey, unsigned at, const struct cl
     survey->term = c->term > survey->term ? c->term : survey->term;
 }
 
+static struct ring_set set_without(const struct ring_set *set, unsigned at)
+{
+    struct ring_set rest = {0};
+    for (unsigned i = 0; i < set->count; i++) {
+        if (i != at)
+            rest.list[rest.count++] = set->list[i];
+    }
+    return rest;
+}
+
 int cluster_do_survey(struct cluster_state *s, const struct cluster_survey *c,
                       struct cluster_result *result)
 {
@@ -277,6 +276,8 @@ int cluster_do_survey(struct cluster_state *s, const struct cluster_survey *c,
     struct ring_set survivors = row->other;
     cluster_begin(s);
     if (ring_row_surveyed(row)) {
+        if (!c->usable && survey.best != 0 && survey.best != at + 1)
+            survivors = set_without(&survivors, at);
         begin_rebuild(s, c->layer, c->partition, &survivors);
         return 0;
     }

@@ -4,7 +4,9 @@
  *    partition that has no majority without them enters RING_REBUILD. Its owners are the survivors
  *    under new replica ids; `other` has their former ids. A partition of MODE quorum only loses the
  *    dead replicas from its row. A move goes on among the survivors, so that reads don't wait for a
- *    newcomer to catch up.
+ *    newcomer to catch up. The log can't see that a replica on a live node is stopped or lost, so
+ *    the command also lists the stalled partitions (cluster_outlook.h). Listing one needlessly
+ * loses nothing: its survivors are a majority, and have every committed entry.
  * 2. Each survivor fences its replica: it stores the new id, which the lost nodes don't know
  *    (raft/rebuild.c). It waits until that is durable and all leases that it granted have ended.
  * 3. It then reports how far its log goes, by CLUSTER_SURVEY. The row keeps the best report.
@@ -18,7 +20,9 @@
  * earlier reports, and those survivors report again.
  *
  * Every step may be repeated after a crash. If a survivor is lost as well, another CLUSTER_REBUILD
- * starts over with new ids; so does the report of a survivor whose replica is damaged in step 4.
+ * starts over with new ids; so does the report of a survivor whose replica is damaged, empty or
+ * missing in step 4. Unless that was the best one, the rebuild goes on without it: its node may be
+ * unable to store a replica, and the group must not need its vote.
  * If no survivor has data, the row stays in RING_REBUILD until CLUSTER_RENEW gives it up.
  *
  * Guarantees
@@ -32,12 +36,13 @@
  * serving it until they hear of the decision. */
 #pragma once
 
-#include "cluster/cluster_view.h"
+#include "cluster/cluster_state.h"
 
 /* What a rebuild means for one partition, from best to worst. */
 enum cluster_loss {
     CLUSTER_LOSS_UNTOUCHED, /* it keeps a majority, and is not rebuilt */
     CLUSTER_LOSS_NOTHING,   /* every acknowledged write is on a survivor */
+    CLUSTER_LOSS_WEAK,      /* MODE quorum: so is every write at the default level or above */
     CLUSTER_LOSS_LATEST,    /* acknowledged writes may be on the lost nodes only */
     CLUSTER_LOSS_UNCOPIED,  /* only newcomers have data, as far as a move has copied it */
     CLUSTER_LOSS_WIPED,     /* the surviving nodes have lost their replicas, too */
@@ -48,10 +53,5 @@ enum cluster_loss {
  * that are left, under the ids that they have on their disks. */
 enum cluster_loss cluster_rebuild_loss(const struct cluster_state *s,
                                        const struct cluster_nodes *lost, unsigned layer,
-                                       const struct ring_row *row, struct ring_set *ret_survivors);
-
-/* The members that this node does not hear and that are not taken for dead yet; the first
- * RING_REPLICAS_MAX of them by name. */
-struct cluster_nodes cluster_rebuild_unreachable(const struct cluster_view *view);
-/* How many partitions would be rebuilt from a survivor. */
-unsigned cluster_rebuild_count(const struct cluster_view *view, const struct cluster_nodes *lost);
+                                       const struct ring_row *row, bool stalled,
+                                       struct ring_set *ret_survivors);

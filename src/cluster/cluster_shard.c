@@ -28,6 +28,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "cluster/cluster_inner.h"
+#include "cluster/cluster_numbers.h"
 #include "cluster/cluster_setting.h"
 #include "group/quorums.h"
 #include "ring/slot.h"
@@ -98,13 +99,18 @@ static void obey_settings(struct shard *s, const struct cluster_state *state)
     __atomic_store_n(&node->scrub_every_us, every_ms * 1000, __ATOMIC_RELAXED);
 }
 
-/* The replicas of a strong keyspace that has too few to keep a majority without one; else 0. */
+/* The replicas of a keyspace that needs all of them for a read or a write; else 0. */
 static unsigned fragile_replicas(const struct cluster_state *state,
                                  const struct cluster_keyspace *k)
 {
     const struct ring_layer *l =
         k != NULL ? ring_map_layer(cluster_state_map(state), k->layer) : NULL;
-    return l != NULL && l->mode == RING_STRONG && l->replicas < 3 ? l->replicas : 0;
+    if (l == NULL)
+        return 0;
+    if (l->mode == RING_STRONG)
+        return l->replicas < 3 ? l->replicas : 0;
+    struct cluster_numbers n = cluster_numbers(state, k);
+    return n.read >= n.replicas || n.write >= n.replicas ? n.replicas : 0;
 }
 
 /* Of keyspaces that were created or altered. Keyspace 0 speaks for the other numbers. */
@@ -118,7 +124,9 @@ static void warn_fragile(const struct cluster_state *before, const struct cluste
             replicas !=
                 fragile_replicas(before, cluster_state_keyspace(before, slice_str(k->name))))
             log_event(LOG_WARNING, "keyspace_tolerates_no_failure", "keyspace=%s replicas=%u do=%s",
-                      k->name, replicas, "give it 3 replicas if it has to survive a lost node");
+                      k->name, replicas,
+                      "to survive a lost node, give it 3 replicas; in MODE quorum, more replicas "
+                      "than READ and WRITE");
     }
 }
 

@@ -61,19 +61,6 @@ static void take_over(const struct ring_row *row, struct group *g)
     group_rebuild(g, &config, row->survey.term); /* if not now, then next time */
 }
 
-/* Whether the replica with that id was here and can't take part any more. */
-static bool is_broken(const struct cluster_shard *cs, unsigned place, uint64_t own,
-                      const struct group_status *status)
-{
-    const struct shard *s = cs->shard;
-    uint64_t lost;
-    if (status->id == own)
-        return status->state != GROUP_RUNNING;
-    return cluster_lost_below(s->view->state, s->view->self, s->node->groups[s->id], place,
-                              &lost) == 0 &&
-           own <= lost;
-}
-
 bool cluster_survivor_look(struct cluster_shard *cs, unsigned place, const struct ring_row *row,
                            struct group *g)
 {
@@ -96,10 +83,8 @@ bool cluster_survivor_look(struct cluster_shard *cs, unsigned place, const struc
     }
     if (row->survey.best == 0)
         return true; /* no survivor has usable data; what is on disk stays */
-    if (is_broken(cs, place, own, &status) || (best && status.id != own))
+    if (status.id != own || status.state != GROUP_RUNNING || group_config(g)->count == 0)
         report(cs, place, row, NULL);
-    else if (status.id != own)
-        return false; /* it had no data, and begins an empty replica */
     else if (best && raft_config_find(group_config(g), own) == NULL)
         take_over(row, g);
     else if (group_leads(g) && status.raft.config_committed)

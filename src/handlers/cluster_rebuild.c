@@ -5,7 +5,7 @@
  * nodes that are unreachable. FORCE needs the names, and is refused while one of them is heard. */
 #include <stdio.h>
 
-#include "cluster/cluster_rebuild.h"
+#include "cluster/cluster_outlook.h"
 #include "command/handlers.h"
 #include "handlers/cluster_change.h"
 #include "ring/slot.h"
@@ -47,29 +47,20 @@ static bool parse(struct call *c, const struct cluster_view *view, struct cluste
         if (!is_in(&lost, m->id))
             lost.list[lost.count++] = m->id;
     }
-    *ret_lost = end == 2 ? cluster_rebuild_unreachable(view) : lost;
+    struct cluster_facts facts = cluster_look_facts(c);
+    *ret_lost = end == 2 ? cluster_outlook_unreachable(&facts) : lost;
     return true;
 }
 
 /* --- listing --- */
 
-static enum cluster_loss loss_of(const struct cluster_view *view, const struct cluster_nodes *lost,
-                                 unsigned place, struct ring_set *ret_survivors)
-{
-    const struct ring_row *row = cluster_view_row(view, place);
-    unsigned layer = slot_place_layer(place, ring_map_partitions(cluster_state_map(view->state)));
-    if (row == NULL)
-        return CLUSTER_LOSS_UNTOUCHED;
-    return cluster_rebuild_loss(view->state, lost, layer, row, ret_survivors);
-}
-
 /* Partitions by enum cluster_loss. */
-static void count_losses(const struct cluster_view *view, const struct cluster_nodes *lost,
+static void count_losses(const struct cluster_facts *f, const struct cluster_nodes *lost,
                          unsigned counts[CLUSTER_LOSS_ALL + 1])
 {
     struct ring_set survivors;
-    for (unsigned place = 0; place < cluster_view_places(view); place++)
-        counts[loss_of(view, lost, place, &survivors)]++;
+    for (unsigned place = 0; place < cluster_view_places(f->view); place++)
+        counts[cluster_outlook_loss(f, lost, place, &survivors)]++;
 }
 
 static void reply_keyspaces(struct call *c, const struct cluster_view *view, unsigned layer)
@@ -89,6 +80,7 @@ static void reply_partition(struct call *c, const struct cluster_view *view, uns
                             enum cluster_loss loss, const struct ring_set *survivors)
 {
     static const char *const losses[] = {[CLUSTER_LOSS_NOTHING] = "nothing",
+                                         [CLUSTER_LOSS_WEAK] = "writes below the default level",
                                          [CLUSTER_LOSS_LATEST] = "latest writes",
                                          [CLUSTER_LOSS_UNCOPIED] = "what a move has not copied",
                                          [CLUSTER_LOSS_WIPED] = "everything",
@@ -141,7 +133,8 @@ static void list(struct call *c, const struct cluster_view *view, const struct c
 {
     BUFFER_AUTO struct buffer next = {0};
     unsigned counts[CLUSTER_LOSS_ALL + 1] = {0};
-    count_losses(view, lost, counts);
+    struct cluster_facts facts = cluster_look_facts(c);
+    count_losses(&facts, lost, counts);
     append_next(c, view, lost, counts, &next);
     reply_map(c, 3);
     reply_text(c, "nodes");
@@ -152,7 +145,7 @@ static void list(struct call *c, const struct cluster_view *view, const struct c
     reply_array(c, cluster_view_places(view) - counts[CLUSTER_LOSS_UNTOUCHED]);
     for (unsigned place = 0; place < cluster_view_places(view); place++) {
         struct ring_set survivors;
-        enum cluster_loss loss = loss_of(view, lost, place, &survivors);
+        enum cluster_loss loss = cluster_outlook_loss(&facts, lost, place, &survivors);
         if (loss != CLUSTER_LOSS_UNTOUCHED)
             reply_partition(c, view, place, loss, &survivors);
     }
@@ -181,7 +174,8 @@ static bool may_force(struct call *c, const struct cluster_view *view,
     }
     if (!cluster_changeable(c))
         return false;
-    count_losses(view, lost, counts);
+    struct cluster_facts facts = cluster_look_facts(c);
+    count_losses(&facts, lost, counts);
     if (counts[CLUSTER_LOSS_ALL] == 0 && counts[CLUSTER_LOSS_UNTOUCHED] < cluster_view_places(view))
         return true;
     append_next(c, view, lost, counts, &next);
@@ -244,14 +238,28 @@ static void begun(struct call *c, const struct cluster_result *result)
     reply_status(c, text);
 }
 
+/* `bytes` holds them. Those beyond the limit stay stalled, and status asks for another rebuild. */
+static struct cluster_places stalled_places(struct call *c, struct buffer *bytes)
+{
+    struct cluster_facts facts = cluster_look_facts(c);
+    struct cluster_places places = {0};
+    for (unsigned place = 0; place < cluster_view_places(facts.view); place++) {
+        if (places.count < CLUSTER_PLACES_MAX && cluster_outlook_stalled(&facts, place))
+            cluster_places_add(bytes, &places, (uint16_t)place, &(struct cluster_nodes){0});
+    }
+    return places;
+}
+
 static void force(struct call *c)
 {
+    BUFFER_AUTO struct buffer bytes = {0};
     struct cluster_command command = {.code = CLUSTER_REBUILD};
     struct cluster_nodes lost;
     const struct cluster_view *view = cluster_look(c);
     if (view == NULL || !parse(c, view, &lost) || !may_force(c, view, &lost))
         return;
     command.rebuild.lost = lost;
+    command.rebuild.stalled = stalled_places(c, &bytes);
     if (cluster_state_features(view->state) & FEATURE)
         cluster_change(c, &command, begun);
     else if (feature_step(c, view, &lost, &command))

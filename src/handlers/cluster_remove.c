@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "cluster/cluster_outlook.h"
 #include "command/handlers.h"
 #include "handlers/cluster_change.h"
 #include "node/timing.h"
@@ -47,6 +48,15 @@ static int lost_without(const struct call *c, uint64_t node)
 static bool may_lose(struct call *c, const struct cluster_view *view, uint64_t node)
 {
     const char *name = cluster_look_name(view, node);
+    struct cluster_facts facts = cluster_look_facts(c);
+    struct cluster_stalls stalls = cluster_outlook_stalls(&facts, node);
+    if (stalls.count > 0) {
+        reply_error(c,
+                    "ERR without node %s partition %u has no majority of working replicas: see "
+                    "CLUSTER REBUILD",
+                    name, stalls.first);
+        return false;
+    }
     int lost = lost_without(c, node);
     if (lost < 0)
         return true;

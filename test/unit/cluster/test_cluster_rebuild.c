@@ -63,7 +63,7 @@ static void place_at(const char *owners)
         assert_int_equal(obey(add), 0);
     }
     place(owners);
-    struct cluster_command c = {.code = CLUSTER_REBUILD, .rebuild = {nodes("4")}};
+    struct cluster_command c = {.code = CLUSTER_REBUILD, .rebuild = {.lost = nodes("4")}};
     assert_int_equal(obey(c), ST_VERSION); /* an older build would refuse it in the log */
     assert_int_equal(switch_on(WIRE_FEATURE_REBUILD), 0);
 }
@@ -85,14 +85,15 @@ static int end(void **state)
 
 static int rebuild(const char *lost)
 {
-    return obey((struct cluster_command){.code = CLUSTER_REBUILD, .rebuild = {nodes(lost)}});
+    return obey(
+        (struct cluster_command){.code = CLUSTER_REBUILD, .rebuild = {.lost = nodes(lost)}});
 }
 
 static enum cluster_loss loss(const char *lost)
 {
     struct cluster_nodes list = nodes(lost);
     struct ring_set survivors;
-    return cluster_rebuild_loss(s, &list, layer, row(), &survivors);
+    return cluster_rebuild_loss(s, &list, layer, row(), false, &survivors);
 }
 
 static int step_to(enum ring_stage stage)
@@ -188,6 +189,20 @@ static void test_chosen_survivor_is_lost(void **state)
     assert_int_equal(row()->other.list[0].id, former);
     report(8, log_of(10, 10, 1));
     assert_int_equal(chosen(), 8);
+}
+
+/* Its node may never be able to store a replica. */
+static void test_survivor_without_data_is_left_out(void **state)
+{
+    place_at("4567");
+    assert_int_equal(rebuild("45"), 0);
+    report(7, log_of(10, 10, 1));
+    report(6, (struct cluster_survey){0});
+    assert_int_equal(chosen(), 7);
+    report(6, (struct cluster_survey){0});
+    assert_int_equal(row()->owners.count, 1);
+    report(7, log_of(10, 11, 2));
+    assert_int_equal(chosen(), 7);
 }
 
 static void test_no_survivor_has_data(void **state)
@@ -294,6 +309,7 @@ int main(void)
         cmocka_unit_test_teardown(test_longest_log_wins, end),
         cmocka_unit_test_teardown(test_committed_entry_beats_later_term, end),
         cmocka_unit_test_teardown(test_chosen_survivor_is_lost, end),
+        cmocka_unit_test_teardown(test_survivor_without_data_is_left_out, end),
         cmocka_unit_test_teardown(test_no_survivor_has_data, end),
         cmocka_unit_test_teardown(test_joint_configuration, end),
         cmocka_unit_test_teardown(test_survivor_has_lost_its_replica, end),

@@ -248,8 +248,8 @@ static void test_next(void **state)
     fake_reach[1] = CLUSTER_DEAD;
     fake_publish(); /* neither can be done without */
     expect_says("Not everything is served: 256 partitions have no majority of their replicas, "
-                "keyspace 0's. Next: start node n2 again: without it 256 partitions have no "
-                "majority.");
+                "keyspace 0's. Next: this node may be cut off, as it reaches no majority of the "
+                "voters: check the network, and ask another node for its status.");
     assert_null(strstr(ask_text("CLUSTER STATUS"), "CLUSTER REMOVE"));
     expect_in("CLUSTER STATUS", "start node n2 again: without it 256 partitions have no majority");
 }

@@ -211,6 +211,9 @@ static void test_quorum_lags(void **state)
     part->kept_us = node->mono_us;
     expect_in("STATUS", "deletes since 2026-01-01 00:00 UTC stay on disk in 1 partitions of MODE "
                         "quorum: they wait for node n2");
+    part->kept_for = fake_member(9); /* removed since */
+    expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n");
+    part->kept_for = fake_member(1);
     part->kept_us = 0; /* not said any more */
     expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n");
     part->lags = UINT64_C(1) << NODE_DOUBT_SHIFT << at;

@@ -1,0 +1,30 @@
+/* What a rebuild (cluster_rebuild.h) would do now, as this node sees the cluster. It adds to the
+ * cluster log's judgement what only running nodes know: which nodes are heard, and which partitions
+ * are stalled.
+ *
+ * A strong partition is stalled if a majority of its nodes is up, another one is unreachable, and
+ * it has had no leader for longer than an election takes. A replica on a live node then does not
+ * vote: it is stopped, damaged or lost. Only a leader could replace that replica. */
+#pragma once
+
+#include "cluster/cluster_health.h"
+#include "cluster/cluster_rebuild.h"
+
+bool cluster_outlook_stalled(const struct cluster_facts *f, unsigned place);
+
+struct cluster_stalls {
+    unsigned count, first; /* partitions; the first one's place */
+};
+/* The stalled partitions that wait for this unreachable node; 0: for any. */
+struct cluster_stalls cluster_outlook_stalls(const struct cluster_facts *f, uint64_t node);
+
+/* The members that this node does not hear; the first RING_REPLICAS_MAX of them by name. One that
+ * is taken for dead already is listed only if a stalled partition waits for it. */
+struct cluster_nodes cluster_outlook_unreachable(const struct cluster_facts *f);
+
+/* As cluster_rebuild_loss(), for any place. */
+enum cluster_loss cluster_outlook_loss(const struct cluster_facts *f,
+                                       const struct cluster_nodes *lost, unsigned place,
+                                       struct ring_set *ret_survivors);
+/* How many partitions would be rebuilt from a survivor. */
+unsigned cluster_outlook_count(const struct cluster_facts *f, const struct cluster_nodes *lost);
