@@ -31,14 +31,22 @@ static bool stands(const struct cluster_state *s, unsigned layer, const struct r
     return 2 * live.count > set->count && cluster_set_lives(s, set, 0);
 }
 
+/* The move creates that replica: on another node, or in place of a damaged one on the same. */
+static bool is_new(const struct ring_row *row, const struct ring_replica *r)
+{
+    for (unsigned i = 0; i < row->owners.count; i++)
+        if (row->owners.list[i].node == r->node)
+            return row->owners.list[i].id != r->id;
+    return true;
+}
+
 static bool doomed(const struct cluster_state *s, unsigned layer, const struct ring_row *row)
 {
     if (row->stage != RING_LEARN && row->stage != RING_WRITE_BOTH)
         return false;
     for (unsigned i = 0; i < row->other.count; i++) {
-        uint64_t node = row->other.list[i].node;
-        if (!ring_set_has_node(&row->owners, node) &&
-            !ring_member_eligible(ring_map_member(s->map, node)))
+        const struct ring_replica *r = &row->other.list[i];
+        if (is_new(row, r) && !ring_member_eligible(ring_map_member(s->map, r->node)))
             return true;
     }
     return !stands(s, layer, &row->other);

@@ -290,6 +290,28 @@ static void test_races_and_moves(void **state)
     cluster_state_free(s);
 }
 
+/* A node that never finishes the replacement of its damaged replica can be removed. */
+static void test_removal_ends_replacement(void **state)
+{
+    static const struct cluster_limits limits = {.moves_per_node = 2, .moves = 8};
+    struct cluster_state *s = make_state(3, 3);
+    settle(s);
+    const struct ring_row *row = ring_map_row(cluster_state_map(s), 0, 0);
+    struct cluster_command c = {.code = CLUSTER_MOVE,
+                                .move = {.epoch = row->epoch, .to = {.count = 3}, .anew = 2}};
+    for (unsigned i = 0; i < 3; i++)
+        c.move.to.list[i] = row->owners.list[i].node;
+    assert_int_equal(apply(s, &c).st, 0);
+    assert_int_equal(mark(s, c.move.to.list[1], RING_REMOVING).st, 0);
+    BUFFER_AUTO struct buffer bytes = {0};
+    assert_true(cluster_next_move(s, &limits, &bytes));
+    assert_int_equal(cluster_command_decode(buffer_slice(&bytes), &c), 0);
+    assert_int_equal(c.code, CLUSTER_STEP);
+    assert_int_equal(c.step.partition, 0);
+    assert_int_equal(c.step.stage, RING_SETTLED);
+    cluster_state_free(s);
+}
+
 static void test_removals(void **state)
 {
     struct cluster_state *s = make_state(3, 3);
@@ -821,6 +843,7 @@ int main(void)
         cmocka_unit_test(test_who_may_come),
         cmocka_unit_test(test_features),
         cmocka_unit_test(test_races_and_moves),
+        cmocka_unit_test(test_removal_ends_replacement),
         cmocka_unit_test(test_removals),
         cmocka_unit_test(test_removal_of_a_partition),
         cmocka_unit_test(test_replace),
