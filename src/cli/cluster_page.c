@@ -169,6 +169,8 @@ static void add_member(struct table *t, const struct resp_reply *m, const struct
         buffer_append_str(&cell, ", disk full");
     if (fields_int(m, "disk_hung", 0) != 0)
         buffer_append_str(&cell, ", disk hangs");
+    if (fields_int(m, "unwritable", 0) != 0)
+        buffer_append_str(&cell, ", store damaged");
     if (fields_int(m, "parted", 0) != 0)
         buffer_append_str(&cell, ", no link");
     table_cell(t, 4, &cell);

@@ -51,6 +51,23 @@ static void step_away(struct cluster_health *h, uint64_t node, const char *name,
             "CLUSTER REMOVE", name);
 }
 
+/* Its data directory may be emptied only where the other nodes can do without it. */
+static void step_unwritable(struct cluster_health *h, uint64_t node, const char *name,
+                            const struct cluster_risk *risk)
+{
+    if (risk->partitions > 0 || risk->log)
+        add_step(h, node,
+                 "keep the data directory of node %s, as the others have no majority without it: "
+                 "start nodes that are down, or see \"Damaged files\" in the manual",
+                 name);
+    else
+        set_command(add_step(h, node,
+                             "stop node %s, remove it, check its disk, and start it with an empty "
+                             "data directory",
+                             name),
+                    "CLUSTER REMOVE", name);
+}
+
 /* Links that break for a certificate have nodes take each other for cut off: so it comes first. */
 static bool step_tls(const struct cluster_facts *f, uint64_t node, enum env_tls tls,
                      struct cluster_health *h)
@@ -82,6 +99,8 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
                     "CLUSTER MOVES", "");
     else if (cluster_look_how(f->view, m->id) != CLUSTER_ALIVE)
         step_away(h, m->id, name, risk);
+    else if (cluster_unwritable(f, m->id))
+        step_unwritable(h, m->id, name, risk);
     else if (cluster_disk_hung(f, m->id))
         add_step(h, m->id, "see why the disk of node %s does not answer, and start the node again",
                  name);

@@ -494,7 +494,7 @@ static void anew_turn(struct cluster *c)
 static void hand_on(struct cluster *c, struct group *g)
 {
     uint64_t epoch;
-    if (!node_disk_hung(c->shard->node) || c->shard->now_us < c->hand_us)
+    if (!node_disk_failed(c->shard->node) || c->shard->now_us < c->hand_us)
         return;
     c->hand_us = c->shard->now_us + HAND_ON_US;
     cluster_lead_away(c->shards[c->shard->id], g, cluster_state_voters(cluster_newest(c), &epoch),

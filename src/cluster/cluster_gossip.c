@@ -4,11 +4,14 @@
  *
  *   u8 format 1 | u8 flags | u8 expect | u64 cluster | u64 seen | u64 promised | u64 features
  *   | u64 birth | u16 client port | u16 weight | u16 partitions | u8 length | name
- *   | what it founds (cluster/cluster_founding.h)
+ *   | cluster 0: what it founds (cluster/cluster_founding.h); else u8 more flags, left out when 0
  *
  * flags: 1 asks to be let in, 2 has data of its own, 4 takes no leaderships: it is about to stop,
  * or has just started and applies its log, 8 has looked for data, 16 has no room on its disk but
- * for deletes, 32 listens to clients of its own machine only, 64 its disk does not answer. */
+ * for deletes, 32 listens to clients of its own machine only, 64 its disk does not answer.
+ *
+ * more flags: 1 its store is damaged and takes no writes. Flag 64 is set with it. Older builds
+ * ignore this byte, and treat the node as one whose disk hangs, which has the same effects. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -32,6 +35,7 @@
 #define META_CLIENTS_HERE 32
 #define META_DISK_HUNG    64
 #define META_CUT          128
+#define MORE_UNWRITABLE   1
 
 _Static_assert(META_HEAD_BYTES + CLUSTER_NAME_BYTES_MAX + CLUSTER_FOUNDING_TIMED_BYTES <=
                    MEMBER_META_BYTES_MAX,
@@ -91,7 +95,7 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
                               (draining ? META_DRAINING : 0) | (c->looked ? META_LOOKED : 0) |
                               (node_disk_short(c->shard->node) ? META_DISK_SHORT : 0) |
                               (o->clients_here ? META_CLIENTS_HERE : 0) |
-                              (node_disk_hung(c->shard->node) ? META_DISK_HUNG : 0) |
+                              (node_disk_failed(c->shard->node) ? META_DISK_HUNG : 0) |
                               (is_cut(c) ? META_CUT : 0));
     buffer_append_u8(out, (uint8_t)o->expect);
     buffer_append_u64(out, c->id);
@@ -106,6 +110,8 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
     buffer_append(out, o->name, name);
     if (c->id == 0)
         cluster_founding_put(out, c->founding);
+    else if (node_unwritable(c->shard->node))
+        buffer_append_u8(out, MORE_UNWRITABLE);
 }
 
 void cluster_meta_set_hung(uint8_t *meta, size_t len, bool hung)
@@ -143,7 +149,9 @@ static bool meta_decode(struct slice bytes, struct cluster_meta *ret_meta)
     m.partitions = bytes_get_u16(at + 47);
     memcpy(m.name, at + META_HEAD_BYTES, name);
     at += META_HEAD_BYTES + name;
-    m.founding = cluster_founding_get(slice_make(at, bytes.len - META_HEAD_BYTES - name));
+    size_t rest = bytes.len - META_HEAD_BYTES - name;
+    m.founding = cluster_founding_get(slice_make(at, rest));
+    m.unwritable = m.cluster != 0 && rest > 0 && (at[0] & MORE_UNWRITABLE) != 0;
     *ret_meta = m;
     return true;
 }
@@ -211,6 +219,7 @@ static struct cluster_known known_make(const struct cluster_gossip *g)
         k.peer.disk_short = k.meta.disk_short;
         k.peer.clients_here = k.meta.clients_here;
         k.peer.disk_hung = k.meta.disk_hung;
+        k.peer.unwritable = k.meta.unwritable;
         k.peer.cut = k.meta.cut;
     }
     return k;

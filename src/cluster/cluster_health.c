@@ -24,10 +24,21 @@
 
 /* --- members and partitions --- */
 
-bool cluster_disk_hung(const struct cluster_facts *f, uint64_t node)
+bool cluster_disk_failed(const struct cluster_facts *f, uint64_t node)
 {
     const struct cluster_peer *peer = cluster_view_peer(f->view, node);
-    return node == f->view->self ? node_disk_hung(f->node) : peer != NULL && peer->disk_hung;
+    return node == f->view->self ? node_disk_failed(f->node) : peer != NULL && peer->disk_hung;
+}
+
+bool cluster_unwritable(const struct cluster_facts *f, uint64_t node)
+{
+    const struct cluster_peer *peer = cluster_view_peer(f->view, node);
+    return node == f->view->self ? node_unwritable(f->node) : peer != NULL && peer->unwritable;
+}
+
+bool cluster_disk_hung(const struct cluster_facts *f, uint64_t node)
+{
+    return cluster_disk_failed(f, node) && !cluster_unwritable(f, node);
 }
 
 int64_t cluster_clock_far_ms(const struct cluster_facts *f, uint64_t node)
@@ -53,7 +64,7 @@ static bool is_linked(const struct cluster_facts *f, uint64_t node)
 
 bool cluster_acks(const struct cluster_facts *f, uint64_t node)
 {
-    return cluster_look_live(f->view, node) && !cluster_disk_hung(f, node) && is_linked(f, node);
+    return cluster_look_live(f->view, node) && !cluster_disk_failed(f, node) && is_linked(f, node);
 }
 
 bool cluster_cut(const struct cluster_facts *f, uint64_t node)
@@ -149,7 +160,7 @@ bool cluster_log_lost(const struct cluster_facts *f)
     unsigned away = 0;
     for (unsigned i = 0; i < voters->count; i++) {
         uint64_t node = voters->list[i].node;
-        away += cluster_look_how(f->view, node) >= CLUSTER_DEAD || cluster_disk_hung(f, node);
+        away += cluster_look_how(f->view, node) >= CLUSTER_DEAD || cluster_disk_failed(f, node);
     }
     return voters->count > 0 && 2 * (voters->count - away) <= voters->count;
 }
@@ -409,7 +420,12 @@ static void judge_members(const struct cluster_facts *f, struct cluster_health *
         if (!cluster_look_live(f->view, id))
             continue;
         name = cluster_look_name(f->view, id);
-        if (cluster_disk_hung(f, id))
+        if (cluster_unwritable(f, id))
+            add_reason(h, "degraded",
+                       "the store of node %s is damaged beyond self-repair: its replicas are not "
+                       "rebuilt there",
+                       name);
+        else if (cluster_disk_hung(f, id))
             add_reason(h, "degraded",
                        "the disk of node %s does not answer: it acknowledges nothing", name);
         else if (cluster_disk_full(f, id))

@@ -39,8 +39,10 @@ struct cluster_facts {
 /* --- members and partitions --- */
 
 bool cluster_acks(const struct cluster_facts *f, uint64_t node); /* it can acknowledge writes */
+bool cluster_disk_failed(const struct cluster_facts *f, uint64_t node); /* one of the next two */
 bool cluster_disk_hung(const struct cluster_facts *f, uint64_t node);
-bool cluster_cut(const struct cluster_facts *f, uint64_t node); /* a link to it is broken */
+bool cluster_unwritable(const struct cluster_facts *f, uint64_t node); /* node_unwritable() */
+bool cluster_cut(const struct cluster_facts *f, uint64_t node);        /* a link to it is broken */
 bool cluster_disk_full(const struct cluster_facts *f, uint64_t node);
 /* How far another member's clock is ahead of this node's, when this one's is right, and more than
  * delays of messages explain; 0: it is not. */

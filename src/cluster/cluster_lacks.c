@@ -57,7 +57,9 @@ bool cluster_lack_text(const struct cluster_facts *f, uint64_t node,
     snprintf(text, CLUSTER_REASON_BYTES,
              "node %s lacks about %llu writes of MODE quorum, in %u partitions: %s",
              cluster_look_name(f->view, node), (unsigned long long)lack.writes, lack.partitions,
-             cluster_look_live(f->view, node) ? "it catches up" : "it gets them when it is back");
+             !cluster_look_live(f->view, node) ? "it gets them when it is back"
+             : cluster_unwritable(f, node)     ? "it can't store them"
+                                               : "it catches up");
     return true;
 }
 

@@ -182,7 +182,8 @@ static bool has_all(const struct group *g, uint64_t replica)
 bool cluster_lead_away(struct cluster_shard *cs, struct group *g, const struct ring_set *owners,
                        unsigned first)
 {
-    unsigned count = owners->count, tries = node_disk_hung(cs->shard->node) ? 4 * count : 2 * count;
+    unsigned count = owners->count,
+             tries = node_disk_failed(cs->shard->node) ? 4 * count : 2 * count;
     for (unsigned i = 0; i < tries; i++) {
         const struct ring_replica *r = &owners->list[(first + i) % count];
         bool any_log = i / count % 2 == 1, any_clock = i / count >= 2;
@@ -202,7 +203,7 @@ bool cluster_lead_on(struct cluster_shard *cs, unsigned place, const struct ring
     if (place >= l->places)
         return false; /* soon */
     struct lead *lead = &l->lead[place];
-    bool hung = node_disk_hung(node) && !PLANTED(disk_hung_leads);
+    bool hung = node_disk_failed(node) && !PLANTED(disk_hung_leads);
     if (row->stage != RING_SETTLED) { /* who leads a move got it for that */
         struct group_status status;
         group_status(g, &status);

@@ -156,7 +156,7 @@ static void put_member(const struct cluster_report *r, const struct cluster_view
     bool myself = m->id == view->self, heard = myself || (peer != NULL && peer->heard_us > 0);
     if (heard && !myself && r->facts.now_us > peer->heard_us)
         ago_ms = (r->facts.now_us - peer->heard_us) / 1000;
-    put_map(r, 23 + NODE_LOAD_COUNT);
+    put_map(r, 24 + NODE_LOAD_COUNT);
     put_field(r, "name", known->name);
     put_field(r, "id", cluster_look_id(m->id, id));
     put_field_bool(r, "myself", myself);
@@ -184,6 +184,7 @@ static void put_member(const struct cluster_report *r, const struct cluster_view
     else
         put_null(r);
     put_field_bool(r, "disk_hung", cluster_disk_hung(facts, m->id));
+    put_field_bool(r, "unwritable", cluster_unwritable(facts, m->id));
     put_field_bool(r, "parted", cluster_parted(facts, r->links, m->id));
     put_field_int(r, "lacks_writes", (int64_t)cluster_lacks(facts, m->id).writes);
     put_load(r, m->id);
@@ -449,6 +450,8 @@ static void put_waits_for(const struct cluster_report *r, const struct cluster_v
         const char *name = cluster_look_name(view, node);
         if (cluster_look_how(view, node) != CLUSTER_ALIVE)
             snprintf(text, sizeof(text), "node %s is not heard", name);
+        else if (cluster_unwritable(f, node))
+            snprintf(text, sizeof(text), "the store of node %s is damaged", name);
         else if (cluster_disk_hung(f, node))
             snprintf(text, sizeof(text), "the disk of node %s does not answer", name);
     }

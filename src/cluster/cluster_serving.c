@@ -73,6 +73,8 @@ static const char *own_fault(const struct cluster_facts *f)
         return "the audit log of this node is required, and can't be written";
     if (!cluster_view_clustered(f->view))
         return NULL;
+    if (node_unwritable(f->node))
+        return "the store of this node is damaged beyond self-repair: see torc status";
     if (cluster_look_self(f->view)->state == RING_REMOVING)
         return "this node is being removed from its cluster";
     if (!f->view->clock_ok)

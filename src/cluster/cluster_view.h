@@ -54,6 +54,7 @@ struct cluster_peer {
     bool entering;     /* has not stored the cluster's id yet, and drops its frames until then */
     bool disk_short;   /* what is left of its disk is kept for deletes */
     bool disk_hung;    /* its disk does not answer: it is there, and acknowledges nothing */
+    bool unwritable;   /* disk_hung is set because its store is damaged: node_unwritable() */
     bool cut;          /* it does not hear some node that is there: their link is broken */
     bool unlinked;     /* that is so of this node and it */
     bool clients_here; /* it listens to clients of its own machine only, at 127.0.0.1 */

@@ -160,7 +160,8 @@ void group_stop(struct group *g, int st, const char *why)
     log_event(LOG_ERROR, "group_stopped",
               "group=%" PRIu32 " replica=%" PRIu64 " error=%s why=%s do=%s", g->id,
               g->log.state.replica, status_text(st), why,
-              "check the disk of this node: the replica is rebuilt from the others");
+              "check the disk of this node: the replica is rebuilt from the others, unless this "
+              "log says cold_tier_unwritable");
     g->log.unfit = true; /* for ever: so its entries need not be kept to know it */
     group_log_write_state(&g->log, &g->shard->batch, true);
     group_end(g);

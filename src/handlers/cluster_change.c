@@ -57,8 +57,9 @@ static void append_voters(const struct call *c, char *to, size_t bytes)
             continue;
         len += (size_t)snprintf(to + len, bytes - len, "%s%s %s", len > 0 ? ", " : "",
                                 cluster_look_name(view, node),
-                                cluster_unlinked(&facts, node)    ? "without a link"
-                                : cluster_disk_hung(&facts, node) ? "with a disk that hangs"
+                                cluster_unlinked(&facts, node)     ? "without a link"
+                                : cluster_unwritable(&facts, node) ? "with a damaged store"
+                                : cluster_disk_hung(&facts, node)  ? "with a disk that hangs"
                                                                   : cluster_look_reach(view, node));
     }
 }

@@ -54,7 +54,7 @@ uint64_t cluster_client_master(const struct call *c, const struct cluster_view *
         const struct cluster_peer *peer = cluster_view_peer(view, candidates[i]);
         uint64_t weight = weight_of(s, candidates[i], elsewhere && candidates[i] == view->self);
         if (cluster_look_how(view, candidates[i]) == CLUSTER_ALIVE &&
-            !cluster_disk_hung(&facts, candidates[i]) && (peer == NULL || !peer->draining) &&
+            !cluster_disk_failed(&facts, candidates[i]) && (peer == NULL || !peer->draining) &&
             weight > best_weight) {
             best = candidates[i];
             best_weight = weight;

@@ -198,6 +198,7 @@ struct node {
     uint64_t grow_bytes, grow_lsn;
     bool freed;      /* a delete was asked for since the disk last had room; relaxed atomic */
     bool disk_hung;  /* atomic: node_disk_hung() */
+    bool unwritable; /* atomic: node_unwritable() */
     uint8_t audit;   /* enum node_audit; relaxed atomic */
     uint8_t door;    /* not 0: rules say whom `default` is; relaxed atomic, as is: */
     bool users_told; /* there are rules for users: who may log in is known to the shards alone */
@@ -289,6 +290,18 @@ static inline bool node_disk_tight(const struct node *node)
 static inline bool node_disk_hung(const struct node *node)
 {
     return __atomic_load_n(&node->disk_hung, __ATOMIC_RELAXED);
+}
+
+/* Damage keeps the cold tier from taking writes: nothing is flushed, and no replica is rebuilt. */
+static inline bool node_unwritable(const struct node *node)
+{
+    return __atomic_load_n(&node->unwritable, __ATOMIC_RELAXED);
+}
+
+/* For one of these two reasons the node leads nothing, and counts for no majority. */
+static inline bool node_disk_failed(const struct node *node)
+{
+    return node_disk_hung(node) || node_unwritable(node);
 }
 
 static inline struct shard *node_shard(struct node *node, unsigned i)

@@ -92,7 +92,7 @@ bool serve_awaits_replica(struct serve_item *i, uint64_t limit_us)
     const struct ring_row *row = cluster_view_row(f->reach->view, i->request.partition);
     if (row == NULL || !ring_set_has_node(&row->owners, f->reach->self))
         return false;
-    if (node_disk_hung(f->node) || !shard_has_room(f->shard, SHARD_WRITE_BYTES))
+    if (node_disk_failed(f->node) || !shard_has_room(f->shard, SHARD_WRITE_BYTES))
         return false;
     if (i->blocked_us != 0 && front_now_us(f) - i->blocked_us >= limit_us)
         return false;

@@ -277,7 +277,7 @@ static uint64_t on_clock_ms(void *ctx)
 static void on_meta(void *ctx, uint8_t *bytes, size_t len)
 {
     const struct server *server = ((struct cluster_peers *)ctx)->server;
-    cluster_meta_set_hung(bytes, len, node_disk_hung(server->shared.node));
+    cluster_meta_set_hung(bytes, len, node_disk_failed(server->shared.node));
 }
 
 /* --- addresses --- */

@@ -470,6 +470,16 @@ static void cold_rewrite(struct server *server)
     tier_rocks_rewrite(server->dir.tier, after_s); /* what fails is tried again, and told */
 }
 
+static void damage_look(struct server *server)
+{
+    bool flush_damaged = false;
+    for (unsigned i = 0; i < server->shared.count; i++)
+        flush_damaged |= atomic_load(&server->shared.threads[i]->flush_error) == ST_CORRUPT;
+    bool unwritable = tier_alarm_look(&server->alarm, server->dir.tier, flush_damaged);
+    __atomic_store_n(&server->shared.node->unwritable, unwritable, __ATOMIC_RELAXED);
+    tier_alarm_publish(&server->alarm, server->dir.path, server->shared.node);
+}
+
 static void tick(struct server *server)
 {
     abandoned_heartbeat(server->fronts, server_mono_us());
@@ -491,8 +501,7 @@ static void tick(struct server *server)
         server_room_tick(server);
         tier_rocks_files_max(server->dir.tier, atomic_load(&server->cold_files));
         tier_rocks_compact(server->dir.tier); /* what fails is tried again, and told */
-        tier_alarm_look(&server->alarm, server->dir.tier);
-        tier_alarm_publish(&server->alarm, server->dir.path, server->shared.node);
+        damage_look(server);
         cold_rewrite(server);
     }
 }

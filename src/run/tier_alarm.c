@@ -13,6 +13,7 @@
 #include "base/status.h"
 
 #define ALARM_EVERY_MS  1000
+#define REMIND_EVERY_MS 60000 /* once the tier is unwritable, all its writes fail alike */
 #define LOOK_EVERY_MS   1000
 #define META_ALARM      "alarm" /* written only to hear why the tier takes no writes */
 #define FILE_NAME_BYTES 256
@@ -69,7 +70,9 @@ void tier_alarm_failed(struct tier_alarm *a, int st, const char *why)
         a->st = st;
         snprintf(a->first, sizeof(a->first), "%s", why);
     }
-    bool say = a->said_ms == 0 || now_ms - a->said_ms >= ALARM_EVERY_MS;
+    a->damage_met |= st == ST_CORRUPT;
+    uint64_t every_ms = a->unwritable ? REMIND_EVERY_MS : ALARM_EVERY_MS;
+    bool say = a->said_ms == 0 || now_ms - a->said_ms >= every_ms;
     a->unsaid = say ? 0 : unsaid + 1;
     if (say)
         a->said_ms = now_ms;
@@ -80,19 +83,45 @@ void tier_alarm_failed(struct tier_alarm *a, int st, const char *why)
               "file=%s why=%s more=%" PRIu64, file, why, unsaid);
 }
 
-void tier_alarm_look(struct tier_alarm *a, struct tier *tier)
+/* Tries a write when there is a reason to suspect that the tier refuses them. */
+static void probe(struct tier_alarm *a, struct tier *tier)
 {
     struct tier_stats stats;
+    pthread_mutex_lock(&a->lock);
+    bool suspect = a->damage_met;
+    a->damage_met = false;
+    pthread_mutex_unlock(&a->lock);
+    tier->ops->stats(tier, &stats);
+    if (stats.background_errors > a->background_errors) {
+        a->background_errors = stats.background_errors;
+        log_event(LOG_ERROR, "cold_tier_background_error", "count=%" PRIu64,
+                  stats.background_errors);
+        suspect = true;
+    }
+    if (suspect && !a->read_only) /* its failure is told */
+        a->read_only =
+            tier->ops->put_meta(tier, slice_str(META_ALARM), slice_str("")) == ST_CORRUPT;
+}
+
+bool tier_alarm_look(struct tier_alarm *a, struct tier *tier, bool flush_damaged)
+{
     uint64_t now_ms = mono_ms();
     if (now_ms - a->looked_ms < LOOK_EVERY_MS)
-        return;
+        return a->unwritable;
     a->looked_ms = now_ms;
-    tier->ops->stats(tier, &stats);
-    if (stats.background_errors <= a->background_errors)
-        return;
-    a->background_errors = stats.background_errors;
-    log_event(LOG_ERROR, "cold_tier_background_error", "count=%" PRIu64, stats.background_errors);
-    tier->ops->put_meta(tier, slice_str(META_ALARM), slice_str("")); /* its failure is told */
+    probe(a, tier);
+    bool unwritable = a->read_only || flush_damaged;
+    if (unwritable && (!a->unwritable || now_ms - a->advised_ms >= REMIND_EVERY_MS)) {
+        a->advised_ms = now_ms;
+        log_event(LOG_ERROR, "cold_tier_unwritable", "why=%s do=%s",
+                  "the store is damaged beyond self-repair: nothing is flushed or rebuilt here",
+                  "check the disk. In a cluster follow torc status: stop this node, remove it, and "
+                  "start it with an empty data directory. Standalone, restore a backup");
+    }
+    pthread_mutex_lock(&a->lock);
+    a->unwritable = unwritable;
+    pthread_mutex_unlock(&a->lock);
+    return unwritable;
 }
 
 static bool is_gone(const char *data_dir, uint64_t number)

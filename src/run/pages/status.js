@@ -124,8 +124,9 @@ function stateOf(m) {
   if (m.draining) notes.push("leads nothing now");
   if (m.disk_short) notes.push("disk full");
   if (m.disk_hung) notes.push("disk hangs");
+  if (m.unwritable) notes.push("store damaged");
   if (m.parted) notes.push("no link");
-  const bad = m.reach === "dead" || m.disk_short || m.disk_hung || m.parted;
+  const bad = m.reach === "dead" || m.disk_short || m.disk_hung || m.unwritable || m.parted;
   return make("span", `pill ${bad ? "down" : notes.length > 0 ? "care" : ""}`, notes.join(", ") || "well");
 }
 
