@@ -332,8 +332,7 @@ void serve_move_time(struct serve_item *i, struct group *g)
     item_propose(i, g, slice_make(nothing, sizeof(nothing)), ITEM_TICKS);
 }
 
-/* Has what it misses read from disk. */
-static void item_fetch(struct serve_item *i, struct group *g)
+void serve_fetch(struct serve_item *i, struct group *g)
 {
     struct front *f = i->batch->front;
     metrics_add(&f->node->metrics[f->shard->id].cold_waits, 1);
@@ -376,7 +375,7 @@ static void item_local(struct serve_item *i, struct group *g)
     switch (machine_read(f->reach->machine, g, i->request.command, true, &b->results)) {
     case MACHINE_COLD:
         b->results.len = at;
-        item_fetch(i, g);
+        serve_fetch(i, g);
         return;
     case MACHINE_DONE:
         buffer_append_u64(&b->results, behind_us);
@@ -428,7 +427,7 @@ static void item_look(struct serve_item *i, struct group *g)
         return;
     }
     b->results.len = at;
-    item_fetch(i, g);
+    serve_fetch(i, g);
 }
 
 static void on_confirmed(struct group_read *r, int st)

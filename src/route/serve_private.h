@@ -54,6 +54,9 @@ void serve_advance(struct serve_batch *b);
 /* Whether it is a script; then it is begun, or over. */
 bool serve_script(struct serve_item *i);
 
+/* Has the rows that the item needs read from disk, and then begins it again. */
+void serve_fetch(struct serve_item *i, struct group *g);
+
 /* Whether it is a scan; then it is begun. */
 bool serve_scan(struct serve_item *i, struct group *g);
 /* Looks at the rows that are here, as they live at now_ms. */

@@ -193,6 +193,10 @@ bool serve_scan(struct serve_item *i, struct group *g)
         scan_block(i);
         return true;
     }
+    if (open == MACHINE_COLD) { /* machine_read() might find the gate now, and runs no scan */
+        serve_fetch(i, g);
+        return true;
+    }
     if (open != MACHINE_DONE)
         return false; /* machine_read() says why */
     if (i->scan_ms == 0)
