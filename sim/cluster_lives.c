@@ -268,8 +268,8 @@ static void written(struct client *c, struct life *key)
 
 static void failed(struct client *c, const struct resp_reply *r)
 {
-    static const char *const known[] = {"CLUSTERDOWN", "TRYAGAIN",  "CLOCKSKEW",
-                                        "UNCERTAIN",   "EXECABORT", "LOADING"};
+    static const char *const known[] = {"CLUSTERDOWN", "TRYAGAIN", "CLOCKSKEW", "UNCERTAIN",
+                                        "EXECABORT",   "LOADING",  "DISKFULL"};
     struct slice text = resp_reply_text(r);
     bool fine = false;
     CHECK(text.data != NULL);
