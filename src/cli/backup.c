@@ -65,8 +65,15 @@ static int follow(struct asked *a, struct failure *failure, bool *ret_new)
 static void advise_partial(struct client *client)
 {
     struct failure ignored; /* only the advice is lost */
-    struct resp_reply status;
-    if (client_call_words(client, &ignored, &status, 2, (const char *[]){"CLUSTER", "STATUS"}) < 0)
+    struct resp_reply hello, status;
+    if (client->user != NULL) /* a user for backups may not ask, and a denial raises an alert */
+        return;
+    if (client_call_words(client, &ignored, &hello, 1, (const char *[]){"HELLO"}) < 0)
+        return;
+    bool in_cluster = strcmp(fields_text(&hello, "mode"), "cluster") == 0;
+    resp_reply_free(&hello);
+    if (!in_cluster || /* a standalone node would count the question as an error */
+        client_call_words(client, &ignored, &status, 2, (const char *[]){"CLUSTER", "STATUS"}) < 0)
         return;
     const struct resp_reply *counts = fields_get(&status, "partitions");
     if (fields_int(counts, "without_majority", 0) > 0 ||
