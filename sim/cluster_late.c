@@ -124,7 +124,8 @@ bool cluster_late_lasts(struct cluster_late *l)
     if (l->step == CLUSTER_LATE_COMES || l->step == CLUSTER_LATE_OVER)
         return false;
     if (l->rebooted != 0 && now_us(l) >= l->since_us + DOWN_US &&
-        process_start(l->sim->p[l->rebooted]) == 0)
+        (process_state(l->sim->p[l->rebooted]) != PROCESS_DOWN ||
+         process_start(l->sim->p[l->rebooted]) == 0))
         l->rebooted = 0;
     if (l->step == CLUSTER_LATE_HOLDS && now_us(l) >= l->settled_us && all_gave_up(l))
         l->step = CLUSTER_LATE_OVERWRITES;

@@ -48,10 +48,12 @@ static void returns(struct quorum_missed *m)
         net_unblock(m->sim->net, i, m->node);
         net_clog(m->sim->net, i, m->node, now_us(m) + LINKS_US);
     }
-    if (m->pauses)
+    if (m->pauses) {
         process_resume(m->sim->p[m->node]);
-    else
-        CHECK(process_start(m->sim->p[m->node]) == 0);
+        return;
+    }
+    process_die(m->sim->p[m->node], PROCESS_KILL); /* the end of a fault may have started it */
+    CHECK(process_start(m->sim->p[m->node]) == 0);
 }
 
 static void judge(struct quorum_missed *m)
