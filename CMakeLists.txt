@@ -100,27 +100,35 @@ torc_library(script DEPS torc_base ${LUA_STATIC} m)
 torc_library(node DEPS torc_ring torc_store torc_wire torc_base)
 torc_library(group DEPS torc_node torc_raft torc_replica)
 torc_library(cluster DEPS torc_group torc_member)
-torc_library(command DEPS torc_cluster torc_script m)
+torc_library(catalog DEPS torc_base)
+torc_library(acl DEPS torc_catalog torc_node)
+torc_library(command DEPS torc_acl torc_cluster torc_script m)
 torc_library(route DEPS torc_command)
 torc_library(handlers DEPS torc_route m)
 torc_library(tls DEPS torc_base ssl crypto Threads::Threads)
 torc_library(net DEPS torc_cluster torc_member torc_tls Threads::Threads sodium uring)
-torc_library(run DEPS torc_handlers torc_net Threads::Threads sodium)
+torc_library(host DEPS torc_net Threads::Threads sodium)
+torc_library(run DEPS torc_handlers torc_host)
 torc_library(load DEPS torc_tls torc_base Threads::Threads m)
-torc_library(cli DEPS torc_load torc_wire torc_tls torc_base edit jansson sodium zstd)
+torc_library(client DEPS torc_load torc_wire torc_tls torc_base jansson)
+torc_library(objstore DEPS torc_client sodium)
+torc_library(transfer DEPS torc_client)
+torc_library(backup DEPS torc_objstore zstd)
+torc_library(bench DEPS torc_client)
+torc_library(cli DEPS torc_backup torc_transfer torc_bench edit)
 
 # The status page is a part of torcd.
 file(GLOB pages CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/run/pages/*)
 set_source_files_properties(src/run/page_files.c PROPERTIES OBJECT_DEPENDS "${pages}"
   COMPILE_DEFINITIONS PAGES="${CMAKE_SOURCE_DIR}/src/run/pages")
 
-# sim/*.c, the simulator: beside src, as no program of a user holds it. Its disk and its cold tier are
+# sim, the simulator: beside src, as no program of a user holds it. Its disk and its cold tier are
 # a library of their own, below it: the store's tests use them too.
-set(sim_store ${CMAKE_SOURCE_DIR}/sim/disk.c ${CMAKE_SOURCE_DIR}/sim/tier.c)
+set(sim_store ${CMAKE_SOURCE_DIR}/sim/world/disk.c ${CMAKE_SOURCE_DIR}/sim/world/tier.c)
 add_library(torc_sim_store STATIC ${sim_store})
 target_include_directories(torc_sim_store PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(torc_sim_store PUBLIC torc_store torc_base Threads::Threads)
-file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sim/*.c)
+file(GLOB_RECURSE sim_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sim/*.c)
 list(REMOVE_ITEM sim_sources ${sim_store})
 add_library(torc_sim STATIC ${sim_sources})
 target_link_libraries(torc_sim PUBLIC torc_sim_store torc_handlers)
@@ -176,7 +184,7 @@ endif()
 
 # torc-sim-planted: the simulator with the planted bugs, without a second build. Only the sources that
 # have a bug are compiled again; the linker takes these objects instead of those in the libraries.
-file(GLOB candidates ${CMAKE_SOURCE_DIR}/src/*/*.c ${CMAKE_SOURCE_DIR}/sim/*.c)
+file(GLOB_RECURSE candidates ${CMAKE_SOURCE_DIR}/src/*.c ${CMAKE_SOURCE_DIR}/sim/*.c)
 foreach(source ${candidates})
   file(STRINGS ${source} found REGEX "PLANTED\\(|TORC_PLANTED" LIMIT_COUNT 1)
   if(found)
@@ -249,10 +257,11 @@ endfunction()
 
 function(torc_unit_program target dir source)
   torc_test_program(${target} ${source})
-  if(TARGET torc_test_support AND NOT dir MATCHES "^(base|wire|load|cli)$")
+  if(TARGET torc_test_support AND NOT dir MATCHES "^(base|wire|load|client|objstore|transfer|backup|bench|cli)$")
     target_link_libraries(${target} PRIVATE torc_test_support)
   endif()
-  target_link_libraries(${target} PRIVATE torc_test_cases torc_${dir} cmocka)
+  string(REPLACE scenarios sim library torc_${dir})
+  target_link_libraries(${target} PRIVATE torc_test_cases ${library} cmocka)
 endfunction()
 
 # `choice` is a variable of test/unit/cases.c with its value.
@@ -273,15 +282,18 @@ foreach(row ${rows})
   endif()
   set(case ${CMAKE_MATCH_3})
   list(APPEND cases_${CMAKE_MATCH_2}_${CMAKE_MATCH_1} ${case})
-  file(READ ${CMAKE_SOURCE_DIR}/test/unit/${CMAKE_MATCH_2}.c text)
+  string(REPLACE unit/scenarios scenarios source test/unit/${CMAKE_MATCH_2}.c)
+  file(READ ${CMAKE_SOURCE_DIR}/${source} text)
   if(NOT case STREQUAL "*" AND NOT text MATCHES "[(]${case}[,)]")
     message(FATAL_ERROR "test/unit/faults.txt: no such case: ${row}")
   endif()
 endforeach()
 
 # test/unit/<dir>/test_<module>.c -> one ctest each, linked with its directory and what is below it.
+# test/scenarios/test_<name>.c -> the same, linked with the simulator.
 # Its cases of the faults tier are further ctests, unit/<dir>/test_<module>/<kind>.
-file(GLOB units CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/test/unit/*/test_*.c)
+file(GLOB units CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/test/unit/*/test_*.c
+  ${CMAKE_SOURCE_DIR}/test/scenarios/test_*.c)
 foreach(source ${units})
   get_filename_component(name ${source} NAME_WE)
   get_filename_component(dir ${source} DIRECTORY)

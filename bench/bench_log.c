@@ -10,7 +10,7 @@
 
 #include "base/check.h"
 #include "base/status.h"
-#include "run/disk_posix.h"
+#include "host/disk_posix.h"
 #include "store/log.h"
 
 #define PAYLOAD_BYTES 150

@@ -12,7 +12,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "sim/member_world.h"
+#include "sim/member/member_world.h"
 
 #define SECOND_US    UINT64_C(1000000)
 #define GOSSIP_US    (200 * UINT64_C(1000))

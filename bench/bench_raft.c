@@ -20,7 +20,7 @@
 #include "group/group_private.h"
 #include "raft/raft.h"
 #include "sim/run.h"
-#include "sim/workload.h"
+#include "sim/world/workload.h"
 #include "wire/frame.h"
 
 #define NODES        3u

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "acl/rights.h"
 #include "base/check.h"
-#include "command/rights.h"
 
 #define COMMANDS 5000000
 

@@ -1,8 +1,8 @@
 /* One run: a workload under the faults of a seed. */
 #pragma once
 
-#include "sim/faults.h"
-#include "sim/workload.h"
+#include "sim/world/faults.h"
+#include "sim/world/workload.h"
 
 #define RUN_CHECKER_BYTES 32
 

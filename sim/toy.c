@@ -16,7 +16,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/planted.h"
-#include "sim/linear.h"
+#include "sim/check/linear.h"
 
 #define REGISTERS     16
 #define SERVERS_MAX   5

@@ -3,6 +3,6 @@
  * must be found in every run. */
 #pragma once
 
-#include "sim/workload.h"
+#include "sim/world/workload.h"
 
 extern const struct workload workload_toy, workload_canary;

@@ -1,15 +1,15 @@
-#include "sim/workload.h"
+#include "sim/world/workload.h"
 
 #include <string.h>
 
-#include "sim/cluster_workload.h"
-#include "sim/drills.h"
-#include "sim/keys_workload.h"
-#include "sim/lives_workload.h"
-#include "sim/quorum_workload.h"
-#include "sim/raft_workload.h"
-#include "sim/rebuild_workload.h"
-#include "sim/replica_workload.h"
+#include "sim/cluster/cluster_workload.h"
+#include "sim/cluster/drills.h"
+#include "sim/cluster/keys_workload.h"
+#include "sim/cluster/lives_workload.h"
+#include "sim/cluster/quorum_workload.h"
+#include "sim/cluster/rebuild_workload.h"
+#include "sim/raft/raft_workload.h"
+#include "sim/replica/replica_workload.h"
 #include "sim/toy.h"
 
 const struct workload *const workloads[] = {

@@ -7,7 +7,7 @@
 #include "base/buffer.h"
 #include "base/check.h"
 #include "base/json_text.h"
-#include "command/command.h"
+#include "catalog/command.h"
 #include "node/config.h"
 #include "wire/member_message.h"
 #include "wire/message.h"
@@ -26,7 +26,7 @@ static const struct entry entries[] = {
 #define CMD(...)               ROW(false, __VA_ARGS__)
 #define CONTAINER(...)         ROW(true, __VA_ARGS__)
 #define SUB(of_container, ...) ROW(false, __VA_ARGS__)
-#include "command/commands.def"
+#include "catalog/commands.def"
 #undef ROW
 };
 
@@ -99,7 +99,7 @@ static void print_commands(struct buffer *out)
 {
     buffer_append_str(out,
                       "# Commands\n\n"
-                      "Made from `src/command/commands.def` by `tools/generate`; do not edit.\n\n"
+                      "Made from `src/catalog/commands.def` by `tools/generate`; do not edit.\n\n"
                       "`Since` names the version of Redis whose command this is, or 0.1.0 of Torc "
                       "for Torc's own.\nWhere a reply differs from Redis', "
                       "[deviations.md](deviations.md) says so.\n");

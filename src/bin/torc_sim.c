@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
-#include "sim/history.h"
+#include "sim/check/history.h"
 #include "sim/report.h"
 #include "sim/shrink.h"
 #include "sim/workers.h"

@@ -4,11 +4,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/args.h"
-#include "cli/client.h"
+#include "cli/args_parse.h"
 #include "cli/oneshot.h"
 #include "cli/repl.h"
 #include "cli/verbs.h"
+#include "client/client.h"
 
 static int run(const struct args *args)
 {

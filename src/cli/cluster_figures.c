@@ -7,7 +7,7 @@
 #include "base/json_text.h"
 #include "base/mem.h"
 #include "cli/cluster_run.h"
-#include "cli/fields.h"
+#include "client/fields.h"
 
 #define LINE_BYTES_MAX 128
 

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "cli/client.h"
+#include "client/client.h"
 
 #define FIGURES_TIMEOUT_MS  1000
 #define FIGURES_MEMBERS_MAX 64 /* of larger clusters only so many are asked */

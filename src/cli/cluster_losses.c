@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "cli/fields.h"
-#include "cli/layout.h"
+#include "client/fields.h"
+#include "client/layout.h"
 
 static const char *text_at(const struct resp_reply *map, const char *name, size_t i)
 {

@@ -8,9 +8,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "cli/fields.h"
-#include "cli/layout.h"
-#include "cli/progress.h"
+#include "client/fields.h"
+#include "client/layout.h"
+#include "client/progress.h"
 
 #define BAR_COLUMNS     40
 #define BAR_COLUMNS_MIN 8

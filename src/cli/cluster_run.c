@@ -11,11 +11,11 @@
 
 #include "cli/cluster_losses.h"
 #include "cli/cluster_page.h"
-#include "cli/fields.h"
-#include "cli/format.h"
-#include "cli/interrupt.h"
-#include "cli/layout.h"
 #include "cli/oneshot.h"
+#include "client/fields.h"
+#include "client/format.h"
+#include "client/interrupt.h"
+#include "client/layout.h"
 
 #define WATCH_EVERY_MS 1000
 #define JOIN_EVERY_MS  200

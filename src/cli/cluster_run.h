@@ -2,8 +2,8 @@
  */
 #pragma once
 
-#include "cli/args.h"
-#include "cli/client.h"
+#include "client/args.h"
+#include "client/client.h"
 
 /* Exit codes of torc status beyond those of all commands (failure.h). */
 #define CLUSTER_EXIT_DEGRADED 1 /* everything is served, something is not as it should be */

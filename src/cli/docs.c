@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #include "base/mem.h"
-#include "cli/quote.h"
+#include "client/quote.h"
 
 #define TEXT_BYTES_MAX  400
 #define PARTS_MAX       64

@@ -4,7 +4,7 @@
  * reply of another shape gives fewer commands, never an error. */
 #pragma once
 
-#include "cli/client.h"
+#include "client/client.h"
 
 struct docs;
 

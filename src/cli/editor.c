@@ -14,7 +14,7 @@
 #include <wchar.h>
 
 #include "base/mem.h"
-#include "cli/interrupt.h"
+#include "client/interrupt.h"
 
 #define HISTORY_LINES   1000
 #define CANCEL_KEY      L'\x03' /* bound to on_cancel; a SIGINT from elsewhere is turned into it */

@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "base/status.h"
-#include "cli/format.h"
 #include "cli/oneshot.h"
-#include "cli/quote.h"
+#include "client/format.h"
+#include "client/quote.h"
 
 #define EVENT_COLUMNS 12 /* on a terminal; no event that Torc has is longer */
 

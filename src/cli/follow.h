@@ -9,8 +9,8 @@
  * but not to a terminal. */
 #pragma once
 
-#include "cli/args.h"
-#include "cli/client.h"
+#include "client/args.h"
+#include "client/client.h"
 
 /* subscribe, psubscribe, ssubscribe. */
 bool follow_knows(struct slice command);

@@ -5,8 +5,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "cli/quote.h"
 #include "cli/verbs.h"
+#include "client/quote.h"
 
 /* Words of the prompt alone, beside those of cli/verbs.def. */
 static const char *const own_words[] = {"help", "quit", "exit", "clear", "connect"};

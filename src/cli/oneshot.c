@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/args_parse.h"
 #include "cli/docs.h"
 #include "cli/follow.h"
 #include "cli/paging.h"

@@ -1,9 +1,9 @@
 /* One command from the command line: `torc get k`. */
 #pragma once
 
-#include "cli/args.h"
-#include "cli/client.h"
-#include "cli/format.h"
+#include "client/args.h"
+#include "client/client.h"
+#include "client/format.h"
 
 /* How replies are printed, from the options and from whether stdout is a terminal. */
 enum format_mode oneshot_mode(const struct args *args);

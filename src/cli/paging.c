@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/number.h"
-#include "cli/format.h"
 #include "cli/oneshot.h"
+#include "client/format.h"
 
 #define PAGE_ROWS     128 /* at first; then as many as come to */
 #define PAGE_BYTES    (UINT64_C(16) << 20)

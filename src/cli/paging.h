@@ -2,7 +2,7 @@
  * printed raw as one reply would be. Keys written meanwhile may be seen or not. */
 #pragma once
 
-#include "cli/client.h"
+#include "client/client.h"
 
 /* Whether `reply` is such a refusal of a command that can be paged: forwards, and LIST without a
  * pattern. */

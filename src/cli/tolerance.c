@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/fields.h"
+#include "client/fields.h"
 
 #define REPLICAS_TOLERANT 3 /* the fewest that keep a majority without one of them */
 

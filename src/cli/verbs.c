@@ -4,14 +4,14 @@
 #include <string.h>
 #include <strings.h>
 
+#include "backup/backup.h"
+#include "backup/restore.h"
 #include "base/check.h"
-#include "cli/backup.h"
-#include "cli/bench.h"
+#include "bench/bench.h"
 #include "cli/cluster_run.h"
-#include "cli/export.h"
 #include "cli/follow.h"
-#include "cli/import.h"
-#include "cli/restore.h"
+#include "transfer/export.h"
+#include "transfer/import.h"
 
 #define SYNTAX_COLUMNS 33 /* longer ones have a line of their own */
 

@@ -5,8 +5,8 @@
 
 #include "base/buffer.h"
 #include "base/slice.h"
-#include "cli/args.h"
-#include "cli/client.h"
+#include "client/args.h"
+#include "client/client.h"
 
 /* ARGS_COMMAND when the words are the server's; ARGS_HELP for --help behind the first of two words.
  * argc > 0. */

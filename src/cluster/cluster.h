@@ -34,7 +34,7 @@
  * nothing is driven by it, but for one command: CLUSTER_ANEW makes it this cluster's, with this
  * node as the only member. A partition that has no replica here keeps its row: it has no leader,
  * and says so, instead of being empty. Killed anywhere in between, the next start goes on
- * (run/datadir.h remembers). */
+ * (host/datadir.h remembers). */
 #pragma once
 
 #include <stdbool.h>

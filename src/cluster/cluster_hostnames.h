@@ -4,7 +4,7 @@
  *   u8 length | name, 0: it has none
  *
  * Builds without this module tell nothing, and pass over what they are told. What was heard is
- * kept in a file (run/known_peers.h), so that a node knows the names as soon as it has started.
+ * kept in a file (host/known_peers.h), so that a node knows the names as soon as it has started.
  * Clients are told them where the setting advertise-endpoint says so. */
 #pragma once
 

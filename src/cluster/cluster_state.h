@@ -111,7 +111,7 @@ uint32_t cluster_state_keyspace_last(const struct cluster_state *s);
 uint64_t cluster_state_replica_last(const struct cluster_state *s);
 /* NULL: the default. */
 const char *cluster_state_setting(const struct cluster_state *s, const char *name);
-/* As command/users.h reads them; the epoch of the last change, 0: there are none. */
+/* As acl/users.h reads them; the epoch of the last change, 0: there are none. */
 uint64_t cluster_state_users(const struct cluster_state *s, struct slice *ret_users);
 uint64_t cluster_state_features(const struct cluster_state *s);
 const struct ring_set *cluster_state_voters(const struct cluster_state *s, uint64_t *ret_epoch);

@@ -1,5 +1,5 @@
 /* Users, the same on all nodes. The cluster log keeps what they are as text, and does not read it:
- * command/user.h does, on each node. Their bytes are those of command/users.h,
+ * acl/user.h does, on each node. Their bytes are those of acl/users.h,
  *
  *   u8 format 1 | u16 n | n x (u8 length | name | u16 length | rules), ascending by name
  *

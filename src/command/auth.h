@@ -9,8 +9,8 @@
  * queue. */
 #pragma once
 
+#include "acl/users.h"
 #include "command/call.h"
-#include "command/users.h"
 
 #define AUTH_PASSWORD_BYTES_MAX 4096 /* given; longer is wrong */
 

@@ -13,12 +13,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "acl/caller.h"
 #include "base/buffer.h"
 #include "base/check.h"
 #include "base/slice.h"
 #include "base/status.h"
-#include "command/caller.h"
-#include "command/command.h"
+#include "catalog/command.h"
 #include "command/notices.h"
 #include "node/node.h"
 #include "wire/reply.h"

@@ -5,6 +5,7 @@
  * replied so far is taken back. */
 #include <stdlib.h>
 
+#include "acl/user.h"
 #include "base/mem.h"
 #include "cluster/cluster_numbers.h"
 #include "command/admit.h"
@@ -17,7 +18,6 @@
 #include "command/pending.h"
 #include "command/pubsub.h"
 #include "command/relay_ops.h"
-#include "command/user.h"
 
 #define KEYS_KEEP 4096 /* front->keys grown beyond this is given back */
 

@@ -1,11 +1,11 @@
 /* What a script calls: the commands, PUBLISH and the log, as callbacks of the interpreter. */
+#include "acl/rights.h"
 #include "base/logger.h"
 #include "command/admit.h"
 #include "command/dispatch.h"
 #include "command/eval_private.h"
 #include "command/permit.h"
 #include "command/pubsub.h"
-#include "command/rights.h"
 
 /* A run goes on for so long once a row was missing, only to learn which others it will ask for. */
 #define LEARN_NS    1000000

@@ -11,7 +11,7 @@ void cmd_command(struct call *c);
 #define CONTAINER(...)
 #define CMD(name, does, ...)            void cmd_##does(struct call *c);
 #define SUB(container, name, does, ...) void cmd_##does(struct call *c);
-#include "command/commands.def"
+#include "catalog/commands.def"
 
 /* Binds them all to the table's rows: once, before the first command. (Nothing else would link
  * src/handlers into a program.) */

@@ -2,9 +2,9 @@
 
 #include <stdio.h>
 
+#include "acl/rights.h"
 #include "command/audit.h"
 #include "command/pubsub.h"
-#include "command/rights.h"
 #include "node/config.h"
 
 /* --- refusals --- */

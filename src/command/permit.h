@@ -1,4 +1,4 @@
-/* Who a connection is, and whether that user may do what it asks for (command/rights.h).
+/* Who a connection is, and whether that user may do what it asks for (acl/rights.h).
  *
  * A command is looked at where it is taken, at the client's node, before anything is done; other
  * nodes trust that. Who asks, and when:
@@ -14,10 +14,10 @@
  * (audit.h). */
 #pragma once
 
+#include "acl/users.h"
 #include "command/audit.h"
 #include "command/denials.h"
 #include "command/session_state.h"
-#include "command/users.h"
 
 #define PERMIT_TEXT_BYTES 256
 

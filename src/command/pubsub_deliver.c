@@ -4,12 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "acl/rights.h"
 #include "base/logger.h"
 #include "base/mem.h"
 #include "command/dispatch.h"
 #include "command/pending.h"
 #include "command/pubsub_private.h"
-#include "command/rights.h"
 
 #define SHARE_BYTES_MIN 1024 /* shorter messages are copied into each queue */
 #define CLOCK_EACH      64   /* subscribers served between two looks at the clock */

@@ -2,7 +2,7 @@
  * the connection (CMD_SESSION). Others use session.h. */
 #pragma once
 
-#include "command/caller.h"
+#include "acl/caller.h"
 #include "command/front_state.h"
 #include "command/session.h"
 #include "command/shown_places.h"

@@ -3,7 +3,7 @@
  * (docs/keyspaces.md). */
 #pragma once
 
-#include "command/command.h"
+#include "catalog/command.h"
 
 /* The error for a command with valid arity, which says what to do instead: "NEEDSTRONG ...". NULL:
  * it works in any keyspace. Of commands that carry another one, AT and RECEIPT, only that one is to

@@ -1,8 +1,8 @@
 /* Keeps the users over a restart: node->hooks.users_store, on a background thread. */
 #pragma once
 
+#include "acl/users.h"
 #include "command/front_state.h"
-#include "command/users.h"
 
 typedef void users_stored_fn(void *owner, int st);
 

@@ -3,15 +3,15 @@
  */
 #include <stdlib.h>
 
+#include "acl/rights.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "catalog/category.h"
 #include "command/admin.h"
-#include "command/category.h"
 #include "command/cluster_call.h"
 #include "command/handlers.h"
 #include "command/inner.h"
 #include "command/permit.h"
-#include "command/rights.h"
 
 #define PASSWORD_BITS     256
 #define PASSWORD_BITS_MAX 4096

@@ -1,4 +1,4 @@
-/* ACL SETUSER and DELUSER: users and their rules are changed. What they are is in command/users.h.
+/* ACL SETUSER and DELUSER: users and their rules are changed. What they are is in acl/users.h.
  *
  * A node that stands alone changes them with all shards held, and answers once they are stored. In
  * a cluster a change is a command to its log. */

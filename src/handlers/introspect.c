@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/glob.h"
+#include "catalog/category.h"
 #include "command/call.h"
-#include "command/category.h"
 #include "command/handlers.h"
 #include "handlers/syntax.h"
 

@@ -1,4 +1,4 @@
-#include "command/command.h"
+#include "catalog/command.h"
 #include "command/handlers.h"
 
 void handlers_register(void)
@@ -9,5 +9,5 @@ void handlers_register(void)
 #define CONTAINER(...)
 #define CMD(name, does, ...)            command_bind(DO_##does, cmd_##does);
 #define SUB(container, name, does, ...) command_bind(DO_##does, cmd_##does);
-#include "command/commands.def"
+#include "catalog/commands.def"
 }

@@ -137,7 +137,7 @@ struct node_process {
 };
 
 /* What the runtime does for commands; set before the shards start. */
-struct users; /* command/users.h */
+struct users; /* acl/users.h */
 struct node_hooks {
     void *ctx;
     /* Fills *process, which is all zero. NULL: nothing is known. From any shard's thread. */

@@ -10,6 +10,7 @@
  */
 #include <stdlib.h>
 
+#include "acl/user.h"
 #include "base/mem.h"
 #include "command/audit.h"
 #include "command/cluster_call.h"
@@ -17,7 +18,6 @@
 #include "command/eval.h"
 #include "command/multi.h"
 #include "command/token.h"
-#include "command/user.h"
 #include "group/groups.h"
 #include "node/timing.h"
 #include "ring/slot.h"

@@ -17,6 +17,7 @@
 
 #include <stdlib.h>
 
+#include "acl/user.h"
 #include "base/mem.h"
 #include "command/admit.h"
 #include "command/dispatch.h"
@@ -25,7 +26,6 @@
 #include "command/handlers.h"
 #include "command/pubsub.h"
 #include "command/relay_ops.h"
-#include "command/user.h"
 #include "route/scatter_shards.h"
 
 struct item {

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "acl/user.h"
 #include "base/bytes.h"
 #include "base/hlc.h"
 #include "base/mem.h"
@@ -11,7 +12,6 @@
 #include "command/eval.h"
 #include "command/front_state.h"
 #include "command/txn_overlay.h"
-#include "command/user.h"
 #include "group/groups.h"
 #include "route/reach.h"
 #include "route/route.h"

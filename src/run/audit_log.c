@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "command/audit.h"
-#include "run/log_writer.h"
+#include "host/log_writer.h"
 
 #define AUDIT_FILE_MODE 0600
 #define CALM_US         1000000 /* trouble is over when it was not seen for so long */

@@ -1,4 +1,4 @@
-/* The file of the audit log, audit-log-file. A thread writes it (run/log_writer.h): no command
+/* The file of the audit log, audit-log-file. A thread writes it (host/log_writer.h): no command
  * waits for a disk. When it does not keep up, lines are dropped and counted, and a line in their
  * place says how many. */
 #pragma once

@@ -13,9 +13,9 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "host/known_peers.h"
 #include "net/seeker.h"
 #include "node/timing.h"
-#include "run/known_peers.h"
 #include "run/server_private.h"
 #include "run/server_tls.h"
 

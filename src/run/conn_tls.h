@@ -2,9 +2,9 @@
  * what is counted of them. Plain clients never come here while `tls` is off. */
 #pragma once
 
+#include "host/executor.h"
 #include "net/loop.h"
 #include "net/tls_port.h"
-#include "run/executor.h"
 
 struct settings;
 struct shard_metrics;

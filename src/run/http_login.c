@@ -3,12 +3,12 @@
 #include <sodium.h>
 #include <stdlib.h>
 
+#include "acl/rights.h"
 #include "base/base64.h"
 #include "base/logger.h"
 #include "base/mem.h"
 #include "command/auth.h"
-#include "command/rights.h"
-#include "run/login_pause.h"
+#include "host/login_pause.h"
 #include "run/server_private.h"
 
 #define KNOWN      8 /* logins; the oldest is forgotten */

@@ -2,7 +2,7 @@
  * may run STATUS, as that is what they show.
  *
  * Passwords may be checked by a slow hash, and the thread torc-http has probes to answer. So after
- * a wrong one its machine has to wait (run/login_pause.h); and those that were right are known
+ * a wrong one its machine has to wait (host/login_pause.h); and those that were right are known
  * until a user or the setting `password` is changed. */
 #pragma once
 

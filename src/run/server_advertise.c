@@ -9,8 +9,8 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "host/notify.h"
 #include "net/seeker.h"
-#include "run/notify.h"
 #include "run/server_private.h"
 
 #define WARN_FIRST_US 1000000

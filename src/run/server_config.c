@@ -6,9 +6,9 @@
 #include "base/logger.h"
 #include "base/status.h"
 #include "cluster/cluster_look.h"
+#include "host/disk_posix.h"
 #include "net/peers.h"
 #include "node/shard.h"
-#include "run/disk_posix.h"
 #include "run/server_private.h"
 #include "run/server_tls.h"
 

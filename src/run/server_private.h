@@ -6,16 +6,16 @@
 #include <stdatomic.h>
 
 #include "cluster/cluster_founding.h"
+#include "host/committer.h"
+#include "host/datadir.h"
+#include "host/open_files.h"
+#include "host/tier_alarm.h"
 #include "net/listener.h"
 #include "node/config.h"
 #include "node/node.h"
-#include "run/committer.h"
-#include "run/datadir.h"
-#include "run/open_files.h"
 #include "run/server_cluster.h"
 #include "run/server_room.h"
 #include "run/shard_thread.h"
-#include "run/tier_alarm.h"
 
 /* EX_CONFIG of sysexits.h: started again as it is, it would end again. */
 #define EXIT_UNFIT 78
@@ -45,10 +45,10 @@ struct server {
     _Atomic uint64_t purge_ms;
     bool durable, reserve_failed;
     bool keyspaces_unstored, untruncated; /* server_truncate() failed there last, and has told it */
-    uint64_t clock_kept;                  /* as the file has it: run/clock_kept.h */
+    uint64_t clock_kept;                  /* as the file has it: host/clock_kept.h */
     atomic_bool stop, stop_now;
     atomic_int gave_up;     /* what server_give_up() was told; 0: it was not called */
-    atomic_uint cold_files; /* files that the cold tier may keep open (run/open_files.h) */
+    atomic_uint cold_files; /* files that the cold tier may keep open (host/open_files.h) */
     uint64_t cold_rewrite_after_s, cold_rewrite_ms; /* as the tier was told, and when */
     uint64_t truncate_again_ms;                     /* server_truncate() rests until then */
     uint64_t truncated_lsn; /* asked for so far; relaxed atomic, INFO shows it */

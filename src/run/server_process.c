@@ -6,8 +6,8 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include "run/log_file.h"
-#include "run/machine.h"
+#include "host/log_file.h"
+#include "host/machine.h"
 #include "run/server_cluster.h"
 #include "run/server_private.h"
 

@@ -6,7 +6,7 @@
 
 #include "base/logger.h"
 #include "base/status.h"
-#include "run/notify.h"
+#include "host/notify.h"
 #include "run/server_private.h"
 
 #define RECYCLED_MAX         32

@@ -4,7 +4,7 @@
 #include <time.h>
 
 #include "base/logger.h"
-#include "run/disk_posix.h"
+#include "host/disk_posix.h"
 #include "run/server_private.h"
 
 #define LOOK_MS            500 /* once room is short; before, at each tick */

@@ -6,7 +6,7 @@
  * until nothing is left of what was deleted or has expired. Then writes go on by themselves.
  *
  * What is kept: level 0 of the cold tier and at most 1 GiB of the other levels, twice what is
- * unflushed, a segment of the log, and the ballast (run/ballast.h). On a small disk that is about
+ * unflushed, a segment of the log, and the ballast (host/ballast.h). On a small disk that is about
  * as much as there is data. Before it comes to that the server makes do with less: it flushes
  * sooner, compacts sooner, and keeps no spare segments of the log. And on a node alone writers
  * wait, for some seconds at most, while a compaction is under way, which gives back what it read.

@@ -5,9 +5,9 @@
 #include <unistd.h>
 
 #include "base/logger.h"
+#include "host/log_file.h"
 #include "net/thread.h"
 #include "run/audit_log.h"
-#include "run/log_file.h"
 #include "run/server_private.h"
 
 #define SIGNALS_TO_CUT 3

@@ -1,11 +1,11 @@
-/* Users outlive the process: in the cold tier's store, as "users" (command/users.h). They are read
+/* Users outlive the process: in the cold tier's store, as "users" (acl/users.h). They are read
  * before the first client is taken, so none ever has more rights than it has. */
 #include <pthread.h>
 #include <stdio.h>
 
+#include "acl/users.h"
 #include "base/status.h"
 #include "command/front_state.h"
-#include "command/users.h"
 #include "run/server_private.h"
 
 #define META_USERS "users"

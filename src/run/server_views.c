@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "run/committer.h"
+#include "host/committer.h"
 
 #define HEARD_US 100000 /* epochs are passed on so often */
 

@@ -20,8 +20,8 @@
 #include "base/status.h"
 #include "command/abandoned.h"
 #include "command/auth.h"
+#include "host/disk_watch.h"
 #include "net/thread.h"
-#include "run/disk_watch.h"
 #include "run/server_private.h"
 #include "run/stand_in.h"
 

@@ -1,7 +1,7 @@
 #include "run/shard_groups.h"
 
 #include "base/hlc.h"
-#include "run/committer.h"
+#include "host/committer.h"
 #include "run/shard_thread.h"
 
 #define CUT_US  500000  /* what the log is kept for is asked so often */

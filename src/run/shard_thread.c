@@ -13,9 +13,9 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "command/front.h"
+#include "host/committer.h"
 #include "net/peers.h"
 #include "net/thread.h"
-#include "run/committer.h"
 
 #define TASKS_MAX           65536  /* in a mailbox; beyond, the sender parks its client */
 #define FRAMES_MAX          65536  /* from peers, beside their limit in bytes; beyond, lost */

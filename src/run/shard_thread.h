@@ -14,13 +14,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "host/executor.h"
 #include "net/loop.h"
 #include "net/mailbox.h"
 #include "node/env.h"
 #include "node/node.h"
 #include "run/conn.h"
 #include "run/conn_tls.h"
-#include "run/executor.h"
 #include "run/shard_groups.h"
 
 #define LISTENERS_MAX 16

@@ -11,7 +11,7 @@
 #include "base/check.h"
 #include "base/logger.h"
 #include "base/mem.h"
-#include "command/command.h"
+#include "catalog/command.h"
 #include "run/conn_tls.h"
 #include "tls/tls.h"
 #include "wire/reply.h"

@@ -1,7 +1,7 @@
 /* Files of histories: nothing overruns, what is accepted is printed and read back the same, and the
  * checker judges it within its limits. */
 #include "base/check.h"
-#include "sim/history.h"
+#include "sim/check/history.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

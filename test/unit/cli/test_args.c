@@ -1,4 +1,4 @@
-#include "cli/args.h"
+#include "cli/args_parse.h"
 
 #include <stdarg.h>
 #include <stdio.h>

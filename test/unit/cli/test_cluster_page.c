@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "cli/fields.h"
-#include "cli/layout.h"
+#include "client/fields.h"
+#include "client/layout.h"
 
 /* A reply from words: {n a map of n pairs, [n an array of n, a number, else a text; _ is empty. */
 static struct resp_reply reply_of(const char *words)

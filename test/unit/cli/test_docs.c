@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "cli/quote.h"
+#include "client/quote.h"
 
 /* Appends text as a bulk string, or "[a b]" as an array of what is inside. */
 static void encode(const char **text, struct buffer *out)

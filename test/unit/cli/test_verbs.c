@@ -1,4 +1,5 @@
 /* Whose words are whose, on the command line and at the prompt; several servers in one address. */
+#include "cli/args_parse.h"
 #include "cli/verbs.h"
 
 #include <setjmp.h>
@@ -12,7 +13,7 @@
 #include <cmocka.h>
 
 #include "base/check.h"
-#include "cli/service.h"
+#include "client/service.h"
 
 static void test_whose_words(void **state)
 {

@@ -18,7 +18,7 @@
 #include "base/prng.h"
 #include "base/status.h"
 #include "group/group_log.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 #include "store/log_format.h"
 
 #define ENTRIES_MAX 400

@@ -2,7 +2,7 @@
  * those of a node that has all in memory. Alone, in MULTI, and among others in one transaction. */
 #include <stdio.h>
 
-#include "command/command.h"
+#include "catalog/command.h"
 #include "handlers/fake_fixture.h"
 
 #define ARGS_MAX 16

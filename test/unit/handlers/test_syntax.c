@@ -87,7 +87,7 @@ static void test_table(void **state)
 #define CMD(...)            ROW(__VA_ARGS__)
 #define CONTAINER(...)      ROW(__VA_ARGS__)
 #define SUB(container, ...) ROW(__VA_ARGS__)
-#include "command/commands.def"
+#include "catalog/commands.def"
 #undef ROW
     };
     for (size_t i = 0; i < ARRAY_SIZE(table); i++) {

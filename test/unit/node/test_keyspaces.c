@@ -13,8 +13,8 @@
 #include "base/status.h"
 #include "node/config.h"
 #include "node/node.h"
-#include "sim/disk.h"
-#include "sim/tier.h"
+#include "sim/world/disk.h"
+#include "sim/world/tier.h"
 #include "support/work_later.h"
 
 #define KEYS          24

@@ -18,13 +18,13 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "catalog/command.h"
 #include "command/call.h"
-#include "command/command.h"
 #include "command/front.h"
 #include "command/handlers.h"
+#include "host/committer.h"
+#include "host/disk_posix.h"
 #include "node/config.h"
-#include "run/committer.h"
-#include "run/disk_posix.h"
 #include "run/shard_thread.h"
 
 #define PARTITIONS 16

@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "base/status.h"
-#include "sim/disk.h"
-#include "sim/tier.h"
+#include "sim/world/disk.h"
+#include "sim/world/tier.h"
 
 static struct disk_file *open_file(struct sim_disk *d, const char *name, int flags)
 {

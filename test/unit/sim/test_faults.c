@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
-#include "sim/faults.h"
+#include "sim/world/faults.h"
 
 #define NODES     3
 #define FAULTY_US (UINT64_C(30) * 1000000)

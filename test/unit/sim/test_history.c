@@ -1,4 +1,4 @@
-#include "sim/history.h"
+#include "sim/check/history.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* The checker against histories whose answer is known, against random histories of a register that
  * is right, and against a checker too simple to be wrong. */
-#include "sim/linear.h"
+#include "sim/check/linear.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,8 +13,8 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
-#include "sim/linear_search.h"
-#include "sim/linear_seen.h"
+#include "sim/check/linear_search.h"
+#include "sim/check/linear_seen.h"
 
 static const struct linear_limits limits = LINEAR_LIMITS_DEFAULT;
 

@@ -12,7 +12,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "sim/process.h"
+#include "sim/world/process.h"
 
 #define NUMBERS_MAX 4096
 

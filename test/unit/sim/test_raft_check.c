@@ -1,5 +1,5 @@
-/* The checkers of votes and reads (sim/raft_check.h): each is shown what it must find, and what
- * looks like it and is sound. */
+/* The checkers of votes and reads (sim/raft/raft_check.h): each is shown what it must find, and
+ * what looks like it and is sound. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "sim/raft_check_private.h"
+#include "sim/raft/raft_check_private.h"
 #include "wire/frame.h"
 
 #define ELECTION_MS 1000

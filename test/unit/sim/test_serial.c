@@ -10,7 +10,7 @@
 
 #include "base/prng.h"
 #include "base/status.h"
-#include "sim/serial.h"
+#include "sim/check/serial.h"
 
 #define TXNS_MAX 400
 

@@ -7,9 +7,9 @@
 #include <cmocka.h>
 
 #include "base/check.h"
-#include "sim/clock.h"
-#include "sim/net.h"
-#include "sim/world.h"
+#include "sim/world/clock.h"
+#include "sim/world/net.h"
+#include "sim/world/world.h"
 
 struct ticker {
     struct world_event event;

@@ -11,7 +11,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
-#include "sim/tier.h"
+#include "sim/world/tier.h"
 #include "store/engine_private.h"
 #include "support/work_later.h"
 

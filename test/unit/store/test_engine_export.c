@@ -16,7 +16,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
-#include "sim/tier.h"
+#include "sim/world/tier.h"
 #include "store/engine.h"
 #include "store/engine_export.h"
 #include "store/engine_install.h"

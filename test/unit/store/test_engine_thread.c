@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
-#include "sim/tier.h"
+#include "sim/world/tier.h"
 #include "store/engine_private.h"
 #include "store/engine_scan.h"
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/status.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 #include "store/identity.h"
 
 static const struct identity sample = {

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 #include "store/synced_file.h"
 
 #define LOG_ID 7

@@ -12,7 +12,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
-#include "sim/tier.h"
+#include "sim/world/tier.h"
 #include "store/record.h"
 #include "store/tier.h"
 #include "support/temp_dir.h"

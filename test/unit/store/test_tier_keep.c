@@ -12,7 +12,7 @@
 #include "base/check.h"
 #include "base/hlc.h"
 #include "base/status.h"
-#include "sim/tier.h"
+#include "sim/world/tier.h"
 #include "store/record.h"
 #include "support/temp_dir.h"
 

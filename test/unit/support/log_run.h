@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "base/prng.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 #include "store/log.h"
 
 #define LOG_RUN_SEGMENT_BYTES LOG_SEGMENT_BYTES_MIN

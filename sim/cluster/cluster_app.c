@@ -1,0 +1,866 @@
+#include "sim/cluster/cluster_app.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/status.h"
+#include "base/wall_judge.h"
+#include "command/handlers.h"
+#include "route/relay.h"
+#include "route/shards.h"
+#include "sim/cluster/cluster_conn.h"
+#include "sim/cluster/cluster_parts.h"
+#include "sim/cluster/cluster_watch.h"
+#include "store/record.h"
+#include "store/tier.h"
+#include "wire/version.h"
+
+#define META_KEYSPACES "keyspaces" /* as in run/server_recover.c */
+#define GOSSIP_US      200000
+#define DEAD_US        3000000 /* gossip takes for dead who is down so long */
+
+/* --- hooks --- */
+
+static void hook_set_peer(void *ctx, uint64_t node, struct slice host, uint16_t port)
+{
+    struct cluster_host *h = ctx;
+    CHECK(node <= CLUSTER_SIM_NODES && port == 7000 + node);
+    h->told[node] = true;
+}
+
+static void hook_forget_peer(void *ctx, uint64_t node)
+{
+    struct cluster_host *h = ctx;
+    h->told[node] = false;
+}
+
+static void hook_set_meta(void *ctx, struct slice meta)
+{
+    struct cluster_host *h = ctx;
+    struct buffer *b = &h->sim->meta[process_id(h->p)];
+    CHECK(meta.len <= 128);
+    buffer_clear(b);
+    buffer_append_slice(b, meta);
+}
+
+static void hook_seek(void *ctx, const struct slice *addresses, unsigned count, bool asked)
+{
+    struct cluster_host *h = ctx;
+    h->sim->in[process_id(h->p)] = true;
+}
+
+static void hook_part(void *ctx)
+{
+    struct cluster_host *h = ctx;
+    h->sim->in[process_id(h->p)] = false;
+}
+
+static uint64_t soon(struct cluster_host *h)
+{
+    return process_mono_us(h->p) + 1 + prng_below(&h->sim->prng, 2 * (1 + h->sim->slow_us));
+}
+
+static void hook_identify(void *ctx, uint64_t cluster)
+{
+    struct cluster_host *h = ctx;
+    h->identify = cluster;
+    h->identify_us = soon(h);
+}
+
+static void hook_promise(void *ctx, struct slice bytes)
+{
+    struct cluster_host *h = ctx;
+    buffer_clear(&h->promise);
+    buffer_append_slice(&h->promise, bytes);
+    h->promising = true;
+    h->promise_us = soon(h);
+}
+
+static void hook_publish(void *ctx, struct cluster_view *view)
+{
+    struct cluster_host *h = ctx;
+    for (unsigned i = 0; i < h->shards; i++) {
+        cluster_view_unref(h->parts[i].view);
+        h->parts[i].view = i == 0 ? view : cluster_view_ref(view);
+    }
+    cluster_watch_view(h->sim, view);
+}
+
+static void hook_event(void *ctx, const char *name, const char *text)
+{
+    struct cluster_host *h = ctx;
+    world_note(h->sim->world, process_id(h->p), "%s: %s", name, text);
+    if (h->sim->said != NULL)
+        h->sim->said(h->sim, process_id(h->p), name, text);
+}
+
+/* --- a process --- */
+
+static const struct raft_limits limits = {
+    .election_ms = 300,
+    .heartbeat_ms = 50,
+    .clock_drift_percent = 12,
+    .transfer_ms = 600,
+    .appends_inflight_max = 8,
+    .append_bytes_max = 64 << 10,
+    .inflight_bytes_max = 1 << 20,
+    .tail_bytes_max = 4 << 10,
+    .uncommitted_bytes_max = 1 << 20,
+    .reads_max = 1000,
+    .snapshot_chunk_bytes = 4000,
+    .leases = true,
+};
+
+static void on_message(void *ctx, uint64_t from, const struct raft_message *message)
+{
+    struct cluster_part *part = ctx;
+    if (part->front == NULL || !front_message(part->front, from, message))
+        cluster_message(part->host->cluster, from, message);
+}
+
+static void on_epoch(void *ctx, uint64_t from, uint64_t epoch)
+{
+    cluster_heard_epoch(((struct cluster_part *)ctx)->host->cluster, from, epoch);
+}
+
+static void tapped_send(struct env *env, uint64_t node, struct slice frame)
+{
+    struct cluster_host *h = process_user(process_of_env(env));
+    if (node <= CLUSTER_SIM_NODES && h->told[node])
+        h->ops->send(env, node, frame);
+}
+
+static int make_cluster(struct cluster_host *h)
+{
+    struct cluster_sim *s = h->sim;
+    unsigned id = process_id(h->p);
+    char name[16];
+    snprintf(name, sizeof(name), "n%u", id);
+    struct cluster_options options = {
+        .shard = h->shard,
+        .hooks = {.ctx = h,
+                  .set_peer = hook_set_peer,
+                  .forget_peer = hook_forget_peer,
+                  .set_meta = hook_set_meta,
+                  .seek = hook_seek,
+                  .identify = hook_identify,
+                  .promise = hook_promise,
+                  .publish = hook_publish,
+                  .event = hook_event,
+                  .part = hook_part},
+        .self = id,
+        .cluster = s->cluster[id],
+        .name = name,
+        .host = "10.0.0.1",
+        .zone = "",
+        .client_port = (uint16_t)(6000 + id),
+        .peer_port = (uint16_t)(7000 + id),
+        .weight = 100,
+        .version_min = 1,
+        .version_max = 1,
+        .features = wire_versions.features,
+        .expect = s->expect[id],
+        .founding = s->founding[id],
+        .join = s->join[id],
+        .promise = buffer_slice(&s->promised[id]),
+    };
+    return cluster_create(&options, &h->cluster);
+}
+
+static int make_engine(struct cluster_host *h, unsigned i)
+{
+    struct engine_options engine = {
+        .tier = process_tier(h->p),
+        .work = process_work_queue(h->p),
+        .shard = i,
+        .shards = h->shards,
+        .partitions = (uint16_t)h->node->places,
+        .table_bytes = 64 << 20,
+        .cache_bytes = 4 << 20,
+        .log_bytes = 1 << 30,
+        .ordered_idle_ms = 1000,
+        .hash_seed = 5,
+    };
+    struct cluster_part *part = &h->parts[i];
+    struct env *env = i == 0 ? process_env(h->p) : &part->env;
+    int st = engine_create(&engine, &part->engine);
+    return st != 0 ? st : shard_create(h->node, env, i, part->engine, &part->shard);
+}
+
+static int make_groups(struct cluster_host *h, struct cluster_part *part)
+{
+    int st = cluster_shard_create(h->cluster, part->shard, &part->cluster_shard);
+    if (st == 0 && h->sim->commands)
+        st = machine_create(part->shard, &part->commands);
+    if (st != 0)
+        return st;
+    struct groups_options options = {
+        .of = &cluster_of_groups,
+        .shard = part->shard,
+        .machine = h->sim->commands ? machine_group(part->commands) : h->sim->machine,
+        .log_machine = cluster_machine(h->cluster),
+        .message = on_message,
+        .epoch = on_epoch,
+        .ctx = part,
+        .cluster = h->sim->cluster[process_id(h->p)],
+        .node = process_id(h->p),
+        .birth = process_birth(h->p),
+        .limits = limits,
+        .log_keep_bytes = h->sim->log_keep_bytes,
+    };
+    return groups_create(&options, &part->groups);
+}
+
+/* What a node knows of its clock outlives the process, as host/clock_kept.h has it. */
+static int64_t clock_own_ms(const struct process *p)
+{
+    return (int64_t)process_wall_ms(p) - (int64_t)(process_mono_us(p) / 1000);
+}
+
+static void clock_keep(struct cluster_host *h)
+{
+    h->sim->clock[process_id(h->p)] =
+        (struct cluster_sim_clock){h->node->clock_kept, clock_own_ms(h->p), process_boot(h->p)};
+}
+
+static uint64_t clock_kept_read(const struct cluster_host *h)
+{
+    const struct cluster_sim_clock *k = &h->sim->clock[process_id(h->p)];
+    int64_t off_ms;
+    if (process_boot(h->p) == k->boot)
+        return k->kept;
+    bool bad = wall_judge_kept_bad(k->kept, k->own_ms, &off_ms);
+    return bad ? wall_judge_kept_anew(off_ms, clock_own_ms(h->p)) : CLOCK_KEPT_NONE;
+}
+
+static int keyspaces_load(struct cluster_host *h)
+{
+    BUFFER_AUTO struct buffer stored = {0};
+    struct tier *tier = process_tier(h->p);
+    int st = tier->ops->get_meta(tier, slice_str(META_KEYSPACES), &stored);
+    return st == ST_NOTFOUND ? 0 : st == 0 ? node_load_meta(h->node, buffer_slice(&stored)) : st;
+}
+
+static int host_start(struct process *p)
+{
+    struct cluster_host *h = mem_zalloc(sizeof(*h));
+    h->p = p;
+    h->sim = process_ctx(p);
+    list_init(&h->requests);
+    list_init(&h->conns);
+    process_set_user(p, h);
+    h->ops = process_env(p)->ops;
+    h->tapped = *h->ops;
+    h->tapped.send = tapped_send;
+    h->shards = h->sim->shards > 1 ? h->sim->shards : 1;
+    CHECK(h->shards <= CLUSTER_SIM_SHARDS && h->sim->partitions % h->shards == 0);
+    CHECK(h->sim->partitions <= CLUSTER_SIM_PARTITIONS);
+    for (unsigned i = 0; i < h->shards; i++)
+        h->parts[i].host = h;
+    if (h->shards > 1)
+        cluster_parts_tap(h);
+    process_env(p)->ops = &h->tapped;
+    h->settings = settings_new();
+    struct node_options node = {
+        .settings = h->settings,
+        .shards = h->shards,
+        .partitions = h->sim->partitions,
+        .durable = true,
+        .commit_on_sync = h->sim->sync_always,
+        .actor = process_identity(p)->actor,
+        .hash_seed = 5,
+        .hlc_floor = process_identity(p)->clock_max == 0 ? 1 : process_identity(p)->clock_max,
+        .now_ms = process_wall_ms(p),
+        .clock_kept = clock_kept_read(h),
+    };
+    int st = node_create(&node, &h->node);
+    if (st != 0)
+        return st;
+    if (!h->sim->clock_reserved)
+        node_hlc_reserved(h->node, UINT64_MAX);
+    for (unsigned i = 0; st == 0 && i < h->shards; i++)
+        st = make_engine(h, i);
+    if (st == 0)
+        st = keyspaces_load(h);
+    h->shard = h->parts[0].shard;
+    if (st == 0)
+        st = make_cluster(h);
+    for (unsigned i = 0; st == 0 && i < h->shards; i++)
+        st = make_groups(h, &h->parts[i]);
+    h->groups = h->parts[0].groups;
+    return st;
+}
+
+static int host_replay(struct process *p, const struct log_record *record)
+{
+    struct cluster_host *h = process_user(p);
+    return node_replay(h->node, record->lsn, record);
+}
+
+static int host_recovered(struct process *p, const struct log_recovery *report)
+{
+    struct cluster_host *h = process_user(p);
+    if (process_log_lost(p, report))
+        return ST_CORRUPT;
+    node_recovered(h->node);
+    h->node->log_past = process_log_past(p);
+    if (h->sim->clock_reserved)
+        node_hlc_reserved(h->node, process_identity(p)->clock_max);
+    int st = 0;
+    for (unsigned i = 0; st == 0 && i < h->shards; i++)
+        st = groups_recover(h->parts[i].groups);
+    if (st == 0)
+        st = cluster_recovered(h->cluster);
+    if (st == 0 && h->sim->commands) {
+        h->node->loading = false;
+        handlers_register();
+        h->fronts = front_group_create(h->node);
+        shards_install(h->fronts);
+        relay_install(h->fronts);
+        for (unsigned i = 0; i < h->shards; i++)
+            h->parts[i].front = front_create(h->fronts, h->parts[i].shard);
+    }
+    h->recovered = st == 0;
+    if (st == 0 && h->sim->members != NULL)
+        member_world_start(h->sim->members, process_id(p));
+    process_ready(p);
+    return st;
+}
+
+static void host_stop(struct process *p)
+{
+    struct cluster_host *h = process_user(p);
+    if (h == NULL)
+        return;
+    if (h->sim->stopping != NULL)
+        h->sim->stopping(h);
+    if (h->recovered && h->sim->members != NULL)
+        member_world_stop(h->sim->members, process_id(p));
+    cluster_conns_end(h);
+    for (unsigned i = 0; i < h->shards; i++)
+        front_free(h->parts[i].front);
+    if (h->fronts != NULL)
+        front_group_free(h->fronts);
+    for (unsigned i = 0; i < h->shards; i++) {
+        cluster_shard_free(h->parts[i].cluster_shard);
+        groups_free(h->parts[i].groups);
+    }
+    cluster_free(h->cluster);
+    for (unsigned i = 0; i < h->shards; i++) {
+        cluster_view_unref(h->parts[i].view);
+        machine_free(h->parts[i].commands);
+        engine_free(h->parts[i].engine);
+    }
+    for (unsigned i = 0; i < h->shards; i++)
+        shard_free(h->parts[i].shard);
+    node_free(h->node);
+    settings_unref(h->settings);
+    buffer_free(&h->promise);
+    buffer_free(&h->map);
+    process_env(p)->ops = h->ops;
+    process_set_user(p, NULL);
+    free(h);
+}
+
+/* What keyspaces there are, as src/run/server_views does it. */
+static void follow_keyspaces(struct cluster_host *h)
+{
+    const struct cluster_view *view = h->shard->view;
+    struct node_keyspaces keyspaces;
+    if (view != NULL && view->state != NULL && cluster_state_id(view->state) != 0 &&
+        cluster_view_keyspaces(view, h->node, &keyspaces))
+        node_keyspaces_follow(h->node, &keyspaces);
+}
+
+/* What was asked of the world, done. */
+static void host_world(struct cluster_host *h)
+{
+    unsigned id = process_id(h->p);
+    uint64_t now_us = process_mono_us(h->p);
+    if (h->promising && now_us >= h->promise_us) {
+        h->promising = false;
+        buffer_clear(&h->sim->promised[id]);
+        buffer_append_slice(&h->sim->promised[id], buffer_slice(&h->promise));
+        if (h->promise.len > 0)
+            cluster_promised(h->cluster);
+    }
+    if (h->identify != 0 && now_us >= h->identify_us) {
+        h->sim->cluster[id] = h->identify;
+        for (unsigned i = 0; i < h->shards; i++)
+            groups_set_cluster(h->parts[i].groups, h->identify);
+        h->identify = 0;
+        cluster_identified(h->cluster);
+    }
+    for (unsigned i = 0; i < h->shards; i++) { /* the others now or a turn later */
+        struct cluster_part *part = &h->parts[i];
+        if (part->view == NULL || (i > 0 && prng_below(&h->sim->prng, 2) == 0))
+            continue;
+        cluster_shard_view(part->cluster_shard, part->view);
+        part->view = NULL;
+        if (i == 0)
+            follow_keyspaces(h);
+    }
+}
+
+static void host_turn_begin(struct process *p)
+{
+    struct cluster_host *h = process_user(p);
+    if (h->sim->clock_reserved)
+        node_hlc_reserved(h->node, process_identity(p)->clock_max);
+    for (unsigned i = 0; i < h->shards; i++)
+        shard_turn_begin(h->parts[i].shard);
+    if (h->sim->clock_reserved)
+        process_clock_at(p, node_clock_ms(h->node), node_stamp_wanted(h->node));
+    host_world(h);
+}
+
+static void host_message(struct process *p, unsigned from, struct slice bytes)
+{
+    struct cluster_host *h = process_user(p);
+    if (h->shards == 1)
+        groups_message(h->groups, bytes);
+    else
+        cluster_parts_frame(h, bytes);
+}
+
+/* As server_truncate() does it: the map is stored before any of the log is cut off, and nothing
+ * older than the map may be lost. false: not yet. */
+static bool keyspaces_stored(struct cluster_host *h)
+{
+    struct env *env = process_env(h->p);
+    struct tier *tier = process_tier(h->p);
+    uint64_t version = node_keyspaces_version(h->node);
+    if (version == h->node->keyspaces_stored_version)
+        return true;
+    if (h->map.len == 0 || h->map_version != version) {
+        buffer_clear(&h->map);
+        node_keyspaces_encode(h->node, &h->map);
+        h->map_version = version;
+        h->map_lsn = env->ops->log_end_lsn(env);
+    }
+    if (env->ops->synced_lsn(env) < h->map_lsn ||
+        tier->ops->put_meta(tier, slice_str(META_KEYSPACES), buffer_slice(&h->map)) != 0)
+        return false;
+    h->node->keyspaces_stored_version = version;
+    return true;
+}
+
+static void host_upkeep(struct cluster_host *h)
+{
+    struct env *env = process_env(h->p);
+    if (h->shard->now_us < h->upkeep_us)
+        return;
+    h->upkeep_us = h->shard->now_us + 1000000;
+    uint64_t end_lsn = env->ops->log_end_lsn(env);
+    uint64_t lsn = UINT64_MAX;
+    for (unsigned i = 0; i < h->shards; i++) {
+        struct cluster_part *part = &h->parts[i];
+        if (prng_below(&h->sim->prng, 4) == 0)
+            shard_flush(part->shard);
+        groups_rewrite(part->groups, end_lsn > 300000 ? end_lsn - 300000 : 0);
+        uint64_t retain = groups_retain_lsn(part->groups);
+        uint64_t flushed = engine_flushed_lsn(part->engine);
+        lsn = retain < lsn ? retain : lsn;
+        lsn = flushed < lsn ? flushed : lsn;
+    }
+    if (keyspaces_stored(h))
+        process_truncate(h->p, lsn);
+}
+
+static bool host_turn_end(struct process *p)
+{
+    struct cluster_host *h = process_user(p);
+    bool more = cluster_parts_mail(h);
+    more |= cluster_conns_run(h);
+    host_upkeep(h);
+    cluster_turn(h->cluster);
+    clock_keep(h);
+    for (unsigned i = 0; i < h->shards; i++) {
+        struct cluster_part *part = &h->parts[i];
+        cluster_shard_turn(part->cluster_shard);
+        if (h->draining)
+            cluster_shard_drain(part->cluster_shard);
+        h->drained |= h->draining;
+        groups_turn(part->groups);
+        more |= shard_turn_end(part->shard);
+        if (part->front != NULL)
+            front_turn_end(part->front, false);
+    }
+    more |= cluster_parts_have_mail(h);
+    cluster_watch_turn(h);
+    cluster_holds_turn(h);
+    return cluster_conns_collect(h) || more;
+}
+
+static void host_synced(struct process *p, uint64_t lsn)
+{
+    struct cluster_host *h = process_user(p);
+    for (unsigned i = 0; i < h->shards; i++)
+        shard_synced(h->parts[i].shard, lsn); /* what may leave by that does at the turn's end */
+}
+
+const struct process_app cluster_app = {
+    .start = host_start,
+    .replay = host_replay,
+    .recovered = host_recovered,
+    .turn_begin = host_turn_begin,
+    .message = host_message,
+    .synced = host_synced,
+    .turn_end = host_turn_end,
+    .stop = host_stop,
+};
+
+struct cluster_host *cluster_sim_life(struct cluster_sim *s, unsigned i)
+{
+    if (s->p[i] == NULL || process_state(s->p[i]) == PROCESS_DOWN)
+        return NULL;
+    struct cluster_host *h = process_user(s->p[i]);
+    return h != NULL && h->recovered ? h : NULL;
+}
+
+static bool runs(const struct cluster_sim *s, unsigned i)
+{
+    return s->p[i] != NULL && process_state(s->p[i]) == PROCESS_UP;
+}
+
+struct cluster_host *cluster_sim_host(struct cluster_sim *s, unsigned i)
+{
+    return runs(s, i) && !process_waits(s->p[i]) ? cluster_sim_life(s, i) : NULL;
+}
+
+/* --- gossip --- */
+
+/* A member takes nothing from who was removed, and says so. */
+static bool refuses(struct cluster_sim *s, unsigned member, unsigned node)
+{
+    const struct cluster_state *state = cluster_sim_state(s, member);
+    return state != NULL && cluster_state_id(state) != 0 && member != node && s->in[member] &&
+           cluster_state_id(state) == s->cluster[node] &&
+           ring_map_removed(cluster_state_map(state), node);
+}
+
+static void gossip_to(struct cluster_sim *s, unsigned to)
+{
+    struct cluster_gossip all[CLUSTER_SIM_NODES];
+    char addresses[CLUSTER_SIM_NODES][24];
+    unsigned count = 0;
+    uint64_t now_us = world_now_us(s->world);
+    uint64_t heard_us = cluster_sim_host(s, to)->shard->now_us; /* by that node's own clock */
+    for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
+        bool up = runs(s, i) && cluster_sim_life(s, i) != NULL; /* a disk may hang: others answer */
+        up &= i != s->unseen;
+        if (up)
+            s->down_us[i] = now_us;
+        if (s->meta[i].len == 0 || (i != to && !(s->in[i] && s->in[to])) || refuses(s, to, i))
+            continue;
+        if (refuses(s, i, to)) {
+            struct cluster_host *h = cluster_sim_host(s, to);
+            if (!cluster_sim_removed(h))
+                world_mark(s->world, "removed_told");
+            cluster_removed_by(h->cluster, i);
+            continue;
+        }
+        snprintf(addresses[count], sizeof(addresses[0]), "10.0.0.1:%u", 7000 + i);
+        if (!s->unheard[to][i])
+            s->linked_us[to][i] = heard_us;
+        all[count] = (struct cluster_gossip){
+            .peer = {.node = i,
+                     .boot = process_life(s->p[i]),
+                     .heard_us = s->unheard[to][i] ? 0 : heard_us,
+                     .clock_known = true,
+                     .clock_ahead_ms =
+                         (int64_t)(process_wall_ms(s->p[i]) - process_wall_ms(s->p[to])),
+                     .version_min = 1,
+                     .version_max = 1,
+                     .reach =
+                         up || now_us - s->down_us[i] < DEAD_US ? CLUSTER_ALIVE : CLUSTER_DEAD},
+            .there_us = up ? heard_us : 0,
+            .linked_us = s->linked_us[to][i],
+            .address = slice_str(addresses[count]),
+            .zone = slice_str(""),
+            .meta = buffer_slice(&s->meta[i]),
+        };
+        count++;
+    }
+    struct member_core *member = s->members != NULL ? member_world_core(s->members, to) : NULL;
+    bool clock_ok = member == NULL || member_clock_ok(member);
+    cluster_gossip(cluster_sim_host(s, to)->cluster, all, count, clock_ok);
+}
+
+/* As run/server_watch.c and run/cluster_peers.c do it: on threads that don't wait for the disk. */
+static void tell_disk(struct cluster_sim *s, unsigned i)
+{
+    struct cluster_host *h = runs(s, i) ? cluster_sim_life(s, i) : NULL;
+    if (h == NULL)
+        return;
+    h->node->disk_hung = process_disk_hung(s->p[i]);
+    if (s->meta[i].len > 0)
+        cluster_meta_set_hung(s->meta[i].data, s->meta[i].len, h->node->disk_hung);
+}
+
+static void tick(struct world_event *event)
+{
+    struct cluster_sim *s = container_of(event, struct cluster_sim, tick);
+    for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++)
+        tell_disk(s, i);
+    for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
+        if (cluster_sim_host(s, i) == NULL)
+            continue;
+        gossip_to(s, i);
+        process_ready(s->p[i]);
+    }
+    world_after(s->world, event, GOSSIP_US);
+}
+
+/* --- looking --- */
+
+const struct cluster_state *cluster_sim_state(struct cluster_sim *s, unsigned i)
+{
+    struct cluster_host *h = cluster_sim_host(s, i);
+    return h != NULL && h->shard->view != NULL ? h->shard->view->state : NULL;
+}
+
+const struct cluster_state *cluster_sim_newest(struct cluster_sim *s)
+{
+    const struct cluster_state *best = NULL;
+    for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
+        const struct cluster_state *state = cluster_sim_state(s, i);
+        if (state != NULL && cluster_state_id(state) != 0 &&
+            (best == NULL || cluster_state_epoch(state) > cluster_state_epoch(best)))
+            best = state;
+    }
+    return best;
+}
+
+bool cluster_sim_cut_off(const struct cluster_sim *s, unsigned node)
+{
+    unsigned others = 0, blocked = 0;
+    for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
+        if (i == node || s->p[i] == NULL || !s->in[i])
+            continue;
+        others++;
+        blocked += net_blocked(s->net, node, i) || net_blocked(s->net, i, node);
+    }
+    return 2 * blocked > others;
+}
+
+static const char *members_unsettled(struct cluster_sim *s, const struct cluster_state *state)
+{
+    unsigned count;
+    const struct ring_member *members = ring_map_members(cluster_state_map(state), &count);
+    for (unsigned i = 0; i < count; i++) {
+        const struct cluster_state *own = cluster_sim_state(s, (unsigned)members[i].id);
+        if (own == NULL || cluster_state_epoch(own) != cluster_state_epoch(state))
+            return "a member does not know the newest state";
+        if (members[i].state != RING_ACTIVE)
+            return "a member is not active";
+    }
+    return NULL;
+}
+
+static bool keeps_all(const struct cluster_host *h, unsigned node)
+{
+    const struct ring_map *own = cluster_state_map(h->shard->view->state);
+    return cluster_sim_removed(h) && (own == NULL || !ring_map_removed(own, node));
+}
+
+/* Of one partition, or the cluster log. */
+static const char *group_unsettled(struct cluster_sim *s, const struct cluster_state *state,
+                                   unsigned partition, const struct ring_set *owners)
+{
+    bool led = false;
+    for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
+        struct cluster_host *h = cluster_sim_host(s, i);
+        struct group *g =
+            h != NULL ? groups_find(cluster_host_groups(h, partition), partition) : NULL;
+        struct group_status status = {0};
+        if (h == NULL || s->cluster[i] != cluster_state_id(state))
+            continue;
+        /* Who was removed and is back with an old copy of its disk is told by gossip, which is not
+         * here: its orphans take part in nothing. Nor do those of a node that was away then, and
+         * keeps all by the state that it had. */
+        bool member = ring_map_member(cluster_state_map(state), i) != NULL;
+        if (g != NULL && !member && (group_raft(g) == NULL || keeps_all(h, i)))
+            continue;
+        if ((g != NULL) != ring_set_has_node(owners, i))
+            return g != NULL ? "a replica too many" : "a replica is missing";
+        if (g == NULL)
+            continue;
+        group_status(g, &status);
+        led |= group_leads(g);
+        if (status.state != GROUP_RUNNING || raft_config_voters(group_config(g)) != owners->count ||
+            group_config(g)->count != owners->count)
+            return "a replica is not as its row says";
+    }
+    return led ? NULL : "nobody leads";
+}
+
+const char *cluster_sim_unsettled(struct cluster_sim *s, unsigned members)
+{
+    const struct cluster_state *state = cluster_sim_newest(s);
+    unsigned count;
+    uint64_t epoch;
+    if (state == NULL)
+        return "no cluster";
+    cluster_state_members(state, &count);
+    if (members != 0 && count != members)
+        return "not all are members, or too many";
+    const struct ring_map *map = cluster_state_map(state);
+    const char *why = members_unsettled(s, state);
+    if (why == NULL)
+        why = group_unsettled(s, state, s->partitions, cluster_state_voters(state, &epoch));
+    for (unsigned i = 0; why == NULL && i < s->partitions * ring_map_layers(map); i++) {
+        unsigned layer = i / s->partitions, p = i % s->partitions;
+        unsigned replicas = ring_map_layer(map, layer)->replicas;
+        const struct ring_row *row = ring_map_row(map, layer, p);
+        if (row->stage != RING_SETTLED ||
+            row->owners.count != (count < replicas ? count : replicas))
+            return "a row is not at rest";
+        if (!cluster_state_is_quorum(
+                state, layer)) /* those have no groups: sim/cluster/cluster_values.h */
+            why = group_unsettled(s, state, slot_place(layer, p, s->partitions), &row->owners);
+    }
+    return why;
+}
+
+static void describe_groups(struct cluster_host *h, struct buffer *out)
+{
+    for (uint32_t p = 0; p < h->node->places; p++) {
+        struct group *g = groups_find(cluster_host_groups(h, p), p);
+        struct group_status status;
+        if (g == NULL)
+            continue;
+        group_status(g, &status);
+        buffer_printf(out,
+                      "   group %u id %" PRIu64 " state %d role %d term %" PRIu64 " last %" PRIu64
+                      " commit %" PRIu64 " applied %" PRIu64 ":",
+                      p, status.id, status.state, status.raft.role, status.raft.term,
+                      status.raft.last_index, status.raft.commit, status.raft.applied);
+        for (unsigned i = 0; i < group_config(g)->count; i++)
+            buffer_printf(out, " %" PRIu64 "@%" PRIu64 "/%u", group_config(g)->members[i].id,
+                          group_config(g)->members[i].node, group_config(g)->members[i].role);
+        buffer_printf(out, "\n");
+    }
+}
+
+static void describe_set(const struct ring_set *set, struct buffer *out)
+{
+    for (unsigned i = 0; i < set->count; i++)
+        buffer_printf(out, " %" PRIu64 "@%" PRIu64, set->list[i].id, set->list[i].node);
+}
+
+void cluster_sim_describe(struct cluster_sim *s, struct buffer *out)
+{
+    const struct cluster_state *state = cluster_sim_newest(s);
+    for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
+        struct cluster_host *h = cluster_sim_host(s, i);
+        if (h == NULL)
+            continue;
+        const struct cluster_view *v = h->shard->view;
+        buffer_printf(
+            out, "node %u cluster %" PRIx64 " grouped %d epoch %" PRIu64 " leader %" PRIu64 "\n", i,
+            v->cluster, v->grouped, cluster_state_epoch(v->state), v->log_leader);
+        describe_groups(h, out);
+    }
+    unsigned layers = state != NULL ? ring_map_layers(cluster_state_map(state)) : 0;
+    for (unsigned i = 0; i < layers * s->partitions; i++) {
+        unsigned layer = i / s->partitions, p = i % s->partitions;
+        const struct ring_row *row = ring_map_row(cluster_state_map(state), layer, p);
+        p = slot_place(layer, p, s->partitions);
+        buffer_printf(out, "row %u stage %u epoch %" PRIu64 ":", p, row->stage, row->epoch);
+        describe_set(&row->owners, out);
+        buffer_printf(out, " other");
+        describe_set(&row->other, out);
+        buffer_printf(out, "\n");
+    }
+}
+
+void cluster_sim_note(struct cluster_sim *s)
+{
+    BUFFER_AUTO struct buffer text = {0};
+    cluster_sim_describe(s, &text);
+    for (size_t at = 0, end = 0; at < text.len; at = end + 1) {
+        for (end = at; end < text.len && text.data[end] != '\n';)
+            end++;
+        world_note(s->world, 0, "%.*s", (int)(end - at), (const char *)text.data + at);
+    }
+}
+
+struct cluster_host *cluster_sim_leader(struct cluster_sim *s, unsigned partition)
+{
+    for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
+        struct cluster_host *h = cluster_sim_host(s, i);
+        struct group *g =
+            h != NULL ? groups_find(cluster_host_groups(h, partition), partition) : NULL;
+        if (g != NULL && group_leads(g))
+            return h;
+    }
+    return NULL;
+}
+
+static int row_look(struct cluster_host *h, const struct key *key, struct buffer *scratch,
+                    struct record *ret_record)
+{
+    struct record record;
+    BUFFER_AUTO struct buffer row = {0};
+    struct engine *engine = h->parts[key->partition % h->shards].engine;
+    int st = engine_get(engine, key, &record);
+    if (st == ST_COLD) {
+        struct tier *tier = process_tier(h->p);
+        row_key_encode(&row, key->partition, engine_partition(engine, key->partition)->generation,
+                       key->keyspace, key->bytes);
+        st = tier->ops->get(tier, buffer_slice(&row), false, scratch);
+        if (st == 0)
+            st = record_decode(buffer_slice(scratch), &record);
+    }
+    if (st == 0 && !record_live(&record, 0))
+        st = ST_NOTFOUND;
+    if (st == 0)
+        *ret_record = record;
+    return st;
+}
+
+int cluster_sim_row(struct cluster_host *h, const struct key *key, struct buffer *out)
+{
+    BUFFER_AUTO struct buffer scratch = {0};
+    struct record record;
+    int st = row_look(h, key, &scratch, &record);
+    if (st == 0)
+        buffer_append_slice(out, record.value);
+    return st;
+}
+
+int cluster_sim_row_whole(struct cluster_host *h, const struct key *key, struct buffer *out)
+{
+    BUFFER_AUTO struct buffer scratch = {0};
+    struct record record;
+    int st = row_look(h, key, &scratch, &record);
+    if (st == 0) {
+        buffer_append_u64(out, record.counter);
+        buffer_append_u64(out, record.stamp);
+        buffer_append_slice(out, record.value);
+    }
+    return st;
+}
+
+/* --- life --- */
+
+void cluster_sim_begin(struct cluster_sim *s)
+{
+    s->prng = world_prng(s->world, "cluster", 0);
+    s->tick.fire = tick;
+    world_after(s->world, &s->tick, 1000);
+}
+
+void cluster_sim_end(struct cluster_sim *s)
+{
+    world_cancel(s->world, &s->tick);
+    for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
+        buffer_free(&s->promised[i]);
+        buffer_free(&s->meta[i]);
+    }
+}

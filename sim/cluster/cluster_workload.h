@@ -1,0 +1,8 @@
+/* The cluster: see sim/cluster/cluster_workload.c. */
+#pragma once
+
+#include "sim/world/workload.h"
+
+extern const struct workload workload_cluster;
+extern const struct workload workload_scrub;
+extern const struct workload workload_backup;

@@ -1,0 +1,6 @@
+/* Keys with a time to live: see sim/cluster/lives_workload.c. */
+#pragma once
+
+#include "sim/world/workload.h"
+
+extern const struct workload workload_lives;

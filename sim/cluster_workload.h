@@ -1,8 +1,0 @@
-/* The cluster: see sim/cluster_workload.c. */
-#pragma once
-
-#include "sim/workload.h"
-
-extern const struct workload workload_cluster;
-extern const struct workload workload_scrub;
-extern const struct workload workload_backup;

@@ -1,7 +1,0 @@
-/* The clients of sim/keys_clients.h under faults: `keys` on three nodes, `single` on a standalone
- * node with one to four shards and with fsync always or everysec. */
-#pragma once
-
-#include "sim/workload.h"
-
-extern const struct workload workload_keys, workload_single;

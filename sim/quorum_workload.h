@@ -1,6 +1,0 @@
-/* Whole nodes with keyspaces of both kinds: see quorum_workload.c. */
-#pragma once
-
-#include "sim/workload.h"
-
-extern const struct workload workload_quorum;

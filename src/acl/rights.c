@@ -1,0 +1,296 @@
+#include "acl/rights.h"
+
+#include "base/check.h"
+#include "base/glob.h"
+
+/* --- patterns --- */
+
+static bool item_takes(const struct user_item *item, struct slice text)
+{
+    if (likely(item->begins))
+        return text.len >= item->len - 1 && memcmp(text.data, item->text, item->len - 1) == 0;
+    return glob_match(slice_make(item->text, item->len), text, false);
+}
+
+static bool part_key(const struct user_part *part, struct slice key, uint8_t access)
+{
+    if (part->all_keys)
+        return true;
+    for (unsigned i = 0; i < part->keys.count; i++)
+        if ((part->keys.at[i].access & access) == access && item_takes(&part->keys.at[i], key))
+            return true;
+    return false;
+}
+
+static bool part_channel(const struct user_part *part, struct slice name, bool pattern)
+{
+    if (part->all_channels)
+        return true;
+    for (unsigned i = 0; i < part->channels.count; i++) {
+        const struct user_item *item = &part->channels.at[i];
+        if (pattern ? slice_equal(slice_make(item->text, item->len), name) : item_takes(item, name))
+            return true;
+    }
+    return false;
+}
+
+/* --- keys that are named --- */
+
+/* SET reads with GET; BITFIELD writes unless all its operations are GET. */
+static uint8_t access_of(const struct command *cmd, int n, const struct slice *argv, int argc)
+{
+    uint8_t access = cmd->key_access[n > 0];
+    if (cmd->does == DO_set) {
+        access = COMMAND_WRITES;
+        for (int i = 3; i < argc; i++)
+            if (slice_is_word(argv[i], "get"))
+                access |= COMMAND_READS;
+    } else if (cmd->does == DO_bitfield) {
+        int i = 2;
+        while (i + 2 < argc && slice_is_word(argv[i], "get"))
+            i += 3;
+        access = i == argc ? COMMAND_READS : COMMAND_READS | COMMAND_WRITES;
+    }
+    return access;
+}
+
+static bool keys_allowed(const struct user_part *part, const struct command *cmd,
+                         const struct slice *argv, int argc, int *ret_arg)
+{
+    int last = command_last_key(cmd, argv, argc);
+    if (part->all_keys)
+        return true;
+    for (int i = cmd->first, n = 0; i > 0 && i <= last; i += cmd->step, n++) {
+        if (part_key(part, argv[i], access_of(cmd, n, argv, argc)))
+            continue;
+        *ret_arg = i;
+        return false;
+    }
+    return true;
+}
+
+/* --- keys that are not --- */
+
+static bool begins_with(struct slice text, struct slice begin)
+{
+    return text.len >= begin.len && memcmp(text.data, begin.data, begin.len) == 0;
+}
+
+/* What all that match the pattern begin with. */
+static struct slice literal_of(struct slice pattern)
+{
+    size_t len = 0;
+    while (len < pattern.len && strchr("*?[\\", pattern.data[len]) == NULL)
+        len++;
+    return slice_make(pattern.data, len);
+}
+
+/* Whether all keys from `start` up to `end`, which is excluded, begin so. */
+static bool range_within(struct slice start, struct slice end, struct slice begin)
+{
+    bool open = slice_is_word(start, "-") || slice_is_word(start, "+") || slice_is_word(end, "-") ||
+                slice_is_word(end, "+");
+    if (open || begin.len == 0 || !begins_with(start, begin))
+        return false;
+    uint8_t last = begin.data[begin.len - 1];
+    bool next = end.len == begin.len && last < 0xff && end.data[end.len - 1] == last + 1 &&
+                memcmp(end.data, begin.data, begin.len - 1) == 0;
+    return next || begins_with(end, begin);
+}
+
+/* Whether SCAN shows only keys that begin so. */
+static bool scan_within(const struct slice *argv, int argc, struct slice begin)
+{
+    bool matches = false;
+    for (int i = 2; i + 1 < argc; i += 2) {
+        if (!slice_is_word(argv[i], "match"))
+            continue;
+        if (!begins_with(literal_of(argv[i + 1]), begin))
+            return false;
+        matches = true;
+    }
+    return matches;
+}
+
+static bool is_within(const struct command *cmd, const struct slice *argv, int argc,
+                      struct slice begin)
+{
+    switch (cmd->does) {
+    case DO_scan:
+        return scan_within(argv, argc, begin);
+    case DO_keys:
+    case DO_list:
+        return argc == 2 && begins_with(literal_of(argv[1]), begin);
+    case DO_prefix:
+        return begins_with(argv[1], begin);
+    case DO_range:
+        return range_within(argv[1], argv[2], begin);
+    default:
+        return false;
+    }
+}
+
+/* What is done to keys that the command does not name by position; 0: nothing. *ret_key: the one
+ * that it names elsewhere; 0: none. */
+static uint8_t whole_access(const struct command *cmd, const struct slice *argv, int argc,
+                            int *ret_key)
+{
+    *ret_key = 0;
+    switch (cmd->does) {
+    case DO_scan:
+    case DO_keys:
+    case DO_list:
+    case DO_prefix:
+    case DO_range:
+    case DO_randomkey:
+    case DO_cluster_getkeysinslot:
+    case DO_backup_begin:
+    case DO_backup_read:
+        return COMMAND_READS;
+    case DO_flushdb:
+    case DO_flushall:
+    case DO_swapdb:
+    case DO_keyspace_drop:
+        return COMMAND_READS | COMMAND_WRITES;
+    case DO_explain:
+        *ret_key = 1;
+        return COMMAND_READS;
+    case DO_conflicts:
+        *ret_key = argc == 4 ? 2 : argc == 2 ? 1 : 0;
+        return argc == 4 ? COMMAND_READS | COMMAND_WRITES : COMMAND_READS;
+    default:
+        return 0;
+    }
+}
+
+static enum rights whole_allowed(const struct user_part *part, const struct command *cmd,
+                                 const struct slice *argv, int argc, int *ret_arg)
+{
+    int key;
+    uint8_t access = whole_access(cmd, argv, argc, &key);
+    if (access == 0 || part->all_keys)
+        return RIGHTS_YES;
+    if (key > 0) {
+        *ret_arg = key;
+        return part_key(part, argv[key], access) ? RIGHTS_YES : RIGHTS_NO_KEY;
+    }
+    for (unsigned i = 0; i < part->keys.count; i++) {
+        const struct user_item *item = &part->keys.at[i];
+        if (item->begins && (item->access & access) == access &&
+            is_within(cmd, argv, argc, slice_make(item->text, item->len - 1)))
+            return RIGHTS_YES;
+    }
+    return RIGHTS_NO_WHOLE;
+}
+
+/* --- a command --- */
+
+static bool command_allowed(const struct user_part *part, const struct command *cmd,
+                            const struct slice *argv, int argc)
+{
+    if (part->commands[cmd->id / 64] >> cmd->id % 64 & 1)
+        return true;
+    for (unsigned i = 0; argc > 1 && i < part->rules.count; i++) {
+        const struct user_item *rule = &part->rules.at[i];
+        if (rule->command == cmd &&
+            slice_is_word(argv[1], rule->text + 1 + cmd->name_len + 1)) /* "+select|0" */
+            return true;
+    }
+    return false;
+}
+
+static bool channels_allowed(const struct user_part *part, const struct command *cmd,
+                             const struct slice *argv, int argc, int *ret_arg)
+{
+    int last;
+    switch (cmd->does) {
+    case DO_publish:
+    case DO_spublish:
+        last = 1;
+        break;
+    case DO_subscribe:
+    case DO_ssubscribe:
+    case DO_psubscribe:
+        last = argc - 1;
+        break;
+    default:
+        return true;
+    }
+    for (int i = 1; i <= last; i++) {
+        if (part_channel(part, argv[i], cmd->does == DO_psubscribe))
+            continue;
+        *ret_arg = i;
+        return false;
+    }
+    return true;
+}
+
+static enum rights part_check(const struct user_part *part, const struct command *cmd,
+                              const struct slice *argv, int argc, int *ret_arg)
+{
+    if (!(cmd->flags & CMD_NO_AUTH) && !command_allowed(part, cmd, argv, argc))
+        return RIGHTS_NO_COMMAND;
+    if (!keys_allowed(part, cmd, argv, argc, ret_arg))
+        return RIGHTS_NO_KEY;
+    if (!channels_allowed(part, cmd, argv, argc, ret_arg))
+        return RIGHTS_NO_CHANNEL;
+    return whole_allowed(part, cmd, argv, argc, ret_arg);
+}
+
+enum rights rights_check(const struct user *u, const struct command *cmd, const struct slice *argv,
+                         int argc, int *ret_arg)
+{
+    enum rights result = RIGHTS_NO_COMMAND;
+    int arg = 0;
+    *ret_arg = 0;
+    for (unsigned i = 0; i < u->part_count; i++) {
+        enum rights one = part_check(&u->parts[i], cmd, argv, argc, &arg);
+        if (one == RIGHTS_YES)
+            return one;
+        if (one < result || (one == result && arg <= *ret_arg))
+            continue; /* the furthest that any part came is said */
+        result = one;
+        *ret_arg = arg;
+    }
+    return result;
+}
+
+bool rights_key(const struct user *u, struct slice key, uint8_t access)
+{
+    for (unsigned i = 0; i < u->part_count; i++)
+        if (part_key(&u->parts[i], key, access))
+            return true;
+    return false;
+}
+
+bool rights_channel(const struct user *u, struct slice name, bool pattern)
+{
+    for (unsigned i = 0; i < u->part_count; i++)
+        if (part_channel(&u->parts[i], name, pattern))
+            return true;
+    return false;
+}
+
+/* --- messages --- */
+
+/* `__keyspace@DB__:KEY`: a name of a keyspace may have `__:` in it, so each way to read the channel
+ * has to be allowed. */
+static bool names_readable_key(const struct user *u, struct slice channel)
+{
+    const uint8_t *end = channel.data + channel.len, *at = channel.data;
+    while ((at = memmem(at, (size_t)(end - at), "__:", 3)) != NULL) {
+        at += 3;
+        if (!rights_key(u, slice_make(at, (size_t)(end - at)), COMMAND_READS))
+            return false;
+    }
+    return true;
+}
+
+bool rights_message(const struct user *u, struct slice channel, struct slice message)
+{
+    if (begins_with(channel, slice_str("__keyspace@")))
+        return names_readable_key(u, channel);
+    if (begins_with(channel, slice_str("__keyevent@")))
+        return rights_key(u, message, COMMAND_READS);
+    return true;
+}

@@ -1,0 +1,32 @@
+/* Whether a user may run a command: its rules (user.h) against the command's name, its keys and its
+ * channels.
+ *
+ * Keys are those that the table of commands names by position. A command that reads or changes keys
+ * without naming them (SCAN, RANGE, FLUSHDB ...) needs all keys, or asks for what lies within one
+ * pattern of the user that is text and `*`: with ~app:* that is SCAN 0 MATCH app:*, KEYS app:x*,
+ * PREFIX app:, and RANGE app:a app:b.
+ *
+ * AT, RECEIPT and REQ carry another command, which is asked about by itself. */
+#pragma once
+
+#include "acl/user.h"
+
+enum rights {
+    RIGHTS_YES,
+    RIGHTS_NO_COMMAND,
+    RIGHTS_NO_KEY,
+    RIGHTS_NO_CHANNEL,
+    RIGHTS_NO_WHOLE, /* it would see, or change, keys that the user may not */
+};
+
+/* *ret_arg: the key or channel that is not allowed; of RIGHTS_NO_WHOLE undefined. The number of
+ * arguments is right. */
+enum rights rights_check(const struct user *u, const struct command *cmd, const struct slice *argv,
+                         int argc, int *ret_arg);
+
+bool rights_key(const struct user *u, struct slice key, uint8_t access);
+/* What a subscription stands for: a channel, or a pattern, which has to be one of the user's. */
+bool rights_channel(const struct user *u, struct slice name, bool pattern);
+/* Whether a message may be shown to a subscriber: of events of keys (command/notices.h) only those
+ * of keys that the user may read. Any other may: the subscription was allowed. */
+bool rights_message(const struct user *u, struct slice channel, struct slice message);

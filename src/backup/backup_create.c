@@ -1,0 +1,215 @@
+#include "backup/backup_create.h"
+
+#include <stdio.h>
+
+#include "backup/backup_origin.h"
+#include "backup/backup_packer.h"
+#include "backup/backup_source.h"
+#include "backup/backup_turns.h"
+#include "backup/backup_users.h"
+#include "client/interrupt.h"
+#include "client/progress.h"
+
+#define TRIES_MAX 5
+#define AGAIN_MS  1000
+
+struct create {
+    struct store *store;
+    struct store_list there; /* pages that were stored before */
+    struct store_list notes; /* of those that are damaged, and not in `there` */
+    struct backup_origin origin;
+    struct turn *turn;
+    struct backup_packer *packer;     /* while rows are read */
+    struct backup_keyspace *keyspace; /* of the page at hand; NULL: none */
+    struct backup_page page;
+    struct buffer rows;
+    uint64_t new_bytes, rows_done;
+    bool partial, store_failed, users_failed;
+    struct progress progress;
+};
+
+static int page_end(struct create *c, struct failure *failure)
+{
+    if (c->keyspace == NULL || c->rows.len == 0)
+        return 0;
+    int st = turn_renew(c->turn, failure);
+    if (st == 0)
+        st = backup_packer_add(c->packer, c->keyspace, &c->page, &c->rows, failure);
+    c->store_failed = st < 0;
+    c->page.rows = 0;
+    return st;
+}
+
+static int on_row(void *ctx, unsigned partition, struct backup_keyspace *k,
+                  const struct backup_item *item, struct failure *failure)
+{
+    struct create *c = ctx;
+    int st = 0;
+    if (c->keyspace != k || c->page.partition != partition)
+        st = page_end(c, failure);
+    c->keyspace = k;
+    c->page.partition = partition;
+    c->page.rows++;
+    backup_page_add(&c->rows, item);
+    backup_sum_add(&k->sum, item);
+    c->rows_done++;
+    progress_update(&c->progress, c->rows_done, 0, c->rows_done);
+    if (st == 0 && backup_page_ends(&c->rows, item))
+        st = page_end(c, failure);
+    return st;
+}
+
+static int store_rows(struct create *c, struct backup_source *source, struct failure *failure)
+{
+    const struct backup_visit visit = {.row = on_row, .ctx = c};
+    c->packer = backup_packer_create(c->store, &c->there);
+    int st = backup_source_read(source, &visit, failure);
+    if (st == 0)
+        st = page_end(c, failure);
+    if (st == 0) {
+        st = backup_packer_finish(c->packer, failure);
+        c->store_failed = st < 0;
+    }
+    c->new_bytes += backup_packer_new_bytes(c->packer);
+    backup_packer_free(c->packer);
+    c->packer = NULL;
+    return st;
+}
+
+/* What was there before may have been cut off, or removed by hand. */
+static int check_pages(struct store *s, const struct backup_manifest *m, struct failure *failure)
+{
+    struct store_list there;
+    int st = backup_page_list(s, failure, &there);
+    if (st < 0)
+        return st;
+    for (size_t i = 0; i < m->keyspace_count; i++) {
+        const struct backup_keyspace *k = &m->keyspaces[i];
+        for (size_t n = 0; n < k->page_count && st == 0; n++)
+            st = backup_page_check(&there, &k->pages[n], k->name, failure);
+    }
+    store_list_free(&there);
+    return st;
+}
+
+static void remove_notes(const struct create *c, const struct backup_manifest *m)
+{
+    for (size_t i = 0; i < m->keyspace_count; i++)
+        for (size_t n = 0; n < m->keyspaces[i].page_count; n++)
+            backup_page_mended(c->store, &c->notes, &m->keyspaces[i].pages[n]);
+}
+
+/* Who makes encrypted backups need not have the right to read users. */
+static int take_users(struct create *c, struct client *client, struct failure *failure,
+                      struct backup_manifest *m)
+{
+    bool asked = store_with_users(c->store);
+    if (!asked && store_names_key(c->store) == NULL)
+        return 0;
+    int st = backup_users_get(client, failure, &m->users);
+    c->users_failed = st == ST_DENIED;
+    if (!c->users_failed || asked)
+        return st;
+    c->users_failed = false;
+    fprintf(stderr, "torc: the backup is without users: %s\n", failure->text);
+    return 0;
+}
+
+/* Each time: what answers may be another cluster than it was. */
+static int look_origin(struct create *c, struct client *client, struct failure *failure)
+{
+    backup_origin_free(&c->origin);
+    int st = backup_origin_get(client, failure, &c->origin);
+    return st == 0 ? backup_origin_check(c->store, &c->origin, failure) : st;
+}
+
+/* *ret_again: it was begun, and what failed may be well at the next try. */
+static int read_once(struct create *c, struct client *client, struct failure *failure,
+                     struct backup_manifest *m, bool *ret_again)
+{
+    struct backup_source *source = NULL;
+    *ret_again = false;
+    store_list_free(&c->there);
+    store_list_free(&c->notes);
+    int st = look_origin(c, client, failure);
+    if (st == 0)
+        st = backup_page_list(c->store, failure, &c->there);
+    if (st == 0)
+        st = backup_page_distrust(c->store, &c->there, failure, &c->notes);
+    if (st < 0)
+        return st;
+    st = c->partial ? backup_source_begin_partial(client, failure, m, &source)
+                    : backup_source_begin(client, failure, m, &source);
+    backup_origin_name(&c->origin, m->cluster);
+    *ret_again = st == 0;
+    if (st == 0)
+        st = take_users(c, client, failure, m);
+    if (st == 0)
+        st = store_rows(c, source, failure);
+    bool refused = st == ST_PROTOCOL; /* as for a certificate: the next try ends the same */
+    *ret_again = *ret_again && st < 0 && st != ST_NOSPACE && !refused && !c->store_failed &&
+                 !c->users_failed && !interrupt_pending();
+    backup_source_end(source);
+    return st;
+}
+
+static int read_all(struct create *c, struct client *client, struct failure *failure,
+                    struct backup_manifest *m)
+{
+    for (unsigned tries = 1;; tries++) {
+        bool again;
+        int st = read_once(c, client, failure, m, &again);
+        if (st == 0 || !again || tries == TRIES_MAX)
+            return st;
+        progress_end(&c->progress);
+        fprintf(stderr, "torc: %s%s Beginning again.\n", failure->text, failure_full_stop(failure));
+        backup_manifest_free(m);
+        buffer_clear(&c->rows);
+        c->keyspace = NULL;
+        c->page.rows = c->rows_done = 0;
+        client_disconnect(client);
+        interrupt_poll(NULL, 0, AGAIN_MS);
+    }
+}
+
+int backup_create(struct client *client, struct store *store, bool partial, struct failure *failure,
+                  struct backup_manifest *ret_manifest, struct backup_made *ret_made)
+{
+    struct turn turn;
+    struct create c = {.store = store, .turn = &turn, .partial = partial};
+    struct backup_manifest m = {0};
+    struct backup_made made = {0};
+    int st = turn_begin(store, false, failure, &turn);
+    if (st < 0)
+        return st;
+    progress_start(&c.progress, 0);
+    st = read_all(&c, client, failure, &m);
+    progress_end(&c.progress);
+    if (st == 0)
+        st = store_sync(store, failure);
+    if (st == 0)
+        st = check_pages(store, &m, failure);
+    if (st == 0)
+        st = turn_renew(&turn, failure);
+    if (st == 0)
+        st = backup_manifest_put(store, &m, failure, made.name);
+    if (st == 0)
+        st = store_sync(store, failure);
+    if (st == 0 && m.lack_count == 0)
+        backup_origin_followed(store, &c.origin);
+    if (st == 0)
+        remove_notes(&c, &m);
+    made.new_bytes = c.new_bytes;
+    turn_end(&turn);
+    buffer_free(&c.rows);
+    store_list_free(&c.there);
+    store_list_free(&c.notes);
+    backup_origin_free(&c.origin);
+    if (st < 0) {
+        backup_manifest_free(&m);
+        return st;
+    }
+    *ret_manifest = m;
+    *ret_made = made;
+    return 0;
+}

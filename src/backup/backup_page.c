@@ -1,0 +1,236 @@
+#include "backup/backup_page.h"
+
+#include <sodium.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "backup/packed.h"
+#include "base/codec.h"
+#include "base/hash.h"
+
+#define LEVEL         1 /* of zstd: as fast as rows come */
+#define BYTES_MIN     (2u << 20)
+#define BYTES_MORE    (6u << 20) /* that follow on average */
+#define BYTES_MAX     (24u << 20)
+#define ID_BYTES      (BACKUP_PAGE_ID_CHARS / 2)
+#define NAME_BYTES    (sizeof(BACKUP_PAGES "ab/") + BACKUP_PAGE_ID_CHARS)
+#define ROW_BYTES_MAX ((uint64_t)80 << 20) /* the longest key and value */
+
+/* --- sums --- */
+
+static uint64_t item_hash(const struct backup_item *item)
+{
+    uint64_t hash = hash_murmur3((uint32_t)item->key.len, item->key.data, item->key.len);
+    hash ^= hash_murmur3((uint32_t)hash, item->value.data, item->value.len);
+    return hash_murmur3((uint32_t)(item->expire_ms >> 32) ^ (uint32_t)item->expire_ms, &hash,
+                        sizeof(hash));
+}
+
+void backup_sum_add(struct backup_sum *sum, const struct backup_item *item)
+{
+    uint64_t hash = item_hash(item);
+    if (item->expire_ms != 0) {
+        sum->expiring_rows++;
+        sum->expiring_hash += hash;
+        return;
+    }
+    sum->rows++;
+    sum->bytes += item->key.len + item->value.len;
+    sum->hash += hash;
+}
+
+void backup_sum_join(struct backup_sum *sum, const struct backup_sum *more)
+{
+    sum->rows += more->rows;
+    sum->bytes += more->bytes;
+    sum->hash += more->hash;
+    sum->expiring_rows += more->expiring_rows;
+    sum->expiring_hash += more->expiring_hash;
+}
+
+bool backup_sum_equal(const struct backup_sum *a, const struct backup_sum *b)
+{
+    return a->rows == b->rows && a->bytes == b->bytes && a->hash == b->hash &&
+           a->expiring_rows == b->expiring_rows && a->expiring_hash == b->expiring_hash;
+}
+
+/* --- rows --- */
+
+void backup_longest_add(struct backup_longest *longest, uint64_t key_bytes, uint64_t value_bytes)
+{
+    if (key_bytes > longest->key_bytes)
+        longest->key_bytes = key_bytes;
+    if (value_bytes > longest->value_bytes)
+        longest->value_bytes = value_bytes;
+}
+
+void backup_page_add(struct buffer *rows, const struct backup_item *item)
+{
+    buffer_append_u64(rows, item->expire_ms);
+    buffer_append_u32(rows, (uint32_t)item->key.len);
+    buffer_append_slice(rows, item->key);
+    buffer_append_u32(rows, (uint32_t)item->value.len);
+    buffer_append_slice(rows, item->value);
+}
+
+bool backup_page_ends(const struct buffer *rows, const struct backup_item *last)
+{
+    if (rows->len < BYTES_MIN)
+        return false;
+    uint64_t chance = hash_murmur3(0, last->key.data, last->key.len) % BYTES_MORE;
+    return rows->len >= BYTES_MAX || chance < last->key.len + last->value.len;
+}
+
+bool backup_page_next(struct slice *rows, struct backup_item *ret_item)
+{
+    uint32_t key_len, value_len;
+    ret_item->gone = false;
+    return take_u64(rows, &ret_item->expire_ms) && take_u32(rows, &key_len) &&
+           take_bytes(rows, key_len, &ret_item->key) && take_u32(rows, &value_len) &&
+           take_bytes(rows, value_len, &ret_item->value);
+}
+
+/* --- pages --- */
+
+static void name_rows(const struct store *s, struct slice rows, char id[BACKUP_PAGE_ID_CHARS + 1])
+{
+    uint8_t hash[ID_BYTES];
+    const uint8_t *key = store_names_key(s);
+    crypto_generichash(hash, sizeof(hash), rows.data, rows.len, key,
+                       key != NULL ? STORE_KEY_BYTES : 0);
+    sodium_bin2hex(id, BACKUP_PAGE_ID_CHARS + 1, hash, sizeof(hash));
+}
+
+static void object_name(const char *id, char name[NAME_BYTES])
+{
+    snprintf(name, NAME_BYTES, BACKUP_PAGES "%.2s/%s", id, id);
+}
+
+static void note_name(const char *id, char name[NAME_BYTES])
+{
+    snprintf(name, NAME_BYTES, BACKUP_DAMAGED "%.64s", id);
+}
+
+int backup_page_distrust(struct store *s, struct store_list *there, struct failure *failure,
+                         struct store_list *ret_notes)
+{
+    char name[NAME_BYTES];
+    size_t kept = 0;
+    int st = store_list(s, BACKUP_DAMAGED, failure, ret_notes);
+    if (st < 0 || ret_notes->count == 0)
+        return st;
+    for (size_t i = 0; i < there->count; i++) {
+        note_name(strrchr(there->items[i].name, '/') + 1, name);
+        if (store_list_find(ret_notes, name) == NULL)
+            there->items[kept++] = there->items[i];
+    }
+    there->count = kept;
+    return 0;
+}
+
+void backup_page_mended(struct store *s, const struct store_list *notes,
+                        const struct backup_page *page)
+{
+    char name[NAME_BYTES];
+    struct failure ignored;
+    note_name(page->id, name);
+    if (store_list_find(notes, name) != NULL)
+        store_remove(s, name, &ignored);
+}
+
+bool backup_page_note_is_stale(const struct store_list *there, const char *note)
+{
+    char name[NAME_BYTES];
+    const char *id = note + strlen(BACKUP_DAMAGED);
+    if (strlen(id) != BACKUP_PAGE_ID_CHARS)
+        return false;
+    object_name(id, name);
+    return store_list_find(there, name) == NULL;
+}
+
+int backup_page_list(struct store *s, struct failure *failure, struct store_list *ret_there)
+{
+    return store_list(s, BACKUP_PAGES, failure, ret_there);
+}
+
+int backup_page_pack(const struct store *s, struct slice rows, struct failure *failure,
+                     struct backup_page *inout_page, struct buffer *packed)
+{
+    name_rows(s, rows, inout_page->id);
+    int st = packed_put(rows, LEVEL, failure, packed);
+    inout_page->stored_bytes = packed->len;
+    return st;
+}
+
+int backup_page_put(struct store *s, const struct store_list *there, const struct backup_page *page,
+                    struct buffer *packed, struct failure *failure, uint64_t *ret_new)
+{
+    char name[NAME_BYTES];
+    object_name(page->id, name);
+    const struct store_object *same = store_list_find(there, name);
+    bool is_there = same != NULL && same->bytes == page->stored_bytes;
+    *ret_new = is_there ? 0 : page->stored_bytes;
+    return is_there ? 0 : store_put_later(s, name, packed, failure);
+}
+
+int backup_page_put_as(struct store *s, const char *name, struct slice rows,
+                       struct failure *failure, struct backup_page *inout_page)
+{
+    BUFFER_AUTO struct buffer packed = {0};
+    int st = backup_page_pack(s, rows, failure, inout_page, &packed);
+    return st == 0 ? store_put_later(s, name, &packed, failure) : st;
+}
+
+int backup_page_check(const struct store_list *there, const struct backup_page *page,
+                      const char *keyspace, struct failure *failure)
+{
+    char name[NAME_BYTES];
+    object_name(page->id, name);
+    const struct store_object *o = store_list_find(there, name);
+    if (o == NULL)
+        return failure_set(failure, ST_NOTFOUND,
+                           "rows of keyspace %s, partition %u, are missing: there is no %s.",
+                           keyspace, page->partition, name);
+    if (o->bytes != page->stored_bytes)
+        return failure_set(failure, ST_CORRUPT,
+                           "rows of keyspace %s, partition %u, are damaged: %s has another length.",
+                           keyspace, page->partition, name);
+    return 0;
+}
+
+int backup_page_get_as(struct store *s, const char *name, const struct backup_page *page,
+                       struct failure *failure, struct buffer *rows)
+{
+    BUFFER_AUTO struct buffer packed = {0};
+    char id[BACKUP_PAGE_ID_CHARS + 1] = "";
+    buffer_clear(rows);
+    int st = store_get(s, name, failure, &packed);
+    if (st < 0)
+        return st;
+    if (packed_open(buffer_slice(&packed), BYTES_MAX + ROW_BYTES_MAX, rows) == 0)
+        name_rows(s, buffer_slice(rows), id);
+    if (strcmp(id, page->id) == 0)
+        return 0;
+    return failure_set(failure, ST_CORRUPT, "%s is not what was written.", name);
+}
+
+int backup_page_get(struct store *s, const struct backup_page *page, const char *keyspace,
+                    struct failure *failure, struct buffer *rows)
+{
+    char name[NAME_BYTES];
+    struct failure why;
+    object_name(page->id, name);
+    int st = backup_page_get_as(s, name, page, &why, rows);
+    if (st < 0 && st != ST_CORRUPT)
+        return failure_set(failure, st, "rows of keyspace %s, partition %u, can't be had: %.400s",
+                           keyspace, page->partition, why.text);
+    if (st == 0)
+        return 0;
+    char note[NAME_BYTES];
+    note_name(page->id, note);
+    bool noted = store_put(s, note, slice_str("\n"), &why) == 0;
+    return failure_set(failure, ST_CORRUPT,
+                       "rows of keyspace %s, partition %u, are damaged: %s is not what was "
+                       "written. %s next backup writes it again, if the rows are the same then.",
+                       keyspace, page->partition, name, noted ? "The" : "Delete that file: the");
+}

@@ -1,0 +1,520 @@
+#include "backup/backup_restore.h"
+
+#include <inttypes.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <time.h>
+
+#include "backup/backup_keyspaces.h"
+#include "backup/backup_probe.h"
+#include "backup/backup_settings.h"
+#include "backup/backup_unfinished.h"
+#include "backup/backup_users.h"
+#include "base/check.h"
+#include "base/json_text.h"
+#include "base/map.h"
+#include "base/mem.h"
+#include "base/utc.h"
+#include "client/interrupt.h"
+#include "client/keyspaces.h"
+#include "client/progress.h"
+#include "client/quote.h"
+#include "client/sink.h"
+
+#define KEY_SHOWN_BYTES  60
+#define SESSION_AHEAD_MS 60000 /* a session may say that it was begun so much later than it was */
+
+/* --- rows --- */
+
+/* A connection that rows are written by. */
+struct lane {
+    struct restore *of;
+    struct client own, *client; /* the first one is the caller's */
+    struct sink *sink;
+    struct backup_probe probe; /* of a dry run */
+    uint64_t planned, expired;
+    char refused[500]; /* the first write that was; "": none */
+};
+
+/* A keyspace of the backup in the target. */
+struct plan {
+    const char *name;
+    struct backup_target_keyspace kind; /* as it is, or as it will be created */
+    bool exists;
+    bool unused;                /* no key of it matches, so it is left alone */
+    uint64_t rows, overwritten; /* where they were counted */
+};
+
+struct restore {
+    struct client *client;
+    struct store *store;
+    const struct backup_manifest *m;
+    const struct backup_restore_options *options;
+    bool whole; /* nothing is selected */
+    struct lane lanes[BACKUP_LANES];
+    uint64_t total;
+    uint64_t ahead_ms; /* this machine's clock, of the target's; 0 where it is behind */
+    atomic_uint_fast64_t stored;
+    struct backup_target target;
+    struct plan *plans;      /* one for each keyspace of the manifest */
+    const struct plan *plan; /* of the current keyspace */
+    bool plans_only;         /* rows are counted and checked, not written */
+    struct map
+        *seen; /* the current keyspace's keys that have changed since the backup; NULL: none */
+    struct progress progress;
+};
+
+static void on_stored(void *ctx, const struct sink_mark *mark)
+{
+    const struct lane *lane = ctx;
+    struct restore *r = lane->of;
+    uint64_t rows = atomic_fetch_add_explicit(&r->stored, 1, memory_order_relaxed) + 1;
+    if (lane == r->lanes)
+        progress_update(&r->progress, rows, r->total, rows);
+}
+
+static void on_refused(void *ctx, const struct sink_mark *mark, struct slice error)
+{
+    struct lane *lane = ctx;
+    BUFFER_AUTO struct buffer key = {0};
+    if (lane->refused[0] != '\0')
+        return;
+    quote_append(&key, slice_str(mark->key));
+    snprintf(lane->refused, sizeof(lane->refused), "%.*s: %.*s", (int)key.len,
+             (const char *)key.data, (int)error.len, (const char *)error.data);
+}
+
+static void lanes_begin(struct restore *r)
+{
+    static const struct sink_ops ops = {.stored = on_stored, .refused = on_refused};
+    for (unsigned i = 0; i < BACKUP_LANES; i++) {
+        struct lane *lane = &r->lanes[i];
+        lane->of = r;
+        lane->client = i == 0 ? r->client : &lane->own;
+        lane->sink = sink_create(lane->client, &ops, lane);
+    }
+}
+
+/* All are in the keyspace that the caller's client is in. */
+static void lanes_follow(struct restore *r)
+{
+    for (unsigned i = 1; i < BACKUP_LANES; i++) {
+        struct lane *lane = &r->lanes[i];
+        client_disconnect(&lane->own);
+        lane->own = *r->client;
+        lane->own.connection = NULL;
+        lane->own.interactive = false;
+    }
+}
+
+static int lanes_finish(struct restore *r, struct failure *failure)
+{
+    int st = 0;
+    for (unsigned i = 0; i < BACKUP_LANES && st == 0; i++) {
+        const struct lane *lane = &r->lanes[i];
+        st = sink_finish(lane->sink, failure);
+        if (st == 0 && lane->refused[0] != '\0')
+            st =
+                failure_set(failure, ST_DENIED, "keyspace %s: the server refused a row, of key %s.",
+                            r->plan->name, lane->refused);
+    }
+    return st;
+}
+
+static void lanes_end(struct restore *r, struct backup_restored *ret_counts)
+{
+    *ret_counts = (struct backup_restored){.rows = r->stored};
+    for (unsigned i = 0; i < BACKUP_LANES; i++) {
+        ret_counts->expired += r->lanes[i].expired;
+        sink_free(r->lanes[i].sink);
+        backup_probe_free(&r->lanes[i].probe);
+        client_disconnect(&r->lanes[i].own);
+    }
+}
+
+/* A later row of the key came before. later: this one is among those. */
+static bool is_outdated(const struct restore *r, struct slice key, bool later)
+{
+    if (r->seen == NULL)
+        return false;
+    return (later ? map_put(r->seen, key, r->seen) : map_get(r->seen, key)) != NULL;
+}
+
+static int plan_item(struct lane *lane, const struct backup_item *item, struct failure *failure)
+{
+    const struct restore *r = lane->of;
+    int st = backup_target_check(&r->target, r->plan->name, r->plan->kind.write > 0, item, failure);
+    lane->planned++;
+    if (st == 0 && r->options->dry_run && r->plan->kind.keys > 0)
+        st = backup_probe_add(&lane->probe, lane->client, item->key, failure);
+    return st;
+}
+
+static int put_item(struct lane *lane, const struct backup_item *item, struct failure *failure)
+{
+    const struct restore *r = lane->of;
+    const struct sink_write write = {
+        .key = item->key,
+        .value = item->value,
+        .expires_at_ms = (int64_t)item->expire_ms,
+        .for_good = r->plan->kind.ttl_s > 0 && item->expire_ms == 0,
+    };
+    struct sink_mark mark = {0};
+    memcpy(mark.key, item->key.data,
+           item->key.len < KEY_SHOWN_BYTES ? item->key.len : KEY_SHOWN_BYTES);
+    uint64_t part_bytes = backup_target_part_bytes(&r->target, item->key);
+    return item->value.len <= part_bytes
+               ? sink_put(lane->sink, &write, &mark, failure)
+               : sink_put_parts(lane->sink, &write, part_bytes, &mark, failure);
+}
+
+static uint64_t wall_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000;
+}
+
+/* A row is left out only if it has expired by both clocks. 0 where the target does not say. */
+static uint64_t find_ahead_ms(struct client *client)
+{
+    struct resp_reply reply = {0};
+    struct failure ignored;
+    uint64_t own_ms = wall_ms(), its_ms = own_ms;
+    if (client_call_words(client, &ignored, &reply, 1, (const char *[]){"TIME"}) == 0 &&
+        reply.type == RESP_REPLY_ARRAY && reply.count == 2 && reply.items[0].data != NULL)
+        its_ms = strtoull((const char *)reply.items[0].data, NULL, 10) * 1000;
+    resp_reply_free(&reply);
+    return own_ms > its_ms ? own_ms - its_ms : 0;
+}
+
+static int put_page(struct lane *lane, struct slice rows, bool later, struct failure *failure)
+{
+    const struct restore *r = lane->of;
+    struct backup_item item;
+    uint64_t now_ms = wall_ms() - r->ahead_ms;
+    int st = 0;
+    while (st == 0 && backup_page_next(&rows, &item)) {
+        bool expired = item.expire_ms != 0 && item.expire_ms <= now_ms;
+        if (!backup_selection_has_key(&r->options->only, item.key) ||
+            is_outdated(r, item.key, later))
+            continue;
+        if (expired) /* counted once, by the last pass */
+            lane->expired += !later && r->plans_only == r->options->dry_run;
+        else
+            st = r->plans_only ? plan_item(lane, &item, failure) : put_item(lane, &item, failure);
+    }
+    return st;
+}
+
+static int put_now(void *ctx, unsigned lane, const struct backup_keyspace *k,
+                   const struct backup_page *page, struct slice rows, struct failure *failure)
+{
+    struct restore *r = ctx;
+    return put_page(&r->lanes[lane], rows, false, failure);
+}
+
+static int put_later(struct restore *r, struct backup_later *later, const struct backup_keyspace *k,
+                     struct failure *failure)
+{
+    BUFFER_AUTO struct buffer rows = {0};
+    int st = 0;
+    uint64_t seed;
+    CHECK(getrandom(&seed, sizeof(seed), 0) == sizeof(seed));
+    r->seen = map_create(seed);
+    while (st == 0 && (st = later->next(later, k, failure, &rows)) == 0) {
+        st = put_page(&r->lanes[0], buffer_slice(&rows), true, failure);
+        if (st == 0 && interrupt_pending())
+            st = failure_set(failure, ST_AGAIN, "interrupted.");
+    }
+    return st == ST_NOTFOUND ? 0 : st;
+}
+
+/* Of keyspace i of the manifest. All lanes are in the keyspace that the caller's client is in. */
+static int put_rows(struct restore *r, size_t i, struct failure *failure)
+{
+    const struct backup_keyspace *k = &r->m->keyspaces[i];
+    r->plan = &r->plans[i];
+    lanes_follow(r);
+    int st = r->m->later != NULL ? put_later(r, r->m->later, k, failure) : 0;
+    if (st == 0)
+        st = backup_read_pages(r->store, k, put_now, r, failure);
+    map_free(r->seen);
+    r->seen = NULL;
+    return st;
+}
+
+/* --- before anything is written --- */
+
+static int count_rows(struct restore *r, size_t i, struct failure *failure)
+{
+    struct plan *p = &r->plans[i];
+    bool created;
+    int st = p->exists ? keyspaces_use(r->client, p->name, false, failure, &created) : 0;
+    r->plans_only = true;
+    if (st == 0)
+        st = put_rows(r, i, failure);
+    r->plans_only = false;
+    for (struct lane *lane = r->lanes; lane < r->lanes + BACKUP_LANES && st == 0; lane++) {
+        st = backup_probe_finish(&lane->probe, lane->client, failure, &p->overwritten);
+        p->rows += lane->planned;
+        lane->planned = 0;
+    }
+    return st;
+}
+
+static void print_plan(const struct restore *r, const struct plan *p)
+{
+    BUFFER_AUTO struct buffer kind = {0}, text = {0};
+    backup_keyspace_describe(&p->kind, &kind);
+    if (r->options->json) {
+        buffer_append_str(&text, "{\"keyspace\":");
+        json_text_append(&text, slice_str(p->name));
+        buffer_printf(&text,
+                      ",\"created\":%s,\"kind\":\"%.*s\",\"keys\":%" PRIu64
+                      ",\"overwritten\":%" PRIu64 "}",
+                      p->exists ? "false" : "true", (int)kind.len, (const char *)kind.data, p->rows,
+                      p->overwritten);
+    } else {
+        buffer_printf(&text, "keyspace %s: ", p->name);
+        if (!p->exists)
+            buffer_printf(&text, "would be created (%.*s); ", (int)kind.len,
+                          (const char *)kind.data);
+        progress_append_number(&text, p->rows);
+        buffer_printf(&text, " key%s would be written, ", p->rows == 1 ? "" : "s");
+        progress_append_number(&text, p->overwritten);
+        buffer_append_str(&text, " of them overwritten");
+    }
+    printf("%.*s\n", (int)text.len, (const char *)text.data);
+}
+
+/* Pages are read once more only where rows have to be counted, or one may be too long: it counts
+ * only if it has not expired, and no later one replaces it. */
+static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
+{
+    const struct backup_restore_options *o = r->options;
+    const struct backup_keyspace *k = &r->m->keyspaces[i];
+    struct plan *p = &r->plans[i];
+    p->name = backup_selection_target(&o->only, k->name);
+    int st = backup_target_keyspace(r->client, p->name, failure, &p->kind);
+    if (st < 0 && st != ST_NOTFOUND)
+        return st;
+    p->exists = st == 0;
+    if (!p->exists)
+        p->kind = backup_keyspace_fit(&r->target, k);
+    bool counts =
+        o->dry_run || o->only.match != NULL || !backup_target_takes(&r->target, &r->m->longest);
+    uint64_t rows = k->sum.rows + k->sum.expiring_rows;
+    st = counts ? count_rows(r, i, failure) : 0;
+    r->total += counts ? p->rows : rows;
+    p->unused = o->only.match != NULL && p->rows == 0;
+    if (st < 0 || p->unused || o->rows_only)
+        return st;
+    /* Databases 0 to 15 share mode and replicas: the first one stands for the empty ones. */
+    if (!p->exists)
+        backup_keyspace_tell_fit(&r->target, k, p->name);
+    else if (i == 0 || rows > 0 || p->kind.ttl_s > 0 || !keyspaces_is_numbered(p->name))
+        backup_target_compare(&r->target, k, p->name, r->whole, &p->kind);
+    if (o->dry_run && (p->rows > 0 || !p->exists))
+        print_plan(r, p);
+    return 0;
+}
+
+/* The same restore again goes on over the keys that it has left. The target has one record of an
+ * unfinished restore, and only a whole one may take another's place. */
+static int check_allowed(struct restore *r, struct failure *failure)
+{
+    const struct backup_restore_options *o = r->options;
+    struct backup_unfinished other;
+    char moment[UTC_BYTES];
+    int st = backup_unfinished_get(r->client, failure, &other);
+    if (st < 0)
+        return st;
+    if (other.id == backup_selection_id(&o->only, r->m->moment_ms)) {
+        fputs("torc: this restore was begun before and has not finished: all its keys are written "
+              "again.\n",
+              stderr);
+        return 0;
+    }
+    utc_text(other.moment_ms, moment);
+    /* Backups go on during a restore of selected keys, so the last one may be another by now. */
+    if (!r->whole && other.id == backup_selection_id(&o->only, other.moment_ms))
+        return failure_set(failure, ST_EXISTS,
+                           "nothing was restored: a restore of these keys as of another moment, "
+                           "%s, has not finished. Finish it with `--at %" PRIu64
+                           "`, or give it up: `torc BACKUP REPORT DISMISSED`.",
+                           moment, other.moment_ms);
+    if (other.id != 0 && !r->whole)
+        return failure_set(
+            failure, ST_EXISTS,
+            "nothing was restored: another restore, of keys of %s, has not finished. "
+            "Wait for it, run it again, or give it up: `torc BACKUP REPORT DISMISSED`.",
+            moment);
+    st = o->merge ? 0 : backup_keyspaces_check_empty(r->client, &o->only, failure);
+    if (st == 0 && other.id != 0)
+        fprintf(
+            stderr,
+            "torc: WARNING: another restore, of keys of %s, has not finished. This one takes its "
+            "place in the server's status.\n",
+            moment);
+    return st;
+}
+
+/* A dry run says what --merge would overwrite, and then fails as the restore would. */
+static int plan(struct restore *r, struct failure *failure)
+{
+    struct failure refusal;
+    int allowed = check_allowed(r, &refusal), st = 0;
+    if (allowed == 0 || (allowed == ST_EXISTS && r->options->dry_run)) {
+        r->ahead_ms = find_ahead_ms(r->client);
+        r->target = backup_target_learn(r->client);
+        for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
+            st = plan_keyspace(r, i, failure);
+        if (st == 0 && r->whole && !r->options->rows_only)
+            st = backup_settings_tell(r->client, &r->target, r->m,
+                                      r->options->json ? stderr : stdout, failure);
+    }
+    if (st == 0 && allowed < 0)
+        *failure = refusal;
+    return st < 0 ? st : allowed;
+}
+
+/* --- writing --- */
+
+/* In a whole restore the TTL follows the rows, by set_ttl(). A restore of selected keys alters no
+ * keyspace that exists, so when it is run again it could not add the TTL. */
+static int create_keyspaces(struct restore *r, struct failure *failure)
+{
+    int st = 0;
+    for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
+        if (!r->plans[i].exists && !r->plans[i].unused)
+            st = backup_keyspace_create(r->client, &r->target, &r->m->keyspaces[i],
+                                        r->plans[i].name, !r->whole, failure);
+    return st;
+}
+
+/* Only now: before, a write without a life of its own would have got it. */
+static int set_ttl(struct restore *r, const struct backup_keyspace *k, struct failure *failure)
+{
+    char seconds[24];
+    struct resp_reply reply = {0};
+    snprintf(seconds, sizeof(seconds), "%" PRIu64, (k->ttl_ms + 999) / 1000);
+    int st = client_call_words(r->client, failure, &reply, 5,
+                               (const char *[]){"KEYSPACE", "ALTER", k->name, "TTL", seconds});
+    if (st == 0 && reply.type == RESP_REPLY_ERROR)
+        st = failure_set(failure, ST_DENIED, "KEYSPACE ALTER %s: %.*s%s", k->name, (int)reply.len,
+                         reply.data, client_advice(&reply));
+    resp_reply_free(&reply);
+    return st;
+}
+
+static int restore_keyspace(struct restore *r, size_t i, struct failure *failure)
+{
+    const struct backup_keyspace *k = &r->m->keyspaces[i];
+    struct plan *p = &r->plans[i];
+    bool created;
+    int st = keyspaces_use(r->client, p->name, false, failure, &created);
+    if (st == 0 && !p->exists)
+        st = backup_target_keyspace(r->client, p->name, failure, &p->kind);
+    if (st == 0)
+        st = put_rows(r, i, failure);
+    if (st == 0)
+        st = lanes_finish(r, failure);
+    return st == 0 && r->whole && k->ttl_ms != 0 ? set_ttl(r, k, failure) : st;
+}
+
+/* The backup has what numbered requests (REQ) wrote, but not which of them were carried out: one
+ * that is sent again would be carried out twice. So sessions begun before the backup are ended. All
+ * keyspaces are made first, as some have partitions of their own, with sessions of their own. */
+static int end_sessions(struct restore *r, struct failure *failure)
+{
+    char before[24];
+    struct resp_reply reply = {0};
+    snprintf(before, sizeof(before), "%" PRIu64, r->m->moment_ms + SESSION_AHEAD_MS);
+    int st = client_call_words(r->client, failure, &reply, 3,
+                               (const char *[]){"BACKUP", "ENDSESSIONS", before});
+    if (st < 0)
+        return st;
+    if (client_error_is(&reply, "ERR") || client_error_is(&reply, "NOPERM"))
+        fprintf(stderr,
+                "torc: a numbered request (REQ) from before the backup may be carried out again if "
+                "its client sends it again: %.*s\n",
+                (int)reply.len, (const char *)reply.data);
+    else if (reply.type == RESP_REPLY_ERROR)
+        st = failure_set(failure, ST_DENIED, "nothing was restored: %.*s%s", (int)reply.len,
+                         (const char *)reply.data, client_advice(&reply));
+    resp_reply_free(&reply);
+    return st;
+}
+
+static int write_all(struct restore *r, struct failure *failure)
+{
+    const struct backup_selection *only = &r->options->only;
+    bool recorded = false;
+    int st = create_keyspaces(r, failure);
+    if (st == 0 && r->whole)
+        st = end_sessions(r, failure);
+    if (st == 0 && !r->options->rows_only)
+        st = backup_unfinished_begin(r->client, only, r->m->moment_ms, failure, &recorded);
+    if (st < 0)
+        return st;
+    progress_start(&r->progress, 0);
+    for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
+        st = r->plans[i].unused ? 0 : restore_keyspace(r, i, failure);
+    progress_end(&r->progress);
+    if (st == 0 && r->whole)
+        st = backup_settings_put(r->client, &r->target, r->m, failure);
+    if (st == 0 && recorded)
+        st = backup_unfinished_end(r->client, only, r->m->moment_ms, failure);
+    if (st < 0 && !r->options->rows_only)
+        fprintf(stderr,
+                "torc: the restore has not finished. To finish it, run the same command again%s.\n",
+                recorded ? "" : ", with --merge");
+    return st;
+}
+
+static unsigned count_users(const struct backup_manifest *m)
+{
+    unsigned lines = 0;
+    for (size_t i = 0; i < m->users.len; i++)
+        lines += m->users.data[i] == '\n';
+    return lines;
+}
+
+int backup_restore(struct client *client, struct store *store, const struct backup_manifest *m,
+                   const struct backup_restore_options *options, struct failure *failure,
+                   struct backup_restored *ret_restored)
+{
+    MEM_AUTO struct plan *plans = mem_zalloc((m->keyspace_count + 1) * sizeof(*plans));
+    struct restore r = {.client = client,
+                        .store = store,
+                        .m = m,
+                        .options = options,
+                        .whole = backup_selection_is_all(&options->only),
+                        .plans = plans};
+    struct backup_restored counts;
+    CHECK(r.whole || !options->with_users);
+    if (options->with_users && m->users.len == 0)
+        return failure_set(failure, ST_NOTFOUND,
+                           "the backup has no users: leave out --with-users. `torc backup create "
+                           "--with-users` stores them.");
+    lanes_begin(&r);
+    int st = plan(&r, failure);
+    if (st == 0 && !options->dry_run)
+        st = write_all(&r, failure);
+    lanes_end(&r, &counts);
+    for (size_t i = 0; i < m->keyspace_count && options->dry_run; i++) {
+        counts.rows += plans[i].rows;
+        counts.overwritten += plans[i].overwritten;
+    }
+    if (options->with_users && options->dry_run)
+        counts.users = count_users(m);
+    else if (options->with_users && st == 0)
+        st = backup_users_put(client, buffer_slice(&m->users), failure, &counts.users);
+    if (st == 0)
+        *ret_restored = counts;
+    return st;
+}

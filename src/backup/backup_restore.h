@@ -1,0 +1,43 @@
+/* torc backup restore: the rows of a backup as writes to a server of any size; and whether they
+ * came to be what they were. A restore goes in these steps:
+ *
+ *   1. Checks, which change nothing. A dry run ends here.
+ *   2. Keyspaces are created (backup/backup_keyspaces.h), and sessions of numbered requests are
+ * ended.
+ *   3. The target records that a restore has begun (backup/backup_unfinished.h).
+ *   4. Rows are written, then the cluster's settings (backup/backup_settings.h).
+ *   5. The record is removed.
+ *   6. Users are written. They come last, as they may take this client's rights away.
+ *
+ * A restore of selected keys leaves sessions, settings, users and existing keyspaces as they are.
+ */
+#pragma once
+
+#include "backup/backup_selection.h"
+#include "backup/backup_verify.h"
+
+struct backup_restore_options {
+    struct backup_selection
+        only;          /* the caller of backup_restore() has applied it to the manifest */
+    bool merge;        /* also where the target holds such keys; else that is ST_EXISTS */
+    bool dry_run;      /* prints a line for each keyspace, and changes nothing */
+    bool json;         /* the standard output takes only JSON */
+    bool skip_damaged; /* backup_skip_damaged(); whoever calls backup_restore() has done so */
+    bool with_users;
+    bool rows_only; /* of a trial: keyspaces are made without their modes and replicas */
+};
+
+struct backup_restored {
+    uint64_t rows, expired; /* expired: since the backup, so not written */
+    uint64_t overwritten;   /* of the rows; counted only by a dry run */
+    unsigned users;
+    struct backup_missing missing;
+};
+/* Pages are to be verified before. ST_LIMIT: a row is too long for the server; none was written. */
+int backup_restore(struct client *client, struct store *store, const struct backup_manifest *m,
+                   const struct backup_restore_options *options, struct failure *failure,
+                   struct backup_restored *ret_restored);
+
+/* Restores it into a server of its own, in a temporary directory, and compares. */
+int backup_verify_restore(struct store *store, const struct backup_manifest *m,
+                          struct failure *failure);

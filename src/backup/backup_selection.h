@@ -1,0 +1,27 @@
+/* Which keys of a backup a restore writes, and where: -n, --match and --into. A restore of selected
+ * keys changes nothing else in its target. */
+#pragma once
+
+#include "backup/backup_manifest.h"
+
+struct backup_selection { /* the texts are not owned */
+    const char *keyspace; /* NULL: all */
+    const char *into;     /* the name of that keyspace in the target; NULL: the same */
+    const char *match;    /* a glob pattern; NULL: all keys */
+};
+
+bool backup_selection_is_all(const struct backup_selection *s);
+/* ST_INVALID: the options don't go together, or `into` can't be the name of a keyspace. */
+int backup_selection_check(const struct backup_selection *s, bool with_users,
+                           struct failure *failure);
+
+bool backup_selection_has_keyspace(const struct backup_selection *s, const char *name);
+bool backup_selection_has_key(const struct backup_selection *s, struct slice key);
+/* The name in the target of a selected keyspace. */
+const char *backup_selection_target(const struct backup_selection *s, const char *name);
+
+/* Removes the other keyspaces from *m. ST_NOTFOUND: it has no keyspace of that name. */
+int backup_selection_apply(const struct backup_selection *s, struct backup_manifest *m,
+                           struct failure *failure);
+/* Equal for two restores of the same keys of one moment to the same place; 1 to INT64_MAX. */
+uint64_t backup_selection_id(const struct backup_selection *s, uint64_t moment_ms);

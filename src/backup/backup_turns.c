@@ -1,0 +1,136 @@
+#include "backup/backup_turns.h"
+
+#include <sodium.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "backup/backup_origin.h"
+#include "backup/backup_points.h"
+#include "backup/backup_prune.h"
+#include "client/interrupt.h"
+
+#define FOLDER   "running/"
+#define RENEW_MS 600000
+#define DEAD_MS  3600000
+#define LAPSE_MS (DEAD_MS - RENEW_MS) /* the rest is for slow requests, and clocks that differ */
+#define WAIT_MS  500
+
+static uint64_t wall_ms(void)
+{
+    struct timespec t;
+    clock_gettime(CLOCK_REALTIME, &t);
+    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
+}
+
+/* Whether a process of that kind runs. What is left of dead ones goes. */
+static int find_other(struct store *s, const char *kind, struct failure *failure, bool *ret_found)
+{
+    struct store_list list;
+    int st = store_list(s, FOLDER, failure, &list);
+    *ret_found = false;
+    if (st < 0)
+        return st;
+    for (size_t i = 0; i < list.count; i++) {
+        const struct store_object *o = &list.items[i];
+        struct failure ignored;
+        if (o->changed_ms + DEAD_MS <= wall_ms())
+            store_remove(s, o->name, &ignored);
+        else if (strncmp(o->name + strlen(FOLDER), kind, strlen(kind)) == 0)
+            *ret_found = true;
+    }
+    store_list_free(&list);
+    return 0;
+}
+
+/* Only where nothing but objects is: others may keep files of their own beside the folders. */
+static void clear_dead(struct store *s)
+{
+    static const char *const folders[] = {
+        "",
+        BACKUP_FOLDER,
+        BACKUP_PARTIAL_FOLDER,
+        BACKUP_PAGES,
+        BACKUP_DAMAGED,
+        BACKUP_POINTS,
+        BACKUP_CHANGES,
+        BACKUP_VERIFIED,
+        BACKUP_FOLLOWS,
+        FOLDER,
+    };
+    for (size_t i = 0; i < sizeof(folders) / sizeof(folders[0]); i++)
+        store_clear(s, folders[i], wall_ms() - DEAD_MS);
+}
+
+int turn_begin(struct store *s, bool prune, struct failure *failure, struct turn *ret_turn)
+{
+    struct turn t = {.store = s};
+    bool other = true;
+    snprintf(t.name, sizeof(t.name), FOLDER "%s-%llx-%08x", prune ? "prune" : "create",
+             (unsigned long long)wall_ms(), (unsigned)randombytes_random());
+    int st = turn_renew(&t, failure);
+    while (st == 0 && other) {
+        st = find_other(s, prune ? "create" : "prune", failure, &other);
+        if (st == 0 && other && prune)
+            st = failure_set(failure, ST_LOCKED,
+                             "a backup is being made there: prune when it has ended. (One that was "
+                             "killed is in the way for an hour.)");
+        if (st == 0 && other && (interrupt_poll(NULL, 0, WAIT_MS), interrupt_pending()))
+            st = failure_set(failure, ST_AGAIN, "interrupted.");
+        if (st == 0)
+            st = turn_renew(&t, failure);
+    }
+    if (st < 0) {
+        turn_end(&t);
+        return st;
+    }
+    clear_dead(s);
+    *ret_turn = t;
+    return 0;
+}
+
+int turn_wait_for_prune(struct store *s, struct failure *failure)
+{
+    for (bool said = false;; said = true) {
+        bool runs;
+        int st = find_other(s, "prune", failure, &runs);
+        if (st < 0 || !runs)
+            return st;
+        if (!said)
+            fprintf(stderr, "torc: waits for a prune to end, or for an hour if that was killed.\n");
+        interrupt_poll(NULL, 0, WAIT_MS);
+        if (interrupt_pending())
+            return failure_set(failure, ST_AGAIN, "interrupted.");
+    }
+}
+
+static int check_held(const struct turn *t, struct failure *failure)
+{
+    if (t->renewed_ms == 0 || wall_ms() < t->renewed_ms + LAPSE_MS)
+        return 0;
+    return failure_set(failure, ST_TIMEOUT,
+                       "this process stood still for %d minutes or more, and others may have "
+                       "changed the backups meanwhile: run it again.",
+                       LAPSE_MS / 60000);
+}
+
+int turn_renew(struct turn *t, struct failure *failure)
+{
+    uint64_t now_ms = wall_ms();
+    if (now_ms - t->renewed_ms < RENEW_MS)
+        return 0;
+    int st = check_held(t, failure);
+    if (st == 0)
+        st = store_touch(t->store, t->name, failure);
+    if (st == 0)
+        st = check_held(t, failure); /* it may have stood still just now */
+    if (st == 0)
+        t->renewed_ms = now_ms;
+    return st;
+}
+
+void turn_end(struct turn *t)
+{
+    struct failure ignored; /* it is ignored after an hour */
+    store_remove(t->store, t->name, &ignored);
+}

@@ -1,0 +1,175 @@
+#include "backup/backup_users.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+static int refused(const struct resp_reply *reply, struct slice what, struct failure *failure)
+{
+    return failure_set(failure, ST_DENIED, "%.*s: %.*s%s", (int)what.len, (const char *)what.data,
+                       (int)reply->len, (const char *)reply->data, client_advice(reply));
+}
+
+/* *ret_plain: by ACL LIST, which shows the setting `password` as a password of `default`. An older
+ * server has nothing else. */
+static int list_users(struct client *client, struct failure *failure, struct buffer *ret_users,
+                      bool *ret_plain)
+{
+    BUFFER_AUTO struct buffer users = {0};
+    struct resp_reply reply = {0};
+    int st = client_call_words(client, failure, &reply, 2, (const char *[]){"BACKUP", "USERS"});
+    bool plain = st == 0 && reply.type == RESP_REPLY_ERROR;
+    if (plain) {
+        resp_reply_free(&reply);
+        reply = (struct resp_reply){0};
+        st = client_call_words(client, failure, &reply, 2, (const char *[]){"ACL", "LIST"});
+    }
+    if (st == 0 && reply.type != RESP_REPLY_ARRAY)
+        st = refused(&reply, slice_str("users can't be read"), failure);
+    for (size_t i = 0; st == 0 && i < reply.count; i++) {
+        buffer_append_slice(&users, resp_reply_text(&reply.items[i]));
+        buffer_append_u8(&users, '\n');
+    }
+    resp_reply_free(&reply);
+    if (st == 0) {
+        *ret_users = users;
+        *ret_plain = plain;
+        users = (struct buffer){0};
+    }
+    return st;
+}
+
+/* Up to the character, which is taken off, too. */
+static struct slice cut(struct slice *text, char at)
+{
+    const uint8_t *end = text->len > 0 ? memchr(text->data, at, text->len) : NULL;
+    struct slice part =
+        slice_make(text->data, end != NULL ? (size_t)(end - text->data) : text->len);
+    size_t taken = part.len + (end != NULL);
+    *text = slice_make(text->data + taken, text->len - taken);
+    return part;
+}
+
+static struct slice rules_of_default(struct slice users)
+{
+    while (users.len > 0) {
+        struct slice line = cut(&users, '\n');
+        cut(&line, ' '); /* "user" */
+        if (slice_equal(cut(&line, ' '), slice_str("default")))
+            return line;
+    }
+    return users;
+}
+
+/* Only the setting `password` guards such a `default`. */
+static bool is_open(struct slice rules)
+{
+    return slice_equal(cut(&rules, ' '), slice_str("on")) &&
+           slice_equal(cut(&rules, ' '), slice_str("nopass"));
+}
+
+int backup_users_get(struct client *client, struct failure *failure, struct buffer *ret_users)
+{
+    bool plain;
+    int st = list_users(client, failure, ret_users, &plain);
+    if (st == 0 && plain && !is_open(rules_of_default(buffer_slice(ret_users))))
+        fprintf(stderr,
+                "torc: the server refuses BACKUP USERS, so its setting `password` may be in "
+                "the backup, as a password of user default.\n");
+    return st;
+}
+
+/* Appends the rules that say who logs in, or all others. */
+static void append_rules(struct buffer *out, struct slice rules, bool of_login)
+{
+    while (rules.len > 0) {
+        struct slice word = cut(&rules, ' ');
+        bool login = slice_equal(word, slice_str("on")) || slice_equal(word, slice_str("off")) ||
+                     slice_equal(word, slice_str("nopass")) ||
+                     (word.len > 0 && word.data[0] == '#');
+        if (login != of_login)
+            continue;
+        buffer_append_slice(out, word);
+        buffer_append_u8(out, ' ');
+    }
+}
+
+static int put_user(struct client *client, struct slice name, struct slice rules,
+                    struct failure *failure)
+{
+    size_t count = 4, most = 5;
+    for (size_t i = 0; i < rules.len; i++)
+        most += rules.data[i] == ' ';
+    MEM_AUTO struct slice *words = mem_alloc(most * sizeof(*words));
+    words[0] = slice_str("ACL");
+    words[1] = slice_str("SETUSER");
+    words[2] = name;
+    words[3] = slice_str("reset");
+    while (rules.len > 0) {
+        struct slice word = cut(&rules, ' ');
+        if (word.len > 0)
+            words[count++] = word;
+    }
+    struct resp_reply reply = {0};
+    int st = client_call(client, count, words, failure, &reply);
+    if (st == 0 && reply.type == RESP_REPLY_ERROR)
+        st = refused(&reply, name, failure);
+    resp_reply_free(&reply);
+    return st;
+}
+
+/* The backup lacks the setting that may have guarded `default`. A target that guards it by rules
+ * keeps those: else the restore could let everybody in. */
+static int put_default(struct client *client, struct slice rules, struct failure *failure)
+{
+    BUFFER_AUTO struct buffer there = {0}, mixed = {0};
+    const struct slice name = slice_str("default");
+    bool plain;
+    if (!is_open(rules))
+        return put_user(client, name, rules, failure);
+    int st = list_users(client, failure, &there, &plain);
+    if (st < 0)
+        return st;
+    struct slice own = rules_of_default(buffer_slice(&there));
+    if (is_open(own))
+        return put_user(client, name, rules, failure);
+    fprintf(stderr, "torc: user default logs in as before: the backup has no password for it. With "
+                    "`ACL SETUSER default on nopass` only the setting `password` counts.\n");
+    append_rules(&mixed, own, true);
+    append_rules(&mixed, rules, false);
+    return put_user(client, name, buffer_slice(&mixed), failure);
+}
+
+/* `default` may lose its rights only once somebody else can change users. */
+static unsigned turn_of(struct slice name, struct slice own)
+{
+    return slice_equal(name, own) ? 2 : slice_equal(name, slice_str("default")) ? 1 : 0;
+}
+
+int backup_users_put(struct client *client, struct slice users, struct failure *failure,
+                     unsigned *ret_count)
+{
+    struct resp_reply own = {0};
+    unsigned count = 0;
+    int st = client_call_words(client, failure, &own, 2, (const char *[]){"ACL", "WHOAMI"});
+    if (st == 0 && own.type == RESP_REPLY_ERROR)
+        st = refused(&own, slice_str("users can't be made"), failure);
+    for (unsigned turn = 0; turn < 3; turn++) {
+        struct slice left = users;
+        while (st == 0 && left.len > 0) {
+            struct slice line = cut(&left, '\n');
+            cut(&line, ' '); /* "user" */
+            struct slice name = cut(&line, ' ');
+            if (turn_of(name, resp_reply_text(&own)) != turn)
+                continue;
+            st = slice_equal(name, slice_str("default")) ? put_default(client, line, failure)
+                                                         : put_user(client, name, line, failure);
+            count += st == 0;
+        }
+    }
+    resp_reply_free(&own);
+    if (st == 0)
+        *ret_count = count;
+    return st;
+}

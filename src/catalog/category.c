@@ -1,0 +1,98 @@
+#include "catalog/category.h"
+
+#include "base/check.h"
+#include "catalog/command.h"
+
+const char *category_name(enum category category)
+{
+    static const char *const names[] = {
+#define X(NAME, name) name,
+        CATEGORY_TABLE(X)
+#undef X
+    };
+    return names[category];
+}
+
+int category_find(struct slice name)
+{
+    for (int i = 0; i < CATEGORY_COUNT; i++)
+        if (slice_is_word(name, category_name((enum category)i)))
+            return i;
+    return -1;
+}
+
+static bool named_in(const char *name, const char *const *names, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(name, names[i]) == 0)
+            return true;
+    return false;
+}
+
+/* Torc's own verbs are where the commands of Redis are that do the same: else a rule that takes a
+ * category away would leave a way around it. */
+static uint32_t of_plain(const struct command *cmd)
+{
+    switch (cmd->does) {
+    case DO_del:
+    case DO_list: /* KEYS */
+        return 1u << CATEGORY_KEYSPACE;
+    case DO_range: /* SCAN and GET */
+    case DO_prefix:
+        return 1u << CATEGORY_KEYSPACE | 1u << CATEGORY_STRING;
+    default:
+        return 1u << CATEGORY_STRING;
+    }
+}
+
+static uint32_t of_group(const struct command *cmd, bool container)
+{
+    switch ((enum command_group)cmd->group) {
+    case GROUP_STRING:
+        return 1u << CATEGORY_STRING;
+    case GROUP_PLAIN:
+        return of_plain(cmd);
+    case GROUP_BITMAP:
+        return 1u << CATEGORY_BITMAP;
+    case GROUP_GENERIC:
+        return container || strcmp(cmd->name, "wait") == 0 ? 0 : 1u << CATEGORY_KEYSPACE;
+    case GROUP_CONNECTION:
+        return container ? 0 : 1u << CATEGORY_CONNECTION;
+    case GROUP_TRANSACTIONS:
+        return 1u << CATEGORY_TRANSACTION;
+    case GROUP_SCRIPTING:
+        return container ? 0 : 1u << CATEGORY_SCRIPTING;
+    case GROUP_SERVER:
+    case GROUP_CLUSTER:
+    case GROUP_PUBSUB:
+        break;
+    }
+    return 0;
+}
+
+uint32_t categories_derive(const struct command *cmd)
+{
+    static const char *const keyspace[] = {"dbsize", "flushall", "flushdb", "swapdb"};
+    static const char *const dangerous[] = {
+        "flushall", "flushdb", "info", "keys", "lastsave", "list", "restore", "role", "swapdb",
+    };
+    uint32_t flags = cmd->flags;
+    uint32_t bits = of_group(cmd, cmd->sub_count > 0 && cmd->does == DO_none);
+    if (named_in(cmd->name, keyspace, ARRAY_SIZE(keyspace)))
+        bits |= 1u << CATEGORY_KEYSPACE;
+    if ((flags & CMD_READONLY) && cmd->group != GROUP_SCRIPTING)
+        bits |= 1u << CATEGORY_READ;
+    if (flags & CMD_WRITE)
+        bits |= 1u << CATEGORY_WRITE;
+    if (flags & CMD_PUBSUB)
+        bits |= 1u << CATEGORY_PUBSUB;
+    if (flags & CMD_ADMIN)
+        bits |= 1u << CATEGORY_ADMIN | 1u << CATEGORY_DANGEROUS;
+    if (named_in(cmd->name, dangerous, ARRAY_SIZE(dangerous)))
+        bits |= 1u << CATEGORY_DANGEROUS;
+    if (strcmp(cmd->name, "wait") == 0 || cmd->does == DO_cluster_accepted)
+        bits |= 1u << CATEGORY_CONNECTION;
+    if (flags & CMD_OWN)
+        bits |= 1u << CATEGORY_TORC;
+    return bits | 1u << (flags & CMD_FAST ? CATEGORY_FAST : CATEGORY_SLOW);
+}

@@ -1,0 +1,156 @@
+/* Commands: what commands.def says, and finding one by its name.
+ *
+ * A container (CLIENT, CONFIG ...) has subcommands, which are commands of their own, named
+ * "client|id". Key positions are as in Redis: argv[first], then every `step`-th up to `last`, which
+ * counts from the end when negative; first 0: no keys. A command that runs a script (CMD_SCRIPT)
+ * says in the argument before the first key how many there are. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/check.h"
+#include "base/slice.h"
+
+struct call;
+
+/* The Redis whose commands these are; clients choose what they use by it. */
+#define COMMAND_REDIS_VERSION "7.0.15"
+
+enum command_flags {
+    CMD_WRITE = 1 << 0,
+    CMD_READONLY = 1 << 1,
+    CMD_FAST = 1 << 2,
+    CMD_ADMIN = 1 << 3,
+    CMD_BLIND = 1 << 4,   /* with three arguments it writes and never reads: needs no fetch */
+    CMD_NO_AUTH = 1 << 5, /* also before AUTH */
+    CMD_LOADING = 1 << 6, /* also while recovering */
+    CMD_STALE = 1 << 7,
+    CMD_NO_MULTI = 1 << 8, /* refused inside MULTI */
+    CMD_NOSCRIPT = 1 << 9,
+    CMD_DENYOOM = 1 << 10,
+    CMD_SESSION =
+        1 << 11,         /* reads or changes the connection's state: at home, after all before it */
+    CMD_ALL = 1 << 12,   /* runs with all shards held */
+    CMD_ASYNC = 1 << 13, /* may end later (call_scan, call_count, call_suspend) */
+    CMD_ATOMIC = 1 << 14,    /* writes more than once though it has one key */
+    CMD_OTHER_DB = 1 << 15,  /* COPY, MOVE: a key in another database too */
+    CMD_KEYSPACES = 1 << 16, /* changes what SELECT's numbers mean */
+    CMD_IN_MULTI = 1 << 17,  /* executed, not queued, inside MULTI */
+    CMD_ANY_PAUSE = 1 << 18, /* not held up by CLIENT PAUSE */
+    CMD_MAY_REPLICATE = 1 << 19,
+    CMD_PUBSUB = 1 << 20,
+    CMD_OWN = 1 << 21,    /* Torc's own, unknown to Redis */
+    CMD_FREES = 1 << 22,  /* does nothing but delete: also when the disk is full */
+    CMD_SCRIPT = 1 << 24, /* runs one: it may find out only then which rows it needs */
+    CMD_STRONG = 1 << 23, /* not in keyspaces of MODE QUORUM; more are not with some options:
+                           * strong.h */
+};
+
+enum command_group {
+    GROUP_STRING,
+    GROUP_BITMAP,
+    GROUP_GENERIC,
+    GROUP_CONNECTION,
+    GROUP_SERVER,
+    GROUP_TRANSACTIONS,
+    GROUP_SCRIPTING,
+    GROUP_CLUSTER,
+    GROUP_PLAIN, /* Torc's plain verbs */
+    GROUP_PUBSUB,
+};
+
+/* What commands do. Two names for the same thing, DEL and UNLINK, share one. */
+enum command_does {
+    DO_none,    /* a container */
+    DO_command, /* the one container with a meaning of its own */
+#define SAME(...)
+#define SUB_SAME(...)
+#define CONTAINER(...)
+#define CMD(name, does, ...)            DO_##does,
+#define SUB(container, name, does, ...) DO_##does,
+#include "catalog/commands.def"
+};
+
+struct command {
+    const char *name;                /* lower case; "container|sub" */
+    void (*handler)(struct call *c); /* commands_bind()'s */
+    enum command_does does;
+    int16_t arity; /* with the name; negative: at least */
+    int16_t first, last, step;
+    uint32_t flags;
+    uint8_t group;
+    uint8_t name_len;
+    bool is_sub;
+    uint16_t id;
+    const char *access; /* of keys, as key specs say it: "RO ACCESS"; one a spec, | between */
+    const char *since, *complexity, *summary, *syntax;
+    const struct command *subs; /* of a container: the rows that follow it in the table */
+    uint16_t sub_count;
+    uint8_t key_access[2]; /* enum command_access: of the first key; of the others */
+    uint32_t categories;   /* category.h: a bit each */
+};
+
+/* The table has fewer rows than this. */
+#define COMMANDS_MAX 320
+
+enum command_access { /* what is done to a key's value; none: it is only looked whether it is there
+                       */
+                      COMMAND_READS = 1,
+                      COMMAND_WRITES = 2,
+};
+
+extern const struct command *const command_table;
+extern const unsigned command_table_len; /* subcommands included */
+
+/* Who runs the commands that do this. Before any thread looks at the table. */
+void command_bind(enum command_does does, void (*handler)(struct call *c));
+
+/* By name in any case; NULL: none. A container is resolved with command_sub(). */
+const struct command *command_find(struct slice name);
+const struct command *command_sub(const struct command *container, struct slice name);
+/* argv[0] and, of a container, argv[1]. NULL: unknown. */
+const struct command *command_resolve(const struct slice *argv, int argc);
+/* "client|id", or "get". */
+const struct command *command_find_full(struct slice name);
+
+/* A command of Redis for types that Torc does not have. */
+bool command_is_foreign(struct slice name);
+bool command_is_foreign_noscript(struct slice name); /* ... that scripts of Redis can't call */
+/* Any command of Redis that Torc lacks: rules written for Redis name them. */
+bool command_is_redis(struct slice name);
+/* A subcommand of Redis for what Torc lacks: FUNCTION LOAD. */
+bool command_sub_is_foreign(const struct command *container, struct slice name);
+
+static inline bool command_arity_ok(const struct command *cmd, int argc)
+{
+    return cmd->arity >= 0 ? argc == cmd->arity : argc >= -cmd->arity;
+}
+
+/* Index of the last key argument; 0 when there are no keys. */
+int command_last_key_of_script(const struct command *cmd, const struct slice *argv, int argc);
+static inline int command_last_key(const struct command *cmd, const struct slice *argv, int argc)
+{
+    if (cmd->first == 0)
+        return 0;
+    if (unlikely(cmd->flags & CMD_SCRIPT))
+        return command_last_key_of_script(cmd, argv, argc);
+    int last = cmd->last < 0 ? argc + cmd->last : cmd->last;
+    return last < argc ? last : argc - 1;
+}
+
+/* false: a value lacks its key, or a key its value, as in MSET a b c. What stands in the place of a
+ * key may then be a value, and is not to be logged. */
+static inline bool command_keys_sure(const struct command *cmd, int argc)
+{
+    return cmd->step <= 1 || (argc - cmd->first) % cmd->step == 0;
+}
+
+/* Its time may have a commit in it: it counts as a write wherever latency is shown. */
+static inline bool command_may_commit(const struct command *cmd)
+{
+    return (cmd->flags & CMD_WRITE) != 0 || cmd->does == DO_exec ||
+           (cmd->flags & (CMD_SCRIPT | CMD_READONLY)) == CMD_SCRIPT;
+}
+
+const char *command_group_name(enum command_group group);

@@ -1,0 +1,530 @@
+#include "cli/args_parse.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/first_line.h"
+#include "base/mem.h"
+#include "base/number.h"
+#include "base/unicode.h"
+#include "cli/verbs.h"
+#include "client/client.h"
+#include "client/options.h"
+#include "transfer/dialect.h"
+
+#define PASSWORD_FILE_BYTES_MAX (4 * (ARGS_PASSWORD_BYTES_MAX + 2)) /* in UTF-32 */
+
+#define KEEP_MAX                1000000
+#define EVERY_MS_MIN            1000
+#define EVERY_MS_MAX            600000
+
+/* Reads a line, or all when the text is not of bytes. What follows the line may be commands that
+ * are piped in, so that it is not read. */
+static void read_first_line(FILE *file, struct buffer *out)
+{
+    size_t mark_bytes;
+    setvbuf(file, NULL, _IONBF, 0);
+    for (int c = getc(file); c != EOF && out->len < PASSWORD_FILE_BYTES_MAX; c = getc(file)) {
+        buffer_append_u8(out, (uint8_t)c);
+        if (c == '\n' && unicode_detect(buffer_slice(out), &mark_bytes) <= UNICODE_UTF_8)
+            break;
+    }
+}
+
+static int read_password_file(const char *path, struct failure *failure, char **ret_password)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return failure_errno(failure, errno, "can't read the password file", path);
+    BUFFER_AUTO struct buffer bytes = {0}, room = {0};
+    read_first_line(file, &bytes);
+    fclose(file);
+    struct slice text = buffer_slice(&bytes);
+    int st = unicode_open(&text, &room);
+    struct slice password = first_line(text);
+    if (st < 0 || password.len == 0 || password.len > ARGS_PASSWORD_BYTES_MAX)
+        return failure_set(failure, ST_INVALID, "the password file %s has %s first line.", path,
+                           st < 0              ? "a damaged"
+                           : password.len == 0 ? "an empty"
+                                               : "too long a");
+    *ret_password = mem_zalloc(password.len + 1);
+    memcpy(*ret_password, password.data, password.len);
+    return 0;
+}
+
+static void set_password(struct args *args, char *password)
+{
+    free(args->password);
+    args->password = password;
+}
+
+static int set_number(const char *name, const char *text, int64_t min, int64_t max,
+                      struct failure *failure, int64_t *ret_value)
+{
+    int64_t value;
+    if (number_parse_i64(slice_str(text), &value) < 0 || value < min || value > max)
+        return failure_set(failure, ST_INVALID, "--%s must be %lld to %lld, not \"%s\".", name,
+                           (long long)min, (long long)max, text);
+    *ret_value = value;
+    return 0;
+}
+
+/* A number is for SELECT, all else a name for KEYSPACE USE. */
+static int set_keyspace(struct args *args, const char *value, struct failure *failure)
+{
+    int64_t number;
+    if (number_parse_i64(slice_str(value), &number) == 0) {
+        int st = set_number("keyspace", value, 0, ARGS_KEYSPACE_MAX, failure, &number);
+        args->keyspace = st < 0 ? args->keyspace : (int)number;
+        args->keyspace_name[0] = '\0';
+        return st;
+    }
+    size_t len = strlen(value);
+    if (len == 0 || len > ARGS_KEYSPACE_BYTES_MAX)
+        return failure_set(failure, ST_INVALID,
+                           "--keyspace must be 0 to %d, or a name of 1 to %d bytes, not \"%s\".",
+                           ARGS_KEYSPACE_MAX, ARGS_KEYSPACE_BYTES_MAX, value);
+    memcpy(args->keyspace_name, value, len + 1);
+    return 0;
+}
+
+/* Options that need their argument understood. */
+static int apply_parsed(struct args *args, enum option_id id, const char *value,
+                        struct failure *failure)
+{
+    int64_t number = 0;
+    char *password = NULL;
+    int st = 0;
+    if (options[id].section == OPTIONS_BENCH)
+        return bench_option(&args->bench, options[id].name, value, failure);
+    switch (id) {
+    case OPTION_SERVER:
+        return address_parse_list(value, failure, &args->servers);
+    case OPTION_PORT:
+        st = set_number("port", value, 1, 65535, failure, &number);
+        for (unsigned i = 0; st == 0 && i < args->servers.count; i++)
+            args->servers.items[i].port = (uint16_t)number;
+        return st;
+    case OPTION_KEYSPACE:
+        args->keyspace_given = true;
+        return set_keyspace(args, value, failure);
+    case OPTION_CONSISTENCY:
+        if (client_is_level(value))
+            args->consistency = value;
+        else
+            return failure_set(failure, ST_INVALID,
+                               "--consistency must be one, two, quorum, all or default, not "
+                               "\"%s\".",
+                               value);
+        return 0;
+    case OPTION_PASSWORD_FILE:
+        st = read_password_file(value, failure, &password);
+        if (st == 0)
+            set_password(args, password);
+        return st;
+    case OPTION_KEEP:
+        args->keep = 0;
+        if (number_parse_duration(slice_str(value), 0, &args->keep_ms) == 0 && args->keep_ms > 0)
+            return 0;
+        args->keep_ms = 0;
+        if (set_number("keep", value, 1, KEEP_MAX, failure, &number) < 0)
+            return failure_set(failure, ST_INVALID,
+                               "--keep must be how many backups stay (1 to %d), or for how long, "
+                               "like 14d, not \"%s\".",
+                               KEEP_MAX, value);
+        args->keep = (unsigned)number;
+        return 0;
+    case OPTION_TIMEOUT:
+        if (number_parse_duration(slice_str(value), 1000, &args->timeout_ms) < 0)
+            return failure_set(failure, ST_INVALID,
+                               "--timeout must be like 500ms, 10s or 5m, not \"%s\".", value);
+        return 0;
+    case OPTION_EVERY:
+        if (number_parse_duration(slice_str(value), 1000, &args->every_ms) < 0 ||
+            args->every_ms < EVERY_MS_MIN || args->every_ms > EVERY_MS_MAX)
+            return failure_set(failure, ST_INVALID,
+                               "--every must be 1s to 10m, like 60s, not \"%s\".", value);
+        return 0;
+    case OPTION_FORMAT:
+        args->format = strcmp(value, "csv") == 0     ? FILE_CSV
+                       : strcmp(value, "jsonl") == 0 ? FILE_JSONL
+                                                     : FILE_BY_NAME;
+        if (args->format == FILE_BY_NAME)
+            return failure_set(failure, ST_INVALID, "--format must be jsonl or csv, not \"%s\".",
+                               value);
+        return 0;
+    case OPTION_SEPARATOR:
+        if (!dialect_parse_separator(value, &args->separator))
+            return failure_set(failure, ST_INVALID,
+                               "--separator must be one character, or tab, not \"%s\".", value);
+        return 0;
+    case OPTION_TTL_UNIT:
+        args->ttl_unit = strcmp(value, "ms") == 0     ? ENTRY_UNIT_MS
+                         : strcmp(value, "s") == 0    ? ENTRY_UNIT_S
+                         : strcmp(value, "none") == 0 ? ENTRY_UNIT_IGNORED
+                                                      : ENTRY_UNIT_UNSAID;
+        if (args->ttl_unit == ENTRY_UNIT_UNSAID)
+            return failure_set(failure, ST_INVALID, "--ttl-unit must be s, ms or none, not \"%s\".",
+                               value);
+        return 0;
+    default:
+        CHECK(false);
+        return ST_INVALID;
+    }
+}
+
+static int apply(struct args *args, enum option_id id, const char *value, struct failure *failure)
+{
+    switch (id) {
+    case OPTION_USER:
+        args->user = value;
+        return 0;
+    case OPTION_PASSWORD:
+        set_password(args, mem_strdup(value));
+        return 0;
+    case OPTION_TLS:
+        args->secure.on = true;
+        return 0;
+    case OPTION_INSECURE:
+        args->secure.insecure = true;
+        return 0;
+    case OPTION_CACERT:
+        args->secure.ca_file = value;
+        return 0;
+    case OPTION_CERT:
+        args->secure.cert_file = value;
+        return 0;
+    case OPTION_KEY:
+        args->secure.key_file = value;
+        return 0;
+    case OPTION_JSON:
+        args->output = OUTPUT_JSON;
+        args->protocol = args->protocol ? args->protocol : 3;
+        return 0;
+    case OPTION_RAW:
+    case OPTION_NO_RAW:
+        args->output = id == OPTION_RAW ? OUTPUT_RAW : OUTPUT_TTY;
+        return 0;
+    case OPTION_NO_NEWLINE:
+        args->no_newline = true;
+        return 0;
+    case OPTION_STDIN:
+        args->stdin_last = true;
+        return 0;
+    case OPTION_RESP2:
+    case OPTION_RESP3:
+        args->protocol = id == OPTION_RESP2 ? 2 : 3;
+        return 0;
+    case OPTION_HELP:
+    case OPTION_VERSION:
+        args->action = id == OPTION_HELP ? ARGS_HELP : ARGS_VERSION;
+        return 0;
+    case OPTION_KEY_FIELD:
+        args->key_field = value;
+        return 0;
+    case OPTION_VALUE_FIELD:
+        args->value_field = value;
+        return 0;
+    case OPTION_KEY_PREFIX:
+        args->key_prefix = value;
+        return 0;
+    case OPTION_MATCH:
+        args->match = value;
+        return 0;
+    case OPTION_ENCODING:
+        args->encoding = value;
+        return 0;
+    case OPTION_ALL:
+        args->all = true;
+        return 0;
+    case OPTION_UTC:
+        args->utc = true;
+        return 0;
+    case OPTION_NO_HEADER:
+        args->no_header = true;
+        return 0;
+    case OPTION_KEYS_AS_WRITTEN:
+        args->keys_as_written = true;
+        return 0;
+    case OPTION_RESUME:
+        args->resume = true;
+        return 0;
+    case OPTION_DRY_RUN:
+        args->dry_run = true;
+        return 0;
+    case OPTION_WATCH:
+        args->watch = true;
+        return 0;
+    case OPTION_INTO:
+        args->into = value;
+        return 0;
+    case OPTION_AT:
+        args->at = value;
+        return 0;
+    case OPTION_KEY_FILE:
+        args->key_file = value;
+        return 0;
+    case OPTION_ENDPOINT_URL:
+        args->endpoint_url = value;
+        return 0;
+    case OPTION_MERGE:
+        args->merge = true;
+        return 0;
+    case OPTION_RESTORE:
+        args->restore = true;
+        return 0;
+    case OPTION_SKIP_DAMAGED:
+        args->skip_damaged = true;
+        return 0;
+    case OPTION_NEW_CLUSTER:
+        args->new_cluster = true;
+        return 0;
+    case OPTION_PARTIAL:
+        args->partial = true;
+        return 0;
+    case OPTION_WITH_USERS:
+        args->with_users = true;
+        return 0;
+    default:
+        return apply_parsed(args, id, value, failure);
+    }
+}
+
+/* Takes the option at argv[*at] and moves *at behind it. */
+static int take_option(struct args *args, int argc, char **argv, int *at, struct failure *failure)
+{
+    enum option_id id = 0;
+    const char *value = NULL;
+    int st = options_find(argv[*at], failure, &id, &value);
+    if (st < 0)
+        return st;
+    const struct option_row *row = &options[id];
+    if (row->section != OPTIONS_GENERAL && args->action == ARGS_INTERACTIVE)
+        return options_refuse_early(id, failure);
+    if (args->in_session && id < OPTION_JSON)
+        return failure_set(failure, ST_INVALID,
+                           "option --%s is for the start of torc; `connect HOST:PORT` talks to "
+                           "another server.",
+                           row->name);
+    if (row->argument != NULL && value == NULL) {
+        if (*at + 1 == argc)
+            return failure_set(failure, ST_INVALID, "option --%s needs a value: %s.", row->name,
+                               row->argument);
+        value = argv[++*at];
+    }
+    ++*at;
+    args->given_twice |= args->given & OPTION_BIT(id);
+    args->given |= OPTION_BIT(id);
+    return apply(args, id, value, failure);
+}
+
+static int apply_environment(struct args *args, struct failure *failure)
+{
+    const char *server = getenv("TORC_SERVER"), *password = getenv("TORC_PASSWORD");
+    const char *ca_file = getenv("TORC_CACERT");
+    if (ca_file != NULL && ca_file[0] != '\0')
+        args->secure = (struct secure){.on = true,
+                                       .ca_file = ca_file,
+                                       .cert_file = getenv("TORC_CERT"),
+                                       .key_file = getenv("TORC_KEY")};
+    args->user = getenv("TORC_USER");
+    if (password != NULL && password[0] != '\0')
+        set_password(args, mem_strdup(password));
+    if (server == NULL || server[0] == '\0')
+        return 0;
+    int st = address_parse_list(server, failure, &args->servers);
+    return st < 0 ? failure_set(failure, st, "TORC_SERVER: %s", failure->text) : 0;
+}
+
+/* Refuses what `verb` would ignore. The last value of a repeated option counts, which lets a line
+ * override an alias; but two selections of keys would be read as their union. */
+static int check_given(const struct args *args, const char *verb, struct failure *failure)
+{
+    if (args->action == ARGS_HELP || args->action == ARGS_VERSION)
+        return 0;
+    int st = options_check(args->given, verb, failure);
+    if (st < 0)
+        return st;
+    if (args->given_twice & OPTION_BIT(OPTION_MATCH))
+        return failure_set(failure, ST_INVALID, "--match takes one pattern: run torc for each.");
+    if ((args->given_twice & OPTION_BIT(OPTION_KEYSPACE)) && args->action == ARGS_BACKUP)
+        return failure_set(failure, ST_INVALID, "--keyspace takes one name: run torc for each.");
+    if ((args->given & OPTION_BIT(OPTION_RESP3)) && args->action == ARGS_BENCH)
+        return failure_set(failure, ST_INVALID, "bench speaks RESP2 only: leave out --resp3.");
+    return 0;
+}
+
+/* The words and options of an action of the client's own, which begins at argv[at]. */
+static int parse_verb(struct args *args, int argc, char **argv, int at, struct failure *failure)
+{
+    char verb[VERBS_NAME_BYTES];
+    int st = 0;
+    verbs_name(argc - at, argv + at, verb);
+    at += args->action != ARGS_CLUSTER; /* whose first word says what */
+    args->operands = argv + at;
+    args->operand_count = 0;
+    while (st == 0 && at < argc && args->action != ARGS_HELP) {
+        if (argv[at][0] == '-' && argv[at][1] != '\0')
+            st = take_option(args, argc, argv, &at, failure);
+        else
+            args->operands[args->operand_count++] = argv[at++];
+    }
+    return st < 0 ? st : check_given(args, verb, failure);
+}
+
+int args_parse_line(const struct args *session, int argc, char **argv, struct failure *failure,
+                    struct args *ret_args)
+{
+    struct args args = *session;
+    args.in_session = true;
+    args.given = args.given_twice = 0;
+    args.action = verbs_find(argc, argv);
+    int st = args.action == ARGS_COMMAND ? 0 : parse_verb(&args, argc, argv, 0, failure);
+    if (st == 0)
+        *ret_args = args;
+    return st;
+}
+
+/* What follows a command goes to the server, so `torc del k --dry-run` would delete k. */
+static int check_delete(const struct args *args, struct failure *failure)
+{
+    struct slice command = slice_str(args->operands[0]);
+    if (!slice_is_word(command, "del") && !slice_is_word(command, "delete") &&
+        !slice_is_word(command, "unlink"))
+        return 0;
+    for (int i = 1; i < args->operand_count; i++)
+        if (strcmp(args->operands[i], "--dry-run") == 0)
+            return failure_set(failure, ST_INVALID,
+                               "%s has no --dry-run; `exists` counts the keys. If that is the name "
+                               "of a key, write `torc -- %s ...`.",
+                               args->operands[0], args->operands[0]);
+    return 0;
+}
+
+static int parse(int argc, char **argv, struct failure *failure, struct args *args)
+{
+    int st = apply_environment(args, failure), at = 1;
+    bool is_command = false; /* said with "--" */
+    while (st == 0 && at < argc && argv[at][0] == '-' && argv[at][1] != '\0' && !is_command) {
+        is_command = strcmp(argv[at], "--") == 0;
+        if (is_command)
+            at++;
+        else
+            st = take_option(args, argc, argv, &at, failure);
+    }
+    if (st < 0 || args->action != ARGS_INTERACTIVE) /* --help, --version */
+        return st;
+    args->operands = argv + at;
+    args->operand_count = argc - at;
+    if (args->operand_count == 0)
+        return check_given(args, OPTIONS_PROMPT, failure);
+    args->action = is_command ? ARGS_COMMAND : verbs_find(argc - at, argv + at);
+    if (args->action != ARGS_COMMAND)
+        return parse_verb(args, argc, argv, at, failure);
+    st = is_command ? 0 : check_delete(args, failure);
+    return st < 0 ? st : check_given(args, OPTIONS_COMMAND, failure);
+}
+
+/* A copy from rediss:// needs them without --tls. */
+static int check_secure(const struct args *args, struct failure *failure)
+{
+    const struct secure *s = &args->secure;
+    bool given = s->insecure || s->ca_file != NULL || s->cert_file != NULL || s->key_file != NULL;
+    bool from_tls = args->action == ARGS_IMPORT && args->operand_count == 1 &&
+                    strncmp(args->operands[0], "rediss://", strlen("rediss://")) == 0;
+    if (!given || s->on || from_tls)
+        return 0;
+    return failure_set(failure, ST_INVALID,
+                       "--cacert, --cert, --key and --insecure are about TLS: add --tls.");
+}
+
+int args_parse(int argc, char **argv, struct failure *failure, struct args *ret_args)
+{
+    struct args args = {
+        .servers = {.count = 1, .items = {{.host = "127.0.0.1", .port = ADDRESS_PORT}}},
+        .timeout_ms = ARGS_TIMEOUT_MS,
+        .bench = bench_defaults,
+    };
+    int st = parse(argc, argv, failure, &args);
+    if (st == 0)
+        st = check_secure(&args, failure);
+    if (st < 0) {
+        args_free(&args);
+        return st;
+    }
+    args.protocol = args.protocol ? args.protocol : 2;
+    *ret_args = args;
+    return 0;
+}
+
+void args_free(struct args *args)
+{
+    if (args->password != NULL)
+        explicit_bzero(args->password, strlen(args->password));
+    free(args->password);
+    args->password = NULL;
+}
+
+void args_print_help(FILE *to)
+{
+    fputs("torc: the client of the Torc key-value store\n"
+          "\n"
+          "  torc [options]                        type commands, or pipe them in\n"
+          "  torc [options] command [argument ...] run one command\n",
+          to);
+    BUFFER_AUTO struct buffer own = {0};
+    verbs_append_help(slice_make(NULL, 0), "torc ", &own);
+    fwrite(own.data, 1, own.len, to);
+    fputs(
+        "\n"
+        "Commands, among the many that Redis has for strings:\n"
+        "  put KEY VALUE      get KEY      delete KEY      batch KEY VALUE [KEY VALUE ...]\n"
+        "  range START END    list         status          help COMMAND\n"
+        "\n"
+        "An argument `-` is read from the standard input, to its end (except by range, where - is\n"
+        "the first key). `torc -- COMMAND` sends a command that has the name of one of torc's "
+        "own.\n"
+        "\n"
+        "Options, before the command:\n",
+        to);
+    options_print(to, OPTIONS_GENERAL);
+    fputs("\nOptions of import and export:\n", to);
+    options_print(to, OPTIONS_FILES);
+    fputs("\nOptions of status, ring and cluster:\n", to);
+    options_print(to, OPTIONS_CLUSTER);
+    fputs("\nOptions of bench:\n", to);
+    options_print(to, OPTIONS_BENCH);
+    fputs("\nOptions of backup, whose DIRECTORY may be s3://BUCKET/PREFIX, too:\n", to);
+    options_print(to, OPTIONS_BACKUP);
+    fputs(
+        "\n"
+        "An option that a command would ignore is refused. Those that say how to reach the\n"
+        "server are accepted everywhere, though restore, backup list and backup prune need none.\n"
+        "\n"
+        "FILE is JSON Lines, {\"key\":\"a\",\"value\":\"b\",\"ttl_ms\":1000}, or CSV with the "
+        "columns\n"
+        "key,value,ttl_ms, by its name (.csv) or --format; `-` is the standard input or output.\n"
+        "Bytes that are no text are in \"key_b64\" and \"value_b64\". What an import that "
+        "stopped has\n"
+        "done is in FILE.torc-import, where --resume finds it.\n"
+        "\n"
+        "Exit codes:  0 done   1 not found: the reply was nil, or 0 where that means that "
+        "nothing was done\n"
+        "             2 an error: wrong usage, no connection, or the server or a record said no\n"
+        "             of backup restore --skip-damaged: 1 some rows were missing\n"
+        "             of backup restore --match: 1 no key matches\n"
+        "             of backup create, verify and restore: 1 the backup is partial\n"
+        "             of status: 0 all is well   1 degraded   3 something can't be served\n"
+        "             130 interrupted\n"
+        "\n"
+        "Examples:\n"
+        "  torc put nickname codejitsu && torc get nickname\n"
+        "  torc put page - < index.html\n"
+        "  torc import packages.jsonl --key-field Package --key-prefix pkg:\n"
+        "  torc -n 3 export backup.csv --match 'user:*'\n",
+        to);
+}

@@ -1,7 +1,0 @@
-/* `torc bench`: makes requests of a server, or of a cluster, and tells how long they took. */
-#pragma once
-
-#include "cli/args.h"
-#include "cli/client.h"
-
-int bench_run(const struct args *args, struct client *client);

@@ -1,8 +1,0 @@
-/* torc import FILE: JSON Lines and CSV into a keyspace. */
-#pragma once
-
-#include "cli/args.h"
-#include "cli/client.h"
-
-/* Returns the exit code. Addresses (redis://...) go to migrate_redis_run(). */
-int import_run(const struct args *args, struct client *client);

@@ -1,0 +1,117 @@
+#include "client/options.h"
+
+#include <stdbool.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/check.h"
+
+const struct option_row options[OPTION_COUNT] = {
+#define X(id, name, letter, argument, section, verbs, help) \
+    {name, letter, argument, OPTIONS_##section, verbs, help},
+#include "client/options.def"
+#undef X
+};
+
+int options_find(const char *text, struct failure *failure, enum option_id *ret_id,
+                 const char **ret_value)
+{
+    for (size_t i = 0; i < OPTION_COUNT; i++) {
+        const struct option_row *row = &options[i];
+        size_t len = strlen(row->name);
+        if (text[1] != '-') {
+            if (row->letter != text[1])
+                continue;
+            *ret_value = text[2] ? text + 2 : NULL;
+        } else {
+            if (strncmp(text + 2, row->name, len) != 0 ||
+                (text[2 + len] != '\0' && text[2 + len] != '='))
+                continue;
+            *ret_value = text[2 + len] == '=' ? text + 3 + len : NULL;
+        }
+        if (*ret_value != NULL && row->argument == NULL)
+            return failure_set(failure, ST_INVALID, "option --%s takes no value.", row->name);
+        *ret_id = (enum option_id)i;
+        return 0;
+    }
+    return failure_set(failure, ST_INVALID, "unknown option %s; torc --help lists them.", text);
+}
+
+/* Cuts the first name off a list like "import, backup restore". */
+static struct slice next_verb(const char **list)
+{
+    struct slice verb = slice_make(*list, strcspn(*list, ","));
+    *list += verb.len;
+    *list += strspn(*list, ", ");
+    return verb;
+}
+
+static bool takes(const char *verb, const struct option_row *row)
+{
+    if (row->verbs == NULL)
+        return true;
+    struct slice first_word = slice_make(verb, strcspn(verb, " "));
+    for (const char *list = row->verbs; *list != '\0';) {
+        struct slice listed = next_verb(&list);
+        if (slice_equal(listed, slice_str(verb)) || slice_equal(listed, first_word))
+            return true;
+    }
+    return false;
+}
+
+static void append_verb(struct buffer *out, struct slice verb)
+{
+    if (slice_equal(verb, slice_str(OPTIONS_COMMAND)))
+        buffer_append_str(out, "a command for the server");
+    else if (slice_equal(verb, slice_str(OPTIONS_PROMPT)))
+        buffer_append_str(out, "typed or piped commands");
+    else
+        buffer_printf(out, "torc %.*s", (int)verb.len, (const char *)verb.data);
+}
+
+static void append_verbs(struct buffer *out, const struct option_row *row)
+{
+    CHECK(row->verbs != NULL);
+    for (const char *list = row->verbs; *list != '\0';) {
+        append_verb(out, next_verb(&list));
+        if (*list != '\0')
+            buffer_append_str(out, strchr(list, ',') != NULL ? ", " : " and ");
+    }
+}
+
+int options_check(uint64_t given, const char *verb, struct failure *failure)
+{
+    for (unsigned id = 0; id < OPTION_COUNT; id++) {
+        if (!(given & OPTION_BIT(id)) || takes(verb, &options[id]))
+            continue;
+        BUFFER_AUTO struct buffer text = {0};
+        append_verb(&text, slice_str(verb));
+        buffer_append_str(&text, ": leave it out. It is for ");
+        append_verbs(&text, &options[id]);
+        return failure_set(failure, ST_INVALID, "option --%s has no effect on %.*s.",
+                           options[id].name, (int)text.len, (const char *)text.data);
+    }
+    return 0;
+}
+
+int options_refuse_early(enum option_id id, struct failure *failure)
+{
+    BUFFER_AUTO struct buffer verbs = {0};
+    append_verbs(&verbs, &options[id]);
+    return failure_set(failure, ST_INVALID, "option --%s is for %.*s, and stands behind it.",
+                       options[id].name, (int)verbs.len, (const char *)verbs.data);
+}
+
+void options_print(FILE *to, enum options_section section)
+{
+    for (size_t i = 0; i < OPTION_COUNT; i++) {
+        const struct option_row *row = &options[i];
+        if (row->section != section)
+            continue;
+        char left[64];
+        snprintf(left, sizeof(left), "%c%c%s--%s%s%s", row->letter ? '-' : ' ',
+                 row->letter ? row->letter : ' ', row->letter ? ", " : "  ", row->name,
+                 row->argument ? " " : "", row->argument ? row->argument : "");
+        fprintf(to, "  %-30s %s\n", left, row->help);
+    }
+}

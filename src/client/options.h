@@ -1,0 +1,55 @@
+/* The table of torc's options (client/options.def): their names, their help, and which verbs take
+ * them. client/args.h gives them their meaning. */
+#pragma once
+
+#include <stdint.h>
+#include <stdio.h>
+
+#include "client/failure.h"
+
+/* The two uses of torc that have no row in cli/verbs.def. */
+#define OPTIONS_COMMAND "COMMAND"
+#define OPTIONS_PROMPT  "PROMPT"
+
+/* Only general options may stand before the verb. */
+enum options_section {
+    OPTIONS_GENERAL,
+    OPTIONS_FILES,
+    OPTIONS_CLUSTER,
+    OPTIONS_BENCH,
+    OPTIONS_BACKUP,
+};
+
+enum option_id {
+#define X(id, ...) OPTION_##id,
+#include "client/options.def"
+#undef X
+    OPTION_COUNT
+};
+
+#define OPTION_BIT(id) (UINT64_C(1) << (id))
+_Static_assert(OPTION_COUNT <= 64, "a set of options is one word");
+
+struct option_row {
+    const char *name;
+    char letter;
+    const char *argument; /* NULL: it takes none */
+    enum options_section section;
+    const char *verbs;
+    const char *help;
+};
+
+extern const struct option_row options[OPTION_COUNT];
+
+/* The option that `text` (--name, --name=value, -x or -xvalue) names, and the value it holds. */
+int options_find(const char *text, struct failure *failure, enum option_id *ret_id,
+                 const char **ret_value);
+
+/* Fails for the first option of the set `given` that `verb`, such as "backup create", does not
+ * take. */
+int options_check(uint64_t given, const char *verb, struct failure *failure);
+
+/* The failure for an option that stands before its verb. */
+int options_refuse_early(enum option_id id, struct failure *failure);
+
+void options_print(FILE *to, enum options_section section);

@@ -1,0 +1,77 @@
+#include "client/question.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/buffer.h"
+#include "client/interrupt.h"
+
+#define PROMPT           "Go on? [y/N] "
+#define ANSWER_BYTES_MAX 4096 /* a line of the terminal has no more */
+
+enum answer { ANSWER_NO, ANSWER_YES, ANSWER_NONE };
+
+static struct slice trimmed(struct slice line)
+{
+    while (line.len > 0 && memchr(" \t\r\n", line.data[0], 4) != NULL)
+        line = slice_make(line.data + 1, line.len - 1);
+    while (line.len > 0 && memchr(" \t\r\n", line.data[line.len - 1], 4) != NULL)
+        line.len--;
+    return line;
+}
+
+static enum answer judge(struct slice line)
+{
+    if (slice_is_word(line, "y") || slice_is_word(line, "yes"))
+        return ANSWER_YES;
+    bool no = line.len == 0 || slice_is_word(line, "n") || slice_is_word(line, "no");
+    return no ? ANSWER_NO : ANSWER_NONE;
+}
+
+/* One line of the terminal, byte by byte: what follows is the shell's. */
+static struct slice read_line(struct buffer *line)
+{
+    struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+    uint8_t byte = 0;
+    while (byte != '\n' && line->len < ANSWER_BYTES_MAX && interrupt_poll(&input, 1, -1) > 0 &&
+           read(STDIN_FILENO, &byte, 1) == 1)
+        buffer_append_u8(line, byte);
+    return buffer_slice(line);
+}
+
+static bool ask_below_shell(void)
+{
+    struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+    BUFFER_AUTO struct buffer line = {0};
+    if (poll(&input, 1, 0) > 0) {
+        puts("\nNothing was changed: lines that were typed before the question are no answer.");
+        return false;
+    }
+    fputs(PROMPT, stdout);
+    fflush(stdout);
+    struct slice answer = trimmed(read_line(&line));
+    if (judge(answer) == ANSWER_YES)
+        return true;
+    if (judge(answer) == ANSWER_NONE)
+        printf("\"%.*s\" is no answer, and was not run. ", (int)answer.len, (char *)answer.data);
+    puts("Nothing was changed.");
+    return false;
+}
+
+bool question_confirm(const struct asker *asker, struct slice text)
+{
+    struct slice line = {0};
+    printf("%.*s%s", (int)text.len, (char *)text.data, asker == NULL ? " " : "\n");
+    if (asker == NULL)
+        return ask_below_shell();
+    fflush(stdout);
+    if (!asker->read(asker->ctx, PROMPT, &line))
+        line.len = 0;
+    struct slice answer = trimmed(line);
+    if (judge(answer) == ANSWER_YES)
+        return true;
+    puts("Nothing was changed.");
+    if (judge(answer) == ANSWER_NONE)
+        asker->run_later(asker->ctx, answer);
+    return false;
+}

@@ -1,0 +1,66 @@
+#include "client/quote.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "base/status.h"
+#include "base/utf8.h"
+#include "wire/resp.h"
+
+int quote_split(struct slice line, struct quote_args *ret_args)
+{
+    struct quote_args args = {0};
+    BUFFER_AUTO struct buffer spans = {0};
+    buffer_append_slice(&args.bytes, line); /* unquoted in place */
+    int st = resp_split_line(args.bytes.data, line.len, &spans);
+    size_t count = spans.len / sizeof(struct resp_span);
+    if (st == 0 && count > QUOTE_ARGS_MAX)
+        st = ST_LIMIT;
+    if (st < 0) {
+        buffer_free(&args.bytes);
+        return st;
+    }
+    args.count = count;
+    args.items = mem_alloc((count + 1) * sizeof(args.items[0]));
+    for (size_t i = 0; i < count; i++) {
+        const struct resp_span *span = (const struct resp_span *)spans.data + i;
+        args.items[i] = slice_make(args.bytes.data + span->offset, span->len);
+    }
+    *ret_args = args;
+    return 0;
+}
+
+void quote_args_free(struct quote_args *args)
+{
+    free(args->items);
+    buffer_free(&args->bytes);
+    *args = (struct quote_args){0};
+}
+
+void quote_append(struct buffer *out, struct slice bytes)
+{
+    static const char special[] = "\"\\\n\r\t\a\b", letters[] = "\"\\nrtab";
+    buffer_append_u8(out, '"');
+    for (size_t i = 0; i < bytes.len; i++) {
+        uint8_t c = bytes.data[i];
+        const char *found = c ? strchr(special, c) : NULL;
+        if (found)
+            buffer_printf(out, "\\%c", letters[found - special]);
+        else if (c >= 0x20 && c < 0x7f)
+            buffer_append_u8(out, c);
+        else
+            buffer_printf(out, "\\x%02x", c);
+    }
+    buffer_append_u8(out, '"');
+}
+
+void quote_append_utf8(struct buffer *out, struct slice text)
+{
+    for (size_t at = 0; at < text.len;) {
+        size_t valid = utf8_valid_bytes(slice_make(text.data + at, text.len - at));
+        buffer_append(out, text.data + at, valid);
+        at += valid;
+        if (at < text.len)
+            buffer_printf(out, "\\x%02x", text.data[at++]);
+    }
+}

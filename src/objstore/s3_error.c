@@ -1,0 +1,123 @@
+#include "objstore/s3_error.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/check.h"
+#include "objstore/xml.h"
+
+#define KEYS   "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile"
+#define CLOCK  "The clock of this machine is wrong: set it, and try again."
+#define REGION "Set AWS_REGION to the bucket's region."
+#define TOKEN  "Check AWS_SESSION_TOKEN: it belongs to the keys."
+#define FULL   "It is full: `torc backup prune` makes room. If it refuses that, raise the quota."
+
+static const struct {
+    const char *code;
+    int status;
+    bool passes; /* by itself */
+    const char *advice;
+} codes[] = {
+    {"NoSuchKey", ST_NOTFOUND, false, ""},
+    {"NoSuchBucket", ST_INVALID, false, "Make the bucket first: torc makes none."},
+    {"AccessDenied", ST_DENIED, false,
+     "The user needs to list the bucket, and to read, write and delete objects in it."},
+    {"InvalidAccessKeyId", ST_DENIED, false, "Check " KEYS "."},
+    {"SignatureDoesNotMatch", ST_DENIED, false, "Check " KEYS "."},
+    {"ExpiredToken", ST_DENIED, false, "Get new keys: these were temporary."},
+    {"InvalidToken", ST_DENIED, false, TOKEN},
+    {"InvalidTokenId", ST_DENIED, false, TOKEN},
+    {"QuotaExceeded", ST_NOSPACE, false, FULL},
+    {"XMinioAdminBucketQuotaExceeded", ST_NOSPACE, false, FULL},
+    {"RequestTimeTooSkewed", ST_DENIED, false, CLOCK},
+    {"RequestExpired", ST_DENIED, false, CLOCK},
+    {"AuthorizationHeaderMalformed", ST_DENIED, false, REGION},
+    {"PermanentRedirect", ST_INVALID, false, REGION},
+    {"TemporaryRedirect", ST_INVALID, false, REGION},
+    {"IllegalLocationConstraintException", ST_INVALID, false, REGION},
+    {"RequestTimeout", ST_TIMEOUT, true, ""},
+    {"BadDigest", ST_CORRUPT, true, ""},
+    {"XAmzContentSHA256Mismatch", ST_CORRUPT, true, ""},
+    {"SlowDown", ST_CLOSED, true, "It has too much to do: try again later."},
+};
+
+/* Garage says AccessDenied for these, too: only its message tells them apart. */
+static const struct {
+    const char *words, *code;
+} denials[] = {
+    {"Invalid signature", "SignatureDoesNotMatch"},
+    {"No such key", "InvalidAccessKeyId"},
+    {"quota is reached", "QuotaExceeded"},
+};
+
+struct told { /* by the store; "": nothing */
+    char code[64], message[240], region[64];
+};
+
+/* What any terminal can show; more than fits is cut off. */
+static void keep(struct slice text, char *to, size_t room)
+{
+    size_t len = text.len < room ? text.len : room - 1;
+    for (size_t i = 0; i < len; i++)
+        to[i] = (char)(text.data[i] >= ' ' && text.data[i] < 0x7f ? text.data[i] : ' ');
+    while (len > 0 && (to[len - 1] == '.' || to[len - 1] == ' '))
+        len--;
+    to[len] = '\0';
+}
+
+static void read_body(struct slice body, struct told *told)
+{
+    BUFFER_AUTO struct buffer text = {0};
+    struct xml xml = {.rest = body};
+    struct slice name;
+    enum xml_part part = XML_OPEN;
+    while (part != XML_DONE && xml_next(&xml, &text, &name, &part) == 0) {
+        if (part != XML_TEXT || xml.depth != 1 || !slice_equal(xml.open[0], slice_str("Error")))
+            continue;
+        if (slice_equal(name, slice_str("Code")))
+            keep(buffer_slice(&text), told->code, sizeof(told->code));
+        else if (slice_equal(name, slice_str("Message")))
+            keep(buffer_slice(&text), told->message, sizeof(told->message));
+        else if (slice_equal(name, slice_str("Region")))
+            keep(buffer_slice(&text), told->region, sizeof(told->region));
+    }
+}
+
+static const char *code_meant(const struct told *told)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(denials); i++)
+        if (strcmp(told->code, "AccessDenied") == 0 &&
+            strstr(told->message, denials[i].words) != NULL)
+            return denials[i].code;
+    return told->code;
+}
+
+int s3_error(const char *where, unsigned http_status, struct slice body, struct failure *failure,
+             bool *ret_passes)
+{
+    struct told told = {0};
+    read_body(body, &told);
+    *ret_passes = http_status >= 500 || http_status == 429 || http_status == 408;
+    int status = *ret_passes ? ST_CLOSED : ST_IO;
+    if (http_status == 401 || http_status == 403)
+        status = ST_DENIED;
+    const char *advice = "", *code = code_meant(&told);
+    for (size_t i = 0; i < ARRAY_SIZE(codes); i++) {
+        if (strcmp(codes[i].code, code) != 0)
+            continue;
+        status = codes[i].status;
+        advice = codes[i].advice;
+        *ret_passes = *ret_passes || codes[i].passes;
+    }
+    if (told.code[0] == '\0')
+        return failure_set(failure, status,
+                           "%.200s: the store answered with HTTP status %u and no reason. Is its "
+                           "address right?",
+                           where, http_status);
+    return failure_set(failure, status, "%.200s: the store says %s%s%s%s%s%s.%s%s", where,
+                       told.code, told.message[0] ? ": " : "", told.message,
+                       told.region[0] ? " (region " : "", told.region, told.region[0] ? ")" : "",
+                       advice[0] ? " " : "", advice);
+}

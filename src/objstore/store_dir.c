@@ -1,0 +1,265 @@
+/* Backups in a directory. An object is written under another name, and renamed. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "client/folder.h"
+#include "objstore/store.h"
+#include "objstore/store_place.h"
+
+#define PART_BYTES (sizeof(".0123456789abcdef" STORE_PART_ENDING)) /* behind the object's name */
+
+struct dir {
+    struct store_place place;
+    char root[PATH_MAX];
+    int fd; /* of the directory */
+};
+
+static int path_of(const struct dir *d, const char *name, char path[PATH_MAX],
+                   struct failure *failure)
+{
+    int n = snprintf(path, PATH_MAX, "%s/%s", d->root, name);
+    if (n < 0 || n >= PATH_MAX - (int)PART_BYTES)
+        return failure_set(failure, ST_LIMIT, "the path %s/%s is too long.", d->root, name);
+    return 0;
+}
+
+/* --- objects --- */
+
+static int make_folders(const struct dir *d, char *path, struct failure *failure)
+{
+    for (char *at = path + strlen(d->root) + 1; (at = strchr(at, '/')) != NULL; at++) {
+        *at = '\0';
+        int st = mkdir(path, 0700) < 0 && errno != EEXIST
+                     ? failure_errno(failure, errno, "can't create", path)
+                     : 0;
+        *at = '/';
+        if (st < 0)
+            return st;
+    }
+    return 0;
+}
+
+static int write_all(int fd, struct slice bytes)
+{
+    for (size_t at = 0; at < bytes.len;) {
+        ssize_t n = write(fd, bytes.data + at, bytes.len - at);
+        if (n < 0 && errno != EINTR)
+            return errno;
+        at += n > 0 ? (size_t)n : 0;
+    }
+    return 0;
+}
+
+static int dir_put(struct store_place *p, const char *name, struct slice bytes,
+                   struct failure *failure)
+{
+    char path[PATH_MAX], part[PATH_MAX + PART_BYTES];
+    uint64_t suffix; /* a pid is not unique where containers or machines share the directory */
+    int st = path_of((struct dir *)p, name, path, failure);
+    if (st == 0)
+        st = make_folders((struct dir *)p, path, failure);
+    if (st < 0)
+        return st;
+    randombytes_buf(&suffix, sizeof(suffix));
+    snprintf(part, sizeof(part), "%s.%016" PRIx64 STORE_PART_ENDING, path, suffix);
+    int fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return failure_errno(failure, errno, "can't create", part);
+    int err = write_all(fd, bytes);
+    if (err == 0 && fsync(fd) < 0) /* no name ever stands for less than all of it */
+        err = errno;
+    if (close(fd) < 0 && err == 0)
+        err = errno;
+    if (err == 0 && rename(part, path) < 0)
+        err = errno;
+    if (err == 0)
+        return 0;
+    unlink(part);
+    return failure_errno(failure, err, "can't write", path);
+}
+
+static int dir_get(struct store_place *p, const char *name, struct failure *failure,
+                   struct buffer *out)
+{
+    char path[PATH_MAX];
+    struct stat info;
+    int st = path_of((struct dir *)p, name, path, failure);
+    if (st < 0)
+        return st;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return failure_errno(failure, errno, "can't read", path);
+    if (fstat(fd, &info) == 0)
+        buffer_reserve(out, (size_t)info.st_size + 1);
+    for (ssize_t n = 1; n != 0 && st == 0;) {
+        n = read(fd, buffer_reserve(out, 1), out->cap - out->len);
+        if (n < 0 && errno != EINTR)
+            st = failure_errno(failure, errno, "can't read", path);
+        out->len += n > 0 ? (size_t)n : 0;
+    }
+    close(fd);
+    return st;
+}
+
+static int dir_remove(struct store_place *p, const char *name, struct failure *failure)
+{
+    char path[PATH_MAX];
+    int st = path_of((struct dir *)p, name, path, failure);
+    if (st == 0 && unlink(path) < 0 && errno != ENOENT)
+        st = failure_errno(failure, errno, "can't remove", path);
+    return st;
+}
+
+static int dir_sync(struct store_place *p, struct failure *failure)
+{
+    const struct dir *d = (struct dir *)p;
+    return syncfs(d->fd) < 0 ? failure_errno(failure, errno, "can't sync", d->root) : 0;
+}
+
+/* --- lists --- */
+
+static int visit(struct store_place *p, const char *folder, const char *entry,
+                 struct failure *failure, struct store_list *list);
+
+static int dir_list(struct store_place *p, const char *folder, struct failure *failure,
+                    struct store_list *list)
+{
+    char path[PATH_MAX];
+    int st = path_of((struct dir *)p, folder, path, failure);
+    DIR *dir = st == 0 ? opendir(path) : NULL;
+    if (st == 0 && dir == NULL && errno != ENOENT)
+        st = failure_errno(failure, errno, "can't look into", path);
+    for (const char *entry; dir != NULL && (entry = folder_next(dir, path, failure, &st)) != NULL;)
+        st = visit(p, folder, entry, failure, list);
+    if (dir != NULL)
+        closedir(dir);
+    return st;
+}
+
+static bool is_part(const char *entry)
+{
+    size_t len = strlen(entry), ending = sizeof(STORE_PART_ENDING) - 1;
+    return len > ending && strcmp(entry + len - ending, STORE_PART_ENDING) == 0;
+}
+
+static int visit(struct store_place *p, const char *folder, const char *entry,
+                 struct failure *failure, struct store_list *list)
+{
+    char path[PATH_MAX], name[PATH_MAX];
+    struct stat info;
+    int n = snprintf(name, sizeof(name), "%s%s", folder, entry);
+    if (entry[0] == '.' || n < 0 || n > (int)STORE_NAME_BYTES_MAX - 1 || is_part(entry))
+        return 0; /* no object */
+    int st = path_of((struct dir *)p, name, path, failure);
+    if (st < 0)
+        return st;
+    /* Only what was removed meanwhile is left out: prune removes what no listed backup needs. */
+    if (stat(path, &info) < 0)
+        return errno == ENOENT ? 0 : failure_errno(failure, errno, "can't look at", path);
+    if (S_ISDIR(info.st_mode)) {
+        strcat(name, "/");
+        return dir_list(p, name, failure, list);
+    }
+    store_list_add(list, name, (uint64_t)info.st_size, (uint64_t)info.st_mtim.tv_sec * 1000);
+    return 0;
+}
+
+/* The mark stands beside files that may be anybody's. */
+static bool is_part_of_mark(const char *entry)
+{
+    return is_part(entry) && strncmp(entry, STORE_MARK, strlen(STORE_MARK)) == 0;
+}
+
+/* Below a folder with a slash at its end; "": what is left of the mark alone. */
+static void clear_folder(const struct dir *d, const char *folder, uint64_t before_ms)
+{
+    char path[PATH_MAX], name[PATH_MAX];
+    struct failure ignored;
+    struct stat info;
+    DIR *dir = path_of(d, folder, path, &ignored) == 0 ? opendir(path) : NULL;
+    for (struct dirent *entry; dir != NULL && (entry = readdir(dir)) != NULL;) {
+        int n = snprintf(name, sizeof(name), "%s%s", folder, entry->d_name);
+        if (entry->d_name[0] == '.' || n < 0 || n > (int)STORE_NAME_BYTES_MAX + 32 ||
+            path_of(d, name, path, &ignored) < 0 ||
+            (folder[0] == '\0' && !is_part_of_mark(entry->d_name)))
+            continue;
+        if (is_part(entry->d_name)) {
+            if (lstat(path, &info) == 0 && S_ISREG(info.st_mode) &&
+                (uint64_t)info.st_mtim.tv_sec * 1000 < before_ms)
+                unlink(path);
+        } else if (entry->d_type != DT_REG && lstat(path, &info) == 0 && S_ISDIR(info.st_mode)) {
+            strcat(name, "/");
+            clear_folder(d, name, before_ms);
+        }
+    }
+    if (dir != NULL)
+        closedir(dir);
+}
+
+static void dir_clear(struct store_place *p, const char *folder, uint64_t before_ms)
+{
+    clear_folder((struct dir *)p, folder, before_ms);
+}
+
+/* A first backup may have been cut off while it marked the place. */
+static int dir_is_empty(struct store_place *p, struct failure *failure, bool *ret_empty)
+{
+    const struct dir *d = (struct dir *)p;
+    DIR *dir = opendir(d->root);
+    if (dir == NULL)
+        return failure_errno(failure, errno, "can't look into", d->root);
+    bool empty = true;
+    int st = 0;
+    for (const char *entry; empty && (entry = folder_next(dir, d->root, failure, &st)) != NULL;)
+        empty = entry[0] == '.' || is_part_of_mark(entry);
+    closedir(dir);
+    if (st == 0)
+        *ret_empty = empty;
+    return st;
+}
+
+/* --- opening --- */
+
+static void dir_close(struct store_place *p)
+{
+    close(((struct dir *)p)->fd);
+    free(p);
+}
+
+int store_dir_open(const char *path, bool create, struct failure *failure,
+                   struct store_place **ret_place)
+{
+    static const struct store_place_ops ops = {
+        .put = dir_put,
+        .get = dir_get,
+        .remove = dir_remove,
+        .list = dir_list,
+        .is_empty = dir_is_empty,
+        .clear = dir_clear,
+        .sync = dir_sync,
+        .close = dir_close,
+    };
+    if (sodium_init() < 0)
+        return failure_set(failure, ST_IO, "there are no random numbers.");
+    if (create && mkdir(path, 0700) < 0 && errno != EEXIST)
+        return failure_errno(failure, errno, "can't create", path);
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return failure_errno(failure, errno, "can't open", path);
+    struct dir *d = mem_zalloc(sizeof(*d));
+    d->place.ops = &ops;
+    d->fd = fd;
+    snprintf(d->root, sizeof(d->root), "%s", path);
+    *ret_place = &d->place;
+    return 0;
+}

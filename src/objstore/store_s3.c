@@ -1,0 +1,311 @@
+/* Backups in a bucket of S3: each object by one PUT, so that it is there whole or not at all, and
+ * no parts of uploads are left over. After each the store is asked what it has: its MD5 comes with
+ * the answer (ETag); where that is none, as with keys of AWS KMS, the object is read back.
+ *
+ * No request has a condition such as If-None-Match: not all stores know them. */
+#include <openssl/evp.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "base/number.h"
+#include "client/moment.h"
+#include "objstore/http.h"
+#include "objstore/s3.h"
+#include "objstore/s3_sign.h"
+#include "objstore/store.h"
+#include "objstore/store_place.h"
+#include "objstore/xml.h"
+
+#define KEYS_MAX 10000000 /* of a list: 2 GiB of memory */
+/* In a row. A store may end a page before it has found an object, as among delete markers. */
+#define EMPTY_PAGES_MAX 1000
+
+struct s3_place {
+    struct store_place place;
+    struct s3 *s3;
+};
+
+static struct s3 *s3_of(struct store_place *p)
+{
+    return ((struct s3_place *)p)->s3;
+}
+
+/* --- objects --- */
+
+static int s3_get(struct store_place *p, const char *name, struct failure *failure,
+                  struct buffer *out)
+{
+    struct http_answer answer = {0};
+    const struct s3_ask ask = {.method = "GET", .name = name, .query = ""};
+    int st = s3_call(s3_of(p), &ask, failure, &answer);
+    if (st == 0 && out->len == 0) { /* it is long: no copy */
+        buffer_free(out);
+        *out = answer.body;
+        return 0;
+    }
+    if (st == 0)
+        buffer_append_slice(out, buffer_slice(&answer.body));
+    buffer_free(&answer.body);
+    return st;
+}
+
+static bool is_md5(const char *etag, const uint8_t md5[S3_MD5_BYTES])
+{
+    char text[2 * S3_MD5_BYTES + 3] = "\"";
+    sodium_bin2hex(text + 1, sizeof(text) - 1, md5, S3_MD5_BYTES);
+    strcat(text, "\"");
+    return strcmp(etag, text) == 0;
+}
+
+static int s3_remove(struct store_place *p, const char *name, struct failure *failure)
+{
+    struct http_answer answer = {0};
+    const struct s3_ask ask = {.method = "DELETE", .name = name, .query = ""};
+    int st = s3_call(s3_of(p), &ask, failure, &answer);
+    buffer_free(&answer.body);
+    return st == ST_NOTFOUND ? 0 : st;
+}
+
+/* What is known to differ: the next backup would take it as stored. */
+static int withdraw(struct store_place *p, const char *name, struct failure *failure)
+{
+    struct failure why = *failure, left;
+    if (s3_remove(p, name, &left) == 0)
+        return why.status;
+    return failure_set(failure, why.status,
+                       "%.300s Delete %s/%s before the next backup, which would use it.", why.text,
+                       s3_where(s3_of(p)), name);
+}
+
+/* What could not be read back stays, as finished backups may need it. A page gets a note, so that
+ * the next backup stores it anew. No other object is used again without being read. */
+static int distrust(struct store_place *p, const char *name, struct failure *failure)
+{
+    char note[STORE_NAME_BYTES_MAX + 1];
+    struct failure why = *failure, left;
+    struct http_answer answer = {0};
+    uint8_t md5[S3_MD5_BYTES];
+    if (strncmp(name, BACKUP_PAGES, strlen(BACKUP_PAGES)) != 0)
+        return why.status;
+    snprintf(note, sizeof(note), BACKUP_DAMAGED "%.64s", strrchr(name, '/') + 1);
+    bool known = EVP_Digest("", 0, md5, NULL, EVP_md5(), NULL) == 1;
+    const struct s3_ask ask = {.method = "PUT",
+                               .name = note,
+                               .query = "",
+                               .body = slice_str(""),
+                               .md5 = known ? md5 : NULL,
+                               .tidies = true};
+    int st = s3_call(s3_of(p), &ask, &left, &answer);
+    buffer_free(&answer.body);
+    if (st == 0)
+        return why.status;
+    return failure_set(failure, why.status,
+                       "%.250s %s/%s was stored, but not compared: run `torc backup verify` after "
+                       "the next backup, which may use it.",
+                       why.text, s3_where(s3_of(p)), name);
+}
+
+static int s3_put(struct store_place *p, const char *name, struct slice bytes,
+                  struct failure *failure)
+{
+    BUFFER_AUTO struct buffer there = {0};
+    struct http_answer answer = {0};
+    uint8_t md5[S3_MD5_BYTES]; /* unknown where this machine's rules forbid it */
+    bool known = EVP_Digest(bytes.data, bytes.len, md5, NULL, EVP_md5(), NULL) == 1;
+    /* An empty object may be a lock. If its PUT were cut off, it could land after its DELETE. */
+    const struct s3_ask ask = {.method = "PUT",
+                               .name = name,
+                               .query = "",
+                               .body = bytes,
+                               .md5 = known ? md5 : NULL,
+                               .tidies = bytes.len == 0};
+    int st = s3_call(s3_of(p), &ask, failure, &answer);
+    buffer_free(&answer.body);
+    if (st < 0 || (known && is_md5(answer.etag, md5)))
+        return st;
+    st = s3_get(p, name, failure, &there);
+    if (st < 0)
+        return distrust(p, name, failure);
+    if (slice_equal(buffer_slice(&there), bytes))
+        return 0;
+    failure_set(failure, ST_CORRUPT,
+                "%s/%s: what the store has is not what was sent (%zu bytes, not %zu). "
+                "Something on the way changes it.",
+                s3_where(s3_of(p)), name, there.len, bytes.len);
+    return withdraw(p, name, failure);
+}
+
+static int s3_sync(struct store_place *p, struct failure *failure)
+{
+    return 0; /* an answer to a PUT says that it is kept */
+}
+
+/* --- lists --- */
+
+struct page {
+    struct store_list *list;
+    size_t prefix_bytes; /* of keys, that names do not have */
+    size_t keys, below;  /* below: the prefix itself may be one, made as a folder */
+    size_t all_keys;     /* of the pages so far */
+    unsigned empty;      /* pages without a key, since the last one that had some */
+    bool goes_on;
+    struct buffer token; /* of the next page */
+};
+
+static int read_field(struct page *page, struct slice name, struct slice text,
+                      struct store_object *o)
+{
+    struct failure ignored;
+    if (slice_equal(name, slice_str("Size")))
+        return number_parse_u64(text, &o->bytes);
+    if (slice_equal(name, slice_str("LastModified")))
+        return moment_parse(text, false, true, (int64_t *)&o->changed_ms, &ignored);
+    if (!slice_equal(name, slice_str("Key")))
+        return 0;
+    if (text.len < page->prefix_bytes)
+        return ST_CORRUPT;
+    text = slice_make(text.data + page->prefix_bytes, text.len - page->prefix_bytes);
+    page->below += text.len > 0;
+    bool fits = text.len <= STORE_NAME_BYTES_MAX && memchr(text.data, '\0', text.len) == NULL;
+    memcpy(o->name, text.data, fits ? text.len : 0); /* others are none of ours */
+    o->name[fits ? text.len : 0] = '\0';
+    return 0;
+}
+
+/* The answer to ListObjectsV2. */
+static int read_page(struct slice body, struct page *page)
+{
+    BUFFER_AUTO struct buffer text = {0};
+    struct xml xml = {.rest = body};
+    struct store_object o = {0};
+    struct slice name;
+    enum xml_part part;
+    int st = 0;
+    page->goes_on = false;
+    page->keys = 0;
+    while (st == 0 && (st = xml_next(&xml, &text, &name, &part)) == 0 && part != XML_DONE) {
+        struct slice value = buffer_slice(&text);
+        bool in_object = xml.depth == 2 && slice_equal(xml.open[1], slice_str("Contents"));
+        if (xml.depth == (part == XML_OPEN) && part != XML_CLOSE) { /* the outermost */
+            st = slice_equal(name, slice_str("ListBucketResult")) ? 0 : ST_CORRUPT;
+        } else if (part == XML_TEXT && in_object) {
+            st = read_field(page, name, value, &o);
+        } else if (part == XML_CLOSE && xml.depth == 1 &&
+                   slice_equal(name, slice_str("Contents"))) {
+            page->keys++;
+            if (o.name[0] != '\0' && o.name[strlen(o.name) - 1] != '/') /* a console's folder */
+                store_list_add(page->list, o.name, o.bytes, o.changed_ms);
+            o = (struct store_object){0};
+        } else if (part == XML_TEXT && xml.depth == 1 &&
+                   slice_equal(name, slice_str("IsTruncated"))) {
+            page->goes_on = slice_equal(value, slice_str("true"));
+        } else if (part == XML_TEXT && xml.depth == 1 &&
+                   slice_equal(name, slice_str("NextContinuationToken"))) {
+            buffer_clear(&page->token);
+            buffer_append_slice(&page->token, value);
+        }
+    }
+    return st;
+}
+
+static int fetch_page(struct s3 *s3, const char *folder, struct failure *failure, struct page *page)
+{
+    BUFFER_AUTO struct buffer query = {0};
+    BUFFER_AUTO struct buffer token = page->token;
+    struct http_answer answer = {0};
+    const char *prefix = s3_prefix(s3);
+    if (token.len > 0) {
+        buffer_append_str(&query, "continuation-token=");
+        s3_encode(buffer_slice(&token), false, &query);
+        buffer_append_str(&query, "&");
+    }
+    buffer_append_str(&query, "list-type=2&prefix=");
+    s3_encode(slice_str(prefix), false, &query);
+    s3_encode(slice_str(folder), false, &query);
+    buffer_append_u8(&query, '\0');
+    page->token = (struct buffer){0};
+    page->prefix_bytes = strlen(prefix);
+    const struct s3_ask ask = {.method = "GET", .query = (char *)query.data};
+    int st = s3_call(s3, &ask, failure, &answer);
+    if (st == 0 && read_page(buffer_slice(&answer.body), page) < 0)
+        st = failure_set(failure, ST_PROTOCOL,
+                         "%s: the answer is no list of objects. Is there a store of S3 at this "
+                         "address?",
+                         s3_where(s3));
+    page->all_keys += page->keys;
+    if (st == 0 && page->all_keys > KEYS_MAX)
+        st = failure_set(failure, ST_LIMIT, "%s/%s has more than %d objects.", s3_where(s3), folder,
+                         KEYS_MAX);
+    if (st == 0 && page->goes_on &&
+        (page->token.len == 0 || slice_equal(buffer_slice(&page->token), buffer_slice(&token))))
+        st = failure_set(failure, ST_PROTOCOL,
+                         "%s: the store's list goes on, but it does not say where.", s3_where(s3));
+    page->empty = page->keys == 0 ? page->empty + 1 : 0;
+    if (st == 0 && page->goes_on && page->empty >= EMPTY_PAGES_MAX)
+        st = failure_set(failure, ST_LIMIT,
+                         "%s/%s: the store's list goes on after %d pages without an object. If the "
+                         "bucket keeps versions, remove its expired delete markers.",
+                         s3_where(s3), folder, EMPTY_PAGES_MAX);
+    buffer_free(&answer.body);
+    return st;
+}
+
+static int s3_list(struct store_place *p, const char *folder, struct failure *failure,
+                   struct store_list *list)
+{
+    struct page page = {.list = list};
+    int st;
+    do {
+        st = fetch_page(s3_of(p), folder, failure, &page);
+    } while (st == 0 && page.goes_on);
+    buffer_free(&page.token);
+    return st;
+}
+
+static int s3_is_empty(struct store_place *p, struct failure *failure, bool *ret_empty)
+{
+    struct store_list list = {0};
+    struct page page = {.list = &list};
+    int st;
+    do {
+        st = fetch_page(s3_of(p), "", failure, &page);
+    } while (st == 0 && page.goes_on && page.below == 0);
+    if (st == 0)
+        *ret_empty = page.below == 0;
+    buffer_free(&page.token);
+    store_list_free(&list);
+    return st;
+}
+
+/* --- opening --- */
+
+static void s3_place_close(struct store_place *p)
+{
+    s3_close(s3_of(p));
+    free(p);
+}
+
+int store_s3_open(const char *where, const char *endpoint, uint64_t still_ms_max,
+                  struct failure *failure, struct store_place **ret_place)
+{
+    static const struct store_place_ops ops = {
+        .put = s3_put,
+        .get = s3_get,
+        .remove = s3_remove,
+        .list = s3_list,
+        .is_empty = s3_is_empty,
+        .sync = s3_sync,
+        .close = s3_place_close,
+    };
+    struct s3 *s3;
+    int st = s3_open(where, endpoint, still_ms_max, failure, &s3);
+    if (st < 0)
+        return st;
+    struct s3_place *p = mem_zalloc(sizeof(*p));
+    p->place.ops = &ops;
+    p->s3 = s3;
+    *ret_place = &p->place;
+    return 0;
+}

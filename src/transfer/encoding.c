@@ -1,0 +1,105 @@
+#include "transfer/encoding.h"
+
+#include <errno.h>
+#include <iconv.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/unicode.h"
+
+#define ROOM_BYTES (64u << 10) /* for what one call of iconv writes */
+#define KEPT_BYTES 16          /* longer than any character of any encoding */
+
+struct decoder {
+    enum unicode_form form; /* UNICODE_UNSEEN: iconv does it */
+    iconv_t iconv;
+    char *name;
+    uint8_t kept[KEPT_BYTES];
+    size_t kept_bytes;
+};
+
+int decoder_create(const char *encoding, struct failure *failure, struct decoder **ret_decoder)
+{
+    enum unicode_form form = unicode_find(encoding);
+    iconv_t handle = form == UNICODE_UNSEEN ? iconv_open("UTF-8", encoding) : NULL;
+    if (handle == (iconv_t)-1) /* NOLINT: as iconv_open(3) says it */
+        return failure_set(
+            failure, ST_INVALID,
+            "the encoding \"%s\" is not known here; `iconv -l` lists those that are.", encoding);
+    struct decoder *d = mem_zalloc(sizeof(*d));
+    d->form = form;
+    d->iconv = handle;
+    d->name = mem_strdup(encoding);
+    *ret_decoder = d;
+    return 0;
+}
+
+void decoder_free(struct decoder *d)
+{
+    if (d == NULL)
+        return;
+    if (d->form == UNICODE_UNSEEN)
+        iconv_close(d->iconv);
+    free(d->name);
+    free(d);
+}
+
+static int refuse(const struct decoder *d, const uint8_t *at, struct failure *failure)
+{
+    return failure_set(failure, ST_INVALID, "the byte 0x%02x stands for nothing in %s", *at,
+                       d->name);
+}
+
+/* Converts what it can; *in becomes the rest. 0, or ST_INVALID. */
+static int convert(struct decoder *d, struct slice *in, struct buffer *out, struct failure *failure)
+{
+    if (d->form != UNICODE_UNSEEN)
+        return unicode_decode(d->form, in, out) < 0 ? refuse(d, in->data, failure) : 0;
+    char *from = (char *)(uintptr_t)in->data; /* iconv(3) does not write there */
+    size_t left = in->len;
+    int err = E2BIG;
+    while (left > 0 && err == E2BIG) {
+        char *to = (char *)buffer_reserve(out, ROOM_BYTES);
+        size_t room = ROOM_BYTES;
+        err = iconv(d->iconv, &from, &left, &to, &room) == (size_t)-1 ? errno : 0;
+        out->len += ROOM_BYTES - room;
+    }
+    *in = slice_make(from, left);
+    return err == EILSEQ ? refuse(d, in->data, failure) : 0;
+}
+
+int decoder_feed(struct decoder *d, struct slice in, bool last, struct buffer *out,
+                 struct failure *failure)
+{
+    while (d->kept_bytes > 0 && in.len > 0) { /* byte by byte, until the character is whole */
+        if (d->kept_bytes == KEPT_BYTES)
+            return refuse(d, d->kept, failure);
+        d->kept[d->kept_bytes++] = in.data[0];
+        in = slice_make(in.data + 1, in.len - 1);
+        struct slice kept = slice_make(d->kept, d->kept_bytes);
+        int st = convert(d, &kept, out, failure);
+        if (st < 0)
+            return st;
+        memmove(d->kept, kept.data, kept.len);
+        d->kept_bytes = kept.len;
+    }
+    int st = convert(d, &in, out, failure);
+    if (st < 0)
+        return st;
+    if (in.len > 0) {
+        if (in.len > KEPT_BYTES)
+            return refuse(d, in.data, failure);
+        memcpy(d->kept, in.data, in.len);
+        d->kept_bytes = in.len;
+    }
+    if (last && d->kept_bytes > 0)
+        return failure_set(failure, ST_INVALID, "the last character is cut off (%s)", d->name);
+    if (!last || d->form != UNICODE_UNSEEN)
+        return 0;
+    char *to = (char *)buffer_reserve(out, ROOM_BYTES); /* what iconv held back to combine */
+    size_t room = ROOM_BYTES;
+    iconv(d->iconv, NULL, NULL, &to, &room);
+    out->len += ROOM_BYTES - room;
+    return 0;
+}

@@ -1,0 +1,421 @@
+#include "transfer/import.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/glob.h"
+#include "base/utf8.h"
+#include "client/interrupt.h"
+#include "client/keyspaces.h"
+#include "client/limits.h"
+#include "client/now.h"
+#include "client/progress.h"
+#include "client/quote.h"
+#include "client/sink.h"
+#include "transfer/migrate_redis.h"
+#include "transfer/resume.h"
+#include "transfer/source.h"
+
+#define SHOWN_ERRORS_MAX   10
+#define SAVE_EVERY_MS      1000
+#define RECONNECTS_MAX     5 /* in a row, without a record between */
+#define RECONNECT_PAUSE_MS 500
+
+struct import {
+    const struct args *args;
+    const char *path;
+    struct client *client;
+    struct source *source;
+    struct input *input; /* the source's */
+    struct sink *sink;
+    struct buffer key;                            /* with its prefix */
+    char keyspace[CLIENT_KEYSPACE_BYTES_MAX + 1]; /* that is written to */
+
+    struct resume_state state; /* place: everything before it is answered */
+    uint64_t resumed;          /* records stored by earlier runs */
+    uint64_t expired;          /* before this import, so not stored */
+    uint64_t shown_errors;
+    int reconnects; /* since the last answer */
+    bool keeps_state;
+    struct progress progress;
+    uint64_t saved_ms;
+};
+
+static int64_t wall_ms(void)
+{
+    struct timespec t;
+    clock_gettime(CLOCK_REALTIME, &t);
+    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
+}
+
+/* A state that can't be written spoils nothing but a later --resume, so it is said once, then left.
+ */
+static void save_state(struct import *im)
+{
+    struct failure failure;
+    if (!im->keeps_state)
+        return;
+    if (resume_save(im->path, &im->state, &failure) < 0) {
+        im->keeps_state = false;
+        progress_end(&im->progress);
+        failure_print(&failure);
+        fputs("torc: this import can't be resumed if it stops.\n", stderr);
+    }
+    im->saved_ms = now_ms();
+}
+
+static void advance(struct import *im, const struct sink_mark *mark)
+{
+    im->state.place = mark->behind;
+    im->reconnects = 0;
+    progress_update(&im->progress, input_progress(im->input, mark->behind), im->state.file_bytes,
+                    im->state.stored - im->resumed);
+    if (im->keeps_state && now_ms() - im->saved_ms >= SAVE_EVERY_MS)
+        save_state(im);
+}
+
+static void report(struct import *im, uint64_t line, struct slice text)
+{
+    im->state.failed++;
+    if (im->shown_errors++ >= SHOWN_ERRORS_MAX)
+        return;
+    if (im->progress.drawn_ms > 0)
+        fputs("\r\x1b[K", stderr);
+    fprintf(stderr, "line %" PRIu64 ": %.*s\n", line, (int)text.len, (const char *)text.data);
+    if (im->shown_errors == SHOWN_ERRORS_MAX)
+        fputs("... further errors are only counted.\n", stderr);
+}
+
+static void on_stored(void *ctx, const struct sink_mark *mark)
+{
+    struct import *im = ctx;
+    im->state.stored++;
+    advance(im, mark);
+}
+
+static void on_refused(void *ctx, const struct sink_mark *mark, struct slice error)
+{
+    struct import *im = ctx;
+    report(im, mark->line, error);
+    advance(im, mark);
+}
+
+/* A record that is none is waited for in line, so that errors and progress keep the file's order:
+ * what is before it must be answered before it may count as passed. */
+static int reject(struct import *im, const struct sink_mark *mark, const char *reason,
+                  struct failure *failure)
+{
+    struct failure why = {0};
+    snprintf(why.text, sizeof(why.text), "%s", reason);
+    int st = im->args->dry_run ? 0 : sink_finish(im->sink, failure);
+    if (st < 0)
+        return st;
+    report(im, mark->line, slice_str(why.text));
+    advance(im, mark);
+    return 0;
+}
+
+/* Entries of an export of all keyspaces say which they are from. */
+static int follow_keyspace(struct import *im, struct slice name, struct failure *failure)
+{
+    bool created = false;
+    if (!im->args->all || name.len == 0 || slice_equal(name, slice_str(im->keyspace)))
+        return 0;
+    if (name.len > CLIENT_KEYSPACE_BYTES_MAX)
+        return failure_set(failure, ST_INVALID, "the name of a keyspace is longer than %d bytes",
+                           CLIENT_KEYSPACE_BYTES_MAX);
+    char text[CLIENT_KEYSPACE_BYTES_MAX + 1] = "";
+    memcpy(text, name.data, name.len);
+    int st = im->args->dry_run ? 0 : sink_finish(im->sink, failure);
+    if (st == 0 && !im->args->dry_run)
+        st = keyspaces_use(im->client, text, true, failure, &created);
+    if (st < 0)
+        return st;
+    if (created)
+        fprintf(stderr, "created keyspace %s; KEYSPACE ALTER changes its replicas and its TTL\n",
+                text);
+    memcpy(im->keyspace, text, sizeof(text));
+    return 0;
+}
+
+static bool is_selected(const struct import *im, struct slice key)
+{
+    struct slice pattern = slice_str(im->args->match != NULL ? im->args->match : "*");
+    return glob_is_all(pattern) || glob_match(pattern, key, false);
+}
+
+static int take_entry(struct import *im, const struct entry *entry, uint64_t line,
+                      struct failure *failure)
+{
+    struct sink_mark mark = {.line = line, .behind = input_place(im->input)};
+    if (!is_selected(im, buffer_slice(&entry->key)))
+        return 0;
+    if (entry->expires_at_ms > 0 && entry->expires_at_ms <= wall_ms()) {
+        im->expired++;
+        return 0;
+    }
+    int st = follow_keyspace(im, buffer_slice(&entry->keyspace), failure);
+    if (st < 0)
+        return st;
+    if (im->args->dry_run) {
+        on_stored(im, &mark);
+        return 0;
+    }
+    buffer_clear(&im->key);
+    buffer_append_str(&im->key, im->args->key_prefix ? im->args->key_prefix : "");
+    buffer_append_slice(&im->key, buffer_slice(&entry->key));
+    struct sink_write write = {.key = buffer_slice(&im->key),
+                               .value = buffer_slice(&entry->value),
+                               .ttl_ms = entry->ttl_ms,
+                               .expires_at_ms = entry->expires_at_ms};
+    return sink_put(im->sink, &write, &mark, failure);
+}
+
+static int run_records(struct import *im, struct failure *failure)
+{
+    for (;;) {
+        const struct entry *entry;
+        struct failure why;
+        uint64_t line;
+        int st = source_next(im->source, &why, &entry, &line);
+        if (st == ST_CLOSED)
+            return im->args->dry_run ? 0 : sink_finish(im->sink, failure);
+        if (st < 0) {
+            *failure = why;
+            return st;
+        }
+        if (interrupt_pending())
+            return failure_set(failure, ST_AGAIN, "interrupted.");
+        if (entry != NULL) {
+            st = take_entry(im, entry, line, failure);
+        } else {
+            struct sink_mark mark = {.line = line, .behind = input_place(im->input)};
+            st = reject(im, &mark, why.text, failure);
+        }
+        if (st < 0)
+            return st;
+    }
+}
+
+/* After a lost connection: back to the first record that was not answered. */
+static int start_again(struct import *im, struct failure *failure)
+{
+    if (input_bytes(im->input) == 0 || im->reconnects >= RECONNECTS_MAX)
+        return failure->status;
+    im->reconnects++;
+    client_disconnect(im->client);
+    interrupt_poll(NULL, 0, RECONNECT_PAUSE_MS * im->reconnects);
+    if (interrupt_pending())
+        return failure_set(failure, ST_AGAIN, "interrupted.");
+    sink_reset(im->sink);
+    return input_seek(im->input, im->state.place, failure);
+}
+
+static int run(struct import *im, struct failure *failure)
+{
+    for (;;) {
+        int st = run_records(im, failure);
+        if (st == ST_CLOSED)
+            st = start_again(im, failure);
+        else
+            return st;
+        if (st < 0)
+            return st;
+    }
+}
+
+/* ---- beginning and end ---- */
+
+static void append_option(struct buffer *out, const char *name, const char *value)
+{
+    if (value != NULL)
+        buffer_printf(out, "%s--%s%s%s", out->len ? " " : "", name, value[0] ? " " : "", value);
+}
+
+/* The state is JSON, whose texts are UTF-8. What does not fit is cut between two characters. */
+static void copy_text(char *to, size_t size, struct slice text)
+{
+    BUFFER_AUTO struct buffer valid = {0};
+    quote_append_utf8(&valid, text);
+    size_t len = utf8_valid_bytes(slice_make(valid.data, valid.len < size ? valid.len : size - 1));
+    snprintf(to, size, "%.*s", (int)len, len > 0 ? (const char *)valid.data : "");
+}
+
+/* The options that change what is stored. */
+static void describe_options(const struct args *args, char to[RESUME_OPTIONS_BYTES])
+{
+    BUFFER_AUTO struct buffer out = {0};
+    static const char *const units[] = {NULL, "ms", "s", "none"};
+    static const char *const formats[] = {NULL, "jsonl", "csv"};
+    const char separator[] = {args->separator, '\0'};
+    append_option(&out, "format", formats[args->format]);
+    append_option(&out, "key-field", args->key_field);
+    append_option(&out, "value-field", args->value_field);
+    append_option(&out, "key-prefix", args->key_prefix);
+    append_option(&out, "encoding", args->encoding);
+    append_option(&out, "separator",
+                  args->separator == '\t' ? "tab"
+                  : separator[0]          ? separator
+                                          : NULL);
+    append_option(&out, "ttl-unit", units[args->ttl_unit]);
+    append_option(&out, "utc", args->utc ? "" : NULL);
+    append_option(&out, "no-header", args->no_header ? "" : NULL);
+    append_option(&out, "keys-as-written", args->keys_as_written ? "" : NULL);
+    append_option(&out, "match", args->match);
+    append_option(&out, "all", args->all ? "" : NULL);
+    copy_text(to, RESUME_OPTIONS_BYTES, buffer_slice(&out));
+}
+
+static int load_state(struct import *im, struct failure *failure)
+{
+    struct resume_state old;
+    if (!im->args->resume)
+        return 0;
+    bool is_file = im->state.file_changed_ms != 0 && !im->args->dry_run;
+    if (is_file && im->state.file_bytes == 0)
+        return 0; /* nothing in it, nothing left of it */
+    if (!im->keeps_state)
+        return failure_set(failure, ST_INVALID, "only the import of a file can be resumed.");
+    int st = resume_load(im->path, failure, &old);
+    if (st < 0)
+        return st;
+    if (old.file_bytes != im->state.file_bytes || old.file_changed_ms != im->state.file_changed_ms)
+        return failure_set(failure, ST_INVALID,
+                           "%s has changed since its import stopped: import it from the beginning, "
+                           "without --resume.",
+                           im->path);
+    if (strcmp(old.server, im->state.server) != 0 || old.keyspace != im->state.keyspace)
+        return failure_set(failure, ST_INVALID,
+                           "the import that stopped went to %s, keyspace %d: name that, or leave "
+                           "out --resume.",
+                           old.server, old.keyspace);
+    if (strcmp(old.options, "?") != 0 && strcmp(old.options, im->state.options) != 0)
+        return failure_set(
+            failure, ST_INVALID,
+            "the import that stopped had %s%.300s: %s, or leave out --resume to begin "
+            "anew.",
+            old.options[0] ? "the options " : "none of these options", old.options,
+            old.options[0] ? "give them again" : "leave them out");
+    snprintf(old.options, sizeof(old.options), "%s", im->state.options);
+    im->state = old;
+    im->resumed = old.stored;
+    return input_seek(im->input, old.place, failure);
+}
+
+/* Longer than what a server takes unless its settings were raised. */
+static bool may_hold_long_ones(const struct import *im)
+{
+    return im->state.file_bytes == 0 || im->state.file_bytes > SOURCE_VALUE_BYTES_MAX;
+}
+
+static int begin(struct import *im, struct failure *failure)
+{
+    int st = source_open(im->args, im->path, failure, &im->source);
+    if (st < 0)
+        return st;
+    im->input = source_input(im->source);
+    BUFFER_AUTO struct buffer server = {0};
+    address_append(&server, &im->client->address);
+    if (im->client->keyspace_name[0] != '\0')
+        buffer_printf(&server, "/%s", im->client->keyspace_name);
+    copy_text(im->state.server, sizeof(im->state.server), buffer_slice(&server));
+    im->state.keyspace = im->client->keyspace;
+    im->state.file_bytes = input_bytes(im->input);
+    im->state.file_changed_ms = input_changed_ms(im->input);
+    im->state.place = input_place(im->input);
+    im->keeps_state = !im->args->dry_run && strcmp(im->path, "-") != 0 && im->state.file_bytes > 0;
+    describe_options(im->args, im->state.options);
+    st = load_state(im, failure);
+    if (st == 0 && !im->args->dry_run)
+        st = client_connect(im->client, failure);
+    if (st == 0 && !im->args->dry_run && may_hold_long_ones(im)) {
+        struct limits limits = limits_learn(im->client);
+        source_limit(im->source, limits.value_bytes_max, limits.key_bytes_max);
+    }
+    keyspaces_current(im->client, im->keyspace);
+    im->saved_ms = now_ms();
+    progress_start(&im->progress, im->state.place.offset);
+    return st;
+}
+
+static void print_summary(struct import *im, int status)
+{
+    uint64_t stored = im->state.stored - im->resumed;
+    double seconds = progress_seconds(&im->progress);
+    if (im->args->output == OUTPUT_JSON) {
+        printf("{\"complete\":%s,\"stored\":%" PRIu64 ",\"failed\":%" PRIu64
+               ",\"seconds\":%.3f,\"expired\":%" PRIu64 "}\n",
+               status == 0 ? "true" : "false", stored, im->state.failed, seconds, im->expired);
+        return;
+    }
+    BUFFER_AUTO struct buffer text = {0};
+    buffer_append_str(&text, im->args->dry_run ? "would store " : "stored ");
+    progress_append_number(&text, stored);
+    buffer_append_str(&text, stored == 1 ? " record" : " records");
+    if (im->resumed > 0) {
+        buffer_append_str(&text, " after ");
+        progress_append_number(&text, im->resumed);
+        buffer_append_str(&text, " before");
+    }
+    buffer_append_str(&text, ", ");
+    progress_append_number(&text, im->state.failed);
+    buffer_printf(&text, " failed, in %.1f s\n", seconds);
+    if (im->expired > 0) {
+        buffer_append_str(&text, "left out, because they have expired: ");
+        progress_append_number(&text, im->expired);
+        buffer_append_u8(&text, '\n');
+    }
+    fwrite(text.data, 1, text.len, stdout);
+}
+
+static int finish(struct import *im, int status, const struct failure *failure)
+{
+    progress_end(&im->progress);
+    if (status == 0 && im->keeps_state)
+        resume_remove(im->path);
+    if (status < 0) {
+        save_state(im);
+        fprintf(stderr, "torc: stopped before line %" PRIu64 ": %s\n", im->state.place.line,
+                failure->text);
+        if (im->keeps_state)
+            fputs("torc: the same command with --resume goes on from there.\n", stderr);
+    }
+    print_summary(im, status);
+    return status == ST_AGAIN                   ? CLI_INTERRUPTED
+           : status < 0 || im->state.failed > 0 ? CLI_ERROR
+                                                : CLI_OK;
+}
+
+int import_run(const struct args *args, struct client *client)
+{
+    struct failure failure;
+    if (args->operand_count != 1) {
+        failure_set(&failure, ST_INVALID, "import needs one FILE, or redis://host:port.");
+        failure_print(&failure);
+        return CLI_ERROR;
+    }
+    if (strstr(args->operands[0], "://") != NULL)
+        return migrate_redis_run(args, client);
+    interrupt_install();
+    static const struct sink_ops ops = {.stored = on_stored, .refused = on_refused};
+    struct import im = {
+        .args = args,
+        .path = args->operands[0],
+        .client = client,
+    };
+    im.sink = sink_create(client, &ops, &im);
+    int code = CLI_ERROR;
+    int st = begin(&im, &failure);
+    if (st < 0) {
+        failure_print(&failure);
+    } else {
+        st = run(&im, &failure);
+        code = finish(&im, st, &failure);
+    }
+    sink_free(im.sink);
+    source_close(im.source);
+    buffer_free(&im.key);
+    return code;
+}

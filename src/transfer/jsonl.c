@@ -1,0 +1,216 @@
+#include "transfer/jsonl.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/base64.h"
+#include "base/json_text.h"
+#include "base/unicode.h"
+#include "transfer/json_scan.h"
+#include "transfer/role.h"
+
+static void append_field(struct buffer *out, const char *name, struct slice bytes)
+{
+    bool text = json_text_is_utf8(bytes);
+    buffer_printf(out, "\"%s%s\":", name, text ? "" : "_b64");
+    if (text) {
+        json_text_append(out, bytes);
+    } else {
+        buffer_append_u8(out, '"');
+        base64_append(out, bytes);
+        buffer_append_u8(out, '"');
+    }
+}
+
+void jsonl_append(struct buffer *out, const struct entry_view *entry)
+{
+    buffer_append_u8(out, '{');
+    append_field(out, "key", entry->key);
+    buffer_append_u8(out, ',');
+    append_field(out, "value", entry->value);
+    if (entry->ttl_ms != ENTRY_FOREVER)
+        buffer_printf(out, ",\"ttl_ms\":%" PRId64 ",\"expires_at_ms\":%" PRId64, entry->ttl_ms,
+                      entry->expires_at_ms);
+    if (entry->keyspace) {
+        buffer_append_str(out, ",\"keyspace\":");
+        json_text_append(out, slice_str(entry->keyspace));
+    }
+    buffer_append_str(out, "}\n");
+}
+
+/* ---- fields ---- */
+
+/* What a line has for each role: texts as they are written, strings with their quotes. */
+struct line_fields {
+    const struct entry_fields *fields;
+    struct role_map map;
+    int count;
+    struct slice names[ROLE_COUNT], values[ROLE_COUNT], rivals[ROLE_COUNT];
+    struct buffer name; /* the current one, without quotes */
+};
+
+static int on_field(void *ctx, struct slice name, struct slice value, struct failure *failure)
+{
+    struct line_fields *line = ctx;
+    buffer_clear(&line->name);
+    json_append_string(&line->name, name);
+    int i = line->count++;
+    role_map_add(&line->map, line->fields, i, buffer_slice(&line->name), true);
+    for (int role = ROLE_KEY; role < ROLE_COUNT; role++) {
+        if (line->map.rival[role] == i)
+            line->rivals[role] = slice_make(name.data + 1, name.len - 2);
+        if (line->map.field[role] != i)
+            continue;
+        line->names[role] = slice_make(name.data + 1, name.len - 2);
+        line->values[role] = value;
+    }
+    return 0;
+}
+
+static int check_rivals(struct line_fields *line, struct failure *failure)
+{
+    enum role role = role_find_rivals(&line->map, line->fields);
+    if (role == ROLE_OTHER)
+        return 0;
+    struct slice a = line->names[role], b = line->rivals[role];
+    char what[2 * ROLE_NAME_BYTES + 16], choice[ROLE_NAME_BYTES + 2];
+    int a_len = a.len < ROLE_NAME_BYTES ? (int)a.len : ROLE_NAME_BYTES - 1;
+    int b_len = b.len < ROLE_NAME_BYTES ? (int)b.len : ROLE_NAME_BYTES - 1;
+    snprintf(what, sizeof(what), "\"%.*s\" and \"%.*s\"", a_len, (const char *)a.data, b_len,
+             (const char *)b.data);
+    snprintf(choice, sizeof(choice), "'%.*s'", a_len, (const char *)a.data);
+    return role_refuse_rivals(role, line->fields, what, choice, failure);
+}
+
+static bool is_string(struct slice value)
+{
+    return value.len > 0 && value.data[0] == '"';
+}
+
+static bool is_null(struct slice value)
+{
+    return slice_equal(value, slice_str("null"));
+}
+
+static bool is_whole(struct slice text)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (!isdigit(text.data[i]) && text.data[i] != '-')
+            return false;
+    return text.len > 0;
+}
+
+/* Strings bare, all else as JSON, as it is written but for the space in it: no number is changed.
+ */
+static void append_value(struct buffer *out, struct slice value)
+{
+    if (is_string(value))
+        json_append_string(out, value);
+    else
+        json_append_compact(out, value);
+}
+
+static int take_b64(const struct line_fields *line, enum role role, const char *name,
+                    struct buffer *out, struct failure *failure)
+{
+    struct slice value = line->values[role];
+    const char *wanted = role == ROLE_KEY_B64 ? line->fields->key : line->fields->value;
+    if (value.len == 0)
+        return failure_set(failure, ST_INVALID, "no field \"%s\"%s%s%s", name,
+                           wanted ? "" : "; name another with --", wanted ? "" : name,
+                           wanted ? "" : "-field");
+    BUFFER_AUTO struct buffer text = {0};
+    if (is_string(value))
+        json_append_string(&text, value);
+    if (!is_string(value) || base64_decode(buffer_slice(&text), out) < 0)
+        return failure_set(failure, ST_INVALID, "\"%s_b64\" is not base64", name);
+    return 0;
+}
+
+static int take_key(const struct line_fields *line, struct buffer *out, struct failure *failure)
+{
+    const char *name = line->fields->key ? line->fields->key : "key";
+    struct slice value = line->values[ROLE_KEY];
+    if (value.len == 0)
+        return take_b64(line, ROLE_KEY_B64, name, out, failure);
+    if (!is_string(value) && !is_whole(value))
+        return failure_set(failure, ST_INVALID, "\"%s\" is neither a text nor a whole number",
+                           name);
+    append_value(out, value);
+    if (out->len == 0 && line->fields->key) /* the next such record would overwrite it */
+        return failure_set(failure, ST_INVALID, "\"%s\" is empty", name);
+    return 0;
+}
+
+static int take_value(const struct line_fields *line, struct buffer *out, struct failure *failure)
+{
+    const char *name = line->fields->value ? line->fields->value : "value";
+    struct slice value = line->values[ROLE_VALUE];
+    if (value.len == 0)
+        return take_b64(line, ROLE_VALUE_B64, name, out, failure);
+    if (is_null(value))
+        return failure_set(failure, ST_INVALID, "\"%s\" is null", name);
+    append_value(out, value);
+    return 0;
+}
+
+static int take_expiry(const struct line_fields *line, struct entry *entry, struct failure *failure)
+{
+    BUFFER_AUTO struct buffer texts = {0};
+    size_t ends[ROLE_COUNT + 1] = {0};
+    struct slice slices[ROLE_COUNT] = {{0}};
+    for (int role = ROLE_EXPIRES_AT_MS; role < ROLE_COUNT; role++) {
+        if (line->map.field[role] >= 0)
+            append_value(&texts, line->values[role]);
+        ends[role + 1] = texts.len;
+    }
+    if (texts.len == 0)
+        return 0;
+    for (int role = ROLE_EXPIRES_AT_MS; role < ROLE_COUNT; role++)
+        slices[role] = slice_make(texts.data + ends[role], ends[role + 1] - ends[role]);
+    return role_take_expiry(slices, line->names, line->fields, entry, failure);
+}
+
+static int take_all(const struct line_fields *line, struct slice text, struct entry *entry,
+                    struct failure *failure)
+{
+    int st = take_key(line, &entry->key, failure);
+    if (st < 0)
+        return st;
+    if (line->fields->key && !line->fields->value) {
+        buffer_append_slice(&entry->value, text);
+        return 0;
+    }
+    st = take_value(line, &entry->value, failure);
+    if (line->values[ROLE_KEYSPACE].len > 0 && !is_null(line->values[ROLE_KEYSPACE]))
+        append_value(&entry->keyspace, line->values[ROLE_KEYSPACE]);
+    if (st == 0)
+        st = role_check_expiry(&line->map, line->fields, failure);
+    return st < 0 ? st : take_expiry(line, entry, failure);
+}
+
+static struct slice trim(struct slice line)
+{
+    while (line.len > 0 && isspace(line.data[line.len - 1]))
+        line.len--;
+    while (line.len > 0 && isspace(line.data[0]))
+        line = slice_make(line.data + 1, line.len - 1);
+    return line;
+}
+
+int jsonl_parse(struct slice text, const struct entry_fields *fields, struct entry *entry,
+                struct failure *failure)
+{
+    struct line_fields line = {.fields = fields};
+    entry_clear(entry);
+    role_map_init(&line.map);
+    text = trim(unicode_unmarked(text));
+    int st = json_scan(text, on_field, &line, failure);
+    if (st == 0)
+        st = check_rivals(&line, failure);
+    if (st == 0)
+        st = take_all(&line, text, entry, failure);
+    buffer_free(&line.name);
+    return st;
+}

@@ -1,0 +1,20 @@
+/* JSON Lines: one JSON object a line.
+ *
+ *   {"key":"a","value":"text","ttl_ms":1500,"expires_at_ms":1797772978507}     when it expires
+ *   {"key_b64":"/w==","value_b64":"AAE="}                                      what is no UTF-8
+ *
+ * Reading, fields are known by their names (transfer/role.h); a value may also be a number or a
+ * boolean (stored as its text), an object or an array (stored as compact JSON); a key may be a
+ * number. With fields->key alone, the whole line is the value, exactly as it stands. */
+#pragma once
+
+#include "base/slice.h"
+#include "client/entry.h"
+#include "client/failure.h"
+
+void jsonl_append(struct buffer *out, const struct entry_view *entry);
+
+/* One line, without its end, into *entry (cleared first). ST_INVALID with the reason,
+ * ENTRY_UNCLEAR. */
+int jsonl_parse(struct slice line, const struct entry_fields *fields, struct entry *entry,
+                struct failure *failure);

@@ -1,0 +1,239 @@
+#include "transfer/migrate_redis.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/buffer.h"
+#include "client/interrupt.h"
+#include "client/limits.h"
+#include "client/options.h"
+#include "client/progress.h"
+#include "client/quote.h"
+#include "client/sink.h"
+#include "transfer/redis_source.h"
+
+#define SHOWN_ERRORS_MAX 10
+#define KEY_SHOWN_BYTES  40 /* at most four times as long when quoted */
+
+struct migration {
+    const struct args *args;
+    struct redis_source *source;
+    struct sink *sink;
+    struct scan_counts counts;
+    struct progress progress;
+    struct buffer key; /* with its prefix */
+    char database[16]; /* that the address names */
+    uint64_t estimate, stored, failed;
+    struct limits limits; /* for a dry run, which need not find a target */
+};
+
+static void on_stored(void *ctx, const struct sink_mark *mark)
+{
+    struct migration *m = ctx;
+    m->stored++;
+}
+
+static void on_refused(void *ctx, const struct sink_mark *mark, struct slice error)
+{
+    struct migration *m = ctx;
+    if (m->failed++ < SHOWN_ERRORS_MAX)
+        fprintf(stderr, "%skey %s: %.*s\n", m->progress.drawn_ms ? "\r\x1b[K" : "", mark->key,
+                (int)error.len, (const char *)error.data);
+}
+
+/* Quoted, and cut where it is long. */
+static void show_key(struct slice key, struct sink_mark *mark)
+{
+    BUFFER_AUTO struct buffer text = {0};
+    bool cut = key.len > KEY_SHOWN_BYTES;
+    quote_append(&text, cut ? slice_make(key.data, KEY_SHOWN_BYTES) : key);
+    snprintf(mark->key, sizeof(mark->key), "%.*s%s", (int)text.len, (const char *)text.data,
+             cut ? "..." : "");
+}
+
+static int foresee(struct migration *m, const struct sink_write *write,
+                   const struct sink_mark *mark)
+{
+    const char *what = NULL, *setting = NULL;
+    uint64_t limit = 0;
+    if (write->key.len > m->limits.key_bytes_max)
+        what = "key", setting = "key-bytes-max", limit = m->limits.key_bytes_max;
+    else if (write->value.len > m->limits.value_bytes_max)
+        what = "value", setting = "value-bytes-max", limit = m->limits.value_bytes_max;
+    if (what == NULL) {
+        m->stored++;
+        return 0;
+    }
+    BUFFER_AUTO struct buffer text = {0};
+    buffer_printf(&text, "ERR %s is longer than %s (%" PRIu64 " bytes)", what, setting, limit);
+    on_refused(m, mark, buffer_slice(&text));
+    return 0;
+}
+
+static int on_item(void *ctx, const struct scan_item *item, struct failure *failure)
+{
+    struct migration *m = ctx;
+    progress_update(&m->progress, m->counts.keys, m->estimate, m->counts.strings);
+    buffer_clear(&m->key);
+    buffer_append_str(&m->key, m->args->key_prefix ? m->args->key_prefix : "");
+    buffer_append_slice(&m->key, item->key);
+    struct sink_write write = {
+        .key = buffer_slice(&m->key), .value = item->value, .expires_at_ms = item->expires_at_ms};
+    struct sink_mark mark = {0};
+    show_key(buffer_slice(&m->key), &mark);
+    return m->args->dry_run ? foresee(m, &write, &mark) : sink_put(m->sink, &write, &mark, failure);
+}
+
+static void append_left(const struct scan_counts *counts, bool json, struct buffer *out)
+{
+    for (size_t i = 0; i < counts->left_count; i++) {
+        buffer_printf(out, json ? "%s\"%s\":%" PRIu64 : "%s%s %" PRIu64,
+                      i ? (json ? "," : ", ") : "", counts->left[i].type, counts->left[i].keys);
+    }
+}
+
+/* Databases that were not copied. */
+static size_t append_others(const struct migration *m, bool json, struct buffer *out)
+{
+    size_t count = 0;
+    for (size_t i = 0; !m->args->all && m->source && i < m->source->databases.count; i++) {
+        const struct keyspaces_row *row = &m->source->databases.rows[i];
+        if (row->keys == 0 || strcmp(row->name, m->database) == 0)
+            continue;
+        buffer_printf(out, json ? "%s\"%s\":%" PRIu64 : "%s%s (%" PRIu64,
+                      count++ ? (json ? "," : ", ") : "", row->name, row->keys);
+        buffer_append_str(out, json ? "" : row->keys == 1 ? " key)" : " keys)");
+    }
+    return count;
+}
+
+static void print_summary(const struct migration *m, bool complete)
+{
+    double seconds = progress_seconds(&m->progress);
+    BUFFER_AUTO struct buffer text = {0};
+    if (m->args->output == OUTPUT_JSON) {
+        buffer_printf(&text,
+                      "{\"complete\":%s,\"stored\":%" PRIu64 ",\"failed\":%" PRIu64
+                      ",\"vanished\":%" PRIu64 ",\"seconds\":%.3f,\"left\":{",
+                      complete ? "true" : "false", m->stored, m->failed, m->counts.vanished,
+                      seconds);
+        append_left(&m->counts, true, &text);
+        buffer_append_str(&text, "},\"other_databases\":{");
+        append_others(m, true, &text);
+        buffer_append_str(&text, "}}\n");
+    } else {
+        buffer_append_str(&text, m->args->dry_run ? "would copy " : "copied ");
+        progress_append_number(&text, m->stored);
+        buffer_printf(&text, " string%s, ", m->stored == 1 ? "" : "s");
+        progress_append_number(&text, m->failed);
+        buffer_printf(&text, " failed, in %.1f s\n", seconds);
+        if (m->counts.vanished > 0)
+            buffer_printf(&text, "gone meanwhile: %" PRIu64 "\n", m->counts.vanished);
+        if (m->counts.left_count > 0) {
+            buffer_append_str(&text, "left, because Torc stores strings: ");
+            append_left(&m->counts, false, &text);
+            buffer_append_u8(&text, '\n');
+        }
+        BUFFER_AUTO struct buffer others = {0};
+        if (append_others(m, false, &others) > 0)
+            buffer_printf(&text,
+                          "not copied: database %.*s; --all takes every one, /NUMBER behind the "
+                          "address another one\n",
+                          (int)others.len, (char *)others.data);
+        if (m->source && m->source->slots_missing > 0)
+            buffer_printf(&text, "not copied: %u slots of its cluster, which no node serves\n",
+                          m->source->slots_missing);
+    }
+    fwrite(text.data, 1, text.len, stdout);
+}
+
+/* One database, of all nodes. */
+static int copy_database(struct migration *m, const char *name, struct failure *failure)
+{
+    int st = 0;
+    for (size_t i = 0; st == 0 && i < m->source->node_count; i++) {
+        st = redis_source_use(m->source, i, name, failure);
+        if (st < 0)
+            return st;
+        const struct scan_from from = redis_source_scan(m->source);
+        m->estimate += m->args->match ? 0 : scan_estimate(&m->source->client);
+        st = scan_run(&from, m->args->match, on_item, m, &m->counts, failure);
+    }
+    return st;
+}
+
+static int copy_all(struct migration *m, struct client *target, struct failure *failure)
+{
+    int st = redis_source_list(m->source, false, failure);
+    for (size_t i = 0; st == 0 && i < m->source->databases.count; i++) {
+        const char *name = m->source->databases.rows[i].name;
+        bool created;
+        if (!m->args->dry_run)
+            st = keyspaces_use(target, name, true, failure, &created);
+        if (st == 0)
+            st = copy_database(m, name, failure);
+        if (st == 0 && !m->args->dry_run)
+            st = sink_finish(m->sink, failure);
+    }
+    return st;
+}
+
+static int copy(struct migration *m, const struct address_url *url, struct client *target,
+                struct failure *failure)
+{
+    int st = m->args->dry_run ? 0 : client_connect(target, failure);
+    if (m->args->dry_run)
+        m->limits = limits_learn(target);
+    if (st == 0)
+        st = redis_source_open(url, &m->args->secure, m->args->timeout_ms, failure, &m->source);
+    if (st < 0)
+        return st;
+    if (m->args->all && !m->source->is_cluster && (m->args->given & OPTION_BIT(OPTION_KEYSPACE)))
+        return failure_set(failure, ST_INVALID,
+                           "--all copies each database into the keyspace of its number: leave out "
+                           "--keyspace.");
+    if (m->args->all && !m->source->is_cluster)
+        return copy_all(m, target, failure);
+    st = copy_database(m, m->database, failure);
+    if (st == 0 && !m->args->dry_run)
+        st = sink_finish(m->sink, failure);
+    struct failure why; /* the copy is complete without it */
+    if (st == 0 && redis_source_list(m->source, true, &why) < 0)
+        fprintf(stderr, "torc: which other databases hold keys is not known: %s\n", why.text);
+    return st;
+}
+
+int migrate_redis_run(const struct args *args, struct client *target)
+{
+    struct failure failure;
+    struct address_url url;
+    int st = address_parse_url(args->operands[0], &failure, &url);
+    if (st == 0 && (args->resume || args->key_field || args->value_field || args->no_header ||
+                    args->encoding || args->separator || args->ttl_unit || args->utc ||
+                    args->keys_as_written || args->format != FILE_BY_NAME))
+        st = failure_set(&failure, ST_INVALID,
+                         "that option is for files: a copy from Redis starts "
+                         "anew, and may be repeated.");
+    if (st < 0) {
+        failure_print(&failure);
+        return CLI_ERROR;
+    }
+    interrupt_install();
+    static const struct sink_ops ops = {.stored = on_stored, .refused = on_refused};
+    struct migration m = {
+        .args = args,
+    };
+    snprintf(m.database, sizeof(m.database), "%d", url.keyspace);
+    m.sink = sink_create(target, &ops, &m);
+    progress_start(&m.progress, 0);
+    st = copy(&m, &url, target, &failure);
+    progress_end(&m.progress);
+    if (st < 0)
+        failure_print(&failure);
+    if (st == 0 || m.counts.keys > 0)
+        print_summary(&m, st == 0);
+    redis_source_close(m.source);
+    sink_free(m.sink);
+    buffer_free(&m.key);
+    return st == ST_AGAIN ? CLI_INTERRUPTED : st < 0 || m.failed > 0 ? CLI_ERROR : CLI_OK;
+}

@@ -1,0 +1,175 @@
+/* Clusters while disks hang, clocks are off and links are cut: who leads, and what is told. */
+#include "cluster_rig.h"
+
+/* As node 3 has it. */
+static bool says_hung(unsigned node)
+{
+    return cluster_view_peer(cluster_sim_host(&rig.sim, 3)->shard->view, node)->disk_hung;
+}
+
+/* A member whose disk hangs says so some seconds later, hands on what it leads, or loses it when
+ * its thread waits, and is given no leadership; when the disk answers again it gets its share. */
+static void disk_hangs(bool writes)
+{
+    rig_start(&rig, 6);
+    for (unsigned i = 1; i <= 3; i++)
+        node_start(&rig, i, 3, true);
+    settle(&rig, 3, 20000);
+    for (unsigned ms = 0; leads(2) == 0; ms += 100) {
+        assert_true(ms < 20000);
+        rig_run(&rig, 100);
+    }
+    process_disk_hangs(rig.sim.p[2], 60000000, writes);
+    for (unsigned ms = 0; !says_hung(2) || leads(2) > 0; ms += 100) {
+        assert_true(ms < 20000);
+        rig_run(&rig, 100);
+    }
+    for (unsigned ms = 0; ms < 5000; ms += 100) {
+        rig_run(&rig, 100);
+        assert_int_equal(leads(2), 0);
+        assert_true(says_hung(2));
+    }
+    process_disk_hangs(rig.sim.p[2], 0, false);
+    for (unsigned ms = 0; says_hung(2) || leads(2) == 0; ms += 100) {
+        assert_true(ms < 20000);
+        rig_run(&rig, 100);
+    }
+    rig_end(&rig);
+}
+
+static void test_syncs_hang(void **state)
+{
+    disk_hangs(false);
+}
+
+static void test_writes_hang(void **state)
+{
+    disk_hangs(true);
+}
+
+/* The node that leads the cluster log; 0: none does. */
+static unsigned log_leader(void)
+{
+    for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
+        struct cluster_host *h = cluster_sim_host(&rig.sim, i);
+        struct group *g = h != NULL ? cluster_group(h->cluster) : NULL;
+        if (g != NULL && group_leads(g))
+            return i;
+    }
+    return 0;
+}
+
+/* The cluster log is not handed to a voter that died, though that has all of it. */
+static void test_syncs_hang_where_the_log_is_led(void **state)
+{
+    rig_start(&rig, 10);
+    for (unsigned i = 1; i <= 5; i++)
+        node_start(&rig, i, 5, true);
+    settle(&rig, 5, 30000);
+    unsigned hung = log_leader(), dead = hung == 1 ? 2 : 1;
+    assert_int_not_equal(hung, 0);
+    process_die(rig.sim.p[dead], PROCESS_KILL);
+    rig_run(&rig, 8000);
+    assert_int_equal(log_leader(), hung);
+    process_disk_hangs(rig.sim.p[hung], 60000000, false);
+    for (unsigned ms = 0; log_leader() == hung || log_leader() == 0; ms += 100) {
+        assert_true(ms < 12000);
+        rig_run(&rig, 100);
+    }
+    rig_end(&rig);
+}
+
+static void step_clock(unsigned node, int64_t by_us)
+{
+    sim_clock_step(process_clock(rig.sim.p[node]), world_now_us(rig.world), by_us);
+}
+
+/* Nodes whose clocks are off are given no leadership, but for one of a node whose disk hangs. */
+static void test_disk_hangs_while_clocks_are_off(void **state)
+{
+    rig_start(&rig, 8);
+    for (unsigned i = 1; i <= 3; i++)
+        node_start(&rig, i, 3, true);
+    settle(&rig, 3, 20000);
+    step_clock(1, INT64_C(3600000000));
+    step_clock(3, INT64_C(-3600000000));
+    for (unsigned ms = 0; ms < 20000; ms += 100)
+        rig_run(&rig, 100);
+    assert_true(leads(2) > 0);
+    process_disk_hangs(rig.sim.p[2], 60000000, false);
+    for (unsigned ms = 0; leads(2) > 0; ms += 100) {
+        assert_true(ms < 20000);
+        rig_run(&rig, 100);
+    }
+    for (unsigned ms = 0; ms < 5000; ms += 100) {
+        rig_run(&rig, 100);
+        assert_int_equal(leads(2), 0);
+    }
+    rig_end(&rig);
+}
+
+/* A node whose clock is off hands nothing to one whose disk hangs, though the clock there is right.
+ */
+static void test_clock_is_off_while_a_disk_hangs(void **state)
+{
+    rig_start(&rig, 9);
+    for (unsigned i = 1; i <= 3; i++)
+        node_start(&rig, i, 3, true);
+    settle(&rig, 3, 20000);
+    process_disk_hangs(rig.sim.p[2], 60000000, false);
+    for (unsigned ms = 0; !says_hung(2) || leads(1) == 0; ms += 100) {
+        assert_true(ms < 20000);
+        rig_run(&rig, 100);
+    }
+    step_clock(1, INT64_C(3600000000));
+    for (unsigned ms = 0; leads(1) > 0; ms += 5) {
+        assert_true(ms < 1000); /* a hand-over that fails takes so long */
+        rig_run(&rig, 5);
+        assert_int_equal(leads(2), 0);
+    }
+    rig_end(&rig);
+}
+
+/* The nodes that say that they don't hear all others, as node 3 has it: a bit each. */
+static unsigned cut_nodes(void)
+{
+    unsigned cut = 0;
+    const struct cluster_view *view = cluster_sim_host(&rig.sim, 3)->shard->view;
+    for (unsigned i = 0; i < view->peer_count; i++)
+        cut |= (unsigned)view->peers[i].cut << view->peers[i].node;
+    return cut;
+}
+
+/* Two nodes that only hear of each other say so, and the third one knows. */
+static void test_link_broken(void **state)
+{
+    rig_start(&rig, 7);
+    for (unsigned i = 1; i <= 3; i++)
+        node_start(&rig, i, 3, true);
+    settle(&rig, 3, 20000);
+    rig_run(&rig, 30000);
+    assert_int_equal(cut_nodes(), 0);
+    for (unsigned round = 0; round < 2; round++) {
+        rig.sim.unheard[1][2] = rig.sim.unheard[2][1] = round == 0;
+        for (unsigned ms = 0; cut_nodes() != (round == 0 ? 1 << 1 | 1 << 2 : 0); ms += 100) {
+            assert_true(ms < 30000);
+            rig_run(&rig, 100);
+        }
+    }
+    rig_end(&rig);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_syncs_hang),
+        cmocka_unit_test(test_writes_hang),
+        cmocka_unit_test(test_syncs_hang_where_the_log_is_led),
+        cmocka_unit_test(test_disk_hangs_while_clocks_are_off),
+        cmocka_unit_test(test_clock_is_off_while_a_disk_hangs),
+        cmocka_unit_test(test_link_broken),
+    };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,292 @@
+/* What is known to be bad stands until it is known to be over: not when whoever said so dies, or
+ * can't be heard any more. Here that is a broken link, a partition without a leader, a replica that
+ * is late, and replicas that differ. Clocks have tests of their own, in test_group_faults.c and
+ * test_member.c.
+ */
+#include "cluster/cluster_health.h"
+#include "cluster_rig.h"
+#include "ring/slot.h"
+
+static struct cluster_host *host(unsigned i)
+{
+    return cluster_sim_host(&rig.sim, i);
+}
+
+static struct node_part *part(unsigned i, unsigned place)
+{
+    return &host(i)->node->parts[place];
+}
+
+static void tell_each_second(unsigned i)
+{
+    host(i)->cluster->options.sizes_us = 1000000;
+}
+
+static void three_start(uint64_t seed)
+{
+    rig_start(&rig, seed);
+    for (unsigned i = 1; i <= 3; i++)
+        node_start(&rig, i, 3, true);
+    settle(&rig, 3, 20000);
+    for (unsigned i = 1; i <= 3; i++)
+        tell_each_second(i);
+}
+
+static void die(unsigned i)
+{
+    process_die(rig.sim.p[i], PROCESS_KILL);
+}
+
+/* --- a broken link --- */
+
+/* Whether node 1 says that it does not hear all others, as node 3 has it. */
+static bool is_cut(void)
+{
+    const struct cluster_peer *peer = cluster_view_peer(host(3)->shard->view, 1);
+    return peer != NULL && peer->cut;
+}
+
+/* What CLUSTER SAFE-TO-STOP says of node 3, asked there. */
+static bool may_stop(void)
+{
+    const struct shard *s = host(3)->shard;
+    const struct cluster_facts facts = {
+        .view = s->view, .node = host(3)->node, .now_us = s->now_us};
+    struct cluster_risk risks[3];
+    cluster_risks(&facts, risks);
+    return cluster_risk_none(&risks[2]);
+}
+
+/* Without node 3 the other two would have no majority. That is known as soon as a death would be.
+ */
+static void test_link_known_soon(void **state)
+{
+    three_start(49);
+    rig_run(&rig, 8000);
+    assert_true(may_stop());
+    rig.sim.unheard[1][2] = rig.sim.unheard[2][1] = true;
+    for (unsigned ms = 0; may_stop(); ms += 100) {
+        assert_true(ms < 6000);
+        rig_run(&rig, 100);
+    }
+    rig.sim.unheard[1][2] = rig.sim.unheard[2][1] = false;
+    for (unsigned ms = 0; !may_stop(); ms += 100) {
+        assert_true(ms < 6000);
+        rig_run(&rig, 100);
+    }
+    rig_end(&rig);
+}
+
+/* Who is silent because he died has no broken link. */
+static void test_death_is_no_broken_link(void **state)
+{
+    three_start(48);
+    rig_run(&rig, 3000);
+    die(2);
+    for (unsigned ms = 0; ms < 20000; ms += 100) {
+        rig_run(&rig, 100);
+        assert_false(is_cut());
+    }
+    rig_end(&rig);
+}
+
+/* Node 1 knows by node 3 alone that node 2 is there. When node 3 is away for a moment, node 2 looks
+ * dead to it, and alive later: the link is broken all the same. */
+static void test_link_known_by_who_went_away(void **state)
+{
+    three_start(50);
+    rig.sim.unheard[1][2] = rig.sim.unheard[2][1] = true;
+    for (unsigned ms = 0; !is_cut(); ms += 100) {
+        assert_true(ms < 60000);
+        rig_run(&rig, 100);
+    }
+    const struct cluster_gossip dead = {.peer = {.node = 2, .boot = 1, .reach = CLUSTER_DEAD},
+                                        .address = slice_str("10.0.0.1:7002"),
+                                        .zone = slice_str(""),
+                                        .meta = buffer_slice(&rig.sim.meta[2])};
+    cluster_gossip(host(1)->cluster, &dead, 1, true);
+    rig_run(&rig, 5000);
+    assert_true(is_cut());
+    rig.sim.unheard[1][2] = rig.sim.unheard[2][1] = false;
+    rig_run(&rig, 5000);
+    assert_false(is_cut());
+    rig_end(&rig);
+}
+
+/* --- a partition without a leader --- */
+
+static uint64_t unlinked; /* from all */
+
+static uint32_t link_to(struct env *env, uint64_t node)
+{
+    return node == unlinked ? 0 : 1;
+}
+
+static unsigned told_leaderless(unsigned i, unsigned place)
+{
+    unsigned count = 0;
+    for (unsigned r = 0; r < RING_REPLICAS_MAX; r++) {
+        uint64_t told_us = part(i, place)->leaderless_told_us[r];
+        count += told_us != 0 && host(i)->shard->now_us < told_us + NODE_LEADERLESS_TOLD_US;
+    }
+    return count;
+}
+
+static void test_leaderless_told_by_who_is_cut_off(void **state)
+{
+    three_start(51);
+    layers_on(&rig, 1);
+    create_strong(&rig, 1, "two", 2);
+    settle(&rig, 3, 20000);
+    const struct ring_map *map = cluster_state_map(cluster_sim_newest(&rig.sim));
+    const struct ring_set *owners = &ring_map_row(map, 1, 0)->owners;
+    unsigned place = slot_place(1, 0, partitions);
+    unsigned dead = (unsigned)owners->list[0].node, tells = (unsigned)owners->list[1].node;
+    unsigned hears = 6 - dead - tells;
+    host(hears)->tapped.link = link_to;
+    unlinked = 0;
+    die(dead);
+    rig_run(&rig, 9000);
+    assert_int_equal(told_leaderless(hears, place), 1);
+    unlinked = tells;
+    net_block(rig.net, tells, hears);
+    net_block(rig.net, hears, tells);
+    rig_run(&rig, 9000);
+    assert_int_equal(told_leaderless(hears, place), 1);
+    unlinked = 0;
+    net_heal(rig.net);
+    node_start(&rig, dead, 3, true);
+    settle(&rig, 3, 20000);
+    rig_run(&rig, 6000);
+    assert_int_equal(told_leaderless(hears, place), 0);
+    rig_end(&rig);
+}
+
+/* --- a replica that is late --- */
+
+/* Of how many partitions node `i` takes the replica of `late` for late. */
+static unsigned late_at(unsigned i, unsigned late)
+{
+    const struct ring_map *map = cluster_state_map(cluster_sim_newest(&rig.sim));
+    unsigned count = 0;
+    for (unsigned p = 0; p < partitions; p++) {
+        const struct ring_set *owners = &ring_map_row(map, 0, p)->owners;
+        for (unsigned r = 0; r < owners->count; r++)
+            count += owners->list[r].node == late && (part(i, p)->late >> r & 1) != 0;
+    }
+    return count;
+}
+
+static void test_late_told_by_who_died(void **state)
+{
+    three_start(52);
+    rig.loading = true;
+    rig_run(&rig, 12000);
+    for (unsigned i = 1; i <= 3; i++)
+        assert_int_equal(late_at(1, i) + late_at(2, i) + late_at(3, i), 0);
+    die(3);
+    rig_run(&rig, 15000);
+    assert_int_equal(late_at(1, 3), partitions);
+    assert_int_equal(late_at(2, 3), partitions);
+    assert_int_equal(late_at(1, 2) + late_at(2, 1), 0);
+    die(2); /* nobody leads any more, and nobody tells */
+    rig_run(&rig, 15000);
+    assert_int_equal(late_at(1, 3), partitions);
+    node_start(&rig, 2, 3, true);
+    node_start(&rig, 3, 3, true);
+    settle(&rig, 3, 30000);
+    tell_each_second(2);
+    tell_each_second(3);
+    rig_run(&rig, 12000);
+    for (unsigned i = 1; i <= 3; i++)
+        assert_int_equal(late_at(1, i) + late_at(2, i) + late_at(3, i), 0);
+    check_rows(&rig, 3);
+    rig_end(&rig);
+}
+
+/* In a rolling upgrade an earlier version may lead: it would never say that a replica has caught
+ * up.
+ */
+static void test_late_under_an_earlier_version(void **state)
+{
+    three_start(55);
+    struct cluster_host *leads = cluster_sim_leader(&rig.sim, 2);
+    unsigned leader = process_id(leads->p), other = leader % 3 + 1;
+    uint8_t body[1 + 2 + 10 + 4 * 2] = {1, 1, 0, 2, 0, 99}; /* one size, and four empty lists */
+    part(other, 2)->late = 1;
+    cluster_sizes_heard(host(other)->cluster, leader, slice_make(body, sizeof(body)));
+    assert_int_equal(part(other, 2)->late, 0);
+    rig_end(&rig);
+}
+
+/* --- replicas that differ --- */
+
+/* As if a comparison that ended there just now had found it. */
+static void find_difference(unsigned i, unsigned place)
+{
+    struct node_part *p = part(i, place);
+    p->scrub_rows = 7;
+    p->scrub_wrong = 1;
+    p->scrub_ms = host(i)->shard->now_ms;
+    p->scrub_here = NODE_SCRUB_UNTOLD;
+}
+
+static void test_difference_found_by_who_died(void **state)
+{
+    three_start(53);
+    find_difference(1, 2);
+    rig_run(&rig, 3000);
+    assert_int_equal(part(2, 2)->scrub_wrong, 1);
+    assert_int_equal(part(3, 2)->scrub_wrong, 1);
+    die(1);
+    die(2);
+    node_start(&rig, 2, 3, true);
+    rig_run(&rig, 10000);
+    assert_int_equal(part(2, 2)->scrub_wrong, 1); /* it has heard of it again */
+    rig_end(&rig);
+}
+
+/* The others are equal: the one that is away may be the one that differs. */
+static void test_difference_with_who_is_away(void **state)
+{
+    three_start(54);
+    rig.loading = true;
+    rig_run(&rig, 3000);
+    struct cluster_host *h = cluster_sim_leader(&rig.sim, 2);
+    unsigned leader = process_id(h->p), away = leader % 3 + 1;
+    find_difference(leader, 2);
+    rig_run(&rig, 6000);
+    uint64_t found_ms = part(leader, 2)->scrub_ms;
+    part(leader, 2)->scrub_wanted = 1;
+    while (part(leader, 2)->scrub_wanted > 0)
+        rig_run(&rig, 1);
+    die(away);
+    for (unsigned i = 0; i < 600 && part(leader, 2)->scrub_ms == found_ms; i++)
+        rig_run(&rig, 100);
+    assert_true(part(leader, 2)->scrub_ms > found_ms);
+    assert_int_equal(part(leader, 2)->scrub_wrong, 1);
+    node_start(&rig, away, 3, true);
+    settle(&rig, 3, 20000);
+    for (unsigned i = 0; i < 600 && part(leader, 2)->scrub_wrong > 0; i++) {
+        for (unsigned n = 1; n <= 3; n++)
+            part(n, 2)->scrub_wanted = 1;
+        rig_run(&rig, 100);
+    }
+    assert_int_equal(part(leader, 2)->scrub_wrong, 0); /* all took part */
+    rig_end(&rig);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_link_known_soon),
+        cmocka_unit_test(test_death_is_no_broken_link),
+        cmocka_unit_test(test_link_known_by_who_went_away),
+        cmocka_unit_test(test_leaderless_told_by_who_is_cut_off),
+        cmocka_unit_test(test_late_told_by_who_died),
+        cmocka_unit_test(test_late_under_an_earlier_version),
+        cmocka_unit_test(test_difference_found_by_who_died),
+        cmocka_unit_test(test_difference_with_who_is_away),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,280 @@
+/* Messages of publishers in a cluster: what subscribers of any node see. */
+#include "reach_rig.h"
+#include "wire/version.h"
+
+#define NODES      3
+#define SUBSCRIBED "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n"
+
+static struct client *subscribers[NODES], *publishers[NODES];
+
+static void connect_all(void)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        subscribers[i] = client_connect(&rig, i + 1);
+        publishers[i] = client_connect(&rig, i + 1);
+    }
+}
+
+/* Node 2 has one, of channel `a`. */
+static void start_with_subscriber(uint64_t seed)
+{
+    rig_start(&rig, seed, NODES, NODES);
+    rig_leaders(&rig);
+    connect_all();
+    client_expect(subscribers[1], "SUBSCRIBE a", SUBSCRIBED);
+}
+
+static void end_all(void)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        client_free(subscribers[i]);
+        client_free(publishers[i]);
+    }
+    rig_end(&rig);
+}
+
+/* Each subscriber gets all, once, in the order of each publisher. */
+static void test_any_node(void **state)
+{
+    rig_start(&rig, 31, NODES, NODES);
+    rig_leaders(&rig);
+    connect_all();
+    client_expect(subscribers[0], "SUBSCRIBE a", SUBSCRIBED);
+    client_expect(subscribers[1], "SUBSCRIBE a", SUBSCRIBED);
+    client_expect(subscribers[2], "SSUBSCRIBE a", "*3\r\n$10\r\nssubscribe\r\n$1\r\na\r\n:1\r\n");
+    for (unsigned i = 0; i < NODES; i++)
+        buffer_clear(&subscribers[i]->out);
+    for (unsigned n = 0; n < 60; n++) {
+        char line[64];
+        snprintf(line, sizeof(line), "PUBLISH a %u:%02u\r\nSPUBLISH a %u:%02u", n % NODES, n,
+                 n % NODES, n);
+        client_send(publishers[n % NODES], line, strlen(line));
+        client_send(publishers[n % NODES], "\r\n", 2);
+        rig_run(&rig, 100);
+    }
+    rig_run(&rig, 100000);
+    for (unsigned i = 0; i < NODES; i++) {
+        static const char message[] = "*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$4\r\n0:00\r\n";
+        static const char sharded[] = "*3\r\n$8\r\nsmessage\r\n$1\r\na\r\n$4\r\n0:00\r\n";
+        size_t len = strlen(i == 2 ? sharded : message);
+        const struct buffer *out = &subscribers[i]->out;
+        unsigned next[NODES] = {0, 1, 2};
+        assert_int_equal(out->len, 60 * len);
+        for (size_t at = 0; at < out->len; at += len) {
+            const char *text = (const char *)out->data + at + len - 6;
+            unsigned from = (unsigned)text[0] - '0';
+            assert_int_equal(atoi(text + 2), next[from]);
+            next[from] += NODES;
+        }
+    }
+    end_all();
+}
+
+/* PUBLISH counts this node's subscribers, PUBSUB NUMSUB those of all that answer. */
+static void test_figures(void **state)
+{
+    rig_start(&rig, 32, NODES, NODES);
+    rig_leaders(&rig);
+    connect_all();
+    client_expect(subscribers[0], "SUBSCRIBE a", SUBSCRIBED);
+    client_expect(subscribers[1], "SUBSCRIBE a", SUBSCRIBED);
+    for (unsigned i = 0; i < NODES; i++) {
+        client_expect(publishers[i], "PUBSUB NUMSUB a b\r\nPING",
+                      "*4\r\n$1\r\na\r\n:2\r\n$1\r\nb\r\n:0\r\n+PONG\r\n");
+        client_expect(publishers[i], "PUBLISH a x", i < 2 ? ":1\r\n" : ":0\r\n");
+    }
+    client_expect(publishers[2], "PUBSUB NUMSUB\r\nMULTI\r\nPUBSUB NUMSUB a\r\nEXEC",
+                  "*0\r\n+OK\r\n+QUEUED\r\n*1\r\n*2\r\n$1\r\na\r\n:0\r\n");
+    client_send(publishers[2], "PUBSUB NUMSUB a\r\n", 17); /* and goes before the answer */
+    rig_run(&rig, 10);
+    end_all();
+}
+
+/* EXEC's messages come when it is committed, wherever its keys are. */
+static void test_in_transactions(void **state)
+{
+    start_with_subscriber(33);
+    buffer_clear(&subscribers[1]->out);
+    client_expect(publishers[0], "MULTI\r\nSET k v\r\nPUBLISH a x\r\nSET l w\r\nEXEC",
+                  "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n+OK\r\n:0\r\n+OK\r\n");
+    rig_run(&rig, 10000);
+    assert_true(slice_equal(buffer_slice(&subscribers[1]->out),
+                            slice_str("*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n")));
+    client_expect(publishers[2], "MGET k l", "*2\r\n$1\r\nv\r\n$1\r\nw\r\n");
+    end_all();
+}
+
+/* So do a script's, once, though it runs again for the keys that it has not declared. */
+static void test_in_scripts(void **state)
+{
+    static const char lines[] =
+        "EVAL \"redis.call('SET', 'k', 1) redis.call('INCR', 'l') redis.call('PUBLISH', 'a', 'x') "
+        "redis.call('SET', 'm', 1) return redis.call('SPUBLISH', 'a', 'y')\" 0\r\n"
+        "EVAL \"return redis.call('PUBLISH', 'a', 'z')\" 0";
+    start_with_subscriber(35);
+    client_expect(subscribers[2], "SSUBSCRIBE a", "*3\r\n$10\r\nssubscribe\r\n$1\r\na\r\n:1\r\n");
+    buffer_clear(&subscribers[1]->out);
+    buffer_clear(&subscribers[2]->out);
+    client_send(publishers[0], lines, strlen(lines));
+    client_send(publishers[0], "\r\n", 2);
+    rig_run(&rig, 1000000);
+    assert_int_equal(memcmp(publishers[0]->out.data, ":0\r\n:0\r\n", 8), 0);
+    assert_true(slice_equal(buffer_slice(&subscribers[1]->out),
+                            slice_str("*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n"
+                                      "*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nz\r\n")));
+    assert_true(slice_equal(buffer_slice(&subscribers[2]->out),
+                            slice_str("*3\r\n$8\r\nsmessage\r\n$1\r\na\r\n$1\r\ny\r\n")));
+    end_all();
+}
+
+#define NUMBERED "*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$5\r\n"
+
+/* Messages with ascending numbers, one each so many us. */
+static void publish_each(uint64_t us, unsigned *next, unsigned count)
+{
+    for (; count > 0; count--) {
+        char line[32];
+        snprintf(line, sizeof(line), "PUBLISH a %05u\r\n", (*next)++);
+        client_send(publishers[0], line, strlen(line));
+        rig_run(&rig, us);
+    }
+}
+
+static void publish(unsigned *next, unsigned count)
+{
+    publish_each(250, next, count);
+}
+
+/* The subscriber has each number up to `end` once and in order, from `first` or one before it. */
+static void expect_numbers(const struct client *c, size_t at, unsigned first, unsigned end)
+{
+    const struct buffer *out = &c->out;
+    size_t head = strlen(NUMBERED), len = head + 7;
+    assert_true(out->len >= at + len);
+    unsigned number = (unsigned)atoi((const char *)out->data + at + head);
+    assert_true(number <= first);
+    for (; at < out->len; at += len, number++) {
+        char wanted[64];
+        snprintf(wanted, sizeof(wanted), "%s%05u\r\n", NUMBERED, number);
+        assert_true(out->len - at >= len);
+        assert_memory_equal(out->data + at, wanted, len);
+    }
+    assert_int_equal(number, end);
+}
+
+static uint64_t frames_in(unsigned node)
+{
+    struct groups_counters counters;
+    groups_counters(host_of(&rig, node)->on.groups, &counters);
+    return counters.frames_in;
+}
+
+/* A member without subscribers gets many messages in one frame. Who subscribes there misses
+ * nothing, whenever it does. */
+static void test_idle_member(void **state)
+{
+    unsigned next = 0;
+    start_with_subscriber(36);
+    buffer_clear(&subscribers[1]->out);
+    for (unsigned round = 0; round < 10; round++) {
+        publish(&next, 1000); /* the other one is asked, and says that it has none */
+        uint64_t before = frames_in(3), before_busy = frames_in(2);
+        publish(&next, 100 + 7 * round);
+        assert_true(frames_in(2) - before_busy > 90);
+        assert_true(frames_in(3) - before < 60);
+        buffer_clear(&subscribers[2]->out);
+        client_send(subscribers[2], "SUBSCRIBE a\r\n", 13);
+        unsigned first = next;
+        publish(&next, 700);
+        before = frames_in(3);
+        publish(&next, 100); /* by now it is known to have one */
+        assert_true(frames_in(3) - before > 90);
+        rig_run(&rig, 10000);
+        expect_numbers(subscribers[2], strlen(SUBSCRIBED), first, next);
+        client_send(subscribers[2], "UNSUBSCRIBE\r\n", 13);
+    }
+    expect_numbers(subscribers[1], 0, 0, next);
+    end_all();
+}
+
+/* Turns that publish quickly one after the other share frames. The last message is not left behind,
+ * and after a pause the next ones leave at once again. */
+static void test_stream(void **state)
+{
+    unsigned next = 0;
+    start_with_subscriber(37);
+    buffer_clear(&subscribers[1]->out);
+    for (unsigned round = 0; round < 10; round++) {
+        publish_each(20, &next, 100);
+        uint64_t before = frames_in(2);
+        publish_each(20, &next, 1000 + round);
+        rig_run(&rig, 2000);
+        assert_in_range(frames_in(2) - before, 20, 100);
+        expect_numbers(subscribers[1], 0, 0, next);
+        publish_each(1000, &next, 10);
+        before = frames_in(2);
+        publish_each(1000, &next, 10);
+        assert_true(frames_in(2) - before >= 9);
+    }
+    end_all();
+}
+
+/* A node that is about to stop keeps nothing back: its links end soon. */
+static void test_stream_at_a_stop(void **state)
+{
+    unsigned next = 0;
+    start_with_subscriber(38);
+    publish_each(20, &next, 100);
+    front_drain(host_of(&rig, 1)->front);
+    uint64_t before = frames_in(2);
+    publish_each(20, &next, 1000);
+    assert_true(frames_in(2) - before > 200); /* at most 100 in test_stream() */
+    end_all();
+}
+
+/* A member of an older build is named. */
+static void test_older_member(void **state)
+{
+    rig_start(&rig, 34, NODES, NODES);
+    rig_leaders(&rig);
+    const struct cluster_member *m = cluster_state_member(rig.state, 2);
+    struct cluster_command older = {
+        .code = CLUSTER_UPDATE,
+        .update = {.node = 2,
+                   .host = slice_str("n2"),
+                   .client_port = 7400,
+                   .peer_port = 7401,
+                   .version_min = m->version_min,
+                   .version_max = m->version_max,
+                   .features = m->features & ~(UINT64_C(1) << WIRE_FEATURE_PUBSUB)},
+    };
+    char wanted[160];
+    snprintf(wanted, sizeof(wanted),
+             "-ERR node %s runs a version that knows no channels: upgrade it first\r\n", m->name);
+    rig_obey(&rig, &older);
+    for (unsigned i = 1; i <= NODES; i++)
+        host_view(host_of(&rig, i));
+    connect_all();
+    client_expect(publishers[0], "PUBLISH a x", wanted);
+    client_expect(publishers[0], "SUBSCRIBE a", wanted);
+    snprintf(wanted, sizeof(wanted),
+             "-ERR node %s runs a version that tells of no changes: upgrade it first\r\n", m->name);
+    client_expect(publishers[0], "CONFIG SET notify-keyspace-events KEA", wanted);
+    older.update.features = m->features | UINT64_C(1) << WIRE_FEATURE_PUBSUB;
+    rig_obey(&rig, &older);
+    for (unsigned i = 1; i <= NODES; i++)
+        host_view(host_of(&rig, i));
+    client_expect(publishers[0], "PUBLISH a x", ":0\r\n");
+    end_all();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_any_node),        cmocka_unit_test(test_figures),
+        cmocka_unit_test(test_in_transactions), cmocka_unit_test(test_in_scripts),
+        cmocka_unit_test(test_older_member),    cmocka_unit_test(test_idle_member),
+        cmocka_unit_test(test_stream),          cmocka_unit_test(test_stream_at_a_stop),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,249 @@
+/* Reads and scripts that find out only while they run which rows they need: each one that is on
+ * disk only is fetched, by the leader, by a replica that answers for itself, and for a transaction.
+ */
+#include "command/call.h"
+#include "reach_rig.h"
+
+#define LINKS 12
+#define ROWS  1000
+
+/* In place of STRLEN: the value of a key names the next key, to the end. */
+static void follow(struct call *c)
+{
+    struct key key = *call_key(c, 1);
+    struct record r;
+    struct slice last = {0};
+    for (;;) {
+        int st = call_read(c, &key, &r);
+        if (st == ST_COLD)
+            return;
+        if (st == ST_NOTFOUND)
+            break;
+        last = r.value;
+        key = call_key_in(c, c->db, r.value);
+    }
+    reply_bulk(c, last);
+}
+
+static void push_out(struct client *c)
+{
+    static char line[60100];
+    for (unsigned k = 0; k < 60; k++) {
+        snprintf(line, sizeof(line), "SET {t}other%u %060000u", k, k);
+        client_expect(c, line, "+OK\r\n");
+    }
+    rig_run(&rig, 2000000);
+}
+
+static uint64_t read_from_disk(void)
+{
+    struct engine_stats stats;
+    uint64_t reads = 0;
+    for (unsigned i = 1; i <= 3; i++) {
+        engine_stats(host_of(&rig, i)->on.engine, &stats);
+        reads += stats.tier_reads_background;
+    }
+    return reads;
+}
+
+/* {t}0 names {t}1 and so on, and u0 names u1, which is in another partition. Values that come later
+ * take their place in memory. */
+static struct client *start_with_cold_rows(void)
+{
+    rig.often_flush = true;
+    rig.small_cache = 1;
+    rig_start(&rig, 6, 3, 3);
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 1);
+    for (unsigned k = 0; k < LINKS; k++) {
+        char line[64];
+        snprintf(line, sizeof(line), "MSET {t}%u {t}%u u%u u%u", k, k + 1, k, k + 1);
+        client_expect(c, line, "+OK\r\n");
+    }
+    push_out(c);
+    return c;
+}
+
+/* Of all nodes: reads that found their row in memory and that did not, and rows read from files. */
+struct reads {
+    uint64_t hits, misses, from_files;
+};
+
+static struct reads reads_now(void)
+{
+    struct reads sum = {0};
+    for (unsigned i = 1; i <= 3; i++) {
+        struct engine_stats stats;
+        engine_stats(host_of(&rig, i)->on.engine, &stats);
+        sum.hits += stats.hits;
+        sum.misses += stats.misses;
+        sum.from_files += stats.tier_reads_background + stats.tier_reads_inline;
+    }
+    return sum;
+}
+
+/* What a command reads is counted once a key, however often it is looked at until it is there, and
+ * whatever else the cluster looks at. */
+static void test_reads_are_counted_once(void **state)
+{
+    static const struct {
+        const char *line, *reply;
+        unsigned reads;
+    } rows[] = {
+        {"GET {t}3", "$4\r\n{t}4\r\n", 1},
+        {"MGET {t}0 {t}1 {t}2 {t}none", "*4\r\n$4\r\n{t}1\r\n$4\r\n{t}2\r\n$4\r\n{t}3\r\n$-1\r\n",
+         4},
+        {"EXISTS u1 u2 u3 u4 u5", ":5\r\n", 5},
+        {"SET {t}new 1", "+OK\r\n", 0},
+        {"INCR {t}new", ":2\r\n", 3}, /* by each replica */
+    };
+    struct client *c = start_with_cold_rows();
+    uint64_t misses = 0;
+    for (unsigned i = 0; i < ARRAY_SIZE(rows); i++) {
+        struct reads before = reads_now();
+        client_expect(c, rows[i].line, rows[i].reply);
+        rig_run(&rig, 100000);
+        struct reads now = reads_now();
+        assert_int_equal(now.hits + now.misses - before.hits - before.misses, rows[i].reads);
+        assert_in_range(now.misses - before.misses, 0, now.from_files - before.from_files);
+        misses += now.misses - before.misses;
+    }
+    assert_in_range(misses, 5, 10);
+    client_free(c);
+    rig_end(&rig);
+}
+
+/* A transaction runs until it finds that it lacks a row, and again when it has all. */
+static void test_transactions_count_once(void **state)
+{
+    uint64_t hits = 0, misses = 0;
+    rig_start(&rig, 7, 3, 3);
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 1);
+    client_expect(c, "SET a 1\r\nMULTI\r\nSET b 1\r\nGET b\r\nGET a\r\nGET c\r\nGET d\r\nEXEC",
+                  "+OK\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"
+                  "*5\r\n+OK\r\n$1\r\n1\r\n$1\r\n1\r\n$-1\r\n$-1\r\n");
+    for (unsigned i = 1; i <= 3; i++) {
+        hits += host_of(&rig, i)->on.node->metrics[0].keyspace_hits;
+        misses += host_of(&rig, i)->on.node->metrics[0].keyspace_misses;
+    }
+    assert_int_equal(hits, 2);
+    assert_int_equal(misses, 2);
+    client_free(c);
+    rig_end(&rig);
+}
+
+static void test_rows_found_on_the_way(void **state)
+{
+    struct client *c = start_with_cold_rows();
+    command_bind(DO_strlen, follow);
+    uint64_t before = read_from_disk();
+    client_expect(c, "STRLEN {t}0", "$5\r\n{t}12\r\n");
+    client_expect(c, "AT LOCAL STRLEN {t}0", "$5\r\n{t}12\r\n");
+    assert_true(read_from_disk() - before >= LINKS / 2);
+    client_free(c);
+    command_bind(DO_strlen, cmd_strlen);
+    rig_end(&rig);
+}
+
+/* A script writes, and then asks for rows that it has not declared: it begins anew for each of
+ * them, and its write counts once. */
+static void test_scripts(void **state)
+{
+    static const char *const names[] = {"{t}", "u"}; /* of one partition, and of several */
+    struct client *c = start_with_cold_rows();
+    for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
+        char line[256], last[64];
+        uint64_t before = read_from_disk();
+        snprintf(line, sizeof(line),
+                 "EVAL \"redis.call('INCR',KEYS[1]) local k, v = KEYS[2] repeat v = "
+                 "redis.call('GET',k) k = v or k until not v return k\" 2 %sruns %s0",
+                 names[i], names[i]);
+        snprintf(last, sizeof(last), "$%zu\r\n%s%u\r\n", strlen(names[i]) + 2, names[i], LINKS);
+        client_expect(c, line, last);
+        assert_true(read_from_disk() - before >= LINKS / 2);
+        snprintf(line, sizeof(line), "GET %sruns", names[i]);
+        client_expect(c, line, "$1\r\n1\r\n");
+        push_out(c);
+        /* A key that the script has written is read as it wrote it, and else as it is on disk. */
+        snprintf(line, sizeof(line),
+                 "EVAL \"redis.call('APPEND','%s0','+') return {redis.call('GET','%s0'),"
+                 "redis.call('SETNX','%s1','lost')}\" 0",
+                 names[i], names[i], names[i]);
+        snprintf(last, sizeof(last), "*2\r\n$%zu\r\n%s1+\r\n:0\r\n", strlen(names[i]) + 2,
+                 names[i]);
+        client_expect(c, line, last);
+    }
+    client_free(c);
+    rig_end(&rig);
+}
+
+/* A loop over many rows that it has not declared, most of them on disk only. */
+static void test_many_undeclared_rows(void **state)
+{
+    static const char *const names[] = {"{t}n", "n"}; /* of one partition, and of several */
+    struct client *c = start_with_cold_rows();
+    for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
+        char line[256];
+        snprintf(line, sizeof(line),
+                 "EVAL \"for i = 1,%u do redis.call('SET','%s'..i,i) end return 1\" 0", ROWS,
+                 names[i]);
+        client_expect(c, line, ":1\r\n");
+        push_out(c);
+        uint64_t before = read_from_disk();
+        snprintf(line, sizeof(line),
+                 "EVAL \"local s = redis.call('INCR','%sruns') for i = 1,%u do "
+                 "s = s + redis.call('GET','%s'..i) end return s\" 0",
+                 names[i], ROWS, names[i]);
+        client_expect(c, line, ":500501\r\n");
+        assert_true(read_from_disk() - before >= ROWS / 4); /* others were still in memory */
+    }
+    client_free(c);
+    rig_end(&rig);
+}
+
+/* What was flushed to disk, with no cache to speak of, is fetched where it is needed. */
+static void test_cold(void **state)
+{
+    rig.often_flush = true;
+    rig.small_cache = 1;
+    rig_start(&rig, 6, 4, 3);
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 4);
+    for (unsigned k = 0; k < 20; k++) {
+        char line[64];
+        snprintf(line, sizeof(line), "SET key%u %u", k, k);
+        client_expect(c, line, "+OK\r\n");
+    }
+    rig_run(&rig, 2000000);
+    for (unsigned k = 0; k < 20; k++) {
+        char line[64], want[64];
+        snprintf(line, sizeof(line), "GET key%u\r\nINCR key%u\r\nMGET key%u x", k, k, k);
+        snprintf(want, sizeof(want), "$%u\r\n%u\r\n:%u\r\n*2\r\n$%u\r\n%u\r\n$-1\r\n",
+                 k < 10 ? 1 : 2, k, k + 1, k + 1 < 10 ? 1 : 2, k + 1);
+        client_expect(c, line, want);
+        rig_run(&rig, 100000);
+    }
+    struct engine_stats stats;
+    uint64_t reads = 0;
+    for (unsigned i = 1; i <= 3; i++) {
+        engine_stats(host_of(&rig, i)->on.engine, &stats);
+        reads += stats.tier_reads_background + stats.tier_reads_inline;
+    }
+    assert_true(reads > 20);
+    client_free(c);
+    rig_end(&rig);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_scripts),
+        cmocka_unit_test(test_many_undeclared_rows),
+        cmocka_unit_test(test_reads_are_counted_once),
+        cmocka_unit_test(test_transactions_count_once),
+        cmocka_unit_test(test_rows_found_on_the_way),
+        cmocka_unit_test(test_cold),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,134 @@
+/* Commands and replies that are too long for a link or a client, and writes that disks have no room
+ * for. */
+#include "reach_rig.h"
+
+/* What would hold up the links between nodes is refused, whatever makes it. */
+static void test_long_commands(void **state)
+{
+    rig_start(&rig, 13, 4, 3);
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 4);
+    BUFFER_AUTO struct buffer set = {0}, append = {0};
+    unsigned bytes = 700000;
+    client_expect(c, "SETRANGE k 9000000 x\r\nCONFIG SET cluster-command-bytes-max 1mb",
+                  "-ERR string exceeds maximum allowed size (value-bytes-max, "
+                  "cluster-command-bytes-max)\r\n+OK\r\n");
+    for (unsigned n = 0; n < 2; n++) { /* a long value, then one that is too long */
+        buffer_clear(&set);
+        buffer_printf(&set, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%u\r\n", bytes);
+        memset(buffer_reserve(&set, bytes), 'v', bytes);
+        set.len += bytes;
+        buffer_append_u8(&set, 0);
+        client_expect(c, (const char *)set.data,
+                      n == 0 ? "+OK\r\n"
+                             : "-ERR the command is longer than cluster-command-bytes-max "
+                               "(1048576 bytes)\r\n");
+        bytes = 1100000;
+    }
+    bytes = 700000;
+    buffer_printf(&append, "*3\r\n$6\r\nAPPEND\r\n$1\r\nk\r\n$%u\r\n", bytes);
+    memset(buffer_reserve(&append, bytes), 'v', bytes);
+    append.len += bytes;
+    buffer_append_u8(&append, 0);
+    client_expect(c, (const char *)append.data,
+                  "-ERR string exceeds maximum allowed size (value-bytes-max, "
+                  "cluster-command-bytes-max)\r\n");
+    client_expect(c, "STRLEN k", ":700000\r\n");
+    client_free(c);
+    rig_end(&rig);
+}
+
+/* Replies of more than a message between nodes takes: a write that took effect is not said to be
+ * refused, and a read before it costs it nothing. */
+static void test_long_replies(void **state)
+{
+    rig_start(&rig, 14, 4, 3);
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 4);
+    BUFFER_AUTO struct buffer line = {0};
+    static const char grown[] = "\r\n:1\r\n", uncertain[] = "-UNCERTAIN ";
+    client_expect(c, "SETRANGE {t}k 7999999 x", ":8000000\r\n");
+    for (unsigned n = 0; n < 12; n++)
+        buffer_append_str(&line, "GET {t}k\r\n");
+    buffer_append_str(&line, "INCR {t}n");
+    buffer_append_u8(&line, 0);
+    struct slice got = client_ask(c, (const char *)line.data, 12 * 8000000);
+    assert_true(got.len > sizeof(grown));
+    if (memcmp(got.data + got.len - 6, grown, 6) != 0)
+        print_error("%.*s\n", 120, (const char *)got.data + got.len - 120);
+    assert_memory_equal(got.data + got.len - 6, grown, 6);
+    buffer_clear(&line);
+    buffer_append_str(&line, "MULTI\r\nINCR {t}n\r\n");
+    for (unsigned n = 0; n < 12; n++)
+        buffer_append_str(&line, "GET {t}k\r\n");
+    buffer_append_str(&line, "EXEC");
+    buffer_append_u8(&line, 0);
+    size_t queued = strlen("+OK\r\n") + 13 * strlen("+QUEUED\r\n");
+    got = client_ask(c, (const char *)line.data, queued + 20);
+    assert_true(got.len > queued + sizeof(uncertain));
+    assert_memory_equal(got.data + queued, uncertain, sizeof(uncertain) - 1);
+    client_expect(c, "GET {t}n", "$1\r\n2\r\n");
+    client_free(c);
+    rig_end(&rig);
+}
+
+/* A reply that would go beyond client-output-buffer-limit ends the connection. It is never left out
+ * in the middle of a pipeline, also when it is of this shard and others are waited for. */
+static void test_output_limit(void **state)
+{
+    rig_start(&rig, 15, 1, 1);
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 1);
+    client_expect(c, "SETRANGE k 59999 x", ":60000\r\n");
+    client_expect(c, "CONFIG SET client-output-buffer-limit \"normal 100000 0 0\"", "+OK\r\n");
+    struct slice got = client_ask(c, "SET a 1\r\nGET k\r\nGET k\r\nPING", 1);
+    assert_int_equal(got.len, 0);
+    assert_int_equal(session_state(c->session), SESSION_CLOSING);
+    client_free(c);
+    rig_end(&rig);
+}
+
+static void disks_short(unsigned nodes)
+{
+    rig.disk_short = nodes;
+    rig_views(&rig);
+    rig_run(&rig, 10000);
+}
+
+/* One full disk stops nobody. With two of three full only deletes go on, over partitions too. */
+static void test_disks_short(void **state)
+{
+    static const char refused[] = "-DISKFULL no space left for writes; reads go on, and writes "
+                                  "resume when there is room: deletes make some, and so do expired "
+                                  "keys after ten minutes, unless a snapshot holds them\r\n";
+    rig_start(&rig, 23, 3, 3);
+    rig_leaders(&rig);
+    for (unsigned i = 1; i <= 3; i++) {
+        struct client *c = client_connect(&rig, i);
+        disks_short(1 << 2);
+        client_expect(c, "MSET a 1 b 2 c 3 d 4 e 5\r\nSET a 1", "+OK\r\n+OK\r\n");
+        disks_short(1 << 2 | 1 << 3);
+        static const char *const sets[] = {"SET a 7", "SET b 7", "SET c 7", "SET d 7", "SET e 7"};
+        for (unsigned k = 0; k < ARRAY_SIZE(sets); k++)
+            client_expect(c, sets[k], refused);
+        client_expect(c, "MSET a 1 b 2 c 3 d 4 e 5", refused);
+        client_expect(c, "GET a\r\nDEL a\r\nGETDEL b\r\nDEL b c d",
+                      "$1\r\n1\r\n:1\r\n$1\r\n2\r\n:2\r\n");
+        client_expect(c, "MULTI\r\nDEL e\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
+        disks_short(0);
+        client_expect(c, "MSET a 1 b 2 c 3 d 4 e 5", "+OK\r\n");
+        client_free(c);
+    }
+    rig_end(&rig);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_long_commands),
+        cmocka_unit_test(test_long_replies),
+        cmocka_unit_test(test_output_limit),
+        cmocka_unit_test(test_disks_short),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,115 @@
+/* Commands over whole keyspaces of a cluster: they show the rows of all partitions, by the time
+ * that each partition has agreed on. */
+#include "reach_rig.h"
+
+static void test_whole(void **state)
+{
+    rig_start(&rig, 7, 4, 3);
+    rig_leaders(&rig);
+    struct client *c[4];
+    for (unsigned i = 0; i < 4; i++) {
+        c[i] = client_connect(&rig, i + 1);
+        client_expect(c[i], "DBSIZE\r\nKEYS *\r\nRANDOMKEY\r\nRANGE - +\r\nSCAN 0",
+                      ":0\r\n*0\r\n$-1\r\n*0\r\n*2\r\n$1\r\n0\r\n*0\r\n");
+    }
+    BUFFER_AUTO struct buffer keys = {0}, rows = {0}, back = {0};
+    buffer_printf(&keys, "*100\r\n");
+    buffer_printf(&rows, "*40\r\n");
+    buffer_printf(&back, "*30\r\n");
+    for (unsigned k = 0; k < 100; k++) {
+        char line[64];
+        snprintf(line, sizeof(line), "SET k%02u v%02u", k, k);
+        client_expect(c[k % 4], line, "+OK\r\n");
+        buffer_printf(&keys, "$3\r\nk%02u\r\n", k);
+        if (k >= 10 && k < 30)
+            buffer_printf(&rows, "$3\r\nk%02u\r\n$3\r\nv%02u\r\n", k, k);
+        if (k < 30)
+            buffer_printf(&back, "$3\r\nk%02u\r\n", 89 - k);
+    }
+    buffer_append_u8(&keys, 0);
+    buffer_append_u8(&rows, 0);
+    buffer_append_u8(&back, 0);
+    for (unsigned i = 0; i < 4; i++) {
+        client_expect(c[i], "DBSIZE", ":100\r\n");
+        client_expect(c[i], "LIST", (const char *)keys.data);
+        client_expect(c[i], "KEYS *", (const char *)keys.data);
+        client_expect(c[i], "RANGE k10 k30", (const char *)rows.data);
+        client_expect(c[i], "RANGE k10 + LIMIT 20", (const char *)rows.data);
+        client_expect(c[i], "RANGE - k90 LIMIT 30 REVERSE KEYSONLY", (const char *)back.data);
+        client_expect(c[i], "PREFIX k9 LIMIT 1", "*2\r\n$3\r\nk90\r\n$3\r\nv90\r\n");
+        client_expect(c[i], "DBSIZE\r\nGET k00\r\nSELECT 1\r\nDBSIZE\r\nSELECT 0",
+                      ":100\r\n$3\r\nv00\r\n+OK\r\n:0\r\n+OK\r\n");
+        struct slice got = client_ask(c[i], "SCAN 0 COUNT 1000", 1200);
+        assert_memory_equal(got.data, "*2\r\n$1\r\n0\r\n*100\r\n", 17);
+    }
+    /* Most rows are of one partition, so it takes rounds. */
+    buffer_clear(&rows);
+    buffer_printf(&rows, "*70\r\n");
+    for (unsigned k = 0; k < 60; k++) {
+        char line[64];
+        snprintf(line, sizeof(line), "SET z%02u{t} 1", k);
+        client_expect(c[k % 4], line, "+OK\r\n");
+        snprintf(line, sizeof(line), "SET z%02uu 1", k);
+        if (k % 3 == 0)
+            client_expect(c[k % 4], line, "+OK\r\n");
+    }
+    for (unsigned k = 0, n = 0; n < 70; k++) { /* 'u' comes before '{' */
+        if (k % 3 == 0 && n++ < 70)
+            buffer_printf(&rows, "$4\r\nz%02uu\r\n", k);
+        if (n++ < 70)
+            buffer_printf(&rows, "$6\r\nz%02u{t}\r\n", k);
+    }
+    buffer_append_u8(&rows, 0);
+    for (unsigned i = 0; i < 4; i++) {
+        client_expect(c[i], "RANGE z + LIMIT 70 KEYSONLY", (const char *)rows.data);
+        client_expect(c[i], "DBSIZE", ":180\r\n");
+    }
+    for (unsigned i = 0; i < 4; i++)
+        client_free(c[i]);
+    rig_end(&rig);
+}
+
+/* Scans and counts show rows as reads of single keys do, by the group's time: what a leader whose
+ * clock is ahead showed as over is over at the next one, and what was is so in every command. */
+static void test_expiry_is_agreed(void **state)
+{
+    static const char *const asks[] = {"DBSIZE", "RANGE - +", "GET k"};
+    static const char *const none[] = {":0\r\n", "*0\r\n", "$-1\r\n"};
+    for (unsigned first = 0; first < ARRAY_SIZE(asks); first++) {
+        rig_start(&rig, 31 + first, 4, 3);
+        rig_leaders(&rig);
+        for (unsigned i = 2; i <= 4; i++) {
+            uint64_t ahead_ms = process_wall_ms(rig.p[1]) - process_wall_ms(rig.p[i]);
+            sim_clock_step(process_clock(rig.p[i]), world_now_us(rig.world),
+                           (int64_t)ahead_ms * 1000);
+        }
+        rig_run(&rig, 5000000);
+        struct client *c = client_connect(&rig, 4);
+        struct key key = key_make(slice_str("k"), 1, PARTITIONS, 5);
+        unsigned leader = leader_of(&rig, key.partition);
+        client_expect(c, "SET k value PX 1200\r\nDBSIZE\r\nRANGE - +\r\nSET k value PX 1200",
+                      "+OK\r\n:1\r\n*2\r\n$1\r\nk\r\n$5\r\nvalue\r\n+OK\r\n");
+        struct slice reply = client_ask(c, "PEXPIRETIME k", 16);
+        buffer_append_u8(&c->out, 0);
+        assert_int_equal(reply.data[0], ':');
+        uint64_t over_ms = strtoull((const char *)c->out.data + 1, NULL, 10) + 100;
+        rig_run(&rig, (over_ms - process_wall_ms(rig.p[leader]) - 400) * 1000);
+        sim_clock_step(process_clock(rig.p[leader]), world_now_us(rig.world), 400000);
+        rig_run(&rig, 20000); /* long enough for a turn to know */
+        client_expect(c, asks[first], none[first]);
+        process_die(rig.p[leader], PROCESS_KILL);
+        for (unsigned n = 0; n < ARRAY_SIZE(asks); n++)
+            client_expect(c, asks[(first + n) % 3], none[(first + n) % 3]);
+        client_free(c);
+        rig_end(&rig);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_whole),
+        cmocka_unit_test(test_expiry_is_agreed),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

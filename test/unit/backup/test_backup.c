@@ -1,0 +1,626 @@
+/* Backups in a directory: pages that are stored once, damage that is found, manifests that come
+ * back as they were, and pruning that takes nothing that a backup needs. */
+#include <dirent.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "backup/backup_packer.h"
+#include "backup/backup_prune.h"
+#include "backup/backup_replay.h"
+#include "backup/backup_turns.h"
+#include "backup/packed.h"
+#include "client/folder.h"
+
+#define ROWS 100000
+
+static char root[64], place[80];
+static struct store *store;
+static struct failure why;
+
+static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *where)
+{
+    return remove(path);
+}
+
+static int open_place(void **state)
+{
+    strcpy(root, "/tmp/torc-backup-XXXXXX");
+    assert_non_null(mkdtemp(root));
+    snprintf(place, sizeof(place), "%s/store", root);
+    return store_open(place, &(struct store_options){.create = true}, &why, &store);
+}
+
+static int close_place(void **state)
+{
+    store_close(store);
+    return nftw(root, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+}
+
+/* --- rows --- */
+
+/* Cuts rows into pages as create does. `skip`: a row that is not there; ROWS: none. */
+static void make_pages(struct backup_keyspace *k, unsigned skip, uint64_t *ret_new)
+{
+    BUFFER_AUTO struct buffer rows = {0};
+    struct store_list there;
+    struct backup_page page = {.partition = 3};
+    assert_int_equal(backup_page_list(store, &why, &there), 0);
+    static char value[400];
+    char key[16];
+    struct backup_packer *packer = backup_packer_create(store, &there);
+    for (unsigned i = 0; i <= ROWS; i++) {
+        snprintf(key, sizeof(key), "key%06u", i);
+        memset(value, 'a' + (int)(i % 26), sizeof(value));
+        const struct backup_item item = {.key = slice_str(key),
+                                         .value = slice_make(value, sizeof(value)),
+                                         .expire_ms = i % 10 == 0 ? 99 : 0};
+        if (i == skip && i < ROWS)
+            continue;
+        if (i < ROWS) {
+            backup_page_add(&rows, &item);
+            backup_sum_add(&k->sum, &item);
+            page.rows++;
+        }
+        if (i < ROWS && !backup_page_ends(&rows, &item))
+            continue;
+        assert_int_equal(backup_packer_add(packer, k, &page, &rows, &why), 0);
+        page.rows = 0;
+    }
+    assert_int_equal(backup_packer_finish(packer, &why), 0);
+    *ret_new = backup_packer_new_bytes(packer);
+    backup_packer_free(packer);
+    assert_int_equal(store_sync(store, &why), 0);
+    store_list_free(&there);
+}
+
+static void test_only_what_changed(void **state)
+{
+    struct backup_keyspace first = {0}, same = {0}, other = {0};
+    uint64_t all, again, changed;
+    make_pages(&first, ROWS, &all);
+    make_pages(&same, ROWS, &again);
+    make_pages(&other, 10, &changed); /* all rows behind it are elsewhere in their stream */
+    assert_true(first.page_count >= 3);
+    assert_true(all > 0 && again == 0);
+    assert_true(backup_sum_equal(&first.sum, &same.sum));
+    assert_false(backup_sum_equal(&first.sum, &other.sum));
+    size_t differ = 0;
+    for (size_t i = 0; i < first.page_count; i++)
+        differ += strcmp(first.pages[i].id, other.pages[i].id) != 0;
+    assert_int_equal(first.page_count, other.page_count);
+    assert_int_equal(differ, 1);
+    assert_true(changed > 0 && changed < all);
+    free(first.pages);
+    free(same.pages);
+    free(other.pages);
+}
+
+/* Long pages take longer than the short ones behind them. */
+static void test_pages_keep_their_order(void **state)
+{
+    BUFFER_AUTO struct buffer rows = {0};
+    struct backup_keyspace k = {0};
+    const struct store_list none = {0};
+    const unsigned pages = 4 * BACKUP_PACKER_PAGES + 1;
+    struct backup_packer *packer = backup_packer_create(store, &none);
+    for (unsigned i = 0; i < pages + 2; i++) {
+        size_t bytes = i % 4 == 0 ? 4u << 20 : 10;
+        memset(buffer_reserve(&rows, bytes), (int)i, bytes);
+        rows.len = bytes;
+        if (i == pages) /* the last two are dropped */
+            assert_int_equal(backup_packer_finish(packer, &why), 0);
+        const struct backup_page page = {.partition = i};
+        assert_int_equal(backup_packer_add(packer, &k, &page, &rows, &why), 0);
+        assert_int_equal(rows.len, 0);
+    }
+    backup_packer_free(packer);
+    assert_int_equal(store_sync(store, &why), 0);
+    assert_int_equal(k.page_count, pages);
+    for (unsigned i = 0; i < pages; i++) {
+        assert_int_equal(k.pages[i].partition, i);
+        assert_int_equal(backup_page_get(store, &k.pages[i], "0", &why, &rows), 0);
+        assert_int_equal(rows.data[0], i);
+    }
+    free(k.pages);
+}
+
+static void damage(const struct backup_page *page, const char *how)
+{
+    char path[300];
+    struct stat info;
+    snprintf(path, sizeof(path), "%s/pages/%.2s/%s", place, page->id, page->id);
+    assert_int_equal(stat(path, &info), 0);
+    if (how[0] == 'm') {
+        assert_int_equal(unlink(path), 0);
+    } else if (how[0] == 'c') {
+        assert_int_equal(truncate(path, info.st_size - 1), 0);
+    } else {
+        FILE *file = fopen(path, "r+");
+        assert_non_null(file);
+        fseek(file, info.st_size / 2, SEEK_SET);
+        int byte = getc(file);
+        fseek(file, info.st_size / 2, SEEK_SET);
+        putc(byte ^ 1, file);
+        fclose(file);
+    }
+}
+
+static void test_damage(void **state)
+{
+    static const char *const ways[] = {"missing", "cut", "flipped"};
+    for (size_t i = 0; i < 3; i++) {
+        BUFFER_AUTO struct buffer rows = {0};
+        struct backup_keyspace k = {0};
+        uint64_t ignored;
+        make_pages(&k, (unsigned)i, &ignored);
+        assert_int_equal(backup_page_get(store, &k.pages[0], "name", &why, &rows), 0);
+        damage(&k.pages[0], ways[i]);
+        struct store_list there;
+        assert_int_equal(backup_page_list(store, &why, &there), 0);
+        assert_int_equal(backup_page_check(&there, &k.pages[0], "name", &why) < 0, i < 2);
+        store_list_free(&there);
+        assert_true(backup_page_get(store, &k.pages[0], "name", &why, &rows) < 0);
+        assert_non_null(strstr(why.text, "keyspace name, partition 3"));
+        free(k.pages);
+    }
+}
+
+/* --- manifests --- */
+
+static void put_manifest(uint64_t moment_ms, unsigned skip, char name[BACKUP_NAME_BYTES])
+{
+    struct backup_keyspace keyspaces[2] = {{.name = "0", .ttl_ms = 5},
+                                           {.name = "named", .replicas = 2}};
+    const struct backup_manifest m = {.moment_ms = moment_ms,
+                                      .still_us = 8,
+                                      .partitions = 4,
+                                      .keyspaces = keyspaces,
+                                      .keyspace_count = 2};
+    uint64_t ignored;
+    make_pages(&keyspaces[1], skip, &ignored);
+    keyspaces[0].sum.hash = UINT64_MAX;
+    assert_int_equal(backup_manifest_put(store, &m, &why, name), 0);
+    free(keyspaces[1].pages);
+}
+
+static void test_manifest(void **state)
+{
+    char name[BACKUP_NAME_BYTES], second[BACKUP_NAME_BYTES];
+    struct backup_manifest m;
+    put_manifest(1766230200123, 1, name);
+    put_manifest(1766230200123, 1, second);
+    assert_string_equal(name, "20251220T113000Z");
+    assert_string_equal(second, "20251220T113000Z-02");
+    assert_int_equal(backup_manifest_get(store, second, &why, &m), 0);
+    assert_int_equal(m.moment_ms, 1766230200123);
+    assert_int_equal(m.partitions, 4);
+    assert_int_equal(m.keyspace_count, 2);
+    assert_int_equal(m.keyspaces[0].ttl_ms, 5);
+    assert_true(m.keyspaces[0].sum.hash == UINT64_MAX);
+    assert_string_equal(m.keyspaces[1].name, "named");
+    assert_int_equal(m.keyspaces[1].replicas, 2);
+    assert_int_equal(backup_manifest_rows(&m), ROWS - 1);
+    backup_manifest_free(&m);
+    assert_int_equal(backup_manifest_get(store, "other", &why, &m), ST_NOTFOUND);
+    assert_int_equal(backup_manifest_get(store, "../x", &why, &m), ST_INVALID);
+}
+
+static void test_settings(void **state)
+{
+    struct backup_manifest m = {.partitions = 4}, got;
+    char too_long[sizeof(m.settings->value) + 1] = "";
+    memset(too_long, 'x', sizeof(too_long) - 1);
+    assert_true(backup_manifest_add_setting(&m, "moves", "3"));
+    assert_false(backup_manifest_add_setting(&m, "long", too_long));
+    assert_true(backup_manifest_add_setting(&m, "notify-keyspace-events", ""));
+    assert_int_equal(backup_manifest_put_as(store, "backups/x", &m, &why), 0);
+    assert_int_equal(backup_manifest_get(store, "x", &why, &got), 0);
+    assert_int_equal(got.setting_count, 2);
+    assert_memory_equal(got.settings, m.settings, 2 * sizeof(*m.settings));
+    backup_manifest_free(&got);
+    backup_manifest_free(&m);
+}
+
+static void test_layers(void **state)
+{
+    struct backup_keyspace k = {.name = "0", .layer = 7};
+    struct backup_manifest m = {.partitions = 4, .keyspaces = &k, .keyspace_count = 1}, got;
+    assert_int_equal(backup_manifest_put_as(store, "backups/x", &m, &why), 0);
+    assert_int_equal(backup_manifest_get(store, "x", &why, &got), 0);
+    backup_manifest_free(&got);
+    k.layer = 8;
+    assert_int_equal(backup_manifest_put_as(store, "backups/x", &m, &why), 0);
+    assert_int_equal(backup_manifest_get(store, "x", &why, &got), ST_CORRUPT);
+}
+
+static void test_prune(void **state)
+{
+    BUFFER_AUTO struct buffer rows = {0};
+    char names[3][BACKUP_NAME_BYTES];
+    struct backup_manifest m;
+    struct backup_pruned done;
+    struct turn turn;
+    struct store_list left;
+    for (unsigned i = 0; i < 3; i++)
+        put_manifest(1000000 * (i + 1), i * 1000, names[i]);
+    assert_int_equal(turn_begin(store, false, &why, &turn), 0);
+    assert_int_equal(backup_prune(store, (struct backup_keep){.count = 1}, &why, &done), ST_LOCKED);
+    turn_end(&turn);
+    assert_int_equal(backup_prune(store, (struct backup_keep){.count = 1}, &why, &done), 0);
+    assert_int_equal(done.backups, 2);
+    assert_true(done.bytes > 0);
+    assert_true(backup_manifest_get(store, names[0], &why, &m) < 0);
+    assert_int_equal(backup_manifest_get(store, names[2], &why, &m), 0);
+    const struct backup_keyspace *k = &m.keyspaces[1];
+    for (size_t i = 0; i < k->page_count; i++)
+        assert_int_equal(backup_page_get(store, &k->pages[i], k->name, &why, &rows), 0);
+    assert_int_equal(store_list(store, "pages/", &why, &left), 0);
+    assert_int_equal(left.count, k->page_count);
+    store_list_free(&left);
+    backup_manifest_free(&m);
+    assert_int_equal(store_list(store, "running/", &why, &left), 0);
+    assert_int_equal(left.count, 0);
+    store_list_free(&left);
+}
+
+/* As if nobody had written to it for `age_s`. */
+static void leave_file(const char *name, time_t age_s)
+{
+    char path[160];
+    const struct timespec times[2] = {{time(NULL) - age_s, 0}, {time(NULL) - age_s, 0}};
+    snprintf(path, sizeof(path), "%s/%s", place, name);
+    FILE *file = fopen(path, "w");
+    assert_non_null(file);
+    fclose(file);
+    assert_int_equal(utimensat(AT_FDCWD, path, times, 0), 0);
+}
+
+static bool has_file(const char *name)
+{
+    char path[160];
+    snprintf(path, sizeof(path), "%s/%s", place, name);
+    return access(path, F_OK) == 0;
+}
+
+/* Processes that were killed leave nothing for ever; what somebody still writes stays, and so do
+ * files of others. */
+static void test_left_behind(void **state)
+{
+    char name[BACKUP_NAME_BYTES], films[160];
+    struct backup_manifest m;
+    struct turn turn;
+    put_manifest(1000000, 0, name);
+    assert_int_equal(turn_begin(store, false, &why, &turn), 0); /* makes the folder */
+    turn_end(&turn);
+    leave_file("torc-backup.json.7.part", 4000);
+    leave_file("backups/x.7.part", 4000);
+    leave_file("backups/y.8.part", 3000);
+    leave_file("running/prune-old", 4000);
+    snprintf(films, sizeof(films), "%s/films", place);
+    assert_int_equal(mkdir(films, 0700), 0);
+    leave_file("films/film.7.part", 4000);
+    leave_file("film.7.part", 4000);
+    assert_int_equal(turn_begin(store, false, &why, &turn), 0);
+    assert_false(has_file("torc-backup.json.7.part"));
+    assert_false(has_file("backups/x.7.part"));
+    assert_true(has_file("backups/y.8.part"));
+    assert_false(has_file("running/prune-old"));
+    assert_true(has_file("films/film.7.part"));
+    assert_true(has_file("film.7.part"));
+    assert_true(has_file(turn.name));
+    assert_true(has_file("torc-backup.json"));
+    turn_end(&turn);
+    assert_int_equal(backup_manifest_get(store, name, &why, &m), 0);
+    backup_manifest_free(&m);
+}
+
+/* By age, the last one before the limit stays: moments behind the limit rest on it. */
+static void test_prune_by_age(void **state)
+{
+    const uint64_t day_ms = 86400000, now_ms = (uint64_t)time(NULL) * 1000;
+    const struct backup_keep keep = {.ms = 14 * day_ms};
+    char names[3][BACKUP_NAME_BYTES];
+    struct backup_manifest m;
+    struct backup_pruned done;
+    put_manifest(now_ms - 16 * day_ms, 0, names[0]);
+    put_manifest(now_ms - 15 * day_ms, 1000, names[1]);
+    put_manifest(now_ms - 13 * day_ms, 2000, names[2]);
+    assert_int_equal(backup_prune(store, keep, &why, &done), 0);
+    assert_int_equal(done.backups, 1);
+    assert_int_equal(backup_manifest_get(store, names[0], &why, &m), ST_NOTFOUND);
+    assert_int_equal(backup_manifest_get(store, names[1], &why, &m), 0);
+    backup_manifest_free(&m);
+}
+
+/* --- points in time --- */
+
+/* "points/BACKUP/POINT", with one changed key. */
+static void put_point(const char *object, const char *after)
+{
+    static const char row[] = "\3\0\0\0"
+                              "\0\0\0\0\0\0\0\0"
+                              "\1\0\0\0k"
+                              "\1\0\0\0v";
+    struct backup_point point;
+    struct backup_page page = {.rows = 1};
+    struct backup_keyspace keyspace = {.name = "0", .space = 7};
+    struct backup_whole whole = {.partition = 2};
+    struct backup_manifest m = {.id = 5,
+                                .partitions = 4,
+                                .keyspaces = &keyspace,
+                                .keyspace_count = 1,
+                                .wholes = &whole,
+                                .whole_count = 1};
+    char name[BACKUP_OBJECT_BYTES];
+    assert_true(backup_point_read(object, &point));
+    strcpy(m.after, after);
+    m.moment_ms = point.moment_ms;
+    backup_point_page(&point, 0, 0, name);
+    assert_int_equal(backup_page_put_as(store, name, slice_make(row, sizeof(row) - 1), &why, &page),
+                     0);
+    backup_manifest_add_page(&keyspace, &page);
+    assert_int_equal(backup_manifest_put_as(store, object, &m, &why), 0);
+    free(keyspace.pages);
+}
+
+static void test_point_names(void **state)
+{
+    struct backup_point p;
+    char object[BACKUP_OBJECT_BYTES];
+    const char *name = "points/20251220T113000Z-02/20251220T113000.123Z-before-2.0";
+    assert_true(backup_point_read(name, &p));
+    assert_int_equal(p.moment_ms, 1766230200123);
+    assert_string_equal(p.backup, "20251220T113000Z-02");
+    assert_string_equal(p.label, "before-2.0");
+    backup_point_object(&p, object);
+    assert_string_equal(object, name);
+    assert_true(backup_point_read("points/x/20251220T113000.123Z", &p));
+    assert_string_equal(p.label, "");
+    assert_false(backup_point_read("points/20251220T113000.123Z", &p));
+    assert_false(backup_point_read("points/x/20251220T113000Z", &p));
+    assert_false(backup_point_read("points/x/20251220T113000.123Zx", &p));
+    assert_false(backup_point_read("points/x/", &p));
+    assert_false(backup_point_read("backups/x/20251220T113000.123Z", &p));
+}
+
+static int restore_at(const char *at)
+{
+    struct client nobody = {0}; /* nothing is written before all is looked at */
+    struct backup_point p;
+    struct backup_restored ignored;
+    return backup_restore_at(&nobody, store, at, &(struct backup_restore_options){0}, &why, &p,
+                             &ignored);
+}
+
+/* Each point that is on the way counts, and no other one; they go with their backup. */
+static void test_points(void **state)
+{
+    char backup[2][BACKUP_NAME_BYTES], object[BACKUP_OBJECT_BYTES];
+    struct backup_point *points;
+    struct backup_pruned pruned;
+    size_t count;
+    for (unsigned i = 0; i < 2; i++) {
+        put_manifest(1766230200000, 1, backup[i]);
+        snprintf(object, sizeof(object), "points/%s/20251220T113100.000Z-one%u", backup[i], i);
+        put_point(object, "");
+        snprintf(object, sizeof(object), "points/%s/20251220T113200.000Z", backup[i]);
+        put_point(object, "");
+    }
+    assert_int_equal(backup_points_list(store, backup[0], &why, &points, &count), 0);
+    assert_int_equal(count, 2);
+    free(points);
+    assert_int_equal(restore_at("two"), ST_NOTFOUND);
+    assert_int_equal(restore_at("2025-12-20T11:29:59Z"), ST_NOTFOUND);
+    snprintf(object, sizeof(object), "changes/%s/20251220T113100.000Z-one0.0-0", backup[0]);
+    assert_int_equal(store_put(store, object, slice_str("damaged"), &why), 0);
+    assert_int_equal(restore_at("one0"), ST_CORRUPT);
+    assert_non_null(strstr(why.text, "changes of point"));
+    snprintf(object, sizeof(object), "points/%s/20251220T113300.000Z-three", backup[0]);
+    put_point(object, "20251220T113200.500Z");
+    assert_int_equal(restore_at("three"), ST_NOTFOUND);
+    assert_non_null(strstr(why.text, "the way to that point goes by 20251220T113200.500Z"));
+
+    put_point(object, "20251220T113300.000Z-three");
+    assert_int_equal(restore_at("three"), ST_CORRUPT);
+    assert_non_null(strstr(why.text, "three is damaged"));
+
+    /* The latest point of all keeps its backup. */
+    assert_int_equal(backup_prune(store, (struct backup_keep){.count = 1}, &why, &pruned), 0);
+    assert_int_equal(pruned.backups, 0);
+    assert_int_equal(store_remove(store, object, &why), 0);
+    snprintf(object, sizeof(object), "points/%s/20251220T113200.000Z", backup[0]);
+    assert_int_equal(store_remove(store, object, &why), 0);
+
+    assert_int_equal(backup_prune(store, (struct backup_keep){.count = 1}, &why, &pruned), 0);
+    assert_int_equal(backup_points_list(store, NULL, &why, &points, &count), 0);
+    assert_int_equal(count, 2);
+    assert_string_equal(points[0].backup, backup[1]);
+    free(points);
+    struct store_list left;
+    assert_int_equal(store_list(store, "changes/", &why, &left), 0);
+    assert_int_equal(left.count, 2);
+    store_list_free(&left);
+}
+
+/* A backup stays as long as its points are young, though later backups do not need it. */
+static void test_prune_young_points(void **state)
+{
+    const uint64_t day_ms = 86400000, now_ms = (uint64_t)time(NULL) * 1000;
+    const struct backup_keep keep = {.ms = 14 * day_ms};
+    char names[3][BACKUP_NAME_BYTES], moment[BACKUP_NAME_BYTES], object[BACKUP_OBJECT_BYTES];
+    struct backup_pruned done;
+    put_manifest(now_ms - 16 * day_ms, 0, names[0]);
+    put_manifest(now_ms - 15 * day_ms, 1000, names[1]);
+    put_manifest(now_ms - 11 * day_ms, 2000, names[2]);
+    backup_manifest_name(now_ms - 12 * day_ms, moment);
+    snprintf(object, sizeof(object), "points/%s/%.15s.000Z", names[0], moment);
+    put_point(object, "");
+    assert_int_equal(backup_prune(store, keep, &why, &done), 0);
+    assert_int_equal(done.backups, 0);
+    assert_int_equal(store_remove(store, object, &why), 0);
+    assert_int_equal(backup_prune(store, keep, &why, &done), 0);
+    assert_int_equal(done.backups, 1);
+}
+
+/* No flipped bit changes what a manifest says. One without a checksum is read, too. */
+static void test_manifest_bits(void **state)
+{
+    BUFFER_AUTO struct buffer stored = {0}, text = {0}, other = {0};
+    struct backup_manifest m;
+    const char *object = "points/x/20251220T113100.000Z";
+    put_point(object, "20251220T113000.000Z");
+    assert_int_equal(store_get(store, object, &why, &stored), 0);
+    assert_int_equal(packed_open(buffer_slice(&stored), 1 << 20, &text), 0);
+    for (size_t bit = 0; bit < stored.len * 8; bit++) {
+        stored.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        if (packed_open(buffer_slice(&stored), 1 << 20, &other) == 0)
+            assert_true(slice_equal(buffer_slice(&other), buffer_slice(&text)));
+        stored.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        buffer_clear(&other);
+    }
+    assert_int_equal(packed_put(buffer_slice(&text), 3, &why, &other), 0);
+    assert_int_equal(store_put(store, object, buffer_slice(&other), &why), 0);
+    assert_int_equal(backup_manifest_get_as(store, object, &why, &m), 0);
+    assert_string_equal(m.after, "20251220T113000.000Z");
+    backup_manifest_free(&m);
+}
+
+/* What can't be looked at is not taken for absent. */
+static void test_list_fails(void **state)
+{
+    char path[160];
+    struct backup_pruned done;
+    put_point("points/x/20251220T113100.000Z", "");
+    assert_int_equal(store_touch(store, "backups/x", &why), 0);
+    snprintf(path, sizeof(path), "%s/backups/x", place);
+    assert_int_equal(unlink(path), 0);
+    assert_int_equal(symlink("x", path), 0); /* ELOOP */
+    assert_true(backup_prune(store, (struct backup_keep){.count = 1}, &why, &done) < 0);
+    assert_true(has_file("points/x/20251220T113100.000Z"));
+
+    int st = 0, file = open("/dev/null", O_RDONLY);
+    DIR *dir = opendir(place);
+    assert_non_null(dir);
+    assert_true(dup2(file, dirfd(dir)) >= 0); /* readdir() fails with ENOTDIR */
+    assert_null(folder_next(dir, place, &why, &st));
+    assert_true(st < 0);
+    closedir(dir);
+    close(file);
+}
+
+/* A process in another container may have this one's pid. */
+static void test_same_pid(void **state)
+{
+    char part[40];
+    struct turn turns[2];
+    snprintf(part, sizeof(part), "x.%d.part", (int)getpid());
+    leave_file(part, 0);
+    assert_int_equal(store_put(store, "x", slice_str("mine"), &why), 0);
+    assert_true(has_file(part));
+    for (unsigned i = 0; i < 2; i++)
+        assert_int_equal(turn_begin(store, false, &why, &turns[i]), 0);
+    assert_string_not_equal(strrchr(turns[0].name, '-'), strrchr(turns[1].name, '-'));
+}
+
+/* After an hour others take the process for dead: it must not go on by what it knew before. */
+static void test_turn_lapses(void **state)
+{
+    const uint64_t minute_ms = 60000;
+    struct turn turn;
+    assert_int_equal(turn_begin(store, true, &why, &turn), 0);
+    turn.renewed_ms -= 40 * minute_ms;
+    assert_int_equal(turn_renew(&turn, &why), 0);
+    turn.renewed_ms -= 59 * minute_ms;
+    assert_int_equal(store_remove(store, turn.name, &why), 0);
+    assert_int_equal(turn_renew(&turn, &why), ST_TIMEOUT);
+    assert_int_equal(turn_renew(&turn, &why), ST_TIMEOUT);
+    assert_false(has_file(turn.name));
+}
+
+/* Stores a backup of one page. */
+static struct backup_page put_small(const char *object, const char *rows)
+{
+    BUFFER_AUTO struct buffer packed = {0};
+    struct backup_page page = {0};
+    struct backup_keyspace k = {.name = "0", .pages = &page, .page_count = 1};
+    const struct backup_manifest m = {.partitions = 1, .keyspaces = &k, .keyspace_count = 1};
+    uint64_t ignored;
+    assert_int_equal(backup_page_pack(store, slice_str(rows), &why, &page, &packed), 0);
+    assert_int_equal(
+        backup_page_put(store, &(struct store_list){0}, &page, &packed, &why, &ignored), 0);
+    assert_int_equal(store_sync(store, &why), 0);
+    assert_int_equal(backup_manifest_put_as(store, object, &m, &why), 0);
+    return page;
+}
+
+/* A note goes with its page, and not before. */
+static void test_prune_notes(void **state)
+{
+    const struct backup_page pages[] = {put_small("backups/a", "old"),
+                                        put_small("backups/b", "new")};
+    char notes[2][80];
+    struct backup_pruned done;
+    for (unsigned i = 0; i < 2; i++) {
+        snprintf(notes[i], sizeof(notes[i]), BACKUP_DAMAGED "%.64s", pages[i].id);
+        assert_int_equal(store_touch(store, notes[i], &why), 0);
+    }
+    assert_int_equal(backup_prune(store, (struct backup_keep){.count = 1}, &why, &done), 0);
+    assert_false(has_file(notes[0]));
+    assert_true(has_file(notes[1]));
+}
+
+/* Another version of zstd may store the page again, with another length than older backups say. */
+static void test_other_length(void **state)
+{
+    BUFFER_AUTO struct buffer rows = {0};
+    struct backup_page page = put_small("backups/a", "rows");
+    page.stored_bytes++;
+    assert_int_equal(backup_page_get(store, &page, "0", &why, &rows), 0);
+}
+
+static void test_places(void **state)
+{
+    const struct store_options look = {0}, create = {.create = true};
+    struct store *s;
+    assert_int_equal(store_open(root, &create, &why, &s), ST_NOTFOUND); /* it holds another one */
+    assert_non_null(strstr(why.text, "other files"));
+    snprintf(place, sizeof(place), "%s/none", root);
+    assert_int_equal(store_open(place, &look, &why, &s), ST_NOTFOUND);
+    assert_int_equal(store_open("ftp://host/x", &create, &why, &s), ST_UNSUPPORTED);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_only_what_changed, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_pages_keep_their_order, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_damage, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_manifest, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_settings, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_layers, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_prune, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_left_behind, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_prune_by_age, open_place, close_place),
+        cmocka_unit_test(test_point_names),
+        cmocka_unit_test_setup_teardown(test_points, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_prune_young_points, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_manifest_bits, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_list_fails, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_same_pid, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_turn_lapses, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_prune_notes, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_other_length, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_places, open_place, close_place),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

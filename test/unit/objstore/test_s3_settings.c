@@ -1,0 +1,181 @@
+/* Whose keys are taken, and which address they go to: from texts and files alone, nothing is sent.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include <cmocka.h>
+
+#include "base/check.h"
+#include "objstore/s3_address.h"
+
+static char home[64], path[128];
+static struct failure why;
+static struct s3_settings s;
+
+static void write_file(const char *name, const char *text)
+{
+    snprintf(path, sizeof(path), "%s/.aws/%s", home, name);
+    FILE *file = fopen(path, "w");
+    assert_non_null(file);
+    fputs(text, file);
+    fclose(file);
+}
+
+static int make_home(void **state)
+{
+    static const char *const variables[] = {
+        "AWS_ACCESS_KEY_ID",           "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_REGION",
+        "AWS_DEFAULT_REGION",          "AWS_ENDPOINT_URL_S3",   "AWS_ENDPOINT_URL",  "AWS_PROFILE",
+        "AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE",       "AWS_CA_BUNDLE"};
+    for (size_t i = 0; i < ARRAY_SIZE(variables); i++)
+        unsetenv(variables[i]);
+    strcpy(home, "/tmp/torc-aws-XXXXXX");
+    assert_non_null(mkdtemp(home));
+    snprintf(path, sizeof(path), "%s/.aws", home);
+    assert_int_equal(mkdir(path, 0700), 0);
+    return setenv("HOME", home, 1);
+}
+
+static int remove_home(void **state)
+{
+    static const char *const names[] = {"/.aws/credentials", "/.aws/config", "/.aws/other", "/.aws",
+                                        ""};
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+        snprintf(path, sizeof(path), "%s%s", home, names[i]);
+        remove(path);
+    }
+    return 0;
+}
+
+static void test_environment(void **state)
+{
+    assert_int_equal(s3_settings_read(NULL, &why, &s), ST_DENIED);
+    assert_non_null(strstr(why.text, "set AWS_ACCESS_KEY_ID"));
+    setenv("AWS_ACCESS_KEY_ID", "id", 1);
+    assert_int_equal(s3_settings_read(NULL, &why, &s), ST_DENIED);
+    assert_non_null(strstr(why.text, "AWS_SECRET_ACCESS_KEY is not"));
+    setenv("AWS_SECRET_ACCESS_KEY", "secret", 1);
+    write_file("credentials", "[default]\naws_access_key_id = other\naws_session_token = other\n");
+    assert_int_equal(s3_settings_read(NULL, &why, &s), 0);
+    assert_string_equal(s.key_id, "id");
+    assert_string_equal(s.secret, "secret");
+    assert_string_equal(s.token, ""); /* the other keys' */
+    assert_string_equal(s.region, "us-east-1");
+    assert_string_equal(s.endpoint, "");
+    setenv("AWS_SESSION_TOKEN", "token", 1);
+    setenv("AWS_DEFAULT_REGION", "eu-west-1", 1);
+    setenv("AWS_ENDPOINT_URL", "http://a", 1);
+    assert_int_equal(s3_settings_read(NULL, &why, &s), 0);
+    assert_string_equal(s.token, "token");
+    assert_string_equal(s.region, "eu-west-1");
+    assert_string_equal(s.endpoint, "http://a");
+    setenv("AWS_REGION", "eu-west-2", 1);
+    setenv("AWS_ENDPOINT_URL_S3", "http://b", 1);
+    assert_int_equal(s3_settings_read(NULL, &why, &s), 0);
+    assert_string_equal(s.region, "eu-west-2");
+    assert_string_equal(s.endpoint, "http://b");
+    assert_int_equal(s3_settings_read("http://c", &why, &s), 0);
+    assert_string_equal(s.endpoint, "http://c");
+    setenv("AWS_SECRET_ACCESS_KEY", "two\nlines", 1);
+    assert_int_equal(s3_settings_read(NULL, &why, &s), ST_INVALID);
+    assert_null(strstr(why.text, "two"));
+}
+
+static void test_profiles(void **state)
+{
+    write_file("credentials",
+               "# mine\n[default]\naws_access_key_id=one\naws_secret_access_key=1\n"
+               "\n[work]\r\naws_access_key_id = two \r\naws_secret_access_key = 2==\r\n"
+               "aws_session_token = t\r\n");
+    write_file("config", "[default]\nregion = eu-north-1\n[profile work]\ns3 =\n  region = no\n"
+                         "region = cn-north-1\nendpoint_url = http://x\n");
+    assert_int_equal(s3_settings_read(NULL, &why, &s), 0);
+    assert_string_equal(s.key_id, "one");
+    assert_string_equal(s.secret, "1");
+    assert_string_equal(s.region, "eu-north-1");
+    setenv("AWS_PROFILE", "work", 1);
+    assert_int_equal(s3_settings_read(NULL, &why, &s), 0);
+    assert_string_equal(s.key_id, "two");
+    assert_string_equal(s.secret, "2==");
+    assert_string_equal(s.token, "t");
+    assert_string_equal(s.region, "cn-north-1");
+    assert_string_equal(s.endpoint, "http://x");
+    setenv("AWS_PROFILE", "gone", 1);
+    assert_int_equal(s3_settings_read(NULL, &why, &s), ST_NOTFOUND);
+    assert_non_null(strstr(why.text, "no profile gone"));
+    write_file("other", "[gone]\naws_access_key_id=three\naws_secret_access_key=3\n");
+    setenv("AWS_SHARED_CREDENTIALS_FILE", path, 1);
+    assert_int_equal(s3_settings_read(NULL, &why, &s), 0);
+    assert_string_equal(s.key_id, "three");
+}
+
+static void test_addresses(void **state)
+{
+    static const struct {
+        const char *where, *endpoint, *region, *origin, *host, *root, *prefix;
+    } cases[] = {
+        {"s3://bucket", "", "eu-west-1", "https://bucket.s3.eu-west-1.amazonaws.com",
+         "bucket.s3.eu-west-1.amazonaws.com", "", ""},
+        {"s3://bucket/", "", "cn-north-1", "https://bucket.s3.cn-north-1.amazonaws.com.cn",
+         "bucket.s3.cn-north-1.amazonaws.com.cn", "", ""},
+        {"s3://my.bucket/a/b//", "", "us-east-1", "https://s3.us-east-1.amazonaws.com",
+         "s3.us-east-1.amazonaws.com", "/my.bucket", "a/b/"},
+        {"s3://bucket/a b", "http://127.0.0.1:9000/", "x", "http://127.0.0.1:9000",
+         "127.0.0.1:9000", "/bucket", "a b/"},
+        {"s3://bucket/a", "https://host/storage/s3", "x", "https://host", "host",
+         "/storage/s3/bucket", "a/"},
+    };
+    struct s3_address a;
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        struct s3_settings settings = {0};
+        strcpy(settings.endpoint, cases[i].endpoint);
+        strcpy(settings.region, cases[i].region);
+        assert_int_equal(s3_address_make(cases[i].where, &settings, &why, &a), 0);
+        assert_string_equal(a.origin, cases[i].origin);
+        assert_string_equal(a.host, cases[i].host);
+        assert_string_equal(a.root, cases[i].root);
+        assert_string_equal(a.prefix, cases[i].prefix);
+    }
+}
+
+static void test_no_addresses(void **state)
+{
+    static const char *const places[] = {"s3://",
+                                         "s3:///a",
+                                         "s3://ab",
+                                         "s3://a b c/x",
+                                         "s3://u:secret@host/x",
+                                         "s3://bucket:9000/x",
+                                         "s3://.a./x",
+                                         "s3://bucket/a\nb"};
+    static const char *const endpoints[] = {"host:9000", "ftp://host",           "http://",
+                                            "http:///a", "http://u:secret@host", "http://host?x=1"};
+    struct s3_settings settings = {.region = "eu-west-1"};
+    struct s3_address a;
+    for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
+        assert_int_equal(s3_address_make(places[i], &settings, &why, &a), ST_INVALID);
+        assert_null(strstr(why.text, "secret"));
+    }
+    for (size_t i = 0; i < ARRAY_SIZE(endpoints); i++) {
+        strcpy(settings.endpoint, endpoints[i]);
+        assert_int_equal(s3_address_make("s3://bucket/x", &settings, &why, &a), ST_INVALID);
+        assert_null(strstr(why.text, "secret"));
+    }
+    settings = (struct s3_settings){.region = "x.example.org/"};
+    assert_int_equal(s3_address_make("s3://bucket/x", &settings, &why, &a), ST_INVALID);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_environment, make_home, remove_home),
+        cmocka_unit_test_setup_teardown(test_profiles, make_home, remove_home),
+        cmocka_unit_test(test_addresses),
+        cmocka_unit_test(test_no_addresses),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
