@@ -14,7 +14,7 @@
 
 #include "sim/cluster/cluster_app.h"
 
-/* What docs/operations/disks.md promises. */
+/* What docs/operations/recovery.md promises. */
 #define CLUSTER_HANG_LED_US 10000000
 
 struct cluster_hang {

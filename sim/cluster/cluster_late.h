@@ -7,7 +7,7 @@
  *        stalled   the node's wall clock is stepped, and its links deliver nothing for a while
  *        rebooted  the links stall, and the machine of another node reboots meanwhile
  *        paused    the node is paused, and its clients close their connections
- *   3. when the time that docs/consistency.md names is over, another node writes "new" to all keys
+ *   3. when the time that docs/guarantees.md names is over, another node writes "new" to all keys
  *   4. the links deliver what they held, or the node goes on
  *
  * Failure: `late`, when a key shows "old" after that. */

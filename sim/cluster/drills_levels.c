@@ -1,4 +1,4 @@
-/* Drills for what docs/consistency.md promises of levels, splits, errors, scans and flushes in
+/* Drills for what docs/guarantees.md promises of levels, splits, errors, scans and flushes in
  * keyspaces of MODE quorum. */
 #include <string.h>
 

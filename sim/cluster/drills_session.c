@@ -1,4 +1,4 @@
-/* Drills for what a client has seen before (docs/consistency.md): read your writes, monotonic
+/* Drills for what a client has seen before (docs/guarantees.md): read your writes, monotonic
  * reads, monotonic writes and writes follow reads, at level one, when another replica answers than
  * before. */
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* What quorum keyspaces promise while one node at a time is killed, loses power, stands still or is
  * cut off: a read shows the last write that was acknowledged, or one whose client never heard of
- * it. That one may come to effect late, as its node's clock may be ahead (docs/consistency.md). */
+ * it. That one may come to effect late, as its node's clock may be ahead (docs/guarantees.md). */
 #include "reach_rig.h"
 
 #define KEYS  12
