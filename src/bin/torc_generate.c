@@ -34,22 +34,20 @@ static const struct {
     enum command_group group;
     const char *title, *text;
 } groups[] = {
-    {GROUP_PLAIN, "Plain verbs", "Torc's own words for the basics, and what needs keys in order."},
-    {GROUP_STRING, "Strings", "As Redis 7.0 has them."},
-    {GROUP_BITMAP, "Bits", "As Redis 7.0 has them."},
-    {GROUP_GENERIC, "Keys", "As Redis 7.0 has them."},
-    {GROUP_TRANSACTIONS, "Transactions", "Atomic over all keys of the node."},
+    {GROUP_PLAIN, "Plain verbs", "Torc's own names for basic operations, and ordered scans."},
+    {GROUP_STRING, "Strings", "These work as in Redis 7.0."},
+    {GROUP_BITMAP, "Bits", "These work as in Redis 7.0."},
+    {GROUP_GENERIC, "Keys", "These work as in Redis 7.0."},
+    {GROUP_TRANSACTIONS, "Transactions", "See [guarantees.md](guarantees.md) for what is atomic."},
     {GROUP_PUBSUB, "Publish and subscribe",
-     "As Redis 7.0 has them, at any node; [pubsub.md](pubsub.md) says what is promised."},
-    {GROUP_CONNECTION, "Connection", "About the connection that sends them, and the others."},
-    {GROUP_SERVER, "Server", "Figures, settings, snapshots."},
+     "These work as in Redis 7.0, on any node. See [pubsub.md](pubsub.md) for the guarantees."},
+    {GROUP_CONNECTION, "Connection", "These inspect and control client connections."},
+    {GROUP_SERVER, "Server", "These manage statistics, settings, users and snapshots."},
     {GROUP_CLUSTER, "Cluster",
-     "What clients of Redis Cluster ask, and Torc's own words for members, partitions and "
-     "keyspaces.\n"
-     "A node is named by its name, its id, a beginning of either, or `myself`."},
+     "These serve Redis Cluster clients, and manage members, partitions and keyspaces.\n"
+     "Identify a node by its name, its id, a prefix of either, or `myself`."},
     {GROUP_SCRIPTING, "Scripts",
-     "As Redis 7.0 has them, at any node; [scripts.md](scripts.md) says what they can call, and "
-     "their limits."},
+     "These work as in Redis 7.0, on any node. See [scripts.md](scripts.md) for the limits."},
 };
 
 /* "config|set" as a person types it: "CONFIG SET". */
@@ -95,17 +93,22 @@ static void append_command(struct buffer *out, const struct entry *e)
     buffer_printf(out, " | %s | %s |\n", e->complexity, e->since);
 }
 
+static void append_title(struct buffer *out, const char *title, const char *table)
+{
+    buffer_printf(out, "# %s\n\n<!-- Generated from %s by tools/generate. Do not edit. -->\n\n",
+                  title, table);
+}
+
 static void print_commands(struct buffer *out)
 {
+    append_title(out, "Commands", "src/catalog/commands.def");
     buffer_append_str(out,
-                      "# Commands\n\n"
-                      "Made from `src/catalog/commands.def` by `tools/generate`; do not edit.\n\n"
-                      "`Since` names the version of Redis whose command this is, or 0.1.0 of Torc "
-                      "for Torc's own.\nWhere a reply differs from Redis', "
-                      "[deviations.md](deviations.md) says so.\n");
+                      "This page lists every command. `Since` is the Redis version that introduced "
+                      "the command, or the Torc version (0.x) for Torc's own.\n"
+                      "[deviations.md](deviations.md) lists the replies that differ from Redis.\n");
     for (size_t g = 0; g < ARRAY_SIZE(groups); g++) {
         buffer_printf(out, "\n## %s\n\n%s\n\n", groups[g].title, groups[g].text);
-        buffer_append_str(out, "| Command | Does | Cost | Since |\n|---|---|---|---|\n");
+        buffer_append_str(out, "| Command | Description | Cost | Since |\n|---|---|---|---|\n");
         for (size_t i = 0; i < ARRAY_SIZE(entries); i++)
             if (entries[i].group == groups[g].group && !entries[i].container)
                 append_command(out, &entries[i]);
@@ -114,16 +117,16 @@ static void print_commands(struct buffer *out)
 
 static void print_settings(struct buffer *out)
 {
-    buffer_append_str(out, "# Settings\n\n"
-                           "Made from `src/node/config_table.h` by `tools/generate`; do not "
-                           "edit.\n\n"
-                           "A setting is taken from the flag, else the environment, else the "
-                           "file, else its default.\nThe file holds lines `name = value`; sizes "
-                           "take `kb`, `mb`, `gb`, times `ms`, `s`, `m`, `h`, `d`.\n"
-                           "A comment is a line of its own that begins with `#` or `;`: behind a "
-                           "value they are part of the value.\n"
-                           "The file is UTF-8, or UTF-16 as Windows saves it; `CONFIG REWRITE` "
-                           "writes UTF-8.\n\n");
+    append_title(out, "Settings", "src/node/config_table.h");
+    buffer_append_str(
+        out,
+        "This page lists every setting of `torcd`. A flag overrides an environment variable, which "
+        "overrides the settings file.\n\n"
+        "The file has one `name = value` per line. Sizes take the units `kb`, `mb` and `gb`. "
+        "Durations take `ms`, `s`, `m`, `h` and `d`.\n"
+        "A line that begins with `#` or `;` is a comment. After a value, these characters are part "
+        "of the value.\n"
+        "The file may be UTF-8, or UTF-16 as Windows saves it. `CONFIG REWRITE` writes UTF-8.\n\n");
     config_markdown(out);
     while (out->len > 1 && out->data[out->len - 2] == '\n')
         out->len--;
@@ -173,26 +176,66 @@ static void print_messages(struct buffer *out)
     buffer_append_str(out, "\n");
 }
 
+/* --- features --- */
+
+static void print_features(struct buffer *out)
+{
+    append_title(out, "Features", "src/wire/features.def");
+    buffer_append_str(
+        out,
+        "Each addition to Torc's files or to the messages between nodes is a numbered feature.\n"
+        "Features decide whether you can [roll back an upgrade](operations/upgrade.md).\n\n"
+        "## Features that prevent a rollback\n\n"
+        "These are off until their first use, or until you run `CLUSTER FEATURE number`. Every "
+        "member must know the feature first.\n"
+        "**A feature cannot be switched off**, and a build that does not know it can no longer be "
+        "a member.\n\n"
+        "| Number | Allows | Switched on by |\n"
+        "|---|---|---|\n"
+#define SWITCHED(number, NAME, allows, by) "| " #number " | " allows " | " by " |\n"
+#define ANNOUNCED(...)
+#include "wire/features.def"
+    );
+    buffer_append_str(
+        out, "\n## Features that allow a rollback\n\n"
+             "These store nothing that an older build cannot read. They need no switch, and "
+             "`CLUSTER FEATURE` refuses them.\n\n"
+             "| Number | Allows | While a member does not know it |\n|---|---|---|\n"
+#define SWITCHED(...)
+#define ANNOUNCED(number, NAME, allows, without) "| " #number " | " allows " | " without " |\n"
+#include "wire/features.def"
+    );
+}
+
 /* --- metrics --- */
 
 static void print_metrics(struct buffer *out)
 {
     static const char *const rows[][4] = {
+#define SECTION(title)                       {title},
 #define METRIC(id, type, name, labels, help) {name, #type, labels, help},
 #include "run/metrics.def"
     };
-    buffer_append_str(out, "\n| Metric | Type | Labels | Is |\n|---|---|---|---|\n");
+    append_title(out, "Metrics", "src/run/metrics.def");
+    buffer_append_str(out,
+                      "Each node serves these metrics at `/metrics`. "
+                      "[Monitoring](operations/monitoring.md) shows how to scrape them.\n\n"
+                      "Every node reports its own view of cluster-wide values such as "
+                      "`torc_partitions_unserved`, so take their maximum, not their sum.\n"
+                      "Counters start at 0 when a node starts, and after `CONFIG RESETSTAT`.\n");
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        buffer_append_str(out, "| ");
-        append_cell(out, rows[i][0], true);
-        buffer_printf(out, " | %s |%s", rows[i][1], rows[i][2][0] != '\0' ? " " : "");
-        if (rows[i][2][0] != '\0')
-            append_cell(out, rows[i][2], true);
+        if (rows[i][1] == NULL) {
+            buffer_printf(out,
+                          "\n## %s\n\n| Metric | Type | Labels | Meaning |\n|---|---|---|---|\n",
+                          rows[i][0]);
+            continue;
+        }
+        buffer_printf(out, "| `%s` | %s | ", rows[i][0], rows[i][1]);
+        append_cell(out, rows[i][2], rows[i][2][0] != '\0');
         buffer_append_str(out, " | ");
         append_cell(out, rows[i][3], false);
         buffer_append_str(out, " |\n");
     }
-    buffer_append_str(out, "\n");
 }
 
 struct panel {
@@ -366,13 +409,15 @@ int main(int argc, char **argv)
         print_completion(&out);
     } else if (strcmp(what, "messages") == 0) {
         print_messages(&out);
+    } else if (strcmp(what, "features") == 0) {
+        print_features(&out);
     } else if (strcmp(what, "metrics") == 0) {
         print_metrics(&out);
     } else if (strcmp(what, "dashboard") == 0) {
         print_dashboard(&out);
     } else {
         fprintf(stderr, "usage: torc-generate "
-                        "commands|settings|completion|messages|metrics|dashboard\n");
+                        "commands|settings|completion|messages|features|metrics|dashboard\n");
         return 2;
     }
     return fwrite(out.data, 1, out.len, stdout) == out.len && fflush(stdout) == 0 ? 0 : 1;

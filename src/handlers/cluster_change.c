@@ -381,10 +381,11 @@ bool cluster_quorum_allowed(struct call *c)
 
 /* Features that nodes only tell one another of: to switch them on would close the way back for
  * nothing. */
-#define FEATURES_TOLD                                                                \
-    (UINT64_C(1) << WIRE_FEATURE_PUBSUB | UINT64_C(1) << WIRE_FEATURE_SCRIPTS |      \
-     UINT64_C(1) << WIRE_FEATURE_BACKUP | UINT64_C(1) << WIRE_FEATURE_QUORUM_SCRUB | \
-     UINT64_C(1) << WIRE_FEATURE_AUTO_TRANSFER)
+static const bool announced[CLUSTER_FEATURES_MAX] = {
+#define SWITCHED(...)
+#define ANNOUNCED(number, ...) [number] = true,
+#include "wire/features.def"
+};
 
 /* Switches on what all members know by now; there is no way back to a version that does not. */
 void cmd_cluster_feature(struct call *c)
@@ -402,7 +403,7 @@ void cmd_cluster_feature(struct call *c)
         reply_error(c, "ERR feature 17 is the setting peer-tls of each node");
         return;
     }
-    if (FEATURES_TOLD >> feature & 1) {
+    if (announced[feature]) {
         reply_error(c,
                     "ERR feature %d needs no switching on: it works as soon as all members that "
                     "have a part in it run a build that knows it",
