@@ -62,6 +62,16 @@ void cluster_damage_refused(struct cluster_damage *d, unsigned node, int st)
     world_after(d->sim->world, &d->event, 1 + prng_below(d->random, 2 * ROTTEN_US));
 }
 
+bool cluster_damage_needs(struct cluster_damage *d, uint64_t node)
+{
+    if (d->node == 0 || d->node == node || process_birth(d->sim->p[d->node]) != d->birth)
+        return false;
+    uint64_t epoch;
+    const struct ring_set *voters = cluster_state_voters(cluster_sim_newest(d->sim), &epoch);
+    return voters->count <= 3 && ring_set_has_node(voters, d->node) &&
+           ring_set_has_node(voters, node);
+}
+
 void cluster_damage_heal(struct cluster_damage *d)
 {
     d->over = true;

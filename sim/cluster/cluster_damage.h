@@ -25,5 +25,8 @@ void cluster_damage_look(struct cluster_damage *d);
 /* As workload.may_damage and workload.refused; the node's number is one more than the process'. */
 bool cluster_damage_may(struct cluster_damage *d, unsigned node);
 void cluster_damage_refused(struct cluster_damage *d, unsigned node, int st);
+/* Whether the operator must not remove `node` now: another voter's disk is about to be replaced,
+ * and with both gone the cluster log has no majority. Only `found-anew` recovers from that. */
+bool cluster_damage_needs(struct cluster_damage *d, uint64_t node);
 void cluster_damage_heal(struct cluster_damage *d);
 void cluster_damage_end(struct cluster_damage *d);

@@ -197,6 +197,8 @@ static unsigned staying(struct run *r)
 
 static void mark(struct run *r, const struct ring_member *m, enum ring_state state)
 {
+    if (state == RING_REMOVING && cluster_damage_needs(&r->damage, m->id))
+        return;
     struct cluster_command c = {.code = CLUSTER_MARK,
                                 .mark = {.node = m->id, .state = (uint8_t)state}};
     give(r, &c);

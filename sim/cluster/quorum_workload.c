@@ -123,6 +123,8 @@ static void let_in(struct run *r)
 
 static void mark(struct run *r, const struct ring_member *m, enum ring_state state)
 {
+    if (state == RING_REMOVING && cluster_damage_needs(&r->damage, m->id))
+        return;
     struct cluster_command c = {
         .code = CLUSTER_MARK, .mark = {.node = m->id, .epoch = m->epoch, .state = (uint8_t)state}};
     give(r, &c);
@@ -456,8 +458,10 @@ static bool finished(void *run)
         why = at_rest(r);
     if (why == NULL)
         why = cluster_scrubs_rest(&r->scrubs);
-    if (why != NULL && world_now_us(r->sim.world) > r->deadline_us)
+    if (why != NULL && world_now_us(r->sim.world) > r->deadline_us) {
+        cluster_sim_note(&r->sim);
         world_fail(r->sim.world, "liveness", "too long after healing: %s", why);
+    }
     return why == NULL;
 }
 
