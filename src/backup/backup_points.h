@@ -16,7 +16,12 @@
  * Where a node can't say what has changed in a partition, since it leads it only now, or began
  * anew, all of its rows are in the point (`wholes`). When that is much of all, another backup is
  * made first. It is also made when points have become larger than their backup: first for a point
- * by itself, beside those of an archive. */
+ * by itself, beside those of an archive.
+ *
+ * If `prune` removes the backup of a point that is being made, the point is made again on a later
+ * backup. `mark` waits for a running `prune` when there is a later backup than its own; `archive`
+ * does not. `prune` keeps an older backup on which newer points rest, and `verify` without a name
+ * reads it too. */
 #pragma once
 
 #include "backup/backup_manifest.h"

@@ -1,6 +1,9 @@
 /* torc backup prune: removes old backups, then the pages that none of those left
  * names and that are older than a day: a backup that was interrupted left them, and the next one
- * uses them. */
+ * uses them.
+ *
+ * If no backup that stays has keys, the last one with keys of another cluster stays too. So the
+ * backups of an empty replacement cluster do not push out those of the lost one. */
 #pragma once
 
 #include "backup/backup_manifest.h"

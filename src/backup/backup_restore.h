@@ -2,15 +2,17 @@
  * came to be what they were. A restore goes in these steps:
  *
  *   1. Checks, which change nothing. A dry run ends here.
- *   2. Keyspaces are created (backup/backup_keyspaces.h), and sessions of numbered requests are
- * ended.
+ *   2. Keyspaces are created (backup/backup_keyspaces.h). If one is refused, no key is restored.
+ *      Sessions of numbered requests are ended, as a backup does not record their answers.
  *   3. The target records that a restore has begun (backup/backup_unfinished.h).
  *   4. Rows are written, then the cluster's settings (backup/backup_settings.h).
  *   5. The record is removed.
  *   6. Users are written. They come last, as they may take this client's rights away.
  *
  * A restore of selected keys leaves sessions, settings, users and existing keyspaces as they are.
- */
+ *
+ * A key is left out only if it has expired by the clocks of both `torc` and the server. A value
+ * that does not fit into one command with its key is written in parts, except in MODE quorum. */
 #pragma once
 
 #include "backup/backup_selection.h"

@@ -1,7 +1,7 @@
 /* Users in backups: their names, rights and hashes of passwords, as ACL LIST has them, a line each.
  * Whoever reads the backup can guess passwords by the hashes: so they are in it only when it is
  * encrypted, or when that was asked for. The setting `password` is a node's own, and is left out.
- */
+ * A point in time has no users: its restore takes those of its backup. */
 #pragma once
 
 #include "client/client.h"

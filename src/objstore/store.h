@@ -1,13 +1,16 @@
 /* Where backups are kept: objects under names with slashes, written once and whole.
  *
- *   torc-backup.json       marks the place, with the format of what is in it
- *   pages/ab/abcdef...     rows (backup/backup_page.h), named by their contents
- *   backups/NAME           written last (backup/backup_manifest.h): without it there is no such
- * backup partial/NAME           the same of a backup that lacks partitions
- * (backup/backup_partial.h) verified/NAME          that backup was restored and compared damaged/ID
- * that page is to be stored anew (backup/backup_page.h) follows/ID             that cluster goes on
- * with these backups (backup/backup_origin.h) running/create-ID, running/prune-ID   while such a
- * process runs (backup/backup_turns.h)
+ *   torc-backup.json      marks the place, with the format of what is in it
+ *   pages/ab/abcdef...    rows, named by their contents (backup/backup_page.h)
+ *   backups/NAME          a backup's manifest, written last (backup/backup_manifest.h)
+ *   partial/NAME          the manifest of a partial backup (backup/backup_partial.h)
+ *   points/BACKUP/POINT   the manifest of a point in time (backup/backup_points.h)
+ *   changes/BACKUP/...    the rows of points in time
+ *   verified/NAME         that backup was restored and compared
+ *   damaged/ID            the next backup stores that page again (backup/backup_page.h)
+ *   follows/ID            that cluster may continue these backups (backup/backup_origin.h)
+ *   running/create-ID     a `create` is running (backup/backup_turns.h)
+ *   running/prune-ID      a `prune` is running
  *
  * The place is a directory, or s3://bucket/prefix: objstore/store_place.h. Names, the mark and
  * encryption are the same in both.

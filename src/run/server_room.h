@@ -15,6 +15,10 @@
  * place where that can be asked for (btrfs). Elsewhere two more segments are kept, and so they are
  * while a snapshot of the file system has the blocks of the ballast, and thus the log's, too.
  *
+ * Files are also rewritten for their expired and dropped keys: while writes are refused, those with
+ * more than a few percent of them; when room is running out or the node writes less than about
+ * 0.5 MB a second, those that are at least half such keys.
+ *
  * Where others than Torc take the room that is kept, deletes still go on: what they have to write
  * gets most of the ballast and a spare segment of the log. Not guaranteed: that it is enough. */
 #pragma once
