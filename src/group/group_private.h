@@ -1,6 +1,10 @@
 /* Inside a group; included by group*.c only.
  *
- *   group.c           life, the core's events and actions, what is durable, the log's base
+ *   group.c           one replica: its memory, its work in a turn, its status
+ *   group_start.c     how a replica starts: new, adopted, or after a restart
+ *   group_step.c      events to the Raft core, and its actions carried out
+ *   group_durable.c   which part of the log is durable
+ *   group_compact.c   log compaction
  *   group_apply.c     entries: made of commands, applied
  *   group_session.c   sessions: commands applied once
  *   group_hold.c      leaders that stand still for a moment
@@ -21,6 +25,7 @@
 #include "base/heap.h"
 #include "base/hlc.h"
 #include "base/map.h"
+#include "base/mem.h"
 #include "base/wall_judge.h"
 #include "group/group_log.h"
 #include "group/groups.h"
@@ -237,7 +242,6 @@ static inline void group_rows_loaded(struct group *g)
 
 void groups_busy(struct groups *gs, struct group *g); /* it has something to do in the next pass */
 void groups_send(struct groups *gs, uint64_t node, const struct raft_message *message);
-void group_heard(struct group *g, uint64_t id, uint64_t node);
 /* Whether `bytes` more may go into the batch; writes it first when it is full. */
 bool groups_room(struct groups *gs, uint64_t bytes);
 
@@ -312,23 +316,58 @@ void group_time_moved(struct group *g, uint64_t stamp);
 
 /* --- group.c --- */
 
+static inline struct engine_partition *group_engine_partition(const struct group *g)
+{
+    return engine_partition(g->shard->engine, g->partition);
+}
+
+/* Its work, to be written to. */
+static inline struct group_work *group_awake(struct group *g)
+{
+    if (g->work != &group_resting)
+        return g->work;
+    struct group_work *w = g->work = mem_zalloc(sizeof(*w));
+    w->group = g;
+    list_node_init(&w->sync_link);
+    list_init(&w->queued);
+    list_init(&w->waiting);
+    list_init(&w->reads);
+    list_init(&w->reads_ready);
+    return w;
+}
+
 struct group *group_new(struct groups *gs, uint32_t id);
-struct group_work *group_awake(struct group *g); /* its work, to be written to */
 struct group_rare *group_rare(struct group *g);
 void group_log_loaded(struct group_log *log, int st);
 void group_free(struct group *g);
-int group_open(struct group *g); /* after the log is replayed */
-int group_found(struct group *g, uint64_t replica, const struct raft_config *config);
-int group_adopt(struct group *g, uint64_t replica, const struct raft_config *config);
 void group_stop(struct group *g, int st, const char *why);  /* damaged */
 void group_rest(struct group *g, int st, const char *what); /* a read failed, it may go next time */
-/* One event to the core, its actions carried out. */
-int group_step(struct group *g, struct raft_event *event);
-void group_written(struct group *g, const struct log_record *record, uint64_t end_lsn);
 /* One pass of what it has to do. False: nothing was. */
 void group_pass(struct group *g);
 void group_upkeep(struct group *g);
 void group_end(struct group *g); /* answers all that waits: it is going away */
+
+/* --- group_start.c --- */
+
+int group_open(struct group *g); /* after the log is replayed */
+int group_found(struct group *g, uint64_t replica, const struct raft_config *config);
+int group_adopt(struct group *g, uint64_t replica, const struct raft_config *config);
+
+/* --- group_step.c --- */
+
+/* One event to the core, its actions carried out. */
+int group_step(struct group *g, struct raft_event *event);
+void group_heard(struct group *g, uint64_t id, uint64_t node);
+
+/* --- group_durable.c --- */
+
+void group_written(struct group *g, const struct log_record *record, uint64_t end_lsn);
+bool group_must_sync(const struct group *g);
+void group_persisted(struct group *g); /* tells the core what has become durable */
+
+/* --- group_compact.c --- */
+
+void group_compact(struct group *g);
 void group_forget_below(struct group *g, uint64_t lsn);
 
 /* --- group_apply.c --- */
