@@ -1,4 +1,5 @@
-/* What the files of the replica's core share: replica.c (its life, its messages),
+/* What the files of the replica's core share: replica.c (creation, records, timers),
+ * replica_life.c (incarnations), replica_messages.c (sending and receiving),
  * replica_state.c (what it remembers), replica_members.c (who counts), replica_write.c,
  * replica_take.c (records of others, answers), replica_read.c, replica_doubt.c,
  * replica_catchup.c, replica_give.c (the same for others), replica_lag.c (who lacks how much),
@@ -302,10 +303,6 @@ struct replica {
 /* --- replica.c --- */
 
 bool replica_there(const struct replica *r, unsigned owner);
-/* Whether an answer that an owner gave in that life counts: it has lost nothing since, as far as is
- * known. 0: it has not answered. */
-bool replica_counts(const struct replica *r, unsigned owner, uint32_t life);
-int replica_owner_of(const struct replica *r, uint64_t id); /* -1: none */
 /* Actors are random, but say whose they are, also those of former lives. */
 #define ACTOR_RANDOM_BITS 40
 static inline bool replica_is_actor(uint64_t id, uint64_t actor)
@@ -314,13 +311,25 @@ static inline bool replica_is_actor(uint64_t id, uint64_t actor)
 }
 enum replica_space replica_space(const struct replica *r, const struct key *key);
 void replica_told_space(struct replica *r, uint32_t keyspace); /* others hear that it knows it */
-/* Adds head and `known`, and sends it. */
-void replica_send(struct replica *r, unsigned owner, struct raft_message *message);
 void replica_put(struct replica *r, const struct key *key, const struct record *record);
 void replica_saw(struct replica *r, const struct key *key, const struct record *record);
 void replica_unlist(struct replica *r); /* the latest keys don't tell of all dots any more */
 void replica_saw_all(struct replica *r, const struct dots *dots);
-void replica_deliver(struct replica *r); /* callbacks of all that ended */
+
+/* --- replica_life.c --- */
+
+/* Whether an answer that an owner gave in that life counts: it has lost nothing since, as far as is
+ * known. 0: it has not answered. */
+bool replica_counts(const struct replica *r, unsigned owner, uint32_t life);
+void replica_actor_begin(struct replica *r);
+void replica_life_adopt(struct replica *r, struct replica_owner *owner, uint32_t life);
+void replica_life_begin(struct replica *r, bool doubtful, uint64_t lost_to);
+
+/* --- replica_messages.c --- */
+
+int replica_owner_of(const struct replica *r, uint64_t id); /* -1: none */
+/* Adds head and `known`, and sends it. */
+void replica_send(struct replica *r, unsigned owner, struct raft_message *message);
 
 /* --- replica_state.c --- */
 
@@ -500,3 +509,12 @@ void scrub_answered(struct replica *r, unsigned from, const struct raft_message 
 void scrub_durable(struct replica *r);
 void scrub_tick(struct replica *r, uint64_t now_us);
 uint64_t scrub_due_us(const struct replica *r);
+
+/* Runs the callbacks of all writes and reads that have ended. */
+static inline void replica_deliver(struct replica *r)
+{
+    do {
+        opens_ended(r);
+        looks_ended(r); /* may end writes, which read first */
+    } while (!list_empty(&r->ended));
+}

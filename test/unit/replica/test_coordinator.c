@@ -1,5 +1,5 @@
 /* One replica with a row, and two others whose answers the test writes, in an order of its own.
- * replica.c is part of this program, so that a bug can be planted there. */
+ * replica.c and replica_messages.c are part of this program, so that bugs can be planted there. */
 #ifndef TORC_PLANTED
 #define TORC_PLANTED
 #endif
@@ -17,6 +17,7 @@
 #include "base/status.h"
 #include "replica/replay.h"
 #include "replica/replica.c"
+#include "replica/replica_messages.c"
 
 #define PLACE    9u
 #define KEYSPACE 4u

@@ -1,0 +1,74 @@
+/* The lives (incarnations) of a replica and of the other members.
+ *
+ * A life ends when its replica may have lost what it answered. What such a life said does not count
+ * any more, whenever it arrives; and records get a new actor, so that no dot names two of them. */
+#include "base/planted.h"
+#include "replica/replica_private.h"
+
+#define LIFE_JUMP_MASK 0xffff
+
+bool replica_counts(const struct replica *r, unsigned owner, uint32_t life)
+{
+    return life != 0 && (life == r->owner[owner].life || PLANTED(quorum_old_life_counts));
+}
+
+/* No dot names two records: nobody knows how far the former actor came. */
+void replica_actor_begin(struct replica *r)
+{
+    uint64_t random = r->ops->random(r->ctx) >> (64 - ACTOR_RANDOM_BITS);
+    r->actor = r->id << ACTOR_RANDOM_BITS | random | 2; /* never 0, nor the actor of Raft groups */
+    r->count = 0;
+}
+
+/* A member has begun a new life: what it said in the former one is void. */
+void replica_life_adopt(struct replica *r, struct replica_owner *owner, uint32_t life)
+{
+    owner->life = life;
+    owner->doubtful = false; /* it says so, if it is */
+    dots_free(&owner->heard);
+    dots_free(&owner->kept);
+    owner->known = false;
+    if (r->telling.len > 0) { /* the new life is to hear what is here now, not before */
+        buffer_clear(&r->telling);
+        r->told_us = 0;
+    }
+    members_unmark(r);
+}
+
+/* What was answered so far may be lost: all that follows is another replica's, as it were. */
+void replica_life_begin(struct replica *r, bool doubtful, uint64_t lost_to)
+{
+    if (r->actor == 0 || !PLANTED(quorum_actor_reused))
+        replica_actor_begin(r);
+    /* One that lost its end, or was put in place of it as an older copy, does not know how many
+     * lives its former self has had. None of them may be taken for this one. */
+    r->life += doubtful ? 1 + (r->actor >> 8 & LIFE_JUMP_MASK) : 1;
+    /* A doubt that was there before stays: it was not over when the log lost its end. */
+    r->lost_to = r->doubtful && r->lost_to > lost_to ? r->lost_to : lost_to;
+    r->doubtful = (r->doubtful || doubtful) && !PLANTED(quorum_doubtful_reads);
+    for (unsigned i = 0; i < r->slots; i++)
+        r->owner[i].caught = CAUGHT_NOT;
+    replica_life_adopt(r, &r->owner[r->self], r->life);
+    r->owner[r->self].doubt_us = r->ops->now_us(r->ctx);
+    buffer_clear(&r->known);
+    list_foreach (node, &r->looks) /* what they found here counts no more */
+        list_entry(node, struct replica_look, link)->sure = false;
+    r->silent = true;
+    scrub_end(r);
+    replica_state_keep(r);
+}
+
+bool replica_outdated(const struct replica *r)
+{
+    return r->outdated;
+}
+
+bool replica_silent(const struct replica *r)
+{
+    return r->silent;
+}
+
+void replica_begin(struct replica *r)
+{
+    r->silent = false;
+}
