@@ -1,6 +1,10 @@
 /* Inside the engine; included by engine*.c only (and by tests that plant flaws).
  *
- *   engine.c        creation, points, turns, pressure, statistics
+ *   engine.c        reads and writes of single keys, turns
+ *   engine_open.c   creation, and what is read from the tier then
+ *   engine_expire.c records whose TTL is over
+ *   engine_random.c a random key
+ *   engine_stats.c  write pressure, statistics
  *   engine_fetch.c  keys made resident in the background
  *   engine_flush.c  frozen generations on their way into the tier
  *   engine_drop.c   keyspaces on their way out
@@ -243,6 +247,9 @@ void engine_submit(struct engine *e, struct work *work);
 void engine_fill(struct engine *e, const struct key *key, const struct record *record);
 /* The table has that record from the tier by now. */
 void engine_filled(struct engine *e, const struct key *key, const struct record *record);
+
+/* Expiry. */
+void engine_expire_turn(struct engine *e);
 
 /* Fetches. */
 void engine_fetches_init(struct engine *e);

@@ -1,0 +1,41 @@
+/* Active expiry: each turn looks through a part of the table for records whose TTL is over. */
+#include "store/engine_private.h"
+
+void engine_expiry_watch(struct engine *e, struct engine_expiry *x)
+{
+    e->expiry = x;
+    table_expire_within(e->table, x != NULL ? ENGINE_EXPIRY_WATCHED_MS : TABLE_EXPIRE_WITHIN_MS);
+}
+
+/* A record has expired: its value is of no use any more. Over a tier it stays as the marker that
+ * hides the row below and becomes a tombstone when flushed. */
+static enum table_verdict expired(void *ctx, const struct key *key, const struct record *record,
+                                  bool clean)
+{
+    struct engine *e = ctx;
+    uint64_t judge_ms = engine_part(e, key->partition)->pub.judge_ms;
+    if (judge_ms != 0 && record->expire_ms > judge_ms) { /* the clock is ahead of the log's time */
+        if (e->expiry != NULL && e->expiry->late(e->expiry, key, record->expire_ms))
+            return TABLE_LATER;
+        engine_keyspace(e, key->keyspace)->tally.unknown = true;
+        return TABLE_KEEP;
+    }
+    e->counted.expired++;
+    engine_keyspace_expired(e, key->keyspace, record->expire_ms, clean);
+    if (e->expiry != NULL)
+        e->expiry->over(e->expiry, key, record->expire_ms, 0);
+    if (engine_keeps_deleted(e, key->partition))
+        return TABLE_KEEP;
+    return e->tier == NULL ? TABLE_FORGET : TABLE_STRIP;
+}
+
+void engine_expire_turn(struct engine *e)
+{
+    uint64_t passed_ms = e->now_ms - e->expire_ms;
+    if (passed_ms == 0)
+        return;
+    if (passed_ms > ENGINE_EXPIRE_MS_MAX)
+        passed_ms = ENGINE_EXPIRE_MS_MAX;
+    e->expire_ms = e->now_ms;
+    table_expire(e->table, e->now_ms, (unsigned)passed_ms * ENGINE_EXPIRE_ROWS_MS, expired, e);
+}

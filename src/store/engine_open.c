@@ -1,0 +1,164 @@
+/* Creating and freeing an engine. Over a cold tier that has rows, a new engine first reads how far
+ * each partition was flushed, and which keyspaces the tier has. */
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "base/status.h"
+#include "store/engine_private.h"
+
+/* What the first row of the range is of, or with TIER_ITER_REVERSE the last; ST_NOTFOUND. */
+static int first_row(struct engine *e, struct slice start, struct slice end, unsigned flags,
+                     uint16_t *ret_partition, uint32_t *ret_keyspace)
+{
+    const struct tier_ops *ops = e->tier->ops;
+    struct slice row, value, key;
+    struct tier_iter *it;
+    uint32_t generation;
+    int st = ops->iter(e->tier, NULL, start, end, flags, &it);
+    if (st != 0)
+        return st;
+    st = ops->iter_next(it, &row, &value);
+    if (st == 0)
+        st = row_key_decode(row, ret_partition, &generation, ret_keyspace, &key);
+    ops->iter_close(it);
+    return st;
+}
+
+/* Behind the last row that the tier has of any partition. */
+static int find_used(struct engine *e)
+{
+    const struct slice none = slice_make(NULL, 0);
+    BUFFER_AUTO struct buffer start = {0}, end = {0};
+    uint16_t partition;
+    uint32_t keyspace;
+    row_key_encode(&start, 0, 0, 0, none);
+    row_key_encode(&end, e->options.partitions, 0, 0, none);
+    int st = first_row(e, buffer_slice(&start), buffer_slice(&end), TIER_ITER_REVERSE, &partition,
+                       &keyspace);
+    if (st == 0)
+        e->used = partition + 1u;
+    return st == ST_NOTFOUND ? 0 : st;
+}
+
+static int load_watermarks(struct engine *e)
+{
+    for (unsigned p = e->options.shard; p < e->used; p += e->options.shards) {
+        struct flush_watermark w;
+        int st = flush_watermark_read(e->tier, (uint16_t)p, &w);
+        if (st == ST_NOTFOUND)
+            continue;
+        if (st != 0)
+            return st;
+        struct engine_part *part = engine_part(e, (uint16_t)p);
+        part->pub.generation = w.generation;
+        part->pub.index = w.index;
+        part->pub.flushed_index = w.index;
+        part->pub.actor = w.actor;
+        part->pub.counter = w.counter;
+        part->pub.stamp = w.stamp;
+        part->frozen_index = w.index;
+        part->tier_rows = true;
+    }
+    return 0;
+}
+
+/* The lowest keyspace id of any row in the partition, or with TIER_ITER_REVERSE the highest; -1
+ * when there is none. */
+static int first_keyspace(struct engine *e, uint16_t partition, unsigned flags, int64_t *ret_id)
+{
+    uint32_t generation = engine_part(e, partition)->pub.generation, keyspace;
+    BUFFER_AUTO struct buffer start = {0}, end = {0};
+    const struct slice none = slice_make(NULL, 0);
+    row_key_encode(&start, partition, generation, 0, none);
+    row_key_encode(&end, partition, generation, ROW_KEYSPACE_OWN_FIRST, none);
+    int st = first_row(e, buffer_slice(&start), buffer_slice(&end), flags, &partition, &keyspace);
+    if (st != 0 && st != ST_NOTFOUND)
+        return st;
+    *ret_id = st == 0 ? (int64_t)keyspace : -1;
+    return 0;
+}
+
+/* Ids are given out in ascending order, so a keyspace above all that the tier has is a new one,
+ * whose keys can be counted from the first on. */
+static int load_keyspaces(struct engine *e)
+{
+    for (unsigned p = e->options.shard; p < e->used; p += e->options.shards) {
+        int64_t id;
+        if (!engine_part(e, (uint16_t)p)->tier_rows)
+            continue;
+        int st = first_keyspace(e, (uint16_t)p, TIER_ITER_REVERSE, &id);
+        if (st == 0 && e->keyspace_highest < 0)
+            st = first_keyspace(e, (uint16_t)p, 0, &e->keyspace_lowest);
+        if (st != 0)
+            return st;
+        if (id > e->keyspace_highest)
+            e->keyspace_highest = id;
+    }
+    e->keyspace_counted_after = e->keyspace_tiered = e->keyspace_highest;
+    return 0;
+}
+
+int engine_create(const struct engine_options *options, struct engine **ret_engine)
+{
+    CHECK(options->shards > 0);
+    CHECK(options->shard < options->shards);
+    struct engine *e = mem_zalloc(sizeof(*e));
+    e->options = *options;
+    e->tier = options->tier;
+    struct table_options table = {.cache_bytes = e->tier != NULL ? options->cache_bytes : 0,
+                                  .hash_seed = options->hash_seed};
+    e->table = table_create(&table);
+    e->parts = mem_zalloc(options->partitions * sizeof(*e->parts));
+    e->keyspace_lowest = e->keyspace_highest = e->keyspace_tiered = e->keyspace_counted_after = -1;
+    e->count_step_rows = ENGINE_COUNT_STEP_ROWS;
+    list_init(&e->frozen);
+    list_init(&e->keyspaces);
+    list_init(&e->drops);
+    list_init(&e->scans_waiting);
+    list_init(&e->installs);
+    list_init(&e->images);
+    list_init(&e->changed);
+    list_init(&e->filters);
+    engine_fetches_init(e);
+    if (e->tier != NULL && !e->tier->ops->empty(e->tier)) {
+        int st = find_used(e);
+        if (st == 0)
+            st = load_watermarks(e);
+        if (st == 0)
+            st = load_keyspaces(e);
+        if (st != 0) {
+            engine_free(e);
+            return st;
+        }
+        struct tier_stats stats;
+        e->tier->ops->stats(e->tier, &stats);
+        e->tier_rows_estimate = stats.rows_estimate;
+    }
+    *ret_engine = e;
+    return 0;
+}
+
+void engine_free(struct engine *e)
+{
+    if (e == NULL)
+        return;
+    CHECK(e->works == 0);
+    engine_scans_done(e);
+    engine_fetches_done(e);
+    engine_flushes_done(e);
+    engine_changed_done(e);
+    engine_filters_done(e);
+    engine_drops_done(e);
+    engine_counts_done(e);
+    engine_warm_done(e);
+    table_free(e->table);
+    buffer_free(&e->scratch);
+    buffer_free(&e->value);
+    free(e->parts);
+    free(e);
+}
+
+int64_t engine_keyspace_highest(const struct engine *e)
+{
+    return e->keyspace_highest;
+}

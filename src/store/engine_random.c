@@ -1,0 +1,34 @@
+/* Picks a random live key of a keyspace from memory, for RANDOMKEY. */
+#include "base/status.h"
+#include "store/engine_private.h"
+
+struct random_want {
+    uint32_t keyspace;
+    uint64_t now_ms;
+};
+
+static bool random_accept(void *ctx, const struct key *key, const struct record *record)
+{
+    const struct random_want *want = ctx;
+    return key->keyspace == want->keyspace && record_live(record, want->now_ms);
+}
+
+int engine_random(struct engine *e, uint32_t keyspace, uint64_t random, uint64_t now_ms,
+                  struct buffer *out)
+{
+    uint64_t keys, expiring;
+    if (engine_count_known(e, keyspace, &keys, &expiring) == 0 && keys == 0)
+        return ST_NOTFOUND;
+    /* As likely from the tier as its rows are many: the caller then scans from a random place. */
+    struct table_stats stats;
+    table_stats(e->table, &stats);
+    uint64_t all = stats.records + e->tier_rows_estimate;
+    if (all > 0 && random % all >= stats.records)
+        return ST_COLD;
+    struct random_want want = {.keyspace = keyspace, .now_ms = now_ms};
+    struct key key;
+    if (table_random(e->table, random, random_accept, &want, &key) != 0)
+        return ST_COLD; /* few live ones among many others */
+    buffer_append_slice(out, key.bytes);
+    return 0;
+}
