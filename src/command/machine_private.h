@@ -1,6 +1,9 @@
 /* Inside of the state machine of partitions; included by machine*.c and txn*.c.
  *
- *   machine.c        commands: read, run by their handlers, applied or only looked at
+ *   machine.c        the commands of an entry, applied
+ *   machine_read.c   reads, which make no entry
+ *   machine_item.c   one command: decoded, and run by its handler
+ *   machine_rows.c   how a handler reads and writes a group's rows
  *   machine_bytes.c  machine.h's bytes, written and opened
  *   machine_gate.c   a partition's gate: what is closed, and whether anything is locked
  *   machine_request.c   numbered requests, carried out once
@@ -108,6 +111,17 @@ struct machine {
     } last; /* the item that argv and keys are of; at NULL: none */
 };
 
+static inline uint64_t machine_version_of(int st, const struct record *record)
+{
+    return st == 0 ? record->stamp : 0;
+}
+
+/* Whether the conditions, which r is at, hold. */
+bool machine_conditions_hold(struct machine *m, struct group_apply *apply,
+                             const struct machine_opened *o, struct machine_reader *r);
+
+/* --- machine_item.c --- */
+
 /* From a key's partition to its place: in the group's layer, or, g NULL, in that of its keyspace.
  * false: it is of another partition than the group. */
 bool machine_key_place(const struct node *node, const struct group *g,
@@ -130,9 +144,6 @@ typedef void machine_need_fn(void *ctx, const struct key *key);
 /* The rows that conditions and commands need. false: it makes no sense, and needs nothing. */
 bool machine_each_need(struct machine *m, const struct group *g, const struct machine_opened *o,
                        machine_need_fn *need, void *ctx);
-/* Whether the conditions, which r is at, hold. */
-bool machine_conditions_hold(struct machine *m, struct group_apply *apply,
-                             const struct machine_opened *o, struct machine_reader *r);
 
 /* --- machine_gate.c --- */
 

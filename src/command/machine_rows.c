@@ -1,0 +1,58 @@
+/* How a command's handler reads and writes the rows of a group: machine_place_ops, which call.c
+ * calls. */
+#include "command/machine_private.h"
+
+static int place_read(struct call *c, const struct key *key, struct record *ret_record)
+{
+    struct call_place *p = c->place;
+    if (unlikely(p->odd))
+        return ST_COLD;
+    if (p->apply != NULL)
+        return c->looks ? group_get(p->apply, key, ret_record)
+                        : group_get_read(p->apply, key, ret_record);
+    int st = c->looks ? group_look(p->group, key, ret_record)
+                      : group_look_read(p->group, key, ret_record);
+    if (st == 0 && unlikely(ret_record->flags & RECORD_EXPIRES) &&
+        ret_record->expire_ms <= group_now_ms(p->group))
+        st = ST_AGAIN; /* over by the clock, but rows expire by the group's time */
+    if (unlikely(st == ST_AGAIN) && p->local)
+        return ST_NOTFOUND;
+    if (unlikely(st == ST_AGAIN)) {
+        p->late = true;
+        return ST_COLD;
+    }
+    return st;
+}
+
+static void place_put(struct call *c, const struct key *key, struct slice value, uint64_t expire_ms)
+{
+    CHECK(c->place->apply != NULL);
+    if (unlikely(expire_ms != 0 && expire_ms <= c->now_ms))
+        group_delete(c->place->apply, key);
+    else
+        group_put(c->place->apply, key, value, expire_ms);
+}
+
+static void place_delete(struct call *c, const struct key *key)
+{
+    CHECK(c->place->apply != NULL);
+    group_delete(c->place->apply, key);
+}
+
+static struct key place_key(struct call *c, unsigned db, struct slice bytes)
+{
+    struct call_place *p = c->place;
+    const struct node *node = c->node;
+    uint32_t incarnation = p->spaces->keyspace[db] != 0 ? p->spaces->incarnation[db] : 0;
+    struct key key = key_make(bytes, incarnation, node->partitions, node->hash_seed);
+    p->odd |= !machine_key_place(node, p->group, p->spaces, db, &key);
+    p->odd |= p->spaces->keyspace[db] == 0;
+    return key;
+}
+
+const struct call_place_ops machine_place_ops = {
+    .read = place_read,
+    .put = place_put,
+    .delete = place_delete,
+    .key = place_key,
+};
