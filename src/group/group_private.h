@@ -254,7 +254,7 @@ void groups_catchup_begin(struct groups *gs); /* all are recovered */
 void groups_catchup_look(struct groups *gs);  /* now and then: whether it is over */
 void groups_catchup_end(struct groups *gs);
 
-/* --- quorums.c --- */
+/* --- quorums.c, quorums_places.c, quorum_open.c --- */
 
 void quorums_create(struct groups *gs);
 void quorums_free(struct groups *gs);

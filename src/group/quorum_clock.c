@@ -1,4 +1,4 @@
-/* Where the stamps of quorum keyspaces go on after a start.
+/* The stamps of quorum keyspaces: where they go on after a start, and whether one can be given now.
  *
  * A node that lost power may have forgotten its last stamps. What it had reserved is above all of
  * them, but up to 20 s ahead of the time, and by hours where its clock was once wrong. A write that
@@ -12,8 +12,12 @@
  * heard, and before that this node makes no such writes. */
 #include "base/hlc.h"
 #include "base/planted.h"
+#include "base/status.h"
 #include "group/quorum_private.h"
+#include "node/config.h"
 #include "store/identity.h"
+
+#define STAMPS_MIN 4096 /* a turn may take so many */
 
 /* The time as far as this node can tell alone: not above its wall clock, which may be hours ahead,
  * nor above what it had reserved when it lost power, less what is always left of that. */
@@ -57,4 +61,29 @@ uint64_t quorum_stamp_ahead_ms(struct quorum *q, uint64_t stamp)
     if (PLANTED(shown_stamp_merged))
         hlc_merge(&s->quorum_clock, stamp, s->wall_ms, quorum_skew_ms(s->node));
     return s->quorum_clock.last >= stamp || now_ms >= above_ms ? 0 : above_ms - now_ms;
+}
+
+uint64_t quorums_flush_stamp(struct groups *gs)
+{
+    struct shard *s = gs->shard;
+    const struct settings *settings = __atomic_load_n(&s->node->settings, __ATOMIC_ACQUIRE);
+    uint64_t now_ms = groups_stamp_ms(gs);
+    if (now_ms == 0 || gs->clock.doubt || gs->clock.awaits)
+        return 0;
+    uint64_t stamp =
+        hlc_stamp(now_ms + quorum_skew_ms(s->node) + (uint64_t)settings->max_clock_skew, 0);
+    return stamp > s->quorum_clock.last ? stamp : s->quorum_clock.last;
+}
+
+int quorum_may_write(struct quorum *q, uint64_t bytes)
+{
+    struct shard *s = quorum_shard(q);
+    if (q->of->clock.bad)
+        return ST_CLOSED; /* what it stamps would win over later writes, or be refused */
+    uint64_t next = hlc_stamp(groups_stamp_ms(q->of), 0), last = s->quorum_clock.last;
+    if (next < last || next > s->quorum_clock.reserved)
+        next = last;
+    if (s->quorum_clock.reserved - next < STAMPS_MIN)
+        return ST_NOSPACE;
+    return shard_may_write(s, bytes);
 }

@@ -1,8 +1,10 @@
 /* Inside the replicas of quorum keyspaces; included by quorum*.c only.
  *
- *   quorums.c        all of a shard: they come and go, recovery, turns
+ *   quorums.c        all of a shard: their messages and turns
+ *   quorums_places.c they are added and destroyed as the map changes
+ *   quorum_open.c    how one starts, and recovery
  *   quorum.c         what a replica's core asks of the world: rows, stamps, messages
- *   quorum_clock.c   where stamps go on after a start
+ *   quorum_clock.c   where stamps go on after a start, and whether one can be given
  *   quorum_walk.c    rows read for another replica
  *   quorum_give.c    when a replica may look up rows for another one
  *   quorum_first.c   which replica reports that a key has expired
@@ -124,6 +126,18 @@ static inline struct shard *quorum_shard(const struct quorum *q)
 {
     return q->of->shard;
 }
+
+/* --- quorums_places.c --- */
+
+void quorum_free(struct quorum *q);
+bool quorum_end(struct quorum *q); /* frees one that was destroyed; false: not yet */
+void quorums_note_clear(struct quorums *qs, uint32_t place);
+
+/* --- quorum_open.c --- */
+
+void quorum_open(struct quorum *q); /* called in each pass until it has a replica */
+void quorum_begin_anew(struct quorum *q);
+void quorum_seen_free(struct quorum_seen *seen);
 
 /* --- quorum.c --- */
 

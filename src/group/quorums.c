@@ -1,25 +1,19 @@
+/* Runs the replicas of a shard's quorum keyspaces: passes messages to them, and tells them in each
+ * turn what is written, what is durable and what is due. quorum_private.h lists the other parts. */
 #include "group/quorums.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/logger.h"
 #include "base/mem.h"
-#include "base/planted.h"
 #include "base/status.h"
 #include "group/quorum_private.h"
-#include "node/config.h"
 #include "node/timing.h"
 
 #define PASSES_MAX   16
 #define CLEARS_US    10000 /* rows that are being cleared are looked after so often */
-#define STAMPS_MIN   4096  /* a turn may take so many */
-#define STEP_US      1000000
-#define LATEST_SHARE 8                   /* of the table's bytes at most are for the latest keys */
-#define LOST_ACTOR   (UINT64_C(1) << 63) /* with the id of a replica: no actor of a record */
-
-/* --- messages --- */
+#define LATEST_SHARE 8     /* of the table's bytes at most are for the latest keys */
 
 /* Of records that the message may have put here. */
 static uint64_t puts_bytes(const struct raft_message *message)
@@ -82,22 +76,6 @@ void quorums_message(struct groups *gs, uint64_t from, const struct raft_message
     quorum_busy(q);
 }
 
-/* --- places that are clear --- */
-
-static void is_clear_note(struct quorums *qs, uint32_t place)
-{
-    struct engine *e = qs->of->shard->engine;
-    uintptr_t index = engine_partition(e, (uint16_t)place)->index;
-    map64_put(qs->clear, place, (void *)(index + 1)); /* NOLINT(performance-no-int-to-ptr) */
-}
-
-static bool is_clear_at(const struct quorums *qs, uint32_t place, uint64_t index)
-{
-    return (uintptr_t)map64_get(qs->clear, place) == index + 1;
-}
-
-/* --- life --- */
-
 struct quorum *quorums_find(const struct groups *gs, uint32_t place)
 {
     return map64_get(gs->quorums->by_place, place);
@@ -142,345 +120,6 @@ void quorum_busy(struct quorum *q)
         groups_timer(q->of, quorum_shard(q)->now_us);
 }
 
-static void seen_free(struct quorum_seen *seen)
-{
-    if (seen != NULL)
-        replay_done(&seen->replay);
-    free(seen);
-}
-
-/* Whether another replica has what this one is to have. While both sets count newcomers do. */
-static bool has_others(const struct quorum *q)
-{
-    bool both = q->row.stage == RING_READ_NEW || q->row.stage == RING_CLEANUP;
-    for (unsigned i = 0; i < q->row.owners.count; i++)
-        if (q->row.owners.list[i].id != q->id)
-            return true;
-    for (unsigned i = 0; both && i < q->row.other.count; i++)
-        if (q->row.other.list[i].id != q->id)
-            return true;
-    return false;
-}
-
-static void begin_anew(struct quorum *q)
-{
-    q->lost = q->damaged = true;
-    quorum_busy(q);
-}
-
-/* What it remembered can't be read: it begins with nothing, and gets all from the others. */
-static void damaged(struct quorum *q, int st)
-{
-    begin_anew(q);
-    log_event(LOG_ERROR, "quorum_state_unread", "partition=%u error=%s text=%s", q->place,
-              status_text(st),
-              has_others(q) ? "its rows here are dropped, and come again from other nodes"
-                            : "no other node has its rows: it is not served");
-}
-
-/* Whether state and replay together have seen all that was ever put. Not where the log was cut
- * behind a flush, and the state could not be kept since: the disk was full, or the node stopped. */
-static bool is_whole(const struct quorum *q, uint64_t kept, const struct quorum_seen *seen)
-{
-    const struct engine_partition *p =
-        engine_partition(quorum_shard(q)->engine, (uint16_t)q->place);
-    return kept + 1 >= (seen != NULL ? seen->first : p->index + 1);
-}
-
-/* Only the first owners of a partition begin with nothing and have missed nothing. */
-static bool is_first(const struct quorum *q)
-{
-    for (unsigned i = 0; q->row.first && i < q->row.owners.count; i++)
-        if (q->row.owners.list[i].id == q->id)
-            return !q->lost;
-    return false;
-}
-
-/* No stamp that the replica gave or merged is above this one, whatever is left of its clock. */
-static uint64_t reserved(const struct quorum *q, struct slice state)
-{
-    const struct shard *s = quorum_shard(q);
-    uint64_t ahead = hlc_stamp(s->wall_ms + QUORUM_AHEAD_MS, 0);
-    if (state.len == 0 && !q->lost)
-        return 0; /* a newcomer */
-    uint64_t last = s->quorum_clock.last, floor = s->node->hlc_floor;
-    if (s->node->log_past != IDENTITY_LOG_WHOLE && floor > last)
-        last = floor;
-    return q->lost && ahead > last ? ahead : last;
-}
-
-/* state: as it was kept by the put `kept`, empty: none; bound: no record before has a later stamp,
- * 0: not known. */
-static void replica_open(struct quorum *q, uint64_t kept, uint64_t bound, struct slice state)
-{
-    static const enum replica_past pasts[] = {[IDENTITY_LOG_LOST] = REPLICA_LOST,
-                                              [IDENTITY_LOG_CUT] = REPLICA_CUT,
-                                              [IDENTITY_LOG_WHOLE] = REPLICA_SAFE};
-    struct quorums *qs = q->of->quorums;
-    struct shard *s = quorum_shard(q);
-    struct quorum_seen *seen = map64_remove(qs->seen, q->place);
-    bool whole = state.len > 0 && is_whole(q, kept, seen);
-    struct replica_start start = {
-        .ops = &quorum_ops,
-        .ctx = q,
-        .place = q->place,
-        .id = q->id,
-        .epoch = q->row.epoch,
-        .owners = q->row.owners,
-        .other = q->row.other,
-        .stage = q->row.stage,
-        .home = groups_birth(q->of),
-        .past = state.len > 0 ? pasts[s->node->log_past]
-                : is_first(q) ? REPLICA_NEW
-                              : REPLICA_LOST,
-        .forgets = state.len > 0 && !whole,
-        .anew = q->of->anew != 0,
-        .reserved = reserved(q, state),
-        .state = state,
-        .replay = state.len > 0 && seen != NULL ? &seen->replay : NULL,
-        .timeout_us = timing_command_us(s->node),
-        .latest = &q->of->quorums->latest,
-    };
-    q->written = q->silent_lsn = q->sync_lsn = 0;
-    q->marks_count = 0;
-    q->keep = true; /* what was replayed is not in the state that was kept */
-    q->frozen = quorum_frozen_before(q, bound, whole);
-    q->highest = state.len > 0 ? q->frozen : 0; /* it has no rows */
-    q->ahead.highest = 0;
-    q->ahead.first = UINT32_MAX;
-    q->spaces = q->flushed = q->outlived = q->moved.gone = 0;
-    if (start.past == REPLICA_NEW)
-        quorum_first_new(q);
-    int st = replica_create(&start, &q->replica);
-    seen_free(seen);
-    if (st != 0) {
-        damaged(q, st);
-        return;
-    }
-    struct replica_status status;
-    replica_status(q->replica, &status);
-    engine_keep_deleted(s->engine, (uint16_t)q->place, status.purge);
-}
-
-static void on_state(struct cold_rows *rows, int st)
-{
-    struct quorum *q = container_of(rows, struct quorum, state);
-    if (st != 0)
-        damaged(q, st);
-    quorum_busy(q);
-}
-
-/* With nothing, once what is here has been cleared. */
-static void open_empty(struct quorum *q)
-{
-    struct engine *e = quorum_shard(q)->engine;
-    q->lost |= engine_partition(e, (uint16_t)q->place)->actor == (LOST_ACTOR | q->id);
-    q->blank = !is_first(q) && !has_others(q);
-    if (q->blank)
-        return; /* until the row changes; what is here may be all that there is */
-    q->clears = groups_clear(q->of, (uint16_t)q->place) != 0;
-    if (q->clears)
-        return;
-    engine_keep_deleted(e, (uint16_t)q->place, 0);
-    replica_open(q, 0, 0, slice_make(NULL, 0));
-}
-
-/* What the core has kept, of the value of its row. */
-static struct slice state_in(struct slice value)
-{
-    const size_t head = QUORUM_STATE_HEAD_BYTES;
-    return value.len > head ? slice_make(value.data + head, value.len - head) : slice_make(NULL, 0);
-}
-
-/* Goes on with the replica's state as it was kept. Where that is an earlier replica's, or there is
- * none, it begins anew. */
-static void open_on(struct quorum *q)
-{
-    struct engine *e = quorum_shard(q)->engine;
-    uint8_t bytes[QUORUM_STATE_KEY_BYTES];
-    struct key key = quorum_state_key(q, bytes);
-    struct record record;
-    if (q->state.left > 0)
-        return;
-    int st = q->damaged ? ST_NOTFOUND : engine_look(e, &key, &record);
-    if (st == ST_COLD) {
-        q->state.done = on_state;
-        if (!cold_rows_ask(&q->state, e, &key))
-            quorum_busy(q);
-        return;
-    }
-    BUFFER_AUTO struct buffer copy = {0}; /* the core puts its row anew */
-    if (st == 0)
-        buffer_append_slice(&copy, record.value);
-    const struct slice state = state_in(buffer_slice(&copy));
-    uint64_t id = replica_state_id(state);
-    q->left |= id > q->id; /* the map that named q->id is older than these rows */
-    if (q->left) {
-        q->id = id;
-        if (id == 0)
-            is_clear_note(q->of->quorums, q->place); /* or nobody knows whose it is */
-        return;
-    }
-    if (state.len > 0 && id == q->id) {
-        uint64_t bound = record.counter == QUORUM_STATE_BOUND ? record.stamp : 0;
-        replica_open(q, bytes_get_u64(copy.data), bound, state);
-        return;
-    }
-    if (!q->damaged && id == 0 && st != ST_NOTFOUND)
-        damaged(q, st != 0 ? st : ST_VERSION);
-    open_empty(q);
-}
-
-static void quorum_free(struct quorum *q)
-{
-    struct quorums *qs = q->of->quorums;
-    replica_free(q->replica);
-    quorum_scrub_stop(q);
-    quorum_lost_stop(q);
-    cold_rows_cancel(&q->state, quorum_shard(q)->engine);
-    list_remove(&q->busy);
-    list_remove(&q->gives);
-    heap_remove(&qs->due, &q->due);
-    map64_remove(qs->by_place, q->place);
-    free(q);
-}
-
-static struct quorum *make(struct groups *gs, uint32_t place)
-{
-    struct quorum *q = mem_zalloc(sizeof(*q));
-    q->of = gs;
-    q->place = place;
-    list_node_init(&q->busy);
-    list_node_init(&q->gives);
-    map64_put(gs->quorums->by_place, place, q);
-    quorum_busy(q);
-    return q;
-}
-
-int quorums_add(struct groups *gs, uint32_t place, uint64_t id, const struct ring_row *row,
-                bool lost)
-{
-    struct quorum *q = quorums_find(gs, place);
-    if (q != NULL && (!q->left || q->ends))
-        return ST_EXISTS;
-    if (groups_find(gs, place) != NULL || groups_doomed(gs, place) != NULL)
-        return ST_AGAIN;
-    if (!groups_room(gs, 0))
-        return ST_NOSPACE;
-    if (q != NULL)
-        quorum_free(q);
-    q = make(gs, place);
-    q->id = id;
-    q->row = *row;
-    q->lost = lost;
-    return 0;
-}
-
-void quorums_look_left(struct groups *gs, uint32_t place)
-{
-    uint64_t index = engine_partition(gs->shard->engine, (uint16_t)place)->index;
-    if (index == 0 || PLANTED(quorum_left_stays) || is_clear_at(gs->quorums, place, index) ||
-        quorums_find(gs, place) != NULL || groups_find(gs, place) != NULL ||
-        groups_doomed(gs, place) != NULL)
-        return;
-    make(gs, place)->left = true;
-}
-
-bool quorum_is_left(const struct quorum *q)
-{
-    return q->left;
-}
-
-bool quorum_is_blank(const struct quorum *q)
-{
-    return q->blank || (q->replica != NULL && replica_blank(q->replica));
-}
-
-void quorum_row(struct quorum *q, const struct ring_row *row)
-{
-    if (row->epoch <= q->row.epoch)
-        return;
-    q->row = *row;
-    q->step_us = 0;
-    if (q->replica != NULL)
-        replica_members(q->replica, row->epoch, row);
-    quorum_busy(q);
-}
-
-bool quorum_may_step(struct quorum *q, unsigned rank, enum ring_stage *ret_next)
-{
-    uint64_t now_us = quorum_shard(q)->now_us;
-    enum ring_stage next = RING_SETTLED;
-    if (q->replica == NULL || !replica_may_step(q->replica, &next)) {
-        q->step_us = 0;
-        return false;
-    }
-    if (q->step_us == 0 || q->step != next)
-        q->step_us = now_us;
-    q->step = next;
-    *ret_next = next;
-    bool back = q->row.stage == RING_READ_NEW && next == RING_WRITE_BOTH;
-    return now_us >= q->step_us + (rank + back) * (uint64_t)STEP_US;
-}
-
-void quorums_destroy(struct groups *gs, uint32_t place)
-{
-    struct quorum *q = quorums_find(gs, place);
-    if (q == NULL || q->ends)
-        return;
-    q->ends = true;
-    quorum_busy(q);
-}
-
-bool quorum_ends(const struct quorum *q)
-{
-    return q->ends;
-}
-
-bool quorum_starts(const struct quorum *q)
-{
-    if (q->blank || (q->clears && !is_first(q)))
-        return false; /* it has to get its rows from others */
-    return q->replica == NULL || replica_silent(q->replica);
-}
-
-/* false: later. */
-static bool end(struct quorum *q)
-{
-    struct replica_status status = {0};
-    if (q->state.left > 0)
-        return false;
-    if (q->replica != NULL)
-        replica_status(q->replica, &status);
-    if (status.open + status.reads > 0)
-        return false;
-    replica_free(q->replica);
-    quorum_lost_stop(q);
-    q->replica = NULL;
-    if (groups_clear(q->of, (uint16_t)q->place) != 0)
-        return false;
-    quorum_free(q);
-    return true;
-}
-
-void quorums_cleared(struct groups *gs, uint32_t place)
-{
-    if (quorums_find(gs, place) != NULL)
-        is_clear_note(gs->quorums, place);
-}
-
-bool quorums_is_clear(struct groups *gs, uint32_t place)
-{
-    uint64_t index = engine_partition(gs->shard->engine, (uint16_t)place)->index;
-    return quorums_find(gs, place) != NULL && is_clear_at(gs->quorums, place, index);
-}
-
-uint64_t quorums_lost(struct groups *gs, uint32_t place)
-{
-    const struct quorum *q = quorums_find(gs, place);
-    return q != NULL && q->lost && !q->ends ? LOST_ACTOR | q->id : 0;
-}
-
 void quorums_create(struct groups *gs)
 {
     struct quorums *qs = gs->quorums = mem_zalloc(sizeof(*qs));
@@ -506,43 +145,12 @@ void quorums_free(struct groups *gs)
         quorum_free(found);
     at = 0;
     while (map64_next(qs->seen, &at, &place, &found))
-        seen_free(found);
+        quorum_seen_free(found);
     map64_free(qs->by_place);
     map64_free(qs->seen);
     map64_free(qs->clear);
     heap_free(&qs->due);
     free(qs);
-}
-
-/* --- recovery --- */
-
-void quorums_replay(struct groups *gs, const struct record_op *op)
-{
-    struct quorums *qs = gs->quorums;
-    struct hlc *clock = &gs->shard->quorum_clock;
-    struct quorum_seen *seen = map64_get(qs->seen, op->key.partition);
-    if (op->record.stamp > clock->last)
-        clock->last = op->record.stamp;
-    if (seen == NULL) {
-        seen = mem_zalloc(sizeof(*seen));
-        replay_init(&seen->replay, &qs->latest);
-        seen->first = op->index;
-        map64_put(qs->seen, op->key.partition, seen);
-    }
-    if (op->key.keyspace != ROW_KEYSPACE_REPLICA) {
-        replay_record(&seen->replay, &op->key, &op->record);
-        return;
-    }
-    seen->first = op->index; /* the state has all dots until here */
-    replay_state(&seen->replay, state_in(op->record.value));
-}
-
-void quorums_recover(struct groups *gs)
-{
-    struct quorums *qs = gs->quorums;
-    quorum_clock_begin(qs);
-    qs->freezes = qs->began = engine_freezes(gs->shard->engine);
-    qs->keeps = true;
 }
 
 static void figures(struct quorum *q)
@@ -555,8 +163,6 @@ static void figures(struct quorum *q)
     metrics_add(&m->quorum_caught_up, now->caught_up - q->figures.caught_up);
     q->figures = *now;
 }
-
-/* --- the turn --- */
 
 /* What was put before a freeze may be on disk only from now on, and the log may lose it: so what
  * the replicas remember is put again. One of them always is: its stamp tells how far the clock was.
@@ -662,14 +268,14 @@ static void synced_for(struct quorum *q)
 static void pass(struct quorum *q)
 {
     struct quorums *qs = q->of->quorums;
-    if (q->ends && end(q))
+    if (q->ends && quorum_end(q))
         return;
     if (q->ends && q->replica == NULL) {
         heap_update(&qs->due, &q->due, quorum_shard(q)->now_us + CLEARS_US);
         return;
     }
     if (q->replica == NULL) {
-        open_on(q);
+        quorum_open(q);
         if (q->left && q->id == 0 && q->state.left == 0)
             quorum_free(q); /* nothing was left */
         else if (q->replica != NULL)
@@ -682,7 +288,7 @@ static void pass(struct quorum *q)
         replica_free(q->replica);
         quorum_lost_stop(q);
         q->replica = NULL;
-        begin_anew(q);
+        quorum_begin_anew(q);
         log_event(LOG_WARNING, "quorum_outdated", "partition=%u text=%s", q->place,
                   "this disk is an old copy, from before deletes that the other nodes have "
                   "forgotten: its rows are dropped, and come again from them");
@@ -780,18 +386,6 @@ bool quorum_moves(struct quorum *q)
     return moves;
 }
 
-uint64_t quorums_flush_stamp(struct groups *gs)
-{
-    struct shard *s = gs->shard;
-    const struct settings *settings = __atomic_load_n(&s->node->settings, __ATOMIC_ACQUIRE);
-    uint64_t now_ms = groups_stamp_ms(gs);
-    if (now_ms == 0 || gs->clock.doubt || gs->clock.awaits)
-        return 0;
-    uint64_t stamp =
-        hlc_stamp(now_ms + quorum_skew_ms(s->node) + (uint64_t)settings->max_clock_skew, 0);
-    return stamp > s->quorum_clock.last ? stamp : s->quorum_clock.last;
-}
-
 uint64_t quorums_due_us(const struct groups *gs)
 {
     const struct quorums *qs = gs->quorums;
@@ -810,17 +404,4 @@ bool quorums_busy(const struct groups *gs)
 bool quorums_any(const struct groups *gs)
 {
     return map64_count(gs->quorums->by_place) > 0;
-}
-
-int quorum_may_write(struct quorum *q, uint64_t bytes)
-{
-    struct shard *s = quorum_shard(q);
-    if (q->of->clock.bad)
-        return ST_CLOSED; /* what it stamps would win over later writes, or be refused */
-    uint64_t next = hlc_stamp(groups_stamp_ms(q->of), 0), last = s->quorum_clock.last;
-    if (next < last || next > s->quorum_clock.reserved)
-        next = last;
-    if (s->quorum_clock.reserved - next < STAMPS_MIN)
-        return ST_NOSPACE;
-    return shard_may_write(s, bytes);
 }
