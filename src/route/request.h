@@ -1,7 +1,7 @@
 /* A request: a command for one partition, on its way from the shard whose client asked to the one
  * that leads the partition's group, and what came of it.
  *
- *   route.c       at the client's shard: finds the leader, and sends it again if need be
+ *   route_send.c  at the client's shard: finds the leader, and sends it again if need be
  *   rpc.c         carries it to another node, where rpc_serve.c takes it
  *   serve.c       at the leader's shard
  *

@@ -1,0 +1,174 @@
+/* What becomes of a request that was sent: its answer ends it or has it sent again, and without an
+ * answer it times out. route.c has the rules. */
+#include "base/planted.h"
+#include "command/front_state.h"
+#include "route/reach.h"
+#include "route/route_private.h"
+#include "route/route_shown.h"
+#include "route/route_target.h"
+#include "route/rpc.h"
+
+static void item_again(struct route *r, struct route_item *i, uint64_t wait_us)
+{
+    i->state = ITEM_WAITS;
+    i->part = NULL;
+    if (i->tries < UINT16_MAX)
+        i->tries++;
+    i->due_us = front_now_us(r->reach->front) + wait_us;
+}
+
+/* No answer: what is a read, or numbered, is sent again. */
+static void item_unknown(struct route *r, struct route_item *i, uint64_t wait_us)
+{
+    i->unsure |= i->request.numbered;
+    i->waited = false;
+    bool again =
+        !i->request.write || i->request.numbered || r->repeats || PLANTED(route_uncertain_again);
+    if (!again)
+        route_item_end(r, i, ROUTE_UNCERTAIN);
+    else
+        item_again(r, i, wait_us);
+}
+
+static void item_done(struct route *r, struct route_item *i, uint64_t asked, struct slice result)
+{
+    enum machine_outcome outcome;
+    if (result.len > 0 && result.data[0] == MACHINE_SHOWN && !r->raw)
+        result = route_shown_learn(r->reach, i->request.partition, asked, i->request.after, result);
+    if (machine_result(&result, &outcome) != 0) {
+        route_item_end(r, i, i->request.write ? ROUTE_UNCERTAIN : ROUTE_UNREACHED);
+        return;
+    }
+    if (outcome == MACHINE_STALE && !r->raw) {
+        item_again(r, i, RETRY_US);
+        /* The keyspace was flushed, and this node's replica is well: it is asked again. */
+        if (asked == r->reach->self && route_is_quorum(r->reach, i->request.partition))
+            i->tries--;
+        return;
+    }
+    if (r->raw) /* with its head */
+        result = slice_make(result.data - 1, result.len + 1);
+    i->request.result_at = r->results.len;
+    i->request.result_len = result.len;
+    buffer_append_slice(&r->results, result);
+    route_item_end(r, i,
+                   outcome == MACHINE_DONE || outcome == MACHINE_SHOWN || r->raw ? ROUTE_DONE
+                   : outcome == MACHINE_BROKEN                                   ? ROUTE_BROKEN
+                                                                                 : ROUTE_REFUSED);
+}
+
+static void item_moved(struct route *r, struct route_item *i, uint64_t asked, uint64_t leader)
+{
+    bool news = leader != 0 && leader != asked;
+    i->waited = false;
+    if (news)
+        reach_learn(r->reach->front, i->request.partition, leader);
+    if (i->request.after != NULL)
+        i->passed_by |= route_owner_bit(r->reach, i->request.partition, asked);
+    /* Of a quorum keyspace any other owner may do it. */
+    bool other = news || route_is_quorum(r->reach, i->request.partition);
+    item_again(r, i, other && i->tries < ROUTE_AT_ONCE ? 0 : RETRY_US);
+    i->request.leader = news ? leader : 0;
+}
+
+void route_item_back(struct route *r, struct route_part *part, unsigned n,
+                     enum serve_outcome outcome, uint64_t leader, struct slice result)
+{
+    struct route_item *i = route_item_of(r, part->items[n]);
+    if (i->part != part)
+        return; /* given up meanwhile */
+    uint64_t asked = part->rpc != NULL ? part->node : r->reach->self;
+    switch (outcome) {
+    case SERVE_DONE:
+        if (!part->pass)
+            reach_learn(r->reach->front, i->request.partition, asked);
+        item_done(r, i, asked, result);
+        return;
+    case SERVE_MOVED:
+        item_moved(r, i, asked, leader);
+        return;
+    case SERVE_BUSY:
+        i->waited |= leader == asked; /* a last try may come after its deadline */
+        item_again(r, i, RETRY_US);
+        return;
+    case SERVE_REFUSED:
+        if (i->unsure) {
+            item_again(r, i, RETRY_US);
+            return;
+        }
+        i->request.result_at = r->results.len;
+        i->request.result_len = result.len;
+        buffer_append_slice(&r->results, result);
+        route_item_end(r, i, ROUTE_REFUSED);
+        return;
+    case SERVE_UNCERTAIN:
+        item_unknown(r, i, RETRY_US);
+        return;
+    }
+}
+
+/* An answer that is owed by who is silent: a read is asked elsewhere; a write is uncertain when
+ * somebody else leads by now, or the link that it went over broke. */
+static void item_overdue(struct route *r, struct route_item *i)
+{
+    struct route_part *part = i->part;
+    if (part->rpc == NULL)
+        return;
+    bool known, broken = rpc_broken(part->rpc);
+    if (!broken && !reach_unheard(r->reach, part->node))
+        return;
+    uint64_t leader = route_leader_here(r->reach, i->request.partition, &known);
+    bool other = known && leader != part->node && !part->pass;
+    if (!i->request.write || r->repeats || broken || other)
+        item_unknown(r, i, 0);
+}
+
+/* Whether who was asked is there: then it says what has become of the item. */
+static bool word_comes(struct route *r, const struct route_item *i, uint64_t now_us)
+{
+    const struct route_part *part = i->part;
+    if (i->state != ITEM_SENT || now_us >= r->last_us)
+        return false;
+    if (part->rpc == NULL)
+        return true;
+    return !rpc_broken(part->rpc) && reach_heard(r->reach, part->node) &&
+           (now_us < r->due_us + WORD_US || rpc_queues(part->rpc));
+}
+
+static void give_up(struct route *r, uint64_t now_us)
+{
+    for (unsigned n = 0; n < route_item_count(r); n++) {
+        struct route_item *i = route_item_of(r, n);
+        if (word_comes(r, i, now_us))
+            continue;
+        if (i->state == ITEM_SENT && i->request.write)
+            route_item_end(r, i, ROUTE_UNCERTAIN);
+        else if (i->state != ITEM_ENDED)
+            route_item_end(r, i, ROUTE_UNREACHED);
+    }
+    if (r->left == 0)
+        route_parts_drop(r);
+}
+
+static void tick(struct route *r, uint64_t now_us)
+{
+    if (now_us >= r->due_us)
+        give_up(r, now_us);
+    for (unsigned n = 0; n < route_item_count(r); n++)
+        if (route_item_of(r, n)->state == ITEM_SENT)
+            item_overdue(r, route_item_of(r, n));
+    route_step_over(r);
+}
+
+void route_tick(struct reach *reach, uint64_t now_us)
+{
+    struct list_head all;
+    list_init(&all);
+    list_splice_back(&all, &reach->routes);
+    for (struct list_node *node; (node = list_pop_front(&all)) != NULL;) {
+        list_push_back(&reach->routes, node);
+        struct route *r = list_entry(node, struct route, link);
+        if (!r->gone && r->left > 0)
+            tick(r, now_us);
+    }
+}

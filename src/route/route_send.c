@@ -1,0 +1,345 @@
+/* Sends the requests of a route in rounds: finds the target of each one that waits, keeps the order
+ * within a partition, and makes one part for each shard or node. route.c has the rules. */
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "base/planted.h"
+#include "command/front_state.h"
+#include "route/reach.h"
+#include "route/route_private.h"
+#include "route/route_shown.h"
+#include "route/route_target.h"
+#include "route/rpc.h"
+#include "route/rpc_format.h"
+#include "route/serve.h"
+
+/* Results of one route; reads beyond are refused, writes are not. */
+#define RESULT_BYTES_MAX (128u << 20)
+#define PASSED_TRIES_MAX 30 /* of what came from another node: then that one tries elsewhere */
+
+static void item_refuse(struct route *r, struct route_item *i)
+{
+    static const char text[] = "-ERR replies of more than 128 MiB in one pipeline are too many to "
+                               "be gathered in a cluster: ask for fewer at a time\r\n";
+    i->request.result_at = r->results.len;
+    i->request.result_len = sizeof(text) - 1;
+    buffer_append(&r->results, text, i->request.result_len);
+    route_item_end(r, i, ROUTE_REFUSED);
+}
+
+/* 0: nobody, for now. */
+static uint64_t target_of(const struct route *r, struct route_item *i)
+{
+    uint64_t told = i->request.leader;
+    i->request.leader = 0;
+    if (i->request.kind == SERVE_LOCAL)
+        return r->reach->self;
+    if (unlikely(r->named) && i->request.index != 0)
+        return i->request.index;
+    if (unlikely(i->passed_by != 0)) {
+        uint64_t left = route_owner_left(r->reach, i->request.partition, i->passed_by);
+        if (left != 0)
+            return left;
+    }
+    uint64_t to = route_target(r->reach, i->request.partition, i->tries, told, &i->pass);
+    i->pass = i->pass && !r->passed;
+    return to;
+}
+
+static void part_collect(struct route_part *part)
+{
+    const struct serve_batch *b = &part->batch;
+    for (unsigned n = 0; n < part->count; n++) {
+        const struct route_request *q = &part->serve[n].request;
+        route_item_back(part->route, part, n, q->outcome, q->leader,
+                        slice_make(b->results.data + q->result_at, q->result_len));
+    }
+}
+
+static bool step(struct route *r);
+
+void route_step_over(struct route *r)
+{
+    if (r->over || r->stepping || !step(r))
+        return; /* over: an answer came that is not waited for any more */
+    r->over = true;
+    r->done(r->owner);
+}
+
+static void on_served(struct serve_batch *b)
+{
+    struct route_part *part = container_of(b, struct route_part, batch);
+    struct route *r = part->route;
+    if (!r->gone)
+        part_collect(part);
+    route_part_free(part);
+    if (!r->gone)
+        route_step_over(r);
+    else if (list_empty(&r->parts))
+        route_destroy(r);
+}
+
+static void on_answered(struct rpc_owner *o, unsigned item, enum serve_outcome outcome,
+                        uint64_t leader, struct slice result)
+{
+    struct route_part *part = container_of(o, struct route_part, owner);
+    route_item_back(part->route, part, item, outcome, leader, result);
+}
+
+static void on_over(struct rpc_owner *o)
+{
+    struct route_part *part = container_of(o, struct route_part, owner);
+    struct route *r = part->route;
+    route_part_free(part);
+    route_step_over(r);
+}
+
+/* Whether the item may be sent in this round, as far as those before it go. */
+static bool in_order(struct route *r, unsigned at)
+{
+    struct route_item *i = route_item_of(r, at);
+    if (PLANTED(keys_retry_out_of_order))
+        return true;
+    for (unsigned n = 0; n < at && !r->apart; n++) {
+        const struct route_item *before = route_item_of(r, n);
+        if (before->request.partition == i->request.partition && before->state != ITEM_ENDED &&
+            !before->gathered)
+            return false; /* with it, or after it */
+    }
+    for (unsigned n = at + 1; n < route_item_count(r) && !r->apart; n++) {
+        const struct route_item *after = route_item_of(r, n);
+        if (after->request.partition != i->request.partition)
+            continue;
+        if (after->state == ITEM_SENT)
+            return false; /* wait for what becomes of it */
+        if (after->state == ITEM_ENDED &&
+            (after->request.outcome == ROUTE_DONE || after->request.outcome == ROUTE_UNCERTAIN)) {
+            route_item_end(r, i, ROUTE_PASSED);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Makes the incarnations in the item's bytes what they are now; false: it has ended. */
+static bool renew(struct route *r, struct route_item *i)
+{
+    bool changed;
+    if (r->raw ||
+        machine_renew(r->bytes.data + i->at, i->request.command.len, &r->reach->spaces, &changed))
+        return true;
+    route_item_end(r, i, ROUTE_GONE);
+    return false;
+}
+
+/* An item with this one's place to go to, or NULL: `targets` are those of all items of the round.
+ */
+static struct route_part *part_make(struct route *r, const unsigned *round, const uint64_t *targets,
+                                    unsigned from, unsigned count)
+{
+    const struct node *node = r->reach->front->node;
+    uint64_t to = targets[from];
+    bool local = to == r->reach->self;
+    unsigned shard = node_shard_index(node, route_item_of(r, round[from])->request.partition),
+             members = 0;
+    for (unsigned n = from; n < count; n++)
+        members += targets[n] == to &&
+                   (!local ||
+                    node_shard_index(node, route_item_of(r, round[n])->request.partition) == shard);
+    struct route_part *part =
+        mem_zalloc(sizeof(*part) + (local ? members : 0) * sizeof(part->serve[0]));
+    part->route = r;
+    part->node = to;
+    part->shard = shard;
+    part->items = members <= FEW ? part->few : mem_alloc(members * sizeof(*part->items));
+    list_node_init(&part->link);
+    list_node_init(&part->batch.link);
+    list_push_back(&r->parts, &part->link);
+    return part;
+}
+
+static void part_take(struct route_part *part, unsigned at)
+{
+    struct route *r = part->route;
+    struct route_item *i = route_item_of(r, at);
+    i->state = ITEM_SENT;
+    i->part = part;
+    i->gathered = false;
+    part->pass |= i->pass;
+    if (part->node == r->reach->self)
+        part->serve[part->count].request = i->request;
+    part->items[part->count++] = at;
+}
+
+/* Its word that it has not begun is to come in time. */
+static uint64_t begin_until_us(const struct route *r)
+{
+    return r->queues ? r->last_us - WORD_US : r->due_us;
+}
+
+/* true: it is done already, and gone. */
+static bool part_send(struct route_part *part)
+{
+    struct route *r = part->route;
+    struct front *f = r->reach->front;
+    if (part->node == r->reach->self) {
+        part->batch.shard = part->shard;
+        part->batch.done = on_served;
+        part->batch.due_us = r->due_us;
+        part->batch.last_us = begin_until_us(r);
+        part->batch.items = part->serve;
+        part->batch.count = part->count;
+        part->batch.apart = r->apart;
+        if (!serve_send(&part->batch, f))
+            return false;
+        part_collect(part);
+        route_part_free(part);
+        return true;
+    }
+    const struct route_request *few[FEW];
+    const struct route_request **requests =
+        part->count <= FEW ? few : mem_alloc(part->count * sizeof(*requests));
+    for (unsigned n = 0; n < part->count; n++)
+        requests[n] = &route_item_of(r, part->items[n])->request;
+    struct rpc_terms terms = {.due_us = r->repeats ? 0 : r->due_us,
+                              .pass = part->pass,
+                              .queues = r->queues && !part->pass};
+    part->owner = (struct rpc_owner){on_answered, on_over};
+    part->rpc = rpc_send(f, part->node, requests, part->count, &terms, &part->owner);
+    if (requests != few)
+        free(requests);
+    return false;
+}
+
+/* Sends what waits; true: something came back at once. */
+static bool send_round(struct route *r, unsigned *round, uint64_t *targets, unsigned count)
+{
+    const struct node *node = r->reach->front->node;
+    bool back = false;
+    for (unsigned from = 0; from < count; from++) {
+        if (targets[from] == 0)
+            continue;
+        struct route_part *part = part_make(r, round, targets, from, count);
+        uint64_t to = targets[from];
+        for (unsigned n = from; n < count; n++) {
+            bool same = targets[n] == to &&
+                        (to != r->reach->self ||
+                         node_shard_index(node, route_item_of(r, round[n])->request.partition) ==
+                             part->shard);
+            if (!same || part->count == ASK_ITEMS_MAX) /* the others go with the next part */
+                continue;
+            targets[n] = 0;
+            part_take(part, round[n]);
+        }
+        back |= part_send(part);
+    }
+    return back;
+}
+
+/* Where an item of the same partition goes in this round; 0: there is none. */
+static uint64_t target_before(const struct route *r, const struct route_item *i,
+                              const unsigned *round, const uint64_t *targets, unsigned count)
+{
+    for (unsigned n = count; n-- > 0 && !r->apart;)
+        if (route_item_of(r, round[n])->request.partition == i->request.partition)
+            return targets[n];
+    return 0;
+}
+
+/* What the node may not miss that is asked now. */
+static void name_after(struct route *r, struct route_item *i, uint64_t to)
+{
+    struct shown shown;
+    uint16_t partition = i->request.partition;
+    i->request.after = NULL;
+    if (!route_shown_names(r->reach, &i->request, to, i->after, &shown))
+        return;
+    uint8_t asked = i->passed_by | route_owner_bit(r->reach, partition, to);
+    if (route_owner_left(r->reach, partition, asked) != 0 && !PLANTED(shown_not_passed))
+        shown.flags |= SHOWN_PASS;
+    i->request.after = route_after_keep(r, &shown);
+}
+
+/* Those that may go now and have somebody to go to. */
+static unsigned gather(struct route *r, unsigned *round, uint64_t *targets)
+{
+    uint64_t now_us = front_now_us(r->reach->front);
+    unsigned count = 0, all = route_item_count(r);
+    for (unsigned n = 0; n < all; n++) {
+        struct route_item *i = route_item_of(r, n);
+        if (i->state != ITEM_WAITS || i->due_us > now_us)
+            continue;
+        if (r->reorder && (!in_order(r, n) || !renew(r, i)))
+            continue;
+        if (!i->request.write && r->results.len > RESULT_BYTES_MAX) {
+            item_refuse(r, i);
+            continue;
+        }
+        if (unlikely(i->tries >= ROUTE_AT_ONCE) && i->request.kind != SERVE_LOCAL &&
+            route_lost(r->reach, i->request.partition)) {
+            route_item_end(r, i, ROUTE_UNREACHED); /* who is left has been asked */
+            continue;
+        }
+        if (unlikely(r->passed && i->tries >= PASSED_TRIES_MAX)) {
+            route_item_end(r, i, ROUTE_UNREACHED);
+            continue;
+        }
+        i->pass = false;
+        uint64_t to = target_before(r, i, round, targets, count);
+        if (to == 0)
+            to = target_of(r, i);
+        if (to == 0) {
+            i->due_us = now_us + RETRY_US;
+            i->tries++;
+            continue;
+        }
+        if (unlikely(route_is_quorum(r->reach, i->request.partition)) && !r->named)
+            name_after(r, i, to);
+        i->gathered = true;
+        round[count] = n;
+        targets[count++] = to;
+    }
+    return count;
+}
+
+/* true: all have ended. */
+static bool step(struct route *r)
+{
+    r->stepping = true;
+    unsigned all = route_item_count(r), count;
+    unsigned few_round[FEW];
+    uint64_t few_targets[FEW];
+    MEM_AUTO void *more = all > FEW ? mem_alloc(all * (sizeof(uint64_t) + sizeof(unsigned))) : NULL;
+    uint64_t *targets = more != NULL ? more : few_targets;
+    unsigned *round = more != NULL ? (unsigned *)(targets + all) : few_round;
+    while (r->left > 0 && (count = gather(r, round, targets)) > 0) {
+        bool back = send_round(r, round, targets, count);
+        r->reorder = true;
+        if (!back)
+            break;
+    }
+    r->stepping = false;
+    return r->left == 0;
+}
+
+bool route_go(struct route *r, void (*done)(void *owner), void *owner)
+{
+    r->left = route_item_count(r);
+    r->done = done;
+    r->owner = owner;
+    if (!r->passed) {
+        r->due_us = reach_due_us(r->reach->front);
+        r->last_us = r->due_us + (r->queues ? ROUTE_QUEUE_US : WORD_US);
+    }
+    for (unsigned n = 0; n < r->left; n++) { /* the bytes stay where they are from here on */
+        struct route_item *i = route_item_of(r, n);
+        i->request.command.data = r->bytes.data + i->at;
+        i->request.index_due_us = r->due_us - REACH_LAG_US;
+    }
+    r->over = step(r);
+    if (r->over)
+        return true;
+    list_push_back(&r->reach->routes, &r->link);
+    reach_busy(r->reach);
+    return false;
+}
