@@ -1,42 +1,28 @@
+/* Opens and closes the server's part in a cluster, does the main thread's work for it, and answers
+ * questions about it. server_cluster_private.h lists the other parts. */
 #include "run/server_cluster.h"
 
-#include <arpa/inet.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/random.h>
-#include <unistd.h>
 
-#include "base/check.h"
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
 #include "command/front.h"
-#include "command/front_state.h"
 #include "command/machine.h"
 #include "host/known_peers.h"
-#include "net/peer_address.h"
 #include "node/timing.h"
-#include "ring/slot.h"
-#include "ring/tokens.h"
 #include "route/relay.h"
-#include "route/rpc_serve.h"
 #include "run/cluster_peers.h"
 #include "run/group_figures.h"
-#include "run/server_private.h"
+#include "run/server_cluster_private.h"
 #include "run/server_views.h"
 #include "store/disk.h"
 
 #define PROMISE_FILE      "cluster-promise"
 #define PROMISE_BYTES_MAX 65536
-#define GOODBYE_US        2000000 /* a goodbye may take so long */
-#define STALLED_US        1000000 /* nobody has taken a leadership for so long */
-#define ANSWERED_US       20000   /* since the last answer: it is on its way, and no question is */
-#define POLL_US           5000
 #define LEADERS_US        60000000
-#define SIZES_US          5000000
-#define MISSING_TOLD_MAX  64
 #define KEEP_BYTES        (UINT64_C(4) << 20) /* of one group's log, for followers behind */
 
 /* Heartbeats of all groups of a node share frames; a leader that dies is followed by another within
@@ -57,171 +43,6 @@ static const struct raft_limits limits = {
     .snapshot_chunk_bytes = 256u << 10,
     .leases = true,
 };
-
-/* Something that the driver asked the main thread for. */
-struct order {
-    struct order *next;
-    enum { ORDER_IDENTIFY, ORDER_PROMISE, ORDER_ANEW_DONE } what;
-    uint64_t cluster;
-    size_t len;
-    uint8_t bytes[];
-};
-
-struct server_cluster {
-    struct server *server;
-    struct cluster_peers *peers; /* NULL: the node has none */
-    struct known_peers *known;
-    bool known_unwritten;
-    struct server_views *views;
-    struct cluster *cluster;
-    struct machine *machines[NODE_SHARDS_MAX];
-    struct mailbox orders;               /* struct order, for the main thread */
-    unsigned home;                       /* the shard that has the cluster log */
-    struct slice promise;                /* as read at the start */
-    struct cluster_founding founding;    /* as the settings say */
-    unsigned told_members;               /* of the cluster, in the log; home's thread */
-    uint64_t anew;                       /* the cluster being founded anew; 0: none */
-    uint64_t leaders_us, leader_changes; /* told in the log */
-};
-
-static struct shard_thread *home_of(const struct server_cluster *sc)
-{
-    return sc->server->shared.threads[sc->home];
-}
-
-/* --- hooks of the driver, on the home shard's thread --- */
-
-static void hook_set_peer(void *ctx, uint64_t node, struct slice host, uint16_t port)
-{
-    struct server_cluster *sc = ctx;
-    if (sc->peers != NULL)
-        cluster_peers_set(sc->peers, node, host, port);
-}
-
-static void hook_forget_peer(void *ctx, uint64_t node)
-{
-    struct server_cluster *sc = ctx;
-    if (sc->peers != NULL)
-        cluster_peers_forget(sc->peers, node);
-}
-
-static void hook_set_meta(void *ctx, struct slice meta)
-{
-    struct server_cluster *sc = ctx;
-    if (sc->peers != NULL)
-        cluster_peers_set_meta(sc->peers, meta);
-}
-
-static enum cluster_own hook_own(void *ctx, struct slice address)
-{
-    const struct server_cluster *sc = ctx;
-    return sc->peers != NULL ? cluster_peers_own(sc->peers, address) : CLUSTER_OWN_NOT;
-}
-
-static void hook_seek(void *ctx, const struct slice *addresses, unsigned count, bool asked)
-{
-    struct server_cluster *sc = ctx;
-    if (sc->peers == NULL) {
-        log_event(LOG_ERROR, "join_impossible",
-                  "text=this node has no peers' port: it was taken when torcd started; set "
-                  "peer-port and start again");
-        return;
-    }
-    for (unsigned i = 0; i < count; i++)
-        cluster_peers_seek(sc->peers, addresses[i], asked);
-}
-
-static void hook_give_up(void *ctx, struct slice address)
-{
-    struct server_cluster *sc = ctx;
-    if (sc->peers != NULL)
-        cluster_peers_give_up(sc->peers, address);
-}
-
-static void hook_part(void *ctx)
-{
-    struct server_cluster *sc = ctx;
-    if (sc->peers != NULL)
-        cluster_peers_part(sc->peers);
-}
-
-static void order(struct server_cluster *sc, int what, uint64_t cluster, struct slice bytes)
-{
-    struct order *o = mem_zalloc(sizeof(*o) + bytes.len);
-    o->what = what;
-    o->cluster = cluster;
-    o->len = bytes.len;
-    if (bytes.len > 0)
-        memcpy(o->bytes, bytes.data, bytes.len);
-    mailbox_put_always(&sc->orders, o);
-}
-
-static void hook_identify(void *ctx, uint64_t cluster)
-{
-    order(ctx, ORDER_IDENTIFY, cluster, slice_make(NULL, 0));
-}
-
-static void hook_promise(void *ctx, struct slice bytes)
-{
-    order(ctx, ORDER_PROMISE, 0, bytes);
-}
-
-/* For the log: who is of the cluster. */
-static void tell_members(struct server_cluster *sc, const struct cluster_view *view)
-{
-    uint64_t cluster = view->state != NULL ? cluster_state_id(view->state) : 0;
-    unsigned count = 0;
-    if (cluster != 0)
-        cluster_state_members(view->state, &count);
-    if (count == sc->told_members)
-        return;
-    bool self = cluster != 0 && cluster_state_member(view->state, view->self) != NULL;
-    log_event(LOG_NOTICE, sc->told_members == 0 ? "cluster_entered" : "cluster_members",
-              "cluster=%016" PRIx64 " epoch=%" PRIu64 " members=%u self=%s", cluster,
-              cluster_state_epoch(view->state), count, self ? "yes" : "not yet");
-    sc->told_members = count;
-}
-
-/* Members alone: who was only met may never become one. */
-static void keep_addresses(struct server_cluster *sc, const struct cluster_view *view)
-{
-    BUFFER_AUTO struct buffer text = {0};
-    unsigned count = 0;
-    const struct ring_map *map = view->state != NULL ? cluster_state_map(view->state) : NULL;
-    const struct ring_member *members = map != NULL ? ring_map_members(map, &count) : NULL;
-    for (unsigned i = 0; i < count; i++)
-        if (members[i].id != view->self && members[i].peer_port != 0)
-            known_peers_line(&text, members[i].id, members[i].host, members[i].peer_port,
-                             cluster_hostname(&view->hostnames, members[i].id));
-    if (count > 0)
-        known_peers_set(sc->known, buffer_slice(&text));
-}
-
-static void hook_publish(void *ctx, struct cluster_view *view)
-{
-    struct server_cluster *sc = ctx;
-    if (sc->anew != 0 && view->state != NULL && cluster_state_id(view->state) == sc->anew) {
-        sc->anew = 0;
-        order(sc, ORDER_ANEW_DONE, 0, slice_make(NULL, 0));
-    }
-    tell_members(sc, view);
-    keep_addresses(sc, view);
-    if (sc->peers != NULL)
-        cluster_peers_view(sc->peers, view);
-    server_views_publish(sc->views, view);
-}
-
-static void hook_event(void *ctx, const char *name, const char *text)
-{
-    log_event(LOG_NOTICE, name, "text=%s", text);
-}
-
-static void hook_unfit(void *ctx, const char *text)
-{
-    struct server *server = ((struct server_cluster *)ctx)->server;
-    log_event(LOG_ERROR, "too_old_for_cluster", "text=%s: this one ends", text);
-    server_give_up(server, EXIT_UNFIT);
-}
 
 /* --- what was left to the main thread --- */
 
@@ -261,7 +82,7 @@ static void identify(struct server_cluster *sc, uint64_t cluster)
         cluster_peers_set_cluster(sc->peers, cluster);
     for (unsigned i = 0; i < server->shared.count; i++)
         shard_thread_call(server->shared.threads[i], set_cluster, &cluster);
-    shard_thread_call(home_of(sc), identified, NULL);
+    shard_thread_call(server_cluster_home(sc), identified, NULL);
 }
 
 static void promise(struct server_cluster *sc, struct slice bytes)
@@ -274,7 +95,7 @@ static void promise(struct server_cluster *sc, struct slice bytes)
     if (st < 0)
         give_up(sc, "promise", st);
     else
-        shard_thread_call(home_of(sc), promised, NULL);
+        shard_thread_call(server_cluster_home(sc), promised, NULL);
 }
 
 /* Not before the state is synced: without it the next start has to go on. */
@@ -353,7 +174,7 @@ void server_cluster_set_host(struct server *server, const char *host)
 {
     struct server_cluster *sc = server->cluster;
     cluster_peers_set_host(sc->peers, host);
-    shard_thread_call(home_of(sc), set_host, sc->peers);
+    shard_thread_call(server_cluster_home(sc), set_host, sc->peers);
 }
 
 /* --- messages, on the shards' threads --- */
@@ -428,77 +249,6 @@ static int promise_read(struct server_cluster *sc, char error[CONFIG_ERROR_BYTES
     return st;
 }
 
-/* Clients are listened to at 127.0.0.1, and perhaps other loopback addresses, only. Each thread
- * listens to all addresses. */
-static bool clients_here(const struct shard_thread *t)
-{
-    bool usual = false;
-    for (unsigned i = 0; i < t->listener_count; i++) {
-        struct peer_address a = {.len = sizeof(a.at)};
-        char host[PEER_ADDRESS_TEXT_BYTES];
-        if (getsockname(t->listeners[i].fd, (struct sockaddr *)&a.at, &a.len) < 0 ||
-            !peer_address_loopback(&a))
-            return false;
-        peer_address_host(&a, host);
-        usual |= strcmp(host, "127.0.0.1") == 0;
-    }
-    return usual;
-}
-
-static int driver_open(struct server_cluster *sc, char error[CONFIG_ERROR_BYTES])
-{
-    struct server *server = sc->server;
-    const struct settings *s = server->settings;
-    struct cluster_options options = {
-        .shard = home_of(sc)->shard,
-        .hooks = {.ctx = sc,
-                  .set_peer = hook_set_peer,
-                  .forget_peer = hook_forget_peer,
-                  .set_meta = hook_set_meta,
-                  .seek = hook_seek,
-                  .give_up = hook_give_up,
-                  .part = hook_part,
-                  .identify = hook_identify,
-                  .promise = hook_promise,
-                  .publish = hook_publish,
-                  .event = hook_event,
-                  .unfit = hook_unfit,
-                  .own = hook_own},
-        .self = server->dir.identity.node_id,
-        .cluster = datadir_cluster(&server->dir),
-        .name = server->dir.name,
-        .host = sc->peers != NULL ? cluster_peers_host(sc->peers) : "127.0.0.1",
-        .hostname = inet_pton(AF_INET, s->advertise_host, &(struct in_addr){0}) == 1
-                        ? ""
-                        : s->advertise_host,
-        .zone = s->zone,
-        .client_port = (uint16_t)server->listeners.port,
-        .clients_here = clients_here(home_of(sc)),
-        .peer_port = sc->peers != NULL ? (uint16_t)cluster_peers_port(sc->peers) : 0,
-        .weight = (uint16_t)(s->virtual_nodes != 0 ? token_weight((unsigned)s->virtual_nodes)
-                                                   : (unsigned)s->weight),
-        .version_min = wire_versions.oldest,
-        .version_max = wire_versions.own,
-        .features =
-            wire_versions.features | (s->peer_tls != TLS_OFF ? UINT64_C(1) << WIRE_FEATURE_TLS : 0),
-        .expect = (unsigned)s->expect,
-        .founding = sc->founding,
-        .join = s->join[0] != '\0',
-        .join_at = s->join,
-        .sizes_us = SIZES_US,
-        .anew = server->dir.anew,
-        .anew_node = server->dir.anew_node,
-        .promise = sc->promise,
-    };
-    int st = cluster_create(&options, &sc->cluster);
-    if (st < 0) {
-        snprintf(error, CONFIG_ERROR_BYTES, "can't take part in a cluster: %s", status_text(st));
-        return st;
-    }
-    server->shared.node->cluster = sc->cluster;
-    return 0;
-}
-
 int server_cluster_open(struct server *server, char error[CONFIG_ERROR_BYTES])
 {
     struct server_cluster *sc = mem_zalloc(sizeof(*sc));
@@ -515,7 +265,7 @@ int server_cluster_open(struct server *server, char error[CONFIG_ERROR_BYTES])
     if (st == 0)
         st = cluster_peers_open(server, &sc->peers, error);
     if (st == 0)
-        st = driver_open(sc, error);
+        st = server_cluster_driver_open(sc, error);
     server->shared.frame = on_frame;
     relay_install(server->fronts);
     for (unsigned i = 0; i < server->shared.count && st == 0; i++) {
@@ -527,179 +277,7 @@ int server_cluster_open(struct server *server, char error[CONFIG_ERROR_BYTES])
     return st;
 }
 
-static bool replica_here(const struct server *server, unsigned place)
-{
-    const struct node *node = server->shared.node;
-    unsigned shard = node_shard_index(node, (uint16_t)place);
-    if (engine_keeps_deleted(node->shard[shard]->engine, (uint16_t)place))
-        return true; /* of a quorum keyspace, which has no group */
-    struct group *g = groups_find(server->shared.threads[shard]->groups.groups, place);
-    struct group_status status = {0};
-    if (g != NULL)
-        group_status(g, &status);
-    return g != NULL && status.state == GROUP_RUNNING &&
-           raft_config_voters(group_config(g)) > 0; /* else it waits for others, in vain */
-}
-
-/* Founding anew: of what this node had no replica. Where it has any of a layer, all of it counts.
- */
-static void tell_missing(struct server *server)
-{
-    const unsigned partitions = server->shared.node->partitions;
-    for (unsigned layer = 0;
-         slot_place(layer, partitions - 1, partitions) < server->shared.node->places; layer++) {
-        BUFFER_AUTO struct buffer list = {0};
-        unsigned missing = 0;
-        for (unsigned p = 0; p < partitions; p++) {
-            if (replica_here(server, slot_place(layer, p, partitions)))
-                continue;
-            if (missing++ < MISSING_TOLD_MAX)
-                buffer_printf(&list, "%s%u", list.len > 0 ? "," : "", p);
-        }
-        if (missing == 0 || (layer > 0 && missing == partitions))
-            continue;
-        buffer_append_u8(&list, 0);
-        log_event(
-            LOG_ERROR, "found_anew_incomplete",
-            "layer=%u missing=%u partitions=%s%s text=this node had no replica of them: their "
-            "keys are not here, and commands for them are refused",
-            layer, missing, (const char *)list.data, missing > MISSING_TOLD_MAX ? ",..." : "");
-    }
-}
-
-struct recover_call {
-    struct server *server;
-    unsigned next; /* shard */
-    int st;
-};
-
-/* The loops run already, for clients who are told that the node loads: so each thread waits in a
- * call for the next one's, and the last has all to itself. */
-static void recover(struct shard_thread *t, void *ctx)
-{
-    struct recover_call *call = ctx;
-    struct server *server = call->server;
-    struct server_cluster *sc = server->cluster;
-    if (call->next < server->shared.count) {
-        shard_thread_call(server->shared.threads[call->next++], recover, call);
-        return;
-    }
-    for (unsigned i = 0; i < server->shared.count && call->st == 0; i++) {
-        struct groups *groups = server->shared.threads[i]->groups.groups;
-        groups_set_birth(groups, server->dir.life);
-        groups_set_anew(groups, server->dir.anew);
-        call->st = groups_recover(groups);
-    }
-    if (call->st == 0 && server->dir.anew != 0)
-        tell_missing(server);
-    if (call->st == 0)
-        call->st = cluster_recovered(sc->cluster);
-    if (call->st == 0)
-        server_views_recovered(sc->views);
-}
-
-static void take_known(void *ctx, const struct known_peer *peer)
-{
-    struct server_cluster *sc = ctx;
-    cluster_peers_seek(sc->peers, peer->address, false);
-    cluster_hostname_known(sc->cluster, peer->node, peer->hostname);
-}
-
-/* Not those of the cluster that this node was of before it was founded anew. */
-static void peers_begin(struct server_cluster *sc)
-{
-    const struct datadir *dir = &sc->server->dir;
-    cluster_peers_begin(sc->peers);
-    int st = dir->anew == 0 ? known_peers_read(dir->disk, take_known, sc)
-                            : dir->disk->ops->unlink(dir->disk, KNOWN_PEERS_FILE);
-    if (st < 0 && st != ST_NOTFOUND)
-        log_event(LOG_WARNING, "known_peers_unread",
-                  "file=%s/%s error=%s text=if this node finds no other one, start it with join",
-                  dir->path, KNOWN_PEERS_FILE, status_text(st));
-}
-
-int server_cluster_recover(struct server *server, char error[CONFIG_ERROR_BYTES])
-{
-    struct recover_call call = {.server = server, .next = 1};
-    struct server_cluster *sc = server->cluster;
-    if (sc == NULL)
-        return 0;
-    if (sc->peers != NULL)
-        peers_begin(sc);
-    shard_thread_call(server->shared.threads[0], recover, &call);
-    if (call.st < 0)
-        snprintf(error, CONFIG_ERROR_BYTES, "can't take up the replicas in %s again: %s",
-                 server->dir.path, status_text(call.st));
-    else
-        call.st = server_founding_data(server, cluster_has_data(sc->cluster), error);
-    return call.st;
-}
-
 /* --- the end --- */
-
-struct drain {
-    uint64_t leading; /* left */
-    bool none;
-    bool asked; /* other nodes wait for answers */
-};
-
-static void drain_shard(struct shard_thread *t, void *ctx)
-{
-    struct drain *drain = ctx;
-    struct groups_counters counters;
-    drain->none &= cluster_shard_drain(t->groups.cluster_shard);
-    groups_counters(t->groups.groups, &counters);
-    drain->leading += counters.leading;
-    drain->asked |= t->front->reach != NULL && rpc_serve_busy(t->front->reach);
-}
-
-static struct drain drain_all(struct server *server)
-{
-    struct drain drain = {.none = true};
-    for (unsigned i = 0; i < server->shared.count; i++)
-        shard_thread_call(server->shared.threads[i], drain_shard, &drain);
-    return drain;
-}
-
-/* The goodbye is said when nothing is led here any more: from then on the others don't ask here
- * first. Until it has gone round they may still hand leaderships over, which go back at once. When
- * nobody takes them for a while there is nobody.
- *
- * What others have asked is answered before the links end: what becomes of a write whose answer
- * does not come, nobody could tell its client. */
-void server_cluster_leave(struct server *server, uint64_t end_us)
-{
-    struct server_cluster *sc = server->cluster;
-    if (sc == NULL || sc->peers == NULL)
-        return;
-    uint64_t best = UINT64_MAX, better_us = server_mono_us(), left_us = 0, asked_us = 0;
-    bool leaving = false;
-    struct drain drain = {.none = true};
-    for (;;) {
-        uint64_t now_us = server_mono_us();
-        drain = drain_all(server);
-        server_cluster_tick(server);
-        better_us = drain.leading < best ? now_us : better_us;
-        best = drain.leading < best ? drain.leading : best;
-        bool stalled = !drain.none && now_us > better_us + STALLED_US;
-        if (!leaving && (drain.none || stalled)) {
-            cluster_peers_leave(sc->peers);
-            leaving = true;
-            left_us = now_us;
-        }
-        if (drain.asked || !cluster_peers_left(sc->peers))
-            asked_us = now_us;
-        if (leaving && (now_us > asked_us + ANSWERED_US || now_us > left_us + GOODBYE_US) &&
-            (drain.none || stalled))
-            break;
-        if (now_us > end_us || atomic_load(&server->stop_now))
-            break;
-        usleep(POLL_US);
-    }
-    if (datadir_cluster(&server->dir) != 0)
-        log_event(LOG_NOTICE, "drained", "leaderships=%s",
-                  drain.none ? "none left" : "nobody takes them");
-}
 
 void server_cluster_close(struct server *server)
 {
