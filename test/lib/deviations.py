@@ -13,15 +13,16 @@ import names
 TABLE = os.path.join(names.ROOT, "test", "diff", "deviations.toml")
 DOC = os.path.join(names.ROOT, "docs", "deviations.md")
 
-HEAD = """# Where Torc's replies differ from Redis'
+HEAD = """# Differences from Redis
 
-Torc answers the commands it has as Redis 7.0 does, byte for byte. A differential test runs the same
-commands against both and fails for any difference that is not in this table. The table is generated from
-`test/diff/deviations.toml`; change that file, then run `test/suites/diff --write-doc`.
+Torc stores strings: it has no lists, hashes, sets, sorted sets or streams. The [commands](commands.md) that it has
+reply as in Redis 7.0, byte for byte, except as listed here.
 
-Not compared because they vary by nature: the order of `KEYS` and `SCAN`, the fields of `INFO`, `COMMAND`
-and `CLIENT LIST` that no tool reads, `DUMP` payloads, sizes in `MEMORY`, process ids, times, and error
-texts that name the product.
+Some output varies by nature and may also differ: the order of `KEYS` and `SCAN`, fields of `INFO`, `COMMAND` and
+`CLIENT LIST` that no tool reads, `DUMP` payloads, sizes in `MEMORY`, process ids, times, and error messages that name
+the product.
+
+## Replies
 
 | Command | Redis | Torc | Reason |
 |---|---|---|---|
@@ -29,7 +30,7 @@ texts that name the product.
 
 
 UNSEEN_HEAD = """
-A comparison of single replies does not show these differences:
+## Limits, scripts, clusters and other behaviour
 
 | Command | Redis | Torc | Reason |
 |---|---|---|---|

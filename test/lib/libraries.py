@@ -110,13 +110,13 @@ ALONE = {"Flask-Limiter: reset()"}
 
 HEAD = """# Libraries on top of Redis
 
-A library that needs only strings, scripts and messages works with Torc as with Redis. One that needs lists, hashes, sets, sorted
-sets or streams gets an error that says so. `test/suites/libraries` uses each of these for its whole job, on a node alone and at
-three nodes, and many of npm's by cluster clients, too; `test/suites/libraries --write-doc` writes this page.
+A library that needs only strings, scripts and pub/sub works with Torc as it does with Redis. A library that needs lists, hashes,
+sets, sorted sets or streams gets an error that says so.
 
-Of these %d libraries %d work, %d work in part, and %d don't.
+Of the %d libraries below, %d work, %d work in part, and %d do not. The results hold for a standalone node and for a cluster of three
+nodes. Many of the npm libraries are also tested with cluster clients.
 
-| library | version | from | for | works |
+| Library | Version | Source | Purpose | Works |
 |---|---|---|---|---|
 """
 
@@ -154,7 +154,7 @@ def whole(library):
 
 def verdict(parts):
     if len(parts) == 1:
-        yes = "on a node alone" if parts[0].name in ALONE else "yes"
+        yes = "standalone only" if parts[0].name in ALONE else "yes"
         return "needs " + parts[0].needs if parts[0].needs else yes
     return "; ".join("%s: %s" % (part.name.split(": ")[1], verdict([part])) for part in parts)
 
