@@ -132,7 +132,7 @@ static void print_settings(struct buffer *out)
         out->len--;
 }
 
-/* --- messages between nodes, for ARCHITECTURE.md --- */
+/* --- messages between nodes, for src/wire/README.md --- */
 
 struct message_row {
     const char *name, *sender, *receiver, *purpose;
