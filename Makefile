@@ -63,7 +63,7 @@ all: configure
 .PHONY: test test-faults test-ecosystem test-all
 test: ## unit tests, the simulator, real servers and clusters; minutes, no root (SUITES="unit cli" picks some)
 test-faults: ## real processes under faults, and what is timed; much of it needs root
-test-ecosystem: ## other projects' libraries and tools, the browser, packages, pods; installs 1.5 GB
+test-ecosystem: ## other projects' libraries and tools, the browser, packages, pods; installs 2 GB
 test-all: ## the three tiers
 test test-faults test-ecosystem test-all:
 	$(prepare_tiers)
