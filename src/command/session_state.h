@@ -47,7 +47,7 @@ struct session_gate {
     uint64_t turn;
 };
 
-struct multi; /* multi.c */
+struct multi; /* multi_private.h */
 struct user;  /* user.h */
 struct fetch; /* fetch.c */
 struct request_needs;

@@ -1,0 +1,34 @@
+/* The queue of a transaction; included by multi*.c only. */
+#pragma once
+
+#include "command/call.h"
+
+struct queued {
+    const struct command *command;
+    struct slice *argv; /* one block with the bytes */
+    int argc;
+};
+
+struct multi {
+    struct queued *queue;
+    int count, cap;
+    uint64_t bytes;
+    bool spoiled, writes, grows, all, scripts;
+    struct call_key *keys;         /* of all, for EXEC */
+    uint32_t counted[NODE_SPACES]; /* keyspaces that DBSIZE is asked about, for EXEC */
+    unsigned counted_count, count_rounds;
+    int key_count, key_cap;
+};
+
+struct spaces { /* what the commands queued so far make of the keyspace map */
+    uint32_t id[NODE_SPACES];
+    bool fresh[NODE_SPACES]; /* emptied by the transaction */
+    unsigned db;
+};
+
+static inline bool multi_is_keyed(const struct queued *q)
+{
+    return q->command->first > 0 && (q->command->flags & CMD_SESSION) == 0;
+}
+
+void multi_spaces_follow(struct spaces *at, const struct queued *q);
