@@ -121,6 +121,7 @@ static inline bool cluster_sim_removed(const struct cluster_host *h)
     return h->shard->view != NULL && h->shard->view->removed;
 }
 
+bool cluster_sim_runs(const struct cluster_sim *s, unsigned node); /* its process is up */
 /* NULL unless it is up, has recovered and does not wait for its disk. */
 struct cluster_host *cluster_sim_host(struct cluster_sim *s, unsigned node);
 /* The same, or it stands still: connections to it are made, and what they bring is read later. */
