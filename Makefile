@@ -138,9 +138,8 @@ cluster-faults: all ## clusters of real processes under faults, for half an hour
 
 ## Measure and ship
 .PHONY: bench
-bench: build ## beside redis-server and etcd: the figures of docs/BENCHMARKS.md
+bench: build ## measure beside Redis, Valkey and etcd, and write docs/BENCHMARKS.md
 	tools/deps bench
-	cmake --build $(BUILD) --target bench_table bench_clients bench_responder bench_pubsub bench_rocks bench_rights
 	TORC_BUILD=$(BUILD) bench/run
 
 .PHONY: install

@@ -1,7 +1,10 @@
 /* What membership costs and how well it works, in simulated time: how long until a crash is known,
  * how often somebody well is taken for suspect or dead, bytes a second, rounds to spread a rumour.
- * Prints a table, of which docs/measurements.md has a part. The same numbers on every machine:
- * nothing here is measured by a real clock.
+ * Prints a table. The same numbers on every machine: nothing here is measured by a real clock.
+ *
+ * Without loss, a member's traffic does not depend on the size of the cluster. With loss it grows
+ * with the number of suspicions in the whole cluster. Up to 100 members and 30 % loss, no live
+ * member is declared dead. At 1000 members and 30 % loss, refutations come too late and some are.
  *
  *   bench_member [members_max [members_min [loss_percent]]]
  *

@@ -1,83 +1,69 @@
-"""Instructions that a plain GET and SET take of a node alone, beside those of an older build: a part of bench/run.
+#!/usr/bin/python3
+"""Counts the instructions that a standalone node spends on a GET and on a SET. With two builds, compares the first to the second.
 
-callgrind counts those of the shard's thread, which carries out all of a request. What other threads do each second would weigh many
-times as much as it does, as a node is that slow there. So are clients never late for a turn: runs differ by less than 1 %, also on a
-busy machine. What the kernel does is not in it."""
+callgrind counts the shard's thread, which runs all of a request; other threads and the kernel are left out. The node is so slow
+under callgrind that clients are never late for a turn. Runs therefore differ by less than 1 %, even on a busy machine.
+"""
 import argparse
+import contextlib
 import glob
 import os
-import subprocess
-import typing
+import sys
 
-import cluster
+from servers import Failed, Programs, Torc, output
 
-Say = typing.Callable[[str], None]
-Table = typing.Callable[[list[str], list[list[str]]], str]
-
-KEYS = "1000"
-CASES = [(1, 1), (50, 1), (1, 16), (50, 16)]  # clients, requests that each has under way
+CASES = [(1, 1), (50, 1), (1, 16), (50, 16)]  # clients, depth
 
 
-class Counted(cluster.Torc):
+class Counted(Torc):
     """One node under callgrind."""
 
-    name = "a node under callgrind"
-
-    def start(self) -> None:
-        self.ports = cluster.free_ports(1)
-        self.found = os.path.join(self.dir, "found")
+    def __init__(self, torcd: str) -> None:
+        # valgrind 3.19 runs no other thread while one waits in io_uring. The first release has only epoll, and no such flag.
+        backend = ["--io-backend", "epoll"] if "io-backend" in output(torcd, "--help") else []
+        super().__init__(Programs(torcd, torc=""), "--shards", "1", *backend, name=torcd)
+        self.commands[0][:0] = ["valgrind", "--tool=callgrind", "--separate-threads=yes", "--callgrind-out-file=counts"]
         self.dumps = 0
-        # valgrind 3.19 runs no other thread while one waits in io_uring. The first release has epoll alone, and no such flag.
-        chooses = "io-backend" in subprocess.run([self.args.torcd, "--help"], capture_output=True, text=True).stdout
-        self.spawn("n0", ["valgrind", "--tool=callgrind", "--separate-threads=yes", "--callgrind-out-file=" + self.found,
-                          self.args.torcd, "--port", str(self.ports[0]), "--data-dir", os.path.join(self.dir, "n0"), "--shards", "1",
-                          *(["--io-backend", "epoll"] if chooses else [])])
-        self.until("an answer", lambda: subprocess.run(["redis-cli", "-p", str(self.ports[0]), "PING"], capture_output=True,
-                                                       text=True).stdout.startswith("PONG"))
 
-    def control(self, command: str) -> None:
-        subprocess.run(["callgrind_control", command, str(self.processes[0].pid)], capture_output=True, check=True)
+    def load(self, command: str, clients: int, depth: int, requests: int) -> None:
+        output("redis-benchmark", "-p", str(self.ports[0]), "-c", str(clients), "-P", str(depth), "-r", "1000", "-d", "100",
+               "-t", command, "-n", str(requests))
 
-    def ask(self, what: str, clients: int, depth: int, requests: int) -> None:
-        subprocess.run(["redis-benchmark", "-p", str(self.ports[0]), "-c", str(clients), "-P", str(depth), "-r", KEYS, "-d", "100",
-                        "-t", what, "-n", str(requests)], stdout=subprocess.DEVNULL, check=True)
-
-    def count(self, what: str, clients: int, depth: int, requests: int) -> float:
-        """Of a request."""
-        self.ask(what, clients, depth, requests // 10)  # what grows with the load has grown
-        self.control("--zero")
-        self.ask(what, clients, depth, requests)
-        self.control("--dump")
+    def count(self, command: str, clients: int, depth: int, requests: int) -> float:
+        """Instructions a request."""
+        self.load(command, clients, depth, requests // 10)  # buffers grow to their final size
+        output("callgrind_control", "--zero", str(self.processes[0].pid))
+        self.load(command, clients, depth, requests)
+        output("callgrind_control", "--dump", str(self.processes[0].pid))
         self.dumps += 1
-        return max(self.thread(path) for path in glob.glob(f"{self.found}.{self.dumps}-*")) / requests
-
-    @staticmethod
-    def thread(path: str) -> int:
-        with open(path, encoding="utf-8") as file:
-            return int(next(line for line in file if line.startswith("summary:")).split()[1])
-
-    def close(self) -> None:
-        for process in self.processes:
-            process.kill()  # a tidy end takes minutes there
-        super().close()
+        return max(map(thread_total, glob.glob(f"{self.dir}/counts.{self.dumps}-*"))) / requests
 
 
-def part(args: argparse.Namespace, say: Say, table: Table) -> str:
-    builds = [args.torcd, *([os.path.abspath(args.before)] if args.before else [])]
-    nodes: list[Counted] = []
-    rows = []
-    try:
-        for torcd in builds:
-            nodes.append(Counted(argparse.Namespace(**{**vars(args), "torcd": torcd})))
-            nodes[-1].ask("set", 1, 16, 20_000)  # all keys are there
-        for what in "set", "get":
-            for clients, depth in CASES:
-                now, *before = [node.count(what, clients, depth, 1_000 if args.quick else 10_000) for node in nodes]
-                older = [f"{before[0]:,.0f}", f"{now / before[0]:.3f}"] if before else []
-                rows.append([f"{what.upper()}, depth {depth}", f"{clients}", f"{now:,.0f}", *older])
-                say("  " + ", ".join(rows[-1]))
-    finally:
+def thread_total(path: str) -> int:
+    with open(path, encoding="utf-8") as file:
+        return int(next(line for line in file if line.startswith("summary:")).split()[1])
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("torcd")
+    parser.add_argument("other_torcd", nargs="?")
+    parser.add_argument("--requests", type=int, default=10_000, help="in each case (default: %(default)s)")
+    args = parser.parse_args()
+    with contextlib.ExitStack() as stack:
+        nodes = [Counted(os.path.abspath(torcd)) for torcd in (args.torcd, args.other_torcd) if torcd]
         for node in nodes:
-            node.close()
-    head = ["request", "clients", "instructions", *(["of the older build", "ratio"] if args.before else [])]
-    return "## Instructions of a request\n\n" + table(head, rows)
+            stack.enter_context(node)
+            node.load("set", 1, 16, 20_000)  # writes all keys
+        for command in "set", "get":
+            for clients, depth in CASES:
+                first, *other = (node.count(command, clients, depth, args.requests) for node in nodes)
+                compared = f"  other {other[0]:7,.0f}  ratio {first / other[0]:.3f}" if other else ""
+                print(f"{command.upper()}  clients {clients:2}  depth {depth:2}  instructions {first:7,.0f}{compared}", flush=True)
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except (Failed, OSError) as error:
+        sys.exit(f"bench/instructions.py: {error}")

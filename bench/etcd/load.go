@@ -1,11 +1,9 @@
-// Clients with one request each under way, or -p of them, against etcd, through its own client library: what
-// bench_clients is for Redis' protocol. Builds with Debian's golang-go and golang-etcd-server-dev:
+// Load for etcd through its own client library, with the keys, values and options of `torc bench`.
 //
-//	GO111MODULE=off GOPATH=/usr/share/gocode go build -o load load.go
+//	load set|get|fill [-c clients] [--keys count] [--for duration] host:port
 //
-//	load -c 200 -p 1 -s 10 -r 1000000 -d 100 put|get host:port...
-//
-// `get` is linearizable. Prints one line, as bench_clients does.
+// Each client has its own connection and one request in flight. get is linearizable. fill writes each key once, in
+// transactions. Prints one JSON object; any error ends the program.
 package main
 
 import (
@@ -14,76 +12,77 @@ import (
 	"fmt"
 	"math/rand"
 	"os"
-	"sort"
 	"strings"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/clientv3"
 )
 
-func fail(err error) {
+const fillBatch = 100 // etcd allows 128 operations in a transaction
+
+var value = strings.Repeat("x", 100)
+
+func check(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "load:", err)
 		os.Exit(2)
 	}
 }
 
+func key(number int) string {
+	return fmt.Sprintf("bench:%012d", number)
+}
+
+func fill(client *clientv3.Client, keys int) {
+	for first := 0; first < keys; first += fillBatch {
+		var puts []clientv3.Op
+		for number := first; number < first+fillBatch && number < keys; number++ {
+			puts = append(puts, clientv3.OpPut(key(number), value))
+		}
+		_, err := client.Txn(context.Background()).Then(puts...).Commit()
+		check(err)
+	}
+}
+
 func main() {
-	clients := flag.Int("c", 200, "clients")
-	underway := flag.Int("p", 1, "requests of a client under way")
-	seconds := flag.Int("s", 10, "seconds")
-	keys := flag.Int("r", 1000000, "keys")
-	valueBytes := flag.Int("d", 100, "value bytes")
-	flag.Parse()
-	what, servers := flag.Arg(0), flag.Args()[1:]
-	value := strings.Repeat("x", *valueBytes)
-	took := make([][]int64, *clients**underway)
-	errors := make([]int, *clients**underway)
-	var all []*clientv3.Client
-	for i := 0; i < *clients; i++ { // a connection each
-		c, err := clientv3.New(clientv3.Config{Endpoints: []string{servers[i%len(servers)]}, DialTimeout: 5 * time.Second})
-		fail(err)
-		all = append(all, c)
+	clients := flag.Int("c", 1, "clients")
+	keys := flag.Int("keys", 1000000, "keys")
+	duration := flag.Duration("for", 10*time.Second, "duration")
+	load := os.Args[1]
+	check(flag.CommandLine.Parse(os.Args[2:]))
+	all := make([]*clientv3.Client, *clients)
+	for i := range all {
+		client, err := clientv3.New(clientv3.Config{Endpoints: flag.Args(), DialTimeout: 5 * time.Second})
+		check(err)
+		_, err = client.Get(context.Background(), key(0), clientv3.WithSerializable()) // connects before the clock starts
+		check(err)
+		all[i] = client
 	}
-	begin := time.Now()
-	until := begin.Add(time.Duration(*seconds) * time.Second)
-	var wait sync.WaitGroup
-	for i := range took {
-		wait.Add(1)
-		go func(i int) {
-			defer wait.Done()
-			random := rand.New(rand.NewSource(time.Now().UnixNano() + int64(i)))
-			for time.Now().Before(until) {
-				key := fmt.Sprintf("key:%012d", random.Intn(*keys))
-				sent := time.Now()
-				var err error
-				if what == "get" {
-					_, err = all[i%*clients].Get(context.Background(), key)
-				} else {
-					_, err = all[i%*clients].Put(context.Background(), key, value)
+	if load == "fill" {
+		fill(all[0], *keys)
+		fmt.Printf("{\"requests\": %d}\n", *keys)
+		return
+	}
+	var requests int64
+	var done sync.WaitGroup
+	began := time.Now()
+	for _, client := range all {
+		done.Add(1)
+		go func(client *clientv3.Client, random *rand.Rand) {
+			defer done.Done()
+			for time.Since(began) < *duration {
+				request := clientv3.OpGet(key(random.Intn(*keys)))
+				if load == "set" {
+					request = clientv3.OpPut(key(random.Intn(*keys)), value)
 				}
-				if err != nil {
-					errors[i]++
-				}
-				took[i] = append(took[i], time.Since(sent).Microseconds())
+				_, err := client.Do(context.Background(), request)
+				check(err)
+				atomic.AddInt64(&requests, 1)
 			}
-		}(i)
+		}(client, rand.New(rand.NewSource(rand.Int63())))
 	}
-	wait.Wait()
-	elapsed := time.Since(begin).Seconds()
-	var sorted []int64
-	failed := 0
-	for i := range took {
-		sorted = append(sorted, took[i]...)
-		failed += errors[i]
-	}
-	sort.Slice(sorted, func(a, b int) bool { return sorted[a] < sorted[b] })
-	var usage syscall.Rusage
-	fail(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
-	cpu := float64(usage.Utime.Sec+usage.Stime.Sec) + float64(usage.Utime.Usec+usage.Stime.Usec)/1e6
-	n := len(sorted)
-	fmt.Printf("requests=%d errors=%d seconds=%.2f rps=%.0f p50_us=%d p99_us=%d max_us=%d cpu_s=%.2f\n", n, failed,
-		elapsed, float64(n)/elapsed, sorted[n/2], sorted[n*99/100], sorted[n-1], cpu)
+	done.Wait()
+	fmt.Printf("{\"requests\": %d, \"per_s\": %f}\n", requests, float64(requests)/time.Since(began).Seconds())
 }

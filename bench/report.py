@@ -1,0 +1,148 @@
+"""Turns the raw figures of a run into docs/BENCHMARKS.md. The text states methods only, so it holds whatever the figures are."""
+import re
+import statistics
+import textwrap
+import typing
+
+from parts import Figures, Result
+
+MIB = 1 << 20
+Blocks = list[str]  # paragraphs, tables and commands
+
+
+def median(rounds: list[Figures], figure: str = "per_s") -> float:
+    return statistics.median(one[figure] for one in rounds)
+
+
+def text(words: str) -> str:
+    """A paragraph. No line breaks inside `code`."""
+    words = re.sub("`.*?`", lambda code: code[0].replace(" ", "\0"), " ".join(words.split()))
+    return textwrap.fill(words, 130, break_long_words=False, break_on_hyphens=False).replace("\0", " ")
+
+
+def table(head: list[str], rows: typing.Iterable[list[str]], labels: int = 1) -> str:
+    """The columns after the first `labels` hold numbers."""
+    rule = "|" + "---|" * labels + "--:|" * (len(head) - labels)
+    first, *others = ("| " + " | ".join(row) + " |" for row in (head, *rows))
+    return "\n".join([first, rule, *others])
+
+
+def comparison(part: Result) -> Blocks:
+    """A row for each case: requests a second, the first server's ratio to each other one, and CPU time."""
+    first, *others = names = list(part["cases"][0]["rounds"])
+    rows, spread = [], 0.0
+    for case in part["cases"]:
+        rounds = case["rounds"]
+        rate = {name: median(rounds[name]) for name in names}
+        spread = max(spread, *(abs(one["per_s"] / rate[name] - 1) for name in names for one in rounds[name]))
+        rows.append([case["title"], f"`{case['command'].removesuffix(part['common']).strip()}`", *(f"{rate[name]:,.0f}" for name in names),
+                     *(f"**{rate[first] / rate[name]:.2f}**" for name in others),
+                     "/".join(f"{median(rounds[name], 'cpu_us'):.1f}" for name in names)])
+    head = ["Load", "Arguments", *names, *(f"{first}÷{name}" for name in others), "CPU µs"]
+    return [table(head, rows, labels=2),
+            text(f"""Command: `torc bench ARGUMENTS {part['common']}`. Rounds: {len(rounds[first])}; the largest deviation from a
+                 median is {spread:.0%}.""")]
+
+
+def standalone(part: Result) -> Blocks:
+    return ["![Requests a second of GET and SET, as in the table below](images/speed.svg)",
+            text("""All servers log every write and sync the log once a second. Torc has its default settings. The others run with
+                 `--appendonly yes --save ""` and, in their favor, without automatic AOF rewrites. [Tail latency](#tail-latency)
+                 shows what rewrites and Torc's flushes cost."""),
+            *comparison(part)]
+
+
+def other_loads(part: Result) -> Blocks:
+    return [text("""With `fsync always` (`appendfsync always` for the others), every reply waits for a sync. The script calls `INCR`
+                 and `EXPIRE`; its row shows the whole command."""),
+            *comparison(part)]
+
+
+def three_nodes(part: Result) -> Blocks:
+    return [text("""A write is acknowledged when two of three nodes have synced it (`fsync always`). The columns are a strong
+                 keyspace, a [quorum keyspace](keyspaces.md) and etcd. Strong reads and etcd's reads are linearizable. Their
+                 clients connect to the leaders; going through another node adds a hop. etcd is loaded through its Go client
+                 (`bench/etcd/load.go`). CPU time is the sum of all nodes."""),
+            *comparison(part)]
+
+
+def failover(part: Result) -> Blocks:
+    rows = ([name, *(f"{took:.2f}" for took in (statistics.median(times), min(times), max(times)))]
+            for name, times in part["seconds"].items())
+    return [text(f"""One of three nodes with default settings is killed with `kill -9`; for etcd it is the leader. The time runs until
+                 a surviving node has acknowledged all writes of the row. Each strong partition holds its own election, so the
+                 slowest one counts. Kills: {part['kills']}."""),
+            table(["Writes", "Median s", "Shortest s", "Longest s"], rows)]
+
+
+def memory(part: Result) -> Blocks:
+    rows = ([name, f"{one['key_bytes']:.0f}", f"{one['restart_s']:.1f}", f"{one['after']:.0%}"] for name, one in part["servers"].items())
+    return [text(f"""`torc bench {part['command']}` fills a standalone server. Memory is the growth of the resident set. The server
+                 is then killed with `kill -9`, started, and loaded again as soon as it answers. AOF rewrites are on. Torc reads
+                 flushed keys from disk on demand, so it can answer before its cache is warm."""),
+            table(["Server", "Bytes a key", "Answers after s", "GET rate then, of the rate before"], rows)]
+
+
+def larger_than_memory(part: Result) -> Blocks:
+    resident = {name: f"{size / MIB:,.0f} MiB" for name, size in part["resident_bytes"].items()}
+    return [text(f"""Two Torc servers hold the same keys. The limited one has `{part['flags']}` and a resident set of
+                 {resident['limited']}. The default one has {resident['default']}. The files are in the operating system's page
+                 cache, so a read that reaches the device takes longer than shown."""),
+            *comparison(part)]
+
+
+def tail_latency(part: Result) -> Blocks:
+    rows = ([row["server"], row["work"] + ("" if row["times"] is None else f": {row['times']}"),
+             *(f"{row[name]:.2f}" for name in ("p50", "p99", "p99.9", "max"))] for row in part["rows"])
+    return [text(f"""`torc bench {part['command']}` sends reads and writes at a fixed rate, once for each row. Latency counts from when
+                 a request was due. `{part['flags']}` makes Torc flush and compact often. The others get `BGREWRITEAOF`."""),
+            table(["Server", "Background work", "p50 ms", "p99 ms", "p99.9 ms", "Max ms"], rows, labels=2),
+            text("""Flushes, compactions, backups and partition moves run on background threads, which compete with requests when all
+                 cores are busy. Leave a core free where tail latency matters.""")]
+
+
+def operations(part: Result) -> Blocks:
+    keys = part["keys"]
+    return [text(f"""Three nodes with default settings are measured while empty and idle, then filled with {keys:,} keys. A restore
+                 replays keys as ordinary replicated writes."""),
+            table(["Measurement", "Result"], [
+                ["idle node, share of a core", f"{part['idle_cores']:.1%}"],
+                ["idle node, resident memory", f"{part['idle_bytes'] / MIB:.0f} MiB"],
+                ["`torc backup create` to a local directory", f"{keys / part['backup_s']:,.0f} keys/s"],
+                ["`torc backup restore` into a new cluster", f"{keys / part['restore_s']:,.0f} keys/s"]])]
+
+
+SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
+    "standalone": ("Standalone", standalone), "loads": ("Durability, TLS and scripts", other_loads), "cluster": ("Three nodes", three_nodes),
+    "failover": ("Failover", failover), "memory": ("Memory and restart", memory), "disk": ("Data larger than memory", larger_than_memory),
+    "latency": ("Tail latency", tail_latency), "operations": ("Idle cost and backups", operations)}
+
+
+def introduction(results: Result) -> Blocks:
+    machine = results["machine"]
+    versions = machine["versions"]
+    absent = "".join(f" {name} was not installed and is left out." for name in ("Valkey", "etcd") if name not in versions)
+    return ["# Benchmarks",
+            "<!-- Written by bench/run. The text is in bench/report.py. -->",
+            *(["**This is a trial with `--quick`. Its figures mean nothing.**"] if results["quick"] else []),
+            text("One run of `make bench` wrote this page. To measure your own deployment, use [`torc bench`](bench.md)."),
+            text(f"""Machine: {machine['cores']} cores ({machine['processor']}), {machine['memory_bytes'] / MIB / 1024:.0f} GiB, Linux
+                 {machine['linux']}, {machine['file_system']}. Servers: {', '.join(map(' '.join, versions.items()))}.{absent}"""),
+            text("""Servers and the load generator share these cores and talk over loopback. The generator can be the limit, and the
+                 nodes of a cluster compete for the cores and the disk. Ratios and CPU time therefore carry over to other machines
+                 better than absolute rates. Redis and Valkey run without extra I/O threads."""),
+            text("""In the comparisons, servers take turns in short rounds, and a server's column is its median in requests a second.
+                 A bold ratio below one means that the first server is slower. "CPU µs" is server CPU time a request, background
+                 threads included, in the order of the columns. Depth is the number of requests that a client pipelines. Options
+                 that are not shown have the defaults of `torc bench`.""")]
+
+
+def page(results: Result) -> str:
+    blocks = introduction(results)
+    for name, (heading, section) in SECTIONS.items():
+        part = results["parts"].get(name)
+        blocks += [f"## {heading}", *(section(part) if part else ["This run did not measure it."])]
+    blocks += ["## Repeat a measurement",
+               text(f"""`bench/run --only PART` repeats one section and leaves this page alone. The parts, in the order of the sections:
+                    {', '.join(f'`{name}`' for name in SECTIONS)}. Valkey is measured if `valkey-server` is on `PATH`.""")]
+    return "\n\n".join(blocks) + "\n"

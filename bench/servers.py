@@ -1,0 +1,211 @@
+"""The servers that are measured. Each runs on loopback in a temporary directory; leaving its `with` block removes both."""
+import contextlib
+import dataclasses
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import time
+import typing
+
+WAIT_S = 120  # the longest that any one step may take
+SETTLE_S = 3  # the longest wait for background work between two rounds
+IDLE_CORES = 0.15  # a server that uses less has no background work
+TICKS_PER_S = os.sysconf("SC_CLK_TCK")
+
+
+class Failed(Exception):
+    """A measurement can't be trusted or completed."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Programs:
+    torcd: str
+    torc: str
+    redis: str = "redis-server"
+    valkey: str | None = None
+    etcd_load: str | None = None
+
+
+def output(*command: str, codes: tuple[int, ...] = (0,)) -> str:
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=WAIT_S, check=False)
+    if done.returncode not in codes:
+        raise Failed(f"{' '.join(command)} exited with {done.returncode}: {done.stderr[-500:]}{done.stdout[:500]}")
+    return done.stdout
+
+
+def free_ports(count: int) -> list[int]:
+    with contextlib.ExitStack() as stack:
+        ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+    return ports
+
+
+def wait_until(what: str, ready: typing.Callable[[], object]) -> None:
+    """ready() may also say "not yet" by raising."""
+    deadline, reason = time.monotonic() + WAIT_S, ""
+    while time.monotonic() < deadline:
+        try:
+            if ready():
+                return
+        except (OSError, Failed) as error:
+            reason = str(error)
+        time.sleep(0.01)
+    raise Failed(f"{what}: not within {WAIT_S} s. {reason}")
+
+
+def ask(port: int, *commands: str) -> list[str]:
+    """Sends inline commands as one pipeline. Returns their replies, which must not be arrays; raises Failed if one is an error."""
+    replies = []
+    with socket.create_connection(("127.0.0.1", port), timeout=WAIT_S) as conn, conn.makefile("rb") as file:
+        conn.sendall("".join(command + "\r\n" for command in commands).encode())
+        for command in commands:
+            line = file.readline().decode().rstrip()
+            if not line or line[0] == "-":
+                raise Failed(f"{command}: {line or 'the connection was closed'}")
+            replies.append(file.read(int(line[1:]) + 2)[:-2].decode() if line[0] == "$" and line != "$-1" else line[1:])
+    return replies
+
+
+class Server:
+    """One process, or the processes of a cluster. Subclasses fill `commands` and `ports`."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.dir = tempfile.mkdtemp(prefix="torc-bench-")
+        self.commands: list[list[str]] = []
+        self.ports: list[int] = []
+        self.tls_port = 0
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+
+    def __enter__(self) -> "Server":
+        try:
+            self.start()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for node in list(self.processes):
+            self.kill(node)
+        shutil.rmtree(self.dir, ignore_errors=True)
+
+    def start(self) -> None:
+        """Starts the nodes that are not running, and waits until all serve."""
+        for node, command in enumerate(self.commands):
+            if node not in self.processes:
+                with open(f"{self.dir}/{node}.log", "ab") as log:
+                    self.processes[node] = subprocess.Popen(command, cwd=self.dir, stdout=log, stderr=log, process_group=0)
+        wait_until(f"the start of {self.name}", lambda: self.exited() or self.serves())
+        for node in self.exited():
+            with open(f"{self.dir}/{node}.log", encoding="utf-8", errors="replace") as text:
+                raise Failed(f"{self.name} exited: {text.read()[-1000:]}")
+
+    def exited(self) -> list[int]:
+        return [node for node, process in self.processes.items() if process.poll() is not None]
+
+    def kill(self, node: int) -> None:
+        """With its process group, since Redis forks."""
+        process = self.processes.pop(node)
+        if process.poll() is None:
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+    def serves(self) -> bool:
+        return bool(ask(self.ports[0], "GET ready"))
+
+    def info(self, field: str) -> int:
+        found = re.search(rf"^{field}:(\d+)", ask(self.ports[0], "INFO everything")[0], re.MULTILINE)
+        if not found:
+            raise Failed(f"INFO of {self.name} has no {field}")
+        return int(found[1])
+
+    def cpu_s(self) -> float:
+        """User and system time of all threads, and of children that have ended."""
+        ticks = 0
+        for process in self.processes.values():
+            with open(f"/proc/{process.pid}/stat", encoding="utf-8") as file:
+                ticks += sum(map(int, file.read().rsplit(")", 1)[1].split()[11:15]))
+        return ticks / TICKS_PER_S
+
+    def resident_bytes(self) -> int:
+        pages = 0
+        for process in self.processes.values():
+            with open(f"/proc/{process.pid}/statm", encoding="utf-8") as file:
+                pages += int(file.read().split()[1])
+        return pages * os.sysconf("SC_PAGE_SIZE")
+
+    def settle(self, limit_s: float = SETTLE_S, window_s: float = 0.1) -> None:
+        """Waits for background work to end, so that it does not slow the next server's round."""
+        deadline = time.monotonic() + limit_s
+        while time.monotonic() < deadline:
+            before = self.cpu_s()
+            time.sleep(window_s)
+            if self.cpu_s() - before < IDLE_CORES * window_s * len(self.processes):
+                return
+
+
+class Torc(Server):
+    def __init__(self, programs: Programs, *flags: str, name: str = "Torc") -> None:
+        super().__init__(name)
+        port, peer = free_ports(2)
+        self.ports, self.tls_port = [port], port
+        self.commands = [[programs.torcd, "--port", str(port), "--peer-port", str(peer), "--data-dir", "data", *flags]]
+
+
+class Redis(Server):
+    """Also Valkey. It keeps an append-only file, which is as durable as Torc's log."""
+
+    def __init__(self, name: str, program: str, *flags: str, tls: bool = False) -> None:
+        super().__init__(name)
+        port, self.tls_port = free_ports(2)
+        self.ports = [port]
+        self.commands = [[program, "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--appendonly", "yes", *flags,
+                          *(["--tls-port", str(self.tls_port), "--tls-auth-clients", "no"] if tls else [])]]
+
+
+class TorcCluster(Server):
+    def __init__(self, programs: Programs, *flags: str) -> None:
+        super().__init__("Torc")
+        ports = free_ports(6)
+        self.torc, self.ports, peers = programs.torc, ports[:3], ports[3:]
+        join = ",".join(f"127.0.0.1:{peer}" for peer in peers)
+        self.commands = [[programs.torcd, "--port", str(port), "--peer-port", str(peer), "--data-dir", f"data{port}", "--expect", "3",
+                          "--join", join, *flags] for port, peer in zip(self.ports, peers)]
+
+    def serves(self) -> bool:
+        """Every node calls the cluster healthy, and every node leads partitions."""
+        for port in self.ports:
+            info = ask(port, "CLUSTER INFO")[0].split()
+            if "cluster_state:ok" not in info or "cluster_size:3" not in info:
+                return False
+        return all(output(self.torc, "-p", str(port), "status") for port in self.ports)
+
+
+class EtcdCluster(Server):
+    def __init__(self) -> None:
+        super().__init__("etcd")
+        ports = free_ports(6)
+        self.ports = ports[:3]
+        clients, peers = ([f"http://127.0.0.1:{port}" for port in some] for some in (ports[:3], ports[3:]))
+        members = ",".join(f"n{node}={peer}" for node, peer in enumerate(peers))
+        self.commands = [["etcd", "--name", f"n{node}", "--listen-client-urls", client, "--advertise-client-urls", client,
+                          "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", members]
+                         for node, (client, peer) in enumerate(zip(clients, peers))]
+
+    def control(self, node: int, *words: str) -> str:
+        return output("env", "ETCDCTL_API=3", "etcdctl", "--endpoints", f"127.0.0.1:{self.ports[node]}", *words)
+
+    def serves(self) -> bool:
+        return all(self.control(node, "put", "ready", "1") for node in range(3))
+
+    def leader(self) -> int:
+        for node in range(3):
+            status = json.loads(self.control(node, "-w", "json", "endpoint", "status"))[0]["Status"]
+            if status.get("leader") == status["header"]["member_id"]:
+                return node
+        raise Failed("etcd has no leader")
