@@ -146,7 +146,7 @@ static void enter(struct sim_caller *a)
  * was more than its life ahead: nothing of it is ever answered. */
 static void entered(struct sim_caller *a, const struct resp_reply *r)
 {
-    static const char no_id[] = "ERR this is no id of a session";
+    static const char no_id[] = "ERR this is not a session id";
     struct slice text = resp_reply_text(r);
     a->inside = !a->refused;
     if (a->refused && text.data != NULL && text.len >= sizeof(no_id) - 1 &&

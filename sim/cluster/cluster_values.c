@@ -361,7 +361,7 @@ static void failed(struct client *c)
                    c->error);
     if (c->ask == ASK_FLUSH)
         flush_failed(c->of, c->error);
-    if (c->ask == ASK_MAKE && strstr(c->error, "there is such") != NULL)
+    if (c->ask == ASK_MAKE && strstr(c->error, "exists already") != NULL)
         c->of->made = true;
     world_mark(world_of(c), c->error[0] == 'U' ? "answer_uncertain" : "answer_refused");
     cluster_conn_close(&c->conn); /* others may do better */

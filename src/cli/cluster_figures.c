@@ -95,7 +95,7 @@ int cluster_figures_health(struct slice page, struct slice *ret_reason)
     static const struct {
         const char *word;
         int code;
-    } words[] = {{"well", CLI_OK},
+    } words[] = {{"well", CLI_OK}, /* older standalone servers */
                  {"ok", CLI_OK},
                  {"degraded", CLUSTER_EXIT_DEGRADED},
                  {"flushing fails", CLUSTER_EXIT_DEGRADED},

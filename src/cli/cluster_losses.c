@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/plural.h"
 #include "client/fields.h"
 #include "client/layout.h"
 
@@ -63,13 +64,13 @@ static void append_table(const struct resp_reply *listing, unsigned width, struc
 void cluster_losses_page(const struct resp_reply *listing, unsigned width, struct buffer *out)
 {
     if (fields_count(listing, "nodes") == 0) {
-        buffer_append_str(out, "No node is unreachable, so no partition needs a rebuild.\n");
+        buffer_append_str(out, "No node is lost, so no partition needs a rebuild.\n");
         return;
     }
     buffer_append_str(out, "Nothing was changed. Without ");
     append_names(listing, "nodes", out);
-    buffer_printf(out, ", %zu partitions have no majority.\n\n",
-                  fields_count(listing, "partitions"));
+    buffer_printf(out, ", %zu %s no majority.\n\n",
+                  COUNTED(fields_count(listing, "partitions"), "partition has", "partitions have"));
     if (fields_count(listing, "partitions") > 0) {
         append_table(listing, width, out);
         buffer_append_str(out, "\n");

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/plural.h"
 #include "client/fields.h"
 #include "client/layout.h"
 #include "client/progress.h"
@@ -87,7 +88,7 @@ static void append_replicas(const struct resp_reply *partitions, struct buffer *
     int64_t least = fields_int(partitions, "replicas_least", wanted);
     int64_t most = fields_int(partitions, "replicas_most", wanted);
     if (least == most)
-        buffer_printf(out, "%" PRId64 " replicas each", most);
+        buffer_printf(out, "%" PRId64 " %s each", COUNTED(most, "replica", "replicas"));
     else
         buffer_printf(out, "%" PRId64 " to %" PRId64 " replicas", least, most);
 }
@@ -95,7 +96,7 @@ static void append_replicas(const struct resp_reply *partitions, struct buffer *
 static void append_partitions(const struct resp_reply *status, struct buffer *out)
 {
     const struct resp_reply *p = fields_get(status, "partitions");
-    buffer_printf(out, "partitions  %" PRId64 ", of ", fields_int(p, "count", 0));
+    buffer_printf(out, "partitions  %" PRId64 ", with ", fields_int(p, "count", 0));
     append_replicas(p, out);
     static const struct {
         const char *field, *text;
@@ -103,7 +104,7 @@ static void append_partitions(const struct resp_reply *status, struct buffer *ou
                   {"under_replicated", "with fewer live replicas"},
                   {"without_majority", "without a majority"},
                   {"without_leader", "without a leader"},
-                  {"unreached", "not reached from here"},
+                  {"unreached", "unreachable from here"},
                   {"lacking", "with a replica that lacks writes"},
                   {"differing", "with replicas that differ"}};
     for (size_t i = 0; i < ARRAY_SIZE(counts); i++) {
@@ -247,7 +248,7 @@ void cluster_page_seen_by(const struct resp_reply *status, struct buffer *out)
     if (is_member(status))
         layout_clean(out, fields_text(status, "self"));
     else
-        buffer_append_str(out, "this node, which is no member,");
+        buffer_append_str(out, "this node, which is not a member,");
     buffer_append_str(out, " sees it");
 }
 
@@ -257,17 +258,18 @@ static void append_may_fail(const struct resp_reply *status, struct buffer *out)
     size_t count = fields_count(status, "may_fail"), all = fields_count(status, "members");
     if (fields_get(status, "may_fail") == NULL || !is_member(status))
         return;
-    buffer_append_str(out, "may fail    ");
+    buffer_append_str(out, "tolerates   ");
     if (count == 0)
-        buffer_append_str(out, "no node now: without any of them something would not be served");
+        buffer_append_str(out,
+                          "no node failure now: losing any node would leave something unserved");
     else if (count == all)
-        buffer_append_str(out, "any one node");
+        buffer_append_str(out, "the failure of any one node");
     for (size_t i = 0; count < all && i < count; i++) {
         const struct resp_reply *name = fields_item(status, "may_fail", i);
-        buffer_append_str(out, i == 0 ? "" : i + 1 == count ? " or " : ", ");
+        buffer_append_str(out, i == 0 ? "the failure of " : i + 1 == count ? " or " : ", ");
         layout_clean(out, name->data == NULL ? "" : (const char *)name->data);
     }
-    buffer_append_str(out, count > 0 && count < all ? ", no other one\n" : "\n");
+    buffer_append_str(out, count > 0 && count < all ? ", but of no other node\n" : "\n");
 }
 
 /* Older servers say nothing of it. */
@@ -287,7 +289,7 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
 {
     static const char *const heads[TABLE_COLUMNS_MAX] = {
         "",         "node",       "address",     "zone",         "state",
-        "heard",    "replicas",   "leads",       "data",         "disk",
+        "seen",     "replicas",   "leads",       "data",         "disk",
         "requests", "requests/s", "read p99 ms", "write p99 ms", "from memory",
         "memory",   "version"};
     struct table t = {.columns = TABLE_COLUMNS_MAX, .numbers = 1023u << 6, .keep = 2};
@@ -366,7 +368,7 @@ static void append_strip(const struct resp_reply *status, const struct resp_repl
     char strip[RING_COLUMNS * RING_ROWS_MAX];
     bool leaderless = needs_no_leader(status);
     buffer_printf(out, "  slot  %s, a letter a partition%s\n",
-                  leaderless ? "who has the first replica (none leads)" : "who leads",
+                  leaderless ? "node with the first replica (no leaders)" : "leader",
                   partitions == all ? "" : " of databases 0 to 15");
     if (cells <= 0)
         return;
@@ -396,9 +398,13 @@ static void append_share(const struct resp_reply *m, int64_t all, struct buffer 
     int64_t ideal = fields_int(m, "ideal_permille", 0);
     buffer_printf(out,
                   " %3" PRId64 ".%" PRId64 " %% of %" PRId64 ".%" PRId64 " %%  %" PRId64
-                  " replicas, leads %" PRId64 "%s",
-                  share / 10, share % 10, ideal / 10, ideal % 10, fields_int(m, "replicas", 0),
-                  leads(m), strcmp(fields_text(m, "reach"), "alive") == 0 ? "" : ", not heard");
+                  " %s, leads %" PRId64,
+                  share / 10, share % 10, ideal / 10, ideal % 10,
+                  COUNTED(fields_int(m, "replicas", 0), "replica", "replicas"), leads(m));
+    if (strcmp(fields_text(m, "reach"), "alive") != 0) {
+        buffer_append_str(out, ", ");
+        layout_clean(out, fields_text(m, "reach"));
+    }
 }
 
 /* How long bars may be beside names and shares. */
@@ -484,9 +490,10 @@ void cluster_page_ring(const struct resp_reply *status, const struct resp_reply 
         }
         order[at] = i;
     }
-    buffer_printf(out, "%" PRId64 " partitions, of ", fields_int(p, "count", 0));
+    buffer_printf(out, "%" PRId64 " %s, with ",
+                  COUNTED(fields_int(p, "count", 0), "partition", "partitions"));
     append_replicas(p, out);
-    buffer_printf(out, ", over %zu nodes\n\n", count);
+    buffer_printf(out, ", over %zu %s\n\n", COUNTED(count, "node", "nodes"));
     append_strip(status, slots, out);
     append_shares(status, order, count, width, out);
 }
@@ -592,7 +599,7 @@ static void append_flows(const struct resp_reply *plan, unsigned width, struct b
         const struct resp_reply *flow = fields_item(plan, "flows", i);
         const char *from = fields_text(flow, "from");
         table_text(&t, 0, "  from");
-        table_text(&t, 1, from[0] == '\0' ? "nobody (no live replica)" : from);
+        table_text(&t, 1, from[0] == '\0' ? "(no live replica)" : from);
         table_text(&t, 2, "to");
         table_text(&t, 3, fields_text(flow, "to"));
         table_number(&t, 4, fields_int(flow, "partitions", 0));
@@ -664,23 +671,25 @@ void cluster_page_plan(const struct resp_reply *plan, const char *change, unsign
 {
     buffer_append_str(out, "plan for ");
     layout_clean(out, change);
-    buffer_printf(out, ": %" PRId64 " partitions move, %" PRId64 " replicas are copied, about ",
-                  fields_int(plan, "moves", 0), fields_int(plan, "replicas_copied", 0));
+    buffer_printf(out, ": %" PRId64 " %s, %" PRId64 " %s copied, about ",
+                  COUNTED(fields_int(plan, "moves", 0), "partition moves", "partitions move"),
+                  COUNTED(fields_int(plan, "replicas_copied", 0), "replica is", "replicas are"));
     layout_bytes(out, (uint64_t)fields_int(plan, "bytes", 0));
     append_pace(plan, out);
     append_flows(plan, width, out);
     buffer_printf(out,
-                  "\nnodes that may fail at once, whichever: %" PRId64 " now, %" PRId64
+                  "\nsimultaneous node failures tolerated: %" PRId64 " now, %" PRId64
                   " meanwhile, %" PRId64 " afterwards\n",
                   fields_int(plan, "survives_before", 0), fields_int(plan, "survives_meanwhile", 0),
                   fields_int(plan, "survives_after", 0));
     if (fields_int(plan, "lost_before", 0) > 0)
-        buffer_printf(out,
-                      "without a majority now: %" PRId64 " partitions; afterwards %" PRId64 "\n",
-                      fields_int(plan, "lost_before", 0), fields_int(plan, "lost_after", 0));
+        buffer_printf(out, "without a majority now: %" PRId64 " %s; afterwards %" PRId64 "\n",
+                      COUNTED(fields_int(plan, "lost_before", 0), "partition", "partitions"),
+                      fields_int(plan, "lost_after", 0));
     if (fields_int(plan, "under_replicated_after", 0) > 0)
-        buffer_printf(out, "with fewer replicas than wanted afterwards: %" PRId64 " partitions\n",
-                      fields_int(plan, "under_replicated_after", 0));
+        buffer_printf(
+            out, "with fewer replicas than wanted afterwards: %" PRId64 " %s\n",
+            COUNTED(fields_int(plan, "under_replicated_after", 0), "partition", "partitions"));
     buffer_append_str(out, "\n");
     append_fates(plan, width, out);
     append_obstacle(fields_text(plan, "obstacle"), out);

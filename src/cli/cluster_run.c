@@ -467,8 +467,8 @@ static int wait_for_more(const struct args *args, struct client *client, int64_t
             return CLI_INTERRUPTED;
     }
     fprintf(stderr,
-            "torc: nobody has joined in %d s. It goes on trying; the log of the server says whom "
-            "it looks for and who refused.\n",
+            "torc: no node has joined in %d s. The server keeps trying; its log says which nodes "
+            "it looks for and which refused.\n",
             JOIN_WAIT_MS / 1000);
     return CLI_ERROR;
 }
@@ -528,7 +528,7 @@ static int run_leave(const struct args *args, struct client *client)
     resp_reply_free(&reply);
     puts(args->output == OUTPUT_JSON
              ? "{\"leaving\":true}"
-             : "it gives its partitions away now, and is gone when it has none");
+             : "the node is moving its partitions to the others, and leaves when it has none");
     fflush(stdout);
     return args->watch ? watch_moves(args, client) : CLI_OK;
 }

@@ -213,20 +213,20 @@ static const char *look_fit(struct cluster *c, const struct cluster_state *state
         o->hooks.unfit(o->hooks.ctx, text);
     }
     if (refused)
-        return "the nodes that were met speak versions of the protocol that are too far from this "
-               "one's: upgrade one version at a time";
+        return "the protocol versions of the other nodes are too far from this node's: upgrade one "
+               "version at a time";
     if (cluster_state_member(state, o->self) != NULL &&
         cluster_check_version(state, o->self, o->version_min, o->version_max, o->features,
                               &result) != 0)
         return "the other members speak other versions of the protocol, or use what this build "
-               "does not know: upgrade one version at a time, and go back only before CLUSTER "
-               "FEATURE was said";
+               "does not know: upgrade one version at a time, and downgrade only before CLUSTER "
+               "FEATURE was run";
     return NULL;
 }
 
 static const char name_taken[] =
-    "another member has this node's name: if it was this node before its disk was lost, "
-    "CLUSTER REMOVE it; else take an empty directory and another node-id";
+    "another member has this node's name: if it was this node before its disk was lost, CLUSTER "
+    "REMOVE it; otherwise use an empty directory and another node-id";
 
 /* The log refuses to take it in, again and again, and can't tell it. */
 static void look_name(struct cluster *c, const struct cluster_state *state)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/plural.h"
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_builds.h"
 #include "cluster/cluster_health.h"
@@ -41,8 +42,8 @@ static void step_away(struct cluster_health *h, uint64_t node, const char *name,
                       const struct cluster_risk *risk)
 {
     if (risk->partitions > 0)
-        add_step(h, node, "start node %s again: without it %u partitions have no majority", name,
-                 risk->partitions);
+        add_step(h, node, "start node %s again: without it %u %s no majority", name,
+                 COUNTED(risk->partitions, "partition has", "partitions have"));
     else if (risk->log)
         add_step(h, node, "start node %s again: without it the cluster log has no majority", name);
     else
@@ -58,7 +59,7 @@ static void step_unwritable(struct cluster_health *h, uint64_t node, const char 
     if (risk->partitions > 0 || risk->log)
         add_step(h, node,
                  "keep the data directory of node %s, as the others have no majority without it: "
-                 "start nodes that are down, or see \"Damaged files\" in the manual",
+                 "start the nodes that are not alive, or see \"Damaged files\" in the manual",
                  name);
     else
         set_command(add_step(h, node,
@@ -92,10 +93,10 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
     const char *name = cluster_look_name(f->view, m->id);
     unsigned stalled = cluster_outlook_stalls(f, m->id).count;
     if (stalled > 0)
-        add_step(h, m->id, "start node %s again: without it %u partitions elect no leader", name,
-                 stalled);
+        add_step(h, m->id, "start node %s again: without it %u %s can't elect a leader", name,
+                 COUNTED(stalled, "partition", "partitions"));
     else if (m->state == RING_REMOVING)
-        set_command(add_step(h, m->id, "wait until others have the replicas of node %s", name),
+        set_command(add_step(h, m->id, "wait until other nodes have the replicas of node %s", name),
                     "CLUSTER MOVES", "");
     else if (cluster_look_how(f->view, m->id) != CLUSTER_ALIVE)
         step_away(h, m->id, name, risk);
@@ -105,13 +106,13 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
         add_step(h, m->id, "see why the disk of node %s does not answer, and start the node again",
                  name);
     else if (cluster_disk_full(f, m->id))
-        add_step(h, m->id, "make room on the disk of node %s, delete data, or add a node", name);
+        add_step(h, m->id, "free disk space on node %s, delete data, or add a node", name);
     else if (cluster_clock_far_ms(f, m->id) != 0)
         add_step(h, m->id, "set the clock of node %s", name);
     else if (cluster_cut(f, m->id) && !tls_fails)
-        set_command(
-            add_step(h, m->id, "mend the link between node %s and the one it can't hear", name),
-            "CLUSTER LINKS", "");
+        set_command(add_step(h, m->id,
+                             "fix the link between node %s and the node that it can't reach", name),
+                    "CLUSTER LINKS", "");
 }
 
 /* This node can't tell whether the voters are down or it is cut off from them. */
@@ -150,13 +151,13 @@ static void step_rebuild(const struct cluster_facts *f, struct cluster_health *h
     struct cluster_nodes lost = cluster_outlook_unreachable(f);
     unsigned count = cluster_outlook_count(f, &lost);
     if (count > 0)
-        set_command(
-            add_step(h, 0,
-                     "if %s%s gone for good, see what a rebuild of %u partitions from their "
-                     "surviving replicas may lose",
-                     lost.count == 1 ? cluster_look_name(f->view, lost.list[0]) : "",
-                     lost.count == 1 ? " is" : "these nodes are", count),
-            "CLUSTER REBUILD", "");
+        set_command(add_step(h, 0,
+                             "if %s%s gone for good, see what a rebuild of %u %s from the "
+                             "surviving replicas may lose",
+                             lost.count == 1 ? cluster_look_name(f->view, lost.list[0]) : "",
+                             lost.count == 1 ? " is" : "these nodes are",
+                             COUNTED(count, "partition", "partitions")),
+                    "CLUSTER REBUILD", "");
 }
 
 static void steps_cluster(const struct cluster_facts *f, struct env *links,
@@ -167,14 +168,13 @@ static void steps_cluster(const struct cluster_facts *f, struct env *links,
     unsigned gone = h->tally.gone, unled = h->tally.without_leader;
     if (gone > 0 && cluster_log_acks(f, 0))
         set_command(add_step(h, 0,
-                             "if the nodes that had them are gone for good, see what is lost of %u "
-                             "partitions, and accept it",
-                             gone),
+                             "no live node has the data of %u %s: if the owners are gone for good, "
+                             "see what is lost, and accept it",
+                             COUNTED(gone, "partition", "partitions")),
                     "CLUSTER ACCEPTLOSS", "ALL");
     else if (unled > 0)
-        set_command(add_step(h, 0,
-                             "look at the links between the nodes: %u partitions find no leader",
-                             unled),
+        set_command(add_step(h, 0, "check the links between the nodes: %u %s no leader",
+                             COUNTED(unled, "partition has", "partitions have")),
                     "CLUSTER LINKS", "");
     if (h->tally.differing > 0)
         set_command(add_step(h, 0, "see which replicas differ"), "CLUSTER SCRUB", "");
@@ -218,7 +218,7 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
         add_step(h, 0, "check the setting advertise-host, and that DNS has a record for that name");
     if (cluster_view_clustered(f->view) && f->view->removed)
         add_step(h, f->view->self,
-                 "stop this node; empty its data directory if it is to join again");
+                 "stop this node; empty its data directory before it joins again");
     if (__atomic_load_n(&f->node->audit, __ATOMIC_RELAXED) != NODE_AUDIT_WELL)
         add_step(h, cluster_view_clustered(f->view) ? f->view->self : 0,
                  "see whether the disk of this node's audit-log-file is full, or hangs");

@@ -152,11 +152,11 @@ static void say_made(const struct node_backups *b, uint64_t wall_ms, struct buff
         out, " key%s, %s; writes waited for %.1f ms; ", v[NODE_BACKUPS_KEYS] == 1 ? "" : "s",
         number_format_size(size, v[NODE_BACKUPS_BYTES]), (double)v[NODE_BACKUPS_STILL_US] / 1000);
     if (v[NODE_BACKUPS_VERIFIED_MS] == v[NODE_BACKUPS_MOMENT_MS]) {
-        buffer_append_str(out, "restored for a trial");
+        buffer_append_str(out, "test-restored");
     } else if (v[NODE_BACKUPS_VERIFIED_MS] == 0) {
-        buffer_append_str(out, "never restored for a trial");
+        buffer_append_str(out, "never test-restored");
     } else {
-        buffer_append_str(out, "the last one restored for a trial was made ");
+        buffer_append_str(out, "the last test-restored one was made ");
         say_ago(v[NODE_BACKUPS_VERIFIED_MS], wall_ms, out);
     }
 }

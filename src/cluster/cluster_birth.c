@@ -325,8 +325,8 @@ static void decide(struct cluster *c)
     else if (l.cluster != 0 && !c->has_data)
         join(c, l.cluster);
     else if (l.cluster != 0)
-        obstacle(c, "a cluster is there, but this node has data of its own: empty it to join, or "
-                    "let the others join this one");
+        obstacle(c, "a cluster exists, but this node has data of its own: empty it to join, or let "
+                    "the others join this one");
     else if (c->found_wanted)
         found_alone(c);
     else if (c->options.expect > 1 || !l.any || l.unsure)
@@ -399,11 +399,11 @@ static const char *others_expect_otherwise(const struct cluster *c)
         struct cluster_founding same_timeout = k->meta.founding;
         same_timeout.election_ms = c->founding.election_ms;
         if (!cluster_founding_equal(k->meta.founding, same_timeout))
-            return "another node is to found a cluster with another election timeout: give all the "
-                   "same --election-timeout";
+            return "another node would bootstrap the cluster with a different election timeout: "
+                   "give all the same --election-timeout";
         if (!cluster_founding_equal(k->meta.founding, c->founding))
-            return "another node is to found a cluster with another kind of keyspaces: give all "
-                   "the same --mode, --replicas, --read-quorum and --write-quorum";
+            return "another node would bootstrap the cluster with a different kind of keyspaces: "
+                   "give all the same --mode, --replicas, --read-quorum and --write-quorum";
     }
     return NULL;
 }
@@ -415,7 +415,8 @@ static void expect(struct cluster *c)
     const char *otherwise = others_expect_otherwise(c);
     c->seen = fits && seen.count == c->options.expect ? cluster_founders_hash(c, &seen) : 0;
     if (!fits)
-        obstacle(c, "more nodes than expected want to found a cluster together: stop one of them");
+        obstacle(c,
+                 "more nodes than expected want to bootstrap a cluster together: stop one of them");
     else if (c->seen == 0 && otherwise != NULL)
         obstacle(c, otherwise);
     else if (c->seen == 0)
@@ -536,6 +537,6 @@ void cluster_birth_recovered(struct cluster *c)
     c->grouped =
         c->id != 0 || (!c->has_data && (o->join || o->expect > 1 || c->founders.count > 1));
     if (c->id == 0 && c->has_data && o->expect > 1)
-        obstacle(c, "this node has data of its own: it can't found a cluster with others, but they "
-                    "can join it");
+        obstacle(c, "this node has data of its own: it can't bootstrap a cluster with others, but "
+                    "they can join it");
 }

@@ -269,7 +269,7 @@ static const char *members_broken(const struct cluster_state *s)
             return "members are not those of the map";
         if (m->heir != 0 && (members[i].state != RING_REMOVING || m->heir == m->id ||
                              cluster_state_member(s, m->heir) == NULL))
-            return "an heir that is no member, or of somebody who lives";
+            return "a replacement that is not a member, or for a node that is not being removed";
         if (i == 0 && cluster_check_version(s, m->id, m->version_min, m->version_max, m->features,
                                             &unused) != 0)
             return "versions of the protocol have nothing in common";

@@ -132,7 +132,7 @@ static int found(struct cluster_state *s, const struct cluster_found *c, uint8_t
                  struct cluster_result *result)
 {
     if (s->map != NULL)
-        return cluster_refuse(result, ST_EXISTS, "the cluster is founded already");
+        return cluster_refuse(result, ST_EXISTS, "the cluster is bootstrapped already");
     bool ascending = true;
     for (unsigned i = 1; i < c->founders.count; i++)
         ascending = ascending && c->founders.list[i - 1] < c->founders.list[i];
@@ -280,8 +280,8 @@ bool cluster_founding_differs(struct cluster_founding f, const struct cluster_st
         snprintf(numbers, sizeof(numbers), " READ %u WRITE %u", n.read, n.write);
     snprintf(text, CLUSTER_HOLDS_BYTES,
              "keyspace 0 of this cluster has MODE %s REPLICAS %u%s. The settings mode, replicas, "
-             "read-quorum and write-quorum are for founding one, and change nothing here: KEYSPACE "
-             "ALTER changes the numbers",
+             "read-quorum and write-quorum apply only at bootstrap, and change nothing here: "
+             "KEYSPACE ALTER changes the numbers",
              layer->mode == RING_QUORUM ? "quorum" : "strong", layer->replicas, numbers);
     return true;
 }
@@ -297,7 +297,7 @@ bool cluster_founding_timeout_differs(struct cluster_founding f, const struct cl
     cluster_setting_format(id, f.election_ms, given);
     snprintf(text, CLUSTER_HOLDS_BYTES,
              "this cluster has election-timeout %s, and this node uses that. Its own setting, %s, "
-             "applies only to founding a cluster: CLUSTER SET election-timeout changes the value",
+             "applies only at bootstrap: CLUSTER SET election-timeout changes the value",
              holds, given);
     return true;
 }

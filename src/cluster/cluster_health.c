@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/plural.h"
 #include "base/status.h"
 #include "base/utc.h"
 #include "cluster/cluster_backups.h"
@@ -344,12 +345,13 @@ static void judge_isolated(const struct cluster_facts *f, struct env *links,
     cluster_isolated_why(f, links, why);
     h->stands = h->reason_count == 0;
     if (unserved >= h->tally.placed)
-        add_reason(h, "down", "clients of this node are served nothing: %s", why);
+        add_reason(h, "down", "this node can't serve its clients: %s", why);
     else
-        add_reason(h, "down", "clients of this node can't use %u partitions: %s", unserved, why);
+        add_reason(h, "down", "clients of this node can't use %u %s: %s",
+                   COUNTED(unserved, "partition", "partitions"), why);
 }
 
-/* "keyspace a's", "in keyspaces a, b": those of the layers. Keyspace 0 stands for the numbers that
+/* "in keyspace a", "in keyspaces a, b": those of the layers. Keyspace 0 stands for the numbers that
  * share its layer. Names that don't fit are left out. */
 static const char *name_keyspaces(const struct cluster_view *view, unsigned layers,
                                   struct buffer *out)
@@ -366,9 +368,9 @@ static const char *name_keyspaces(const struct cluster_view *view, unsigned laye
             buffer_printf(&names, "%s%s", named++ > 0 ? ", " : "", k->name);
     }
     buffer_clear(out);
-    buffer_append_str(out, found == 1 ? "keyspace " : "in keyspaces ");
+    buffer_append_str(out, PLURAL(found, "in keyspace ", "in keyspaces "));
     buffer_append_slice(out, buffer_slice(&names));
-    buffer_append_str(out, found == 1 ? "'s" : named < found ? " and others" : "");
+    buffer_append_str(out, found > 1 && named < found ? " and others" : "");
     buffer_append_u8(out, 0);
     return (const char *)out->data;
 }
@@ -379,47 +381,51 @@ static void judge_partitions(const struct cluster_facts *f, struct cluster_healt
     const struct cluster_tally *t = &h->tally;
     struct cluster_stalls stalls = cluster_outlook_stalls(f, 0);
     if (t->without_majority > 0)
-        add_reason(h, "down", "%u partitions have no majority of their replicas, %s",
-                   t->without_majority, name_keyspaces(f->view, t->lost, &names));
+        add_reason(h, "down", "%u %s no majority of replicas, %s",
+                   COUNTED(t->without_majority, "partition has", "partitions have"),
+                   name_keyspaces(f->view, t->lost, &names));
     if (t->without_leader > 0)
-        add_reason(h, "down", "%u partitions have no leader, %s", t->without_leader,
+        add_reason(h, "down", "%u %s no leader, %s",
+                   COUNTED(t->without_leader, "partition has", "partitions have"),
                    name_keyspaces(f->view, t->unled, &names));
     if (stalls.count > 0)
         add_reason(h, "down",
-                   "a replica on a live node may be stopped or lost in %u partitions, partition %u "
-                   "first",
-                   stalls.count, stalls.first);
+                   "a replica on a live node may be stopped or lost in %u %s (first: partition %u)",
+                   COUNTED(stalls.count, "partition", "partitions"), stalls.first);
     if (t->without_rows > 0)
-        add_reason(h, "down", "the data of %u partitions of MODE quorum is lost: no replica has it",
-                   t->without_rows);
+        add_reason(h, "down", "the data of %u %s of MODE quorum is lost: no replica has it",
+                   COUNTED(t->without_rows, "partition", "partitions"));
     if (t->full > 0)
-        add_reason(h, "down",
-                   "%u partitions take deletes only: too few of their replicas have room on disk",
-                   t->full);
+        add_reason(h, "down", "%u %s only deletes: too few replicas have free disk space",
+                   COUNTED(t->full, "partition accepts", "partitions accept"));
     if (t->placed < t->count)
-        add_reason(h, "down", "%u partitions have no owners yet", t->count - t->placed);
+        add_reason(h, "down", "%u %s no owners yet",
+                   COUNTED(t->count - t->placed, "partition has", "partitions have"));
 }
 
 static void judge_members(const struct cluster_facts *f, struct cluster_health *h)
 {
-    unsigned away = 0, count;
+    unsigned away = 0, dead = 0, count;
+    uint64_t last = 0;
     MEM_AUTO const struct ring_member **members = cluster_look_sorted(f->view->state, &count);
-    const char *name = "";
     for (unsigned i = 0; i < count; i++) {
         if (cluster_look_how(f->view, members[i]->id) == CLUSTER_ALIVE)
             continue;
         away++;
-        name = cluster_look_name(f->view, members[i]->id);
+        last = members[i]->id;
+        dead += cluster_look_how(f->view, last) == CLUSTER_DEAD;
     }
     if (away == 1)
-        add_reason(h, "degraded", "node %s is not heard", name);
+        add_reason(h, "degraded", "node %s %s", cluster_look_name(f->view, last),
+                   cluster_look_reach_phrase(f->view, last));
     else if (away > 1)
-        add_reason(h, "degraded", "%u of %u nodes are not heard", away, count);
+        add_reason(h, "degraded", "%u of %u nodes are %s", away, count,
+                   dead == away ? "dead" : "not alive");
     for (unsigned i = 0; i < count; i++) {
         uint64_t id = members[i]->id;
         if (!cluster_look_live(f->view, id))
             continue;
-        name = cluster_look_name(f->view, id);
+        const char *name = cluster_look_name(f->view, id);
         if (cluster_unwritable(f, id))
             add_reason(h, "degraded",
                        "the store of node %s is damaged beyond self-repair: its replicas are not "
@@ -427,14 +433,18 @@ static void judge_members(const struct cluster_facts *f, struct cluster_health *
                        name);
         else if (cluster_disk_hung(f, id))
             add_reason(h, "degraded",
-                       "the disk of node %s does not answer: it acknowledges nothing", name);
+                       "the disk of node %s does not answer: the node acknowledges no writes",
+                       name);
         else if (cluster_disk_full(f, id))
-            add_reason(h, "degraded", "the disk of node %s is full: it takes deletes only", name);
+            add_reason(h, "degraded", "the disk of node %s is full: the node accepts only deletes",
+                       name);
         if (cluster_cut(f, id) && !h->tally.isolated)
-            add_reason(h, "degraded", "node %s does not hear all others: a link is broken", name);
+            add_reason(h, "degraded", "node %s can't reach all other nodes: a link is broken",
+                       name);
         int64_t ahead_ms = cluster_clock_far_ms(f, id);
         if (ahead_ms != 0)
-            add_reason(h, "degraded", "the clock of node %s is %lld s %s: it takes no writes", name,
+            add_reason(h, "degraded",
+                       "the clock of node %s is %lld s %s: the node accepts no writes", name,
                        llabs(ahead_ms) / 1000, ahead_ms < 0 ? "behind" : "ahead");
     }
 }
@@ -449,7 +459,7 @@ static void judge_tls(const struct cluster_facts *f, struct env *links, struct c
         const char *name = cluster_look_name(f->view, members[i]->id);
         if (tls == ENV_TLS_CUT)
             add_reason(h, "degraded",
-                       "node %s takes no TLS, which node %s requires: they exchange no data", name,
+                       "node %s has no TLS, which node %s requires: they exchange no data", name,
                        self);
         else if (tls == ENV_TLS_FAILS || tls == ENV_TLS_REFUSED)
             add_reason(h, "degraded", "TLS fails: node %s refuses the certificate of node %s",
@@ -465,7 +475,8 @@ static void judge_certificates(const struct cluster_facts *f, struct cluster_hea
     if (first.expired == 0)
         return;
     if (first.expired > 1)
-        snprintf(others, sizeof(others), ", and those of %u more", first.expired - 1);
+        snprintf(others, sizeof(others), ", as on %u more %s",
+                 COUNTED(first.expired - 1, "node", "nodes"));
     h->stands |= h->reason_count == 0;
     add_reason(
         h, "degraded",
@@ -515,28 +526,29 @@ static void judge_cluster(const struct cluster_facts *f, struct env *links,
         judge_tls(f, links, h);
     judge_members(f, h);
     if (t->fewer > t->without_majority)
-        add_reason(h, "degraded", "%u partitions have fewer live replicas than they should",
-                   t->fewer);
+        add_reason(h, "degraded", "%u %s fewer live replicas than configured",
+                   COUNTED(t->fewer, "partition has", "partitions have"));
     if (t->late > 0)
-        add_reason(h, "degraded", "%u partitions have a replica that lacks writes: it catches up",
-                   t->late);
+        add_reason(h, "degraded", "%u %s a replica that lacks writes: it is catching up",
+                   COUNTED(t->late, "partition has", "partitions have"));
     if (t->doubtful > 0)
         add_reason(h, "degraded",
-                   "%u partitions of MODE quorum may lack writes since a power cut, as on node %s: "
-                   "reads of several replicas wait for %s",
-                   t->doubtful, cluster_look_name(view, t->lags_at),
+                   "%u %s of MODE quorum may lack writes since a power cut, as on node %s: reads "
+                   "of several replicas wait for %s",
+                   COUNTED(t->doubtful, "partition", "partitions"),
+                   cluster_look_name(view, t->lags_at),
                    t->waits_for != 0 ? cluster_look_name(view, t->waits_for) : "the others");
     if (t->unsure > 0)
-        add_reason(h, "degraded", "this node has yet to find the leaders of %u partitions",
-                   t->unsure);
+        add_reason(h, "degraded", "this node has yet to find a leader for %u %s",
+                   COUNTED(t->unsure, "partition", "partitions"));
     if (t->differing > 0)
-        add_reason(h, "degraded", "%u partitions have replicas that differ: see CLUSTER SCRUB",
-                   t->differing);
+        add_reason(h, "degraded", "%u %s replicas that differ: see CLUSTER SCRUB",
+                   COUNTED(t->differing, "partition has", "partitions have"));
     if (!cluster_log_acks(f, 0))
         add_reason(h, "degraded",
                    "the cluster log has no majority: nothing about the cluster can be changed");
     else if (view->log_leader == 0 && is_log_voter(view)) /* others hear of it when they ask */
-        add_reason(h, "degraded", "the cluster log has no leader that is known here");
+        add_reason(h, "degraded", "this node knows no leader of the cluster log");
     if (!view->clock_ok)
         add_reason(h, "degraded", "this node's clock is too far from that of the majority");
     judge_lacks(f, h);
@@ -546,20 +558,21 @@ static void judge_cluster(const struct cluster_facts *f, struct env *links,
 static void judge_node(const struct cluster_facts *f, bool alone, struct cluster_health *h)
 {
     const char *awaited = __atomic_load_n(&f->node->awaited_name, __ATOMIC_RELAXED);
+    unsigned long long replayed = __atomic_load_n(&f->node->replayed, __ATOMIC_RELAXED);
     if (awaited != NULL)
         add_reason(h, "down", "this node waits for an address of advertise-host %s", awaited);
     else if (node_loading(f->node))
-        add_reason(h, "down", "loading: %llu records replayed so far",
-                   (unsigned long long)__atomic_load_n(&f->node->replayed, __ATOMIC_RELAXED));
+        add_reason(h, "down", "loading: %llu %s replayed so far",
+                   COUNTED(replayed, "record", "records"));
     if (alone && node_disk_hung(f->node))
         add_reason(h, "down", "the disk does not answer: nothing is acknowledged");
     else if (alone && f->node->durable && node_disk_short(f->node))
-        add_reason(h, "down", "the disk is full: deletes only are taken");
+        add_reason(h, "down", "the disk is full: only deletes are accepted");
     enum node_audit audit = __atomic_load_n(&f->node->audit, __ATOMIC_RELAXED);
     if (audit == NODE_AUDIT_REFUSES)
-        add_reason(h, "down",
-                   "this node refuses what its audit log is to have: the log is required, and "
-                   "can't be written");
+        add_reason(
+            h, "down",
+            "this node refuses audited commands: its audit log is required, and can't be written");
     else if (audit == NODE_AUDIT_FAILS)
         add_reason(h, "degraded", "the audit log of this node can't be written");
     if (alone)
@@ -605,14 +618,14 @@ static bool judge_membership(const struct cluster_view *view, struct cluster_hea
     if (view->removed)
         add_reason(h, "down",
                    "this node left the cluster or was removed, and serves nothing: stop it, and "
-                   "empty its data directory if it is to join again");
+                   "empty its data directory before it joins again");
     else if (self == NULL)
-        add_reason(h, "down", "this node is no member of the cluster yet%s%s",
+        add_reason(h, "down", "this node is not a member of the cluster yet%s%s",
                    why != NULL ? ": " : "", why != NULL ? why : "");
     else if (cluster_state_id(view->state) != view->cluster)
-        add_reason(h, "down", "this node begins a new cluster with the data that it has");
+        add_reason(h, "down", "this node is bootstrapping a new cluster from its own data");
     else if (self->state == RING_REMOVING)
-        add_reason(h, "down", "this node is taken for dead by the cluster, and is being removed");
+        add_reason(h, "down", "this node is being removed from the cluster");
     return h->reason_count == 0;
 }
 
@@ -648,11 +661,13 @@ static void say_what_may_fail(const struct cluster_facts *f, const struct cluste
     for (unsigned i = 0; i < count; i++)
         may += cluster_may_fail(f, h, i);
     if (may == 0)
-        buffer_append_str(out, " No node may fail now.");
+        buffer_append_str(out, " The cluster tolerates no node failure now.");
     else if (may < count)
-        buffer_printf(out, " %u of %u nodes may fail, any one of them.", may, count);
+        buffer_printf(out,
+                      " The cluster tolerates one node failure, but only of %u of its %u nodes.",
+                      may, count);
     else
-        buffer_printf(out, " Any one of the %u nodes may fail.", count);
+        buffer_printf(out, " The cluster tolerates the failure of any one of its %u nodes.", count);
 }
 
 void cluster_health_say(const struct cluster_facts *f, const struct cluster_health *h,
@@ -668,12 +683,12 @@ void cluster_health_say(const struct cluster_facts *f, const struct cluster_heal
         return;
     }
     if (h->reason_count == 0)
-        buffer_append_str(out, "All is well: everything is served.");
+        buffer_append_str(out, "All keys are served.");
     else if (h->stands)
         buffer_printf(out, "%c%s.", toupper((unsigned char)h->reasons[0][0]), h->reasons[0] + 1);
     else
         buffer_printf(out, "%s%s.",
-                      down ? "Not everything is served: " : "Everything is served, but ",
+                      down ? "Not all keys are served: " : "All keys are served, but ",
                       h->reasons[0]);
     if (h->step_count > 0)
         buffer_printf(out, " Next: %s.", h->steps[0].text);

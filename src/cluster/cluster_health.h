@@ -96,7 +96,7 @@ static inline bool cluster_risk_none(const struct cluster_risk *r)
 
 /* One a member, in the order of the map's members. The facts are cluster_look_risky()'s. */
 void cluster_risks(const struct cluster_facts *f, struct cluster_risk *ret_risks);
-/* "without node n1 256 partitions have no majority, partition 0 first, keyspace 0's" */
+/* "without node n1, 256 partitions have no majority (first: partition 0 of keyspace 0)" */
 void cluster_risk_text(const struct cluster_facts *f, uint64_t node,
                        const struct cluster_risk *risk, char text[CLUSTER_REASON_BYTES]);
 

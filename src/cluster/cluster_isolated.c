@@ -75,7 +75,7 @@ void cluster_isolated_why(const struct cluster_facts *f, struct env *links,
     else if (name_those(f, links, ENV_TLS_FAILS, names))
         snprintf(text, CLUSTER_REASON_BYTES, "node %s refuses the certificate of %s", self, names);
     else if (name_those(f, links, ENV_TLS_CUT, names))
-        snprintf(text, CLUSTER_REASON_BYTES, "node %s requires TLS, which is not taken by %s", self,
+        snprintf(text, CLUSTER_REASON_BYTES, "node %s requires TLS, which is off on %s", self,
                  names);
     else
         snprintf(text, CLUSTER_REASON_BYTES, "node %s has no link to any other node", self);

@@ -5,6 +5,7 @@
  * whose last keyspace was dropped is cleared, and stands for another number of replicas later. */
 #include "base/check.h"
 #include "base/planted.h"
+#include "base/plural.h"
 #include "base/status.h"
 #include "cluster/cluster_private.h"
 #include "ring/slot.h"
@@ -52,8 +53,8 @@ static int check_replicas(const struct cluster_state *s, bool follows, unsigned 
     if (replicas < 1 || replicas > RING_REPLICAS_MAX)
         return cluster_refuse(result, ST_RANGE, "replicas are 1 to %u", RING_REPLICAS_MAX);
     if (replicas > members && !follows) /* cluster_layer_follows() */
-        return cluster_refuse(result, ST_DENIED, "%u replicas are more than the %u members",
-                              replicas, members);
+        return cluster_refuse(result, ST_DENIED, "%u replicas are more than the %u %s", replicas,
+                              COUNTED(members, "member", "members"));
     return 0;
 }
 
@@ -83,8 +84,8 @@ static int check_layer(const struct cluster_state *s, unsigned layer, struct clu
     unsigned most = slot_layers(ring_map_partitions(s->map), RING_LAYERS_MAX);
     if (layer == most)
         return cluster_refuse(result, ST_LIMIT,
-                              "keyspaces have %u different numbers of replicas already: take one "
-                              "of those, or alter a keyspace",
+                              "keyspaces have %u different numbers of replicas already: use one of "
+                              "those, or alter a keyspace",
                               most);
     if (layer > 0 && !(s->features >> WIRE_FEATURE_LAYERS & 1))
         return cluster_refuse(result, ST_DENIED,
@@ -104,7 +105,7 @@ int cluster_do_keyspace_create(struct cluster_state *s, const struct cluster_key
     if (c->mode != RING_STRONG && c->mode != RING_QUORUM)
         return cluster_refuse(result, ST_INVALID, "a keyspace is strong or quorum");
     if (cluster_state_keyspace(s, c->name) != NULL)
-        return cluster_refuse(result, ST_EXISTS, "there is such a keyspace already");
+        return cluster_refuse(result, ST_EXISTS, "the keyspace exists already");
     unsigned place = cluster_keyspace_place(s, c->name);
     if (place == CLUSTER_KEYSPACES_MAX)
         return cluster_refuse(result, ST_LIMIT, "there are %u keyspaces already",
@@ -193,7 +194,7 @@ int cluster_do_keyspace_drop(struct cluster_state *s, const struct cluster_keysp
     if (st != 0)
         return st;
     if (k->id == CLUSTER_KEYSPACE_ZERO)
-        return cluster_refuse(result, ST_DENIED, "keyspace 0 is always there: flush it instead");
+        return cluster_refuse(result, ST_DENIED, "keyspace 0 can't be dropped: flush it instead");
     cluster_begin(s);
     if (PLANTED(cluster_keyspace_id_reused) && k->incarnation == s->keyspace_last)
         s->keyspace_last--;

@@ -2,6 +2,7 @@
  * cluster_lags.c gathered, summed for people. */
 #include <stdio.h>
 
+#include "base/plural.h"
 #include "base/utc.h"
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_hints.h"
@@ -54,12 +55,13 @@ bool cluster_lack_text(const struct cluster_facts *f, uint64_t node,
     struct cluster_lack lack = cluster_lacks(f, node);
     if (lack.writes == 0)
         return false;
-    snprintf(text, CLUSTER_REASON_BYTES,
-             "node %s lacks about %llu writes of MODE quorum, in %u partitions: %s",
-             cluster_look_name(f->view, node), (unsigned long long)lack.writes, lack.partitions,
-             !cluster_look_live(f->view, node) ? "it gets them when it is back"
-             : cluster_unwritable(f, node)     ? "it can't store them"
-                                               : "it catches up");
+    snprintf(text, CLUSTER_REASON_BYTES, "node %s lacks %s%llu %s of MODE quorum, in %u %s: %s",
+             cluster_look_name(f->view, node), PLURAL(lack.writes, "", "about "),
+             COUNTED((unsigned long long)lack.writes, "write", "writes"),
+             COUNTED(lack.partitions, "partition", "partitions"),
+             !cluster_look_live(f->view, node) ? "it will catch up when it is back"
+             : cluster_unwritable(f, node)     ? "its store is damaged"
+                                               : "it is catching up");
     return true;
 }
 
@@ -71,8 +73,8 @@ bool cluster_kept_text(const struct cluster_facts *f, char text[CLUSTER_REASON_B
         return false;
     utc_text(kept.since_ms, since);
     snprintf(text, CLUSTER_REASON_BYTES,
-             "deletes since %.*s UTC stay on disk in %u partitions of MODE quorum: they wait for "
-             "node %s",
-             UTC_MINUTES_CHARS, since, kept.partitions, cluster_look_name(f->view, kept.node));
+             "deletes since %.*s UTC stay on disk in %u %s of MODE quorum: they wait for node %s",
+             UTC_MINUTES_CHARS, since, COUNTED(kept.partitions, "partition", "partitions"),
+             cluster_look_name(f->view, kept.node));
     return true;
 }

@@ -99,8 +99,8 @@ void cluster_conflicts_say(const struct cluster_facts *f, struct buffer *out)
         int64_t lost = cluster_load(f, members[i]->id, NODE_LOAD_conflicts);
         if (lost > 0)
             buffer_printf(out, "%s %lld at %s",
-                          named++ == 0 ? "writes lost against concurrent ones:" : ",",
-                          (long long)lost, cluster_look_name(f->view, members[i]->id));
+                          named++ == 0 ? "writes lost to concurrent writes:" : ",", (long long)lost,
+                          cluster_look_name(f->view, members[i]->id));
     }
     if (named > 0)
         buffer_append_str(out, "; CONFLICTS lists them in their keyspace");

@@ -108,6 +108,18 @@ const char *cluster_look_reach(const struct cluster_view *view, uint64_t node)
     return names[cluster_look_how(view, node)];
 }
 
+const char *cluster_look_reach_phrase(const struct cluster_view *view, uint64_t node)
+{
+    static const char *const phrases[] = {
+        [CLUSTER_UNKNOWN] = "is in an unknown state",
+        [CLUSTER_ALIVE] = "is alive",
+        [CLUSTER_SUSPECT] = "is suspect",
+        [CLUSTER_DEAD] = "is dead",
+        [CLUSTER_LEFT] = "has shut down (left)",
+    };
+    return phrases[cluster_look_how(view, node)];
+}
+
 const char *cluster_look_stage(unsigned ring_stage)
 {
     static const char *const names[] = {

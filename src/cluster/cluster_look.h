@@ -23,6 +23,8 @@ const struct ring_member **cluster_look_sorted(const struct cluster_state *state
 const char *cluster_look_id(uint64_t node, char to[CLUSTER_ID_BYTES]);
 const char *cluster_look_state(unsigned ring_state);
 const char *cluster_look_reach(const struct cluster_view *view, uint64_t node);
+/* The same state for a sentence that begins with the node: "is dead", "is suspect". */
+const char *cluster_look_reach_phrase(const struct cluster_view *view, uint64_t node);
 const char *cluster_look_stage(unsigned ring_stage);
 /* What this node waits for that is no member yet, or what keeps it out; NULL: it is not known. */
 const char *cluster_look_awaited(const struct cluster_view *view);

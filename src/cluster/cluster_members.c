@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "base/plural.h"
 #include "base/status.h"
 #include "cluster/cluster_private.h"
 #include "ring/slot.h"
@@ -20,8 +21,7 @@ static const uint8_t MOVES[] = {
 
 static const char *state_name(unsigned state)
 {
-    static const char *const names[] = {"unknown", "joining", "active", "leaving",
-                                        "taken for dead"};
+    static const char *const names[] = {"unknown", "joining", "active", "leaving", "being removed"};
     return names[state];
 }
 
@@ -100,10 +100,10 @@ int cluster_check_fewer(const struct cluster_state *s, uint64_t without,
         const struct cluster_keyspace *k = &s->keyspaces[i];
         unsigned replicas = ring_map_layer(s->map, k->layer)->replicas;
         if (!cluster_layer_follows(s, k->layer) && replicas > left)
-            return cluster_refuse(result, ST_DENIED,
-                                  "keyspace %s has %u replicas, and %u members would be left for "
-                                  "them: alter it first",
-                                  k->name, replicas, left);
+            return cluster_refuse(
+                result, ST_DENIED,
+                "keyspace %s has %u replicas, and %u %s would be left for them: alter it first",
+                k->name, replicas, COUNTED(left, "member", "members"));
     }
     return 0;
 }
@@ -112,8 +112,9 @@ int cluster_check_version(const struct cluster_state *s, uint64_t id, uint16_t v
                           uint16_t version_max, uint64_t features, struct cluster_result *result)
 {
     if (version_min == 0 || version_min > version_max)
-        return cluster_refuse(result, ST_INVALID, "versions %u to %u of the protocol are none",
-                              version_min, version_max);
+        return cluster_refuse(result, ST_INVALID,
+                              "protocol versions %u to %u are not a valid range", version_min,
+                              version_max);
     if ((s->features & ~features) != 0)
         return cluster_refuse(result, ST_VERSION,
                               "the cluster uses features that this version does not know (%llx)",
@@ -372,13 +373,14 @@ int cluster_do_forget(struct cluster_state *s, const struct cluster_forget *c,
         return cluster_refuse(result, ST_DENIED, "node %s is %s", name_of(s, c->node),
                               state_name(m.state));
     if (ring_set_has_node(&s->voters, c->node))
-        return cluster_refuse(result, ST_AGAIN, "node %s votes in the cluster log yet",
+        return cluster_refuse(result, ST_AGAIN, "node %s is still a voter of the cluster log",
                               name_of(s, c->node));
     for (unsigned layer = 0; layer < ring_map_layers(s->map); layer++) {
         for (unsigned i = 0; i < ring_map_partitions(s->map); i++) {
             const struct ring_row *row = ring_map_row(s->map, layer, i);
             if (ring_set_has_node(&row->owners, c->node) || ring_set_has_node(&row->other, c->node))
-                return cluster_refuse(result, ST_AGAIN, "node %s has partition %u of layer %u yet",
+                return cluster_refuse(result, ST_AGAIN,
+                                      "node %s still has partition %u of layer %u",
                                       name_of(s, c->node), i, layer);
         }
     }

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/number.h"
+#include "base/plural.h"
 #include "base/status.h"
 #include "cluster/cluster_private.h"
 #include "wire/version.h"
@@ -125,9 +126,9 @@ static int check(const char *keyspace, int keyspace_len, const struct cluster_nu
     if (n->read <= replicas && n->write <= replicas)
         return 0;
     bool read = n->read > replicas;
-    return cluster_refuse(result, ST_RANGE, "%s %u is more than the %u replicas of keyspace %.*s",
-                          read ? "READ" : "WRITE", read ? n->read : n->write, replicas,
-                          keyspace_len, keyspace);
+    return cluster_refuse(result, ST_RANGE, "%s %u is more than the %u %s of keyspace %.*s",
+                          read ? "READ" : "WRITE", read ? n->read : n->write,
+                          COUNTED(replicas, "replica", "replicas"), keyspace_len, keyspace);
 }
 
 static int check_feature(const struct cluster_state *s, struct cluster_result *result)
@@ -252,6 +253,6 @@ void cluster_numbers_promise(const struct cluster_numbers *n, char text[CLUSTER_
                    : "A read may show an old value, as READ + WRITE is not above REPLICAS",
              ordered ? "Of two writes, one after the other, the later one wins"
                      : "Of two writes, one after the other, the earlier one may win where clocks "
-                       "differ, as WRITE is no majority",
+                       "differ, as WRITE is not a majority",
              n->read, n->replicas, n->write);
 }

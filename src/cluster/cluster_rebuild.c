@@ -194,7 +194,7 @@ static int check_rebuild(const struct cluster_state *s, const struct cluster_reb
     if (!keeps_majority(s, lost, &s->voters))
         return cluster_refuse(result, ST_DENIED,
                               "without these nodes the cluster log has no majority: found-anew "
-                              "begins a new cluster with what one node has");
+                              "bootstraps a new cluster from one node's data");
     return check_rows(s, c, result);
 }
 
@@ -270,7 +270,8 @@ int cluster_do_survey(struct cluster_state *s, const struct cluster_survey *c,
     while (at < row->owners.count && row->owners.list[at].node != c->node)
         at++;
     if (at == row->owners.count)
-        return cluster_refuse(result, ST_INVALID, "node %016llx is no survivor of partition %u",
+        return cluster_refuse(result, ST_INVALID,
+                              "node %016llx has no surviving replica of partition %u",
                               (unsigned long long)c->node, c->partition);
     struct ring_survey survey = row->survey;
     struct ring_set survivors = row->other;

@@ -449,7 +449,7 @@ static void put_waits_for(const struct cluster_report *r, const struct cluster_v
             continue;
         const char *name = cluster_look_name(view, node);
         if (cluster_look_how(view, node) != CLUSTER_ALIVE)
-            snprintf(text, sizeof(text), "node %s is not heard", name);
+            snprintf(text, sizeof(text), "node %s %s", name, cluster_look_reach_phrase(view, node));
         else if (cluster_unwritable(f, node))
             snprintf(text, sizeof(text), "the store of node %s is damaged", name);
         else if (cluster_disk_hung(f, node))

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/plural.h"
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
 #include "ring/slot.h"
@@ -93,7 +94,7 @@ void cluster_risk_text(const struct cluster_facts *f, uint64_t node,
     unsigned partitions = ring_map_partitions(cluster_state_map(view->state));
     unsigned first = risk->partitions > 0 ? risk->first : risk->unled;
     const char *of =
-        cluster_doubtful(f, first) != 0 ? " that surely has all since a power cut" : "";
+        cluster_doubtful(f, first) != 0 ? " that is known to be complete since a power cut" : "";
     const char *keyspace = cluster_look_keyspace(view, slot_place_layer(first, partitions));
     if (risk->draining != 0)
         snprintf(text, CLUSTER_REASON_BYTES,
@@ -101,17 +102,16 @@ void cluster_risk_text(const struct cluster_facts *f, uint64_t node,
                  cluster_look_name(view, risk->draining));
     else if (risk->partitions > 0)
         snprintf(text, CLUSTER_REASON_BYTES,
-                 "without node %s %u partitions have no majority%s, partition %u first, keyspace "
-                 "%s's",
-                 name, risk->partitions,
+                 "without node %s, %u %s no majority%s (first: partition %u of keyspace %s)", name,
+                 COUNTED(risk->partitions, "partition has", "partitions have"),
                  cluster_row_acks(f, first, cluster_view_row(view, first), node)
-                     ? " with room on disk"
+                     ? " with free disk space"
                      : of,
                  first, keyspace);
     else if (risk->leaderless > 0)
         snprintf(text, CLUSTER_REASON_BYTES,
-                 "%u partitions have no leader now, partition %u first, keyspace %s's",
-                 risk->leaderless, first, keyspace);
+                 "%u %s no leader now (first: partition %u of keyspace %s)",
+                 COUNTED(risk->leaderless, "partition has", "partitions have"), first, keyspace);
     else if (risk->log)
         snprintf(text, CLUSTER_REASON_BYTES, "without node %s the cluster log has no majority",
                  name);

@@ -87,7 +87,7 @@ int cluster_do_place(struct cluster_state *s, const struct cluster_place *c,
         if (st != 0)
             return st;
         if (partition <= last)
-            return cluster_refuse(result, ST_INVALID, "partitions are to be in their order");
+            return cluster_refuse(result, ST_INVALID, "partitions must be in ascending order");
         last = partition;
     }
     cluster_begin(s);
@@ -123,7 +123,7 @@ int cluster_do_move(struct cluster_state *s, const struct cluster_move *c,
     if (st != 0)
         return st;
     if (row->stage != RING_SETTLED)
-        return cluster_refuse(result, ST_EXISTS, "partition %u of layer %u moves already",
+        return cluster_refuse(result, ST_EXISTS, "partition %u of layer %u is moving already",
                               c->partition, c->layer);
     if (!cluster_nodes_differ(&c->to) || c->anew >> c->to.count != 0)
         return cluster_refuse(result, ST_INVALID, "the owners of a partition are different nodes");
@@ -141,7 +141,7 @@ int cluster_do_move(struct cluster_state *s, const struct cluster_move *c,
         return cluster_refuse(result, ST_INVALID, "they own partition %u of layer %u already",
                               c->partition, c->layer);
     if (!cluster_set_lives(s, &wanted, 0))
-        return cluster_refuse(result, ST_DENIED, "a majority of the new owners is taken for dead");
+        return cluster_refuse(result, ST_DENIED, "a majority of the new owners is being removed");
     cluster_begin(s);
     struct ring_set to = cluster_make_set(s, &c->to, &row->owners, c->anew);
     bool keeps_first = (s->features >> WIRE_FEATURE_FIRST & 1) != 0;
@@ -189,7 +189,7 @@ int cluster_do_renew(struct cluster_state *s, const struct cluster_renew *c,
         if (st != 0)
             return st;
         if (place <= last)
-            return cluster_refuse(result, ST_INVALID, "partitions are to be in their order");
+            return cluster_refuse(result, ST_INVALID, "partitions must be in ascending order");
         last = place;
     }
     cluster_begin(s);
@@ -213,8 +213,8 @@ int cluster_do_step(struct cluster_state *s, const struct cluster_step *c,
     bool both = c->stage == RING_JOINT || c->stage == RING_READ_NEW;
     if (both && !cluster_set_lives(s, &row->other, 0))
         return cluster_refuse(result, ST_DENIED,
-                              "a majority of the new owners of partition %u is taken for dead: "
-                              "the move can only go back",
+                              "a majority of the new owners of partition %u is being removed: the "
+                              "move can only go back",
                               c->partition);
     if (!ring_map_may_step(s->map, c->layer, c->partition, c->stage))
         return cluster_refuse(result, ST_INVALID, "no step of the move of partition %u leads there",

@@ -78,7 +78,7 @@ static const char *own_fault(const struct cluster_facts *f)
     if (cluster_look_self(f->view)->state == RING_REMOVING)
         return "this node is being removed from its cluster";
     if (!f->view->clock_ok)
-        return "the clock of this node is off, so it takes no writes";
+        return "the clock of this node is off, so it accepts no writes";
     return NULL;
 }
 

@@ -250,7 +250,7 @@ static int run(struct cluster_state *s, const struct cluster_command *c,
 {
     if (s->map == NULL && c->code != CLUSTER_FOUND && c->code != CLUSTER_QUORUM_FOUND &&
         c->code != CLUSTER_TIMED_FOUND)
-        return cluster_refuse(result, ST_CLOSED, "the cluster is not founded yet");
+        return cluster_refuse(result, ST_CLOSED, "the cluster is not bootstrapped yet");
     if (s->map != NULL && ring_map_epoch(s->map) >= RING_EPOCH_MAX)
         return cluster_refuse(result, ST_LIMIT, "the cluster has used up its epochs");
     switch (c->code) {
@@ -298,12 +298,13 @@ int cluster_do_voters(struct cluster_state *s, const struct cluster_voters *c,
         bool has = ring_set_has_node(&s->voters, id);
         if (!has && (m == NULL || m->state > RING_ACTIVE))
             return cluster_refuse(result, m == NULL ? ST_NOTFOUND : ST_INVALID,
-                                  "node %016llx is no member that stays", (unsigned long long)id);
+                                  "node %016llx is not a joining or active member",
+                                  (unsigned long long)id);
         wanted.list[i].node = id;
     }
     if (!cluster_set_lives(s, &wanted, 0))
         return cluster_refuse(result, ST_DENIED,
-                              "a majority of these voters of the cluster log is taken for dead");
+                              "a majority of these voters of the cluster log is being removed");
     cluster_begin(s);
     s->voters = cluster_make_set(s, &c->voters, &s->voters, 0);
     s->voters_epoch = ring_map_epoch(s->map);
@@ -390,7 +391,7 @@ int cluster_do_anew(struct cluster_state *s, const struct cluster_anew *c,
     const uint64_t feature = UINT64_C(1) << WIRE_FEATURE_ANEW;
     const struct cluster_member *found = cluster_state_member(s, c->node);
     if (c->cluster == 0 || c->cluster == s->id || c->self == 0 || ring_map_removed(s->map, c->self))
-        return cluster_refuse(result, ST_INVALID, "a cluster that begins anew has another id");
+        return cluster_refuse(result, ST_INVALID, "a new cluster needs a new id");
     if (found == NULL)
         return cluster_refuse(result, ST_NOTFOUND, "there is no member %016llx",
                               (unsigned long long)c->node);

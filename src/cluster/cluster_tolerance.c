@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/plural.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_numbers.h"
 #include "ring/slot.h"
@@ -127,9 +128,8 @@ static void warn_zones(const struct cluster_view *view, struct cluster_warnings 
         struct cluster_warning *w = lost > 0 ? add_warning(all) : NULL;
         if (w == NULL)
             continue;
-        SAY(w->text,
-            "zone %s has half or more of the replicas of %u partitions, so losing it stops them",
-            zone, lost);
+        SAY(w->text, "zone %s has half or more of the replicas of %u %s, so losing it stops %s",
+            zone, COUNTED(lost, "partition", "partitions"), PLURAL(lost, "that partition", "them"));
         SAY(w->remedy.text, "add a node in a new zone");
     }
 }

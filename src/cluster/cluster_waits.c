@@ -5,7 +5,7 @@
 
 #define NAMES_BYTES 80 /* with the sentence around them they fit CLUSTER_WAITS_BYTES */
 
-const char cluster_awaited[] = "not all nodes that are expected are there yet";
+const char cluster_awaited[] = "not all expected nodes have been found yet";
 
 /* "n1, n3"; returns how many others are there. */
 static unsigned names(const struct cluster *c, char text[NAMES_BYTES])
@@ -32,11 +32,11 @@ void cluster_waits(const struct cluster *c, char text[CLUSTER_WAITS_BYTES])
     unsigned count = names(c, others);
     text[0] = '\0';
     if (c->id != 0)
-        snprintf(text, CLUSTER_WAITS_BYTES, "it waits for the cluster's leader to take it in");
+        snprintf(text, CLUSTER_WAITS_BYTES, "it waits for the cluster's leader to admit it");
     else if (o->expect > 1 && !c->has_data && count + 1 < o->expect)
         snprintf(text, CLUSTER_WAITS_BYTES,
-                 "it waits for %u more of %u nodes (expect), and hears %s", o->expect - 1 - count,
-                 o->expect, count > 0 ? others : "nobody");
+                 "it waits for %u more of %u nodes (expect), and has found %s",
+                 o->expect - 1 - count, o->expect, count > 0 ? others : "no other node");
     else if (o->join && count == 0)
         snprintf(text, CLUSTER_WAITS_BYTES, "no node answers at %s (join)",
                  o->join_at != NULL ? o->join_at : "?");

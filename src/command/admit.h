@@ -8,13 +8,13 @@
 #define PRESSURE_FULL      1000  /* engine_pressure(): none may */
 /* Behind the name of a command that Redis has and Torc has not. */
 #define FOREIGN_TEXT "(Torc stores strings: it has no lists, hashes, sets, sorted sets or streams)"
-#define DISKFULL_TEXT                                                                       \
-    "DISKFULL no space left for writes; reads go on, and writes resume when "               \
-    "there is room: deletes make some, and so do expired keys after ten minutes, unless a " \
+#define DISKFULL_TEXT                                                                              \
+    "DISKFULL no space left for writes; reads go on, and writes resume when there is free space: " \
+    "deletes free some, and so do expired keys after ten minutes, unless a "                       \
     "snapshot holds them"
 #define MISCONF_TEXT                                                                   \
     "MISCONF flushing to the cold tier fails, see the log: writes stop, reads go on; " \
-    "what was acknowledged is in the commit log. Mend the disk and restart"
+    "what was acknowledged is in the commit log. Fix the disk and restart"
 /* What a command or a transaction may write as one log record, with room for its framing. */
 #define ATOMIC_MEBIBYTES_MAX 256
 #define ATOMIC_BYTES_MAX     ((uint64_t)ATOMIC_MEBIBYTES_MAX << 20)

@@ -34,10 +34,10 @@ static void token_alone(struct call *c)
         reply_ok(c);
         break;
     case ST_INVALID:
-        reply_error(c, "ERR the token is of a cluster, and this node stands alone");
+        reply_error(c, "ERR the token is from a cluster, and this node is standalone");
         break;
     default:
-        reply_error(c, "ERR this is no token: it is to be given as SESSION TOKEN answered it");
+        reply_error(c, "ERR this is not a token: pass it exactly as SESSION TOKEN returned it");
     }
 }
 

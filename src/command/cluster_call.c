@@ -31,13 +31,13 @@ const struct cluster_view *cluster_look(struct call *c)
     }
     if (cluster_look_clustered(c)) {
         const char *why = cluster_look_awaited(view);
-        reply_error(c, "CLUSTERDOWN this node is no member of the cluster yet: %s",
+        reply_error(c, "CLUSTERDOWN this node is not a member of the cluster yet: %s",
                     why != NULL ? why : "it waits for the others");
         return NULL;
     }
     /* The first words are Redis', which clients know. */
     reply_error(c,
-                "ERR This instance has cluster support disabled: it stands alone. JOIN host:port "
+                "ERR This instance has cluster support disabled: it is standalone. JOIN host:port "
                 "(the port of a node's peers) makes it part of a cluster%s%s",
                 trouble != NULL ? "; " : "", trouble != NULL ? trouble : "");
     return NULL;

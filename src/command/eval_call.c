@@ -70,15 +70,15 @@ static const char *not_there(const struct command *cmd, const struct call *outer
     bool plain = cmd->does == DO_ping || cmd->does == DO_echo || cmd->does == DO_time ||
                  cmd->does == DO_select || cmd->does == DO_publish || cmd->does == DO_spublish;
     if (lists_keys(cmd) && (away || outer->in_exec || outer->command->does == DO_exec))
-        return away ? "ERR This command is not there in scripts of a cluster: use SCAN outside"
-                    : "ERR This command is not there in scripts inside MULTI: use SCAN outside";
+        return away ? "ERR This command is not available in scripts of a cluster: use SCAN outside"
+                    : "ERR This command is not available in scripts inside MULTI: use SCAN outside";
     if (lists_keys(cmd))
         return NULL;
     if (away && (cmd->flags & CMD_SESSION) && !plain)
-        return "ERR This command is not there in scripts of a cluster";
+        return "ERR This command is not available in scripts of a cluster";
     if ((cmd->flags & never) || cmd->group == GROUP_CLUSTER ||
         ((cmd->flags & CMD_OWN) && cmd->first == 0))
-        return "ERR This command is not there in scripts";
+        return "ERR This command is not available in scripts";
     return NULL;
 }
 

@@ -90,8 +90,9 @@ bool eval_load(struct call *c)
     }
     if (script_texts_add(&e->texts, sha1, c->argv[2], true, eval_texts_max(c->front)) != NULL)
         return true;
-    reply_error(c, "ERR the scripts that were loaded fill script-cache-bytes: SCRIPT FLUSH makes "
-                   "room");
+    reply_error(
+        c,
+        "ERR the scripts that were loaded fill script-cache-bytes: SCRIPT FLUSH empties the cache");
     return false;
 }
 

@@ -159,7 +159,7 @@ static void session_resume(struct session *s, struct call *c, uint64_t now_ms)
     if (id.len != ID_BYTES || !id_half(slice_make(id.data, ID_BYTES / 2), &born_ms) ||
         !id_half(slice_make(id.data + ID_BYTES / 2, ID_BYTES / 2), &salt) || born_ms == 0 ||
         born_ms > now_ms + MACHINE_REQUEST_LIFE_MS) {
-        reply_error(c, "ERR this is no id of a session: SESSION NEW gives one");
+        reply_error(c, "ERR this is not a session id: SESSION NEW gives one");
         return;
     }
     s->request_born_ms = born_ms;
@@ -213,7 +213,7 @@ bool inner_request(struct session *s, struct call *c, bool alone, uint64_t *ret_
                         "ERR the number of a request is an integer from 1 on", &number))
         return false;
     if (s->request_born_ms == 0) {
-        reply_error(c, "NOSESSION say SESSION NEW, or SESSION id, first");
+        reply_error(c, "NOSESSION send SESSION NEW, or SESSION id, first");
         return false;
     }
     if (alone != ((s->request_salt & SALT_ALONE) != 0)) {
@@ -221,15 +221,15 @@ bool inner_request(struct session *s, struct call *c, bool alone, uint64_t *ret_
         reply_error(c,
                     "SESSIONOVER the session was begun %s: begin another one. The request was not "
                     "carried out now; whether it was before is not known any more",
-                    alone ? "in a cluster, and this node stands alone"
-                          : "when this node stood alone");
+                    alone ? "in a cluster, and this node is standalone"
+                          : "when this node was standalone");
         return false;
     }
     /* A kept answer may have what this user may not read. */
     if (unlikely(!s->user->unrestricted) && s->request_salt != salt_owned(s)) {
         permit_note_refused(s, c->command, c->argv, c->argc);
         multi_discard(s);
-        reply_error(c, "NOPERM the session was begun by another user: say SESSION NEW after AUTH");
+        reply_error(c, "NOPERM the session was begun by another user: send SESSION NEW after AUTH");
         return false;
     }
     char error[PERMIT_TEXT_BYTES];

@@ -42,9 +42,10 @@ static bool is_stale(const struct front *f, const struct command *cmd, const str
     if ((cmd->flags & CMD_NO_AUTH) || !(over || (local && age_s >= PERMIT_LOCAL_S)))
         return false;
     snprintf(error, PERMIT_TEXT_BYTES,
-             "CLUSTERDOWN this node has not heard for %llu s what users may do now%s",
+             "CLUSTERDOWN this node has not been able to confirm users' rights for %llu s%s",
              (unsigned long long)age_s,
-             over ? ", longer than acl-stale-max allows" : ": AT LOCAL is for who may do all");
+             over ? ", longer than acl-stale-max allows"
+                  : ": AT LOCAL is only for users with all rights");
     return true;
 }
 

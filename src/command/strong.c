@@ -13,8 +13,8 @@ static const char *look_at_set(const struct slice *argv, int argc)
     for (int i = 3; i < argc; i++) {
         if (slice_is_word(argv[i], "NX") || slice_is_word(argv[i], "XX"))
             return STRONG(
-                "SET with NX or XX depends on whether the key is there, which no replica "
-                "knows surely: send SET without it, or use a strong keyspace (locks need one)");
+                "SET with NX or XX depends on whether the key exists, which no replica knows for "
+                "certain: send SET without it, or use a strong keyspace (locks need one)");
         if (slice_is_word(argv[i], "GET"))
             return STRONG(
                 "SET with GET reads and writes in one step: send GET, then SET" OTHERWISE);
@@ -34,8 +34,8 @@ static const char *look_at_expire(const struct slice *argv, int argc)
     for (int i = 3; i < argc; i++)
         if (slice_is_word(argv[i], "NX") || slice_is_word(argv[i], "XX") ||
             slice_is_word(argv[i], "GT") || slice_is_word(argv[i], "LT"))
-            return STRONG("an expiry with NX, XX, GT or LT depends on the one that is there: send "
-                          "it without a condition" OTHERWISE);
+            return STRONG("an expiry with NX, XX, GT or LT depends on the current expiry: send it "
+                          "without a condition" OTHERWISE);
     return NULL;
 }
 
@@ -48,7 +48,7 @@ static const char *look_at_restore(const struct slice *argv, int argc)
             i++;
     }
     return STRONG(
-        "RESTORE without REPLACE depends on whether the key is there: say REPLACE" OTHERWISE);
+        "RESTORE without REPLACE depends on whether the key exists: add REPLACE" OTHERWISE);
 }
 
 const char *command_needs_strong(const struct command *cmd, const struct slice *argv, int argc)
@@ -71,8 +71,8 @@ const char *command_needs_strong(const struct command *cmd, const struct slice *
     switch (cmd->does) {
     case DO_setnx:
     case DO_msetnx:
-        return STRONG("this depends on whether keys are there, which no replica knows surely: send "
-                      "SET or MSET, or use a strong keyspace (locks need one)");
+        return STRONG("this depends on whether keys exist, which no replica knows for certain: "
+                      "send SET or MSET, or use a strong keyspace (locks need one)");
     case DO_getset:
         return STRONG("GETSET reads and writes in one step: send GET, then SET" OTHERWISE);
     case DO_getdel:

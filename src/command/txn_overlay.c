@@ -297,8 +297,8 @@ static const char *script_key(struct overlay_rows *rows, unsigned db, struct sli
     struct txn_overlay *o = script_rows_of(rows)->overlay;
     if (machine_key_in(o->machine, NULL, &o->opened, db, bytes, ret_key))
         return NULL;
-    return "NEEDSTRONG a script uses databases that are strong keyspaces of the cluster: this is "
-           "none";
+    return "NEEDSTRONG a script uses databases that are strong keyspaces of the cluster: this one "
+           "is not";
 }
 
 static const struct overlay_below script_below = {

@@ -30,8 +30,8 @@ static void reply_changed(struct call *c, int st, int64_t deleted)
 {
     if (st < 0)
         reply_error(c,
-                    "MISCONF the users were changed, but can't be stored (%s): they will be as "
-                    "before when this node starts again",
+                    "MISCONF the users were changed, but can't be stored (%s): the change will be "
+                    "lost when this node restarts",
                     status_text(st));
     else if (deleted >= 0)
         reply_int(c, deleted);
@@ -149,8 +149,9 @@ static void on_look(struct env_timer *timer)
         if (w->again)
             c->command->handler(c);
         else
-            reply_error(c, "UNCERTAIN the change is made, but not all connections of this node go "
-                           "by it yet");
+            reply_error(
+                c,
+                "UNCERTAIN the change is made, but not all connections of this node apply it yet");
         if (c->state == NULL) /* else another change is under way */
             call_resume(c);
     }
@@ -220,7 +221,7 @@ static bool is_prepared(struct call *c, const struct cluster_view *view)
                                            .users_begin = {.users = buffer_slice(&text)}};
     }
     if (text.len > UINT16_MAX)
-        reply_error(c, "ERR the rules of the users that this node had when it stood alone are "
+        reply_error(c, "ERR the rules of the users that this node had as a standalone server are "
                        "longer than 64 KiB: they can't be the cluster's");
     else
         cluster_change_judged(c, &command, on_prepared);
@@ -270,8 +271,9 @@ static bool keeps_admin(struct call *c, struct users *users)
     if (users_changeable(users) || !users_changeable(c->front->users))
         return true;
     users_unref(users);
-    reply_error(c, "ERR nobody could change users any more: first make another one that is on, has "
-                   "a password and may run ACL, as in ACL SETUSER admin on >password ~* &* +@all");
+    reply_error(
+        c, "ERR no user would be left that can change users: first create another one that is on, "
+           "has a password and may run ACL, as in ACL SETUSER admin on >password ~* &* +@all");
     return false;
 }
 
@@ -306,8 +308,8 @@ static struct user *changed_user(struct call *c)
         return u;
     if (set)
         snprintf(error, sizeof(error),
-                 "nopass would let in who shows no certificate: with tls-auth-clients-user a user "
-                 "without passwords (resetpass) logs in by certificate alone");
+                 "nopass would admit clients without a certificate: with tls-auth-clients-user a "
+                 "user without passwords (resetpass) logs in by certificate alone");
     reply_error(c, "ERR %s", error);
     user_unref(u);
     return NULL;

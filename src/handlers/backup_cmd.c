@@ -97,7 +97,7 @@ static void store_done(struct work *work)
     if (c == NULL)
         return;
     if (st < 0)
-        reply_error(c, "MISCONF it is known until this node starts again, but can't be stored: %s",
+        reply_error(c, "MISCONF this can't be stored, and will be lost when this node restarts: %s",
                     status_text(st));
     else
         reply_ok(c);
@@ -183,7 +183,7 @@ static void report_sound(struct call *c, struct node_backups *b)
     if (!take_numbers(c, &moment_ms, 1))
         return;
     if (!cluster_backups_has(b, moment_ms)) {
-        reply_error(c, "ERR that backup is none of the last five that were made of these nodes");
+        reply_error(c, "ERR that backup is not among the last five of these nodes");
         return;
     }
     if (call_arg_is(c, 2, "verified") && moment_ms > b->values[NODE_BACKUPS_VERIFIED_MS])

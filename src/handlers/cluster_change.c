@@ -78,10 +78,11 @@ bool cluster_obstacle(const struct call *c, char text[CLUSTER_OBSTACLE_BYTES])
     if (!cluster_log_lost(&facts))
         return false;
     append_voters(c, voters, sizeof(voters));
-    snprintf(text, CLUSTER_OBSTACLE_BYTES,
-             "the cluster log has no majority (its voters: %s). Start those again that are away; "
-             "if they are gone for good, found-anew begins a new cluster with what one node has",
-             voters);
+    snprintf(
+        text, CLUSTER_OBSTACLE_BYTES,
+        "the cluster log has no majority (its voters: %s). Restart the voters that are not alive; "
+        "if they are gone for good, found-anew bootstraps a new cluster from one node's data",
+        voters);
     return true;
 }
 
@@ -102,14 +103,14 @@ void cluster_reply_refusal(struct call *c, int st, const struct cluster_result *
     if (cluster_look_clustered(c) && view->state != NULL)
         append_voters(c, voters, sizeof(voters));
     if (st == ST_UNCERTAIN)
-        reply_error(c, "UNCERTAIN the change may have been made or not: look at CLUSTER STATUS");
+        reply_error(c, "UNCERTAIN the change may or may not have been made: check CLUSTER STATUS");
     else if (st < 0)
-        reply_error(c,
-                    "CLUSTERDOWN nobody leads the cluster log (its voters: %s): nothing was "
-                    "changed%s%s",
-                    voters, st == ST_CLOSED ? "" : ": ", st == ST_CLOSED ? "" : status_text(st));
+        reply_error(
+            c,
+            "CLUSTERDOWN the cluster log has no leader (its voters: %s): nothing was changed%s%s",
+            voters, st == ST_CLOSED ? "" : ": ", st == ST_CLOSED ? "" : status_text(st));
     else if (result->st == ST_AGAIN)
-        reply_error(c, "TRYAGAIN %s: look again", result->why);
+        reply_error(c, "TRYAGAIN %s: check, and try again", result->why);
     else
         reply_error(c, "ERR %s", result->why[0] != '\0' ? result->why : status_text(result->st));
 }
@@ -278,11 +279,10 @@ static bool may_leave(struct call *c, const struct cluster_view *view, const str
     }
     if (force || left >= wanted || !ring_member_eligible(m) || is_too_few(view, left))
         return true;
-    reply_error(
-        c,
-        "NOTSAFE without node %s keyspace 0 has %u instead of %u replicas, and survives the "
-        "loss of %u: LEAVE %s FORCE has it leave all the same",
-        name, left, wanted, (left - 1) / 2, name);
+    reply_error(c,
+                "NOTSAFE without node %s keyspace 0 has %u instead of %u replicas, and survives "
+                "the loss of %u: LEAVE %s FORCE makes it leave anyway",
+                name, left, wanted, (left - 1) / 2, name);
     return false;
 }
 
@@ -306,7 +306,7 @@ void cmd_leave(struct call *c)
     if (m != NULL && cluster_changeable(c) && may_leave(c, view, m, force))
         mark(c, m, RING_LEAVING);
     else if (m == NULL && c->argc == 1)
-        reply_error(c, "ERR this node is no member of the cluster (any more)");
+        reply_error(c, "ERR this node is not a member of the cluster (any more)");
 }
 
 /* A member that was to leave, or was taken for dead and is not gone yet, stays. */
@@ -319,11 +319,9 @@ void cmd_cluster_keep(struct call *c)
     bool again = cluster_setting(view->state, CLUSTER_SETTING_AUTO_REMOVE_AFTER) != 0 &&
                  cluster_look_how(view, m->id) == CLUSTER_DEAD;
     if (m->state == RING_REMOVING && again)
-        reply_error(
-            c,
-            "ERR node %s is not heard: auto-remove-after would have it removed again. Start "
-            "it first",
-            cluster_look_name(view, m->id));
+        reply_error(c,
+                    "ERR node %s is dead: auto-remove-after would remove it again. Start it first",
+                    cluster_look_name(view, m->id));
     else
         mark(c, m, RING_ACTIVE);
 }
@@ -452,7 +450,8 @@ void cluster_change_setting(struct call *c, enum cluster_setting_id id, struct s
     bool events = id == CLUSTER_SETTING_NOTIFY_KEYSPACE_EVENTS;
     const char *older = events ? c->front->group->relay->pubsub_older(c->front) : NULL;
     if (older != NULL)
-        reply_error(c, "ERR node %s runs a version that tells of no changes: upgrade it first",
+        reply_error(c,
+                    "ERR node %s runs a version without keyspace notifications: upgrade it first",
                     older);
     else
         set(c, id, true, value);
@@ -548,7 +547,7 @@ static void transfer_one(struct call *c, const struct cluster_view *view, unsign
     struct groups *gs = c->node->groups[node_shard_index(c->node, (uint16_t)partition)];
     struct group *g = gs == NULL ? NULL : groups_find(gs, partition);
     if (cluster_view_quorum(view, partition)) {
-        reply_error(c, "ERR partition %u is of a keyspace of MODE quorum: nobody leads it",
+        reply_error(c, "ERR partition %u belongs to a keyspace of MODE quorum: it has no leader",
                     partition);
         return;
     }

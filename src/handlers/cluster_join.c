@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "base/number.h"
+#include "base/plural.h"
 #include "cluster/cluster.h"
 #include "command/cluster_call.h"
 #include "command/handlers.h"
@@ -58,10 +59,10 @@ static bool can_be_of_cluster(struct call *c)
     if (c->node->cluster != NULL)
         return true;
     if (!c->node->durable)
-        reply_error(c, "ERR a node that keeps nothing on disk (--no-persistence) can't be of a "
-                       "cluster");
+        reply_error(
+            c, "ERR a node that keeps nothing on disk (--no-persistence) can't join a cluster");
     else
-        reply_error(c, "ERR this node listens to no peers (peer-port): it can't be of a cluster");
+        reply_error(c, "ERR this node has no peer port (peer-port): it can't join a cluster");
     return false;
 }
 
@@ -201,17 +202,17 @@ static void join_reply(const struct join *j, enum outcome outcome, const char *w
 {
     char text[64];
     bool founds = j->address[0] == '\0';
-    snprintf(text, sizeof(text), "OK: the cluster has %u members", count_members(j->home->view));
+    snprintf(text, sizeof(text), "OK: the cluster has %u %s",
+             COUNTED(count_members(j->home->view), "member", "members"));
     if (outcome == JOINED)
-        reply_status(j->c, founds ? "OK: a cluster of this node alone begins" : text);
+        reply_status(j->c, founds ? "OK: this node is bootstrapping a cluster of one node" : text);
     else if (outcome == KEPT_OUT)
         reply_error(j->c, "ERR %s", why);
     else if (outcome == LATER)
-        reply_status(j->c,
-                     "OK: a node was found that is no member yet: CLUSTER STATUS shows when it is, "
-                     "its own says what keeps it out");
+        reply_status(j->c, "OK: a node was found that is not a member yet: CLUSTER STATUS shows "
+                           "when it has joined, and on that node what it waits for");
     else if (founds)
-        reply_error(j->c, "ERR no cluster has begun within seconds: nothing was changed");
+        reply_error(j->c, "ERR no cluster was bootstrapped in time: nothing was changed");
     else
         reply_error(j->c,
                     "ERR no node answers at %s (it takes the port of a node's peers, %u if not "
@@ -306,7 +307,7 @@ void cmd_join(struct call *c)
 void cmd_cluster_found(struct call *c)
 {
     if (cluster_look_clustered(c)) {
-        reply_error(c, "ERR this node is of a cluster already");
+        reply_error(c, "ERR this node is in a cluster already");
         return;
     }
     if (!can_be_of_cluster(c))

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/plural.h"
 #include "command/handlers.h"
 #include "handlers/cluster_change.h"
 #include "ring/slot.h"
@@ -98,11 +99,11 @@ static const char *next_of_none(const struct cluster_facts *f, int64_t from, int
     for (int64_t p = from; p <= to; p++) {
         const struct ring_row *row = cluster_view_row(f->view, (unsigned)p);
         if (row != NULL && !cluster_row_acks(f, (unsigned)p, row, 0))
-            return "a minority of replicas is left of what has no majority: start the nodes that "
-                   "have the others. If they are gone for good, CLUSTER REBUILD goes on with the "
-                   "replicas that survived";
+            return "the partitions without a majority still have some replicas: start the nodes "
+                   "that have the others. If they are gone for good, CLUSTER REBUILD goes on with "
+                   "the replicas that survived";
     }
-    return "nothing is lost: all else is on nodes that are heard";
+    return "nothing is lost: all other data is on nodes that are alive";
 }
 
 static void list(struct call *c, const struct cluster_facts *f, int64_t from, int64_t to)
@@ -129,11 +130,11 @@ static void list(struct call *c, const struct cluster_facts *f, int64_t from, in
                 : survivor ? "nothing was changed. FORCE would drop a replica that survived: "
                              "CLUSTER REBUILD keeps its data, so use that instead"
                 : holders == 0
-                    ? "nothing was changed: with FORCE these begin anew, empty. No member "
-                      "ever had them: their data is with other nodes of the cluster that "
+                    ? "nothing was changed: with FORCE these partitions are recreated empty. No "
+                      "member ever had them: their data is with other nodes of the cluster that "
                       "this node's data is from, or in snapshots of those"
-                    : "nothing was changed: with FORCE these begin anew, empty. If one of "
-                      "their owners can be started again, do that instead");
+                    : "nothing was changed: with FORCE these partitions are recreated empty. If "
+                      "one of their owners can be started again, do that instead");
 }
 
 /* --- giving up --- */
@@ -210,8 +211,10 @@ static struct cluster_nodes choose(struct candidates *all, unsigned replicas)
 static void renewed(struct call *c, const struct cluster_result *result)
 {
     char text[96];
-    snprintf(text, sizeof(text), "OK: %u partitions begin anew, empty%s", (unsigned)result->value,
-             result->value == CLUSTER_PLACES_MAX ? "; there may be more: say it again" : "");
+    snprintf(text, sizeof(text), "OK: %u %s recreated empty%s",
+             COUNTED((unsigned)result->value, "partition is", "partitions are"),
+             result->value == CLUSTER_PLACES_MAX ? "; there may be more: run the command again"
+                                                 : "");
     reply_status(c, text);
 }
 
@@ -219,9 +222,9 @@ static void renewed_over_survivor(struct call *c, const struct cluster_result *r
 {
     char text[160];
     snprintf(text, sizeof(text),
-             "OK: %u partitions begin anew, empty; a replica that survived was dropped: CLUSTER "
-             "REBUILD keeps the data of such partitions",
-             (unsigned)result->value);
+             "OK: %u %s recreated empty; a replica that survived was dropped: CLUSTER REBUILD "
+             "keeps the data of such partitions",
+             COUNTED((unsigned)result->value, "partition is", "partitions are"));
     reply_status(c, text);
 }
 
@@ -251,7 +254,7 @@ static void renew(struct call *c)
         .code = CLUSTER_RENEW,
         .renew = {.epoch = cluster_state_epoch(f.view->state), .places = places}};
     if (nobody)
-        reply_error(c, "ERR no member is heard that could take partitions");
+        reply_error(c, "ERR no member that could take partitions is alive");
     else if (places.count == 0)
         reply_error(c, "ERR nothing of that is lost: CLUSTER STATUS says what is missing");
     else

@@ -5,6 +5,7 @@
  * nodes that are unreachable. FORCE needs the names, and is refused while one of them is heard. */
 #include <stdio.h>
 
+#include "base/plural.h"
 #include "cluster/cluster_outlook.h"
 #include "command/handlers.h"
 #include "handlers/cluster_change.h"
@@ -109,11 +110,11 @@ static void append_next(struct call *c, const struct cluster_view *view,
     if (cluster_obstacle(c, obstacle)) {
         buffer_printf(out, "no rebuild is possible: %s", obstacle);
     } else if (counts[CLUSTER_LOSS_ALL] > 0) {
-        buffer_printf(out,
-                      "start these nodes again if you can. No replica survives of %u partitions: "
-                      "CLUSTER ACCEPTLOSS ALL lists them, and a rebuild is refused until they are "
-                      "given up",
-                      counts[CLUSTER_LOSS_ALL]);
+        buffer_printf(
+            out,
+            "start these nodes again if you can. No replica survives of %u %s: CLUSTER ACCEPTLOSS "
+            "ALL lists the loss, and a rebuild is refused until it is accepted",
+            COUNTED(counts[CLUSTER_LOSS_ALL], "partition", "partitions"));
     } else if (counts[CLUSTER_LOSS_UNTOUCHED] == cluster_view_places(view)) {
         buffer_append_str(out,
                           "no partition needs a rebuild: each keeps a majority. CLUSTER REMOVE "
@@ -231,10 +232,10 @@ static bool feature_step(struct call *c, const struct cluster_view *view,
 static void begun(struct call *c, const struct cluster_result *result)
 {
     char text[128];
-    snprintf(text, sizeof(text),
-             "OK: %u partitions are being rebuilt, and the lost nodes removed: CLUSTER MOVES shows "
-             "the progress",
-             (unsigned)result->value);
+    snprintf(
+        text, sizeof(text),
+        "OK: %u %s being rebuilt, and the lost nodes removed: CLUSTER MOVES shows the progress",
+        COUNTED((unsigned)result->value, "partition is", "partitions are"));
     reply_status(c, text);
 }
 

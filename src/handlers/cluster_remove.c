@@ -61,12 +61,12 @@ static bool may_lose(struct call *c, const struct cluster_view *view, uint64_t n
     if (lost < 0)
         return true;
     if ((unsigned)lost == ring_map_partitions(cluster_state_map(view->state)))
-        reply_error(c, "ERR without node %s the cluster log has no majority that is heard", name);
+        reply_error(c, "ERR without node %s the cluster log has no majority of live voters", name);
     else
         reply_error(
             c,
-            "ERR without node %s partition %d, keyspace %s's, has no majority that is "
-            "heard: CLUSTER STATUS shows who is not",
+            "ERR without node %s partition %d of keyspace %s has no majority of live replicas: "
+            "CLUSTER STATUS shows which nodes are not alive",
             name, lost,
             cluster_look_keyspace(view, slot_place_layer((unsigned)lost, c->node->partitions)));
     return false;
@@ -106,15 +106,15 @@ static void decide(struct call *c, const struct cluster_command *command, uint64
         cluster_change(c, command, NULL);
     else if (is_in_doubt(c, node))
         reply_error(c,
-                    "ERR node %s is heard, but for %u s there was no link to it: CLUSTER LINKS "
-                    "shows which are broken; %s FORCE takes it for dead all the same",
+                    "ERR node %s is alive, but for %u s there was no link to it: CLUSTER LINKS "
+                    "shows which are broken; %s FORCE removes it anyway",
                     name, (int)(timing_wait_us(c->node, JUDGED_US_MAX) / 1000000), again);
     else
-        reply_error(c,
-                    "ERR node %s is alive, or died only seconds ago: LEAVE %s has it give its "
-                    "partitions away first. If it is dead, say %s again in %u s; with FORCE it is "
-                    "taken for dead all the same",
-                    name, name, again, (int)(timing_wait_us(c->node, JUDGED_US_MAX) / 1000000));
+        reply_error(
+            c,
+            "ERR node %s is alive, or died only seconds ago: LEAVE %s moves its partitions to "
+            "other nodes first. If it is dead, run %s again in %u s; FORCE removes it anyway",
+            name, name, again, (int)(timing_wait_us(c->node, JUDGED_US_MAX) / 1000000));
 }
 
 static void on_timer(struct env_timer *timer)

@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "base/number.h"
+#include "base/plural.h"
 #include "base/utc.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"
@@ -134,7 +135,8 @@ static void finish(struct call *c)
             reply_conflict(c, &lost, l->list[i].n);
         }
     } else if (l->restore > l->count) {
-        reply_error(c, "ERR the key has %u conflicts: CONFLICTS key lists them", l->count);
+        reply_error(c, "ERR the key has %u %s: see CONFLICTS key",
+                    COUNTED(l->count, "conflict", "conflicts"));
     } else {
         struct lost lost = conflict_read(l, (unsigned)l->restore - 1);
         c->front->group->relay->restore(c, &lost);

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/plural.h"
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_numbers.h"
 #include "command/admin.h"
@@ -235,7 +236,8 @@ static void alter_in_cluster(struct call *c, const struct cluster_view *view,
         return;
     unsigned members = members_for_data(view);
     if (o->replicas > members && o->replicas > FOLLOWS_MAX) {
-        reply_error(c, "ERR %d replicas are more than the %u members", (int)o->replicas, members);
+        reply_error(c, "ERR %d replicas are more than the %u %s", (int)o->replicas,
+                    COUNTED(members, "member", "members"));
         return;
     }
     bool quorum = cluster_state_is_quorum(view->state, k->layer);
@@ -275,7 +277,7 @@ static bool may_drop(struct call *c, unsigned db)
 {
     if (is_number(db))
         reply_error(c,
-                    "ERR keyspaces 0 to %u are always there, as SELECT has them: flush it instead",
+                    "ERR keyspaces 0 to %u can't be dropped, as SELECT uses them: flush it instead",
                     NODE_DBS - 1);
     return !is_number(db);
 }
@@ -330,14 +332,15 @@ static bool options_alone(struct call *c, struct options *o)
     if (!options_of(c, o))
         return false;
     if (o->quorum || o->read != 0 || o->write != 0) {
-        reply_error(c, "ERR keyspaces of MODE quorum are for clusters, and this node stands alone. "
-                       "JOIN host:port (the port of a node's peers) makes it part of one");
+        reply_error(c,
+                    "ERR keyspaces of MODE quorum are for clusters, and this node is standalone. "
+                    "JOIN host:port (the port of a node's peers) makes it part of one");
         return false;
     }
     if (o->replicas <= 1)
         return true;
     reply_error(c,
-                "ERR %d replicas are more than the 1 node: it stands alone. JOIN host:port (the "
+                "ERR %d replicas are more than a standalone node can hold. JOIN host:port (the "
                 "port of a node's peers) makes it part of a cluster",
                 (int)o->replicas);
     return false;
@@ -353,7 +356,7 @@ void cmd_keyspace_create(struct call *c)
     if (!options_alone(c, &o) || !name_allowed(c))
         return;
     if (node_space_find(c->node, call_arg(c, 2)) >= 0) {
-        reply_error(c, "ERR there is such a keyspace already");
+        reply_error(c, "ERR the keyspace exists already");
         return;
     }
     if (node_space_create(c->node, c->shard, call_arg(c, 2), ttl_ms_of(&o, 0)) < 0) {

@@ -122,12 +122,10 @@ static void doctor_event(struct call *c, enum latency_event event, struct buffer
     if (s.count == 0)
         return;
     struct latency_sample last = latency_at(&s, s.count - 1);
-    buffer_printf(out,
-                  "%s (%s): slow in %u seconds, %llu ms on average, %u ms at most, the last "
-                  "one %llu s ago.\n",
-                  latency_name(event), latency_text(event), s.count,
-                  (unsigned long long)(sum / s.count), s.max_ms,
-                  (unsigned long long)(c->shard->now_ms / 1000 - last.at_s));
+    buffer_printf(
+        out, "%s (%s): slow in %u s, %llu ms on average, %u ms at most, the last one %llu s ago.\n",
+        latency_name(event), latency_text(event), s.count, (unsigned long long)(sum / s.count),
+        s.max_ms, (unsigned long long)(c->shard->now_ms / 1000 - last.at_s));
 }
 
 void cmd_latency_doctor(struct call *c)

@@ -56,8 +56,7 @@ static bool refused_in_cluster(struct call *c)
     if (f->reach->view->removed)
         reply_error(c, "CLUSTERDOWN " REMOVED_TEXT);
     else if (older != NULL)
-        reply_error(c, "ERR node %s runs a version that knows no channels: upgrade it first",
-                    older);
+        reply_error(c, "ERR node %s runs a version without pub/sub: upgrade it first", older);
     else
         return false;
     return true;

@@ -3,6 +3,7 @@
 
 #include "base/build.h"
 #include "base/mem.h"
+#include "base/plural.h"
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_builds.h"
 #include "cluster/cluster_tls.h"
@@ -37,7 +38,8 @@ static const char *durability(struct call *c)
     case FSYNC_EVERYSEC:
         return "in the log before each reply, on disk each second (fsync everysec)";
     default:
-        return "in the log before each reply, on disk when the system likes (fsync never)";
+        return "in the log before each reply, on disk when the operating system flushes it (fsync "
+               "never)";
     }
 }
 
@@ -70,14 +72,12 @@ static void append_warnings(struct call *c, const struct cluster_health *h, stru
     }
 }
 
-/* The word that CLUSTER STATUS has for it, and why; of a node that stands alone and is well:
- * "well". */
+/* The word that CLUSTER STATUS has for it, and why. */
 static void append_health(struct call *c, struct buffer *out, const struct figures *f)
 {
     struct cluster_health h;
     cluster_look_health(c, &h);
-    bool well = strcmp(h.word, "ok") == 0;
-    buffer_append_str(out, well && !cluster_look_clustered(c) ? "well" : h.word);
+    buffer_append_str(out, h.word);
     for (unsigned i = 0; i < h.reason_count; i++)
         buffer_printf(out, "%s%s", i == 0 ? ": " : "; ", h.reasons[i]);
     if (f->pressure > 0 && !node_loading(c->node))
@@ -116,11 +116,11 @@ static void append_cluster(struct call *c, struct buffer *out)
 {
     unsigned members, live = 0, leads = 0, partitions = 0;
     if (!cluster_look_clustered(c)) {
-        buffer_append_str(out, "cluster     none: this node stands alone\n");
+        buffer_append_str(out, "cluster     none: this node is standalone\n");
         return;
     }
     if (!cluster_look_known(c)) {
-        buffer_append_str(out, "cluster     waits for the others to found or join one\n");
+        buffer_append_str(out, "cluster     waiting for other nodes, to bootstrap or join one\n");
         return;
     }
     const struct cluster_view *view = c->shard->view;
@@ -132,7 +132,7 @@ static void append_cluster(struct call *c, struct buffer *out)
         partitions += there;
         leads += there && cluster_look_leader(c, p) == view->self;
     }
-    buffer_printf(out, "cluster     %u member%s, %u heard; leads %u of %u partitions%s\n", members,
+    buffer_printf(out, "cluster     %u member%s, %u alive; leads %u of %u partitions%s\n", members,
                   members == 1 ? "" : "s", live, leads, partitions,
                   view->removed     ? "; this node was REMOVED from it"
                   : !view->clock_ok ? "; this node's CLOCK is off"
@@ -224,11 +224,11 @@ void cmd_status(struct call *c)
     buffer_printf(out, "reads       %.1f %% from memory, %llu from disk\n",
                   100 * figures_hit_rate(&f), (ull)f.engine.misses);
     if (f.metrics.quorum_conflicts_listed + f.metrics.quorum_conflicts_dropped > 0)
-        buffer_printf(
-            out,
-            "conflicts   %llu writes lost against concurrent ones: see CONFLICTS; %llu more "
-            "had no room there\n",
-            (ull)f.metrics.quorum_conflicts_listed, (ull)f.metrics.quorum_conflicts_dropped);
+        buffer_printf(out,
+                      "conflicts   %llu %s to concurrent writes: see CONFLICTS; %llu more did not "
+                      "fit there\n",
+                      COUNTED((ull)f.metrics.quorum_conflicts_listed, "write lost", "writes lost"),
+                      (ull)f.metrics.quorum_conflicts_dropped);
     buffer_printf(out, "flushes     %llu, %s in all\n", (ull)f.engine.flushes,
                   figures_size(f.engine.flushed_bytes, a));
     append_disk(c->node, out);

@@ -54,7 +54,7 @@ void ballast_keep(struct ballast *b)
         b->bytes = file_bytes(b->disk);
         b->lent = true;
         log_event(LOG_WARNING, "ballast_taken",
-                  "text=the log found no room for what it overwrites");
+                  "text=the log found no free space for what it overwrites");
     }
     if (b->disk == NULL || b->bytes >= BALLAST_BYTES)
         return;

@@ -271,10 +271,9 @@ static int place_check(const struct datadir *dir, const struct settings *s,
         return 0;
     }
     describe(error,
-             "data directory %s is a node's of a cluster, and was copied or moved here. Running "
-             "twice it "
-             "would lose acknowledged writes. If the original never runs again, start once with "
-             "--accept-moved-data; else empty this directory, and a new node joins",
+             "data directory %s belongs to a cluster node, and was copied or moved here. Running "
+             "twice it would lose acknowledged writes. If the original never runs again, start "
+             "once with --accept-moved-data; else empty this directory, and a new node joins",
              dir->path);
     return ST_DENIED;
 }
@@ -300,7 +299,7 @@ static int life_load(struct datadir *dir, const struct settings *s, char error[D
     int fields = sscanf((const char *)text.data, "id=%16llx doubtful=%1u place=%20llu", &id,
                         &doubtful, &place);
     if (fields < 2 || id == 0) {
-        describe(error, "the record of its life in data directory %s is damaged", dir->path);
+        describe(error, "the incarnation record in data directory %s is damaged", dir->path);
         return ST_CORRUPT;
     }
     dir->life = id;
@@ -390,15 +389,15 @@ static int anew_load(struct datadir *dir, const struct settings *s, char error[D
         return 0;
     if (datadir_cluster(dir) == 0) {
         describe(error,
-                 "found-anew: data directory %s is of no cluster, so there is nothing to leave: "
-                 "start without it",
+                 "found-anew: data directory %s belongs to no cluster, so there is nothing to "
+                 "leave: start without it",
                  dir->path);
         return ST_INVALID;
     }
     if (ours && dir->identity.actor != 0) { /* else it was restored since */
         log_event(
             LOG_WARNING, "found_anew_ignored",
-            "text=this directory has founded its cluster anew already: take the setting away");
+            "text=this directory has bootstrapped its new cluster already: remove the setting");
         return 0;
     }
     st = anew_begin(dir);
@@ -434,7 +433,7 @@ static int tier_open(struct datadir *dir, const struct config_sizes *sizes,
     int st = cold_tier_open(&options, reason, sizeof(reason), &dir->tier);
     if (st < 0)
         describe(error, "can't open the cold tier %s: %s%s", path, reason,
-                 st == ST_NOSPACE ? ". The disk is full: make room, then start again" : "");
+                 st == ST_NOSPACE ? ". The disk is full: free some space, then start again" : "");
     return st;
 }
 
@@ -473,7 +472,7 @@ static void log_copied(struct datadir *dir)
     dir->log_copied = true;
     log_event(LOG_NOTICE, "log_copied",
               "path=%s text=this file system takes new blocks for what is overwritten: writes are "
-              "refused while there still is room for the log of deletes",
+              "refused while there is still space for the log of deletes",
               dir->path);
 }
 

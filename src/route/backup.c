@@ -302,12 +302,11 @@ static void note_failure(struct begin *x, unsigned item)
         x->final |= strncmp(x->why, "ERR", 3) == 0 || strncmp(x->why, "DISKFULL", 8) == 0;
         return;
     }
-    snprintf(
-        x->why, sizeof(x->why),
-        "TRYAGAIN partition %u of keyspace %s has no leader that is reached, or its writes did "
-        "not stand still within %u ms. " BACKUP_PARTIAL_ADVICE,
-        slot_place_partition(place, partitions), keyspace,
-        (unsigned)(serve_backup_hold_us(x->front->node) / 1000));
+    snprintf(x->why, sizeof(x->why),
+             "TRYAGAIN partition %u of keyspace %s has no reachable leader, or its writes did not "
+             "pause within %u ms. " BACKUP_PARTIAL_ADVICE,
+             slot_place_partition(place, partitions), keyspace,
+             (unsigned)(serve_backup_hold_us(x->front->node) / 1000));
 }
 
 static bool keyspaces_same(const struct cluster_state *a, const struct cluster_state *b)
@@ -353,7 +352,7 @@ static void on_looked(struct cluster_proposal *p, int st, const struct cluster_r
 {
     struct begin *x = container_of(p, struct begin, look);
     if (st != 0 && x->places.left_out == 0) {
-        fail(x, "CLUSTERDOWN nobody leads the cluster log, which says what keyspaces there are");
+        fail(x, "CLUSTERDOWN the cluster log has no leader, so the list of keyspaces is not known");
         ask(x, BACKUP_DROP);
         return;
     }
@@ -484,8 +483,7 @@ static const char *obstacle(const struct begin *x, char text[BACKUP_WHY_BYTES])
         if (m == NULL || m->features >> WIRE_FEATURE_BACKUP & 1)
             continue;
         snprintf(text, BACKUP_WHY_BYTES,
-                 "ERR node %s runs a build that knows no backups of a cluster: upgrade it first",
-                 m->name);
+                 "ERR node %s runs a build without cluster backups: upgrade it first", m->name);
         return text;
     }
     return NULL;

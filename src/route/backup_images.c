@@ -13,12 +13,12 @@
 
 #define LOOKED_BYTES_MAX (16u << 20) /* of rows that are read for one page */
 
-#define GONE_TEXT                                                                                 \
-    "ERR this node has no such image: the backup was ended or not read for long, or the node has" \
-    " started anew. Begin another backup"
-#define SHORT_TEXT                                                                                \
-    "DISKFULL a node's disk has too little room left for a backup, during which it keeps what is" \
-    " overwritten or deleted. Make room, then begin another one"
+#define GONE_TEXT                                                                                  \
+    "ERR this node has no such image: the backup was ended or not read for long, or the node has " \
+    "restarted. Begin another backup"
+#define SHORT_TEXT                                                                               \
+    "DISKFULL a node's disk has too little free space for a backup, during which it keeps what " \
+    "is overwritten or deleted. Free some space, then begin another one"
 
 struct image {
     struct list_node link;
@@ -149,7 +149,7 @@ static void make_room(struct front *f)
 
 const char *backup_image_error(int st)
 {
-    return st == ST_AGAIN     ? "TRYAGAIN too much waits to be flushed to disk, or for room there"
+    return st == ST_AGAIN ? "TRYAGAIN too much waits to be flushed to disk, or for free space there"
            : st == ST_NOSPACE ? SHORT_TEXT
            : st == ST_RANGE   ? BACKUP_CLOCK_TEXT
                               : "ERR nothing is kept on disk (persistence no): there is no image "

@@ -75,8 +75,8 @@ static bool add_owners(struct backup_places *p, const struct reach *r, unsigned 
     const char *keyspace = cluster_look_keyspace(r->view, layer);
     if (row == NULL || row->stage != RING_SETTLED) {
         snprintf(why, BACKUP_WHY_BYTES,
-                 "TRYAGAIN partition %u of keyspace %s moves: CLUSTER MOVES shows how far it "
-                 "is. " BACKUP_PARTIAL_ADVICE,
+                 "TRYAGAIN partition %u of keyspace %s is moving: CLUSTER MOVES shows the "
+                 "progress. " BACKUP_PARTIAL_ADVICE,
                  partition, keyspace);
         return false;
     }
@@ -94,11 +94,10 @@ static bool add_owners(struct backup_places *p, const struct reach *r, unsigned 
     }
     if (there >= needed)
         return true;
-    snprintf(
-        why, BACKUP_WHY_BYTES,
-        "TRYAGAIN keyspace %s: of the %u replicas of partition %u only %u are there, and %u are "
-        "needed to have all that was acknowledged. " BACKUP_PARTIAL_ADVICE,
-        keyspace, row->owners.count, partition, there, needed);
+    snprintf(why, BACKUP_WHY_BYTES,
+             "TRYAGAIN keyspace %s: partition %u has %u of %u replicas available, and needs %u to "
+             "have every acknowledged write. " BACKUP_PARTIAL_ADVICE,
+             keyspace, partition, there, row->owners.count, needed);
     return false;
 }
 

@@ -67,7 +67,7 @@
 
 #define UNBEGUN_TEXT "TRYAGAIN the cluster log did not answer in time: nothing was flushed"
 #define UNKNOWN_TEXT \
-    "UNCERTAIN the cluster log did not answer in time: the flush may take effect or not"
+    "UNCERTAIN the cluster log did not answer in time: the flush may or may not take effect"
 /* It is in the cluster log: whatever fails from then on does not undo it. */
 #define UNCONFIRMED_TEXT                                                                        \
     "UNCERTAIN the flush is decided and takes effect, but not all partitions have confirmed it" \
@@ -219,7 +219,7 @@ static void on_decided(struct cluster_proposal *p, int st, const struct cluster_
     } else if (x->call == NULL) {
         flush_free(x);
     } else if (st == ST_CLOSED) {
-        reply_error(x->call, "CLUSTERDOWN nobody leads the cluster log: %s",
+        reply_error(x->call, "CLUSTERDOWN the cluster log has no leader: %s",
                     x->sessions ? "no session was ended" : "nothing was flushed");
         flush_end(x);
     } else if (st != 0 && PLANTED(level_flush_undecided)) {

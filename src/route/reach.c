@@ -293,10 +293,9 @@ static void users_bring(struct front *f)
         command = (struct cluster_command){.code = CLUSTER_USERS_BEGIN,
                                            .users_begin = {.users = buffer_slice(&users)}};
     if (users.len > UINT16_MAX) {
-        log_event(
-            LOG_ERROR, "users_not_brought",
-            "text=the rules of all users are longer than 64 KiB: say ACL SETUSER on this node "
-            "for each of them");
+        log_event(LOG_ERROR, "users_not_brought",
+                  "text=the rules of all users are longer than 64 KiB: run ACL SETUSER on this "
+                  "node for each of them");
         r->users_asked = true;
         return;
     }

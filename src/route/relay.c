@@ -299,7 +299,8 @@ static enum verdict wait_known(struct session *s, struct call *c)
     else if (s->multi != NULL)
         multi_spoil(s);
     const char *why = cluster_look_awaited(s->front->reach->view);
-    reply_error(c, "CLUSTERDOWN this node waits for the others to found or join a cluster%s%s",
+    reply_error(c,
+                "CLUSTERDOWN this node waits for other nodes, to bootstrap or join a cluster%s%s",
                 why != NULL ? ": " : "", why != NULL ? why : "");
     return VERDICT_DONE;
 }
@@ -333,9 +334,9 @@ bool relay_may_ask(struct session *s, struct call *c)
         reply_removed(c, r->view);
     else if (unlikely(!r->view->clock_ok) && (c->command->flags & CMD_WRITE))
         reply_error(c, "CLOCKSKEW this node's clock is further from the others' than "
-                       "max-clock-skew: it takes no writes");
+                       "max-clock-skew: it accepts no writes");
     else if (unlikely(r->spaces.keyspace[c->db] == 0))
-        reply_error(c, "ERR database %u is no keyspace of this cluster", c->db);
+        reply_error(c, "ERR database %u is not a keyspace of this cluster", c->db);
     else
         return true;
     return false;

@@ -25,11 +25,11 @@ static void token_take(struct session *s, struct call *c)
     MEM_AUTO uint64_t *index = mem_zalloc(places * sizeof(*index));
     int st = token_read(c->argv[2], s->front->reach->view->cluster, index, places, &s->shown);
     if (st == ST_INVALID) {
-        reply_error(c, "ERR the token is of another cluster");
+        reply_error(c, "ERR the token is from another cluster");
         return;
     }
     if (st != 0) {
-        reply_error(c, "ERR this is no token: it is to be given as SESSION TOKEN answered it");
+        reply_error(c, "ERR this is not a token: pass it exactly as SESSION TOKEN returned it");
         return;
     }
     if (s->token == NULL)

@@ -204,8 +204,8 @@ enum verdict relay_special(struct session *s, struct call *c)
         return dispatch_pending(s, c, NULL) ? VERDICT_GATHERED : VERDICT_PARKED;
     if (!(c->command->flags & CMD_KEYSPACES))
         return VERDICT_RUN;
-    reply_error(c,
-                "ERR '%s' is not there in a cluster: what a number means is the cluster's to say",
-                c->command->name);
+    reply_error(
+        c, "ERR '%s' is not available in a cluster: the cluster assigns the numbers of keyspaces",
+        c->command->name);
     return VERDICT_DONE;
 }

@@ -218,7 +218,7 @@ static void name_partition(const struct cluster_view *view, uint16_t partition,
 {
     const struct ring_row *row = cluster_view_row(view, partition);
     int len = snprintf(text, OWNERS_TEXT, "partition %u (%s", partition,
-                       row == NULL ? "of nobody yet" : "of ");
+                       row == NULL ? "no owners yet" : "of ");
     for (unsigned n = 0; row != NULL && n < row->owners.count && len < OWNERS_TEXT - 80; n++) {
         uint64_t node = row->owners.list[n].node;
         const struct cluster_member *m = cluster_state_member(view->state, node);
@@ -273,8 +273,7 @@ void route_error(const struct reach *reach, uint16_t partition, enum route_outco
         break;
     case ROUTE_UNCERTAIN:
         snprintf(text, sizeof(text),
-                 "UNCERTAIN no answer from %s of %s: the command may have been carried out, or "
-                 "still be, or not",
+                 "UNCERTAIN no answer from %s of %s: the command may or may not take effect",
                  route_is_quorum(reach, partition) ? "a replica" : "the leader", where);
         break;
     case ROUTE_PASSED:

@@ -284,7 +284,7 @@ static void step(struct serve_item *i, enum backup_step step, uint64_t id)
         if (PLANTED(backup_released_unseen) && s == NULL && g != NULL)
             step_unseen(i, g, step, id);
         else
-            refuse(i, "TRYAGAIN the partition stood still for too long");
+            refuse(i, "TRYAGAIN the partition was paused for too long");
     } else if (step == BACKUP_IMAGE) {
         s->images = true;
         wait_still(i, g, s);
@@ -311,7 +311,7 @@ bool serve_backup(struct serve_item *i)
     bool sound = machine_bytes_open(i->request.command, &o) && take_u8(&o.rest.left, &what) &&
                  take_u64(&o.rest.left, &id) && what >= BACKUP_HOLD && what <= BACKUP_DROP;
     if (sound && what == BACKUP_HOLD && is_behind(i, o.rest.left))
-        refuse(i, "TRYAGAIN a replica has not heard of the last change of keyspaces");
+        refuse(i, "TRYAGAIN a replica has not received the last change of keyspaces");
     else if (sound)
         step(i, (enum backup_step)what, id);
     else

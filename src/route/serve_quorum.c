@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
+#include "base/plural.h"
 #include "base/status.h"
 #include "cluster/cluster_numbers.h"
 #include "command/admit.h"
@@ -90,16 +91,16 @@ static void failed(struct item_quorum *q)
         return;
     }
     if (q->st == ST_NOTFOUND) {
-        behind(i, "BEHIND no replica that can be reached has all that the session's token "
-                  "names, and they are no majority");
+        behind(i, "BEHIND no replica that can be reached has all that the session's token names, "
+                  "and they are not a majority");
         return;
     }
     if (q->st == ST_UNCERTAIN && !PLANTED(level_uncertain_as_refused))
-        snprintf(text, sizeof(text),
-                 "UNCERTAIN %u of %u replicas have it: it may still take effect", q->has, q->need);
+        snprintf(text, sizeof(text), "UNCERTAIN %u of %u replicas %s it: it may still take effect",
+                 q->has, q->need, PLURAL(q->has, "has", "have"));
     else
-        snprintf(text, sizeof(text), "CLUSTERDOWN fewer than %u replicas answered in time",
-                 q->need);
+        snprintf(text, sizeof(text), "CLUSTERDOWN fewer than %u %s answered in time",
+                 COUNTED(q->need, "replica", "replicas"));
     serve_refuse(i, text);
 }
 

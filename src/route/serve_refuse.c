@@ -1,6 +1,7 @@
 /* Why a request for a quorum keyspace is refused. Whoever is missing is named: an operator has to
  * look there. */
 #include "base/buffer.h"
+#include "base/plural.h"
 #include "cluster/cluster_flushes.h"
 #include "group/quorums.h"
 #include "route/serve_quorum.h"
@@ -44,10 +45,9 @@ void serve_too_few(struct serve_item *i, struct quorum *q, unsigned need,
         buffer_printf(&text, "ERR %u replicas are asked for, the keyspace has %u: nothing was done",
                       need, reach->owners);
     } else {
-        buffer_printf(&text,
-                      "CLUSTERDOWN %u of %u replicas can be reached, %u are needed: nothing was "
-                      "done.",
-                      reach->there, reach->owners, need);
+        buffer_printf(
+            &text, "CLUSTERDOWN %u of %u replicas can be reached, %u %s needed: nothing was done.",
+            reach->there, reach->owners, COUNTED(need, "is", "are"));
         add_missing(i, q, " Missing:", &text);
     }
     refuse_with(i, &text);
@@ -61,10 +61,11 @@ void serve_in_doubt(struct serve_item *i, struct quorum *q, const struct replica
         return;
     }
     buffer_printf(&text,
-                  "CLUSTERDOWN since a power cut%s %u of %u replicas surely have all that was "
-                  "acknowledged, %u are needed: nothing was done.",
+                  "CLUSTERDOWN since a power cut%s %u of %u replicas %s known to have every "
+                  "acknowledged write, %u %s needed: nothing was done.",
                   cluster_stamps_on(i->batch->front->reach->view->state) ? " or a flush" : "",
-                  reach->there, reach->owners, reach->needed);
+                  reach->there, reach->owners, PLURAL(reach->there, "is", "are"),
+                  COUNTED(reach->needed, "is", "are"));
     if (!add_missing(i, q, " Waiting for", &text))
         buffer_printf(&text, " They are catching up with one another");
     if (!i->request.write)

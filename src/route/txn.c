@@ -257,8 +257,8 @@ static void commit_back(struct txn *t)
     else if (!over_due(t))
         commit(t); /* decided once, it says so */
     else
-        fail_text(t, "UNCERTAIN no answer from the leader of the transaction's home partition: "
-                     "it may have been carried out, or still be, or not; all of it or nothing");
+        fail_text(t, "UNCERTAIN no answer from the leader of the transaction's home partition: the "
+                     "transaction may or may not take effect, as a whole");
 }
 
 static void commit(struct txn *t)

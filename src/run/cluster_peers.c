@@ -165,14 +165,13 @@ static const char *apart_secret =
     "a node that was dialed has another cluster-secret: it must be the "
     "same on all nodes, set it right and start again";
 static const char *apart_cluster =
-    "a node that was met is of another cluster: clusters don't become "
-    "one; the nodes of one have to empty their data directories "
-    "before they JOIN the other";
+    "a peer belongs to another cluster: clusters can't be merged; the nodes of one have to empty "
+    "their data directories before they JOIN the other";
 static const char *apart_copy =
     "two running nodes have the same node id: one data directory is a copy "
     "of the other, stop that node";
 static const char *apart_tls =
-    "the other nodes take nothing without TLS: set peer-tls here as there, and restart this node";
+    "the other nodes require TLS: set peer-tls here as there, and restart this node";
 struct apart_task {
     struct env_task task;
     struct shard_thread *home;
@@ -346,7 +345,7 @@ static int join_check(const struct cluster_peers *p, char error[CONFIG_ERROR_BYT
     for (const char *at = s->join; address_next(&at, &text);) {
         if (peer_address_valid(text) < 0) {
             snprintf(error, CONFIG_ERROR_BYTES,
-                     "join: '%.*s' is no address: it should be host:port, as 10.0.0.3:7401",
+                     "join: '%.*s' is not an address: it should be host:port, as 10.0.0.3:7401",
                      (int)text.len, (const char *)text.data);
             return ST_INVALID;
         }

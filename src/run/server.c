@@ -132,8 +132,8 @@ static void tell_emergency(const struct settings *settings)
 {
     if (settings->emergency_login)
         log_event(LOG_WARNING, "emergency_login",
-                  "text=whoever is on this machine and knows the setting password may do "
-                  "everything: take emergency-login out again once users can log in");
+                  "text=any local client that knows the setting password has all rights: remove "
+                  "emergency-login once users can log in");
 }
 
 /* The wall clock, but not before the last run's: what expired then has expired. The reservation
@@ -320,8 +320,8 @@ static void banner(const struct server *server)
                       "redis-cli -h %.*s -p %u",
                       TORC_VERSION, port, host, port, (int)strcspn(bare, "]"), bare, port);
     else /* it may have to wait for others */
-        log_file_tell("torcd %s listens on port %u, and serves as soon as its cluster does. How "
-                      "that is: torc -h %s:%u status",
+        log_file_tell("torcd %s listens on port %u, and serves as soon as its cluster does. To "
+                      "check: torc -h %s:%u status",
                       TORC_VERSION, port, host, port);
     if (!server->durable)
         log_file_tell("Nothing is kept: persistence (appendonly) is no, so all data is lost when "

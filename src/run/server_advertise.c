@@ -100,8 +100,8 @@ int server_advertise_open(struct server *server, char error[CONFIG_ERROR_BYTES])
         return 0;
     if (!peer_address_is_name(slice_str(name))) {
         snprintf(error, CONFIG_ERROR_BYTES,
-                 "advertise-host: nobody knows an address for '%s': it is no valid host name or "
-                 "address (write IPv6 as [2001:db8::1])",
+                 "advertise-host: can't resolve '%s': it is not a valid host name or address "
+                 "(write IPv6 as [2001:db8::1])",
                  name);
         return ST_INVALID;
     }

@@ -19,10 +19,10 @@ static bool is_tls(unsigned setting)
 
 static const char *const lacks[] = {
     [PEERS_LACK_NOTHING] = "has just got TLS: try again",
-    [PEERS_LACK_LINK] = "takes TLS, and a link with it is still without: try again in some "
+    [PEERS_LACK_LINK] = "has TLS, but a link to it does not use it yet: try again in a few "
                         "seconds. If that does not help, peer_tls_failed in the log says why",
-    [PEERS_LACK_WORD] = "was not heard since this node started, and may have no TLS: try again "
-                        "when it is there",
+    [PEERS_LACK_WORD] = "has not been seen since this node started, and may have no TLS: try again "
+                        "when it is alive",
     [PEERS_LACK_TLS] = "has no TLS: it would be cut off. First start it with peer-tls = optional",
 };
 

@@ -20,16 +20,16 @@ int server_founding(const struct server *server, bool promised, struct cluster_f
     bool asks = s->mode == MODE_QUORUM || s->replicas > 0;
     if (s->expect > CLUSTER_VOTERS_MAX) {
         snprintf(error, CONFIG_ERROR_BYTES,
-                 "expect: at most %u nodes can found a cluster together, not %u: let %u found it, "
-                 "and start the others without expect and with the same join",
+                 "expect: at most %u nodes can bootstrap a cluster together, not %u: let %u "
+                 "bootstrap it, and start the others without expect and with the same join",
                  CLUSTER_VOTERS_MAX, (unsigned)s->expect, CLUSTER_VOTERS_MAX);
         return ST_INVALID;
     }
     if (asks && s->expect < 2 && !promised && datadir_cluster(&server->dir) == 0) {
         snprintf(error, CONFIG_ERROR_BYTES,
-                 "%s is for empty nodes that found a cluster together: it needs expect and join. A "
-                 "node alone has strong keyspaces with one replica, and one that joins a cluster "
-                 "has the cluster's keyspaces: start those without it",
+                 "%s is for empty nodes that bootstrap a cluster together: it needs expect and "
+                 "join. A standalone node has strong keyspaces with one replica, and one that "
+                 "joins a cluster has the cluster's keyspaces: start those without it",
                  s->mode == MODE_QUORUM ? "mode quorum" : "replicas");
         return ST_INVALID;
     }
@@ -49,8 +49,8 @@ int server_founding_data(const struct server *server, bool has_data, char error[
     if (!has_data || server->settings->mode != MODE_QUORUM)
         return 0;
     snprintf(error, CONFIG_ERROR_BYTES,
-             "mode quorum is for empty nodes, and data directory %s has keys of a node alone. "
-             "Found the cluster with empty directories, and copy the keys with torc export and "
+             "mode quorum is for empty nodes, and data directory %s has keys of a standalone node. "
+             "Bootstrap the cluster with empty directories, and copy the keys with torc export and "
              "torc import",
              server->dir.path);
     return ST_EXISTS;

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/plural.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_serving.h"
 #include "run/server_private.h"
@@ -22,7 +23,7 @@ bool server_is_alive(struct server *server, char why[SERVER_WHY_BYTES])
             atomic_load_explicit(&server->shared.threads[i]->ticked_us, memory_order_relaxed);
         if (ticked_us == 0 || now_us < ticked_us + alive_us)
             continue;
-        snprintf(why, SERVER_WHY_BYTES, "shard %u has stood still for %" PRIu64 " s", i,
+        snprintf(why, SERVER_WHY_BYTES, "shard %u has been stalled for %" PRIu64 " s", i,
                  (now_us - ticked_us) / 1000000);
         return false;
     }
@@ -34,14 +35,15 @@ static bool is_running(struct server *server, char why[SERVER_WHY_BYTES])
 {
     const struct node *node = server->shared.node;
     const char *awaited = __atomic_load_n(&node->awaited_name, __ATOMIC_RELAXED);
+    uint64_t replayed = __atomic_load_n(&node->replayed, __ATOMIC_RELAXED);
     if (atomic_load(&server->stop))
         snprintf(why, SERVER_WHY_BYTES, "this node is about to stop");
     else if (awaited != NULL)
         snprintf(why, SERVER_WHY_BYTES, "this node waits for an address of advertise-host %s",
                  awaited);
     else if (node_loading(node))
-        snprintf(why, SERVER_WHY_BYTES, "loading: %" PRIu64 " records replayed so far",
-                 __atomic_load_n(&node->replayed, __ATOMIC_RELAXED));
+        snprintf(why, SERVER_WHY_BYTES, "loading: %" PRIu64 " %s replayed so far",
+                 COUNTED(replayed, "record", "records"));
     else
         return true;
     return false;
@@ -51,7 +53,7 @@ static bool is_standalone_or_member(const struct server *server, const struct cl
                                     char why[SERVER_WHY_BYTES])
 {
     if (view == NULL && !server_begins_alone(server)) {
-        snprintf(why, SERVER_WHY_BYTES, "this node has yet to see whether it is of a cluster");
+        snprintf(why, SERVER_WHY_BYTES, "this node does not know yet whether it is in a cluster");
         return false;
     }
     if (!cluster_view_clustered(view))
@@ -59,7 +61,7 @@ static bool is_standalone_or_member(const struct server *server, const struct cl
     bool known = view->state != NULL && cluster_state_map(view->state) != NULL;
     if (view->removed || !known || cluster_look_self(view) == NULL) {
         const char *awaited = view->removed ? NULL : cluster_look_awaited(view);
-        snprintf(why, SERVER_WHY_BYTES, "this node is no member of its cluster%s%s",
+        snprintf(why, SERVER_WHY_BYTES, "this node is not a member of its cluster%s%s",
                  awaited != NULL ? " yet: "
                  : view->removed ? " any more"
                                  : " yet",
@@ -79,7 +81,8 @@ static bool has_caught_up(const struct server *server, const struct cluster_view
         late += row != NULL && ring_set_has_node(&row->owners, view->self) &&
                 __atomic_load_n(&server->shared.node->parts[p].level, __ATOMIC_RELAXED) == 0;
     }
-    snprintf(why, SERVER_WHY_BYTES, "%u replicas here have yet to catch up", late);
+    snprintf(why, SERVER_WHY_BYTES, "%u %s yet to catch up",
+             COUNTED(late, "replica here has", "replicas here have"));
     return late == 0;
 }
 

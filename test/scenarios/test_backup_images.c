@@ -57,14 +57,14 @@ static void test_disk_short(void **state)
     node->grow_lsn = 0; /* as server_room.c has it then */
     node->grow_bytes = UINT64_MAX;
     rig_run(&rig, SECOND_US);
-    expect("-DISKFULL a node's disk has too little room left");
+    expect("-DISKFULL a node's disk has too little free space");
     assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0), ST_AGAIN);
     assert_int_equal(node->dropped_stay, 0);
     node->grow_bytes = 0; /* a look later nothing came back */
     assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0), ST_NOSPACE);
     node->grow_bytes = UINT64_MAX;
     node->grow_lsn = UINT64_MAX;
-    expect("-DISKFULL a node's disk has too little room left"); /* why it is not there */
+    expect("-DISKFULL a node's disk has too little free space"); /* why it is not there */
     assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0), 0);
 }
 

@@ -250,7 +250,7 @@ static void test_older_member(void **state)
     };
     char wanted[160];
     snprintf(wanted, sizeof(wanted),
-             "-ERR node %s runs a version that knows no channels: upgrade it first\r\n", m->name);
+             "-ERR node %s runs a version without pub/sub: upgrade it first\r\n", m->name);
     rig_obey(&rig, &older);
     for (unsigned i = 1; i <= NODES; i++)
         host_view(host_of(&rig, i));
@@ -258,7 +258,8 @@ static void test_older_member(void **state)
     client_expect(publishers[0], "PUBLISH a x", wanted);
     client_expect(publishers[0], "SUBSCRIBE a", wanted);
     snprintf(wanted, sizeof(wanted),
-             "-ERR node %s runs a version that tells of no changes: upgrade it first\r\n", m->name);
+             "-ERR node %s runs a version without keyspace notifications: upgrade it first\r\n",
+             m->name);
     client_expect(publishers[0], "CONFIG SET notify-keyspace-events KEA", wanted);
     older.update.features = m->features | UINT64_C(1) << WIRE_FEATURE_PUBSUB;
     rig_obey(&rig, &older);

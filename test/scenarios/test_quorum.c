@@ -231,9 +231,10 @@ static void test_deletes_forgotten(void **state)
 /* One full disk stops nobody. With two of three full only deletes go on. */
 static void test_disks_full(void **state)
 {
-    static const char refused[] = "-DISKFULL no space left for writes; reads go on, and writes "
-                                  "resume when there is room: deletes make some, and so do expired "
-                                  "keys after ten minutes, unless a snapshot holds them\r\n";
+    static const char refused[] =
+        "-DISKFULL no space left for writes; reads go on, and writes resume when there is free "
+        "space: deletes free some, and so do expired keys after ten minutes, unless a snapshot "
+        "holds them\r\n";
     rig_start_quorum(&rig, 5, 3);
     for (unsigned full = 0; full <= 3; full++) {
         rig.disk_short = (1u << (full + 1)) - 2; /* nodes 1 to `full` */

@@ -98,9 +98,10 @@ static void disks_short(unsigned nodes)
 /* One full disk stops nobody. With two of three full only deletes go on, over partitions too. */
 static void test_disks_short(void **state)
 {
-    static const char refused[] = "-DISKFULL no space left for writes; reads go on, and writes "
-                                  "resume when there is room: deletes make some, and so do expired "
-                                  "keys after ten minutes, unless a snapshot holds them\r\n";
+    static const char refused[] =
+        "-DISKFULL no space left for writes; reads go on, and writes resume when there is free "
+        "space: deletes free some, and so do expired keys after ten minutes, unless a snapshot "
+        "holds them\r\n";
     rig_start(&rig, 23, 3, 3);
     rig_leaders(&rig);
     for (unsigned i = 1; i <= 3; i++) {

@@ -40,7 +40,7 @@ static void test_answered_again(void **state)
     struct client *a = client_connect(&rig, 1), *b = client_connect(&rig, 4);
     client_begins(a, "REQ 1 INCR k", "-NOSESSION ");
     client_expect(a, "SESSION", "$-1\r\n");
-    client_begins(a, "SESSION nonsense", "-ERR this is no id");
+    client_begins(a, "SESSION nonsense", "-ERR this is not a session id");
     session_new(a, id);
     snprintf(line, sizeof(line), "$32\r\n%s\r\n", id);
     client_expect(a, "SESSION", line);
@@ -190,8 +190,8 @@ static void test_forgotten(void **state)
     client_begins(c, "REQ 1003 SET {k}3 b GET", "$29");
     client_expect(c, "REQ 1 INCR a\r\nREQ 1 INCR b", ":1\r\n:1\r\n");
     /* A name that nobody gave. */
-    client_begins(c, "SESSION ffffffffffffffffffffffffffffffff", "-ERR this is no id");
-    client_begins(c, "SESSION 0fffffffffffffff0000000000000001", "-ERR this is no id");
+    client_begins(c, "SESSION ffffffffffffffffffffffffffffffff", "-ERR this is not a session id");
+    client_begins(c, "SESSION 0fffffffffffffff0000000000000001", "-ERR this is not a session id");
     uint64_t soon_ms = host_of(&rig, 2)->on.node->shard[0]->now_ms + 600000;
     snprintf(id, sizeof(id), "%016" PRIx64 "%016x", soon_ms, 1);
     session_go_on(c, id);
@@ -235,7 +235,7 @@ static void test_tokens(void **state)
     rig_start(&rig, 5, 4, 3);
     rig_leaders(&rig);
     struct client *a = client_connect(&rig, 4);
-    client_begins(a, "SESSION TOKEN nonsense", "-ERR this is no token");
+    client_begins(a, "SESSION TOKEN nonsense", "-ERR this is not a token");
     client_begins(a, "SESSION TOKEN", "$18\r\n"); /* of nothing */
     client_expect(a, "SET k old", "+OK\r\n");
     struct key key = key_make(slice_str("k"), 1, PARTITIONS, 5);
@@ -269,7 +269,7 @@ static void test_tokens(void **state)
     from = strchr((const char *)got.data, '\n') + 1;
     assert_true(got.len > 20 && strncmp(from, token, 12) == 0);
     line[14 + strlen(token) - 1] ^= 1; /* no longer what its checksum says */
-    client_begins(b, line, "-ERR this is no token");
+    client_begins(b, line, "-ERR this is not a token");
     client_free(a);
     client_free(b);
     rig_end(&rig);

@@ -2,7 +2,7 @@
 "use strict";
 
 const EVERY_MS = 2000;
-const WORDS = { ok: "Well", risk: "At risk", degraded: "Needs care", down: "Trouble" };
+const WORDS = { ok: "ok", risk: "ok, at risk", degraded: "degraded", down: "down" };
 const $ = (id) => document.getElementById(id);
 let heardAt = 0; // when the node last answered
 
@@ -13,7 +13,7 @@ function make(tag, className, ...children) {
   return element;
 }
 
-function plural(count, one) { return `${count} ${one}${count === 1 ? "" : "s"}`; }
+function plural(n, one) { return `${count(n)} ${one}${n === 1 ? "" : "s"}`; }
 
 function count(n) {
   for (const [unit, size] of [["G", 1e9], ["M", 1e6], ["k", 1e4]])
@@ -107,11 +107,11 @@ function drawNode(s) {
   const hits = now(r.hit_permille), free = n.disk_free_bytes;
   $("node").textContent = `${n.name} · up ${span(n.uptime_s)} · ${plural(n.clients, "client")} · version ${n.build}`;
   $("tiles").replaceChildren(
-    tile("Requests a second", count(now(r.requests_per_s) || 0), `${count(n.requests)} in all, ${count(n.errors)} errors`,
+    tile("Requests a second", count(now(r.requests_per_s) || 0), `${count(n.requests)} in all, ${plural(n.errors, "error")}`,
       line(r.requests_per_s)),
     latency("Reads, 99 % within", r.read_p50_us, r.read_p99_us),
     latency("Writes, 99 % within", r.write_p50_us, r.write_p99_us),
-    tile("Reads from memory", hits == null ? "–" : `${(hits / 10).toFixed(1)} %`, `${count(n.keys)} keys here`,
+    tile("Reads from memory", hits == null ? "–" : `${(hits / 10).toFixed(1)} %`, `${plural(n.keys, "key")} here`,
       line(r.hit_permille, 1000)),
     tile("Disk", bytes(used), `${bytes(free)} free`, bar(used, used + free, free < used / 4 ? "tight" : "")),
     tile("Memory", bytes(n.memory_bytes), `of ${bytes(n.memory_bytes_max)}`, bar(n.memory_bytes, n.memory_bytes_max)));
@@ -120,14 +120,14 @@ function drawNode(s) {
 function stateOf(m) {
   const notes = [];
   if (m.state !== "active") notes.push(m.state);
-  if (m.reach !== "alive") notes.push(m.reach === "dead" ? "not heard" : m.reach);
-  if (m.draining) notes.push("leads nothing now");
+  if (m.reach !== "alive") notes.push(m.reach);
+  if (m.draining) notes.push("draining");
   if (m.disk_short) notes.push("disk full");
   if (m.disk_hung) notes.push("disk hangs");
   if (m.unwritable) notes.push("store damaged");
   if (m.parted) notes.push("no link");
   const bad = m.reach === "dead" || m.disk_short || m.disk_hung || m.unwritable || m.parted;
-  return make("span", `pill ${bad ? "down" : notes.length > 0 ? "care" : ""}`, notes.join(", ") || "well");
+  return make("span", `pill ${bad ? "down" : notes.length > 0 ? "care" : ""}`, notes.join(", ") || "alive");
 }
 
 function cell(className, of, ...children) {
@@ -166,8 +166,8 @@ function drawPartitions(p) {
   const parts = [["ok", served - fewer - lacking - moving, "with all replicas"], ["moving", moving, "moving"],
     ["fewer", lacking, "served, a replica lacks writes"], ["fewer", fewer, "served, a replica is missing"],
     ["unserved", unserved, "not served"]].filter((part) => part[1] > 0);
-  const each = p.replicas_least === p.replicas_most ? `${p.replicas_most}` : `${p.replicas_least} to ${p.replicas_most}`;
-  $("partitions-text").textContent = `${p.count}, each with ${each} replicas`;
+  const each = (p.replicas_least === p.replicas_most ? "" : `${p.replicas_least} to `) + plural(p.replicas_most, "replica");
+  $("partitions-text").textContent = `${p.count}, each with ${each}`;
   $("partitions").setAttribute("aria-label", parts.map((part) => `${part[1]} ${part[2]}`).join(", "));
   $("partitions").replaceChildren(...parts.map(([className, n]) => {
     const piece = make("i", className);
@@ -214,8 +214,8 @@ function draw(s) {
   $("plain-part").hidden = s.tls.plain_says === "";
   $("plain").textContent = s.tls.plain_says;
   $("main").hidden = false;
-  const old = s.node.figures_ms_ago > 5000 ? ` Its figures are ${span(Math.round(s.node.figures_ms_ago / 1000))} old: something there stands still.` : "";
-  $("seen").textContent = `${clustered ? `As ${s.node.name} sees it` : "This node stands alone"}, ${new Date().toLocaleTimeString()}.${old}`;
+  const old = s.node.figures_ms_ago > 5000 ? ` Its metrics are ${span(Math.round(s.node.figures_ms_ago / 1000))} old: one of its threads is stalled.` : "";
+  $("seen").textContent = `${clustered ? `As ${s.node.name} sees it` : "This node is standalone"}, ${new Date().toLocaleTimeString()}.${old}`;
 }
 
 function lost() {
@@ -223,10 +223,10 @@ function lost() {
   document.body.dataset.health = "down";
   document.title = "No answer – Torc";
   $("word").textContent = "No answer";
-  $("says").textContent = "This node does not answer. Next: see whether it runs, or open the page of another node.";
+  $("says").textContent = "This node does not answer. Next: check whether it is running, or open the page of another node.";
   $("reasons").replaceChildren();
   $("next").replaceChildren();
-  $("seen").textContent = heardAt ? `It last answered ${span(s)} ago; what stands below is from then.` : "";
+  $("seen").textContent = heardAt ? `It last answered ${span(s)} ago; the values below are from then.` : "";
 }
 
 async function look() {

@@ -78,26 +78,22 @@ static void test_status(void **state)
     cluster_figures_read(slice_str(info), &figures[0]);
     cluster_figures_read(slice_str("torc_version:0.2.0"), &figures[1]);
     cluster_page_status(&status, figures, "torc ", 0, &page);
-    expect_page(&page,
-                "cluster     c1, epoch 41, as n1 sees it\n"
-                "health      degraded: n3_is_not_heard\n"
-                "            4_partitions_have_fewer\n"
-                "log         led by n2; voters: n1, n2\n"
-                "partitions  4, of 2 replicas each; 1 moving; 4 with fewer live replicas\n"
-                "\n"
-                "   node        address        zone  state          heard       replicas  leads"
-                "      data       disk  requests  requests/s  read p99 ms  write p99 ms  from "
-                "memory  memory  "
-                "version\n"
-                "*  n1          10.0.0.1:7400  east  active         -                  3      2"
-                "  65.8 MiB  131.7 MiB     77000        5120         0.48         12.34       99.0 "
-                "%  70 MiB  0.1.0\n"
-                "   n2          10.0.0.2:7400  -     active         250 ms ago         3      2"
-                "  65.8 MiB  131.7 MiB         0           0            -             -            "
-                "-   0 MiB  0.2.0\n"
-                "   node-three  10.0.0.3:7400  east  leaving, dead  2 min ago          2      0"
-                "  65.8 MiB  131.7 MiB         -           -            -             -            "
-                "-       -  -\n");
+    expect_page(
+        &page,
+        "cluster     c1, epoch 41, as n1 sees it\n"
+        "health      degraded: n3_is_not_heard\n"
+        "            4_partitions_have_fewer\n"
+        "log         led by n2; voters: n1, n2\n"
+        "partitions  4, with 2 replicas each; 1 moving; 4 with fewer live replicas\n"
+        "\n"
+        "   node        address        zone  state          seen        replicas  leads      data  "
+        "     disk  requests  requests/s  read p99 ms  write p99 ms  from memory  memory  version\n"
+        "*  n1          10.0.0.1:7400  east  active         -                  3      2  65.8 MiB  "
+        "131.7 MiB     77000        5120         0.48         12.34       99.0 %  70 MiB  0.1.0\n"
+        "   n2          10.0.0.2:7400  -     active         250 ms ago         3      2  65.8 MiB  "
+        "131.7 MiB         0           0            -             -            -   0 MiB  0.2.0\n"
+        "   node-three  10.0.0.3:7400  east  leaving, dead  2 min ago          2      0  65.8 MiB  "
+        "131.7 MiB         -           -            -             -            -       -  -\n");
     resp_reply_free(&status);
 }
 
@@ -109,8 +105,8 @@ static void test_no_member(void **state)
         reply_of("{6 cluster 1 epoch 1 self ? health down may_fail [0 members [1 {1 name n2");
     cluster_page_status(&status, NULL, "torc ", 0, &page);
     buffer_append_u8(&page, 0);
-    assert_non_null(strstr((char *)page.data, "as this node, which is no member, sees it\n"));
-    assert_null(strstr((char *)page.data, "may fail"));
+    assert_non_null(strstr((char *)page.data, "as this node, which is not a member, sees it\n"));
+    assert_null(strstr((char *)page.data, "tolerates"));
     resp_reply_free(&status);
 }
 
@@ -131,7 +127,7 @@ static void test_next(void **state)
     const char *text = (const char *)fit.data;
     assert_non_null(strstr(text, "\nnext        start_it_again:\n              torc "));
     assert_non_null(strstr(text, "\n            look\n"));
-    assert_non_null(strstr(text, "\nmay fail    n2, no other one\n"));
+    assert_non_null(strstr(text, "\ntolerates   the failure of n2, but of no other node\n"));
     const char *n1 = strstr(text, "\n  n1 "), *n2 = strstr(text, "\n  n2 "),
                *n10 = strstr(text, "\n  n10 ");
     assert_true(n1 != NULL && n1 < n2 && n2 < n10);
@@ -212,21 +208,20 @@ static void test_ring(void **state)
     struct resp_reply slots = reply_of("[3 [3 0 4095 [3 10.0.0.1 7400 aa [3 4096 12287 [3 10.0.0.2 "
                                        "7400 bb [3 12288 16383 [3 10.0.0.9 7400 zz");
     cluster_page_ring(&status, &slots, 0, &page);
-    expect_page(&page,
-                "4 partitions, of 2 replicas each, over 3 nodes\n"
-                "\n"
-                "  slot  who leads, a letter a partition\n"
-                "     0  ABB.\n"
-                "\n"
-                "zone -\n"
-                "  B  n2         [============================|===        ]  37.5 % of 33.3 %  3 "
-                "replicas, leads 2\n"
-                "\n"
-                "zone east\n"
-                "  A  n1         [============================|===        ]  37.5 % of 33.3 %  3 "
-                "replicas, leads 2\n"
-                "  C  node-three [=====================       |           ]  25.0 % of 33.3 %  2 "
-                "replicas, leads 0, not heard\n");
+    expect_page(&page, "4 partitions, with 2 replicas each, over 3 nodes\n"
+                       "\n"
+                       "  slot  leader, a letter a partition\n"
+                       "     0  ABB.\n"
+                       "\n"
+                       "zone -\n"
+                       "  B  n2         [============================|===        ]  37.5 % of 33.3 "
+                       "%  3 replicas, leads 2\n"
+                       "\n"
+                       "zone east\n"
+                       "  A  n1         [============================|===        ]  37.5 % of 33.3 "
+                       "%  3 replicas, leads 2\n"
+                       "  C  node-three [=====================       |           ]  25.0 % of 33.3 "
+                       "%  2 replicas, leads 0, dead\n");
     resp_reply_free(&slots);
     slots =
         reply_of("[1 [3 0 16383 [3 10.0.0.3 7400 cc"); /* clients are sent there; it leads none */
@@ -247,9 +242,10 @@ static void test_ring_without_leaders(void **state)
                                         "0 members [2 {2 id aa leads 0 {2 id bb leads 0");
     cluster_page_ring(&status, &slots, 0, &page);
     buffer_append_u8(&page, 0);
-    assert_non_null(strstr((char *)page.data,
-                           "  slot  who has the first replica (none leads), a letter a partition\n"
-                           "     0  AB\n"));
+    assert_non_null(
+        strstr((char *)page.data,
+               "  slot  node with the first replica (no leaders), a letter a partition\n"
+               "     0  AB\n"));
     /* Others that have leaders change nothing about these. */
     resp_reply_free(&status);
     status = reply_of("{2 partitions {5 count 4 replicas_wanted 2 without_leader 0 in_slots 2 "
@@ -257,10 +253,9 @@ static void test_ring_without_leaders(void **state)
     buffer_clear(&page);
     cluster_page_ring(&status, &slots, 0, &page);
     buffer_append_u8(&page, 0);
-    assert_non_null(strstr((char *)page.data,
-                           "  slot  who has the first replica (none leads), a letter a partition "
-                           "of databases 0 to 15\n"
-                           "     0  AB\n"));
+    assert_non_null(strstr((char *)page.data, "  slot  node with the first replica (no leaders), a "
+                                              "letter a partition of databases 0 to 15\n"
+                                              "     0  AB\n"));
     resp_reply_free(&status);
     resp_reply_free(&slots);
 }
@@ -274,7 +269,8 @@ static void test_replicas_differ(void **state)
                                         "1 replicas_most 3 members [0");
     cluster_page_ring(&status, &slots, 0, &page);
     buffer_append_u8(&page, 0);
-    assert_non_null(strstr((char *)page.data, "8 partitions, of 1 to 3 replicas, over 0 nodes\n"));
+    assert_non_null(
+        strstr((char *)page.data, "8 partitions, with 1 to 3 replicas, over 0 nodes\n"));
     resp_reply_free(&status);
     resp_reply_free(&slots);
 }
@@ -317,20 +313,20 @@ static void test_plan(void **state)
         "n1 zone _ replicas_before "
         "9 replicas_after 4 fatal_before 0 fatal_after 1 zone_fatal_before 1 zone_fatal_after 1");
     cluster_page_plan(&plan, "leave n3", 0, &page);
-    expect_page(&page,
-                "plan for leave n3: 12 partitions move, 13 replicas are copied, about 4.9 GiB; at "
-                "32.0 MiB/s of each node that is about 2 min\n"
-                "  from  n1                        to  new-1    5    700 B\n"
-                "  from  nobody (no live replica)  to  n2     120  4.9 GiB\n"
-                "\n"
-                "nodes that may fail at once, whichever: 1 now, 1 meanwhile, 0 afterwards\n"
-                "with fewer replicas than wanted afterwards: 4 partitions\n"
-                "\n"
-                "node  zone  replicas  after  before                         afterwards\n"
-                "n1    -            9      4  its zone's failure stops some  its failure stops "
-                "some\n"
-                "\n"
-                "Nothing was changed.\n");
+    expect_page(
+        &page,
+        "plan for leave n3: 12 partitions move, 13 replicas are copied, about 4.9 GiB; at 32.0 "
+        "MiB/s of each node that is about 2 min\n"
+        "  from  n1                 to  new-1    5    700 B\n"
+        "  from  (no live replica)  to  n2     120  4.9 GiB\n"
+        "\n"
+        "simultaneous node failures tolerated: 1 now, 1 meanwhile, 0 afterwards\n"
+        "with fewer replicas than wanted afterwards: 4 partitions\n"
+        "\n"
+        "node  zone  replicas  after  before                         afterwards\n"
+        "n1    -            9      4  its zone's failure stops some  its failure stops some\n"
+        "\n"
+        "Nothing was changed.\n");
     resp_reply_free(&plan);
     buffer_clear(&page);
     plan = reply_of("{3 flows [0 members [0 obstacle no-majority");

@@ -110,8 +110,8 @@ static void test_options(void **state)
         {"PEXPIRE k 10 xx", "without a condition"},
         {"EXPIREAT k 10 GT", "without a condition"},
         {"PEXPIREAT k 10 LT", "without a condition"},
-        {"RESTORE k 0 x", "say REPLACE"},
-        {"RESTORE k 0 x FREQ REPLACE", "say REPLACE"},
+        {"RESTORE k 0 x", "add REPLACE"},
+        {"RESTORE k 0 x FREQ REPLACE", "add REPLACE"},
         {"MULTI", "redis-py: pipeline(transaction=False)"},
     };
     for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++)

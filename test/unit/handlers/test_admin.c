@@ -420,7 +420,7 @@ static void test_info(void **state)
     fake_expect(client, "INFO nosuch\r\n", "$0\r\n\r\n");
     fake_expect(client, "CONFIG RESETSTAT\r\n", "+OK\r\n");
     assert_true(contains(ask(client, "INFO stats"), "keyspace_hits:0\r\n"));
-    assert_true(contains(ask(client, "STATUS"), "health      well"));
+    assert_true(contains(ask(client, "STATUS"), "health      ok"));
     engine()->stats = (struct engine_stats){.hits = 3, .misses = 5, .tier_reads_background = 1};
     assert_true(contains(ask(client, "STATUS"), "reads       37.5 % from memory, 5 from disk\n"));
     fake_expect(client, "SET latency 1\r\n", "+OK\r\n");

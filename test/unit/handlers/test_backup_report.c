@@ -20,9 +20,9 @@ static void test_says(void **state)
     node->wall_ms += 1000;
     make(MOMENT);
     expect_in("STATUS", "\nbackup      16 min ago (2023-11-14 21:56 UTC), 1 040 keys, 3.0 GiB; "
-                        "writes waited for 4.2 ms; never restored for a trial\n");
+                        "writes waited for 4.2 ms; never test-restored\n");
     fake_expect(client, "BACKUP REPORT VERIFIED " MOMENT "\r\n", "+OK\r\n");
-    expect_in("STATUS", "; restored for a trial\n");
+    expect_in("STATUS", "; test-restored\n");
     node->wall_ms += 3 * 3600000;
     fake_expect(client, "BACKUP REPORT FAILED\r\n", "+OK\r\n");
     expect_in("STATUS", "\nbackup      FAILED 0 min ago; the last good one: 3 h ago (");
@@ -43,8 +43,7 @@ static void test_verified_late(void **state)
     fake_expect(client, "BACKUP REPORT VERIFIED " MOMENT "\r\n", "+OK\r\n");
     expect_in("INFO torc", "\r\nbackup_verified_ms:1699999000002\r\n"); /* not back */
     make("1699999000005");
-    static const char unknown[] =
-        "-ERR that backup is none of the last five that were made of these nodes\r\n";
+    static const char unknown[] = "-ERR that backup is not among the last five of these nodes\r\n";
     fake_expect(client, "BACKUP REPORT VERIFIED " MOMENT "\r\n", unknown);
     fake_expect(client, "BACKUP REPORT VERIFIED 7\r\n", unknown);
 }
@@ -57,19 +56,19 @@ static void test_verify_failed(void **state)
     for (unsigned i = 0; i < 2; i++) {
         node->wall_ms += 1000;
         fake_expect(client, "BACKUP REPORT FAILED VERIFY\r\n", "+OK\r\n");
-        expect_in("STATUS", "for a trial; `torc backup verify` FAILED 0 min ago\n");
+        expect_in("STATUS", "test-restored; `torc backup verify` FAILED 0 min ago\n");
         expect_in("INFO torc", "\r\nbackup_failed:0\r\nbackup_verify_failed:1\r\n");
         node->wall_ms += 1000;
         fake_expect(client,
                     i == 0 ? "BACKUP REPORT CHECKED " MOMENT "\r\n"
                            : "BACKUP REPORT VERIFIED " MOMENT "\r\n",
                     "+OK\r\n");
-        expect_in("STATUS", i == 0 ? "; never restored for a trial\n" : "; restored for a trial\n");
+        expect_in("STATUS", i == 0 ? "; never test-restored\n" : "; test-restored\n");
         expect_in("INFO torc", "\r\nbackup_verify_failed:0\r\n");
     }
     fake_expect(client, "BACKUP REPORT FAILED VERIFY\r\n", "+OK\r\n");
     fake_expect(client, "BACKUP REPORT CHECKED 7\r\n", /* another cluster's changes nothing */
-                "-ERR that backup is none of the last five that were made of these nodes\r\n");
+                "-ERR that backup is not among the last five of these nodes\r\n");
 }
 
 /* An archive is late by two points and five minutes until it is said to have stopped; a point by
@@ -174,7 +173,7 @@ static void test_cluster(void **state)
     expect_in("CLUSTER STATUS",
               "points_say\r\n$47\r\narchived until 1 min ago (2023-11-14 22:12 UTC)\r\n");
     fake_log.answer = ST_CLOSED;
-    expect_in("BACKUP REPORT FAILED", "-CLUSTERDOWN nobody leads the cluster log");
+    expect_in("BACKUP REPORT FAILED", "-CLUSTERDOWN the cluster log has no leader");
 }
 
 /* Words of builds to come, and none at all. */

@@ -8,9 +8,9 @@
 
 static void test_alone(void **state)
 {
-    static const char disabled[] = "-ERR This instance has cluster support disabled: it stands "
-                                   "alone. JOIN host:port (the port of a node's peers) makes it "
-                                   "part of a cluster\r\n";
+    static const char disabled[] =
+        "-ERR This instance has cluster support disabled: it is standalone. JOIN host:port (the "
+        "port of a node's peers) makes it part of a cluster\r\n";
     static const char *const lines[] = {
         "CLUSTER NODES",
         "CLUSTER SLOTS",
@@ -34,7 +34,7 @@ static void test_alone(void **state)
     expect_in("INFO", "redis_mode:standalone\r\n");
     expect_in("HELLO", "standalone");
     fake_expect(client, "CLUSTER KEYSLOT {user1000}.following\r\n", ":3443\r\n");
-    expect_in("JOIN 10.0.0.9:7401", "-ERR this node listens to no peers");
+    expect_in("JOIN 10.0.0.9:7401", "-ERR this node has no peer port");
     node->node->durable = false;
     expect_in("JOIN 10.0.0.9:7401", "-ERR a node that keeps nothing on disk");
 }
@@ -127,7 +127,7 @@ static void test_join(void **state)
         snprintf(line, sizeof(line), "JOIN %s", wrong[i]);
         expect_in(line, "-ERR an address is host:port");
     }
-    expect_in("CLUSTER FOUND", "-ERR this node is of a cluster already");
+    expect_in("CLUSTER FOUND", "-ERR this node is in a cluster already");
     assert_int_equal(fake_log.founded, 0);
 }
 
@@ -148,7 +148,7 @@ static void test_join_of_who_cant(void **state)
         assert_int_equal(fake_log.given_up, bar);
     }
     fake_publish();
-    expect_join("JOIN 10.0.0.9:7411", 8000000, "+OK: a node was found that is no member yet");
+    expect_join("JOIN 10.0.0.9:7411", 8000000, "+OK: a node was found that is not a member yet");
     assert_int_equal(fake_log.given_up, CLUSTER_BAR_REMOVED);
     fake_sleep(client, 60000000); /* it never came */
     assert_int_equal(fake_log.given_up, CLUSTER_BAR_REMOVED + 1);
@@ -183,14 +183,15 @@ static void test_found(void **state)
         views[i] = node->shards[i].shard->view;
         node->shards[i].shard->view = NULL;
     }
-    expect_join("CLUSTER FOUND", 10000000, "-ERR no cluster has begun");
+    expect_join("CLUSTER FOUND", 10000000, "-ERR no cluster was bootstrapped");
     ask(client, "CLUSTER FOUND");
     assert_int_equal(client->out.len, 0);
     for (unsigned i = 0; i < node->count; i++)
         node->shards[i].shard->view = views[i];
     fake_sleep(client, 50000);
-    assert_true(slice_equal(buffer_slice(&client->out),
-                            slice_str("+OK: a cluster of this node alone begins\r\n")));
+    assert_true(
+        slice_equal(buffer_slice(&client->out),
+                    slice_str("+OK: this node is bootstrapping a cluster of one node\r\n")));
     assert_int_equal(fake_log.founded, 2);
 }
 
@@ -199,7 +200,7 @@ static void test_leave_and_keep(void **state)
     const struct ring_map *map = cluster_state_map(fake_state);
     fake_expect(client, "LEAVE\r\nLEAVE n1 FORCE\r\n",
                 "-NOTSAFE without node n1 keyspace 0 has 2 instead of 3 replicas, and survives the "
-                "loss of 0: LEAVE n1 FORCE has it leave all the same\r\n+OK\r\n");
+                "loss of 0: LEAVE n1 FORCE makes it leave anyway\r\n+OK\r\n");
     assert_int_equal(ring_map_member(map, FAKE_SELF)->state, RING_LEAVING);
     fake_expect(client, "LEAVE\r\nCLUSTER KEEP n1\r\nLEAVE n2 FORCE x\r\nLEAVE n2 x\r\n",
                 "-ERR node n1 is leaving: it can't become leaving\r\n+OK\r\n"
@@ -207,7 +208,7 @@ static void test_leave_and_keep(void **state)
     assert_int_equal(ring_map_member(map, FAKE_SELF)->state, RING_ACTIVE);
     fake_expect(client, "LEAVE n3 FORCE\r\nLEAVE n2\r\n",
                 "+OK\r\n-NOTSAFE without node n2 keyspace 0 has 1 instead of 3 replicas, and "
-                "survives the loss of 0: LEAVE n2 FORCE has it leave all the same\r\n");
+                "survives the loss of 0: LEAVE n2 FORCE makes it leave anyway\r\n");
     fake_expect(client, "CLUSTER KEEP n3\r\n", "+OK\r\n");
     fake_expect(client, "MULTI\r\nLEAVE\r\nDISCARD\r\n",
                 "+OK\r\n-ERR Command not allowed inside a transaction\r\n+OK\r\n");
@@ -228,9 +229,9 @@ static void test_leave_last(void **state)
 static void test_remove(void **state)
 {
     fake_expect(client, "CLUSTER REMOVE n3\r\n",
-                "-ERR node n3 is alive, or died only seconds ago: LEAVE n3 has it give its "
-                "partitions away first. If it is dead, say CLUSTER REMOVE n3 again in 8 s; with "
-                "FORCE it is taken for dead all the same\r\n");
+                "-ERR node n3 is alive, or died only seconds ago: LEAVE n3 moves its partitions to "
+                "other nodes first. If it is dead, run CLUSTER REMOVE n3 again in 8 s; FORCE "
+                "removes it anyway\r\n");
     assert_int_equal(fake_log.proposed, 0);
     fake_reach[2] = CLUSTER_DEAD;
     fake_publish();
@@ -244,12 +245,11 @@ static void test_remove(void **state)
     fake_publish();
     fake_expect(
         client, "CLUSTER KEEP n3\r\n",
-        "-ERR node n3 is not heard: auto-remove-after would have it removed again. Start it "
-        "first\r\n");
+        "-ERR node n3 is dead: auto-remove-after would remove it again. Start it first\r\n");
     fake_expect(client, "CLUSTER REMOVE n2 FORCE\r\n",
-                "-ERR without node n2 the cluster log has no majority that is heard\r\n");
+                "-ERR without node n2 the cluster log has no majority of live voters\r\n");
     fake_expect(client, "CLUSTER REPLACE n3 n2\r\nCLUSTER REPLACE n2 n1 FORCE\r\n",
-                "+OK\r\n-ERR without node n2 the cluster log has no majority that is heard\r\n");
+                "+OK\r\n-ERR without node n2 the cluster log has no majority of live voters\r\n");
     assert_true(cluster_state_member(fake_state, fake_member(2))->heir == fake_member(1));
 }
 
@@ -272,7 +272,7 @@ static void test_status_of_removed(void **state)
                                 .mark = {.node = fake_member(2), .state = RING_REMOVING}};
     assert_int_equal(fake_apply(&c).st, 0);
     fake_publish();
-    assert_null(strstr(ask_text("CLUSTER STATUS"), "is not heard"));
+    assert_null(strstr(ask_text("CLUSTER STATUS"), "is dead"));
     fake_reach[1] = fake_reach[2] = CLUSTER_DEAD;
     fake_publish();
     for (unsigned i = 0; i < node->count; i++)
@@ -295,7 +295,7 @@ static void test_race(void **state)
                                     .weight = {.node = fake_member(1), .weight = 50}};
     assert_int_equal(fake_apply(&other).st, 0);
     fake_expect(client, "CLUSTER WEIGHT n2 200\r\nCLUSTER WEIGHT n2 200\r\n",
-                "-TRYAGAIN node n2 has changed meanwhile: look again\r\n+OK\r\n");
+                "-TRYAGAIN node n2 has changed meanwhile: check, and try again\r\n+OK\r\n");
     fake_expect(client, "CLUSTER ZONE n2 south\r\nCLUSTER WEIGHT n2 2001\r\n",
                 "+OK\r\n-ERR a weight is 0 to 2000, in hundredths of an ordinary member's "
                 "share\r\n");
@@ -309,11 +309,11 @@ static void test_no_log(void **state)
     fake_publish();
     fake_log.answer = ST_CLOSED;
     fake_expect(client, "CLUSTER ZONE n2 x\r\n",
-                "-CLUSTERDOWN nobody leads the cluster log (its voters: n1 alive, n2 alive, n3 "
+                "-CLUSTERDOWN the cluster log has no leader (its voters: n1 alive, n2 alive, n3 "
                 "dead): nothing was changed\r\n");
     fake_log.answer = ST_UNCERTAIN;
     fake_expect(client, "CLUSTER ZONE n2 x\r\nPING\r\n",
-                "-UNCERTAIN the change may have been made or not: look at CLUSTER STATUS\r\n"
+                "-UNCERTAIN the change may or may not have been made: check CLUSTER STATUS\r\n"
                 "+PONG\r\n");
 }
 
@@ -342,14 +342,14 @@ static void test_remove_who_is_cut_off(void **state)
 {
     node->unlinked = fake_member(2);
     assert_int_equal(ask(client, "CLUSTER REMOVE n3").len, 0);
-    expect_after(9000000, "-ERR node n3 is heard, but for 8 s there was no link to it: CLUSTER "
-                          "LINKS shows which are broken; CLUSTER REMOVE n3 FORCE takes it for "
-                          "dead all the same\r\n");
+    expect_after(9000000,
+                 "-ERR node n3 is alive, but for 8 s there was no link to it: CLUSTER LINKS shows "
+                 "which are broken; CLUSTER REMOVE n3 FORCE removes it anyway\r\n");
     assert_int_equal(ask(client, "CLUSTER REPLACE n3 n2").len, 0);
     node->unlinked = 0; /* the link is back */
-    expect_after(100000, "-ERR node n3 is alive, or died only seconds ago: LEAVE n3 has it give "
-                         "its partitions away first. If it is dead, say CLUSTER REPLACE n3 n2 "
-                         "again in 8 s; with FORCE it is taken for dead all the same\r\n");
+    expect_after(100000, "-ERR node n3 is alive, or died only seconds ago: LEAVE n3 moves its "
+                         "partitions to other nodes first. If it is dead, run CLUSTER REPLACE n3 "
+                         "n2 again in 8 s; FORCE removes it anyway\r\n");
     node->unlinked = fake_member(2);
     ask(client, "CLUSTER REMOVE n3");
     fake_disconnect(client); /* nothing is done for who does not wait */
@@ -387,7 +387,7 @@ static void test_log_lost(void **state)
     for (size_t i = 0; i < ARRAY_SIZE(lines); i++)
         expect_in(lines[i],
                   "-CLUSTERDOWN nothing was changed: the cluster log has no majority (its voters: "
-                  "n1 alive, n2 dead, n3 dead). Start those again that are away");
+                  "n1 alive, n2 dead, n3 dead). Restart the voters that are not alive");
     static const char *const plans[] = {"CLUSTER PLAN JOIN", "CLUSTER PLAN WEIGHT n2 50",
                                         "CLUSTER PLAN LEAVE n2"};
     for (size_t i = 0; i < ARRAY_SIZE(plans); i++) {

@@ -29,14 +29,14 @@ static void stall(void)
 
 static void check_rebuilds_stalled(void)
 {
-    expect_in("CLUSTER STATUS", "may be stopped or lost in 1 partitions, partition 9 first");
-    expect_in("CLUSTER STATUS", "start node n3 again: without it 1 partitions elect no leader");
-    expect_in("CLUSTER STATUS", "if n3 is gone for good, see what a rebuild of 1 partitions");
+    expect_in("CLUSTER STATUS", "may be stopped or lost in 1 partition (first: partition 9)");
+    expect_in("CLUSTER STATUS", "start node n3 again: without it 1 partition can't elect a leader");
+    expect_in("CLUSTER STATUS", "if n3 is gone for good, see what a rebuild of 1 partition from");
     expect_not_in("CLUSTER STATUS", "CLUSTER REMOVE");
     expect_in("CLUSTER REBUILD", "partitions\r\n*1\r\n*10\r\n$9\r\npartition\r\n:9\r\n");
     expect_in("CLUSTER REBUILD", "latest writes");
     fake_features(UINT64_C(1) << WIRE_FEATURE_REBUILD);
-    expect_in("CLUSTER REBUILD n3 FORCE", "+OK: 1 partitions are being rebuilt");
+    expect_in("CLUSTER REBUILD n3 FORCE", "+OK: 1 partition is being rebuilt");
     const struct ring_map *map = cluster_state_map(fake_state);
     assert_int_equal(ring_map_row(map, 0, 9)->stage, RING_REBUILD);
     assert_int_equal(ring_map_row(map, 0, 8)->stage, RING_SETTLED);
@@ -73,12 +73,12 @@ static void test_names_all_keyspaces(void **state)
 {
     create("KEYSPACE CREATE pair REPLICAS 2");
     lose(2);
-    expect_in("CLUSTER STATUS", "no majority of their replicas, keyspace pair's\r\n");
+    expect_in("CLUSTER STATUS", "no majority of replicas, in keyspace pair\r\n");
     expect_not_in("CLUSTER STATUS", "cut off");
     fake_reach[2] = CLUSTER_ALIVE;
     create("KEYSPACE CREATE single REPLICAS 1");
     lose(2);
-    expect_in("CLUSTER STATUS", "no majority of their replicas, in keyspaces pair, single\r\n");
+    expect_in("CLUSTER STATUS", "no majority of replicas, in keyspaces pair, single\r\n");
 }
 
 /* Keyspaces of one layer share their partitions, so the lowest WRITE counts. */

@@ -85,7 +85,7 @@ static void test_own_faults(void **state)
     node->node->grow_bytes = 0; /* a full disk */
     expect_why(NULL);
     node->shards[0].shard->view->clock_ok = false;
-    expect_why("the clock of this node is off, so it takes no writes");
+    expect_why("the clock of this node is off, so it accepts no writes");
     struct cluster_command c = {.code = CLUSTER_MARK,
                                 .mark = {.node = FAKE_SELF, .state = RING_REMOVING}};
     assert_int_equal(fake_apply(&c).st, 0);

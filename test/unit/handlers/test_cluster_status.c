@@ -20,7 +20,7 @@ static void test_scrub(void **state)
     expect_in("CLUSTER SCRUB", "asked_for\r\n:0\r\n");
     expect_in("CLUSTER SCRUB", "$9\r\npartition\r\n:7\r\n$8\r\nreplicas\r\n:1\r\n"
                                "$4\r\nnode\r\n$2\r\nn2\r\n");
-    expect_in("CLUSTER STATUS", "1 partitions have replicas that differ");
+    expect_in("CLUSTER STATUS", "1 partition has replicas that differ");
     part->scrub_wrong = 0;
     fake_expect(client, "CLUSTER SCRUB all\r\n", "+OK\r\n");
     assert_int_equal(node->node->parts[255].scrub_wanted, NODE_SCRUB_TRIES);
@@ -42,15 +42,16 @@ static void test_status(void **state)
     fake_reach[2] = CLUSTER_DEAD;
     fake_publish();
     text = ask_text("CLUSTER STATUS");
-    assert_non_null(strstr(text, "$8\r\ndegraded\r\n$7\r\nreasons\r\n*2\r\n$20\r\n"
-                                 "node n3 is not heard\r\n$56\r\n256 partitions have fewer live "
-                                 "replicas than they should\r\n"));
+    assert_non_null(strstr(
+        text,
+        "$8\r\ndegraded\r\n$7\r\nreasons\r\n*2\r\n$15\r\n"
+        "node n3 is dead\r\n$55\r\n256 partitions have fewer live replicas than configured\r\n"));
     fake_reach[1] = CLUSTER_SUSPECT;
     fake_publish();
     text = ask_text("CLUSTER STATUS");
     assert_non_null(strstr(text, "$4\r\ndown\r\n"));
-    assert_non_null(strstr(text, "256 partitions have no majority of their replicas"));
-    assert_non_null(strstr(text, "2 of 3 nodes are not heard"));
+    assert_non_null(strstr(text, "256 partitions have no majority of replicas"));
+    assert_non_null(strstr(text, "2 of 3 nodes are not alive"));
     assert_non_null(strstr(text, "the cluster log has no majority"));
     fake_reach[1] = CLUSTER_DEAD;
     fake_reach[2] = CLUSTER_ALIVE;
@@ -81,12 +82,13 @@ static void set_hung(unsigned member)
 static void test_disk_hung(void **state)
 {
     set_hung(2);
-    expect_in("CLUSTER STATUS", "$8\r\ndegraded\r\n$7\r\nreasons\r\n*2\r\n$60\r\n"
-                                "the disk of node n3 does not answer: it acknowledges nothing\r\n");
+    expect_in("CLUSTER STATUS",
+              "$8\r\ndegraded\r\n$7\r\nreasons\r\n*2\r\n$68\r\n"
+              "the disk of node n3 does not answer: the node acknowledges no writes\r\n");
     expect_in("CLUSTER STATUS", "$9\r\ndisk_hung\r\n:1\r\n");
     expect_in("CLUSTER STATUS", "$8\r\nmay_fail\r\n*0\r\n");
     expect_in("CLUSTER SAFE-TO-STOP n2",
-              "-NOTSAFE without node n2 256 partitions have no majority");
+              "-NOTSAFE without node n2, 256 partitions have no majority");
     fake_expect(client, "CLUSTER SAFE-TO-STOP n3\r\n", "+OK\r\n");
     node->node->disk_hung = true; /* this one's, too */
     expect_in("CLUSTER STATUS", "$4\r\ndown\r\n");
@@ -110,10 +112,10 @@ static void test_link_broken(void **state)
     for (unsigned i = 0; i < node->count; i++)
         for (unsigned m = 0; m < 2; m++) /* n2, n3 */
             node->shards[i].shard->view->peers[m].cut = true;
-    expect_in("CLUSTER STATUS", "$8\r\ndegraded\r\n$7\r\nreasons\r\n*2\r\n$50\r\n"
-                                "node n2 does not hear all others: a link is broken\r\n");
+    expect_in("CLUSTER STATUS", "$8\r\ndegraded\r\n$7\r\nreasons\r\n*2\r\n$53\r\n"
+                                "node n2 can't reach all other nodes: a link is broken\r\n");
     expect_in("CLUSTER SAFE-TO-STOP n1",
-              "-NOTSAFE without node n1 256 partitions have no majority");
+              "-NOTSAFE without node n1, 256 partitions have no majority");
     fake_expect(client, "CLUSTER SAFE-TO-STOP n2\r\nCLUSTER SAFE-TO-STOP n3\r\n", "+OK\r\n+OK\r\n");
     expect_in("CLUSTER STATUS", "$8\r\nmay_fail\r\n*2\r\n$2\r\nn2\r\n$2\r\nn3\r\n");
 }
@@ -123,8 +125,8 @@ static void test_link_gone(void **state)
 {
     node->unlinked = fake_member(2);
     expect_in("CLUSTER SAFE-TO-STOP n1",
-              "-NOTSAFE without node n1 256 partitions have no majority, partition 0 first, "
-              "keyspace 0's; there is no link to node n3 now\r\n");
+              "-NOTSAFE without node n1, 256 partitions have no majority (first: partition 0 of "
+              "keyspace 0); there is no link to node n3 now\r\n");
     expect_in("CLUSTER SAFE-TO-STOP n2", "-NOTSAFE");
     fake_expect(client, "CLUSTER SAFE-TO-STOP n3\r\n", "+OK\r\n");
     expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n$7\r\nreasons\r\n*0\r\n");
@@ -187,8 +189,8 @@ static void test_status_page(void **state)
         for (unsigned i = 0; i < FAKE_REPLICAS; i++)
             node->node->parts[p].leaderless_told_us[i] = node->mono_us;
     }
-    expect_in("STATUS", "health      down: 128 partitions have no leader, keyspace 0's\n");
-    expect_in("STATUS", "next        look at the links between the nodes: 128 partitions find no "
+    expect_in("STATUS", "health      down: 128 partitions have no leader, in keyspace 0\n");
+    expect_in("STATUS", "next        check the links between the nodes: 128 partitions have no "
                         "leader: CLUSTER LINKS\n");
     expect_in("CLUSTER SAFE-TO-STOP n2", "-NOTSAFE 128 partitions have no leader now");
 }
@@ -201,17 +203,17 @@ static void test_status_of_no_member(void **state)
         views[i] = node->shards[i].shard->view;
         views[i]->self = fake_member(9);
     }
-    expect_in("CLUSTER STATUS", "$4\r\ndown\r\n$7\r\nreasons\r\n*1\r\n$41\r\n"
-                                "this node is no member of the cluster yet\r\n");
-    expect_in("STATUS", "health      down: this node is no member of the cluster yet\n");
+    expect_in("CLUSTER STATUS", "$4\r\ndown\r\n$7\r\nreasons\r\n*1\r\n$44\r\n"
+                                "this node is not a member of the cluster yet\r\n");
+    expect_in("STATUS", "health      down: this node is not a member of the cluster yet\n");
     for (unsigned i = 0; i < node->count; i++)
         node->shards[i].shard->view->self = FAKE_SELF;
     struct cluster_command c = {.code = CLUSTER_MARK,
                                 .mark = {.node = FAKE_SELF, .state = RING_REMOVING}};
     assert_int_equal(fake_apply(&c).st, 0);
     fake_publish();
-    expect_in("CLUSTER STATUS", "$4\r\ndown\r\n$7\r\nreasons\r\n*1\r\n$64\r\n"
-                                "this node is taken for dead by the cluster, and is being removed");
+    expect_in("CLUSTER STATUS", "$4\r\ndown\r\n$7\r\nreasons\r\n*1\r\n$43\r\n"
+                                "this node is being removed from the cluster");
 }
 
 /* The sentence that the status page begins with. */
@@ -232,7 +234,8 @@ static void expect_says(const char *text)
 /* What to do, with the command that does it. */
 static void test_next(void **state)
 {
-    expect_says("All is well: everything is served. Any one of the 3 nodes may fail.");
+    expect_says(
+        "All keys are served. The cluster tolerates the failure of any one of its 3 nodes.");
     expect_in("CLUSTER STATUS", "$4\r\nnext\r\n*0\r\n$8\r\nmay_fail\r\n*3\r\n"
                                 "$2\r\nn1\r\n$2\r\nn2\r\n$2\r\nn3\r\n");
     fake_reach[2] = CLUSTER_DEAD;
@@ -242,16 +245,44 @@ static void test_next(void **state)
               "start node n3 again, or remove it if it is gone for good\r\n"
               "$7\r\ncommand\r\n$17\r\nCLUSTER REMOVE n3\r\n$4\r\nnode\r\n$2\r\nn3\r\n"
               "$8\r\nmay_fail\r\n*0\r\n");
-    expect_says(
-        "Everything is served, but node n3 is not heard. Next: start node n3 again, or remove "
-        "it if it is gone for good.");
+    expect_says("All keys are served, but node n3 is dead. Next: start node n3 again, or remove it "
+                "if it is gone for good.");
     fake_reach[1] = CLUSTER_DEAD;
     fake_publish(); /* neither can be done without */
-    expect_says("Not everything is served: 256 partitions have no majority of their replicas, "
-                "keyspace 0's. Next: this node may be cut off, as it reaches no majority of the "
-                "voters: check the network, and ask another node for its status.");
+    expect_says("Not all keys are served: 256 partitions have no majority of replicas, in keyspace "
+                "0. Next: this node may be cut off, as it reaches no majority of the voters: check "
+                "the network, and ask another node for its status.");
     assert_null(strstr(ask_text("CLUSTER STATUS"), "CLUSTER REMOVE"));
     expect_in("CLUSTER STATUS", "start node n2 again: without it 256 partitions have no majority");
+}
+
+/* A state has the same word in the fields that programs read, in STATUS and on the page. */
+static void test_one_word_for_a_state(void **state)
+{
+    expect_in("STATUS", "\nhealth      ok\n");
+    expect_in("STATUS", "3 members, 3 alive;");
+    fake_reach[2] = CLUSTER_SUSPECT;
+    fake_publish();
+    expect_in("CLUSTER STATUS", "$5\r\nreach\r\n$7\r\nsuspect\r\n");
+    expect_in("STATUS", "\nhealth      degraded: node n3 is suspect;");
+    fake_reach[2] = CLUSTER_DEAD;
+    fake_publish();
+    expect_in("CLUSTER STATUS", "$5\r\nreach\r\n$4\r\ndead\r\n");
+    expect_in("STATUS", "\nhealth      degraded: node n3 is dead;");
+    fake_reach[1] = CLUSTER_SUSPECT;
+    fake_publish();
+    expect_in("STATUS", "2 of 3 nodes are not alive");
+    fake_reach[1] = CLUSTER_DEAD;
+    fake_publish();
+    expect_in("STATUS", "2 of 3 nodes are dead");
+}
+
+static void test_singular(void **state)
+{
+    node->node->parts[7].scrub_wrong = 1;
+    expect_in("STATUS", "degraded: 1 partition has replicas that differ");
+    node->node->parts[8].scrub_wrong = 1;
+    expect_in("STATUS", "degraded: 2 partitions have replicas that differ");
 }
 
 /* n2 stands before n10, and who is dead leads nothing. */
@@ -289,7 +320,8 @@ static void test_acceptloss(void **state)
     set_voters(1, (const unsigned[]){0}); /* the log does without the others */
     fake_reach[1] = fake_reach[2] = CLUSTER_DEAD;
     fake_publish();
-    expect_in("CLUSTER ACCEPTLOSS ALL", "a minority of replicas is left");
+    expect_in("CLUSTER ACCEPTLOSS ALL",
+              "the partitions without a majority still have some replicas");
     parts[7].leaderless_us = parts[9].leaderless_us = now_us - NODE_LEADERLESS_US;
     parts[7].blank = 1; /* of partition 9 there are rows here */
     expect_in("CLUSTER ACCEPTLOSS ALL",
@@ -313,13 +345,12 @@ static void test_acceptloss(void **state)
     }
     fake_publish();
     expect_in("CLUSTER ACCEPTLOSS 8 FORCE", none);
-    expect_in("CLUSTER ACCEPTLOSS ALL FORCE", "+OK: 1 partitions begin anew, empty\r\n");
+    expect_in("CLUSTER ACCEPTLOSS ALL FORCE", "+OK: 1 partition is recreated empty\r\n");
     const struct ring_map *map = cluster_state_map(fake_state);
     assert_int_equal(ring_map_row(map, 0, 7)->owners.count, 1); /* who is heard */
     assert_int_equal(ring_map_row(map, 0, 9)->owners.count, 3);
-    expect_in("CLUSTER ACCEPTLOSS 9 FORCE",
-              "+OK: 1 partitions begin anew, empty; a replica that survived was dropped: CLUSTER "
-              "REBUILD");
+    expect_in("CLUSTER ACCEPTLOSS 9 FORCE", "+OK: 1 partition is recreated empty; a replica that "
+                                            "survived was dropped: CLUSTER REBUILD");
     assert_int_equal(ring_map_row(map, 0, 9)->owners.list[0].node, FAKE_SELF);
 }
 
@@ -328,12 +359,12 @@ static void test_acceptloss(void **state)
 static void test_leaders_not_found_yet(void **state)
 {
     node->node->parts[7].leader_found = node->node->parts[9].leader_found = 0;
-    expect_in("CLUSTER STATUS", "$8\r\ndegraded\r\n$7\r\nreasons\r\n*1\r\n$53\r\n"
-                                "this node has yet to find the leaders of 2 partitions\r\n");
+    expect_in("CLUSTER STATUS", "$8\r\ndegraded\r\n$7\r\nreasons\r\n*1\r\n$51\r\n"
+                                "this node has yet to find a leader for 2 partitions\r\n");
     for (unsigned i = 0; i < node->count; i++)
         node->shards[i].shard->view->cluster++;
-    expect_in("CLUSTER STATUS", "$4\r\ndown\r\n$7\r\nreasons\r\n*1\r\n$56\r\n"
-                                "this node begins a new cluster with the data that it has\r\n");
+    expect_in("CLUSTER STATUS", "$4\r\ndown\r\n$7\r\nreasons\r\n*1\r\n$58\r\n"
+                                "this node is bootstrapping a new cluster from its own data\r\n");
 }
 
 /* A replica that has to catch up is of no majority yet: who waits for its answer waits long. */
@@ -343,14 +374,15 @@ static void test_late_replica(void **state)
     for (unsigned i = 0; i < row->owners.count; i++)
         if (row->owners.list[i].node == fake_member(1))
             node->node->parts[7].late = UINT64_C(1) << i;
-    expect_in("CLUSTER STATUS", "$8\r\ndegraded\r\n$7\r\nreasons\r\n*1\r\n$60\r\n"
-                                "1 partitions have a replica that lacks writes: it catches up\r\n");
+    expect_in("CLUSTER STATUS",
+              "$8\r\ndegraded\r\n$7\r\nreasons\r\n*1\r\n$62\r\n"
+              "1 partition has a replica that lacks writes: it is catching up\r\n");
     fake_expect(client, "CLUSTER SAFE-TO-STOP n2\r\nCLUSTER SAFE-TO-STOP n3\r\n",
-                "+OK\r\n-NOTSAFE without node n3 1 partitions have no majority, partition 7 first, "
-                "keyspace 0's\r\n");
+                "+OK\r\n-NOTSAFE without node n3, 1 partition has no majority (first: partition 7 "
+                "of keyspace 0)\r\n");
     fake_reach[2] = CLUSTER_DEAD;
     fake_publish();
-    expect_in("CLUSTER STATUS", "1 partitions have no majority of their replicas, keyspace 0's");
+    expect_in("CLUSTER STATUS", "1 partition has no majority of replicas, in keyspace 0");
 }
 
 static void test_leaderless(void **state)
@@ -362,8 +394,8 @@ static void test_leaderless(void **state)
     expect_in("CLUSTER STATUS", "$2\r\nok\r\n"); /* the two others have one */
     for (unsigned i = 0; i < FAKE_REPLICAS; i++)
         part->leaderless_told_us[i] = now_us - 1000000;
-    expect_in("CLUSTER STATUS", "$4\r\ndown\r\n$7\r\nreasons\r\n*1\r\n$41\r\n"
-                                "1 partitions have no leader, keyspace 0's\r\n");
+    expect_in("CLUSTER STATUS", "$4\r\ndown\r\n$7\r\nreasons\r\n*1\r\n$40\r\n"
+                                "1 partition has no leader, in keyspace 0\r\n");
     expect_in("CLUSTER STATUS", "$14\r\nwithout_leader\r\n:1\r\n");
     expect_in("CLUSTER INFO", "cluster_state:fail\r\ncluster_slots_assigned:16384\r\n"
                               "cluster_slots_ok:16320\r\n");
@@ -390,8 +422,7 @@ static void test_moves(void **state)
     fake_reach[3] = CLUSTER_DEAD; /* to whom they go */
     fake_publish();
     assert_int_equal(
-        count_of(ask_text("CLUSTER MOVES"), "$9\r\nwaits_for\r\n$20\r\nnode n4 is not heard\r\n"),
-        2);
+        count_of(ask_text("CLUSTER MOVES"), "$9\r\nwaits_for\r\n$15\r\nnode n4 is dead\r\n"), 2);
 }
 
 static void test_safe_to_stop(void **state)
@@ -400,8 +431,8 @@ static void test_safe_to_stop(void **state)
     fake_reach[1] = CLUSTER_SUSPECT;
     fake_publish();
     fake_expect(client, "CLUSTER SAFE-TO-STOP\r\nCLUSTER SAFE-TO-STOP n2\r\n",
-                "-NOTSAFE without node n1 256 partitions have no majority, partition 0 first, "
-                "keyspace 0's\r\n"
+                "-NOTSAFE without node n1, 256 partitions have no majority (first: partition 0 of "
+                "keyspace 0)\r\n"
                 "+OK\r\n");
     fake_reach[1] = CLUSTER_ALIVE;
     fake_publish();
@@ -440,17 +471,17 @@ static void test_safe_with_full_disk(void **state)
         node->shards[i].shard->view->peers[1].disk_short = true; /* n3 */
     fake_expect(client,
                 "CLUSTER SAFE-TO-STOP\r\nCLUSTER SAFE-TO-STOP n2\r\nCLUSTER SAFE-TO-STOP n3\r\n",
-                "-NOTSAFE without node n1 256 partitions have no majority with room on disk, "
-                "partition 0 first, keyspace 0's\r\n"
-                "-NOTSAFE without node n2 256 partitions have no majority with room on disk, "
-                "partition 0 first, keyspace 0's\r\n"
+                "-NOTSAFE without node n1, 256 partitions have no majority with free disk space "
+                "(first: partition 0 of keyspace 0)\r\n"
+                "-NOTSAFE without node n2, 256 partitions have no majority with free disk space "
+                "(first: partition 0 of keyspace 0)\r\n"
                 "+OK\r\n");
-    expect_in("CLUSTER STATUS", "$8\r\ndegraded\r\n$7\r\nreasons\r\n*1\r\n$50\r\n"
-                                "the disk of node n3 is full: it takes deletes only\r\n");
+    expect_in("CLUSTER STATUS", "$8\r\ndegraded\r\n$7\r\nreasons\r\n*1\r\n$58\r\n"
+                                "the disk of node n3 is full: the node accepts only deletes\r\n");
     for (unsigned i = 0; i < node->count; i++)
         node->shards[i].shard->view->peers[0].disk_short = true; /* n2 */
     expect_in("CLUSTER STATUS", "$4\r\ndown\r\n");
-    expect_in("CLUSTER STATUS", "256 partitions take deletes only: too few of their replicas");
+    expect_in("CLUSTER STATUS", "256 partitions accept only deletes: too few replicas");
 }
 
 static void test_plan(void **state)
@@ -556,6 +587,8 @@ int main(void)
         THREE(test_status_page),
         THREE(test_status_of_no_member),
         THREE(test_next),
+        THREE(test_one_word_for_a_state),
+        THREE(test_singular),
         THREE(test_members_order),
         THREE(test_acceptloss),
         THREE(test_leaders_not_found_yet),

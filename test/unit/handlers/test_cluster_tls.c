@@ -45,7 +45,7 @@ static void test_first_to_expire(void **state)
                         "soon\n");
     expect_in("STATUS", "\ncertificate that of n2 EXPIRED 10 min ago (2023-11-14)\n");
     set_expiry(0, 0);
-    expect_in("STATUS", "certificate of node n2 has expired, and those of 1 more\n");
+    expect_in("STATUS", "certificate of node n2 has expired, as on 1 more node\n");
     fake_reach[2] = CLUSTER_DEAD; /* the first step is about the first reason */
     fake_publish();
     expect_in("STATUS", "next        renew the certificate of node n2");
@@ -57,9 +57,9 @@ static void test_alone(void **state)
     expect_in("INFO", "tls_certificate_expires_s:0\r\n");
     set_expiry(0, 14 * DAY_S - 1);
     expect_in("INFO", "tls_certificate_expires_s:1701209599\r\n");
-    expect_in("STATUS",
-              "health      well\nnext        renew the certificate of this node: it expires in 13 "
-              "days\n");
+    expect_in(
+        "STATUS",
+        "health      ok\nnext        renew the certificate of this node: it expires in 13 days\n");
     expect_in("STATUS", "\ncertificate expires in 13 days (2023-11-28)\n");
     set_expiry(0, 14 * DAY_S);
     expect_not_in("STATUS", "next");
@@ -80,8 +80,8 @@ static void test_links(void **state)
     expect_in("CLUSTER STATUS", "plain_says\r\n$21\r\nbetween n1 and n2, n3\r\n");
     node->tls = ENV_TLS_CUT;
     expect_not_in("STATUS", "plain links");
-    expect_in("STATUS", "health      degraded: node n2 takes no TLS, which node n1 requires: they "
-                        "exchange no data; node n3 takes no TLS");
+    expect_in("STATUS", "health      degraded: node n2 has no TLS, which node n1 requires: they "
+                        "exchange no data; node n3 has no TLS");
     expect_in("STATUS",
               "next        set peer-tls on node n2 as on node n1, and restart it\n            set");
     node->tls = ENV_TLS_FAILS;
@@ -102,7 +102,7 @@ static void test_links(void **state)
  * of the others follows from that: it is not said. */
 static void test_isolated(void **state)
 {
-    static const char none[] = "health      down: clients of this node are served nothing: ";
+    static const char none[] = "health      down: this node can't serve its clients: ";
     node->unlinked = UINT64_MAX;
     expect_in("STATUS", "health      ok\n"); /* links are made anew now and then */
     expect_in("CLUSTER INFO", "cluster_state:ok\r\n");
@@ -114,17 +114,18 @@ static void test_isolated(void **state)
         for (unsigned m = 0; m < 2; m++)
             node->shards[i].shard->view->peers[m].cut = true;
     expect_in("STATUS", none);
-    expect_in("STATUS", "served nothing: node n1 has no link to any other node\n");
+    expect_in("STATUS", "serve its clients: node n1 has no link to any other node\n");
     expect_in("CLUSTER STATUS", "$9\r\nunreached\r\n:256\r\n");
     expect_in("CLUSTER STATUS", "$6\r\nparted\r\n:1\r\n");
     expect_in("CLUSTER INFO", "cluster_state:fail\r\n");
     node->tls = ENV_TLS_REFUSED;
     expect_in("STATUS",
-              "served nothing: the certificate of node n1 is refused by node n2 and 1 "
+              "serve its clients: the certificate of node n1 is refused by node n2 and 1 "
               "more\nnext        renew the certificate of node n1, which node n2 refuses");
-    expect_not_in("STATUS", "mend the link");
+    expect_not_in("STATUS", "fix the link");
     node->tls = ENV_TLS_FAILS;
-    expect_in("STATUS", "served nothing: node n1 refuses the certificate of node n2 and 1 more\n");
+    expect_in("STATUS",
+              "serve its clients: node n1 refuses the certificate of node n2 and 1 more\n");
     for (unsigned p = 0; p < 200; p++) /* that have their only replica here */
         node->node->parts[p].leaderless_us = 0;
     expect_in("STATUS", "health      down: clients of this node can't use 56 partitions: ");

@@ -75,7 +75,8 @@ static void test_quorum_numbers(void **state)
     expect_says("All keys are served. Keyspace q needs all 3 replicas for a write, so losing one "
                 "node stops that. Next: let keyspace q read and write at a majority.");
     take_remedy("KEYSPACE ALTER q READ 2 WRITE 2");
-    expect_says("All is well: everything is served. Any one of the 3 nodes may fail.");
+    expect_says(
+        "All keys are served. The cluster tolerates the failure of any one of its 3 nodes.");
 }
 
 static void test_few_voters(void **state)
@@ -108,23 +109,25 @@ static void test_zones(void **state)
                 "so losing it stops them. Next: add a node in a new zone.");
     assert_int_equal(warnings.count, 1);
     set_zones("a", "a", "a");
-    expect_says("All is well: everything is served. Any one of the 3 nodes may fail.");
+    expect_says(
+        "All keys are served. The cluster tolerates the failure of any one of its 3 nodes.");
     set_zones("a", "", "");
-    expect_says("All is well: everything is served. Any one of the 3 nodes may fail.");
+    expect_says(
+        "All keys are served. The cluster tolerates the failure of any one of its 3 nodes.");
 }
 
 /* A process was killed a moment ago, and gossip has not noticed. */
 static void test_for_now(void **state)
 {
     node->unlinked = fake_member(2);
-    expect_says("All keys are served. Without node n1 256 partitions have no majority, partition 0 "
-                "first, keyspace 0's; there is no link to node n3 now. Next: wait until that has "
-                "passed before you stop a node.");
+    expect_says("All keys are served. Without node n1, 256 partitions have no majority (first: "
+                "partition 0 of keyspace 0); there is no link to node n3 now. Next: wait until "
+                "that has passed before you stop a node.");
 }
 
 static void test_standalone(void **state)
 {
-    expect_says("All is well: everything is served.");
+    expect_says("All keys are served.");
     assert_null(strstr(ask_text("STATUS"), "at risk"));
 }
 
@@ -136,8 +139,8 @@ static void test_conflicts(void **state)
         *load = (struct node_load){.node = m == 0 ? 0 : fake_member(m), .told_us = node->mono_us};
         load->values[NODE_LOAD_conflicts] = (const int64_t[]){4, 0, 7}[m];
     }
-    expect_in("CLUSTER STATUS", "\r\nwrites lost against concurrent ones: 4 at n1, 7 at n3; "
-                                "CONFLICTS lists them in their keyspace\r\n");
+    expect_in("CLUSTER STATUS", "\r\nwrites lost to concurrent writes: 4 at n1, 7 at n3; CONFLICTS "
+                                "lists them in their keyspace\r\n");
 }
 
 int main(void)

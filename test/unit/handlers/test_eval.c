@@ -120,7 +120,7 @@ static void test_keys(void **state)
     assert_true(contains(buffer_slice(&client->out), "-ERR too many keys for a script"));
     fake_expect(client, "MULTI\r\n", "+OK\r\n");
     send_eval("EVAL", "return redis.call('KEYS','*')", "0");
-    assert_true(contains(ask(client, "EXEC"), "not there in scripts inside MULTI"));
+    assert_true(contains(ask(client, "EXEC"), "not available in scripts inside MULTI"));
 }
 
 /* What is written while one shard still looks for its keys is in the list, or gone from it. */

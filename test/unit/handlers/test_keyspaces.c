@@ -7,7 +7,7 @@ static void test_keyspaces(void **state)
 {
     node->group->relay = &part_ops;
     fake_expect(client, "KEYSPACE CREATE 7\r\nKEYSPACE CREATE 7\r\nKEYSPACE LIST\r\n",
-                "+OK\r\n-ERR there is such a keyspace already\r\n*2\r\n$1\r\n0\r\n$1\r\n7\r\n");
+                "+OK\r\n-ERR the keyspace exists already\r\n*2\r\n$1\r\n0\r\n$1\r\n7\r\n");
     fake_expect(client,
                 "KEYSPACE CREATE 8 TTL 5 ttl 6\r\nKEYSPACE CREATE 8 MODE strong MODE strong\r\n"
                 "KEYSPACE CREATE 8 REPLICAS 3 TTL 5 REPLICAS 1\r\n",
@@ -32,8 +32,8 @@ static void test_keyspaces(void **state)
         "another one with REPLICAS 2, and copy\r\n+OK\r\n-ERR syntax error\r\n"
         "-ERR there is no keyspace '9': KEYSPACE LIST shows them\r\n+OK\r\n");
     fake_expect(client, "KEYSPACE DROP 7\r\nKEYSPACE DROP 0\r\nKEYSPACE LIST\r\n",
-                "-ERR keyspaces 0 to 15 are always there, as SELECT has them: flush it instead\r\n"
-                "-ERR keyspaces 0 to 15 are always there, as SELECT has them: flush it instead\r\n"
+                "-ERR keyspaces 0 to 15 can't be dropped, as SELECT uses them: flush it instead\r\n"
+                "-ERR keyspaces 0 to 15 can't be dropped, as SELECT uses them: flush it instead\r\n"
                 "*3\r\n$1\r\n0\r\n$1\r\n7\r\n$6\r\norders\r\n");
     fake_expect(
         client, "KEYSPACE INFO orders\r\n",
@@ -163,12 +163,12 @@ static void test_quorum_has_no_leaders(void **state)
     expect_in("CLUSTER STATUS", "$12\r\nleader_known\r\n:512\r\n");
     expect_in("CLUSTER STATUS", "in_slots\r\n:256\r\n$9\r\nslots_led\r\n:1\r\n");
     expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n");
-    expect_in("CLUSTER SAFE-TO-STOP n2", "NOTSAFE without node n2 ");
+    expect_in("CLUSTER SAFE-TO-STOP n2", "NOTSAFE without node n2, ");
     expect_in("CLUSTER SCRUB", "$10\r\npartitions\r\n:512\r\n");
     fake_expect(client, "CLUSTER SCRUB 257\r\nCLUSTER SCRUB 255\r\nCLUSTER SCRUB all\r\n",
                 "+OK\r\n+OK\r\n+OK\r\n");
     expect_in("CLUSTER SCRUB", "$9\r\nasked_for\r\n:512\r\n");
-    expect_in("CLUSTER TRANSFER 257 n2", "-ERR partition 257 is of a keyspace of MODE quorum");
+    expect_in("CLUSTER TRANSFER 257 n2", "-ERR partition 257 belongs to a keyspace of MODE quorum");
     expect_in("STATUS", "leads 256 of 256 partitions");
     /* Who comes gets some of them, too. */
     fake_add(3);
@@ -202,14 +202,15 @@ static void test_quorum_lags(void **state)
         at++;
     part->lacks[at] = 1234;
     part->lacks_us[at] = node->mono_us;
-    expect_in("CLUSTER STATUS",
-              "node n2 lacks about 1234 writes of MODE quorum, in 1 partitions: it catches up\r\n");
+    expect_in(
+        "CLUSTER STATUS",
+        "node n2 lacks about 1234 writes of MODE quorum, in 1 partition: it is catching up\r\n");
     expect_in("CLUSTER STATUS", "lacks_writes\r\n:1234\r\n");
     part->lacks[at] = 0;
     part->kept_for = fake_member(1);
     part->kept_ms = UINT64_C(1767225600000);
     part->kept_us = node->mono_us;
-    expect_in("STATUS", "deletes since 2026-01-01 00:00 UTC stay on disk in 1 partitions of MODE "
+    expect_in("STATUS", "deletes since 2026-01-01 00:00 UTC stay on disk in 1 partition of MODE "
                         "quorum: they wait for node n2");
     part->kept_for = fake_member(9); /* removed since */
     expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n");
@@ -217,11 +218,11 @@ static void test_quorum_lags(void **state)
     part->kept_us = 0; /* not said any more */
     expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n");
     part->lags = UINT64_C(1) << NODE_DOUBT_SHIFT << at;
-    expect_in("CLUSTER STATUS", "1 partitions of MODE quorum may lack writes since a power cut, as "
+    expect_in("CLUSTER STATUS", "1 partition of MODE quorum may lack writes since a power cut, as "
                                 "on node n2: reads of several replicas wait for the others\r\n");
     expect_in("CLUSTER SAFE-TO-STOP n3",
-              "NOTSAFE without node n3 1 partitions have no majority that "
-              "surely has all since a power cut, partition 257 first");
+              "NOTSAFE without node n3, 1 partition has no majority that is known to be complete "
+              "since a power cut (first: partition 257");
     fake_expect(client, "CLUSTER SAFE-TO-STOP n2\r\n", "+OK\r\n");
     fake_reach[2] = CLUSTER_DEAD;
     fake_publish();
@@ -242,9 +243,11 @@ static void test_quorum_clock_behind(void **state)
     fake_expect(client, "CLUSTER SAFE-TO-STOP n3\r\n", "+OK\r\n");
     for (unsigned i = 0; i < node->count; i++)
         node->shards[i].shard->view->peers[0].clock_ahead_ms = -61500;
-    expect_in("CLUSTER STATUS", "the clock of node n2 is 61 s behind: it takes no writes\r\n");
+    expect_in("CLUSTER STATUS",
+              "the clock of node n2 is 61 s behind: the node accepts no writes\r\n");
     expect_in("STATUS", "next        set the clock of node n2\n");
-    expect_in("CLUSTER SAFE-TO-STOP n3", "NOTSAFE without node n3 256 partitions have no majority");
+    expect_in("CLUSTER SAFE-TO-STOP n3",
+              "NOTSAFE without node n3, 256 partitions have no majority");
     fake_expect(client, "CLUSTER SAFE-TO-STOP n2\r\n", "+OK\r\n");
 }
 
@@ -252,7 +255,7 @@ static void test_keyspaces_alone(void **state)
 {
     fake_expect(client,
                 "KEYSPACE CREATE a:b TTL 100\r\nKEYSPACE CREATE a:b\r\nKEYSPACE USE a:b\r\n",
-                "+OK\r\n-ERR there is such a keyspace already\r\n+OK\r\n");
+                "+OK\r\n-ERR the keyspace exists already\r\n+OK\r\n");
     fake_expect(client, "SET k v\r\nTTL k\r\nSET k v EX 7\r\nTTL k\r\nPERSIST k\r\nTTL k\r\n",
                 "+OK\r\n:100\r\n+OK\r\n:7\r\n:1\r\n:-1\r\n");
     fake_expect(client,
@@ -279,12 +282,11 @@ static void test_keyspaces_alone(void **state)
         "+OK\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n:6\r\n+OK\r\n:0\r\n$-1\r\n");
     fake_expect(client, "SET k v\r\nFLUSHALL\r\nGET k\r\nSET k v\r\n",
                 "+OK\r\n+OK\r\n$-1\r\n+OK\r\n");
-    fake_expect(
-        client, "KEYSPACE CREATE c REPLICAS 3\r\nKEYSPACE DROP 3\r\nKEYSPACE DROP nix\r\n",
-        "-ERR 3 replicas are more than the 1 node: it stands alone. JOIN host:port (the port of a "
-        "node's peers) makes it part of a cluster\r\n"
-        "-ERR keyspaces 0 to 15 are always there, as SELECT has them: flush it instead\r\n"
-        "-ERR there is no keyspace 'nix': KEYSPACE LIST shows them\r\n");
+    fake_expect(client, "KEYSPACE CREATE c REPLICAS 3\r\nKEYSPACE DROP 3\r\nKEYSPACE DROP nix\r\n",
+                "-ERR 3 replicas are more than a standalone node can hold. JOIN host:port (the "
+                "port of a node's peers) makes it part of a cluster\r\n"
+                "-ERR keyspaces 0 to 15 can't be dropped, as SELECT uses them: flush it instead\r\n"
+                "-ERR there is no keyspace 'nix': KEYSPACE LIST shows them\r\n");
     expect_in("KEYSPACE CREATE d MODE quorum", "-ERR keyspaces of MODE quorum are for clusters");
 }
 

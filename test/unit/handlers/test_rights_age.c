@@ -69,8 +69,8 @@ static void test_local_reads_end(void **state)
     assert_true(refusal_has("\"rights_age_s\":59,"));
     fake_sleep(client, 1);
     fake_expect(client, "AT LOCAL GET k\r\nGET k\r\n",
-                "-CLUSTERDOWN this node has not heard for 60 s what users may do now: AT LOCAL is "
-                "for who may do all\r\n"
+                "-CLUSTERDOWN this node has not been able to confirm users' rights for 60 s: AT "
+                "LOCAL is only for users with all rights\r\n"
                 "$1\r\nv\r\n");
     assert_true(refusal_has("\"rights_age_s\":60,"));
 
@@ -89,8 +89,8 @@ static void test_all_ends(void **state)
     fake_expect(client, "GET k\r\n", "$1\r\nv\r\n");
     fake_sleep(client, 1);
     fake_expect(client, "GET k\r\nAUTH app secret\r\n",
-                "-CLUSTERDOWN this node has not heard for 100 s what users may do now, longer than "
-                "acl-stale-max allows\r\n"
+                "-CLUSTERDOWN this node has not been able to confirm users' rights for 100 s, "
+                "longer than acl-stale-max allows\r\n"
                 "+OK\r\n");
 }
 

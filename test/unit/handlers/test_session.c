@@ -363,7 +363,7 @@ static void test_disk_full(void **state)
     node->full = true;
     fake_expect(client, "SET a 2\r\nGET a\r\n",
                 "-DISKFULL no space left for writes; reads go on, and writes resume when there is "
-                "room: deletes make some, and so do expired keys after ten minutes, unless a "
+                "free space: deletes free some, and so do expired keys after ten minutes, unless a "
                 "snapshot holds them\r\n$1\r\n1\r\n");
     node->full = false;
     fake_expect(client, "SET a 2\r\n", "+OK\r\n");

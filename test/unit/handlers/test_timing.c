@@ -115,7 +115,7 @@ static void test_latency_events(void **state)
     fake_expect(client, "LATENCY HISTORY log-write\r\nLATENCY HISTORY nothing\r\n",
                 "*1\r\n*2\r\n:1700000000\r\n:3\r\n*0\r\n");
     expect_part("LATENCY GRAPH command", "command - high 3 ms, low 3 ms (all time high 3 ms)\n#\n");
-    expect_part("LATENCY DOCTOR", "slow in 1 seconds, 3 ms on average");
+    expect_part("LATENCY DOCTOR", "slow in 1 s, 3 ms on average");
     fake_expect(client,
                 "LATENCY RESET command nothing\r\nLATENCY RESET\r\nLATENCY LATEST\r\n"
                 "LATENCY GRAPH command\r\n",
