@@ -109,8 +109,7 @@ const char *cluster_sim_unsettled(struct cluster_sim *s, unsigned members)
         if (row->stage != RING_SETTLED ||
             row->owners.count != (count < replicas ? count : replicas))
             return "a row is not at rest";
-        if (!cluster_state_is_quorum(
-                state, layer)) /* those have no groups: sim/cluster/cluster_values.h */
+        if (!cluster_state_is_quorum(state, layer)) /* those have no groups: cluster_values.h */
             why = group_unsettled(s, state, slot_place(layer, p, s->partitions), &row->owners);
     }
     return why;

@@ -6,8 +6,8 @@
  *             a client one register: MSET, EXEC with and without      register, by whichever of
  *             WATCH; one key of it is read as well as all             its keys it is read
  *   accounts  money is moved between any two; all are read at once    the sum never changes
- *   lists     each transaction appends its number to two and reads    sim/check/serial.h: there is
- * one others; all are read at once                            order of all of them
+ *   lists     each transaction appends its number to two and reads    there is one order of all
+ *             others; all are read at once                            (sim/check/serial.h)
  *
  * A third of what concerns single keys, and of writes to rows and lists, is asked for by a script.
  *
