@@ -227,7 +227,7 @@ def larger_than_memory(plan: Plan) -> Result:
 def tail_latency(plan: Plan) -> Result:
     """The same request rate for all: first without background work, then with the work that keeps each server's log short."""
     keys, rows = plan.size(1_000_000), list[Result]()
-    arguments = f"a --spread uniform --rate {plan.size(30_000)} --keys {keys} --for {plan.time('6s')}"
+    arguments = f"a --spread uniform --rate {plan.size(20_000)} --keys {keys} --for {plan.time('6s')}"
 
     def measure(server: Server, work: str, counter: str = "") -> None:
         before = server.info(counter) if counter else 0
