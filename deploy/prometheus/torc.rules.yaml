@@ -33,7 +33,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} members of the cluster are down or unreachable"
+          summary: "members of the cluster that are not alive: {{ $value }}"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
       - alert: TorcNodeNotServing
@@ -49,7 +49,7 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions are not served, or not by every node"
+          summary: "partitions that are not served, or not by every node: {{ $value }}"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
       - alert: TorcNoMajorityMargin
@@ -57,7 +57,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "if one more node fails, something is not served"
+          summary: "the cluster tolerates no further node failure"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
       - alert: TorcDiskShort
@@ -95,7 +95,7 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "a thread or the disk of {{ $labels.instance }} stands still"
+          summary: "a thread or the disk of {{ $labels.instance }} is stalled"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
       - alert: TorcClockOff
@@ -126,7 +126,7 @@ groups:
         expr: sum by (job) (increase(torc_conflicts_total[1h])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "writes of MODE quorum lost against concurrent ones: see CONFLICTS"
+          summary: "writes of MODE quorum lost to concurrent writes: see CONFLICTS"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
       - alert: TorcCertificateExpires
@@ -198,7 +198,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "the last backup that was restored for a trial is {{ $value | humanizeDuration }} old"
+          summary: "the last test-restored backup is {{ $value | humanizeDuration }} old"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
       - alert: TorcArchiveStopped

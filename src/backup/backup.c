@@ -18,6 +18,7 @@
 #include "backup/backup_restore.h"
 #include "base/json_text.h"
 #include "base/mem.h"
+#include "base/plural.h"
 #include "base/utc.h"
 #include "client/fields.h"
 #include "client/interrupt.h"
@@ -222,9 +223,9 @@ static void append_row(struct buffer *out, const struct asked *a, const char *na
     }
     buffer_printf(out, "%-20s  %s  ", name, moment);
     progress_append_number(out, backup_manifest_rows(m));
-    buffer_append_str(out, " keys  ");
+    buffer_append_str(out, PLURAL(backup_manifest_rows(m), " key  ", " keys  "));
     layout_bytes(out, backup_manifest_bytes(m));
-    buffer_append_str(out, verified ? "  restored for a trial\n" : "  never restored\n");
+    buffer_append_str(out, verified ? "  test-restored\n" : "  never test-restored\n");
     backup_partial_say(m, out);
 }
 
@@ -340,7 +341,8 @@ static int verify(struct asked *a, struct failure *failure)
         buffer_printf(&text, "backup %s is %s: ", name,
                       a->partial ? "partial, and undamaged" : "whole");
         progress_append_number(&text, backup_manifest_rows(&m));
-        buffer_append_str(&text, a->args->restore ? " keys, equal once restored\n" : " keys\n");
+        buffer_append_str(&text, PLURAL(backup_manifest_rows(&m), " key", " keys"));
+        buffer_append_str(&text, a->args->restore ? ", equal once restored\n" : "\n");
         print(&text);
     }
     if (st == 0)
@@ -423,10 +425,11 @@ static void print_restored(const struct backup_restore_options *o, const struct 
     if (done->users > 0)
         buffer_printf(&text, ", %u user%s", done->users, done->users == 1 ? "" : "s");
     if (done->expired > 0 && !at)
-        buffer_printf(&text, "; %" PRIu64 " have expired since", done->expired);
+        buffer_printf(&text, "; %" PRIu64 " %s expired since",
+                      COUNTED(done->expired, "has", "have"));
     if (done->missing.pages > 0)
-        buffer_printf(&text, "; %" PRIu64 " are missing, as the backup is damaged",
-                      done->missing.rows);
+        buffer_printf(&text, "; %" PRIu64 " %s missing, as the backup is damaged",
+                      COUNTED(done->missing.rows, "is", "are"));
     buffer_append_str(&text, o->dry_run ? "; nothing was changed\n" : "\n");
     print(&text);
 }

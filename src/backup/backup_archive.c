@@ -219,8 +219,8 @@ static int on_whole(void *ctx, unsigned layer, unsigned partition, struct failur
     if (!c->too_many)
         return 0;
     return failure_set(failure, ST_AGAIN,
-                       "the nodes can't say what has changed since the last backup: they began "
-                       "anew just now, or run an older build.");
+                       "the nodes can't say what has changed since the last backup: they have just "
+                       "restarted, or run an older build.");
 }
 
 /* --- one point --- */
@@ -488,7 +488,7 @@ static int make_points(struct client *client, struct store *store, uint64_t ever
                                "point in time since %s: %.380s",
                                since, failure->text);
         if (st < 0 && !failed)
-            fprintf(stderr, "torc: no point in time since %s: %s%s Trying on.\n", since,
+            fprintf(stderr, "torc: no point in time since %s: %s%s Still trying.\n", since,
                     failure->text, failure_full_stop(failure));
         if (st == 0 && json)
             printf("{\"moment_ms\":%" PRIu64 "}\n", point.moment_ms);

@@ -380,7 +380,8 @@ int backup_manifest_get(struct store *s, const char *name, struct failure *failu
     char object[STORE_NAME_BYTES_MAX + 1];
     if (strlen(name) >= BACKUP_NAME_BYTES || strchr(name, '/') != NULL)
         return failure_set(failure, ST_INVALID,
-                           "%.80s is no name of a backup: `torc backup list` shows them.", name);
+                           "%.80s is not the name of a backup: `torc backup list` shows them.",
+                           name);
     backup_manifest_object(name, object);
     int st = backup_manifest_get_as(s, object, failure, ret_manifest);
     if (st == ST_NOTFOUND)

@@ -222,7 +222,7 @@ int backup_page_get(struct store *s, const struct backup_page *page, const char 
     object_name(page->id, name);
     int st = backup_page_get_as(s, name, page, &why, rows);
     if (st < 0 && st != ST_CORRUPT)
-        return failure_set(failure, st, "rows of keyspace %s, partition %u, can't be had: %.400s",
+        return failure_set(failure, st, "rows of keyspace %s, partition %u, can't be read: %.400s",
                            keyspace, page->partition, why.text);
     if (st == 0)
         return 0;

@@ -87,11 +87,10 @@ static int parse_at(const char *at, struct failure *failure, int64_t *ret_ms)
     char text[UTC_BYTES];
     int64_t ms;
     if (moment_parse(slice_str(at), false, false, &ms, &ignored) < 0)
-        return failure_set(
-            failure, ST_NOTFOUND,
-            "no point in time has the name %.60s (`torc backup list` shows them), and "
-            "it is no time with its zone, such as 2027-01-31T10:00:00Z.",
-            at);
+        return failure_set(failure, ST_NOTFOUND,
+                           "no point in time has the name %.60s (`torc backup list` shows them), "
+                           "and it is not a time with a zone, such as 2027-01-31T10:00:00Z.",
+                           at);
     bool number = strchr(at, '-') == NULL;
     if (number && ms > (int64_t)time(NULL) * 1000 + NUMBER_AHEAD_MS_MAX) {
         utc_text((uint64_t)ms, text);
@@ -174,11 +173,10 @@ static int find_way(struct replay *r, const struct backup_point *target, struct 
         backup_point_object(&step.point, object);
         int st = backup_manifest_get_as(r->store, object, &why, &step.m);
         if (st < 0)
-            return failure_set(
-                failure, st,
-                "the way to that point goes by %s, which can't be had: %.300s Choose "
-                "a time before it, or behind the next backup.",
-                step.point.name, why.text);
+            return failure_set(failure, st,
+                               "the way to that point goes by %s, which can't be read: %.300s "
+                               "Choose a time before it, or after the next backup.",
+                               step.point.name, why.text);
         add_step(r, &step);
         if (step.m.after[0] == '\0')
             break;
@@ -331,7 +329,7 @@ static int verify_point(struct store *store, const struct backup_point *points, 
     backup_point_object(&step.point, object);
     int st = backup_manifest_get_as(store, object, &why, &step.m);
     if (st < 0)
-        return failure_set(failure, st, "point %s can't be had: %.300s", points[i].name, why.text);
+        return failure_set(failure, st, "point %s can't be read: %.300s", points[i].name, why.text);
     add_step(&r, &step);
     bool rests = step.m.after[0] != '\0'; /* on another point */
     while (rests && before > 0 && strcmp(points[before - 1].name, step.m.after) != 0)

@@ -83,8 +83,8 @@ static void compare_mode(const struct backup_keyspace *k, const char *name,
 {
     const char *remedy =
         keyspaces_is_numbered(name)
-            ? "Databases 0 to 15 have the mode that their cluster was founded with (--mode). With "
-              "-n and --into, a new keyspace gets the backup's mode."
+            ? "Databases 0 to 15 have the mode that their cluster was bootstrapped with (--mode). "
+              "With -n and --into, a new keyspace gets the backup's mode."
             : "To get it as it was, drop it (KEYSPACE DROP) and restore again.";
     if (k->write == 0 && there->write > 0)
         fprintf(

@@ -109,7 +109,7 @@ static int check_held(const struct turn *t, struct failure *failure)
     if (t->renewed_ms == 0 || wall_ms() < t->renewed_ms + LAPSE_MS)
         return 0;
     return failure_set(failure, ST_TIMEOUT,
-                       "this process stood still for %d minutes or more, and others may have "
+                       "this process was paused for %d minutes or more, and others may have "
                        "changed the backups meanwhile: run it again.",
                        LAPSE_MS / 60000);
 }

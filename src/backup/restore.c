@@ -59,13 +59,13 @@ static int check_snapshot(const char *snapshot, struct failure *failure)
     if (stat(snapshot, &st) < 0)
         return failure_errno(failure, errno, "can't read the snapshot", snapshot);
     if (!S_ISDIR(st.st_mode))
-        return failure_set(failure, ST_INVALID, "%s is no directory.", snapshot);
+        return failure_set(failure, ST_INVALID, "%s is not a directory.", snapshot);
     int result = join(path, snapshot, RESTORE_IDENTITY, failure);
     if (result < 0)
         return result;
     if (stat(path, &st) < 0 || !S_ISREG(st.st_mode) || st.st_size == 0)
         return failure_set(failure, ST_INVALID,
-                           "%s is no complete snapshot: it has no " RESTORE_IDENTITY
+                           "%s is not a complete snapshot: it has no " RESTORE_IDENTITY
                            ". SAVE and BGSAVE make snapshots.",
                            snapshot);
     for (size_t i = 0; i < sizeof(dirs) / sizeof(dirs[0]); i++) {
@@ -74,7 +74,7 @@ static int check_snapshot(const char *snapshot, struct failure *failure)
             return result;
         if (stat(path, &st) < 0 || !S_ISDIR(st.st_mode))
             return failure_set(failure, ST_INVALID,
-                               "%s is no complete snapshot: it has no directory %s.", snapshot,
+                               "%s is not a complete snapshot: it has no directory %s.", snapshot,
                                dirs[i]);
     }
     result = join(path, snapshot, "torc.lock", failure);
@@ -97,12 +97,12 @@ static int check_target(const char *data_dir, struct failure *failure)
 {
     struct stat st;
     if (lstat(data_dir, &st) < 0)
-        return errno == ENOENT ? 0 : failure_errno(failure, errno, "can't look at", data_dir);
+        return errno == ENOENT ? 0 : failure_errno(failure, errno, "can't examine", data_dir);
     if (!S_ISDIR(st.st_mode))
-        return failure_set(failure, ST_EXISTS, "%s is there and is no directory.", data_dir);
+        return failure_set(failure, ST_EXISTS, "%s exists and is not a directory.", data_dir);
     DIR *dir = opendir(data_dir);
     if (dir == NULL)
-        return failure_errno(failure, errno, "can't look into", data_dir);
+        return failure_errno(failure, errno, "can't list", data_dir);
     int result = 0, listed = 0;
     for (const char *entry; (entry = folder_next(dir, data_dir, failure, &listed)) != NULL;) {
         char path[PATH_MAX];
@@ -412,10 +412,9 @@ void restore_append_word(const char *word, struct buffer *out)
 void restore_append_advice(const char *data_dir, struct buffer *out)
 {
     bool cluster = is_of_cluster(data_dir);
-    buffer_append_str(out, cluster
-                               ? "it is of a cluster's node; begin a new cluster with what that "
-                                 "node had: "
-                               : "start it: ");
+    buffer_append_str(out,
+                      cluster ? "it is from a cluster node; bootstrap a new cluster from its data: "
+                              : "start it: ");
     append_torcd(out);
     buffer_append_str(out, " --data-dir ");
     restore_append_word(data_dir, out);

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/plural.h"
 #include "bench/bench_keys.h"
 #include "bench/bench_renew.h"
 #include "bench/bench_report.h"
@@ -237,15 +238,16 @@ static int fill(struct bench *b, struct failure *failure)
         .repeats = true,
     };
     b->field->inserts = inserts_create(0, o->keys, false);
-    fprintf(stderr, "torc: makes %" PRIu64 " keys \"bench:...\" %s.\n", o->keys,
-            keys == BENCH_KEYS_LACK ? "first" : "anew, as values there have other sizes");
+    fprintf(stderr, "torc: makes %" PRIu64 " %s \"bench:...\" %s.\n",
+            COUNTED(o->keys, "key", "keys"),
+            keys == BENCH_KEYS_LACK ? "first" : "again, as values there have other sizes");
     progress_start(&b->progress, 0);
     st = run(b, &plan, 1, 0, failure);
     progress_end(&b->progress);
     uint64_t made = inserts_stored(b->field->inserts);
     if (st == 0 && made < o->keys && !b->interrupted)
-        st = failure_set(failure, ST_INVALID, "only %" PRIu64 " keys could be made: %s", made,
-                         b->result.tally.error);
+        st = failure_set(failure, ST_INVALID, "only %" PRIu64 " %s could be made: %s",
+                         COUNTED(made, "key", "keys"), b->result.tally.error);
     b->result.tally = (struct load_tally){0};
     b->result.busy = b->result.seconds = 0;
     return st;

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/plural.h"
 #include "client/quote.h"
 
 #define BUSY_LIMIT 0.9 /* of a processor: the load itself may be what is slow */
@@ -87,12 +88,13 @@ static void append_advice(struct buffer *out, const struct bench_result *r,
     const struct bench_options *o = r->options;
     uint64_t due = all->latency_ns.count;
     if (r->tally.missing > 0)
-        buffer_printf(out, "%" PRIu64 " reads found no key.\n", r->tally.missing);
+        buffer_printf(out, "%" PRIu64 " %s found no key.\n",
+                      COUNTED(r->tally.missing, "read", "reads"));
     if (r->tally.other_size > 0)
         buffer_printf(out,
-                      "%" PRIu64 " reads found a value of another size than %" PRIu64
+                      "%" PRIu64 " %s found a value of another size than %" PRIu64
                       " bytes: delete the keys \"bench:...\" that earlier loads left.\n",
-                      r->tally.other_size, o->value_bytes);
+                      COUNTED(r->tally.other_size, "read", "reads"), o->value_bytes);
     if (r->tally.error[0] != '\0')
         buffer_printf(out, "The first error: %s\n", r->tally.error);
     /* As many as can be under way may come a moment after the end. */
@@ -107,9 +109,9 @@ static void append_advice(struct buffer *out, const struct bench_result *r,
                                "longer --for or a smaller --pipeline.\n");
     if (all->unanswered > 0)
         buffer_printf(out,
-                      "%" PRIu64 " requests were not answered, also not in the second after the "
-                      "end: they count with the time that they waited.\n",
-                      all->unanswered);
+                      "%" PRIu64 " %s not answered, also not in the second after the end: each "
+                      "counts with the time that it waited.\n",
+                      COUNTED(all->unanswered, "request was", "requests were"));
     if (r->busy > BUSY_LIMIT)
         buffer_printf(out,
                       "The load itself kept a processor busy to %.0f %%: the server may be faster. "

@@ -150,8 +150,8 @@ static int check_tells(struct client *client, struct failure *failure)
     resp_reply_free(&reply);
     return tells ? 0
                  : failure_set(failure, ST_UNSUPPORTED,
-                               "the server tells of no changes; the command `CONFIG SET "
-                               "notify-keyspace-events KEA` has it do so");
+                               "the server publishes no keyspace notifications; `CONFIG SET "
+                               "notify-keyspace-events KEA` switches them on");
 }
 
 static void append_literally(struct buffer *out, const char *text)

@@ -242,7 +242,7 @@ static void print_help(struct repl *r, size_t argc, const struct slice *argv)
              "  connect H:P    talks to another server\n"
              "  clear, quit\n"
              "\n"
-             "As in the shell, behind `torc`:");
+             "As in the shell, after `torc`:");
         BUFFER_AUTO struct buffer verbs = {0};
         verbs_append_help(slice_make(NULL, 0), "", &verbs);
         fwrite(verbs.data, 1, verbs.len, stdout);
@@ -421,7 +421,7 @@ static bool run_words(struct repl *r, size_t argc, const struct slice *argv)
         struct failure failure;
         failure_set(&failure, ST_UNSUPPORTED,
                     follow_knows(argv[0]) ? "messages would come between your commands: type it "
-                                            "behind torc, in another terminal."
+                                            "after torc, in another terminal."
                                           : "this is answered with a stream, which torc does not "
                                             "follow: use redis-cli.");
         print_failure(r, &failure);
@@ -525,9 +525,9 @@ static bool warn_of_bytes(const struct repl *r, struct slice line)
     if (r->args->encoding != NULL || utf8_valid_bytes(line) == line.len)
         return false;
     fprintf(stderr,
-            "torc: line %" PRIu64 " has bytes that are no UTF-8 text, which are sent as they are. "
-            "--encoding windows-1252 reads text from Windows, --encoding bytes says that all is "
-            "well.\n",
+            "torc: line %" PRIu64
+            " has bytes that are not UTF-8 text, which are sent as they are. --encoding "
+            "windows-1252 reads text from Windows, --encoding bytes silences this warning.\n",
             r->line);
     return true;
 }

@@ -9,7 +9,8 @@ static int parse_port(const char *text, struct failure *failure, uint16_t *ret_p
 {
     int64_t port;
     if (number_parse_i64(slice_str(text), &port) < 0 || port < 1 || port > 65535)
-        return failure_set(failure, ST_INVALID, "\"%s\" is no port: it must be 1 to 65535.", text);
+        return failure_set(failure, ST_INVALID, "\"%s\" is not a port: it must be 1 to 65535.",
+                           text);
     *ret_port = (uint16_t)port;
     return 0;
 }
@@ -21,7 +22,7 @@ int address_parse(const char *text, struct failure *failure, struct address *ret
     if (text[0] == '[') {
         const char *close = strchr(text, ']');
         if (close == NULL || (close[1] != '\0' && close[1] != ':'))
-            return failure_set(failure, ST_INVALID, "\"%s\" is no address: write [::1]:7400.",
+            return failure_set(failure, ST_INVALID, "\"%s\" is not an address: write [::1]:7400.",
                                text);
         host = text + 1;
         end = close;
@@ -128,7 +129,7 @@ int address_parse_url(const char *text, struct failure *failure, struct address_
     if (rest[host_len] == '/' && rest[host_len + 1] != '\0' &&
         (number_parse_i64(slice_str(rest + host_len + 1), &keyspace) < 0 || keyspace < 0 ||
          keyspace > 65535))
-        return failure_set(failure, ST_INVALID, "\"%s\" is no number of a database.",
+        return failure_set(failure, ST_INVALID, "\"%s\" is not a database number.",
                            rest + host_len + 1);
     url.keyspace = (int)keyspace;
     int st = address_parse(host_len ? host : "127.0.0.1", failure, &url.address);

@@ -26,7 +26,7 @@ const char *client_advice(const struct resp_reply *error)
         {"DENIED", " (the server takes only local clients until it has a password)"},
         {"NOPERM", " (log in as another user with --user)"},
         {"LOADING", " (the server is starting; try again in a moment)"},
-        {"DISKFULL", " (make room on the server's disk; writes go on by themselves then)"},
+        {"DISKFULL", " (free some space on the server's disk; writes then resume by themselves)"},
     };
     for (size_t i = 0; i < ARRAY_SIZE(table); i++) {
         if (client_error_is(error, table[i].code))

@@ -32,8 +32,8 @@ struct connection {
 static int timed_out(const struct connection *c, const char *doing, struct failure *failure)
 {
     return failure_set(failure, ST_TIMEOUT,
-                       "%s %s within %llu ms. Is the address right, and the server well? --timeout "
-                       "waits longer.",
+                       "%s %s within %llu ms. Is the address right, and the server healthy? "
+                       "--timeout waits longer.",
                        c->name, doing, (unsigned long long)c->timeout_ms);
 }
 

@@ -9,7 +9,7 @@ const char *folder_next(DIR *dir, const char *path, struct failure *failure, int
         errno = 0;
         const struct dirent *entry = readdir(dir);
         if (entry == NULL && errno != 0)
-            *inout_st = failure_errno(failure, errno, "can't look into", path);
+            *inout_st = failure_errno(failure, errno, "can't list", path);
         if (entry == NULL)
             break;
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)

@@ -138,7 +138,7 @@ int keyspaces_use(struct client *client, const char *name, bool create, struct f
     bool is_number =
         number_parse_i64(slice_str(name), &number) == 0 && number >= 0 && number <= INT16_MAX;
     if (!is_number && (name[0] == '\0' || strlen(name) > CLIENT_KEYSPACE_BYTES_MAX))
-        return failure_set(failure, ST_INVALID, "\"%.80s\" is no name of a keyspace", name);
+        return failure_set(failure, ST_INVALID, "\"%.80s\" is not a keyspace name", name);
     struct failure ignored;
     int st = ask(client, is_number ? "SELECT" : "USE", name, failure);
     if (st == ST_DENIED && is_number && ask(client, "USE", name, &ignored) == 0) {

@@ -127,7 +127,7 @@ static int parse_number(struct slice text, int64_t *ret_whole, int *ret_thousand
         thousandths = thousandths * 10 + (i < d.len ? d.text[i] - '0' : 0);
     for (size_t i = d.point + MILLISECOND_DIGITS; i < d.len; i++) {
         if (d.text[i] != '0')
-            return refuse(failure, ST_INVALID, text, "is no whole number of milliseconds");
+            return refuse(failure, ST_INVALID, text, "is not a whole number of milliseconds");
     }
     *ret_whole = whole;
     *ret_thousandths = thousandths;
@@ -202,7 +202,7 @@ static bool parse_zone(const char *text, int *ret_minutes)
 /* 2027-01-31, and perhaps a time, its fraction and a zone. */
 static int parse_date(struct slice text, bool utc, int64_t *ret_ms, struct failure *failure)
 {
-    static const char why[] = "is no moment that can be read: write it as 2027-01-31T10:00:00Z";
+    static const char why[] = "is not a valid time: write it as 2027-01-31T10:00:00Z";
     char copy[DATE_BYTES_MAX + 1];
     if (text.len > DATE_BYTES_MAX || memchr(text.data, '\0', text.len) != NULL)
         return refuse(failure, ST_INVALID, text, why);
@@ -276,9 +276,9 @@ int moment_parse(struct slice text, bool ms, bool utc, int64_t *ret_ms, struct f
         whole = whole * 1000 + thousandths;
     if (whole < YEAR_1973_MS || (!ms && whole >= YEAR_5138_MS)) /* a server takes any life */
         return refuse(failure, ENTRY_UNCLEAR, text,
-                      ms ? "is no time in milliseconds since 1970: is it in seconds? Then that "
+                      ms ? "is not a time in milliseconds since 1970: is it in seconds? Then that "
                            "column's name is expires_at"
-                         : "is no time since 1970, in seconds or in milliseconds");
+                         : "is not a time since 1970, in seconds or in milliseconds");
     *ret_ms = whole;
     return 0;
 }

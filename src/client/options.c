@@ -98,7 +98,7 @@ int options_refuse_early(enum option_id id, struct failure *failure)
 {
     BUFFER_AUTO struct buffer verbs = {0};
     append_verbs(&verbs, &options[id]);
-    return failure_set(failure, ST_INVALID, "option --%s is for %.*s, and stands behind it.",
+    return failure_set(failure, ST_INVALID, "option --%s is for %.*s, and must come after it.",
                        options[id].name, (int)verbs.len, (const char *)verbs.data);
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/plural.h"
 #include "client/now.h"
 
 #define DRAW_EVERY_MS 100
@@ -43,7 +44,7 @@ void progress_format(struct buffer *out, uint64_t first, uint64_t done, uint64_t
         buffer_printf(out, "] %3d %%  ", (int)(part * 100));
     }
     progress_append_number(out, records);
-    buffer_append_str(out, " records  ");
+    buffer_append_str(out, PLURAL(records, " record  ", " records  "));
     progress_append_number(out, passed_ms ? records * 1000 / passed_ms : 0);
     buffer_append_str(out, "/s");
     if (total > 0 && done > first && done < total && passed_ms >= ETA_AFTER_MS) {

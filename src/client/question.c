@@ -44,7 +44,7 @@ static bool ask_below_shell(void)
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
     BUFFER_AUTO struct buffer line = {0};
     if (poll(&input, 1, 0) > 0) {
-        puts("\nNothing was changed: lines that were typed before the question are no answer.");
+        puts("\nNothing was changed: lines that were typed before the question are not an answer.");
         return false;
     }
     fputs(PROMPT, stdout);
@@ -53,7 +53,8 @@ static bool ask_below_shell(void)
     if (judge(answer) == ANSWER_YES)
         return true;
     if (judge(answer) == ANSWER_NONE)
-        printf("\"%.*s\" is no answer, and was not run. ", (int)answer.len, (char *)answer.data);
+        printf("\"%.*s\" is not an answer, and was not run. ", (int)answer.len,
+               (char *)answer.data);
     puts("Nothing was changed.");
     return false;
 }

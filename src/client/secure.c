@@ -62,9 +62,8 @@ int secure_refused(const struct tls *tls, const char *name, struct failure *fail
                            "%s refuses this client (%s). It may ask for a certificate (--cert and "
                            "--key), or for another version of TLS.",
                            name, why);
-    return failure_set(
-        failure, ST_PROTOCOL,
-        "%s can't be trusted: %s. Its certificate has to be for that name or address, and from "
-        "a CA that --cacert names; --insecure trusts whoever answers.",
-        name, why);
+    return failure_set(failure, ST_PROTOCOL,
+                       "%s can't be trusted: %s. Its certificate has to be for that name or "
+                       "address, and from a CA that --cacert names; --insecure trusts any server.",
+                       name, why);
 }

@@ -77,6 +77,6 @@ int loop_probe(char ret_reason[LOOP_PROBE_BYTES])
              : code == ENOMEM
                  ? "Cannot allocate memory: the limit on locked memory (ulimit -l) may be low"
              : code != 0 ? strerror(code)
-                         : "whoever asks for it is killed");
+                         : "a process that asks for it is killed");
     return ST_DENIED;
 }

@@ -80,7 +80,7 @@ static void look_up(struct seeker *s, struct sought *sought)
     if (count < 0 && sought->known_count == 0 && !sought->told) {
         sought->told = true;
         log_event(LOG_WARNING, "name_unknown",
-                  "address=%s text=nobody knows an address for this name: going on asking", text);
+                  "address=%s text=this name does not resolve: still trying", text);
     }
     if (count < 0)
         return;

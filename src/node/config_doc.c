@@ -1,6 +1,7 @@
 /* Settings judged together, sized for a machine, and described for people. */
 #include <ctype.h>
 
+#include "base/plural.h"
 #include "base/status.h"
 #include "node/config.h"
 #include "node/config_row.h"
@@ -28,7 +29,7 @@ static int check_founding(const struct settings *s, char error[CONFIG_ERROR_BYTE
     int64_t replicas = s->replicas != 0 ? s->replicas : nodes < 3 ? nodes : 3;
     bool reads = s->read_quorum > replicas;
     if (!s->persistence && (s->mode == MODE_QUORUM || s->replicas != 0))
-        config_error(error, "%s is for nodes that found a cluster, and they need persistence",
+        config_error(error, "%s is for nodes that bootstrap a cluster, and they need persistence",
                      s->mode == MODE_QUORUM ? "mode quorum" : "replicas");
     else if (s->mode != MODE_QUORUM && (s->read_quorum != 0 || s->write_quorum != 0))
         config_error(error,
@@ -36,12 +37,13 @@ static int check_founding(const struct settings *s, char error[CONFIG_ERROR_BYTE
                      "decides",
                      s->read_quorum != 0 ? "read-quorum" : "write-quorum");
     else if (replicas > nodes)
-        config_error(error, "replicas (%lld) can't be more than the %lld nodes of expect",
-                     (long long)replicas, (long long)nodes);
+        config_error(error, "replicas (%lld) can't be more than the %lld %s of expect",
+                     (long long)replicas, COUNTED((long long)nodes, "node", "nodes"));
     else if (reads || s->write_quorum > replicas)
-        config_error(error, "%s (%lld) can't be more than the %lld replicas of a key",
+        config_error(error, "%s (%lld) can't be more than the %lld %s of a key",
                      reads ? "read-quorum" : "write-quorum",
-                     (long long)(reads ? s->read_quorum : s->write_quorum), (long long)replicas);
+                     (long long)(reads ? s->read_quorum : s->write_quorum),
+                     COUNTED((long long)replicas, "replica", "replicas"));
     else if (s->virtual_nodes != 0 && set_by_user(s, CONFIG_INDEX_weight))
         config_error(error, "virtual-nodes and weight say the same, in other units: set one of "
                             "them (150 virtual nodes are a weight of 100)");
@@ -59,8 +61,8 @@ static int check_cluster(const struct settings *s, char error[CONFIG_ERROR_BYTES
                      "must not be gone after a restart",
                      joins ? "join" : "expect");
     else if (s->found_anew && (!s->persistence || s->expect > 0))
-        config_error(error, "found-anew is for a data directory that was a cluster's: it goes "
-                            "neither without persistence nor with expect");
+        config_error(error, "found-anew is for a data directory that belonged to a cluster: it "
+                            "needs persistence, and can't be combined with expect");
     else if (s->expect > 1 && !joins)
         config_error(error,
                      "expect (%lld) needs join: the addresses where the others are to be found",

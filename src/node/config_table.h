@@ -28,28 +28,28 @@
     X(TEXT, cluster_secret_file, "cluster-secret-file", NULL, "", 0, 1024, NULL, START,            \
       "file whose first line is the cluster-secret; empty: none")                                  \
     X(ENUM, tls, "tls", NULL, "off", 0, 0, "off=no|optional|required=yes", LIVE,                   \
-      "TLS for clients, on the port that is there: optional serves plain clients, too")            \
+      "TLS on the client port: optional serves plain clients too")                                 \
     X(TEXT, tls_cert_file, "tls-cert-file", NULL, "", 0, 1024, NULL, LIVE,                         \
-      "this node's certificate in PEM, followed by those between it and the CA; a renewed one is " \
-      "taken within 30 s")                                                                         \
+      "this node's certificate in PEM, followed by any intermediate certificates; a renewed one "  \
+      "is loaded within 30 s")                                                                     \
     X(TEXT, tls_key_file, "tls-key-file", NULL, "", 0, 1024, NULL, LIVE,                           \
       "key of the certificate, in PEM, without a password; empty: it is in tls-cert-file")         \
     X(TEXT, tls_ca_cert_file, "tls-ca-cert-file", NULL, "", 0, 1024, NULL, LIVE,                   \
       "certificates of the CAs, in PEM, that sign those of clients")                               \
     X(ENUM, tls_auth_clients, "tls-auth-clients", NULL, "no", 0, 0, "no|optional|yes", LIVE,       \
       "whether clients have to show a certificate of tls-ca-cert-file; optional: one that is "     \
-      "shown must be good")                                                                        \
+      "shown must be valid")                                                                       \
     X(ENUM, tls_auth_clients_user, "tls-auth-clients-user", NULL, "off", 0, 0, "off|CN", LIVE,     \
-      "CN: the common name of a client's certificate is its user, who needs no password then")     \
+      "CN: the common name of a client's certificate names its user, and no password is needed")   \
     X(ENUM, peer_tls, "peer-tls", NULL, "off", 0, 0, "off=no|optional|required=yes", LIVE,         \
-      "TLS for links to other nodes; optional: to those that take it. CONFIG SET goes from "       \
-      "optional to required and back; on and off need a restart")                                  \
+      "TLS for links to other nodes; optional: with the nodes that have it. CONFIG SET switches "  \
+      "between optional and required; on and off need a restart")                                  \
     X(TEXT, peer_tls_ca_cert_file, "peer-tls-ca-cert-file", NULL, "", 0, 1024, NULL, LIVE,         \
       "certificates of the CAs, in PEM, that sign those of nodes; empty: those of "                \
       "tls-ca-cert-file")                                                                          \
     X(ENUM, peer_tls_expired, "peer-tls-expired", NULL, "accept", 0, 0, "accept|refuse", LIVE,     \
-      "whether other nodes may show a certificate that has expired: they prove themselves by the " \
-      "cluster-secret, too")                                                                       \
+      "whether other nodes may show a certificate that has expired: they also authenticate with "  \
+      "the cluster-secret")                                                                        \
     X(BYTES, peer_output_bytes_max, "peer-output-bytes-max", NULL, "32mb", 1 << 20, INT64_MAX,     \
       NULL, START,                                                                                 \
       "messages that wait to be sent to one node; further ones are dropped, and Raft sends them "  \
@@ -65,28 +65,28 @@
       "port for probes, metrics and the status page, where http-address is set; 0 lets the "       \
       "system choose one")                                                                         \
     X(TEXT, http_address, "http-address", NULL, "", 0, 1024, NULL, START,                          \
-      "addresses to serve HTTP on, as in address; empty: none. From other machines all but "       \
-      "the probes /livez, /readyz and /healthz takes HTTPS and a login")                           \
+      "addresses to serve HTTP on, as in address; empty: none. From other machines everything "    \
+      "but the probes /livez, /readyz and /healthz needs HTTPS and a login")                       \
     X(MILLIS, peer_timeout, "peer-timeout", NULL, "10000", 3000, 600000, NULL, START,              \
-      "close a link to another node that has taken or answered nothing for so long")               \
+      "close a link to another node that has read or answered nothing for this long")              \
     X(TEXT, join, "join", NULL, "", 0, 2000, NULL, START,                                          \
       "other nodes of the cluster to join, as host:port with their peer-port, separated by "       \
-      "commas or spaces; with expect: of the cluster to found; also spelled seeds, peers")         \
+      "commas or spaces; with expect: of the cluster to bootstrap; also spelled seeds, peers")     \
     X(INT, expect, "expect", NULL, "0", 0, 64, NULL, START,                                        \
-      "for new nodes: found a cluster together when exactly so many nodes with this setting have " \
-      "found one another; 0: join an existing cluster, or stand alone")                            \
+      "for new nodes: bootstrap a cluster when exactly this many nodes with this setting have "    \
+      "found one another; 0: join an existing cluster, or run standalone")                         \
     X(ENUM, mode, "mode", NULL, "strong", 0, 0, "strong|quorum", START,                            \
-      "for new nodes that found a cluster together (expect): what keyspaces 0 to 15 are. quorum: " \
+      "for new nodes that bootstrap a cluster (expect): the mode of keyspaces 0 to 15. quorum: "   \
       "without leaders, and writes go on while nodes are down")                                    \
     X(INT, replicas, "replicas", NULL, "0", 0, 7, NULL, START,                                     \
-      "for new nodes that found a cluster together: replicas of each key in keyspaces 0 to 15; "   \
+      "for new nodes that bootstrap a cluster: replicas of each key in keyspaces 0 to 15; "        \
       "0: 3")                                                                                      \
     X(INT, read_quorum, "read-quorum", NULL, "0", 0, 7, NULL, START,                               \
       "for new nodes with mode quorum: how many replicas answer a read; 0: a majority")            \
     X(INT, write_quorum, "write-quorum", NULL, "0", 0, 7, NULL, START,                             \
       "for new nodes with mode quorum: how many replicas answer a write; 0: a majority")           \
     X(MILLIS, election_timeout, "election-timeout", NULL, "300", 300, 60000, NULL, START,          \
-      "for a node that founds a cluster, alone or with others: how long followers wait for a "     \
+      "for a node that bootstraps a cluster, alone or with others: how long followers wait for a " \
       "silent leader. An existing cluster keeps its value: CLUSTER SET changes it")                \
     X(TEXT, advertise_host, "advertise-host", NULL, "", 0, 253, NULL, START,                       \
       "host name or address that other nodes and cluster clients use for this node; a name is "    \
@@ -103,7 +103,7 @@
     X(INT, weight, "weight", NULL, "100", 0, 2000, NULL, START,                                    \
       "this node's share of the data when it joins, in hundredths of an ordinary share; 0: none")  \
     X(INT, virtual_nodes, "virtual-nodes", NULL, "0", 0, 3000, NULL, START,                        \
-      "weight in other words: this node's places on the ring of consistent hashing when it "       \
+      "weight in other units: this node's virtual nodes on the consistent hashing ring when it "   \
       "joins, 150 for an ordinary share; yes: 150; 0: as weight says")                             \
     X(MILLIS, cluster_timeout, "cluster-timeout", NULL, "5000", 100, 600000, NULL, LIVE,           \
       "how long a command waits for a partition that has no leader or whose leader does not "      \
@@ -115,7 +115,7 @@
     X(TEXT, data_dir, "data-dir", "dir", "./torc-data", 1, 1024, NULL, START,                      \
       "directory of the commit log, the cold tier and the node's identity")                        \
     X(TEXT, node_id, "node-id", NULL, "", 0, 64, NULL, BIRTH,                                      \
-      "name of this node: letters, digits, . _ and -; empty: one is made up")                      \
+      "name of this node: letters, digits, . _ and -; empty: one is generated")                    \
     X(ENUM, fsync, "fsync", "appendfsync", "everysec", 0, 0, "always|everysec|never=no", START,    \
       "when a write is synced to disk: before its reply, once a second, or when the system "       \
       "decides")                                                                                   \
@@ -143,14 +143,14 @@
     X(INT, io_threads, "io-threads", NULL, "0", 0, 64, NULL, START,                                \
       "background threads that read from the cold tier; 0: two a core")                            \
     X(ENUM, io_backend, "io-backend", NULL, "auto", 0, 0, "auto|epoll|io_uring", START,            \
-      "system calls for clients' connections; io_uring takes fewer. auto: that, where the kernel " \
-      "lets this process use it")                                                                  \
+      "system calls for clients' connections; io_uring needs fewer. auto: io_uring, where the "    \
+      "kernel lets this process use it")                                                           \
     X(INT, max_clients, "max-clients", "maxclients", "10000", 1, 1000000, NULL, LIVE,              \
       "connections at a time; further ones get an error and are closed")                           \
     X(SECONDS, timeout, "timeout", NULL, "0", 0, INT32_MAX, NULL, LIVE,                            \
-      "close a client that is idle for so long; 0: never")                                         \
+      "close a client that is idle for this long; 0: never")                                       \
     X(SECONDS, tcp_keepalive, "tcp-keepalive", NULL, "300", 0, 32767, NULL, LIVE,                  \
-      "probe silent connections after so long; 0: never")                                          \
+      "probe silent connections after this long; 0: never")                                        \
     X(INT, tcp_backlog, "tcp-backlog", NULL, "511", 1, 65535, NULL, START,                         \
       "connections that may wait to be accepted")                                                  \
     X(BYTES, query_buffer_bytes, "query-buffer-bytes", "client-query-buffer-limit", "1gb",         \
@@ -158,13 +158,13 @@
       "longest incomplete request of a client; a client that exceeds it is closed")                \
     X(OUTPUT_LIMITS, output_limits, "client-output-buffer-limit", NULL,                            \
       "normal 1gb 256mb 60 slave 256mb 64mb 60 pubsub 32mb 8mb 60", 0, 0, NULL, LIVE,              \
-      "replies that a client has not taken: class, hard limit, soft limit, seconds above the "     \
+      "replies that a client has not read: class, hard limit, soft limit, seconds above the "      \
       "soft limit; then the client is closed")                                                     \
     X(BYTES, client_output_memory, "client-output-memory", NULL, "0", 0, INT64_MAX, NULL, LIVE,    \
-      "memory for replies that clients have not taken, of all together; beyond it clients that "   \
+      "memory for replies that clients have not read, in total; beyond it clients that "           \
       "read are slowed, others closed; 0: an eighth of the machine's, at least 1gb")               \
     X(BYTES, proto_max_bulk_len, "proto-max-bulk-len", NULL, "512mb", 1 << 20, INT64_MAX, NULL,    \
-      LIVE, "longest argument the protocol takes")                                                 \
+      LIVE, "longest argument that the protocol accepts")                                          \
     X(BYTES, key_bytes_max, "key-bytes-max", NULL, "64kb", 1, 65536, NULL, LIVE,                   \
       "longest key that can be written; longer ones that exist can be read and deleted")           \
     X(BYTES, value_bytes_max, "value-bytes-max", NULL, "64mb", 1, 64 << 20, NULL, LIVE,            \
@@ -180,13 +180,13 @@
       NULL, LIVE,                                                                                  \
       "subscriptions to channels and patterns that a node keeps, of all clients together")         \
     X(EVENTS, notify_keyspace_events, "notify-keyspace-events", NULL, "", 0, 0, NULL, LIVE,        \
-      "which changes of keys subscribers are told of, in Redis' letters: KEA for all; empty: "     \
+      "which keyspace notifications are published, in Redis' letters: KEA for all; empty: "        \
       "none. In a cluster CONFIG SET sets it for all nodes")                                       \
     X(SECRET, password, "password", "requirepass", "", 0, 512, NULL, LIVE,                         \
       "password that AUTH asks for, or its hash as torcd --hash-password prints it; empty: none")  \
     X(BOOL, emergency_login, "emergency-login", NULL, "no", 0, 0, NULL, START,                     \
-      "when nobody else can change users: whoever is on this machine and knows the setting "       \
-      "password may log in as default and do everything, whatever rules say")                      \
+      "for when no user can change users: a client on this machine that knows the setting "        \
+      "password may log in as default with all rights, whatever the ACL rules say")                \
     X(BOOL, protected_mode, "protected-mode", NULL, "yes", 0, 0, NULL, LIVE,                       \
       "without a password only clients on this machine are served")                                \
     X(ENUM, log_level, "log-level", "loglevel", "notice", 0, 0,                                    \
@@ -197,16 +197,16 @@
     X(TEXT, audit_log_file, "audit-log-file", NULL, "", 0, 1024, NULL, START,                      \
       "file for the audit log, a JSON line for each event; empty: none")                           \
     X(TEXT, audit_log, "audit-log", NULL, "auth,admin,denied", 1, 64, NULL, START,                 \
-      "what the audit log has, separated by commas: auth (logins), admin (commands of @admin), "   \
-      "denied (what users were refused), write, read")                                             \
+      "what the audit log records, separated by commas: auth (logins), admin (commands of "        \
+      "@admin), denied (what users were refused), write, read")                                    \
     X(ENUM, audit_log_keys, "audit-log-keys", NULL, "yes", 0, 0, "no|hash|yes", START,             \
       "keys in the audit log: as they are, as the first half of their SHA-256, or not at all")     \
     X(BOOL, audit_log_required, "audit-log-required", NULL, "no", 0, 0, NULL, START,               \
-      "refuse logins and commands that the audit log is to have while it can't be written, "       \
+      "refuse audited logins and commands while the audit log can't be written, "                  \
       "instead of leaving lines out")                                                              \
     X(SECONDS, acl_stale_max, "acl-stale-max", NULL, "0", 0, INT32_MAX, NULL, LIVE,                \
       "in a cluster: refuse commands of users without all rights once this node may have missed "  \
-      "changes of them for so long; 0: only AT LOCAL, after 60 s")                                 \
+      "changes to users for this long; 0: only AT LOCAL, after 60 s")                              \
     X(MILLIS, script_time_max, "script-time-max", "busy-reply-threshold", "5000", 1, 60000, NULL,  \
       LIVE, "a script that runs for longer is ended, and has no effect")                           \
     X(BYTES, script_memory_max, "script-memory-max", NULL, "256mb", 16 << 20, INT64_MAX, NULL,     \
@@ -220,28 +220,28 @@
     X(MILLIS, latency_monitor_threshold, "latency-monitor-threshold", NULL, "0", 0, INT32_MAX,     \
       NULL, LIVE, "events slower than this go to LATENCY; 0: none")                                \
     X(SECONDS, snapshot_every, "snapshot-every", NULL, "0", 0, INT32_MAX, NULL, LIVE,              \
-      "take a snapshot so often; 0: only by SAVE and BGSAVE")                                      \
+      "interval between snapshots; 0: only by SAVE and BGSAVE")                                    \
     X(SECONDS, cold_rewrite_after, "cold-rewrite-after", NULL, "604800", 0, INT32_MAX, NULL, LIVE, \
-      "rewrite files of the cold tier that are so old and may hold expired or deleted keys, so "   \
+      "rewrite files of the cold tier that are this old and may hold expired or deleted keys, so " \
       "that their space comes back; 0: only when the disk is running full")                        \
     X(TEXT, snapshot_dir, "snapshot-dir", NULL, "", 0, 1024, NULL, START,                          \
       "directory of snapshots, on the data directory's file system; empty: data-dir/snapshots")    \
     X(INT, snapshot_keep, "snapshot-keep", NULL, "3", 1, 1000, NULL, LIVE,                         \
       "snapshots kept; older ones are removed")                                                    \
     X(ENUM, enable_debug_command, "enable-debug-command", NULL, "no", 0, 0, "no|local|yes", START, \
-      "who may use DEBUG: nobody, clients on this machine, everybody")                             \
+      "which clients may use DEBUG: none, those on this machine, all")                             \
     X(MILLIS, max_clock_skew, "max-clock-skew", NULL, "500", 1, 60000, NULL, START,                \
-      "a node whose clock differs by more from the majority's takes no writes")                    \
+      "a node whose clock differs by more from the majority's accepts no writes")                  \
     X(BOOL, accept_moved_data, "accept-moved-data", NULL, "no", 0, 0, NULL, START,                 \
-      "start a cluster's node from a data directory that was copied or moved: only when the "      \
+      "start a cluster node from a data directory that was copied or moved: only when the "        \
       "original never runs again")                                                                 \
     X(BOOL, found_anew, "found-anew", NULL, "no", 0, 0, NULL, START,                               \
-      "begin a new cluster of this node alone, with the data that it has: of a restored "          \
-      "snapshot, or of the last node that is left; works once for a directory")                    \
+      "bootstrap a new one-node cluster from this node's data: a restored snapshot, or the last "  \
+      "surviving node; works once for a directory")                                                \
     X(BOOL, accept_corrupt_log, "accept-corrupt-log", NULL, "no", 0, 0, NULL, START,               \
-      "start although the commit log is damaged: everything behind the damage is LOST")            \
+      "start although the commit log is damaged: everything after the damage is LOST")             \
     X(SECONDS, shutdown_timeout, "shutdown-timeout", NULL, "10", 0, 3600, NULL, LIVE,              \
-      "how long a shutdown waits for clients to take their replies")                               \
+      "how long a shutdown waits for clients to read their replies")                               \
     X(TEXT, save, "save", NULL, "", 0, 0, NULL, LIVE,                                              \
       "always empty, for programs that ask: each write is logged; see snapshot-every")             \
     X(BYTES, maxmemory, "maxmemory", NULL, "0", 0, 0, NULL, LIVE,                                  \

@@ -23,7 +23,7 @@
     X(acl_denied_command, "commands refused for what the user may run")               \
     X(acl_denied_key, "commands refused for the keys that the user may access")       \
     X(acl_denied_channel, "commands refused for the channels")                        \
-    X(writes_refused_diskfull, "writes refused for want of disk space")               \
+    X(writes_refused_diskfull, "writes refused for lack of disk space")               \
     X(writes_slowed, "times a writer was parked by back-pressure")                    \
     X(cold_waits, "commands that waited for a read from disk")                        \
     X(commands_forwarded, "commands sent on to another shard")                        \
@@ -43,7 +43,7 @@
     X(quorum_repairs, "reads that brought replicas up to date first")                 \
     X(quorum_conflicts, "writes that came behind a later one of another node")        \
     X(quorum_conflicts_listed, "writes that CONFLICTS lists since, by this node")     \
-    X(quorum_conflicts_dropped, "writes that it does not list, for want of room")     \
+    X(quorum_conflicts_dropped, "writes that it does not list, for lack of space")    \
     X(quorum_caught_up, "records that a replica had missed, and got later")           \
     X(pubsub_published, "messages published here")                                    \
     X(pubsub_dropped, "messages lost between this node and others")                   \

@@ -34,10 +34,10 @@ static int read_where(const char *where, struct failure *failure,
         len--;
     for (size_t i = 0; i < len; i++)
         if (len > S3_PREFIX_BYTES_MAX || iscntrl((uint8_t)prefix[i]))
-            return failure_set(failure, ST_INVALID,
-                               "the prefix behind s3://%.100s/ has more than %d bytes, or control "
-                               "characters.",
-                               bucket, S3_PREFIX_BYTES_MAX);
+            return failure_set(
+                failure, ST_INVALID,
+                "the prefix after s3://%.100s/ has more than %d bytes, or control characters.",
+                bucket, S3_PREFIX_BYTES_MAX);
     snprintf(a->prefix, sizeof(a->prefix), "%.*s%s", (int)len, prefix, len > 0 ? "/" : "");
     return 0;
 }
@@ -55,7 +55,7 @@ static int read_endpoint(const char *endpoint, struct failure *failure, struct s
         path--;
     if (len == 0 || strpbrk(host, "@?#%\\") != NULL)
         return failure_set(failure, ST_INVALID,
-                           "the endpoint %.200s is no address like https://host:port.",
+                           "the endpoint %.200s is not an address like https://host:port.",
                            s3_address_public(endpoint));
     snprintf(a->host, sizeof(a->host), "%.*s", (int)len, host);
     snprintf(a->origin, sizeof(a->origin), "%s://%s", scheme == 4 ? "http" : "https", a->host);
@@ -79,7 +79,7 @@ static int use_aws(const char *bucket, const char *region, struct failure *failu
     for (const char *c = bucket; *c != '\0'; c++)
         in_host = in_host && !isupper((uint8_t)*c);
     if (!is_region(region))
-        return failure_set(failure, ST_INVALID, "%s is no region of AWS: set AWS_REGION.", region);
+        return failure_set(failure, ST_INVALID, "%s is not an AWS region: set AWS_REGION.", region);
     snprintf(a->host, sizeof(a->host), "%s%ss3.%s.amazonaws.com%s", in_host ? bucket : "",
              in_host ? "." : "", region, strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
     snprintf(a->origin, sizeof(a->origin), "https://%s", a->host);

@@ -12,7 +12,7 @@
 #define CLOCK  "The clock of this machine is wrong: set it, and try again."
 #define REGION "Set AWS_REGION to the bucket's region."
 #define TOKEN  "Check AWS_SESSION_TOKEN: it belongs to the keys."
-#define FULL   "It is full: `torc backup prune` makes room. If it refuses that, raise the quota."
+#define FULL   "It is full: `torc backup prune` frees space. If it refuses that, raise the quota."
 
 static const struct {
     const char *code;

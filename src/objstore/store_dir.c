@@ -138,7 +138,7 @@ static int dir_list(struct store_place *p, const char *folder, struct failure *f
     int st = path_of((struct dir *)p, folder, path, failure);
     DIR *dir = st == 0 ? opendir(path) : NULL;
     if (st == 0 && dir == NULL && errno != ENOENT)
-        st = failure_errno(failure, errno, "can't look into", path);
+        st = failure_errno(failure, errno, "can't list", path);
     for (const char *entry; dir != NULL && (entry = folder_next(dir, path, failure, &st)) != NULL;)
         st = visit(p, folder, entry, failure, list);
     if (dir != NULL)
@@ -165,7 +165,7 @@ static int visit(struct store_place *p, const char *folder, const char *entry,
         return st;
     /* Only what was removed meanwhile is left out: prune removes what no listed backup needs. */
     if (stat(path, &info) < 0)
-        return errno == ENOENT ? 0 : failure_errno(failure, errno, "can't look at", path);
+        return errno == ENOENT ? 0 : failure_errno(failure, errno, "can't examine", path);
     if (S_ISDIR(info.st_mode)) {
         strcat(name, "/");
         return dir_list(p, name, failure, list);
@@ -217,7 +217,7 @@ static int dir_is_empty(struct store_place *p, struct failure *failure, bool *re
     const struct dir *d = (struct dir *)p;
     DIR *dir = opendir(d->root);
     if (dir == NULL)
-        return failure_errno(failure, errno, "can't look into", d->root);
+        return failure_errno(failure, errno, "can't list", d->root);
     bool empty = true;
     int st = 0;
     for (const char *entry; empty && (entry = folder_next(dir, d->root, failure, &st)) != NULL;)

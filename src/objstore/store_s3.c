@@ -230,10 +230,10 @@ static int fetch_page(struct s3 *s3, const char *folder, struct failure *failure
     const struct s3_ask ask = {.method = "GET", .query = (char *)query.data};
     int st = s3_call(s3, &ask, failure, &answer);
     if (st == 0 && read_page(buffer_slice(&answer.body), page) < 0)
-        st = failure_set(failure, ST_PROTOCOL,
-                         "%s: the answer is no list of objects. Is there a store of S3 at this "
-                         "address?",
-                         s3_where(s3));
+        st = failure_set(
+            failure, ST_PROTOCOL,
+            "%s: the answer is not a list of objects. Is there a store of S3 at this address?",
+            s3_where(s3));
     page->all_keys += page->keys;
     if (st == 0 && page->all_keys > KEYS_MAX)
         st = failure_set(failure, ST_LIMIT, "%s/%s has more than %d objects.", s3_where(s3), folder,

@@ -7,6 +7,7 @@
 #include "base/base64.h"
 #include "base/json_text.h"
 #include "base/number.h"
+#include "base/plural.h"
 #include "base/unicode.h"
 #include "client/moment.h"
 
@@ -52,7 +53,8 @@ static int take_plain(struct slice record, size_t i, size_t end, struct csv_row 
         text++;
     if (text > i && text < end && record.data[text] == '"')
         return refuse_field(row, ENTRY_UNCLEAR,
-                            "a space stands before the quote: remove it, or quote it too", failure);
+                            "there is a space before the quote: remove it, or quote it too",
+                            failure);
     if (end - i >= 3 && record.data[i] == '=' && record.data[i + 1] == '"')
         return refuse_field(row, ENTRY_UNCLEAR, "it is a formula of a spreadsheet: save its value",
                             failure);
@@ -89,7 +91,7 @@ int csv_split(struct slice record, char separator, struct csv_row *row, struct f
                 i++;
             if (i < record.len && record.data[i] != (uint8_t)separator)
                 return refuse_field(row, ST_INVALID,
-                                    "there is text behind the closing quote (a quote inside of "
+                                    "there is text after the closing quote (a quote inside of "
                                     "quotes is written twice)",
                                     failure);
             row->quoted = true;
@@ -342,8 +344,8 @@ int csv_entry(const struct csv_columns *columns, const struct csv_row *row,
 {
     entry_clear(entry);
     if (has_nameless(columns, row))
-        return failure_set(failure, ST_INVALID, "%zu fields where the header names %zu", row->count,
-                           columns->names.count);
+        return failure_set(failure, ST_INVALID, "%zu %s where the header names %zu",
+                           COUNTED(row->count, "field", "fields"), columns->names.count);
     int st = take(columns, row, ROLE_KEY, ROLE_KEY_B64, &entry->key, failure);
     if (st == 0)
         st = check_key(columns, row, fields, buffer_slice(&entry->key), failure);

@@ -138,7 +138,7 @@ static int explain(struct slice beginning, bool whole, char separator,
             if (i > 0 && header_serves(record, *s, fields, &ignored))
                 return failure_set(
                     failure, ST_INVALID,
-                    "the names of the columns stand in line %llu: remove what is above.",
+                    "the names of the columns are in line %llu: remove what is above.",
                     (unsigned long long)line);
         }
         line += w.records.lines;

@@ -294,8 +294,7 @@ static int load_state(struct import *im, struct failure *failure)
     if (strcmp(old.options, "?") != 0 && strcmp(old.options, im->state.options) != 0)
         return failure_set(
             failure, ST_INVALID,
-            "the import that stopped had %s%.300s: %s, or leave out --resume to begin "
-            "anew.",
+            "the import that stopped had %s%.300s: %s, or leave out --resume to start over.",
             old.options[0] ? "the options " : "none of these options", old.options,
             old.options[0] ? "give them again" : "leave them out");
     snprintf(old.options, sizeof(old.options), "%s", im->state.options);

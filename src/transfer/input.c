@@ -249,7 +249,7 @@ static int check_text(struct slice text, bool last, size_t *ret_valid, uint64_t 
     *ret_valid = valid;
     if (rest.len == 0 || (!last && utf8_may_go_on(rest)))
         return 0;
-    return failure_set(why, ST_INVALID, "the byte 0x%02x is no UTF-8 text", rest.data[0]);
+    return failure_set(why, ST_INVALID, "the byte 0x%02x is not UTF-8 text", rest.data[0]);
 }
 
 int input_check(struct input *in, struct failure *failure)

@@ -72,7 +72,7 @@ static bool take_string(struct scan *s)
                s->text.data[s->at] != '\\')
             s->at++;
         if (utf8_valid_bytes(slice_make(s->text.data + from, s->at - from)) != s->at - from)
-            return fail(s, "bytes that are no UTF-8");
+            return fail(s, "bytes that are not UTF-8");
         int c = peek(s);
         if (c < 0)
             return fail(s, "a text that does not end");
@@ -105,7 +105,7 @@ static bool take_number(struct scan *s)
     if (peek(s) == '.') {
         s->at++;
         if (take_digits(s) == 0)
-            return fail(s, "a number without digits behind its point");
+            return fail(s, "a number without digits after its point");
     }
     if (peek(s) == 'e' || peek(s) == 'E') {
         s->at++;
@@ -232,7 +232,7 @@ static int take_fields(struct scan *s, json_visit visit, void *ctx, struct failu
         }
     skip_space(s);
     if (s->at < s->text.len)
-        fail(s, "more stands behind the object");
+        fail(s, "there is more text after the object");
     return s->why ? ST_INVALID : st;
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/buffer.h"
+#include "base/plural.h"
 #include "client/interrupt.h"
 #include "client/limits.h"
 #include "client/options.h"
@@ -137,12 +138,12 @@ static void print_summary(const struct migration *m, bool complete)
         BUFFER_AUTO struct buffer others = {0};
         if (append_others(m, false, &others) > 0)
             buffer_printf(&text,
-                          "not copied: database %.*s; --all takes every one, /NUMBER behind the "
+                          "not copied: database %.*s; --all takes every one, /NUMBER after the "
                           "address another one\n",
                           (int)others.len, (char *)others.data);
         if (m->source && m->source->slots_missing > 0)
-            buffer_printf(&text, "not copied: %u slots of its cluster, which no node serves\n",
-                          m->source->slots_missing);
+            buffer_printf(&text, "not copied: %u %s of its cluster, which no node serves\n",
+                          COUNTED(m->source->slots_missing, "slot", "slots"));
     }
     fwrite(text.data, 1, text.len, stdout);
 }
@@ -212,8 +213,8 @@ int migrate_redis_run(const struct args *args, struct client *target)
                     args->encoding || args->separator || args->ttl_unit || args->utc ||
                     args->keys_as_written || args->format != FILE_BY_NAME))
         st = failure_set(&failure, ST_INVALID,
-                         "that option is for files: a copy from Redis starts "
-                         "anew, and may be repeated.");
+                         "that option is for files: a copy from Redis always starts from the "
+                         "beginning, and may be repeated.");
     if (st < 0) {
         failure_print(&failure);
         return CLI_ERROR;

@@ -30,16 +30,16 @@
 #define HANDSHAKE_KEY_BYTES   32
 #define HANDSHAKE_TLS_BYTES   32
 
-#define HANDSHAKE_REFUSAL_TABLE(X)                                                   \
-    X(NONE, "none", "not refused")                                                   \
-    X(MALFORMED, "malformed", "what came is no handshake of Torc's nodes")           \
-    X(VERSION, "version", "the versions of Torc are too far apart")                  \
-    X(CLUSTER, "cluster", "belongs to another cluster")                              \
-    X(ITSELF, "itself", "the address leads back to the node itself")                 \
-    X(CLONE, "clone", "two nodes run under one node id: one is a copy of the other") \
-    X(DESTINATION, "destination", "another node than expected is at this address")   \
-    X(SECRET, "secret", "the cluster secrets differ")                                \
-    X(BOOT, "boot", "a later life of the node, or its copy, has been here already")  \
+#define HANDSHAKE_REFUSAL_TABLE(X)                                                             \
+    X(NONE, "none", "not refused")                                                             \
+    X(MALFORMED, "malformed", "what came is no handshake of Torc's nodes")                     \
+    X(VERSION, "version", "the versions of Torc are too far apart")                            \
+    X(CLUSTER, "cluster", "belongs to another cluster")                                        \
+    X(ITSELF, "itself", "the address leads back to the node itself")                           \
+    X(CLONE, "clone", "two nodes run under one node id: one is a copy of the other")           \
+    X(DESTINATION, "destination", "another node than expected is at this address")             \
+    X(SECRET, "secret", "the cluster secrets differ")                                          \
+    X(BOOT, "boot", "a later incarnation of the node, or a copy of it, has connected already") \
     X(BUSY, "busy", "too many links")
 
 enum handshake_refusal {

@@ -125,7 +125,7 @@ static void test_refuses_target(void **state)
     refuse("snap", "data", ST_LOCKED, "running torcd");
     close(fd);
     write_file("file", "x");
-    refuse("snap", "file", ST_EXISTS, "no directory");
+    refuse("snap", "file", ST_EXISTS, "not a directory");
     mkdir(at("other.tmp"), 0755);
     refuse("snap", "other", ST_EXISTS, "interrupted");
     refuse("snap", "no/such/parent", ST_NOTFOUND, "can't create");
@@ -134,7 +134,7 @@ static void test_refuses_target(void **state)
 static void test_refuses_snapshot(void **state)
 {
     refuse("nothing", "data", ST_NOTFOUND, "can't read the snapshot");
-    refuse("snap/torc.identity", "data", ST_INVALID, "no directory");
+    refuse("snap/torc.identity", "data", ST_INVALID, "not a directory");
     assert_int_equal(symlink("/etc/passwd", at("snap/rocks/link")), 0);
     refuse("snap", "data", ST_INVALID, "neither a file");
     assert_int_not_equal(access(at("data.tmp"), F_OK), 0); /* nothing is left of the attempt */

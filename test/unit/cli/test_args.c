@@ -116,10 +116,10 @@ static void test_refuses(void **state)
     bad("--consistency three ping", "must be one, two, quorum, all or default");
     bad("--raw=1 ping", "takes no value");
     bad("-h", "needs a value");
-    bad("-h host:0 ping", "no port");
-    bad("-h host:65536 ping", "no port");
+    bad("-h host:0 ping", "not a port");
+    bad("-h host:65536 ping", "not a port");
     bad("-h :1 ping", "no host");
-    bad("-h [::1 ping", "no address");
+    bad("-h [::1 ping", "not an address");
     bad("-n -1 ping", "--keyspace must be");
     bad("-n 12345678901234567890123456789012345678901234567890123456789012345x ping",
         "--keyspace must be");

@@ -21,7 +21,7 @@ static void test_lines(void **state)
     expect(0, 0, 100, 0, 0, "[>                   ]   0 %  0 records  0/s");
     expect(0, 50, 100, 1234, 2000, "[==========>         ]  50 %  1 234 records  617/s  2 s left");
     expect(40, 60, 100, 10, 1000, "[============>       ]  60 %  10 records  10/s  2 s left");
-    expect(0, 1, 1000, 1, 1000, "[>                   ]   0 %  1 records  1/s  16 min 39 s left");
+    expect(0, 1, 1000, 1, 1000, "[>                   ]   0 %  1 record  1/s  16 min 39 s left");
     expect(0, 100, 100, 7, 1000, "[====================] 100 %  7 records  7/s");
     expect(0, 200, 100, 7, 1000, "[====================] 100 %  7 records  7/s");
     expect(0, 50, 0, 1234567, 1000, "1 234 567 records  1 234 567/s");

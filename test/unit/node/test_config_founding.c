@@ -1,4 +1,4 @@
-/* Settings of nodes that found a cluster, judged together. */
+/* Settings of nodes that bootstrap a cluster, judged together. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -71,7 +71,7 @@ static void test_bad(void **state)
         {"--expect 2 --join a:1 --mode quorum --write-quorum 3",
          "write-quorum (3) can't be more than the 2 replicas of a key"},
         {"--mode quorum --no-persistence",
-         "mode quorum is for nodes that found a cluster, and they need persistence"},
+         "mode quorum is for nodes that bootstrap a cluster, and they need persistence"},
         {"--virtual-nodes 300 --weight 200",
          "virtual-nodes and weight say the same, in other units: set one of them (150 virtual "
          "nodes are a weight of 100)"},

@@ -27,7 +27,7 @@ static void test_choose(void **state)
         {"\"sep=,\"\nkey,value\n", false, 0, ',', 1, NULL},
         {",,\n\nkey,value\n", false, 0, ',', 2, NULL},
         {"sku,name\n", false, ST_INVALID, 0, 0, "no column \"key\""},
-        {"Report of May\n\nkey,value\n", false, ST_INVALID, 0, 0, "stand in line 3"},
+        {"Report of May\n\nkey,value\n", false, ST_INVALID, 0, 0, "are in line 3"},
         {"", false, ST_INVALID, 0, 0, "is empty"},
         {"", true, 0, ',', 0, NULL},
         {"key, \"value\"\na, \"1, 2\"\n", false, 0, ',', 0, NULL},
