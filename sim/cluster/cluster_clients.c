@@ -160,7 +160,7 @@ static int send(struct client *client, struct group *g)
     if (op->kind == LINEAR_READ)
         return group_read(g, &client->read);
     kv_command_encode(&bytes, &command);
-    return group_propose(g, &client->proposal, 0, 0, buffer_slice(&bytes));
+    return group_propose(g, &client->proposal, buffer_slice(&bytes));
 }
 
 static void ask(struct client *client)

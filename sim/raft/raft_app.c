@@ -100,15 +100,15 @@ static int make_groups(struct raft_app *a)
     const struct raft_plan *plan = &a->run->plan;
     struct kv_watch watch = {.ctx = a, .applied = on_applied, .damaged = on_damaged};
     kv_machine_init(&a->machine, &watch);
+    a->numbered = raft_app_numbered;
     struct groups_options options = {
         .shard = a->shard,
-        .machine = &a->machine.base,
+        .machine = &a->numbered,
         .cluster = RAFT_PLAN_CLUSTER,
         .node = process_id(a->process),
         .birth = process_birth(a->process),
         .limits = plan->limits,
         .log_keep_bytes = plan->log_keep_bytes,
-        .session_idle_entries = plan->session_idle_entries,
     };
     return groups_create(&options, &a->groups);
 }
@@ -210,10 +210,6 @@ static void admin_run(struct raft_app *a, const struct raft_admin *task)
     case RAFT_ADMIN_TRANSFER:
         if (g != NULL && status.state == GROUP_RUNNING)
             st = group_transfer(g, task->id);
-        break;
-    case RAFT_ADMIN_BALANCE:
-        groups_balance(a->groups);
-        st = 0;
         break;
     }
     world_trace(a->run->world, process_id(a->process), "admin", {"kind", task->kind},

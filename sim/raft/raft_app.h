@@ -26,7 +26,6 @@ enum raft_admin_kind {
     RAFT_ADMIN_DESTROY,  /* the replica, if it is still `id` */
     RAFT_ADMIN_CHANGE,   /* the members to `config`, if it leads and the operator still wants it */
     RAFT_ADMIN_TRANSFER, /* to `id`, 0: anybody */
-    RAFT_ADMIN_BALANCE,
 };
 
 struct raft_admin {

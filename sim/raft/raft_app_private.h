@@ -22,6 +22,7 @@ struct raft_app { /* of one life of a process */
     struct shard *shard;
     struct groups *groups;
     struct kv_machine machine;
+    struct group_machine numbered; /* what the groups apply */
     bool recovered;
     struct list_head requests; /* struct app_request */
     uint64_t truncated_lsn, rewrite_next_lsn, copied;
@@ -30,6 +31,10 @@ struct raft_app { /* of one life of a process */
     struct raft_app_scan *scans[RAFT_PLAN_GROUPS_MAX];
     uint64_t scanned[RAFT_PLAN_GROUPS_MAX];
 };
+
+/* Applies a request (raft_frame.h) to raft_app.machine; a numbered one only once, by the server's
+ * own code (command/requests.h). */
+extern const struct group_machine raft_app_numbered;
 
 void raft_app_request(struct raft_app *a, unsigned from, struct slice bytes);
 void raft_app_requests_end(struct raft_app *a); /* forgets them all */

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "command/machine_private.h"
 #include "sim/raft/raft_app_private.h"
 #include "sim/raft/raft_clients.h"
 #include "sim/raft/raft_frame.h"
@@ -63,21 +64,67 @@ static void answer(struct app_request *q, enum raft_reply_kind kind, uint64_t in
     request_free(q);
 }
 
+/* --- the machine --- */
+
+static struct machine_opened numbered_open(struct slice bytes, struct raft_request *ret_request)
+{
+    CHECK(raft_request_decode(bytes, ret_request) == 0);
+    return (struct machine_opened){.request = {.born_ms = ret_request->born_ms,
+                                               .salt = ret_request->salt,
+                                               .number = ret_request->number}};
+}
+
+static void numbered_prepare(struct group_machine *machine, struct group_apply *apply,
+                             struct slice bytes)
+{
+    struct group_machine *kv = &container_of(machine, struct raft_app, numbered)->machine.base;
+    struct raft_request r;
+    struct machine_opened o = numbered_open(bytes, &r);
+    if (r.number != 0)
+        machine_request_prepare(apply, &o);
+    if (r.kind == FRAME_COMMAND)
+        kv->prepare(kv, apply, r.command);
+}
+
+/* The result is empty when the session refuses the request. All commands have the hash 0, so that
+ * only session and number tell them apart. */
+static void numbered_apply(struct group_machine *machine, struct group_apply *apply,
+                           struct slice bytes, struct buffer *result)
+{
+    struct group_machine *kv = &container_of(machine, struct raft_app, numbered)->machine.base;
+    struct raft_request r;
+    struct machine_opened o = numbered_open(bytes, &r);
+    size_t at = result->len;
+    if (r.kind == FRAME_OPEN) {
+        buffer_append_u64(result, apply->now_ms);
+        return;
+    }
+    enum machine_verdict verdict =
+        r.number == 0 ? MACHINE_FRESH : machine_request_judge(apply, &o, 0, result);
+    if (verdict == MACHINE_NEVER)
+        result->len = at;
+    if (verdict != MACHINE_FRESH)
+        return;
+    kv->apply(kv, apply, r.command, result);
+    if (r.number != 0)
+        machine_request_keep(apply, &o, 0, slice_make(result->data + at, result->len - at), false);
+}
+
+const struct group_machine raft_app_numbered = {.prepare = numbered_prepare,
+                                                .apply = numbered_apply};
+
 /* --- commands --- */
 
-static enum raft_reply_kind reply_of(int st, bool applied)
+static enum raft_reply_kind reply_of(int st)
 {
     switch (st) {
     case ST_CLOSED:
         return REPLY_ELSEWHERE;
     case ST_LIMIT:
-        return applied ? REPLY_UNCERTAIN : REPLY_BUSY;
     case ST_AGAIN:
     case ST_NOSPACE:
         return REPLY_BUSY;
-    case ST_NOTFOUND:
-        return REPLY_NO_SESSION;
-    default: /* ST_UNCERTAIN; ST_EXISTS: a request from the past, whose client waits no more */
+    default:
         return REPLY_UNCERTAIN;
     }
 }
@@ -87,7 +134,11 @@ static void on_command(struct group_proposal *p, int st, struct slice bytes)
     struct app_request *q = container_of(p, struct app_request, proposal);
     struct kv_result result;
     if (st < 0) {
-        answer(q, reply_of(st, p->applied), 0, 0);
+        answer(q, reply_of(st), 0, 0);
+        return;
+    }
+    if (bytes.len == 0) {
+        answer(q, REPLY_NO_SESSION, 0, 0);
         return;
     }
     CHECK(kv_result_decode(bytes, &result) == 0);
@@ -98,7 +149,7 @@ static void on_opened(struct group_proposal *p, int st, struct slice bytes)
 {
     struct app_request *q = container_of(p, struct app_request, proposal);
     if (st < 0) {
-        answer(q, reply_of(st, false), 0, 0);
+        answer(q, reply_of(st), 0, 0);
         return;
     }
     CHECK(bytes.len == 8);
@@ -179,15 +230,15 @@ static void on_read(struct group_read *r, int st)
 
 /* --- requests --- */
 
-static int ask(struct app_request *q, struct group *g, const struct raft_request *r)
+static int ask(struct app_request *q, struct group *g, struct slice bytes)
 {
-    switch (r->kind) {
+    switch (q->kind) {
     case FRAME_COMMAND:
         q->proposal.done = on_command;
-        return group_propose(g, &q->proposal, r->session, r->number, r->command);
+        return group_propose(g, &q->proposal, bytes);
     case FRAME_OPEN:
         q->proposal.done = on_opened;
-        return group_session_open(g, &q->proposal);
+        return group_propose(g, &q->proposal, bytes);
     default:
         q->read.done = on_read;
         q->wait.done = on_fetched;
@@ -202,7 +253,7 @@ void raft_app_request(struct raft_app *a, unsigned from, struct slice bytes)
     struct raft_request r;
     struct kv_command command = {0};
     CHECK(raft_request_decode(bytes, &r) == 0); /* the network damages nothing */
-    if (r.session == 0 && !raft_clients_first(a->run->clients, r.attempt))
+    if (r.number == 0 && !raft_clients_first(a->run->clients, r.attempt))
         return;
     if (r.kind != FRAME_OPEN)
         CHECK(kv_command_decode(r.command, &command) == 0);
@@ -219,7 +270,7 @@ void raft_app_request(struct raft_app *a, unsigned from, struct slice bytes)
     q->group = r.group;
     q->command = command;
     list_push_back(&a->requests, &q->link);
-    int st = ask(q, g, &r);
+    int st = ask(q, g, bytes);
     if (st < 0)
         answer(q, st == ST_LIMIT ? REPLY_BUSY : REPLY_ELSEWHERE, 0, 0);
 }

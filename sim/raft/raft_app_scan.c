@@ -1,8 +1,9 @@
-/* All rows of a group, those of its sessions too, hashed, for comparison between replicas. What has
- * a time to live is left out: when it is purged is each replica's own affair. */
+/* All rows of a group, those of its sessions too, hashed, for comparison between replicas. Keys
+ * with a time to live and expired sessions are left out: each replica purges them when it likes. */
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "base/hlc.h"
 #include "base/mem.h"
 #include "base/status.h"
 #include "sim/raft/raft_app_private.h"
@@ -18,17 +19,23 @@ struct raft_app_scan {
     bool finished;
 };
 
-static uint64_t hash_rows(const struct raft_app_scan *s)
+static uint64_t hash_rows(const struct raft_app_scan *s, uint64_t log_ms)
 {
     uint64_t hash = s->hash;
     for (uint64_t i = 0; i < s->scan.row_count; i++) {
         const struct engine_row *row = &s->scan.rows[i];
-        if (row->expire_ms != 0)
+        if (row->expire_ms != 0 && (s->scan.keyspace == KV_KEYSPACE || row->expire_ms <= log_ms))
             continue;
         hash = hash_bytes(hash, row->key.data, row->key.len);
         hash = hash_bytes(hash, row->value.data, row->value.len);
     }
     return hash;
+}
+
+/* The rows are compared, not what they mean: this node's clock must not hide any. */
+static uint64_t nothing_expired(struct engine_scan *scan)
+{
+    return 1;
 }
 
 static void on_scanned(struct engine_scan *scan, int st);
@@ -40,7 +47,7 @@ static void scan_begin(struct raft_app_scan *s, uint32_t keyspace)
         .partition = (int)s->group,
         .limit_rows = SCAN_ROWS_MAX,
         .limit_bytes = SCAN_BYTES_MAX,
-        .now_ms = 1, /* nothing has expired: the rows are compared, not what they mean */
+        .judge_ms = nothing_expired,
         .done = on_scanned,
     };
     engine_scan(s->app->engine, &s->scan);
@@ -54,17 +61,19 @@ static void on_scanned(struct engine_scan *scan, int st)
     struct group_status status = {0};
     if (g != NULL)
         group_status(g, &status);
+    uint64_t log_ms = hlc_wall_ms(status.applied_stamp);
     bool rested = st == 0 && g != NULL && status.raft.applied == s->applied;
     if (rested && !process_dying(a->process) && scan->keyspace == KV_KEYSPACE) {
-        s->hash = hash_rows(s);
+        s->hash = hash_rows(s, log_ms);
         engine_scan_free(scan);
-        scan_begin(s, ROW_KEYSPACE_SESSIONS);
+        scan_begin(s, ROW_KEYSPACE_REQUESTS);
         return;
     }
     s->finished = true;
     if (!rested || process_dying(a->process))
         return; /* another time */
-    raft_check_rows(a->run->check, process_id(a->process), s->group, s->applied, hash_rows(s));
+    raft_check_rows(a->run->check, process_id(a->process), s->group, s->applied,
+                    hash_rows(s, log_ms));
     a->scanned[s->group] = s->applied;
 }
 

@@ -45,7 +45,7 @@ struct lane {
     bool opening, unsure; /* an attempt may have been executed */
 
     struct {
-        uint64_t id, number;
+        uint64_t born_ms, salt, number; /* born_ms 0: none */
     } session[RAFT_PLAN_GROUPS_MAX];
     uint64_t done_after_heal;
 };
@@ -117,7 +117,7 @@ static void lane_send(struct lane *l)
 {
     struct raft_clients *c = l->of;
     bool in_session = l->sessions && l->command.kind != LINEAR_READ;
-    l->opening = in_session && l->session[l->group].id == 0;
+    l->opening = in_session && l->session[l->group].born_ms == 0;
     l->attempt = c->attempt_next++;
     l->attempts++;
     buffer_clear(&c->command);
@@ -132,7 +132,8 @@ static void lane_send(struct lane *l)
     if (!l->opening)
         r.command = buffer_slice(&c->command);
     if (in_session && !l->opening) {
-        r.session = l->session[l->group].id;
+        r.born_ms = l->session[l->group].born_ms;
+        r.salt = l->session[l->group].salt;
         r.number = l->session[l->group].number;
     }
     buffer_clear(&c->frame);
@@ -190,8 +191,7 @@ static void key_spent(struct raft_clients *c, uint64_t key)
         *place += plan_of(c)->keys;
 }
 
-/* Nobody will know whether it was done. A later number of the session keeps it from being done
- * after that. */
+/* Nobody will know whether it was done. */
 static void lane_abandon(struct lane *l)
 {
     key_spent(l->of, l->command.key);
@@ -364,7 +364,8 @@ static void lane_redirect(struct lane *l, const struct raft_reply *r)
 static void lane_opened(struct lane *l, const struct raft_reply *r)
 {
     if (r->kind == REPLY_DONE) {
-        l->session[l->group].id = (uint64_t)r->value;
+        l->session[l->group].born_ms = (uint64_t)r->value;
+        l->session[l->group].salt = r->attempt;
         l->session[l->group].number = 1;
         lane_send(l);
     } else if (r->kind == REPLY_ELSEWHERE) {
@@ -386,7 +387,7 @@ static void lane_uncertain(struct lane *l)
 
 static void lane_evicted(struct lane *l)
 {
-    l->session[l->group].id = 0;
+    l->session[l->group].born_ms = 0;
     if (l->unsure)
         lane_abandon(l);
     else

@@ -3,7 +3,7 @@
 #include "base/bytes.h"
 #include "base/status.h"
 
-#define REQUEST_HEAD_BYTES 29
+#define REQUEST_HEAD_BYTES 37
 #define REPLY_BYTES        33
 
 void raft_request_encode(struct buffer *out, const struct raft_request *r)
@@ -11,7 +11,8 @@ void raft_request_encode(struct buffer *out, const struct raft_request *r)
     buffer_append_u64(out, r->attempt);
     buffer_append_u8(out, r->kind);
     buffer_append_u32(out, r->group);
-    buffer_append_u64(out, r->session);
+    buffer_append_u64(out, r->born_ms);
+    buffer_append_u64(out, r->salt);
     buffer_append_u64(out, r->number);
     buffer_append_slice(out, r->command);
 }
@@ -24,8 +25,9 @@ int raft_request_decode(struct slice bytes, struct raft_request *ret_request)
         .attempt = bytes_get_u64(bytes.data),
         .kind = bytes.data[8],
         .group = bytes_get_u32(bytes.data + 9),
-        .session = bytes_get_u64(bytes.data + 13),
-        .number = bytes_get_u64(bytes.data + 21),
+        .born_ms = bytes_get_u64(bytes.data + 13),
+        .salt = bytes_get_u64(bytes.data + 21),
+        .number = bytes_get_u64(bytes.data + 29),
         .command = slice_make(bytes.data + REQUEST_HEAD_BYTES, bytes.len - REQUEST_HEAD_BYTES),
     };
     return 0;

@@ -1,9 +1,9 @@
 /* What clients and nodes of the simulated store say to each other; little endian.
  *
- *   request  u64 attempt, unique in the run | u8 kind | u32 group | u64 session | u64 number
- *            | a command of kv_machine.h
+ *   request  u64 attempt, unique in the run | u8 kind | u32 group | u64 born_ms | u64 salt
+ *            | u64 number | a command of kv_machine.h
  *   reply    u64 attempt | u8 reply | u64 node that leads, 0: unknown | u64 index applied or read
- *            at, 0: unknown | i64 value; of an open: the session */
+ *            at, 0: unknown | i64 value; of an open: the session's born_ms */
 #pragma once
 
 #include <stdint.h>
@@ -22,7 +22,7 @@ struct raft_request {
     uint64_t attempt;
     uint8_t kind;
     uint32_t group;
-    uint64_t session, number; /* session 0: none */
+    uint64_t born_ms, salt, number; /* the session, and the number in it; number 0: none */
     struct slice command;
 };
 

@@ -219,9 +219,6 @@ static void anything(struct raft_operator *o, uint32_t group, const struct opera
     case 4:
         replace(o, group, v);
         break;
-    case 5:
-        raft_app_admin(v->app, &(struct raft_admin){.kind = RAFT_ADMIN_BALANCE});
-        break;
     default:
         transfer(o, group, v);
         break;

@@ -72,7 +72,6 @@ static void draw_store(struct prng *r, struct raft_plan *plan)
     plan->log_bytes = small ? between(r, 64 * KIB, 1024 * KIB) : 4096 * KIB;
     plan->segment_bytes = small ? 256 * KIB : 1024 * KIB;
     plan->log_keep_bytes = chance(r, 50) ? between(r, 1, 32 * KIB) : between(r, 64, 512) * KIB;
-    plan->session_idle_entries = chance(r, 50) ? between(r, 200, 5000) : 100000;
     plan->log_rewrite_bytes = between(r, 4, 12) * plan->segment_bytes;
 }
 

@@ -39,7 +39,6 @@ struct raft_plan {
     uint64_t table_bytes, cache_bytes, log_bytes, segment_bytes;
     uint64_t log_keep_bytes, log_rewrite_bytes;
     uint64_t sync_slow_us; /* added to the mean time of a sync, at some nodes */
-    uint64_t session_idle_entries;
 
     unsigned session_percent; /* of the lanes that use sessions */
     unsigned read_percent, counter_percent;

@@ -187,7 +187,7 @@ static void ask(struct cluster *c, struct cluster_proposal *p)
     if (g != NULL && group_leads(g)) {
         p->entry.done = entry_done;
         p->asked = c->options.self;
-        if (group_propose(g, &p->entry, 0, 0, buffer_slice(&p->command)) != 0)
+        if (group_propose(g, &p->entry, buffer_slice(&p->command)) != 0)
             later(c, p);
         return;
     }
@@ -301,7 +301,7 @@ static void on_propose(struct cluster *c, uint64_t from, const struct message_cl
     in->id = m->id;
     in->due_us = c->shard->now_us + timing_wait_us(c->shard->node, CLUSTER_ASK_US);
     in->entry.done = inbound_done;
-    if (group_propose(g, &in->entry, 0, 0, m->command) != 0) {
+    if (group_propose(g, &in->entry, m->command) != 0) {
         free(in);
         answer(c, from, m->id, OUTCOME_NOT_LEADER, slice_make(NULL, 0));
         return;

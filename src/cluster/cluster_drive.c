@@ -232,7 +232,7 @@ static void propose(struct cluster *c, struct group *g, struct slice command, ui
     c->own.done = own_done;
     c->own_node = node;
     c->own_epoch = c->newest_epoch;
-    c->own_busy = group_propose(g, &c->own, 0, 0, command) == 0;
+    c->own_busy = group_propose(g, &c->own, command) == 0;
 }
 
 static void append_named_one(struct buffer *out, const struct node_keyspaces *k, unsigned db,

@@ -39,7 +39,7 @@ static struct key session_key(const struct request_rows *rows, const struct mach
     bytes_put_be16(bytes, rows->partition);
     bytes[2] = ROW_SESSION;
     bytes_put_be64(bytes + 3, q->born_ms);
-    bytes_put_be64(bytes + 11, q->salt);
+    bytes_put_be64(bytes + 11, PLANTED(session_row_shared) ? 0 : q->salt);
     return rows->key(rows, ROW_KEYSPACE_REQUESTS, slice_make(bytes, NAME_BYTES));
 }
 
@@ -169,7 +169,7 @@ enum machine_verdict requests_judge(const struct request_rows *rows,
     uint64_t forgotten = row_open(rows, &key, &r);
     bool begun = r.left.data != NULL;
     while (next_kept(&r, &k)) {
-        if (k.number != q->number)
+        if (k.number != q->number || PLANTED(session_number_reused))
             continue;
         if (k.hash != hash)
             return never(out, "ERR the number was used for another command of this session");

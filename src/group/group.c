@@ -96,7 +96,7 @@ static void rest(struct group *g)
     struct group_rare *r = g->rare;
     if (r == NULL)
         return;
-    bool keep = r->heard_lately || r->sweep != NULL || r->scrub != NULL || !group_snapshot_rests(g);
+    bool keep = r->heard_lately || r->scrub != NULL || !group_snapshot_rests(g);
     r->heard_lately = false;
     if (keep)
         return;
@@ -109,7 +109,6 @@ void group_free(struct group *g)
     if (g == NULL)
         return;
     cold_rows_cancel(&g->work->rows, g->shard->engine);
-    group_session_end(g);
     group_scrub_end(g);
     group_snapshot_end(g);
     heap_remove(&g->of->due, &g->due);
@@ -189,7 +188,6 @@ void group_upkeep(struct group *g)
 {
     if (g->state == GROUP_RUNNING && !g->doomed) {
         group_compact(g);
-        group_session_upkeep(g);
         group_clock_hand_on(g);
         group_scrub_upkeep(g);
     }

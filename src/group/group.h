@@ -7,7 +7,6 @@
  *   Raft index applied. A restart goes on right behind it.
  * - What is applied depends on the entries and the rows alone: stamps and expiry are judged by the
  *   stamp that the leader put into the entry, never by a clock.
- * - A numbered command of a session is applied once, whoever sends it how often.
  * - A damaged replica answers nothing and sends nothing: GROUP_STOPPED.
  *
  * Everything here runs on the shard's thread inside a turn; callbacks come from groups_turn()
@@ -25,35 +24,28 @@
 #include "store/record.h"
 
 struct group;
-struct overlay;
 
-#define GROUP_COMMANDS_MAX       4096        /* of one entry */
-#define GROUP_COMMAND_BYTES_MAX  (72u << 20) /* of one command */
-#define GROUP_RESULT_BYTES_MAX   4096    /* of a result that a session remembers; ST_LIMIT beyond */
-#define GROUP_SESSION_IDLE       100000u /* log indexes; see groups_options.session_idle_entries */
-#define GROUP_SESSION_NUMBER_MAX ((uint64_t)1 << 62)
+#define GROUP_COMMANDS_MAX      4096        /* of one entry */
+#define GROUP_COMMAND_BYTES_MAX (72u << 20) /* of one command */
 
 /* --- the state machine --- */
 
 /* One application of a command, or the look ahead before it. */
 struct group_apply {
     struct group *group;
-    uint64_t index;          /* of the entry; a read: applied so far */
-    uint64_t term;           /* of the entry */
-    uint64_t stamp;          /* of the entry */
-    uint64_t now_ms;         /* its wall time */
-    unsigned position;       /* of the command in the entry */
-    unsigned missing;        /* rows being fetched */
-    bool finds;              /* prepare() can't know all rows: some are named only by other rows */
-    struct overlay *overlay; /* then what the entry's commands wrote so far; else NULL */
+    uint64_t index;    /* of the entry; a read: applied so far */
+    uint64_t term;     /* of the entry */
+    uint64_t stamp;    /* of the entry */
+    uint64_t now_ms;   /* its wall time */
+    unsigned position; /* of the command in the entry */
+    unsigned missing;  /* rows being fetched */
 };
 
 /* What commands mean. Both functions depend on nothing but the command and the rows. */
 struct group_machine {
-    /* Calls group_need() for each row that apply() will look at or write, or sets apply->finds. */
+    /* Calls group_need() for each row that apply() will look at or write. */
     void (*prepare)(struct group_machine *machine, struct group_apply *apply, struct slice command);
-    /* Never fails: a command that makes no sense has a result that says so. With apply->finds it
-     * may run again: when rows were missing, what it wrote and its result are dropped. */
+    /* Never fails: a command that makes no sense has a result that says so. */
     void (*apply)(struct group_machine *machine, struct group_apply *apply, struct slice command,
                   struct buffer *result);
     /* May be NULL. The rows are others than what was applied so far: the replica began, was found
@@ -62,8 +54,7 @@ struct group_machine {
 };
 
 void group_need(struct group_apply *apply, const struct key *key);
-/* The live record: 0, ST_NOTFOUND, or with apply->finds ST_COLD: it is being fetched, and the entry
- * will be applied anew. Valid until the next put of that key. */
+/* The live record: 0 or ST_NOTFOUND. Valid until the next put of that key. */
 int group_get(struct group_apply *apply, const struct key *key, struct record *ret_record);
 /* The same for a command that reads it: a hit or a miss (engine_get()). */
 int group_get_read(struct group_apply *apply, const struct key *key, struct record *ret_record);
@@ -87,12 +78,8 @@ struct group_proposal {
     /* 0: applied, with the machine's result. ST_CLOSED: surely never applied (not the leader, or
      * another entry took its place): send it to the leader. ST_LIMIT: too much under way,
      * ST_AGAIN: leadership is being handed away, ST_NOSPACE: the disk is full; all surely not
-     * applied. ST_UNCERTAIN: may be applied or not.
-     * Of a session's command also: ST_EXISTS: a later number was applied already; ST_LIMIT with
-     * `applied`: it was applied before, its result was too large to be remembered; ST_NOTFOUND:
-     * there is no such session (any more), not applied. */
+     * applied. ST_UNCERTAIN: may be applied or not. */
     void (*done)(struct group_proposal *p, int st, struct slice result);
-    bool applied;
     uint64_t stamp; /* of the entry that it was applied with */
     /* the group's; index: of the entry, from done() */
     struct list_node link;
@@ -102,13 +89,9 @@ struct group_proposal {
     size_t result_at, result_len;
 };
 
-/* The command becomes part of this turn's entry. session 0: none, and number means nothing; else
- * number is above all that were sent before, or that of the command repeated. ST_CLOSED, ST_LIMIT
- * (too large, or memory is full until more is flushed): refused, done will not be called. */
-int group_propose(struct group *g, struct group_proposal *p, uint64_t session, uint64_t number,
-                  struct slice command);
-/* A new session: the result is its id, u64 little endian. */
-int group_session_open(struct group *g, struct group_proposal *p);
+/* The command becomes part of this turn's entry. ST_CLOSED, ST_LIMIT (too large, or memory is full
+ * until more is flushed): refused, done will not be called. */
+int group_propose(struct group *g, struct group_proposal *p, struct slice command);
 /* The time that an entry proposed now would get, by which rows live or are over. */
 uint64_t group_now_ms(const struct group *g);
 /* Whether this replica leads, and has since before that moment of the log's time: of all replicas

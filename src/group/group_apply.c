@@ -3,7 +3,7 @@
  * Data of a RAFT_COMMAND entry (little endian):
  *
  *   u8 format 1 | u64 stamp | u32 count
- *   | count x (u64 session | u64 number | u32 length | command)
+ *   | count x (16 bytes reserved, zero | u32 length | command)
  *
  * The stamp is the time of these commands, for expiry too: the leader's wall clock unless that is
  * known to be off (groups_clock.c), and above all stamps before it in the log. It never comes from
@@ -12,16 +12,9 @@
  * wait until it is applied, so that what one leader showed as expired the next one does not show
  * again.
  *
- * Session 0 is none; GROUP_SESSION_CONTROL is the session table itself (group_session.c).
- *
  * An entry is applied when every row that its commands need is in memory, found so in one pass
  * without a gap: nothing is evicted within a turn. The rows of a pass that found some missing are
- * fetched, then the next pass looks at all again.
- *
- * Commands that find out only while they run which rows they need (apply->finds) run on an overlay,
- * with all others of their entry. If any of them met a row that is on disk only, the overlay and
- * the results are dropped: the run has shown which rows to fetch. Else all that was written is put,
- * in the same turn. */
+ * fetched, then the next pass looks at all again. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -29,12 +22,10 @@
 #include "base/check.h"
 #include "base/hlc.h"
 #include "base/logger.h"
-#include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
 #include "group/group_private.h"
 #include "node/node.h"
-#include "store/overlay.h"
 
 #define ENTRY_FORMAT 1
 
@@ -49,8 +40,7 @@ static void entry_begin(struct group *g)
     buffer_append_u32(entry, 0); /* the count */
 }
 
-static int propose(struct group *g, struct group_proposal *p, uint64_t session, uint64_t number,
-                   struct slice command)
+int group_propose(struct group *g, struct group_proposal *p, struct slice command)
 {
     if (!g->leads || g->state != GROUP_RUNNING || g->doomed)
         return ST_CLOSED;
@@ -66,37 +56,15 @@ static int propose(struct group *g, struct group_proposal *p, uint64_t session, 
         return ST_AGAIN;
     if (w->entry_count == 0)
         entry_begin(g);
-    buffer_append_u64(&w->entry, session);
-    buffer_append_u64(&w->entry, number);
+    buffer_append_u64(&w->entry, 0); /* reserved */
+    buffer_append_u64(&w->entry, 0);
     buffer_append_u32(&w->entry, (uint32_t)command.len);
     buffer_append_slice(&w->entry, command);
-    p->applied = false;
     p->position = w->entry_count++;
     list_node_init(&p->link);
     list_push_back(&w->queued, &p->link);
     groups_busy(g->of, g);
     return 0;
-}
-
-int group_propose(struct group *g, struct group_proposal *p, uint64_t session, uint64_t number,
-                  struct slice command)
-{
-    if (session == GROUP_SESSION_CONTROL ||
-        (session != 0 && (number == 0 || number > GROUP_SESSION_NUMBER_MAX)))
-        return ST_INVALID;
-    return propose(g, p, session, session == 0 ? 0 : number, command);
-}
-
-int group_session_open(struct group *g, struct group_proposal *p)
-{
-    uint8_t idle[8];
-    bytes_put_u64(idle, g->of->options.session_idle_entries);
-    return propose(g, p, GROUP_SESSION_CONTROL, GROUP_CONTROL_OPEN, slice_make(idle, sizeof(idle)));
-}
-
-int group_session_sweep(struct group *g, struct group_proposal *p, struct slice ids)
-{
-    return propose(g, p, GROUP_SESSION_CONTROL, GROUP_CONTROL_SWEEP, ids);
 }
 
 void group_cancel(struct group_proposal *p)
@@ -240,16 +208,9 @@ static inline int get(struct group_apply *apply, const struct key *key, bool rea
 {
     struct engine *e = apply->group->shard->engine;
     struct record record;
-    int st = 0;
     CHECK(key->partition == apply->group->partition);
-    if (likely(apply->overlay == NULL) || !overlay_get(apply->overlay, key, &record)) {
-        st = reads ? engine_get(e, key, &record) : engine_look(e, key, &record);
-        if (unlikely(st == ST_COLD)) {
-            CHECK(apply->overlay != NULL); /* else prepare() must have asked for it */
-            group_need(apply, key);
-            return ST_COLD;
-        }
-    }
+    int st = reads ? engine_get(e, key, &record) : engine_look(e, key, &record);
+    CHECK(st != ST_COLD); /* prepare() must have asked for it */
     if (st != 0 || !record_live(&record, apply->now_ms))
         return ST_NOTFOUND;
     *ret_record = record;
@@ -270,7 +231,8 @@ int group_get_read(struct group_apply *apply, const struct key *key, struct reco
  * counter is the entry's index, and no count of what was written: a command for a keyspace that was
  * dropped meanwhile may find its rows here, and not there (command/machine.h), and replicas are
  * compared with their counters. */
-void group_put_raw(struct group_apply *apply, const struct key *key, const struct record *record)
+static void put_record(struct group_apply *apply, const struct key *key,
+                       const struct record *record)
 {
     struct group *g = apply->group;
     struct engine_partition *p = engine_partition(g->shard->engine, g->partition);
@@ -279,10 +241,6 @@ void group_put_raw(struct group_apply *apply, const struct key *key, const struc
     put.actor = NODE_ACTOR_GROUP;
     put.counter = apply->index;
     put.stamp = apply->stamp;
-    if (unlikely(apply->overlay != NULL)) {
-        overlay_put(apply->overlay, key, &put);
-        return;
-    }
     p->counter = apply->index;
     engine_put(g->shard->engine, key, &put);
     metrics_add(&g->shard->writes, 1);
@@ -296,12 +254,12 @@ void group_put(struct group_apply *apply, const struct key *key, struct slice va
         .expire_ms = expire_ms,
         .flags = expire_ms != 0 ? RECORD_EXPIRES : 0,
     };
-    group_put_raw(apply, key, &record);
+    put_record(apply, key, &record);
 }
 
 void group_delete(struct group_apply *apply, const struct key *key)
 {
-    group_put_raw(apply, key, &(struct record){.flags = RECORD_TOMBSTONE});
+    put_record(apply, key, &(struct record){.flags = RECORD_TOMBSTONE});
 }
 
 bool group_applies_own(const struct group_apply *apply)
@@ -318,11 +276,6 @@ bool group_led_at(const struct group *g, uint64_t ms)
 
 /* --- applying --- */
 
-struct command {
-    uint64_t session, number;
-    struct slice bytes;
-};
-
 static int entry_open(struct slice *data, struct group_apply *apply, uint32_t *ret_count)
 {
     if (data->len < GROUP_ENTRY_HEAD_BYTES)
@@ -336,39 +289,34 @@ static int entry_open(struct slice *data, struct group_apply *apply, uint32_t *r
     return *ret_count <= GROUP_COMMANDS_MAX ? 0 : ST_CORRUPT;
 }
 
-static int command_next(struct slice *data, struct command *ret_command)
+static int command_next(struct slice *data, struct slice *ret_command)
 {
     if (data->len < GROUP_COMMAND_HEAD_BYTES)
         return ST_CORRUPT;
     uint32_t len = bytes_get_u32(data->data + 16);
     if (data->len - GROUP_COMMAND_HEAD_BYTES < len)
         return ST_CORRUPT;
-    *ret_command = (struct command){
-        .session = bytes_get_u64(data->data),
-        .number = bytes_get_u64(data->data + 8),
-        .bytes = slice_make(data->data + GROUP_COMMAND_HEAD_BYTES, len),
-    };
+    if (bytes_get_u64(data->data) != 0) /* reserved */
+        return ST_VERSION;
+    *ret_command = slice_make(data->data + GROUP_COMMAND_HEAD_BYTES, len);
     size_t all = GROUP_COMMAND_HEAD_BYTES + len;
     *data = slice_make(data->data + all, data->len - all);
     return 0;
 }
 
 /* Whether it is all well formed, and all rows are in memory: 0, ST_COLD (they are being fetched),
- * ST_CORRUPT. */
+ * ST_CORRUPT, ST_VERSION. */
 static int prepare(struct group *g, struct group_apply *apply, struct slice data, uint32_t count)
 {
     struct group_machine *machine = group_machine(g);
     for (uint32_t i = 0; i < count; i++) {
-        struct command c;
-        int st = command_next(&data, &c);
+        struct slice command;
+        int st = command_next(&data, &command);
         if (st != 0)
             return st;
         unsigned missing = apply->missing; /* NOLINT(clang-analyzer-deadcode.DeadStores): planted */
         apply->position = i;
-        if (c.session != 0)
-            group_session_prepare(apply, c.session, c.number, c.bytes);
-        if (c.session != GROUP_SESSION_CONTROL)
-            machine->prepare(machine, apply, c.bytes);
+        machine->prepare(machine, apply, command);
         if (PLANTED(entry_half_applied) && missing == 0 && apply->missing > 0 &&
             i > g->work->half) {
             group_awake(g)->half = i; /* what precedes it is all there: no need to wait */
@@ -418,98 +366,29 @@ static void term_begun(struct group *g, uint64_t index, uint64_t term)
     }
 }
 
-static void term_seen(struct group *g, const struct raft_entry *entry)
-{
-    if (entry->term > g->applied_term)
-        term_begun(g, entry->index, entry->term);
-}
-
-struct applied { /* what became of a command; its result ends where the next one's begins */
-    int st;
-    bool applied;
-    size_t result_at;
-};
-
-static struct applied apply_command(struct group *g, struct group_apply *apply,
-                                    const struct command *c)
+static void apply_commands(struct group *g, struct group_apply *apply, struct slice data,
+                           uint32_t first, uint32_t end)
 {
     struct group_machine *machine = group_machine(g);
     struct buffer *result = &g->of->result;
-    struct applied a = {.applied = true, .result_at = result->len};
-    if (c->session == 0)
-        machine->apply(machine, apply, c->bytes, result);
-    else
-        a.st = group_session_apply(apply, c->session, c->number, c->bytes, result, &a.applied);
-    return a;
-}
-
-/* Tells who proposed it. false: it was not proposed here, and nobody needs the result. */
-static bool tell(struct group *g, const struct group_apply *apply, uint64_t term, unsigned position,
-                 const struct applied *a, size_t result_end)
-{
-    struct group_proposal *p = proposal_of(g, apply->index, term, position);
-    if (p == NULL)
-        return false;
-    group_finish(g, p, a->st);
-    p->applied = a->applied;
-    p->stamp = apply->stamp;
-    p->result_at = a->result_at;
-    p->result_len = result_end - a->result_at;
-    return true;
-}
-
-static void apply_commands(struct group *g, struct group_apply *apply, uint64_t term,
-                           struct slice data, uint32_t first, uint32_t end)
-{
     for (uint32_t i = 0; i < end; i++) {
-        struct command c;
-        CHECK(command_next(&data, &c) == 0); /* prepare() has seen it */
+        struct slice command;
+        CHECK(command_next(&data, &command) == 0); /* prepare() has seen it */
         apply->position = i;
         if (i < first)
             continue;
-        struct applied a = apply_command(g, apply, &c);
-        if (!tell(g, apply, term, i, &a, g->of->result.len))
-            g->of->result.len = a.result_at;
+        size_t at = result->len;
+        machine->apply(machine, apply, command, result);
+        struct group_proposal *p = proposal_of(g, apply->index, apply->term, i);
+        if (p == NULL) { /* it was not proposed here, so nobody needs the result */
+            result->len = at;
+            continue;
+        }
+        group_finish(g, p, 0);
+        p->stamp = apply->stamp;
+        p->result_at = at;
+        p->result_len = result->len - at;
     }
-}
-
-static void overlay_settle(struct group *g, struct group_apply *apply)
-{
-    struct overlay *written = apply->overlay;
-    struct record record;
-    struct key key;
-    apply->overlay = NULL;
-    for (size_t at = 0; overlay_next(written, &at, &key, &record);)
-        group_put_raw(apply, &key, &record);
-}
-
-/* All commands on an overlay. ST_COLD: rows were missing, and nothing has happened. */
-static int apply_finding(struct group *g, struct group_apply *apply, const struct raft_entry *entry,
-                         struct slice data, uint32_t count)
-{
-    struct overlay *overlay = overlay_create();
-    struct buffer *result = &g->of->result;
-    size_t begin = result->len;
-    MEM_AUTO struct applied *applied = mem_alloc((count + 1) * sizeof(*applied));
-    apply->overlay = overlay;
-    for (uint32_t i = 0; i < count; i++) {
-        struct command c;
-        CHECK(command_next(&data, &c) == 0); /* prepare() has seen it */
-        apply->position = i;
-        applied[i] = apply_command(g, apply, &c);
-    }
-    applied[count].result_at = result->len;
-    if (apply->missing > 0) {
-        result->len = begin;
-    } else {
-        overlay_settle(g, apply);
-        term_seen(g, entry);
-        for (uint32_t i = 0; i < count; i++)
-            tell(g, apply, entry->term, i, &applied[i], applied[i + 1].result_at);
-    }
-    apply->overlay = NULL;
-    overlay_free(overlay);
-    return apply->missing > 0 ? ST_COLD : 0;
 }
 
 /* 0; ST_COLD: not yet, not at all. */
@@ -524,17 +403,15 @@ static int apply_entry(struct group *g, const struct raft_entry *entry)
     if (st == 0 && entry->type == RAFT_COMMAND)
         st = prepare(g, &apply, data, count);
     if (st == ST_LIMIT && PLANTED(entry_half_applied)) {
-        apply_commands(g, &apply, entry->term, data, from, g->work->half);
+        apply_commands(g, &apply, data, from, g->work->half);
         return ST_COLD;
     }
-    if (st == 0 && unlikely(apply.finds))
-        st = apply_finding(g, &apply, entry, data, count);
     if (st != 0)
         return st;
-    term_seen(g, entry);
+    if (entry->term > g->applied_term)
+        term_begun(g, entry->index, entry->term);
     if (entry->type == RAFT_COMMAND) {
-        if (likely(!apply.finds))
-            apply_commands(g, &apply, entry->term, data, g->work->half, count);
+        apply_commands(g, &apply, data, g->work->half, count);
         if (g->work->half > 0)
             g->work->half = 0;
         g->applied_stamp = apply.stamp;

@@ -6,7 +6,6 @@
  *   group_durable.c   which part of the log is durable
  *   group_compact.c   log compaction
  *   group_apply.c     entries: made of commands, applied
- *   group_session.c   sessions: commands applied once
  *   group_hold.c      leaders that stand still for a moment
  *   group_read.c      linearizable reads
  *   group_snapshot.c  rows sent to a replica that is behind, and installed
@@ -43,9 +42,6 @@
 #define GROUP_ENTRY_HEAD_BYTES   (1 + 8 + 4)
 #define GROUP_STAMP_MAX          ((uint64_t)1 << 63) /* of an entry: the year 6429 */
 #define GROUP_COMMAND_HEAD_BYTES (8 + 8 + 4)
-#define GROUP_SESSION_CONTROL    UINT64_MAX /* session of commands to the session table itself */
-#define GROUP_CONTROL_OPEN       0
-#define GROUP_CONTROL_SWEEP      1
 #define GROUP_EXPORTS_MAX        2 /* streams to followers at a time; others wait */
 #define GROUP_SNAPSHOT_KEEP      8 /* times log_keep_bytes, behind a snapshot being sent */
 #define GROUP_EXPORT_IDLE_US     60000000u
@@ -62,7 +58,6 @@ struct group_mark { /* all up to seq is durable when the log is synced up to lsn
 
 struct group_export;
 struct group_install;
-struct group_sweep;
 
 /* What only a replica with something under way needs. One that rests has group_resting, which is
  * never written to. */
@@ -104,7 +99,6 @@ struct group_rare {
     } heard[GROUP_HEARD];
     unsigned heard_next;
     bool heard_lately; /* since the last upkeep */
-    struct group_sweep *sweep;
     struct group_export *exports[GROUP_EXPORTS_MAX];
     struct group_pin { /* a follower with a snapshot's rows takes entries up to `goal` */
         uint64_t to, goal, until_us;
@@ -145,7 +139,6 @@ struct group {
     /* Of this leader's first entry with a stamp, 0: not yet proposed; or of a later one that reads
      * wait for, as they found a row whose time is over (clock_wanted: not yet proposed). */
     uint64_t clock_index;
-    uint64_t sweep_index; /* dead sessions are looked for again then */
 };
 
 /* What a peer's clock says, less our monotonic clock: its frames tell when they left, and those
@@ -372,7 +365,6 @@ void group_forget_below(struct group *g, uint64_t lsn);
 
 /* --- group_apply.c --- */
 
-int group_session_sweep(struct group *g, struct group_proposal *p, struct slice ids);
 void group_flush_entry(struct group *g); /* what is queued becomes an entry */
 void group_proposed(struct group *g, uint64_t index);
 void group_apply_ready(struct group *g);
@@ -380,7 +372,6 @@ void group_proposals_end(struct group *g, int queued_st, int waiting_st);
 void group_proposals_passed(struct group *g, uint64_t index); /* a snapshot went past them */
 void group_finish(struct group *g, struct group_proposal *p, int st);
 void group_deliver(struct groups *gs); /* callbacks of proposals and reads */
-void group_put_raw(struct group_apply *apply, const struct key *key, const struct record *record);
 
 /* The time by which rows expire after an entry with that stamp: not a millisecond later, as more
  * entries of the same one may follow, for which the rows still live. 1, not 0: no clock ever. */
@@ -392,17 +383,6 @@ static inline uint64_t group_judge_ms(uint64_t stamp)
 /* --- group_hold.c --- */
 
 void groups_holds_turn(struct groups *gs); /* behind the last pass */
-
-/* --- group_session.c --- */
-
-/* Applies a command that names a session. Result appended to *result; *ret_applied as in
- * group_proposal. */
-int group_session_apply(struct group_apply *apply, uint64_t session, uint64_t number,
-                        struct slice command, struct buffer *result, bool *ret_applied);
-void group_session_prepare(struct group_apply *apply, uint64_t session, uint64_t number,
-                           struct slice command);
-void group_session_upkeep(struct group *g);
-void group_session_end(struct group *g);
 
 /* --- group_read.c --- */
 

@@ -49,7 +49,7 @@ struct group_export {
 
 static bool skip_sessions(uint32_t keyspace)
 {
-    return keyspace == ROW_KEYSPACE_SESSIONS;
+    return keyspace == ROW_KEYSPACE_REQUESTS;
 }
 
 static void export_begun(struct group_export *x)

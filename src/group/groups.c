@@ -12,12 +12,10 @@
 #include "node/timing.h"
 
 #define PASSES_MAX       32      /* of a turn; what is left is for the next one */
-#define UPKEEP_US        500000  /* compaction, dead sessions and the like */
+#define UPKEEP_US        500000  /* compaction and the like */
 #define PRESSED_US       10000   /* the table is full: a flush is waited for, looked at so often */
 #define FLUSH_US         1000000 /* flushes that snapshots wait for */
 #define NO_ROOM_US       100000  /* the disk is full: nothing goes on, looked at so often */
-#define BALANCE_MAX      2       /* leaderships handed away at a time */
-#define BALANCE_HEARD_US 1000000
 #define STATE_ROOM_BYTES (16u << 10) /* what one event writes beside entries */
 
 /* --- life --- */
@@ -34,8 +32,6 @@ int groups_create(const struct groups_options *options, struct groups **ret_grou
         return ST_INVALID;
     struct groups *gs = mem_zalloc(sizeof(*gs));
     gs->options = *options;
-    if (gs->options.session_idle_entries == 0)
-        gs->options.session_idle_entries = GROUP_SESSION_IDLE;
     gs->shard = s;
     gs->heartbeat_ms = options->limits.heartbeat_ms;
     uint64_t kept = __atomic_load_n(&s->node->clock_kept, __ATOMIC_RELAXED);
@@ -494,51 +490,6 @@ bool groups_any(const struct groups *gs)
 {
     return gs->count > 0 || quorums_any(gs) || !list_empty(&gs->doomed) ||
            map64_count(gs->gone) > 0;
-}
-
-/* --- leaders --- */
-
-/* Any other voter that has all of the log and was heard of lately; which one depends on the group,
- * so that many groups go to many. */
-static uint64_t heir_of(const struct group *g)
-{
-    const struct raft_config *config = raft_config(g->raft);
-    struct raft_status status;
-    uint64_t heirs[RAFT_MEMBERS_MAX], match, heard_us;
-    unsigned count = 0;
-    raft_status(g->raft, &status);
-    for (unsigned i = 0; i < config->count; i++) {
-        const struct raft_member *m = &config->members[i];
-        if (!(m->role & RAFT_VOTER) || m->id == g->log.state.replica ||
-            raft_progress(g->raft, m->id, &match, &heard_us) != 0)
-            continue;
-        if (group_clock_fits(g, m->node) && match == status.last_index &&
-            heard_us + BALANCE_HEARD_US > g->shard->now_us)
-            heirs[count++] = m->id;
-    }
-    return count > 0 ? heirs[g->id % count] : 0;
-}
-
-void groups_balance(struct groups *gs)
-{
-    uint64_t share_milli = 0, leading = 0;
-    for (unsigned i = 0; i < gs->count; i++) {
-        const struct group *g = gs->sorted[i];
-        unsigned voters = raft_config_voters(group_config(g));
-        if (voters > 0 && raft_config_votes(group_config(g), g->log.state.replica))
-            share_milli += 1000 / voters;
-        leading += g->leads;
-    }
-    for (unsigned i = 0, given = 0; i < gs->count && given < BALANCE_MAX; i++) {
-        struct group *g = gs->sorted[i];
-        if (leading * 1000 < share_milli + 1000)
-            return;
-        uint64_t heir = g->leads ? heir_of(g) : 0;
-        if (heir == 0 || group_transfer(g, heir) != 0)
-            continue;
-        leading--;
-        given++;
-    }
 }
 
 void groups_counters(const struct groups *gs, struct groups_counters *ret_counters)

@@ -55,9 +55,6 @@ struct groups_options {
      * as their former selves. */
     uint64_t birth;
     struct raft_limits limits;
-    /* A session opened while this node leads is evicted when unused for so many log indexes, at all
-     * replicas. 0: GROUP_SESSION_IDLE. */
-    uint64_t session_idle_entries;
     uint64_t log_keep_bytes; /* applied entries kept for followers that are behind, of one group */
 };
 
@@ -136,9 +133,6 @@ bool groups_clock_known(const struct groups *gs);
 /* By how much the rates of two nodes' monotonic clocks may differ. */
 unsigned groups_drift_percent(const struct groups *gs);
 
-/* Hands away a leadership or two when this shard leads more than its share. */
-void groups_balance(struct groups *gs);
-
 struct groups_counters {
     uint64_t groups, leading;
     uint64_t frames_out, messages_out, bytes_out;
@@ -146,7 +140,8 @@ struct groups_counters {
     uint64_t dropped_cluster, dropped_group, dropped_malformed; /* what came and was not for us */
     uint64_t dropped_room; /* what came while the log had no room */
     uint64_t elections, entries, commands, applied, reads, copied; /* copied: entries, forward */
-    uint64_t snapshots_sent, snapshots_installed, sessions_evicted, stopped;
+    uint64_t snapshots_sent, snapshots_installed, stopped;
+    uint64_t sessions_evicted; /* always 0; INFO keeps the field for programs that read it */
     uint64_t scrubs, scrub_rows, scrub_differences; /* comparisons of replicas that it led */
     uint64_t scrub_unread; /* of the differences: replicas of quorum keyspaces with damaged rows */
 };

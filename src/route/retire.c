@@ -79,7 +79,7 @@ static void close_old(struct retire *x, struct group *g, uint64_t dbs)
     machine_write_head(&bytes, &head);
     x->close.done = on_closed;
     list_node_init(&x->close.link);
-    x->closing = group_propose(g, &x->close, 0, 0, buffer_slice(&bytes)) == 0;
+    x->closing = group_propose(g, &x->close, buffer_slice(&bytes)) == 0;
 }
 
 /* Whether the group has closed all that is old. If not: what is needed for it is under way, or is

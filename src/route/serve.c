@@ -243,7 +243,7 @@ static void item_propose(struct serve_item *i, struct group *g, struct slice com
                          enum item_state state)
 {
     i->proposal.done = on_applied;
-    int st = group_propose(g, &i->proposal, 0, 0, command);
+    int st = group_propose(g, &i->proposal, command);
     if (st == 0)
         i->state = (uint8_t)state;
     else if (st == ST_LIMIT)

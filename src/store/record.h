@@ -76,10 +76,9 @@ void record_op_encode_head(struct buffer *out, const struct record_op *op);
 /* Takes the first operation off *payload. ST_NOTFOUND at the end, ST_CORRUPT, ST_VERSION. */
 int record_op_decode(struct slice *payload, struct record_op *ret_op);
 
-#define ROW_KEY_PREFIX_BYTES  10
-#define ROW_KEYSPACE_META     0xffffffffu
-#define ROW_KEYSPACE_SESSIONS 0xfffffffeu /* of client sessions of a replicated partition */
-#define ROW_KEYSPACE_CLOSED   0xfffffffdu /* which incarnations it refuses (command/machine.h) */
+#define ROW_KEY_PREFIX_BYTES 10
+#define ROW_KEYSPACE_META    0xffffffffu
+#define ROW_KEYSPACE_CLOSED  0xfffffffdu /* which incarnations it refuses (command/machine.h) */
 #define ROW_KEYSPACE_CLUSTER \
     0xfffffffcu /* of the cluster log's state (cluster/cluster_machine.c) */
 #define ROW_KEYSPACE_LOCKS    0xfffffffbu /* of transactions (command/machine_lock.c) */

@@ -123,7 +123,7 @@ static void write_key(struct rig *r, unsigned key)
         buffer_append_u32(&command, node_keyspace(h->node, 0));
         buffer_append_u64(&command, op->value);
         buffer_append_slice(&command, bytes);
-        if (group_propose(g, &op->proposal, 0, 0, buffer_slice(&command)) != 0) {
+        if (group_propose(g, &op->proposal, buffer_slice(&command)) != 0) {
             free(op);
             continue;
         }

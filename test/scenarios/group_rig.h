@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "command/machine_private.h"
 #include "group/group_private.h"
 #include "shard_rig.h"
 #include "sim/world/clock.h"
@@ -38,7 +39,7 @@
 #define KEY_FADING           50 /* a counter that is gone FADE_MS after it was written */
 #define FADE_MS              1000
 
-enum op_kind { OP_PLAIN, OP_OPEN, OP_SESSION, OP_READ };
+enum op_kind { OP_PLAIN, OP_SESSION, OP_READ };
 
 struct rig;
 struct host;
@@ -54,8 +55,9 @@ struct op {
 };
 
 struct client { /* of a group: one command after the other, each until it is done */
-    uint64_t session, number, done;
-    bool busy, open;
+    struct machine_request request; /* number 0: it has no session yet */
+    uint64_t done;
+    bool busy;
 };
 
 struct host { /* one life of a process */
@@ -74,18 +76,15 @@ struct rig {
     struct prng prng;
     struct world_event load;
     bool loading, often_flush, small_cache;
-    uint64_t keep_bytes, session_idle, session_idle_step; /* step: more at each further node */
+    uint64_t keep_bytes;
     uint64_t table_bytes, value_bytes, rewrite_bytes;
-    bool no_sessions, may_evict;
-    bool finds;       /* which rows a command needs is found out while it runs */
-    uint64_t reruns;  /* because some were on disk only */
     unsigned damaged; /* a process whose replicas may have stopped; 0: none */
     uint64_t acked[GROUPS][KEYS], asked[GROUPS][KEYS];
     uint64_t highest[GROUPS][KEYS]; /* answered */
     bool seen[GROUPS][KEYS][VALUES_MAX];
     struct client clients[GROUPS][CLIENTS];
     uint64_t closed, uncertain; /* commands without a session that ended so */
-    uint64_t reads, plain_done, session_done, session_again, evicted;
+    uint64_t reads, plain_done, session_done;
     const char *wrong;
     uint64_t did[GROUPS][INDEXES_MAX][4];
 };
@@ -106,15 +105,28 @@ static struct key counter_key(const struct group *g, unsigned n, char name[24])
     return group_key(g, 0, slice_str(name));
 }
 
-static void machine_prepare(struct group_machine *machine, struct group_apply *apply,
-                            struct slice command)
+/* A command is the number of its counter. In a session, born_ms, salt and number follow. */
+#define NUMBERED_BYTES (1 + 3 * 8)
+
+static bool numbered(struct slice command, struct machine_opened *ret_opened)
+{
+    if (command.len != NUMBERED_BYTES)
+        return false;
+    *ret_opened = (struct machine_opened){.request = {.born_ms = bytes_get_u64(command.data + 1),
+                                                      .salt = bytes_get_u64(command.data + 9),
+                                                      .number = bytes_get_u64(command.data + 17)}};
+    return true;
+}
+
+static void counters_prepare(struct group_machine *machine, struct group_apply *apply,
+                             struct slice command)
 {
     char name[24];
     struct key key = counter_key(apply->group, command.data[0], name);
-    if (rig.finds)
-        apply->finds = true;
-    else
-        group_need(apply, &key);
+    struct machine_opened o;
+    group_need(apply, &key);
+    if (numbered(command, &o))
+        machine_request_prepare(apply, &o);
 }
 
 static uint64_t counter_value(const struct record *record)
@@ -140,28 +152,27 @@ static void check_same(const struct group_apply *apply, struct slice command, ui
     *was = mix;
 }
 
-static void machine_apply(struct group_machine *machine, struct group_apply *apply,
-                          struct slice command, struct buffer *result)
+static void counters_apply(struct group_machine *machine, struct group_apply *apply,
+                           struct slice command, struct buffer *result)
 {
     char name[24];
     static uint8_t value[VALUE_BYTES_MAX_HERE];
     struct record record;
     struct key key = counter_key(apply->group, command.data[0], name);
     uint64_t n = group_get(apply, &key, &record) == 0 ? counter_value(&record) : 0;
-    if (rig.finds && apply->missing > 0) {
-        rig.reruns++;
-        group_put(apply, &key, slice_str("never seen"), 0);
-        buffer_append_str(result, "dropped");
+    struct machine_opened o;
+    if (numbered(command, &o) && machine_request_judge(apply, &o, 0, result) != MACHINE_FRESH)
         return;
-    }
     bytes_put_u64(value, n + 1);
     group_put(apply, &key, slice_make(value, rig.value_bytes),
               command.data[0] == KEY_FADING ? apply->now_ms + FADE_MS : 0);
     buffer_append_u64(result, n + 1);
+    if (numbered(command, &o))
+        machine_request_keep(apply, &o, 0, slice_make(value, 8), false);
     check_same(apply, command, n + 1);
 }
 
-static struct group_machine machine = {.prepare = machine_prepare, .apply = machine_apply};
+static struct group_machine machine = {.prepare = counters_prepare, .apply = counters_apply};
 
 /* --- a process --- */
 
@@ -195,8 +206,6 @@ static int host_start(struct process *p)
         .cluster = 77,
         .limits = limits,
         .log_keep_bytes = h->rig->keep_bytes,
-        .session_idle_entries =
-            h->rig->session_idle + (process_id(p) - 1) * h->rig->session_idle_step,
     };
     return shard_rig_groups(&h->on, &options);
 }
@@ -228,7 +237,7 @@ static void host_stop(struct process *p)
         return;
     for (struct list_node *node; (node = list_pop_front(&h->ops)) != NULL;) {
         struct op *op = list_entry(node, struct op, link);
-        if (op->kind == OP_OPEN || op->kind == OP_SESSION)
+        if (op->kind == OP_SESSION)
             h->rig->clients[op->group][op->client].busy = false;
         list_remove(&op->proposal.link);
         list_remove(&op->read.link);
@@ -243,7 +252,7 @@ static void host_stop(struct process *p)
 static void op_end(struct op *op)
 {
     list_remove(&op->link);
-    if (op->kind == OP_OPEN || op->kind == OP_SESSION)
+    if (op->kind == OP_SESSION)
         op->host->rig->clients[op->group][op->client].busy = false;
     free(op);
 }
@@ -251,20 +260,15 @@ static void op_end(struct op *op)
 static void session_done(struct rig *r, struct op *op, int st, struct slice result)
 {
     struct client *c = &r->clients[op->group][op->client];
-    if (st == 0 && result.len == 8 && bytes_get_u64(result.data) != c->done + 1)
+    if (st != 0)
+        return; /* it is sent again */
+    if (result.len != 8)
+        wrong(r, "a session refuses a request");
+    else if (bytes_get_u64(result.data) != c->done + 1)
         wrong(r, "a session's counter jumped");
-    if (st == 0 || (st == ST_LIMIT && op->proposal.applied)) {
-        c->done++;
-        c->number++;
-        r->session_done++;
-    } else if (st == ST_EXISTS) {
-        wrong(r, "a session's number is behind");
-    } else if (st == ST_NOTFOUND && r->may_evict) {
-        r->evicted++;
-        c->open = false;
-    } else if (st == ST_NOTFOUND) {
-        wrong(r, "a session is gone");
-    }
+    c->done++;
+    c->request.number++;
+    r->session_done++;
 }
 
 static void on_done(struct group_proposal *p, int st, struct slice result)
@@ -285,15 +289,6 @@ static void on_done(struct group_proposal *p, int st, struct slice result)
             r->highest[op->group][op->key] = value;
     } else if (op->kind == OP_PLAIN && st == ST_CLOSED) {
         r->asked[op->group][op->key]--; /* surely not done */
-    } else if (op->kind == OP_OPEN && st == 0) {
-        struct client *c = &r->clients[op->group][op->client];
-        for (unsigned i = 0; i < CLIENTS; i++)
-            if (r->clients[op->group][i].open &&
-                r->clients[op->group][i].session == bytes_get_u64(result.data))
-                wrong(r, "two clients have one session");
-        c->session = bytes_get_u64(result.data);
-        c->number = 1;
-        c->open = true;
     } else if (op->kind == OP_SESSION) {
         session_done(r, op, st, result);
     }
@@ -344,14 +339,16 @@ static void begin_session_op(struct host *h, struct group *g, unsigned group)
     struct client *c = &r->clients[group][n];
     if (c->busy)
         return;
-    struct op *op = op_new(h, c->open ? OP_SESSION : OP_OPEN, group);
-    uint8_t command = (uint8_t)(100 + n);
+    if (c->request.number == 0)
+        c->request = (struct machine_request){.born_ms = group_now_ms(g), .salt = n, .number = 1};
+    struct op *op = op_new(h, OP_SESSION, group);
+    uint8_t command[NUMBERED_BYTES] = {(uint8_t)(100 + n)};
+    bytes_put_u64(command + 1, c->request.born_ms);
+    bytes_put_u64(command + 9, c->request.salt);
+    bytes_put_u64(command + 17, c->request.number);
     op->client = n;
     c->busy = true;
-    int st = c->open
-                 ? group_propose(g, &op->proposal, c->session, c->number, slice_make(&command, 1))
-                 : group_session_open(g, &op->proposal);
-    if (st != 0)
+    if (group_propose(g, &op->proposal, slice_make(command, sizeof(command))) != 0)
         op_end(op);
 }
 
@@ -362,8 +359,6 @@ static void begin_op(struct host *h, unsigned group)
     if (g == NULL || !group_leads(g))
         return;
     uint64_t what = prng_below(&r->prng, 4);
-    if (what == 0 && r->no_sessions)
-        return;
     if (what == 0) {
         begin_session_op(h, g, group);
         return;
@@ -374,7 +369,7 @@ static void begin_op(struct host *h, unsigned group)
     op->key = key;
     op->floor = r->highest[group][key];
     int st = what == 1 ? group_read(g, &op->read)
-                       : group_propose(g, &op->proposal, 0, 0, slice_make(&command, 1));
+                       : group_propose(g, &op->proposal, slice_make(&command, 1));
     if (st != 0)
         op_end(op);
     else if (what != 1)

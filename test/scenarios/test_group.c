@@ -1,5 +1,5 @@
-/* What Raft groups of real shards do while little goes wrong: sessions and their end, reads,
- * clocks, snapshots, balance, and disks that fail or fill up. */
+/* What Raft groups of real shards do while little goes wrong: sessions, reads,
+ * clocks, snapshots, and disks that fail or fill up. */
 #include "group_rig.h"
 
 static void test_quiet(void **state)
@@ -32,46 +32,6 @@ static void test_one_voter(void **state)
     verdict(&rig, 2);
     assert_true(rig.plain_done > 300);
     rig_end(&rig);
-}
-
-/* A session that was not used for long gets an error, never a second application; its row goes. */
-static void eviction(uint64_t step)
-{
-    rig_start(&rig, 3, 3);
-    rig.session_idle = 400;
-    rig.session_idle_step = step;
-    rig.often_flush = true;
-    for (unsigned i = 1; i <= 3; i++) { /* with that setting from their first entry on */
-        process_die(rig.p[i], PROCESS_KILL);
-        assert_int_equal(process_start(rig.p[i]), 0);
-    }
-    rig_run(&rig, 3000000);
-    rig.no_sessions = true;
-    rig_run(&rig, 6000000);
-    rig.no_sessions = false;
-    rig.may_evict = true;
-    rig_run(&rig, 3000000);
-    rig_settle(&rig);
-    rig_check_rows(&rig);
-    verdict(&rig, 3);
-    assert_int_equal(rig.evicted, GROUPS * CLIENTS);
-    for (unsigned i = 1; i <= 3; i++) {
-        struct groups_counters c;
-        groups_counters(host_of(&rig, i)->on.groups, &c);
-        assert_int_equal(c.sessions_evicted, GROUPS * CLIENTS); /* by each replica */
-    }
-    rig_end(&rig);
-}
-
-static void test_eviction(void **state)
-{
-    eviction(0);
-}
-
-/* The limit is that of the leader who opened the session, whatever the others were told. */
-static void test_eviction_mixed(void **state)
-{
-    eviction(150);
 }
 
 /* What a leader proposed and lost is answered as such when it leads again, and does not stand in
@@ -250,7 +210,7 @@ static int by_hand(struct rig *r, unsigned node, struct hand *h, bool reads)
     h->proposal.done = hand_done;
     h->read.done = hand_looks;
     int st = reads ? group_read(h->group, &h->read)
-                   : group_propose(h->group, &h->proposal, 0, 0, slice_make(&command, 1));
+                   : group_propose(h->group, &h->proposal, slice_make(&command, 1));
     process_ready(r->p[node]);
     for (unsigned i = 0; st == 0 && i < 100 && !h->ended; i++)
         rig_run(r, 10000);
@@ -437,32 +397,6 @@ static void test_many_reads(void **state)
     assert_int_equal(group_transfer(g, 0), 0);
     rig_run(&rig, 1000000);
     assert_int_equal(reads_failed, 1);
-    rig_end(&rig);
-}
-
-/* Who leads more than its share gives up as much as that, and no more. */
-static void test_balance(void **state)
-{
-    struct groups_counters c;
-    rig_start(&rig, 14, 3);
-    rig_run(&rig, 2000000);
-    rig.loading = false;
-    rig_run(&rig, 500000);
-    for (unsigned g = 0; g < GROUPS; g++)
-        if (leader_of(&rig, g) != 1)
-            group_transfer(group_of(&rig, leader_of(&rig, g), g), 100 + g);
-    rig_run(&rig, 1000000);
-    groups_counters(host_of(&rig, 1)->on.groups, &c);
-    assert_int_equal(c.leading, GROUPS);
-    for (unsigned i = 0; i < 2; i++) {
-        groups_balance(host_of(&rig, 1)->on.groups);
-        process_ready(rig.p[1]);
-        rig_run(&rig, 1000000);
-        groups_counters(host_of(&rig, 1)->on.groups, &c);
-        assert_int_equal(c.leading, 1);
-    }
-    for (unsigned g = 0; g < GROUPS; g++)
-        assert_true(leader_of(&rig, g) != 0);
     rig_end(&rig);
 }
 
@@ -704,8 +638,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_quiet),
         cmocka_unit_test(test_one_voter),
-        cmocka_unit_test(test_eviction),
-        cmocka_unit_test(test_eviction_mixed),
         cmocka_unit_test(test_slow_snapshot),
         cmocka_unit_test(test_paced_snapshot),
         cmocka_unit_test(test_entry_time),
@@ -713,7 +645,6 @@ int main(void)
         cmocka_unit_test(test_shrunk),
         cmocka_unit_test(test_rewritten),
         cmocka_unit_test(test_many_reads),
-        cmocka_unit_test(test_balance),
         cmocka_unit_test(test_hold),
         cmocka_unit_test(test_busy_snapshot),
         cmocka_unit_test(test_idle_expiry),

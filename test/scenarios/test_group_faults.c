@@ -49,7 +49,6 @@ static const char *storm_seed(uint64_t seed, unsigned rounds)
     rig_start(&rig, seed, 3 + 2 * (seed % 4 == 0));
     rig.often_flush = seed % 2;
     rig.small_cache = seed % 5 < 2;
-    rig.finds = seed % 5 == 1;
     rig.keep_bytes = seed % 3 == 0 ? 500 : 20000;
     rig_run(&rig, 2000000);
     storm(&rig, rounds);
@@ -63,13 +62,12 @@ static const char *storm_seed(uint64_t seed, unsigned rounds)
 
 static void test_storms(void **state)
 {
-    uint64_t done = 0, sent = 0, installed = 0, reruns = 0;
+    uint64_t done = 0, sent = 0, installed = 0;
     for (uint64_t seed = 100; seed < 108; seed++) {
         const char *why = storm_seed(seed, 25);
         if (why != NULL)
             fail_msg("seed %" PRIu64 ": %s", seed, why);
         done += rig.plain_done + rig.session_done;
-        reruns += rig.reruns;
         for (unsigned i = 1; i <= rig.count; i++) {
             struct groups_counters c;
             groups_counters(host_of(&rig, i)->on.groups, &c);
@@ -78,11 +76,9 @@ static void test_storms(void **state)
         }
         rig_end(&rig);
     }
-    print_message("commands %" PRIu64 " snapshots sent %" PRIu64 " installed %" PRIu64
-                  " applied anew %" PRIu64 "\n",
-                  done, sent, installed, reruns);
+    print_message("commands %" PRIu64 " snapshots sent %" PRIu64 " installed %" PRIu64 "\n", done,
+                  sent, installed);
     assert_true(done > 10000);
-    assert_true(reruns > 50); /* rows that were on disk only, found while a command ran */
 }
 
 /* --- a replica that lost its past --- */

@@ -132,8 +132,8 @@ static bool host_turn_end(struct process *p)
         if (!rig.write || !first || proposal->done != NULL)
             continue;
         proposal->done = written;
-        assert_int_equal(
-            group_propose(g, proposal, 0, 0, slice_make((const uint8_t *)&id, sizeof(id))), 0);
+        assert_int_equal(group_propose(g, proposal, slice_make((const uint8_t *)&id, sizeof(id))),
+                         0);
     }
     if (h->flush) {
         h->flush = false;

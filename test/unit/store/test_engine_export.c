@@ -28,7 +28,7 @@
 #define KEYS        40
 #define INDEXES_MAX 2000
 
-static const uint32_t spaces[SPACES] = {0, 7, ROW_KEYSPACE_SESSIONS};
+static const uint32_t spaces[SPACES] = {0, 7, ROW_KEYSPACE_REQUESTS};
 
 struct rows {
     uint32_t value[PARTITIONS][SPACES][KEYS]; /* 0: none */
