@@ -82,3 +82,20 @@ static inline bool take_u64(struct slice *in, uint64_t *ret_value)
     *ret_value = bytes_get_u64(bytes.data);
     return true;
 }
+
+/* u32 length | bytes */
+static inline void buffer_append_sized(struct buffer *b, struct slice bytes)
+{
+    buffer_append_u32(b, (uint32_t)bytes.len);
+    buffer_append_slice(b, bytes);
+}
+
+static inline bool take_sized(struct slice *in, struct slice *ret_bytes)
+{
+    struct slice rest = *in;
+    uint32_t len;
+    if (!take_u32(&rest, &len) || !take_bytes(&rest, len, ret_bytes))
+        return false;
+    *in = rest;
+    return true;
+}

@@ -20,9 +20,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/reader.h"
 #include "base/status.h"
 #include "cluster/cluster_private.h"
-#include "cluster/cluster_reader.h"
 #include "ring/map_code.h"
 
 #define STATE_FORMAT           3
@@ -113,25 +113,25 @@ void cluster_state_encode(struct buffer *out, const struct cluster_state *s)
 
 /* --- decoding: the counts and texts; all else is looked at when all of it is there --- */
 
-static void get_name(struct cluster_reader *r, char *to)
+static void get_name(struct reader *r, char *to)
 {
-    struct slice name = cluster_get_text(r);
+    struct slice name = reader_text(r);
     if (cluster_name_ok(name))
         cluster_copy_text(to, name);
     else
         r->failed = true;
 }
 
-static void get_keyspace(struct cluster_reader *r, struct cluster_state *s, bool placed)
+static void get_keyspace(struct reader *r, struct cluster_state *s, bool placed)
 {
     struct cluster_keyspace *k = &s->keyspaces[s->keyspace_count];
-    k->id = cluster_get_u32(r);
-    k->incarnation = cluster_get_u32(r);
-    k->epoch = cluster_get_u64(r);
-    k->ttl_ms = cluster_get_u64(r);
-    k->layer = cluster_get_u8(r);
-    k->place = placed ? cluster_get_u8(r) : 0;
-    struct slice name = cluster_get_text(r);
+    k->id = reader_u32(r);
+    k->incarnation = reader_u32(r);
+    k->epoch = reader_u64(r);
+    k->ttl_ms = reader_u64(r);
+    k->layer = reader_u8(r);
+    k->place = placed ? reader_u8(r) : 0;
+    struct slice name = reader_text(r);
     unsigned place = placed ? k->place : cluster_keyspace_place(s, name);
     if (!cluster_keyspace_name_ok(name) || place >= CLUSTER_KEYSPACES_MAX) {
         r->failed = true;
@@ -142,45 +142,45 @@ static void get_keyspace(struct cluster_reader *r, struct cluster_state *s, bool
     s->keyspace_count++;
 }
 
-static unsigned get_count(struct cluster_reader *r, unsigned most)
+static unsigned get_count(struct reader *r, unsigned most)
 {
-    unsigned count = cluster_get_u16(r);
+    unsigned count = reader_u16(r);
     if (count <= most)
         return count;
     r->failed = true;
     return 0;
 }
 
-static void get_head(struct cluster_reader *r, struct cluster_state *s)
+static void get_head(struct reader *r, struct cluster_state *s)
 {
-    s->id = cluster_get_u64(r);
-    s->replica_last = cluster_get_u64(r);
-    s->keyspace_last = cluster_get_u32(r);
-    s->features = cluster_get_u64(r);
-    s->voters_epoch = cluster_get_u64(r);
-    s->voters.count = cluster_get_u8(r);
+    s->id = reader_u64(r);
+    s->replica_last = reader_u64(r);
+    s->keyspace_last = reader_u32(r);
+    s->features = reader_u64(r);
+    s->voters_epoch = reader_u64(r);
+    s->voters.count = reader_u8(r);
     if (s->voters.count > CLUSTER_VOTERS_MAX) {
         r->failed = true;
         s->voters.count = 0;
     }
     for (unsigned i = 0; i < s->voters.count; i++) {
-        s->voters.list[i].id = cluster_get_u64(r);
-        s->voters.list[i].node = cluster_get_u64(r);
+        s->voters.list[i].id = reader_u64(r);
+        s->voters.list[i].node = reader_u64(r);
     }
 }
 
-static void get_lists(struct cluster_reader *r, struct cluster_state *s, bool placed)
+static void get_lists(struct reader *r, struct cluster_state *s, bool placed)
 {
     s->member_count = get_count(r, RING_MEMBERS_MAX);
     s->members = mem_zalloc(s->member_count * sizeof(*s->members));
     for (unsigned i = 0; i < s->member_count && !r->failed; i++) {
         struct cluster_member *m = &s->members[i];
-        m->heir = cluster_get_u64(r);
-        m->features = cluster_get_u64(r);
-        m->birth = cluster_get_u64(r);
-        m->lost_below = cluster_get_u64(r);
-        m->version_min = cluster_get_u16(r);
-        m->version_max = cluster_get_u16(r);
+        m->heir = reader_u64(r);
+        m->features = reader_u64(r);
+        m->birth = reader_u64(r);
+        m->lost_below = reader_u64(r);
+        m->version_min = reader_u16(r);
+        m->version_max = reader_u16(r);
         get_name(r, m->name);
     }
     for (unsigned left = get_count(r, CLUSTER_KEYSPACES_MAX); left > 0 && !r->failed; left--)
@@ -189,7 +189,7 @@ static void get_lists(struct cluster_reader *r, struct cluster_state *s, bool pl
     s->settings = mem_zalloc(s->setting_count * sizeof(*s->settings));
     for (unsigned i = 0; i < s->setting_count && !r->failed; i++) {
         get_name(r, s->settings[i].name);
-        struct slice value = cluster_get_text(r);
+        struct slice value = reader_text(r);
         if (cluster_text_ok(value, CLUSTER_VALUE_BYTES_MAX))
             cluster_copy_text(s->settings[i].value, value);
         else
@@ -197,16 +197,16 @@ static void get_lists(struct cluster_reader *r, struct cluster_state *s, bool pl
     }
 }
 
-static void get_users(struct cluster_reader *r, struct cluster_state *s)
+static void get_users(struct reader *r, struct cluster_state *s)
 {
-    s->users_epoch = cluster_get_u64(r);
-    struct slice users = cluster_take(r, cluster_get_u32(r));
+    s->users_epoch = reader_u64(r);
+    struct slice users = reader_bytes(r);
     r->failed |= s->users_epoch == 0 || !cluster_users_ok(users);
     if (!r->failed)
         buffer_append_slice(&s->users, users);
 }
 
-static int get_founded(struct cluster_reader *r, struct cluster_state *s, uint8_t format)
+static int get_founded(struct reader *r, struct cluster_state *s, uint8_t format)
 {
     get_head(r, s);
     get_lists(r, s, format != STATE_FORMAT_PLACELESS);
@@ -228,8 +228,8 @@ static int get_founded(struct cluster_reader *r, struct cluster_state *s, uint8_
 
 int cluster_state_decode(struct slice bytes, struct cluster_state **ret_state)
 {
-    struct cluster_reader r = {.left = bytes};
-    uint8_t format = cluster_get_u8(&r), founded = cluster_get_u8(&r);
+    struct reader r = {.left = bytes};
+    uint8_t format = reader_u8(&r), founded = reader_u8(&r);
     if (r.failed)
         return ST_PROTOCOL;
     if (format < STATE_FORMAT_PLACELESS || format > STATE_FORMAT)

@@ -2,8 +2,8 @@
 #include "cluster/cluster_command.h"
 
 #include "base/check.h"
+#include "base/reader.h"
 #include "base/status.h"
-#include "cluster/cluster_reader.h"
 
 #define COMMAND_FORMAT 1
 #define RESULT_FORMAT  1
@@ -86,13 +86,13 @@ void cluster_places_add(struct buffer *bytes, struct cluster_places *places, uin
 
 /* --- decoding --- */
 
-#define get_u8   cluster_get_u8
-#define get_u16  cluster_get_u16
-#define get_u32  cluster_get_u32
-#define get_u64  cluster_get_u64
-#define get_text cluster_get_text
+#define get_u8   reader_u8
+#define get_u16  reader_u16
+#define get_u32  reader_u32
+#define get_u64  reader_u64
+#define get_text reader_text
 
-static struct cluster_nodes get_nodes(struct cluster_reader *r)
+static struct cluster_nodes get_nodes(struct reader *r)
 {
     struct cluster_nodes nodes = {.count = get_u8(r)};
     if (nodes.count > RING_REPLICAS_MAX) {
@@ -104,7 +104,7 @@ static struct cluster_nodes get_nodes(struct cluster_reader *r)
     return nodes;
 }
 
-static struct cluster_places get_places(struct cluster_reader *r)
+static struct cluster_places get_places(struct reader *r)
 {
     struct cluster_places places = {.count = get_u16(r), .bytes = r->left};
     if (places.count > CLUSTER_PLACES_MAX)
@@ -118,10 +118,10 @@ static struct cluster_places get_places(struct cluster_reader *r)
 }
 
 #define F(type, field) c->field = get_##type(r);
-#define X(number, NAME, name)                                                     \
-    static void decode_##name(struct cluster_reader *r, struct cluster_##name *c) \
-    {                                                                             \
-        CLUSTER_FIELDS_##NAME(F)                                                  \
+#define X(number, NAME, name)                                             \
+    static void decode_##name(struct reader *r, struct cluster_##name *c) \
+    {                                                                     \
+        CLUSTER_FIELDS_##NAME(F)                                          \
     }
 CLUSTER_COMMAND_TABLE(X)
 #undef X
@@ -129,7 +129,7 @@ CLUSTER_COMMAND_TABLE(X)
 
 int cluster_command_decode(struct slice bytes, struct cluster_command *ret_command)
 {
-    struct cluster_reader r = {.left = bytes};
+    struct reader r = {.left = bytes};
     uint8_t format = get_u8(&r);
     struct cluster_command c = {.code = get_u8(&r)};
     if (r.failed)
@@ -157,7 +157,7 @@ bool cluster_places_next(struct cluster_places *places, uint16_t *ret_partition,
 {
     if (places->count == 0)
         return false;
-    struct cluster_reader r = {.left = places->bytes};
+    struct reader r = {.left = places->bytes};
     *ret_partition = get_u16(&r);
     *ret_nodes = get_nodes(&r);
     CHECK(!r.failed); /* decoding has walked them */
@@ -181,7 +181,7 @@ void cluster_result_encode(struct buffer *out, const struct cluster_result *resu
 
 int cluster_result_decode(struct slice bytes, struct cluster_result *ret_result)
 {
-    struct cluster_reader r = {.left = bytes};
+    struct reader r = {.left = bytes};
     uint8_t format = get_u8(&r), zero = get_u8(&r);
     if (r.failed)
         return ST_PROTOCOL;

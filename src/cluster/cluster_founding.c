@@ -5,9 +5,9 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/reader.h"
 #include "base/status.h"
 #include "cluster/cluster_private.h"
-#include "cluster/cluster_reader.h"
 #include "cluster/cluster_setting.h"
 #include "ring/slot.h"
 #include "wire/version.h"
@@ -16,7 +16,7 @@
 
 /* The keyspaces that a cluster begins with, off FOUND's bytes (cluster/cluster_commands.def). */
 struct found_reader {
-    struct cluster_reader left;
+    struct reader left;
     struct slice numbers; /* the incarnations of "0", "1" ... */
 };
 
@@ -34,14 +34,14 @@ static bool found_open(const struct cluster_found *c, struct found_reader *r)
 /* false: there are no more, or they make no sense (left.failed). */
 static bool found_next(struct found_reader *r, struct cluster_keyspace *k, struct slice *ret_name)
 {
-    struct cluster_reader *left = &r->left;
+    struct reader *left = &r->left;
     if (left->left.len == 0 || left->failed)
         return false;
-    k->place = cluster_get_u8(left);
-    k->id = cluster_get_u32(left);
-    k->incarnation = cluster_get_u32(left);
-    k->ttl_ms = cluster_get_u64(left);
-    *ret_name = cluster_get_text(left);
+    k->place = reader_u8(left);
+    k->id = reader_u32(left);
+    k->incarnation = reader_u32(left);
+    k->ttl_ms = reader_u64(left);
+    *ret_name = reader_text(left);
     if (!cluster_keyspace_name_ok(*ret_name) || k->ttl_ms > CLUSTER_TTL_MS_MAX)
         left->failed = true;
     return !left->failed;

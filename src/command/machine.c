@@ -8,7 +8,7 @@
 
 /* The same, of what machine_each_need() has seen in this call. */
 static void next_seen(struct machine *m, const struct group *g, const struct machine_opened *o,
-                      struct machine_reader *r, struct machine_item *ret_item)
+                      struct reader *r, struct machine_item *ret_item)
 {
     if (m->last.at == r->left.data) {
         *ret_item = m->last.item;
@@ -68,7 +68,7 @@ static void prepare(struct group_machine *base, struct group_apply *apply, struc
 }
 
 bool machine_conditions_hold(struct machine *m, struct group_apply *apply,
-                             const struct machine_opened *o, struct machine_reader *r)
+                             const struct machine_opened *o, struct reader *r)
 {
     for (unsigned n = 0; n < o->conditions; n++) {
         struct machine_condition condition;
@@ -85,14 +85,13 @@ bool machine_conditions_hold(struct machine *m, struct group_apply *apply,
 
 static bool is_told(const struct machine_opened *o)
 {
-    struct machine_reader r = o->rest;
+    struct reader r = o->rest;
     struct machine_condition first;
     return o->conditions > 0 && machine_next_condition(&r, &first) && first.counter == MACHINE_TOLD;
 }
 
 static void apply_items(struct machine *m, struct group_apply *apply,
-                        const struct machine_opened *o, struct machine_reader *r,
-                        struct buffer *out)
+                        const struct machine_opened *o, struct reader *r, struct buffer *out)
 {
     struct call_place place = {
         .ops = &machine_place_ops,
@@ -130,7 +129,7 @@ static void apply_items(struct machine *m, struct group_apply *apply,
 static void apply_sound(struct machine *m, struct group_apply *apply,
                         const struct machine_opened *o, bool prepared, struct buffer *out)
 {
-    struct machine_reader r = o->rest;
+    struct reader r = o->rest;
     struct machine_gate gate = m->gate;
     uint64_t hash = 0;
     size_t at = out->len;
@@ -173,7 +172,7 @@ static void apply_bytes(struct group_machine *base, struct group_apply *apply, s
         if (o->op == MACHINE_CLOSE)
             machine_gate_close(apply, o);
         else if (o->op == MACHINE_SESSIONS)
-            machine_request_end(apply, machine_take_u64(&o->rest));
+            machine_request_end(apply, reader_u64(&o->rest));
         buffer_append_u8(out, MACHINE_DONE);
         return;
     }

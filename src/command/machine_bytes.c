@@ -10,64 +10,64 @@
 
 _Static_assert(NODE_SPACES <= 64, "a bit each");
 
-static bool take_request(struct machine_reader *r, struct machine_request *q)
+static bool take_request(struct reader *r, struct machine_request *q)
 {
-    q->born_ms = machine_take_u64(r);
-    q->salt = machine_take_u64(r);
-    q->number = machine_take_u64(r);
-    q->hash = machine_take_u64(r);
-    struct machine_reader peek = *r;
-    q->result_long = machine_take_u32(&peek) == RESULT_LONG;
+    q->born_ms = reader_u64(r);
+    q->salt = reader_u64(r);
+    q->number = reader_u64(r);
+    q->hash = reader_u64(r);
+    struct reader peek = *r;
+    q->result_long = reader_u32(&peek) == RESULT_LONG;
     if (q->result_long)
         *r = peek;
     else
-        q->result = machine_take_bytes(r);
-    return !r->bad && q->number > 0 && q->number <= MACHINE_REQUEST_NUMBER_MAX;
+        q->result = reader_bytes(r);
+    return !r->failed && q->number > 0 && q->number <= MACHINE_REQUEST_NUMBER_MAX;
 }
 
 bool machine_bytes_open(struct slice bytes, struct machine_opened *o)
 {
-    struct machine_reader r = {.left = bytes};
+    struct reader r = {.left = bytes};
     *o = (struct machine_opened){.value_bytes_max = MACHINE_VALUE_BYTES,
                                  .bulk_bytes_max = MACHINE_BULK_BYTES};
-    if (machine_take_u8(&r) != MACHINE_FORMAT)
+    if (reader_u8(&r) != MACHINE_FORMAT)
         return false;
-    o->op = machine_take_u8(&r);
-    o->version = machine_take_u8(&r);
-    uint8_t flags = machine_take_u8(&r);
+    o->op = reader_u8(&r);
+    o->version = reader_u8(&r);
+    uint8_t flags = reader_u8(&r);
     if (flags & MACHINE_LIMITS) {
-        o->value_bytes_max = machine_take_u64(&r);
-        o->bulk_bytes_max = machine_take_u64(&r);
+        o->value_bytes_max = reader_u64(&r);
+        o->bulk_bytes_max = reader_u64(&r);
     }
     if ((flags & MACHINE_REQUEST) && !take_request(&r, &o->request))
         return false;
-    for (unsigned n = machine_take_u8(&r); n > 0 && !r.bad; n--) {
-        unsigned db = machine_take_u8(&r);
+    for (unsigned n = reader_u8(&r); n > 0 && !r.failed; n--) {
+        unsigned db = reader_u8(&r);
         if (db >= NODE_SPACES)
             return false;
-        o->spaces.keyspace[db] = machine_take_u32(&r);
-        o->spaces.incarnation[db] = machine_take_u32(&r);
+        o->spaces.keyspace[db] = reader_u32(&r);
+        o->spaces.incarnation[db] = reader_u32(&r);
         if (o->spaces.incarnation[db] >= ROW_KEYSPACE_OWN_FIRST)
             return false;
         if (flags & MACHINE_TTLS)
-            o->spaces.ttl_ms[db] = machine_take_u64(&r);
+            o->spaces.ttl_ms[db] = reader_u64(&r);
         o->dbs |= UINT64_C(1) << db;
     }
-    o->conditions = machine_take_u16(&r);
-    o->commands = machine_take_u32(&r);
+    o->conditions = reader_u16(&r);
+    o->commands = reader_u32(&r);
     o->rest = r;
-    return !r.bad && (flags & ~(MACHINE_LIMITS | MACHINE_TTLS | MACHINE_REQUEST)) == 0 &&
+    return !r.failed && (flags & ~(MACHINE_LIMITS | MACHINE_TTLS | MACHINE_REQUEST)) == 0 &&
            (o->version == 2 || o->version == 3) && o->value_bytes_max <= VALUE_BYTES_MAX &&
            o->op >= MACHINE_RUN && o->op <= MACHINE_SESSIONS;
 }
 
-bool machine_next_condition(struct machine_reader *r, struct machine_condition *ret_condition)
+bool machine_next_condition(struct reader *r, struct machine_condition *ret_condition)
 {
-    *ret_condition = (struct machine_condition){.db = machine_take_u8(r)};
-    ret_condition->counter = machine_take_u64(r);
-    ret_condition->stamp = machine_take_u64(r);
-    ret_condition->key = machine_take_bytes(r);
-    return !r->bad;
+    *ret_condition = (struct machine_condition){.db = reader_u8(r)};
+    ret_condition->counter = reader_u64(r);
+    ret_condition->stamp = reader_u64(r);
+    ret_condition->key = reader_bytes(r);
+    return !r->failed;
 }
 
 bool machine_scan_open(struct slice command, struct machine_scan *ret_scan, enum machine_op *ret_op,
@@ -77,24 +77,24 @@ bool machine_scan_open(struct slice command, struct machine_scan *ret_scan, enum
     if (!machine_bytes_open(command, &o) || (o.op != MACHINE_SCAN && o.op != MACHINE_COUNT) ||
         __builtin_popcountll(o.dbs) != 1 || o.conditions != 0 || o.commands != 0)
         return false;
-    struct machine_reader r = o.rest;
+    struct reader r = o.rest;
     struct machine_scan scan = {0};
     if (o.op == MACHINE_SCAN) {
-        uint8_t flags = machine_take_u8(&r);
+        uint8_t flags = reader_u8(&r);
         scan.has_start = flags & SCAN_START;
         scan.has_end = flags & SCAN_END;
         scan.start_exclusive = flags & SCAN_EXCLUSIVE;
         scan.reverse = flags & SCAN_REVERSE;
         scan.keys_only = flags & SCAN_KEYS;
         scan.lost = flags & SCAN_LOST;
-        scan.limit_rows = machine_take_u64(&r);
-        scan.limit_bytes = machine_take_u64(&r);
-        scan.start = machine_take_bytes(&r);
-        scan.end = machine_take_bytes(&r);
+        scan.limit_rows = reader_u64(&r);
+        scan.limit_bytes = reader_u64(&r);
+        scan.start = reader_bytes(&r);
+        scan.end = reader_bytes(&r);
         if (scan.limit_rows == 0)
             return false;
     }
-    if (r.bad || r.left.len != 0)
+    if (r.failed || r.left.len != 0)
         return false;
     unsigned db = (unsigned)__builtin_ctzll(o.dbs);
     *ret_scan = scan;

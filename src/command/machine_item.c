@@ -32,22 +32,22 @@ bool machine_key_in(const struct machine *m, const struct group *g, const struct
 }
 
 bool machine_next_item(struct machine *m, const struct group *g, const struct machine_opened *o,
-                       struct machine_reader *r, struct machine_item *ret_item)
+                       struct reader *r, struct machine_item *ret_item)
 {
     const uint8_t *begin = r->left.data;
-    struct machine_item i = {.db = machine_take_u8(r)};
-    uint32_t argc = machine_take_u32(r);
+    struct machine_item i = {.db = reader_u8(r)};
+    uint32_t argc = reader_u32(r);
     m->last.at = NULL;
-    if (r->bad || argc == 0 || argc > ARGS_MAX || argc > r->left.len / 4 + 1)
+    if (r->failed || argc == 0 || argc > ARGS_MAX || argc > r->left.len / 4 + 1)
         return false;
     buffer_clear(&m->argv);
     for (uint32_t n = 0; n < argc; n++) {
-        struct slice arg = machine_take_bytes(r);
+        struct slice arg = reader_bytes(r);
         buffer_append(&m->argv, &arg, sizeof(arg));
     }
     i.argv = (const struct slice *)m->argv.data;
     i.argc = (int)argc;
-    i.command = r->bad ? NULL : command_resolve(i.argv, i.argc);
+    i.command = r->failed ? NULL : command_resolve(i.argv, i.argc);
     uint32_t elsewhere = FLAGS_ELSEWHERE | (g != NULL ? CMD_SCRIPT : 0); /* txn_overlay.h */
     if (i.command == NULL || i.command->does == DO_none || i.command->first == 0 ||
         (i.command->flags & elsewhere) != 0 || !command_arity_ok(i.command, i.argc))
@@ -122,7 +122,7 @@ void machine_result_bad(struct buffer *out)
 bool machine_each_need(struct machine *m, const struct group *g, const struct machine_opened *o,
                        machine_need_fn *need, void *ctx)
 {
-    struct machine_reader r = o->rest;
+    struct reader r = o->rest;
     for (unsigned n = 0; n < o->conditions; n++) {
         struct machine_condition condition;
         struct key key;
@@ -139,7 +139,7 @@ bool machine_each_need(struct machine *m, const struct group *g, const struct ma
         for (size_t k = 0; k < m->keys.len / sizeof(*keys); k++)
             need(ctx, &keys[k].key);
     }
-    return !r.bad && r.left.len == 0;
+    return !r.failed && r.left.len == 0;
 }
 
 bool machine_frees(struct machine *m, struct group *g, struct slice command)

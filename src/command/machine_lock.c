@@ -27,7 +27,7 @@ struct step { /* a step's bytes, opened */
     uint8_t flags;
     uint64_t time;
     struct slice partitions;
-    struct machine_reader rest; /* conditions, keys */
+    struct reader rest; /* conditions, keys */
 };
 
 bool machine_lock_is(unsigned op)
@@ -35,22 +35,22 @@ bool machine_lock_is(unsigned op)
     return op >= MACHINE_LOCK && op <= MACHINE_FORGET;
 }
 
-static struct machine_txn take_txn(struct machine_reader *r)
+static struct machine_txn take_txn(struct reader *r)
 {
-    struct machine_txn t = {.node = machine_take_u64(r), .stamp = machine_take_u64(r)};
-    t.shard = machine_take_u16(r);
-    t.home = machine_take_u16(r);
+    struct machine_txn t = {.node = reader_u64(r), .stamp = reader_u64(r)};
+    t.shard = reader_u16(r);
+    t.home = reader_u16(r);
     return t;
 }
 
 static bool step_open(const struct machine_opened *o, struct step *ret_step)
 {
-    struct machine_reader r = o->rest;
+    struct reader r = o->rest;
     struct step s = {.txn = take_txn(&r)};
-    s.flags = machine_take_u8(&r);
-    s.time = machine_take_u64(&r);
-    size_t count = machine_take_u16(&r);
-    if (r.bad || r.left.len < 2 * count)
+    s.flags = reader_u8(&r);
+    s.time = reader_u64(&r);
+    size_t count = reader_u16(&r);
+    if (r.failed || r.left.len < 2 * count)
         return false;
     s.partitions = slice_make(r.left.data, 2 * count);
     r.left = slice_make(r.left.data + 2 * count, r.left.len - 2 * count);
@@ -69,21 +69,20 @@ struct lock_key {
     uint64_t expire_ms;
 };
 
-static bool take_rest(struct machine_reader *r, struct lock_key *k)
+static bool take_rest(struct reader *r, struct lock_key *k)
 {
-    k->flags = machine_take_u8(r);
-    k->key = machine_take_bytes(r);
+    k->flags = reader_u8(r);
+    k->key = reader_bytes(r);
     if (k->flags & MACHINE_KEY_PUT) {
-        k->expire_ms = machine_take_u64(r);
-        k->value = machine_take_bytes(r);
+        k->expire_ms = reader_u64(r);
+        k->value = reader_bytes(r);
     }
-    return !r->bad && k->key.len <= KEY_BYTES_MAX && k->value.len <= VALUE_BYTES_MAX;
+    return !r->failed && k->key.len <= KEY_BYTES_MAX && k->value.len <= VALUE_BYTES_MAX;
 }
 
-static bool next_key(struct machine_reader *r, const struct machine_opened *o,
-                     struct lock_key *ret_key)
+static bool next_key(struct reader *r, const struct machine_opened *o, struct lock_key *ret_key)
 {
-    struct lock_key k = {.db = machine_take_u8(r)};
+    struct lock_key k = {.db = reader_u8(r)};
     if (!take_rest(r, &k) || k.db >= NODE_SPACES || !(o->dbs >> k.db & 1))
         return false;
     k.keyspace = o->spaces.keyspace[k.db];
@@ -92,10 +91,10 @@ static bool next_key(struct machine_reader *r, const struct machine_opened *o,
     return true;
 }
 
-static bool next_row_key(struct machine_reader *r, struct lock_key *ret_key)
+static bool next_row_key(struct reader *r, struct lock_key *ret_key)
 {
-    struct lock_key k = {.keyspace = machine_take_u32(r)};
-    k.incarnation = machine_take_u32(r);
+    struct lock_key k = {.keyspace = reader_u32(r)};
+    k.incarnation = reader_u32(r);
     if (!take_rest(r, &k))
         return false;
     *ret_key = k;
@@ -118,7 +117,7 @@ static struct key data_key(const struct machine *m, const struct group *g, uint3
 static bool step_sound(const struct machine *m, const struct group *g,
                        const struct machine_opened *o, const struct step *s)
 {
-    struct machine_reader r = s->rest;
+    struct reader r = s->rest;
     struct key key;
     for (unsigned n = 0; n < o->conditions; n++) {
         struct machine_condition c;
@@ -130,11 +129,11 @@ static bool step_sound(const struct machine *m, const struct group *g,
         if (!next_key(&r, o, &k) || !machine_key_in(m, g, o, k.db, k.key, &key))
             return false;
     }
-    return !r.bad && r.left.len == 0 && s->rest.left.len <= MACHINE_TXN_BYTES_MAX;
+    return !r.failed && r.left.len == 0 && s->rest.left.len <= MACHINE_TXN_BYTES_MAX;
 }
 
 /* r is where the keys begin. */
-static void skip_conditions(const struct machine_opened *o, struct machine_reader *r)
+static void skip_conditions(const struct machine_opened *o, struct reader *r)
 {
     struct machine_condition c;
     for (unsigned n = 0; n < o->conditions; n++)
@@ -248,7 +247,7 @@ static void look_step(struct machine *m, struct holder *h, const struct machine_
     struct step s;
     if (!step_open(o, &s) || !step_sound(m, h->group, o, &s))
         return;
-    struct machine_reader r = s.rest;
+    struct reader r = s.rest;
     skip_conditions(o, &r);
     for (uint32_t n = 0; n < o->commands; n++) {
         struct lock_key k;
@@ -310,7 +309,7 @@ void machine_lock_prepare(struct machine *m, struct group_apply *apply,
     if (o->op != MACHINE_LOCK || !step_sound(m, apply->group, o, &s))
         return;
     bool locks = machine_gate_look(apply->group, &gate) != 0 || gate.txns > 0;
-    struct machine_reader r = s.rest;
+    struct reader r = s.rest;
     for (unsigned n = 0; n < o->conditions; n++) {
         struct machine_condition c;
         CHECK(machine_next_condition(&r, &c));
@@ -337,7 +336,7 @@ static bool too_late(const struct group_apply *apply, const struct machine_txn *
 }
 
 static void txn_row_put(struct group_apply *apply, const struct machine_opened *o,
-                        const struct step *s, struct machine_reader keys)
+                        const struct step *s, struct reader keys)
 {
     BUFFER_AUTO struct buffer row = {0};
     uint8_t bytes[TXN_NAME_BYTES];
@@ -361,18 +360,17 @@ static void txn_row_put(struct group_apply *apply, const struct machine_opened *
     group_put(apply, &key, buffer_slice(&row), 0);
 }
 
-static bool row_open(struct slice row, struct machine_reader *ret_keys, uint32_t *ret_count)
+static bool row_open(struct slice row, struct reader *ret_keys, uint32_t *ret_count)
 {
-    struct machine_reader r = {.left = row};
-    machine_take_u16(&r);
-    *ret_count = machine_take_u32(&r);
+    struct reader r = {.left = row};
+    reader_u16(&r);
+    *ret_count = reader_u32(&r);
     *ret_keys = r;
-    return !r.bad;
+    return !r.failed;
 }
 
 static void lock_result(struct machine *m, struct group_apply *apply,
-                        const struct machine_opened *o, struct machine_reader keys,
-                        struct buffer *out)
+                        const struct machine_opened *o, struct reader keys, struct buffer *out)
 {
     buffer_append_u8(out, MACHINE_DONE);
     buffer_append_u64(out, apply->stamp);
@@ -397,7 +395,7 @@ static void apply_lock(struct machine *m, struct group_apply *apply, const struc
 {
     struct machine_gate gate;
     struct record row;
-    struct machine_reader conditions = s->rest, keys = s->rest;
+    struct reader conditions = s->rest, keys = s->rest;
     skip_conditions(o, &keys);
     machine_gate_get(apply, &gate);
     if (too_late(apply, &s->txn)) {
@@ -415,7 +413,7 @@ static void apply_lock(struct machine *m, struct group_apply *apply, const struc
         return;
     }
     machine_gate_follow(apply, &gate, o);
-    struct machine_reader r = keys;
+    struct reader r = keys;
     for (uint32_t n = 0; n < o->commands && gate.txns > 0; n++) {
         struct lock_key k;
         struct slice holder;
@@ -467,7 +465,7 @@ static void release(struct machine *m, struct group_apply *apply, const struct m
                     struct slice row, bool writes)
 {
     struct machine_gate gate;
-    struct machine_reader r;
+    struct reader r;
     uint32_t count;
     uint8_t bytes[TXN_NAME_BYTES], name[MACHINE_LOCK_NAME_BYTES];
     CHECK(row_open(row, &r, &count)); /* written here */
@@ -531,7 +529,7 @@ static void apply_commit(struct machine *m, struct group_apply *apply,
         buffer_append_u8(out, MACHINE_GONE);
         return;
     }
-    struct machine_reader keys = s->rest;
+    struct reader keys = s->rest;
     struct machine_gate gate;
     machine_gate_get(apply, &gate);
     skip_conditions(o, &keys);
@@ -594,7 +592,7 @@ void machine_lock_apply(struct machine *m, struct group_apply *apply,
         machine_result_bad(out);
         return;
     }
-    struct machine_reader keys = s.rest;
+    struct reader keys = s.rest;
     switch ((enum machine_op)o->op) {
     case MACHINE_LOCK:
         apply_lock(m, apply, o, &s, out);
@@ -669,9 +667,9 @@ bool machine_txn_open(struct slice command, enum machine_op *ret_op, struct mach
 
 bool machine_txn_holder(struct slice result, struct machine_txn *ret_txn)
 {
-    struct machine_reader r = {.left = result};
+    struct reader r = {.left = result};
     *ret_txn = take_txn(&r);
-    return !r.bad;
+    return !r.failed;
 }
 
 void machine_row_range(uint16_t partition, enum machine_row_kind kind, uint8_t start[3],
@@ -699,18 +697,18 @@ bool machine_row_txn(struct slice key, struct slice value, struct machine_txn *r
 
 bool machine_row_decision(struct slice value, uint64_t *ret_time, struct slice *ret_partitions)
 {
-    struct machine_reader r = {.left = value};
-    bool commits = machine_take_u8(&r) != 0;
-    *ret_time = machine_take_u64(&r);
-    machine_take_u16(&r);
+    struct reader r = {.left = value};
+    bool commits = reader_u8(&r) != 0;
+    *ret_time = reader_u64(&r);
+    reader_u16(&r);
     *ret_partitions = slice_make(r.left.data, r.left.len - r.left.len % 2);
-    return commits && !r.bad;
+    return commits && !r.failed;
 }
 
 bool machine_row_writes(struct slice value,
                         void (*write)(void *ctx, const struct machine_row_write *w), void *ctx)
 {
-    struct machine_reader r;
+    struct reader r;
     uint32_t count;
     struct lock_key k;
     if (!row_open(value, &r, &count))

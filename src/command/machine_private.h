@@ -12,58 +12,12 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/reader.h"
 #include "command/machine_txn.h"
 #include "node/node.h"
 #include "store/cold_keys.h"
 
 /* --- reading: all of it may be anything --- */
-
-struct machine_reader {
-    struct slice left;
-    bool bad;
-};
-
-static inline const uint8_t *machine_take(struct machine_reader *r, size_t bytes)
-{
-    static const uint8_t zeros[8];
-    if (r->bad || r->left.len < bytes) {
-        r->bad = true;
-        return zeros;
-    }
-    const uint8_t *at = r->left.data;
-    r->left = slice_make(at + bytes, r->left.len - bytes);
-    return at;
-}
-
-static inline uint8_t machine_take_u8(struct machine_reader *r)
-{
-    return *machine_take(r, 1);
-}
-
-static inline uint16_t machine_take_u16(struct machine_reader *r)
-{
-    return bytes_get_u16(machine_take(r, 2));
-}
-
-static inline uint32_t machine_take_u32(struct machine_reader *r)
-{
-    return bytes_get_u32(machine_take(r, 4));
-}
-
-static inline uint64_t machine_take_u64(struct machine_reader *r)
-{
-    return bytes_get_u64(machine_take(r, 8));
-}
-
-static inline struct slice machine_take_bytes(struct machine_reader *r)
-{
-    uint32_t len = machine_take_u32(r);
-    if (r->bad || r->left.len < len) {
-        r->bad = true;
-        return slice_make(NULL, 0);
-    }
-    return slice_make(machine_take(r, len), len);
-}
 
 struct machine_opened { /* a head that was read, and what follows */
     uint8_t op, version;
@@ -73,10 +27,10 @@ struct machine_opened { /* a head that was read, and what follows */
     uint64_t dbs;
     unsigned conditions;
     uint32_t commands;
-    struct machine_reader rest; /* [what a transaction is], conditions, then commands */
+    struct reader rest; /* [what a transaction is], conditions, then commands */
 };
 bool machine_bytes_open(struct slice bytes, struct machine_opened *ret_opened);
-bool machine_next_condition(struct machine_reader *r, struct machine_condition *ret_condition);
+bool machine_next_condition(struct reader *r, struct machine_condition *ret_condition);
 
 /* --- machine.c --- */
 
@@ -118,7 +72,7 @@ static inline uint64_t machine_version_of(int st, const struct record *record)
 
 /* Whether the conditions, which r is at, hold. */
 bool machine_conditions_hold(struct machine *m, struct group_apply *apply,
-                             const struct machine_opened *o, struct machine_reader *r);
+                             const struct machine_opened *o, struct reader *r);
 
 /* --- machine_item.c --- */
 
@@ -131,7 +85,7 @@ bool machine_key_in(const struct machine *m, const struct group *g, const struct
                     unsigned db, struct slice bytes, struct key *ret_key);
 /* The next command with its keys. false: it makes no sense here. */
 bool machine_next_item(struct machine *m, const struct group *g, const struct machine_opened *o,
-                       struct machine_reader *r, struct machine_item *ret_item);
+                       struct reader *r, struct machine_item *ret_item);
 /* Runs the handler; the reply is in m->reply. */
 void machine_run_item(struct machine *m, struct call_place *place, const struct machine_item *i,
                       uint64_t now_ms, struct call *ret_call);

@@ -33,7 +33,7 @@ int machine_quorum_open(struct machine *m, unsigned place, struct slice bytes,
         return ST_INVALID;
     unsigned partitions = m->shard->node->partitions, db = (unsigned)__builtin_ctzll(head.dbs);
     head.spaces.layer[db] = (uint8_t)slot_place_layer(place, partitions);
-    struct machine_reader r = head.rest;
+    struct reader r = head.rest;
     if (!machine_next_item(m, NULL, &head, &r, &item) || r.left.len != 0 || item.db != db ||
         command_needs_strong(item.command, item.argv, item.argc) != NULL)
         return ST_INVALID; /* refused where the client is, with what to do instead */

@@ -6,7 +6,7 @@
 static enum machine_outcome read_versions(struct machine *m, struct group *g,
                                           const struct machine_opened *o, struct buffer *out)
 {
-    struct machine_reader r = o->rest;
+    struct reader r = o->rest;
     for (unsigned n = 0; n < o->conditions; n++) {
         struct machine_condition condition;
         struct record record;
@@ -30,7 +30,7 @@ static enum machine_outcome read_command(struct machine *m, struct group *g,
                                          const struct machine_opened *o, bool local,
                                          struct buffer *out)
 {
-    struct machine_reader r = o->rest;
+    struct reader r = o->rest;
     struct machine_item item;
     struct call call;
     struct call_place place = {

@@ -50,18 +50,18 @@ void machine_request_prepare(struct group_apply *apply, const struct machine_ope
 /* The place of a keyspace may be another one at another node; its id is not. */
 uint64_t machine_request_hash(const struct machine_opened *o)
 {
-    struct machine_reader r = o->rest;
+    struct reader r = o->rest;
     uint64_t hash = 0;
     for (unsigned n = 0; n < o->conditions; n++) {
         struct machine_condition condition;
         if (!machine_next_condition(&r, &condition))
             return 0;
     }
-    for (uint32_t n = 0; n < o->commands && !r.bad; n++) {
-        unsigned db = machine_take_u8(&r);
+    for (uint32_t n = 0; n < o->commands && !r.failed; n++) {
+        unsigned db = reader_u8(&r);
         const uint8_t *from = r.left.data;
-        for (uint32_t argc = machine_take_u32(&r); argc > 0 && !r.bad; argc--)
-            machine_take_bytes(&r);
+        for (uint32_t argc = reader_u32(&r); argc > 0 && !r.failed; argc--)
+            reader_bytes(&r);
         uint32_t keyspace = db < NODE_SPACES ? o->spaces.keyspace[db] : 0;
         hash =
             (hash << 7 | hash >> 57) ^ hash_murmur3(keyspace, from, (size_t)(r.left.data - from));

@@ -1,6 +1,7 @@
 #include "command/notices.h"
 
 #include "base/bytes.h"
+#include "base/codec.h"
 #include "command/front_state.h"
 #include "command/multi.h"
 #include "command/pubsub.h"
@@ -22,12 +23,6 @@ static const struct {
 
 /* --- what waits: u8 kind, then of an event u32 keyspace | u32 length | key, of a message
  * u32 length | channel | u32 length | message --- */
-
-static void part_add(struct buffer *out, struct slice part)
-{
-    buffer_append_u32(out, (uint32_t)part.len);
-    buffer_append_slice(out, part);
-}
 
 static uint32_t number_take(struct slice *left)
 {
@@ -54,14 +49,14 @@ void notices_event(struct notices *n, enum event event, const struct key *key)
     }
     buffer_append_u8(&n->bytes, (uint8_t)(KIND_EVENT | event));
     buffer_append_u32(&n->bytes, key->keyspace);
-    part_add(&n->bytes, key->bytes);
+    buffer_append_sized(&n->bytes, key->bytes);
 }
 
 void notices_message(struct notices *n, uint8_t kind, struct slice channel, struct slice message)
 {
     buffer_append_u8(&n->bytes, kind);
-    part_add(&n->bytes, channel);
-    part_add(&n->bytes, message);
+    buffer_append_sized(&n->bytes, channel);
+    buffer_append_sized(&n->bytes, message);
 }
 
 void notices_move(struct notices *n, struct notices *from)

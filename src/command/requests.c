@@ -70,26 +70,26 @@ void requests_need(const struct request_rows *rows, const struct machine_request
 /* --- rows --- */
 
 static uint64_t row_open(const struct request_rows *rows, const struct key *key,
-                         struct machine_reader *ret_kept)
+                         struct reader *ret_kept)
 {
     struct record row;
-    *ret_kept = (struct machine_reader){0};
+    *ret_kept = (struct reader){0};
     if (rows->get(rows, key, &row) != 0)
         return 0;
     ret_kept->left = row.value;
-    return machine_take_u64(ret_kept);
+    return reader_u64(ret_kept);
 }
 
-static bool next_kept(struct machine_reader *r, struct kept *ret_kept)
+static bool next_kept(struct reader *r, struct kept *ret_kept)
 {
-    if (r->bad || r->left.len == 0)
+    if (r->failed || r->left.len == 0)
         return false;
-    struct kept k = {.number = machine_take_u64(r)};
-    k.hash = machine_take_u64(r);
-    k.whole = machine_take_u8(r) != 0;
-    k.result = machine_take_bytes(r);
+    struct kept k = {.number = reader_u64(r)};
+    k.hash = reader_u64(r);
+    k.whole = reader_u8(r) != 0;
+    k.result = reader_bytes(r);
     *ret_kept = k;
-    return !r->bad;
+    return !r->failed;
 }
 
 static uint32_t count_of(const struct request_rows *rows, const struct machine_request *q)
@@ -151,7 +151,7 @@ enum machine_verdict requests_judge(const struct request_rows *rows,
                                     struct buffer *out)
 {
     uint8_t name[NAME_BYTES];
-    struct machine_reader r;
+    struct reader r;
     struct kept k;
     if (PLANTED(request_forgotten))
         return MACHINE_FRESH;
@@ -179,7 +179,7 @@ enum machine_verdict requests_judge(const struct request_rows *rows,
         buffer_append_slice(out, k.result);
         return MACHINE_TWICE;
     }
-    if (r.bad || q->number <= forgotten)
+    if (r.failed || q->number <= forgotten)
         return never(out, "REQUESTOLD the request is older than what is remembered: it was not "
                           "carried out now; whether it was before is not known any more");
     if (!begun && count_of(rows, q) >= BUCKET_MAX)
@@ -204,7 +204,7 @@ void requests_keep(const struct request_rows *rows, const struct machine_request
 {
     BUFFER_AUTO struct buffer value = {0};
     uint8_t name[NAME_BYTES];
-    struct machine_reader r;
+    struct reader r;
     struct kept k, mine = {.number = q->number, .hash = hash};
     mine.whole = !result_long && result.len <= MACHINE_REQUEST_KEPT_BYTES;
     if (mine.whole)
@@ -213,9 +213,9 @@ void requests_keep(const struct request_rows *rows, const struct machine_request
     uint64_t forgotten = row_open(rows, &key, &r), bytes = mine.result.len, count = 1;
     if (r.left.data == NULL) {
         count_one(rows, q);
-        r = (struct machine_reader){0}; /* there is no row */
+        r = (struct reader){0}; /* there is no row */
     }
-    for (struct machine_reader all = r; next_kept(&all, &k); count++)
+    for (struct reader all = r; next_kept(&all, &k); count++)
         bytes += k.result.len;
     buffer_append_u64(&value, 0);
     while (next_kept(&r, &k)) {

@@ -129,7 +129,7 @@ bool txn_overlay_open(struct txn_overlay *o, struct front *f, struct machine *m,
         (o->opened.op != MACHINE_RUN && o->opened.op != MACHINE_EXEC))
         return false;
     memcpy(o->opened.spaces.layer, spaces->layer, sizeof(spaces->layer));
-    struct machine_reader r = o->opened.rest;
+    struct reader r = o->opened.rest;
     struct key key;
     for (unsigned n = 0; n < o->opened.conditions; n++) {
         struct machine_condition c;
@@ -152,7 +152,7 @@ bool txn_overlay_open(struct txn_overlay *o, struct front *f, struct machine *m,
     if (o->scripts)
         o->seed = prng_u64(&m->shard->prng);
     rows_sort(o);
-    return !r.bad && r.left.len == 0 && (txn_overlay_count(o) > 0 || o->scripts);
+    return !r.failed && r.left.len == 0 && (txn_overlay_count(o) > 0 || o->scripts);
 }
 
 void txn_overlay_free(struct txn_overlay *o)
@@ -172,7 +172,7 @@ void txn_overlay_free(struct txn_overlay *o)
 
 unsigned txn_overlay_conditions(const struct txn_overlay *o, uint16_t partition, struct buffer *out)
 {
-    struct machine_reader r = o->opened.rest;
+    struct reader r = o->opened.rest;
     unsigned count = 0;
     for (unsigned n = 0; n < o->opened.conditions; n++) {
         struct machine_condition c;
@@ -346,7 +346,7 @@ static bool run_script(struct txn_overlay *o, const struct call_place *place,
 static bool run(struct txn_overlay *o, uint64_t now_ms, struct buffer *result)
 {
     struct machine *m = o->machine;
-    struct machine_reader r = o->opened.rest;
+    struct reader r = o->opened.rest;
     struct overlay_place place = {
         .base = {.ops = &overlay_ops,
                  .value_bytes_max = o->opened.value_bytes_max,

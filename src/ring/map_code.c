@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/check.h"
 #include "base/mem.h"
+#include "base/reader.h"
 #include "base/status.h"
 #include "ring/map_private.h"
 #include "ring/slot.h"
@@ -124,80 +124,41 @@ void ring_map_encode(struct buffer *out, const struct ring_map *map, uint64_t si
 
 /* --- decoding --- */
 
-/* Reads on and on; beyond the end it gives zeros and remembers. */
-struct reader {
-    struct slice left;
-    bool failed;
-};
-
-static const uint8_t *take(struct reader *r, size_t bytes)
-{
-    static const uint8_t zeros[256];
-    CHECK(bytes <= sizeof(zeros));
-    if (r->left.len < bytes) {
-        r->failed = true;
-        r->left.len = 0;
-        return zeros;
-    }
-    const uint8_t *taken = r->left.data;
-    r->left = slice_make(taken + bytes, r->left.len - bytes);
-    return taken;
-}
-
-static uint8_t get_u8(struct reader *r)
-{
-    return *take(r, 1);
-}
-
-static uint16_t get_u16(struct reader *r)
-{
-    return bytes_get_u16(take(r, 2));
-}
-
-static uint32_t get_u32(struct reader *r)
-{
-    return bytes_get_u32(take(r, 4));
-}
-
-static uint64_t get_u64(struct reader *r)
-{
-    return bytes_get_u64(take(r, 8));
-}
-
 /* to is zeroed and has room for most + 1. A zero in the text would make two encodings of it. */
 static void get_text(struct reader *r, char *to, unsigned most)
 {
-    unsigned length = get_u8(r);
-    const uint8_t *text = take(r, length);
-    if (length > most || memchr(text, 0, length) != NULL)
+    struct slice text = reader_take(r, reader_u8(r));
+    if (text.len == 0)
+        return;
+    if (text.len > most || memchr(text.data, 0, text.len) != NULL)
         r->failed = true;
     else
-        memcpy(to, text, length);
+        memcpy(to, text.data, text.len);
 }
 
 static void get_set(struct reader *r, struct ring_set *set)
 {
-    unsigned count = get_u8(r);
+    unsigned count = reader_u8(r);
     if (count > RING_REPLICAS_MAX) {
         r->failed = true;
         return;
     }
     set->count = (uint8_t)count;
     for (unsigned i = 0; i < count; i++) {
-        set->list[i].id = get_u64(r);
-        set->list[i].node = get_u64(r);
+        set->list[i].id = reader_u64(r);
+        set->list[i].node = reader_u64(r);
     }
 }
 
 static void get_survey(struct reader *r, struct ring_survey *survey)
 {
-    survey->reported = get_u8(r);
-    survey->best = get_u8(r);
-    survey->term = get_u64(r);
-    survey->commit = get_u64(r);
-    survey->commit_term = get_u64(r);
-    survey->last_index = get_u64(r);
-    survey->last_term = get_u64(r);
+    survey->reported = reader_u8(r);
+    survey->best = reader_u8(r);
+    survey->term = reader_u64(r);
+    survey->commit = reader_u64(r);
+    survey->commit_term = reader_u64(r);
+    survey->last_index = reader_u64(r);
+    survey->last_term = reader_u64(r);
 }
 
 struct head {
@@ -207,15 +168,15 @@ struct head {
 
 static int get_head(struct reader *r, struct head *ret_head)
 {
-    uint8_t format = get_u8(r), zero = get_u8(r);
+    uint8_t format = reader_u8(r), zero = reader_u8(r);
     if (r->failed)
         return ST_PROTOCOL;
     if (format != MAP_FORMAT)
         return ST_VERSION;
-    struct head h = {.partitions = get_u16(r)};
-    h.since = get_u64(r);
-    h.epoch = get_u64(r);
-    h.forgotten = get_u64(r);
+    struct head h = {.partitions = reader_u16(r)};
+    h.since = reader_u64(r);
+    h.epoch = reader_u64(r);
+    h.forgotten = reader_u64(r);
     if (r->failed || zero != 0 || !slot_partitions_valid(h.partitions) ||
         h.epoch > RING_EPOCH_MAX || h.since > h.epoch || h.forgotten > h.epoch ||
         (h.since > 0 && h.since < h.forgotten))
@@ -236,12 +197,12 @@ static bool get_members(const struct head *h, struct reader *r, struct ring_memb
     uint64_t last = 0;
     for (unsigned i = 0; i < count; i++) {
         struct ring_member *m = &list[i];
-        m->id = get_u64(r);
-        m->epoch = get_u64(r);
-        m->weight = get_u16(r);
-        m->client_port = get_u16(r);
-        m->peer_port = get_u16(r);
-        m->state = get_u8(r);
+        m->id = reader_u64(r);
+        m->epoch = reader_u64(r);
+        m->weight = reader_u16(r);
+        m->client_port = reader_u16(r);
+        m->peer_port = reader_u16(r);
+        m->state = reader_u8(r);
         get_text(r, m->zone, RING_ZONE_BYTES_MAX);
         get_text(r, m->host, RING_HOST_BYTES_MAX);
         if (r->failed || m->id <= last || !ring_member_valid(m) || !fresh(h, m->epoch))
@@ -254,13 +215,13 @@ static bool get_members(const struct head *h, struct reader *r, struct ring_memb
 /* News may begin before the map's epoch: then some of them are known. */
 static bool apply_removed(struct ring_map *map, const struct head *h, struct reader *r)
 {
-    unsigned count = get_u16(r);
+    unsigned count = reader_u16(r);
     uint64_t last = h->forgotten;
     if (count > RING_REMOVED_MAX)
         return false;
     for (unsigned i = 0; i < count; i++) {
-        struct ring_removed removed = {.id = get_u64(r)};
-        removed.epoch = get_u64(r);
+        struct ring_removed removed = {.id = reader_u64(r)};
+        removed.epoch = reader_u64(r);
         if (r->failed || removed.id == 0 || removed.epoch < last || !fresh(h, removed.epoch))
             return false;
         last = removed.epoch;
@@ -277,7 +238,7 @@ static bool apply_removed(struct ring_map *map, const struct head *h, struct rea
 
 static bool apply_members(struct ring_map *map, const struct head *h, struct reader *r)
 {
-    unsigned count = get_u16(r);
+    unsigned count = reader_u16(r);
     if (count > RING_MEMBERS_MAX)
         return false;
     MEM_AUTO struct ring_member *list = mem_zalloc(count * sizeof(*list));
@@ -296,13 +257,13 @@ static bool apply_members(struct ring_map *map, const struct head *h, struct rea
 
 static bool apply_layers(struct ring_map *map, const struct head *h, struct reader *r)
 {
-    unsigned count = get_u8(r);
+    unsigned count = reader_u8(r);
     if (count > RING_LAYERS_MAX || count < map->layer_count)
         return false;
     for (unsigned i = 0; i < count; i++) {
-        struct ring_layer layer = {.epoch = get_u64(r)};
-        layer.mode = get_u8(r);
-        layer.replicas = get_u8(r);
+        struct ring_layer layer = {.epoch = reader_u64(r)};
+        layer.mode = reader_u8(r);
+        layer.replicas = reader_u8(r);
         if (r->failed || !ring_layer_valid(layer.mode, layer.replicas) || layer.epoch > h->epoch)
             return false;
         if (i == map->layer_count) {
@@ -322,12 +283,12 @@ static bool apply_layers(struct ring_map *map, const struct head *h, struct read
 
 static bool apply_rows(struct ring_map *map, const struct head *h, struct reader *r)
 {
-    uint32_t count = get_u32(r);
+    uint32_t count = reader_u32(r);
     uint64_t next = 0; /* the first place that may come */
     for (uint32_t i = 0; i < count; i++) {
-        unsigned layer = get_u8(r), partition = get_u16(r);
-        struct ring_row row = {.epoch = get_u64(r)};
-        uint8_t stage = get_u8(r);
+        unsigned layer = reader_u8(r), partition = reader_u16(r);
+        struct ring_row row = {.epoch = reader_u64(r)};
+        uint8_t stage = reader_u8(r);
         row.stage = stage & (uint8_t)~ROW_FIRST;
         row.first = (stage & ROW_FIRST) != 0;
         get_set(r, &row.owners);

@@ -1,5 +1,6 @@
 #include "route/pubsub_nodes.h"
 
+#include "base/codec.h"
 #include "cluster/cluster_state.h"
 #include "command/pubsub.h"
 #include "group/groups.h"
@@ -46,12 +47,6 @@ const char *pubsub_nodes_older(struct front *f)
             r->pubsub_older = m->name;
     }
     return r->pubsub_older;
-}
-
-static void append(struct buffer *out, struct slice text)
-{
-    buffer_append_u32(out, (uint32_t)text.len);
-    buffer_append_slice(out, text);
 }
 
 static const char *name_of(const struct reach *r, uint64_t node)
@@ -106,8 +101,8 @@ void pubsub_nodes_add(struct front *f, uint8_t kind, struct slice channel, struc
     if (body->len == 0)
         buffer_append_u8(body, FORMAT);
     buffer_append_u8(body, kind);
-    append(body, channel);
-    append(body, message);
+    buffer_append_sized(body, channel);
+    buffer_append_sized(body, message);
     f->reach->published_count++;
 }
 
@@ -145,26 +140,15 @@ void pubsub_nodes_free(struct reach *r)
     buffer_free(&r->published);
 }
 
-static bool take(struct slice *left, struct slice *ret_text)
-{
-    if (left->len < 4)
-        return false;
-    uint32_t len = bytes_get_u32(left->data);
-    if (left->len - 4 < len)
-        return false;
-    *ret_text = slice_make(left->data + 4, len);
-    *left = slice_make(left->data + 4 + len, left->len - 4 - len);
-    return true;
-}
-
 /* false: it is no message. */
 static bool take_message(struct slice *left, uint8_t *ret_kind, struct slice *ret_channel,
                          struct slice *ret_message)
 {
     *ret_kind = left->data[0];
     *left = slice_make(left->data + 1, left->len - 1);
-    return (*ret_kind == TOPIC_CHANNEL || *ret_kind == TOPIC_SHARD) && take(left, ret_channel) &&
-           take(left, ret_message) && ret_channel->len <= CHANNEL_BYTES_MAX;
+    return (*ret_kind == TOPIC_CHANNEL || *ret_kind == TOPIC_SHARD) &&
+           take_sized(left, ret_channel) && take_sized(left, ret_message) &&
+           ret_channel->len <= CHANNEL_BYTES_MAX;
 }
 
 bool pubsub_nodes_next(struct front *f, struct slice *left)

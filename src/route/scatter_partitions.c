@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
+#include "base/codec.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "command/cluster_call.h"
@@ -24,18 +25,6 @@ struct partitions {
 };
 
 /* --- results --- */
-
-static bool take_bytes(struct slice *left, struct slice *ret_bytes)
-{
-    if (left->len < 4)
-        return false;
-    uint32_t len = bytes_get_u32(left->data);
-    if (left->len - 4 < len)
-        return false;
-    *ret_bytes = slice_make(left->data + 4, len);
-    *left = slice_make(left->data + 4 + len, left->len - 4 - len);
-    return true;
-}
 
 /* How many rows a result says it has, and can have. */
 static uint64_t rows_said(struct slice result)
@@ -60,7 +49,7 @@ static int part_read(struct slice result, struct scatter_part *part)
     struct slice left = slice_make(result.data + RESULT_HEAD_BYTES, result.len - RESULT_HEAD_BYTES);
     for (; part->row_count < count; part->row_count++) {
         struct engine_row *row = &part->rows[part->row_count];
-        if (!take_bytes(&left, &row->key) || !take_bytes(&left, &row->value))
+        if (!take_sized(&left, &row->key) || !take_sized(&left, &row->value))
             return ST_PROTOCOL;
     }
     part->more = result.data[0] == MACHINE_MORE;

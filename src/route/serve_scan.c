@@ -2,6 +2,7 @@
  * may be locked when one begins. */
 #include <stdlib.h>
 
+#include "base/codec.h"
 #include "base/hlc.h"
 #include "base/mem.h"
 #include "command/front_state.h"
@@ -32,12 +33,6 @@ void serve_scan_free(struct serve_item *i)
     buffer_free(&i->scan->start);
     free(i->scan);
     i->scan = NULL;
-}
-
-static void append_bytes(struct buffer *out, struct slice bytes)
-{
-    buffer_append_u32(out, (uint32_t)bytes.len);
-    buffer_append_slice(out, bytes);
 }
 
 /* Rows live by the group's time, as they do for reads of single keys: what one leader showed as
@@ -82,8 +77,8 @@ static void scan_result(struct serve_item *i, int st)
                                              : MACHINE_ALL);
         buffer_append_u32(out, (uint32_t)count);
         for (uint64_t n = 0; n < count; n++) {
-            append_bytes(out, scan->rows[n].key);
-            append_bytes(out, scan->keys_only ? slice_make(NULL, 0) : scan->rows[n].value);
+            buffer_append_sized(out, scan->rows[n].key);
+            buffer_append_sized(out, scan->keys_only ? slice_make(NULL, 0) : scan->rows[n].value);
         }
     }
     i->request.result_len = out->len - i->request.result_at;

@@ -152,20 +152,20 @@ struct txn_part *txn_first_failed(const struct txn *t)
 
 bool txn_take_records(struct txn *t, const struct txn_part *part, struct slice result)
 {
-    struct machine_reader r = {.left = result};
-    uint64_t stamp = machine_take_u64(&r);
+    struct reader r = {.left = result};
+    uint64_t stamp = reader_u64(&r);
     if (stamp > t->time)
         t->time = stamp;
     for (unsigned i = part->first; i < part->first + part->count && !t->blind; i++) {
         struct txn_row *row = txn_overlay_row(&t->overlay, i);
         if (!row->command)
             continue;
-        bool found = machine_take_u8(&r) != 0;
-        uint64_t expire_ms = machine_take_u64(&r);
-        struct slice value = machine_take_bytes(&r);
-        if (r.bad)
+        bool found = reader_u8(&r) != 0;
+        uint64_t expire_ms = reader_u64(&r);
+        struct slice value = reader_bytes(&r);
+        if (r.failed)
             return false;
         txn_row_set(row, found, value, expire_ms);
     }
-    return !r.bad;
+    return !r.failed;
 }

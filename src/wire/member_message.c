@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/reader.h"
 #include "base/status.h"
 
 #define HEAD_BYTES 4
@@ -91,45 +92,13 @@ void member_message_encode(struct buffer *out, const struct member_message *m)
 
 /* --- decoding --- */
 
-/* Reads on and on; beyond the end it gives zeros and remembers. */
-struct reader {
-    struct slice left;
-    bool failed;
-};
-
-static struct slice take(struct reader *r, size_t bytes)
-{
-    if (r->left.len < bytes) {
-        r->failed = true;
-        r->left.len = 0;
-        return slice_make(NULL, 0);
-    }
-    struct slice taken = slice_make(r->left.data, bytes);
-    r->left = slice_make(r->left.data + bytes, r->left.len - bytes);
-    return taken;
-}
-
-static uint8_t get_u8(struct reader *r)
-{
-    struct slice s = take(r, 1);
-    return s.len == 0 ? 0 : s.data[0];
-}
-
-static uint16_t get_u16(struct reader *r)
-{
-    struct slice s = take(r, 2);
-    return s.len == 0 ? 0 : bytes_get_u16(s.data);
-}
-
-static uint64_t get_u64(struct reader *r)
-{
-    struct slice s = take(r, 8);
-    return s.len == 0 ? 0 : bytes_get_u64(s.data);
-}
+#define get_u8  reader_u8
+#define get_u16 reader_u16
+#define get_u64 reader_u64
 
 static struct slice get_bytes(struct reader *r)
 {
-    return take(r, get_u8(r));
+    return reader_take(r, reader_u8(r));
 }
 
 #define F(type, field) m->field = get_##type(r);
@@ -210,9 +179,9 @@ int member_message_decode(struct slice *bytes, struct wire_refusals *refusals,
     if (bytes->len == 0)
         return ST_NOTFOUND;
     struct reader r = {.left = *bytes};
-    struct member_message m = {.code = get_u8(&r)};
-    uint8_t zero = get_u8(&r);
-    struct slice fields = take(&r, get_u16(&r));
+    struct member_message m = {.code = reader_u8(&r)};
+    uint8_t zero = reader_u8(&r);
+    struct slice fields = reader_take(&r, reader_u16(&r));
     if (r.failed)
         return wire_refuse(refusals, WIRE_REFUSED_LENGTH, ST_PROTOCOL);
     if (zero != 0)

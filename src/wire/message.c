@@ -12,6 +12,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/hash.h"
+#include "base/reader.h"
 #include "base/status.h"
 
 #define HEAD_BYTES 8 /* code, zero, length: not counted in the length */
@@ -121,50 +122,13 @@ void message_entry_encode(struct buffer *out, const struct raft_entry *entry)
 
 /* --- decoding --- */
 
-/* Reads on and on; beyond the end it gives zeros and remembers. */
-struct reader {
-    struct slice left;
-    bool failed;
-};
-
-static struct slice take(struct reader *r, size_t bytes)
+static struct message_entries reader_entries(struct reader *r)
 {
-    if (r->left.len < bytes) {
-        r->failed = true;
-        r->left.len = 0;
-        return slice_make(NULL, 0);
-    }
-    struct slice taken = slice_make(r->left.data, bytes);
-    r->left = slice_make(r->left.data + bytes, r->left.len - bytes);
-    return taken;
+    uint32_t count = reader_u32(r);
+    return (struct message_entries){.count = count, .bytes = reader_bytes(r)};
 }
 
-#define GET(name, decode)                                 \
-    static message_##name get_##name(struct reader *r)    \
-    {                                                     \
-        struct slice s = take(r, sizeof(message_##name)); \
-        return s.len == 0 ? 0 : decode(s.data);           \
-    }
-#define GET_BYTE(from) (*(from))
-GET(u8, GET_BYTE)
-GET(u16, bytes_get_u16)
-GET(u32, bytes_get_u32)
-GET(u64, bytes_get_u64)
-#undef GET_BYTE
-#undef GET
-
-static struct slice get_bytes(struct reader *r)
-{
-    return take(r, get_u32(r));
-}
-
-static struct message_entries get_entries(struct reader *r)
-{
-    uint32_t count = get_u32(r);
-    return (struct message_entries){.count = count, .bytes = get_bytes(r)};
-}
-
-#define F(type, field) m->field = get_##type(r);
+#define F(type, field) m->field = reader_##type(r);
 #define X(code, NAME, name, ...)                                          \
     static void decode_##name(struct reader *r, struct message_##name *m) \
     {                                                                     \
@@ -181,8 +145,8 @@ int message_entries_next(struct message_entries *entries, uint64_t index,
     if (entries->count == 0)
         return entries->bytes.len == 0 ? ST_NOTFOUND : ST_PROTOCOL;
     struct reader r = {.left = entries->bytes};
-    struct raft_entry entry = {.index = index, .term = get_u64(&r), .type = get_u8(&r)};
-    entry.data = get_bytes(&r);
+    struct raft_entry entry = {.index = index, .term = reader_u64(&r), .type = reader_u8(&r)};
+    entry.data = reader_bytes(&r);
     if (r.failed || entry.data.len > RAFT_ENTRY_BYTES_MAX || entry.type >= RAFT_ENTRY_TYPES)
         return ST_PROTOCOL;
     entries->bytes = r.left;
@@ -441,10 +405,10 @@ static enum wire_refusal decode_rest(struct slice rest, struct raft_message *m)
 {
     enum wire_refusal (*check)(const struct raft_message *m) = NULL;
     struct reader r = {.left = rest};
-    m->group = get_u32(&r);
-    m->to = get_u64(&r);
-    m->from = get_u64(&r);
-    m->term = get_u64(&r);
+    m->group = reader_u32(&r);
+    m->to = reader_u64(&r);
+    m->from = reader_u64(&r);
+    m->term = reader_u64(&r);
     switch (m->code) {
 #define X(number, NAME, name, ...)   \
     case number:                     \
@@ -472,15 +436,15 @@ static int take_message(struct slice *left, struct wire_refusals *refusals, uint
     if (left->len == 0)
         return ST_NOTFOUND;
     struct reader r = {.left = *left};
-    uint16_t code = get_u16(&r);
-    uint16_t zero = get_u16(&r);
-    uint32_t length = get_u32(&r);
+    uint16_t code = reader_u16(&r);
+    uint16_t zero = reader_u16(&r);
+    uint32_t length = reader_u32(&r);
     if (r.failed || length > MESSAGE_BYTES_MAX - HEAD_BYTES || length > r.left.len)
         return wire_refuse(refusals, WIRE_REFUSED_LENGTH, ST_PROTOCOL);
     if (zero != 0)
         return wire_refuse(refusals, WIRE_REFUSED_VALUE, ST_PROTOCOL);
     *ret_code = code;
-    *ret_rest = take(&r, length);
+    *ret_rest = reader_take(&r, length);
     *left = r.left;
     return 0;
 }

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/reader.h"
 #include "base/status.h"
 #include "cluster/cluster_next.h"
-#include "cluster/cluster_reader.h"
 #include "cluster/cluster_state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -89,7 +89,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct cluster_state *s;
     if (size == 0)
         return 0;
-    struct cluster_reader r = {.left = slice_make(data + 1, size - 1)};
+    struct reader r = {.left = slice_make(data + 1, size - 1)};
     if (data[0] % 2 == 0) {
         if (cluster_state_decode(r.left, &s) != 0)
             return 0;
@@ -107,7 +107,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     s = make_state();
     for (unsigned i = 0; i < COMMANDS_MAX && r.left.len > 0; i++) {
-        struct slice command = cluster_get_text(&r);
+        struct slice command = reader_text(&r);
         check_command(s, command);
     }
     check_next(s);
