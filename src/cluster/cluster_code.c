@@ -108,7 +108,7 @@ void cluster_state_encode(struct buffer *out, const struct cluster_state *s)
         buffer_append_u32(out, (uint32_t)s->users.len);
         buffer_append_slice(out, buffer_slice(&s->users));
     }
-    ring_map_encode(out, s->map, 0);
+    ring_map_encode(out, s->map);
 }
 
 /* --- decoding: the counts and texts; all else is looked at when all of it is there --- */

@@ -7,9 +7,8 @@
  * is named by its own id, of one unbroken life of its disk, and the node that has it.
  *
  * Epochs: each command of the cluster log makes a new epoch of the map; members, layers and rows
- * carry the one they last changed in. So what changed since an epoch is what carries a greater one
- * (ring/map_code.h), and a request that names the epoch of the row it was routed by is known to be
- * late or not.
+ * carry the one they last changed in. So a request that names the epoch of the row it was routed by
+ * is known to be late or not.
  *
  * Invariants: sets name members only, no node and no replica twice; owners are there from the day
  * a row is placed until its layer is cleared; an id that was removed is never a member again, as

@@ -1,11 +1,9 @@
-/* The map's codec: see map_code.h. Bytes are applied to a copy of the map, or to an empty one when
- * they are of a whole one; the copy takes the place of the map when all of it has been checked. */
+/* The map's codec: see map_code.h. */
 #include "ring/map_code.h"
 
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/mem.h"
 #include "base/reader.h"
 #include "base/status.h"
 #include "ring/map_private.h"
@@ -55,30 +53,19 @@ static void put_survey(struct buffer *out, const struct ring_survey *survey)
     buffer_append_u64(out, survey->last_term);
 }
 
-static void put_members(struct buffer *out, const struct ring_map *map, uint64_t since)
+static void put_members(struct buffer *out, const struct ring_map *map)
 {
-    size_t head = out->len;
-    unsigned count = 0;
-    buffer_append_u16(out, 0);
-    for (unsigned i = 0; i < map->member_count; i++) {
-        if (map->members[i].epoch > since) {
-            put_member(out, &map->members[i]);
-            count++;
-        }
-    }
-    bytes_put_u16(out->data + head, (uint16_t)count);
-
-    unsigned from = 0;
-    while (from < map->removed_count && map->removed[from].epoch <= since)
-        from++;
-    buffer_append_u16(out, (uint16_t)(map->removed_count - from));
-    for (unsigned i = from; i < map->removed_count; i++) {
+    buffer_append_u16(out, (uint16_t)map->member_count);
+    for (unsigned i = 0; i < map->member_count; i++)
+        put_member(out, &map->members[i]);
+    buffer_append_u16(out, (uint16_t)map->removed_count);
+    for (unsigned i = 0; i < map->removed_count; i++) {
         buffer_append_u64(out, map->removed[i].id);
         buffer_append_u64(out, map->removed[i].epoch);
     }
 }
 
-static void put_rows(struct buffer *out, const struct ring_map *map, uint64_t since)
+static void put_rows(struct buffer *out, const struct ring_map *map)
 {
     size_t head = out->len;
     uint32_t count = 0;
@@ -86,7 +73,7 @@ static void put_rows(struct buffer *out, const struct ring_map *map, uint64_t si
     for (unsigned layer = 0; layer < map->layer_count; layer++) {
         for (unsigned i = 0; i < map->partitions; i++) {
             const struct ring_row *row = &map->rows[layer][i];
-            if (row->epoch <= since)
+            if (row->epoch == 0)
                 continue;
             buffer_append_u8(out, (uint8_t)layer);
             buffer_append_u16(out, (uint16_t)i);
@@ -102,24 +89,22 @@ static void put_rows(struct buffer *out, const struct ring_map *map, uint64_t si
     bytes_put_u32(out->data + head, count);
 }
 
-void ring_map_encode(struct buffer *out, const struct ring_map *map, uint64_t since)
+void ring_map_encode(struct buffer *out, const struct ring_map *map)
 {
-    if (since < map->forgotten)
-        since = 0;
     buffer_append_u8(out, MAP_FORMAT);
     buffer_append_u8(out, 0);
     buffer_append_u16(out, (uint16_t)map->partitions);
-    buffer_append_u64(out, since);
+    buffer_append_u64(out, 0);
     buffer_append_u64(out, map->epoch);
     buffer_append_u64(out, map->forgotten);
-    put_members(out, map, since);
+    put_members(out, map);
     buffer_append_u8(out, (uint8_t)map->layer_count);
     for (unsigned i = 0; i < map->layer_count; i++) {
         buffer_append_u64(out, map->layers[i].epoch);
         buffer_append_u8(out, map->layers[i].mode);
         buffer_append_u8(out, map->layers[i].replicas);
     }
-    put_rows(out, map, since);
+    put_rows(out, map);
 }
 
 /* --- decoding --- */
@@ -161,127 +146,71 @@ static void get_survey(struct reader *r, struct ring_survey *survey)
     survey->last_term = reader_u64(r);
 }
 
-struct head {
-    unsigned partitions;
-    uint64_t since, epoch, forgotten;
-};
-
-static int get_head(struct reader *r, struct head *ret_head)
+static bool epoch_valid(const struct ring_map *map, uint64_t epoch)
 {
-    uint8_t format = reader_u8(r), zero = reader_u8(r);
-    if (r->failed)
-        return ST_PROTOCOL;
-    if (format != MAP_FORMAT)
-        return ST_VERSION;
-    struct head h = {.partitions = reader_u16(r)};
-    h.since = reader_u64(r);
-    h.epoch = reader_u64(r);
-    h.forgotten = reader_u64(r);
-    if (r->failed || zero != 0 || !slot_partitions_valid(h.partitions) ||
-        h.epoch > RING_EPOCH_MAX || h.since > h.epoch || h.forgotten > h.epoch ||
-        (h.since > 0 && h.since < h.forgotten))
-        return ST_PROTOCOL;
-    *ret_head = h;
-    return 0;
+    return epoch > 0 && epoch <= map->epoch;
 }
 
-static bool fresh(const struct head *h, uint64_t epoch)
+static bool get_members(struct ring_map *map, struct reader *r)
 {
-    return epoch > h->since && epoch <= h->epoch;
-}
-
-/* Into `list`, which is zeroed. */
-static bool get_members(const struct head *h, struct reader *r, struct ring_member *list,
-                        unsigned count)
-{
+    unsigned count = reader_u16(r);
     uint64_t last = 0;
+    if (count > RING_MEMBERS_MAX)
+        return false;
     for (unsigned i = 0; i < count; i++) {
-        struct ring_member *m = &list[i];
-        m->id = reader_u64(r);
-        m->epoch = reader_u64(r);
-        m->weight = reader_u16(r);
-        m->client_port = reader_u16(r);
-        m->peer_port = reader_u16(r);
-        m->state = reader_u8(r);
-        get_text(r, m->zone, RING_ZONE_BYTES_MAX);
-        get_text(r, m->host, RING_HOST_BYTES_MAX);
-        if (r->failed || m->id <= last || !ring_member_valid(m) || !fresh(h, m->epoch))
+        struct ring_member m = {.id = reader_u64(r)};
+        m.epoch = reader_u64(r);
+        m.weight = reader_u16(r);
+        m.client_port = reader_u16(r);
+        m.peer_port = reader_u16(r);
+        m.state = reader_u8(r);
+        get_text(r, m.zone, RING_ZONE_BYTES_MAX);
+        get_text(r, m.host, RING_HOST_BYTES_MAX);
+        if (r->failed || m.id <= last || !ring_member_valid(&m) || !epoch_valid(map, m.epoch))
             return false;
-        last = m->id;
+        last = m.id;
+        ring_map_insert_member(map, &m);
     }
     return true;
 }
 
-/* News may begin before the map's epoch: then some of them are known. */
-static bool apply_removed(struct ring_map *map, const struct head *h, struct reader *r)
+static bool get_removed(struct ring_map *map, struct reader *r)
 {
     unsigned count = reader_u16(r);
-    uint64_t last = h->forgotten;
+    uint64_t last = map->forgotten;
     if (count > RING_REMOVED_MAX)
         return false;
     for (unsigned i = 0; i < count; i++) {
         struct ring_removed removed = {.id = reader_u64(r)};
         removed.epoch = reader_u64(r);
-        if (r->failed || removed.id == 0 || removed.epoch < last || !fresh(h, removed.epoch))
+        if (r->failed || removed.id == 0 || removed.epoch < last ||
+            !epoch_valid(map, removed.epoch) || ring_map_removed(map, removed.id) ||
+            ring_map_member(map, removed.id) != NULL)
             return false;
         last = removed.epoch;
-        if (ring_map_removed(map, removed.id)) {
-            if (h->since == 0)
-                return false; /* twice */
-            continue;
-        }
-        ring_map_delete_member(map, removed.id);
         ring_map_remember_removed(map, removed);
     }
     return true;
 }
 
-static bool apply_members(struct ring_map *map, const struct head *h, struct reader *r)
-{
-    unsigned count = reader_u16(r);
-    if (count > RING_MEMBERS_MAX)
-        return false;
-    MEM_AUTO struct ring_member *list = mem_zalloc(count * sizeof(*list));
-    /* Those removed stand behind those put, and make room for them. */
-    if (!get_members(h, r, list, count) || !apply_removed(map, h, r))
-        return false;
-    for (unsigned i = 0; i < count; i++) {
-        const struct ring_member *known = ring_map_member(map, list[i].id);
-        if (ring_map_removed(map, list[i].id) || (known != NULL && known->epoch > list[i].epoch) ||
-            (known == NULL && map->member_count == RING_MEMBERS_MAX))
-            return false;
-        ring_map_insert_member(map, &list[i]);
-    }
-    return true;
-}
-
-static bool apply_layers(struct ring_map *map, const struct head *h, struct reader *r)
+static bool get_layers(struct ring_map *map, struct reader *r)
 {
     unsigned count = reader_u8(r);
-    if (count > RING_LAYERS_MAX || count < map->layer_count)
+    if (count > RING_LAYERS_MAX)
         return false;
     for (unsigned i = 0; i < count; i++) {
         struct ring_layer layer = {.epoch = reader_u64(r)};
         layer.mode = reader_u8(r);
         layer.replicas = reader_u8(r);
-        if (r->failed || !ring_layer_valid(layer.mode, layer.replicas) || layer.epoch > h->epoch)
+        if (r->failed || !ring_layer_valid(layer.mode, layer.replicas) ||
+            !epoch_valid(map, layer.epoch))
             return false;
-        if (i == map->layer_count) {
-            if (!fresh(h, layer.epoch))
-                return false;
-            ring_map_make_layer(map, layer);
-            continue;
-        }
-        const struct ring_layer *known = &map->layers[i];
-        if (layer.mode != known->mode || layer.epoch < known->epoch ||
-            (layer.epoch == known->epoch && layer.replicas != known->replicas))
-            return false;
-        map->layers[i] = layer;
+        ring_map_make_layer(map, layer);
     }
     return true;
 }
 
-static bool apply_rows(struct ring_map *map, const struct head *h, struct reader *r)
+static bool get_rows(struct ring_map *map, struct reader *r)
 {
     uint32_t count = reader_u32(r);
     uint64_t next = 0; /* the first place that may come */
@@ -297,7 +226,8 @@ static bool apply_rows(struct ring_map *map, const struct head *h, struct reader
             get_survey(r, &row.survey);
         uint64_t place = (uint64_t)layer * PARTITIONS_MAX + partition;
         if (r->failed || layer >= map->layer_count || partition >= map->partitions ||
-            place < next || !fresh(h, row.epoch) || row.epoch < map->rows[layer][partition].epoch)
+            place < next || !epoch_valid(map, row.epoch) ||
+            !ring_row_valid(map, map->layers[layer].mode, &row))
             return false;
         map->rows[layer][partition] = row;
         next = place + 1;
@@ -305,65 +235,27 @@ static bool apply_rows(struct ring_map *map, const struct head *h, struct reader
     return true;
 }
 
-/* Not only what came: a member may have been removed that a row names. */
-static bool rows_valid(const struct ring_map *map)
-{
-    for (unsigned layer = 0; layer < map->layer_count; layer++) {
-        for (unsigned i = 0; i < map->partitions; i++) {
-            const struct ring_row *row = &map->rows[layer][i];
-            if (row->epoch > 0 && !ring_row_valid(map, map->layers[layer].mode, row))
-                return false;
-        }
-    }
-    return true;
-}
-
-/* The rest of the bytes onto `base`, which is taken, and returned or freed. */
-static int apply_rest(struct ring_map *base, const struct head *h, struct reader *r,
-                      struct ring_map **ret_map)
-{
-    base->epoch = h->epoch;
-    if (h->since == 0)
-        base->forgotten = h->forgotten;
-    if (!apply_members(base, h, r) || !apply_layers(base, h, r) || !apply_rows(base, h, r) ||
-        r->failed || r->left.len > 0 || base->forgotten != h->forgotten || !rows_valid(base)) {
-        ring_map_free(base);
-        return ST_PROTOCOL;
-    }
-    *ret_map = base;
-    return 0;
-}
-
 int ring_map_decode(struct slice bytes, struct ring_map **ret_map)
 {
     struct reader r = {.left = bytes};
-    struct head h;
-    int st = get_head(&r, &h);
-    if (st != 0)
-        return st;
-    if (h.since != 0)
+    uint8_t format = reader_u8(&r), zero = reader_u8(&r);
+    if (r.failed)
         return ST_PROTOCOL;
-    return apply_rest(ring_map_create(h.partitions), &h, &r, ret_map);
-}
-
-int ring_map_apply(struct ring_map **map, struct slice bytes)
-{
-    struct reader r = {.left = bytes};
-    struct head h;
-    int st = get_head(&r, &h);
-    if (st != 0)
-        return st;
-    if (h.partitions != (*map)->partitions)
+    if (format != MAP_FORMAT)
+        return ST_VERSION;
+    unsigned partitions = reader_u16(&r);
+    uint64_t reserved = reader_u64(&r), epoch = reader_u64(&r), forgotten = reader_u64(&r);
+    if (r.failed || zero != 0 || reserved != 0 || !slot_partitions_valid(partitions) ||
+        epoch > RING_EPOCH_MAX || forgotten > epoch)
         return ST_PROTOCOL;
-    if (h.epoch <= (*map)->epoch)
-        return 0;
-    if (h.since > (*map)->epoch)
-        return ST_AGAIN;
-    struct ring_map *base = h.since == 0 ? ring_map_create(h.partitions) : ring_map_copy(*map);
-    st = apply_rest(base, &h, &r, &base);
-    if (st != 0)
-        return st;
-    ring_map_free(*map);
-    *map = base;
+    struct ring_map *map = ring_map_create(partitions);
+    map->epoch = epoch;
+    map->forgotten = forgotten;
+    if (!get_members(map, &r) || !get_removed(map, &r) || !get_layers(map, &r) ||
+        !get_rows(map, &r) || r.failed || r.left.len > 0) {
+        ring_map_free(map);
+        return ST_PROTOCOL;
+    }
+    *ret_map = map;
     return 0;
 }

@@ -113,7 +113,7 @@ static void test_limits(void **state)
     assert_int_equal(ring_map_set_replicas(map, 0, 0), ST_INVALID);
     assert_int_equal(ring_map_set_replicas(map, RING_LAYERS_MAX, 1), ST_NOTFOUND);
 
-    /* Of the removed, the oldest is forgotten; who asks for what changed before gets all. */
+    /* Of the removed, the oldest is forgotten. */
     for (uint64_t id = 1; id <= RING_REMOVED_MAX + 1; id++) {
         ring_map_begin(map);
         assert_int_equal(ring_map_remove_member(map, id), 0);
@@ -121,11 +121,6 @@ static void test_limits(void **state)
     }
     assert_false(ring_map_removed(map, 1));
     assert_true(ring_map_removed(map, 2));
-    BUFFER_AUTO struct buffer all = {0};
-    BUFFER_AUTO struct buffer news = {0};
-    ring_map_encode(&all, map, 0);
-    ring_map_encode(&news, map, 1);
-    assert_true(slice_equal(buffer_slice(&all), buffer_slice(&news)));
     ring_map_free(map);
 }
 
@@ -257,67 +252,27 @@ static void assert_same(const struct ring_map *a, const struct ring_map *b)
 {
     BUFFER_AUTO struct buffer left = {0};
     BUFFER_AUTO struct buffer right = {0};
-    ring_map_encode(&left, a, 0);
-    ring_map_encode(&right, b, 0);
+    ring_map_encode(&left, a);
+    ring_map_encode(&right, b);
     assert_true(slice_equal(buffer_slice(&left), buffer_slice(&right)));
 }
 
-static void test_news_bring_any_copy_up_to_date(void **state)
+static void test_any_map_is_decoded_as_it_was(void **state)
 {
     struct prng prng = prng_make(11);
     for (int round = 0; round < 10; round++) {
-        struct ring_map *map = ring_map_create(PARTITIONS), *old[3];
-        for (int i = 0; i < 3; i++)
-            old[i] = ring_map_copy(map);
+        struct ring_map *map = ring_map_create(PARTITIONS);
         for (int change = 0; change < 200; change++) {
             random_change(map, &prng);
-            int which = (int)prng_below(&prng, 12);
-            if (which >= 3)
-                continue;
-            BUFFER_AUTO struct buffer news = {0};
-            uint64_t epoch = ring_map_epoch(old[which]);
-            ring_map_encode(&news, map,
-                            prng_below(&prng, 4) ? epoch : prng_below(&prng, epoch + 1));
-            assert_int_equal(ring_map_apply(&old[which], buffer_slice(&news)), 0);
-            assert_same(old[which], map);
+            BUFFER_AUTO struct buffer bytes = {0};
             struct ring_map *whole;
-            buffer_clear(&news);
-            ring_map_encode(&news, map, 0);
-            assert_int_equal(ring_map_decode(buffer_slice(&news), &whole), 0);
+            ring_map_encode(&bytes, map);
+            assert_int_equal(ring_map_decode(buffer_slice(&bytes), &whole), 0);
             assert_same(whole, map);
             ring_map_free(whole);
         }
-        for (int i = 0; i < 3; i++)
-            ring_map_free(old[i]);
         ring_map_free(map);
     }
-}
-
-static void test_news_that_do_not_fit(void **state)
-{
-    struct ring_map *map = make_map(), *old = ring_map_copy(map), *other = ring_map_create(8);
-    ring_map_begin(map);
-    put_member(map, 6);
-    BUFFER_AUTO struct buffer news = {0};
-    BUFFER_AUTO struct buffer later = {0};
-    ring_map_encode(&news, map, 1);
-    ring_map_begin(map);
-    put_member(map, 7);
-    ring_map_encode(&later, map, 2);
-    assert_int_equal(ring_map_apply(&old, buffer_slice(&later)), ST_AGAIN);
-    assert_int_equal(ring_map_apply(&other, buffer_slice(&later)), ST_PROTOCOL);
-    assert_int_equal(ring_map_apply(&old, buffer_slice(&news)), 0);
-    assert_int_equal(ring_map_apply(&old, buffer_slice(&later)), 0);
-    assert_same(old, map);
-    assert_int_equal(ring_map_apply(&old, buffer_slice(&news)), 0); /* no news */
-    assert_same(old, map);
-    struct ring_map *whole;
-    assert_int_equal(ring_map_decode(buffer_slice(&later), &whole), ST_PROTOCOL);
-    later.data[0] = 2;
-    assert_int_equal(ring_map_apply(&old, buffer_slice(&later)), ST_VERSION);
-    ring_map_free(map);
-    ring_map_free(old);
-    ring_map_free(other);
 }
 
 /* Each byte changed, each length: refused, or another map with one encoding. */
@@ -331,7 +286,7 @@ static void test_damage(void **state)
     put_member(map, 30);
     assert_int_equal(ring_map_remove_member(map, 30), 0);
     BUFFER_AUTO struct buffer bytes = {0};
-    ring_map_encode(&bytes, map, 0);
+    ring_map_encode(&bytes, map);
     unsigned refused = 0;
     for (size_t i = 0; i < bytes.len; i++) {
         assert_int_not_equal(ring_map_decode(slice_make(bytes.data, i), &damaged), 0);
@@ -340,7 +295,7 @@ static void test_damage(void **state)
             bytes.data[i] ^= (uint8_t)(1 + prng_below(&prng, 255));
             if (ring_map_decode(buffer_slice(&bytes), &damaged) == 0) {
                 BUFFER_AUTO struct buffer again = {0};
-                ring_map_encode(&again, damaged, 0);
+                ring_map_encode(&again, damaged);
                 assert_true(slice_equal(buffer_slice(&again), buffer_slice(&bytes)));
                 ring_map_free(damaged);
             } else {
@@ -352,6 +307,8 @@ static void test_damage(void **state)
     assert_true(refused > bytes.len);
     buffer_append_u8(&bytes, 0);
     assert_int_equal(ring_map_decode(buffer_slice(&bytes), &damaged), ST_PROTOCOL);
+    bytes.data[0] = 2;
+    assert_int_equal(ring_map_decode(buffer_slice(&bytes), &damaged), ST_VERSION);
     ring_map_free(map);
 }
 
@@ -363,8 +320,7 @@ int main(void)
         cmocka_unit_test(test_sets_are_checked),
         cmocka_unit_test(test_steps),
         cmocka_unit_test(test_moving_members_stay),
-        cmocka_unit_test(test_news_bring_any_copy_up_to_date),
-        cmocka_unit_test(test_news_that_do_not_fit),
+        cmocka_unit_test(test_any_map_is_decoded_as_it_was),
         cmocka_unit_test(test_damage),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
