@@ -20,6 +20,7 @@
 #include "base/utc.h"
 #include "client/interrupt.h"
 #include "client/keyspaces.h"
+#include "client/now.h"
 #include "client/progress.h"
 #include "client/quote.h"
 #include "client/sink.h"
@@ -171,19 +172,12 @@ static int put_item(struct lane *lane, const struct backup_item *item, struct fa
                : sink_put_parts(lane->sink, &write, part_bytes, &mark, failure);
 }
 
-static uint64_t wall_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000;
-}
-
 /* A row is left out only if it has expired by both clocks. 0 where the target does not say. */
 static uint64_t find_ahead_ms(struct client *client)
 {
     struct resp_reply reply = {0};
     struct failure ignored;
-    uint64_t own_ms = wall_ms(), its_ms = own_ms;
+    uint64_t own_ms = wall_ms() / 1000 * 1000, its_ms = own_ms;
     if (client_call_words(client, &ignored, &reply, 1, (const char *[]){"TIME"}) == 0 &&
         reply.type == RESP_REPLY_ARRAY && reply.count == 2 && reply.items[0].data != NULL)
         its_ms = strtoull((const char *)reply.items[0].data, NULL, 10) * 1000;
@@ -195,7 +189,7 @@ static int put_page(struct lane *lane, struct slice rows, bool later, struct fai
 {
     const struct restore *r = lane->of;
     struct backup_item item;
-    uint64_t now_ms = wall_ms() - r->ahead_ms;
+    uint64_t now_ms = wall_ms() / 1000 * 1000 - r->ahead_ms;
     int st = 0;
     while (st == 0 && backup_page_next(&rows, &item)) {
         bool expired = item.expire_ms != 0 && item.expire_ms <= now_ms;

@@ -3,25 +3,18 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "backup/backup_origin.h"
 #include "backup/backup_points.h"
 #include "backup/backup_prune.h"
 #include "client/interrupt.h"
+#include "client/now.h"
 
 #define FOLDER   "running/"
 #define RENEW_MS 600000
 #define DEAD_MS  3600000
 #define LAPSE_MS (DEAD_MS - RENEW_MS) /* the rest is for slow requests, and clocks that differ */
 #define WAIT_MS  500
-
-static uint64_t wall_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 /* Whether a process of that kind runs. What is left of dead ones goes. */
 static int find_other(struct store *s, const char *kind, struct failure *failure, bool *ret_found)

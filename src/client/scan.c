@@ -3,12 +3,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/number.h"
 #include "client/interrupt.h"
+#include "client/now.h"
 
 #define COUNT "1000"
 #define VALUES_BYTES_MAX                                                    \
@@ -31,13 +31,6 @@ struct scan {
     struct failure *failure;
     bool absolute; /* the server knows PEXPIRETIME */
 };
-
-static int64_t wall_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
 
 static void count_left(struct scan_counts *counts, struct slice type)
 {
@@ -115,7 +108,7 @@ static int deliver(struct scan *s, struct slice key, struct slice value, int64_t
 {
     struct scan_item item = {.key = key, .value = value};
     if (expiry >= 0) {
-        int64_t now = wall_ms();
+        int64_t now = (int64_t)wall_ms();
         item.expires_at_ms = s->absolute ? expiry : now + expiry;
         item.ttl_ms = s->absolute ? expiry - now : expiry;
         item.ttl_ms = item.ttl_ms < 1 ? 1 : item.ttl_ms; /* about to expire, not lasting */

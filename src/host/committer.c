@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "host/log_file.h"
+#include "net/os.h"
 #include "net/thread.h"
 
 /* Twice what a shard may have in its batch when it asks for room (BATCH_BYTES_MAX in shard.c). */
@@ -83,13 +84,6 @@ static struct timespec after_ms(uint64_t ms)
         t.tv_sec++;
     }
     return t;
-}
-
-static uint64_t clock_us(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
 /* Nothing may be acknowledged from here on. */
@@ -185,13 +179,13 @@ static void sync_once(struct committer *c)
     c->sync_told = false;
     c->sync_handed = false; /* it covers that; who hands over from now on means the next one */
     c->syncing = true;
-    c->sync_begin_us = clock_us();
+    c->sync_begin_us = os_mono_us();
     pthread_mutex_unlock(&c->lock);
     uint64_t begin_us = c->sync_begin_us;
     int st = log_sync_run(&sync);
     if (st == 0)
         synced_file_write(c->options.synced_file, sync.target_lsn);
-    uint64_t took_us = clock_us() - begin_us;
+    uint64_t took_us = os_mono_us() - begin_us;
     pthread_mutex_lock(&c->lock);
     c->syncing = false;
     st = log_sync_end(c->log, &sync, st);
@@ -226,7 +220,7 @@ static bool sync_wait(struct committer *c, uint64_t *next_us)
             return true;
         c->sync_waits = true;
         if (c->options.policy == FSYNC_EVERYSEC) {
-            uint64_t now_us = clock_us();
+            uint64_t now_us = os_mono_us();
             if (now_us >= *next_us && c->syncing) /* a shard is at it */
                 *next_us = now_us + SYNC_EVERY_MS * 1000;
             if (now_us >= *next_us) {
@@ -247,7 +241,7 @@ static bool sync_wait(struct committer *c, uint64_t *next_us)
 static void *sync_body(void *argument)
 {
     struct committer *c = argument;
-    uint64_t next_us = clock_us() + SYNC_EVERY_MS * 1000;
+    uint64_t next_us = os_mono_us() + SYNC_EVERY_MS * 1000;
     thread_name("torc-sync");
     pthread_mutex_lock(&c->lock);
     while (sync_wait(c, &next_us) && log_status(c->log) == 0) {
@@ -644,7 +638,7 @@ void committer_stats(struct committer *c, struct committer_stats *ret_stats)
 {
     pthread_mutex_lock(&c->lock);
     *ret_stats = c->stats;
-    ret_stats->sync_us_now = c->syncing ? clock_us() - c->sync_begin_us : 0;
+    ret_stats->sync_us_now = c->syncing ? os_mono_us() - c->sync_begin_us : 0;
     ret_stats->start_lsn = log_start_lsn(c->log);
     ret_stats->end_lsn = log_end_lsn(c->log);
     ret_stats->synced_lsn = log_synced_lsn(c->log);

@@ -7,9 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
@@ -20,6 +18,7 @@
 #include "host/cold_tier.h"
 #include "host/disk_posix.h"
 #include "host/machine.h"
+#include "net/os.h"
 #include "store/log.h"
 #include "store/synced_file.h"
 
@@ -39,14 +38,6 @@ static void describe(char error[DATADIR_ERROR_BYTES], const char *format, ...)
     va_start(args, format);
     vsnprintf(error, DATADIR_ERROR_BYTES, format, args);
     va_end(args);
-}
-
-static uint64_t random_u64(void)
-{
-    uint64_t value = 0;
-    while (value == 0) /* 0 means none */
-        CHECK(getrandom(&value, sizeof(value), 0) == sizeof(value));
-    return value;
 }
 
 static int sub_directory(const struct datadir *dir, const char *name, struct disk **ret_disk)
@@ -76,8 +67,8 @@ static int identity_make(struct datadir *dir, const struct settings *s,
     }
     struct identity *id = &dir->identity;
     *id = (struct identity){
-        .node_id = random_u64(),
-        .log_id = random_u64(),
+        .node_id = os_random(),
+        .log_id = os_random(),
         .clean = true,
         .durable = s->fsync == FSYNC_ALWAYS,
     };
@@ -176,10 +167,8 @@ int datadir_set_cluster(struct datadir *dir, uint64_t cluster)
 int datadir_boot(struct datadir *dir, uint64_t *ret_boot)
 {
     BUFFER_AUTO struct buffer text = {0};
-    struct timespec now;
     unsigned long long last = 0;
-    clock_gettime(CLOCK_REALTIME, &now);
-    uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    uint64_t now_ms = os_wall_ms();
     int st = dir->tier->ops->get_meta(dir->tier, slice_str(META_BOOT), &text);
     if (st < 0 && st != ST_NOTFOUND)
         return st;
@@ -285,7 +274,7 @@ static int life_load(struct datadir *dir, const struct settings *s, char error[D
     unsigned doubtful;
     int st = dir->tier->ops->get_meta(dir->tier, slice_str(META_LIFE), &text);
     if (st == ST_NOTFOUND) {
-        dir->life = random_u64();
+        dir->life = os_random();
         st = life_save(dir, false);
         if (st < 0)
             describe(error, "can't write to data directory %s: %s", dir->path, status_text(st));
@@ -316,7 +305,7 @@ int datadir_doubt(struct datadir *dir)
 static int life_settle(struct datadir *dir, bool log_loss)
 {
     if (log_loss || dir->life_doubtful || dir->identity.actor == 0) {
-        dir->life = random_u64();
+        dir->life = os_random();
         log_event(LOG_NOTICE, "life_fresh", "life=%016llx", (unsigned long long)dir->life);
     }
     dir->life_doubtful = false;
@@ -337,17 +326,15 @@ static int anew_save(const struct datadir *dir, uint64_t cluster, uint64_t repli
 /* Replicas get ids that no cluster has given: those count up from 1, or from a time before this. */
 static uint64_t anew_replicas(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return ((uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000) << 16;
+    return os_wall_ms() << 16;
 }
 
 static int anew_begin(struct datadir *dir)
 {
-    uint64_t before = datadir_cluster(dir), cluster = random_u64(), replicas = anew_replicas();
+    uint64_t before = datadir_cluster(dir), cluster = os_random(), replicas = anew_replicas();
     struct identity next = dir->identity;
     bytes_put_be64(next.cluster_id + 8, cluster);
-    next.node_id = random_u64();
+    next.node_id = os_random();
     dir->anew_node = dir->identity.node_id;
     int st = anew_save(dir, cluster, replicas, false);
     if (st == 0)
@@ -533,7 +520,7 @@ int datadir_begin(struct datadir *dir, const struct settings *s, bool log_torn, 
         return st;
     dir->log_past = identity_log(id, &past);
     if (identity_actor_fresh(id, &past)) {
-        id->actor = random_u64();
+        id->actor = os_random();
         id->durable = synced;
         log_event(LOG_NOTICE, "actor_fresh", "actor=%016llx", (unsigned long long)id->actor);
     } else {

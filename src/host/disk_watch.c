@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "net/os.h"
 #include "net/thread.h"
 
 struct disk_watch {
@@ -22,20 +23,13 @@ struct disk_watch {
     unsigned waits_ms;
 };
 
-static uint64_t mono_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
 static void probe(struct disk_watch *w)
 {
-    uint64_t begin_ms = mono_ms();
+    uint64_t begin_ms = os_mono_ms();
     atomic_fetch_add(&w->probes, 1);
     w->options.probe(w->options.ctx);
     atomic_fetch_add(&w->probes, 1);
-    if (mono_ms() - begin_ms < DISK_WATCH_WELL_MS)
+    if (os_mono_ms() - begin_ms < DISK_WATCH_WELL_MS)
         atomic_store(&w->hung, false);
 }
 
@@ -99,7 +93,7 @@ int disk_watch_create(const struct disk_watch_options *options, struct disk_watc
 {
     struct disk_watch *w = mem_zalloc(sizeof(*w));
     w->options = *options;
-    w->looked_ms = mono_ms();
+    w->looked_ms = os_mono_ms();
     pthread_condattr_t attributes;
     pthread_condattr_init(&attributes);
     pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);

@@ -6,24 +6,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/logger.h"
 #include "base/status.h"
+#include "net/os.h"
 
 #define ALARM_EVERY_MS  1000
 #define REMIND_EVERY_MS 60000 /* once the tier is unwritable, all its writes fail alike */
 #define LOOK_EVERY_MS   1000
 #define META_ALARM      "alarm" /* written only to hear why the tier takes no writes */
 #define FILE_NAME_BYTES 256
-
-static uint64_t mono_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 void tier_alarm_init(struct tier_alarm *a)
 {
@@ -65,7 +58,7 @@ void tier_alarm_failed(struct tier_alarm *a, int st, const char *why)
     pthread_mutex_lock(&a->lock);
     if (st == ST_CORRUPT)
         note_damaged(a, strtoull(file, NULL, 10));
-    uint64_t now_ms = mono_ms(), unsaid = a->unsaid;
+    uint64_t now_ms = os_mono_ms(), unsaid = a->unsaid;
     if (a->st == 0) {
         a->st = st;
         snprintf(a->first, sizeof(a->first), "%s", why);
@@ -105,7 +98,7 @@ static void probe(struct tier_alarm *a, struct tier *tier)
 
 bool tier_alarm_look(struct tier_alarm *a, struct tier *tier, bool flush_damaged)
 {
-    uint64_t now_ms = mono_ms();
+    uint64_t now_ms = os_mono_ms();
     if (now_ms - a->looked_ms < LOOK_EVERY_MS)
         return a->unwritable;
     a->looked_ms = now_ms;

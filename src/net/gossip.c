@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "base/buffer.h"
 #include "base/check.h"
@@ -16,6 +15,7 @@
 #include "base/status.h"
 #include "cluster/cluster_name.h"
 #include "member/member.h"
+#include "net/os.h"
 
 #define BEAT_US        1000000  /* between pictures, without a change */
 #define CHANGED_US     20000    /* from a change to a picture: what comes together is one */
@@ -49,14 +49,6 @@ struct gossip {
     pthread_mutex_t lock;
     struct gossip_counters counters;
 };
-
-static uint64_t random_u64(void)
-{
-    uint64_t value = 0;
-    while (value == 0)
-        CHECK(getrandom(&value, sizeof(value), 0) == sizeof(value));
-    return value;
-}
 
 static struct loop_times now_of(const struct gossip *g)
 {
@@ -418,7 +410,7 @@ static void run_begin(struct gossip *g, const struct order *o)
         .node = options->node,
         .boot = options->boot,
         .nonce = options->process,
-        .seed = random_u64(),
+        .seed = os_random(),
         .now_us = now_of(g).mono_us,
         .address = slice_make(o->bytes, o->len),
         .zone = slice_str(options->zone),
@@ -615,8 +607,8 @@ struct gossip *gossip_create(const struct gossip_options *options)
     g->options = *options;
     g->due.fire = on_due;
     g->beat.fire = on_beat;
-    g->removed = map64_create(random_u64());
-    g->told = map64_create(random_u64());
+    g->removed = map64_create(os_random());
+    g->told = map64_create(os_random());
     pthread_mutex_init(&g->lock, NULL);
     return g;
 }

@@ -11,7 +11,6 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -19,6 +18,7 @@
 #include "base/status.h"
 #include "net/loop_private.h"
 #include "net/loop_ring.h"
+#include "net/os.h"
 
 #define EVENTS_A_LOOK   32 /* at a guest */
 #define ACCEPTS_A_TURN  64
@@ -34,11 +34,8 @@ static char wake_tag, guest_tag;
 
 void loop_clock_update(struct loop *loop)
 {
-    struct timespec mono, wall;
-    clock_gettime(CLOCK_MONOTONIC, &mono);
-    clock_gettime(CLOCK_REALTIME, &wall);
-    loop->now.mono_us = (uint64_t)mono.tv_sec * 1000000 + (uint64_t)mono.tv_nsec / 1000;
-    loop->now.wall_ms = (uint64_t)wall.tv_sec * 1000 + (uint64_t)wall.tv_nsec / 1000000;
+    loop->now.mono_us = os_mono_us();
+    loop->now.wall_ms = os_wall_ms();
 }
 
 struct loop_times loop_now(const struct loop *loop)

@@ -5,8 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/random.h>
-#include <time.h>
 
 #include "base/check.h"
 #include "base/logger.h"
@@ -14,6 +12,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "host/known_peers.h"
+#include "net/os.h"
 #include "net/seeker.h"
 #include "node/timing.h"
 #include "run/server_private.h"
@@ -41,21 +40,6 @@ struct cluster_peers {
     bool copied;
     uint64_t version_us; /* a refusal for a version was handed on last */
 };
-
-static uint64_t random_u64(void)
-{
-    uint64_t value = 0;
-    while (value == 0)
-        CHECK(getrandom(&value, sizeof(value), 0) == sizeof(value));
-    return value;
-}
-
-static uint64_t mono_us(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
 
 /* --- from the peers' thread --- */
 
@@ -202,7 +186,7 @@ static void on_link_refused(void *ctx, uint64_t node, const struct peer_address 
                             enum handshake_refusal why, bool by_peer, bool dialed)
 {
     struct cluster_peers *p = ctx;
-    uint64_t now_us = mono_us();
+    uint64_t now_us = os_mono_us();
     if (why == HANDSHAKE_REFUSED_VERSION && now_us >= p->version_us + VERSION_EVERY_US) {
         p->version_us = now_us;
         post(p, run_version, node, 0);
@@ -237,7 +221,7 @@ static void on_copied(void *ctx, bool there, const struct peer_address *address)
 {
     struct cluster_peers *p = ctx;
     char text[PEER_ADDRESS_TEXT_BYTES];
-    uint64_t now_us = mono_us();
+    uint64_t now_us = os_mono_us();
     if (p->copied || now_us > p->begun_us + COPIED_US)
         return;
     p->copied_us = p->copied_us == 0 ? now_us : p->copied_us;
@@ -432,7 +416,7 @@ static int listen_to(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES])
                                          .cluster = datadir_cluster(&server->dir),
                                          .node = server->dir.identity.node_id,
                                          .boot = boot,
-                                         .process = random_u64()};
+                                         .process = os_random()};
     options.shards = server->shared.count;
     /* Shards drop frames while they load. Other nodes may still take this one for a leader: with a
      * link they would send it writes, and never learn that those were not carried out. */
@@ -471,7 +455,7 @@ int cluster_peers_open(struct server *server, struct cluster_peers **ret_peers,
     struct cluster_peers *p = mem_zalloc(sizeof(*p));
     p->server = server;
     p->home = node_shard_index(server->shared.node, (uint16_t)server->shared.node->partitions);
-    p->removed = map64_create(random_u64());
+    p->removed = map64_create(os_random());
     p->seeker = seeker_create(
         &(struct seeker_options){.default_port = DEFAULT_PORT, .found = on_found, .ctx = p});
     int st = listen_to(p, error);
@@ -495,7 +479,7 @@ void cluster_peers_begin(struct cluster_peers *p)
     char address[PEER_ADDRESS_TEXT_BYTES];
     struct slice text;
     own_address(p, address);
-    p->begun_us = mono_us();
+    p->begun_us = os_mono_us();
     if (p->server->shared.count == 1)
         peers_host(p->peers, p->server->shared.threads[0]->loop);
     gossip_begin(p->gossip, p->peers, address);

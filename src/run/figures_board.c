@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
-#include <time.h>
 
 #include "base/build.h"
 #include "base/check.h"
@@ -12,6 +11,7 @@
 #include "command/front_state.h"
 #include "host/disk_posix.h"
 #include "host/disk_used.h"
+#include "net/os.h"
 #include "run/figures_recent.h"
 #include "run/server_private.h"
 #include "run/server_tls.h"
@@ -37,13 +37,6 @@ struct figures_board {
     struct server_figures *shown; /* with the lock */
     struct figures_recent recent; /* likewise */
 };
-
-static uint64_t wall_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 /* --- the round --- */
 
@@ -124,7 +117,7 @@ static void walk_run(struct work *work)
 static void walk_done(struct work *work)
 {
     struct figures_board *b = container_of(work, struct figures_board, walk);
-    uint64_t now_us = server_mono_us(), took_us = now_us - b->walk_us;
+    uint64_t now_us = os_mono_us(), took_us = now_us - b->walk_us;
     b->files = b->walked;
     b->files_us = now_us + (took_us * FILES_PART > FILES_US ? took_us * FILES_PART : FILES_US);
 }
@@ -173,7 +166,7 @@ static void publish(struct figures_board *b, uint64_t now_us)
 {
     struct server_figures *f = b->next;
     const struct shard_thread_shared *shared = &b->server->shared;
-    figures_end(shared->node, wall_ms(), &f->node);
+    figures_end(shared->node, os_wall_ms(), &f->node);
     for (unsigned i = 0; i < shared->count; i++)
         f->flush_failures += atomic_load(&shared->threads[i]->flush_failures);
     f->files = b->files;
@@ -189,7 +182,7 @@ static void publish(struct figures_board *b, uint64_t now_us)
 
 void figures_board_tick(struct figures_board *b)
 {
-    uint64_t now_us = server_mono_us();
+    uint64_t now_us = os_mono_us();
     walk_tick(b, now_us);
     if (atomic_load(&b->stage) == STAGE_SUMMED) {
         publish(b, now_us);

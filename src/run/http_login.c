@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "command/auth.h"
 #include "host/login_pause.h"
+#include "net/os.h"
 #include "run/server_private.h"
 
 #define KNOWN      8 /* logins; the oldest is forgotten */
@@ -91,13 +92,13 @@ static enum login look(struct http_login *l, const struct users *users, struct s
         if (l->known[i].result != LOGIN_NONE &&
             sodium_memcmp(hash, l->known[i].hash, HASH_BYTES) == 0)
             return l->known[i].result;
-    if (login_pause_waits(&l->pause, &reader->address, server_mono_us()))
+    if (login_pause_waits(&l->pause, &reader->address, os_mono_us()))
         return LOGIN_WAITS;
     enum login result =
         judge(l, users, name, slice_make(colon + 1, login.len - name_len - 1), local);
     if (result == LOGIN_NONE) {
         char address[PEER_ADDRESS_TEXT_BYTES];
-        login_pause_begin(&l->pause, &reader->address, server_mono_us());
+        login_pause_begin(&l->pause, &reader->address, os_mono_us());
         peer_address_host(&reader->address, address);
         if (users_find(users, name) == NULL)
             name = slice_str(USERS_UNKNOWN);

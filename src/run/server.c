@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -25,6 +24,7 @@
 #include "host/notify.h"
 #include "host/password.h"
 #include "net/listener.h"
+#include "net/os.h"
 #include "net/peers.h"
 #include "node/node.h"
 #include "route/shards.h"
@@ -45,27 +45,6 @@
 #define DRAIN_POLL_US            1000
 #define ORDERED_IDLE_MS          600000
 
-static uint64_t wall_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
-uint64_t server_mono_us(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
-static uint64_t random_u64(void)
-{
-    uint64_t value;
-    CHECK(getrandom(&value, sizeof(value), 0) == sizeof(value));
-    return value;
-}
-
 /* --- the cold tier may forget --- */
 
 static bool policy_keyspace_dropped(void *ctx, uint32_t keyspace)
@@ -81,7 +60,7 @@ static bool policy_keyspace_dropped(void *ctx, uint32_t keyspace)
 static uint64_t policy_purge_before_ms(void *ctx)
 {
     struct server *server = ctx;
-    uint64_t replicas_ms = atomic_load(&server->purge_ms), now_ms = wall_ms();
+    uint64_t replicas_ms = atomic_load(&server->purge_ms), now_ms = os_wall_ms();
     now_ms = replicas_ms < now_ms ? replicas_ms : now_ms;
     return now_ms > PURGE_LAG_MS ? now_ms - PURGE_LAG_MS : 0;
 }
@@ -142,13 +121,13 @@ static uint64_t clock_start(const struct server *server)
 {
     uint64_t last_ms = server->durable ? hlc_wall_ms(server->dir.identity.clock_max) : 0;
     last_ms = last_ms > IDENTITY_CLOCK_AHEAD_MS ? last_ms - IDENTITY_CLOCK_AHEAD_MS : 0;
-    return last_ms > wall_ms() ? last_ms : wall_ms();
+    return last_ms > os_wall_ms() ? last_ms : os_wall_ms();
 }
 
 /* The wall clock less the monotonic one. */
 static int64_t clock_own_ms(void)
 {
-    return (int64_t)wall_ms() - (int64_t)(server_mono_us() / 1000);
+    return (int64_t)os_wall_ms() - (int64_t)(os_mono_us() / 1000);
 }
 
 static int node_make(struct server *server, char error[CONFIG_ERROR_BYTES])
@@ -164,9 +143,9 @@ static int node_make(struct server *server, char error[CONFIG_ERROR_BYTES])
         .hlc_floor = !server->durable ? 0
                      : floor == 0     ? 1
                                       : floor, /* 0: no reservations */
-        .hash_seed = random_u64(),
+        .hash_seed = os_random(),
         .now_ms = clock_start(server),
-        .actor = server->durable ? 0 : random_u64(),
+        .actor = server->durable ? 0 : os_random(),
     };
     char boot[IDENTITY_BOOT_BYTES];
     machine_boot_id(boot, sizeof(boot));
@@ -182,10 +161,10 @@ static int node_make(struct server *server, char error[CONFIG_ERROR_BYTES])
     }
     node->loading = true; /* before any other thread knows the node */
     server_process_begin(server);
-    uint64_t id = server->durable ? server->dir.identity.node_id : random_u64();
+    uint64_t id = server->durable ? server->dir.identity.node_id : os_random();
     snprintf(node->id, sizeof(node->id), "%040" PRIx64, id);
-    snprintf(node->run_id, sizeof(node->run_id), "%016" PRIx64 "%016" PRIx64 "%08x", random_u64(),
-             random_u64(), (unsigned)random_u64());
+    snprintf(node->run_id, sizeof(node->run_id), "%016" PRIx64 "%016" PRIx64 "%08x", os_random(),
+             os_random(), (unsigned)os_random());
     node->hooks = (struct node_hooks){
         .ctx = server,
         .process = server_process,
@@ -435,7 +414,7 @@ int server_start(struct settings *settings, const char *no_io_uring, struct serv
 static void clock_reserve(struct server *server)
 {
     bool moved;
-    uint64_t now_ms = wall_ms(), clock_ms = node_clock_ms(server->shared.node);
+    uint64_t now_ms = os_wall_ms(), clock_ms = node_clock_ms(server->shared.node);
     int st = datadir_reserve(&server->dir, now_ms > clock_ms ? now_ms : clock_ms,
                              node_stamp_wanted(server->shared.node), &moved);
     if (st < 0 && !server->reserve_failed)
@@ -458,7 +437,7 @@ static void clock_keep(struct server *server)
 static void cold_rewrite(struct server *server)
 {
     const struct settings *s = __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
-    uint64_t after_s = (uint64_t)s->cold_rewrite_after, now_ms = wall_ms();
+    uint64_t after_s = (uint64_t)s->cold_rewrite_after, now_ms = os_wall_ms();
     uint64_t every_ms = after_s * 1000 / COLD_REWRITE_LOOKS;
     if (every_ms == 0 || every_ms > COLD_REWRITE_LOOK_MS_MAX)
         every_ms = COLD_REWRITE_LOOK_MS_MAX;
@@ -482,12 +461,12 @@ static void damage_look(struct server *server)
 
 static void tick(struct server *server)
 {
-    abandoned_heartbeat(server->fronts, server_mono_us());
-    server_tls_tick(server->shared.tls, server_mono_us() / 1000);
+    abandoned_heartbeat(server->fronts, os_mono_us());
+    server_tls_tick(server->shared.tls, os_mono_us() / 1000);
     if (server->http != NULL)
         server_ready_look(server);
     figures_board_tick(server->figures);
-    __atomic_store_n(&server->shared.node->audit, (uint8_t)audit_log_look(server_mono_us()),
+    __atomic_store_n(&server->shared.node->audit, (uint8_t)audit_log_look(os_mono_us()),
                      __ATOMIC_RELAXED);
     if (server->durable) {
         server_advertise_tick(server);
@@ -545,11 +524,11 @@ static void thread_close(struct shard_thread *t, void *ctx)
 static void drain(struct server *server)
 {
     const struct settings *s = __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
-    uint64_t end_us = server_mono_us() + (uint64_t)s->shutdown_timeout * 1000000;
+    uint64_t end_us = os_mono_us() + (uint64_t)s->shutdown_timeout * 1000000;
     server_cluster_leave(server, end_us);
     for (unsigned i = 0; i < server->shared.count; i++)
         shard_thread_call(server->shared.threads[i], thread_drain, NULL);
-    while (atomic_load(&server->shared.clients) > 0 && server_mono_us() < end_us &&
+    while (atomic_load(&server->shared.clients) > 0 && os_mono_us() < end_us &&
            !atomic_load(&server->stop_now)) {
         if (server->durable)
             server_room_tick(server); /* clients' last writes may wait for it */

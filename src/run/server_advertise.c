@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "host/notify.h"
+#include "net/os.h"
 #include "net/seeker.h"
 #include "run/server_private.h"
 
@@ -150,7 +151,7 @@ int server_advertise_wait(struct server *server)
 {
     const struct server_advertise *a = server->advertise;
     struct node *node = server->shared.node;
-    uint64_t begin_us = server_mono_us(), warn_us = WARN_FIRST_US;
+    uint64_t begin_us = os_mono_us(), warn_us = WARN_FIRST_US;
     server_advertise_tick(server);
     if (a == NULL || a->told.len > 0)
         return 0;
@@ -159,7 +160,7 @@ int server_advertise_wait(struct server *server)
         if (server_stop_awaited(server))
             return ST_CLOSED;
         server_advertise_tick(server);
-        uint64_t waited_us = server_mono_us() - begin_us;
+        uint64_t waited_us = os_mono_us() - begin_us;
         if (a->told.len == 0 && waited_us >= warn_us) {
             warn_unknown(a, waited_us);
             warn_us = waited_us + WARN_AGAIN_US;

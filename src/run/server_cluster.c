@@ -12,6 +12,7 @@
 #include "command/front.h"
 #include "command/machine.h"
 #include "host/known_peers.h"
+#include "net/os.h"
 #include "node/timing.h"
 #include "route/relay.h"
 #include "run/cluster_peers.h"
@@ -123,7 +124,7 @@ static uint64_t leader_changes(const struct server *server)
 /* Once a minute, when there were any. */
 static void tell_leaders(struct server_cluster *sc)
 {
-    uint64_t now_us = server_mono_us(), changes = leader_changes(sc->server);
+    uint64_t now_us = os_mono_us(), changes = leader_changes(sc->server);
     if (now_us < sc->leaders_us + LEADERS_US)
         return;
     if (changes > sc->leader_changes)

@@ -4,6 +4,7 @@
 
 #include "base/logger.h"
 #include "command/front_state.h"
+#include "net/os.h"
 #include "route/rpc_serve.h"
 #include "run/cluster_peers.h"
 #include "run/server_cluster.h"
@@ -49,11 +50,11 @@ void server_cluster_leave(struct server *server, uint64_t end_us)
     struct server_cluster *sc = server->cluster;
     if (sc == NULL || sc->peers == NULL)
         return;
-    uint64_t best = UINT64_MAX, better_us = server_mono_us(), left_us = 0, asked_us = 0;
+    uint64_t best = UINT64_MAX, better_us = os_mono_us(), left_us = 0, asked_us = 0;
     bool leaving = false;
     struct drain drain = {.none = true};
     for (;;) {
-        uint64_t now_us = server_mono_us();
+        uint64_t now_us = os_mono_us();
         drain = drain_all(server);
         server_cluster_tick(server);
         better_us = drain.leading < best ? now_us : better_us;

@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "cluster/cluster_isolated.h"
+#include "net/os.h"
 #include "run/server_private.h"
 
 /* It holds the view; its `known` says whether the members are. */
@@ -12,7 +13,7 @@ static void look_begin(struct server *server, struct server_look *ret_look)
     ret_look->facts = (struct cluster_facts){
         .view = ret_look->view,
         .node = server->shared.node,
-        .now_us = server_mono_us(),
+        .now_us = os_mono_us(),
         .wall_ms = (uint64_t)time(NULL) * 1000,
     };
     ret_look->known = cluster_view_clustered(ret_look->view) && ret_look->view->state != NULL &&

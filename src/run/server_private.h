@@ -62,7 +62,6 @@ struct server {
 };
 
 /* server.c */
-uint64_t server_mono_us(void); /* the monotonic clock */
 /* Ends this server, which can't be part of its cluster. Any thread. */
 void server_give_up(struct server *server, int exit_status);
 

@@ -6,6 +6,7 @@
 #include "base/plural.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_serving.h"
+#include "net/os.h"
 #include "run/server_private.h"
 
 /* A shard that has not turned for so long hangs, unless it runs a script: no other command, flush
@@ -14,7 +15,7 @@
 
 bool server_is_alive(struct server *server, char why[SERVER_WHY_BYTES])
 {
-    uint64_t now_us = server_mono_us();
+    uint64_t now_us = os_mono_us();
     const struct settings *settings =
         __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
     uint64_t alive_us = ALIVE_US + (uint64_t)settings->script_time_max * 1000;
@@ -111,7 +112,7 @@ bool server_is_serving(struct server *server, char why[SERVER_WHY_BYTES])
         return false;
     struct cluster_view *view = server_cluster_view(server);
     struct cluster_facts facts = {
-        .view = view, .node = server->shared.node, .now_us = server_mono_us()};
+        .view = view, .node = server->shared.node, .now_us = os_mono_us()};
     struct env *links = &server->shared.threads[0]->env; /* its link() is for any thread */
     bool serving = is_standalone_or_member(server, view, why) &&
                    cluster_serving(&facts, links, why, SERVER_WHY_BYTES);

@@ -2,11 +2,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/logger.h"
 #include "base/status.h"
 #include "host/notify.h"
+#include "net/os.h"
 #include "run/server_private.h"
 
 #define RECYCLED_MAX         32
@@ -21,13 +21,6 @@ struct recovery {
     uint64_t records;
     uint64_t begin_ms, said_ms;
 };
-
-static uint64_t mono_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 static void finish_some(struct server *server)
 {
@@ -74,7 +67,7 @@ static void on_coming(void *ctx, const struct log_record *record)
 static void on_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes)
 {
     struct recovery *r = ctx;
-    uint64_t now_ms = mono_ms();
+    uint64_t now_ms = os_mono_ms();
     if (now_ms - r->said_ms < PROGRESS_EVERY_MS)
         return;
     r->said_ms = now_ms;
@@ -157,7 +150,8 @@ static unsigned recycled_max(const struct server *server)
 
 int server_recover(struct server *server, char error[CONFIG_ERROR_BYTES])
 {
-    struct recovery recovery = {.server = server, .begin_ms = mono_ms(), .said_ms = mono_ms()};
+    struct recovery recovery = {
+        .server = server, .begin_ms = os_mono_ms(), .said_ms = os_mono_ms()};
     struct log_callbacks callbacks = {
         .replay = on_replay, .coming = on_coming, .progress = on_progress, .ctx = &recovery};
     struct log_options options = {
@@ -209,7 +203,7 @@ int server_recover(struct server *server, char error[CONFIG_ERROR_BYTES])
               "records=%" PRIu64 " bytes=%" PRIu64 " clean=%s torn_bytes=%" PRIu64 " ms=%" PRIu64,
               report.records, report.end_lsn - report.start_lsn,
               report.clean || first ? "yes" : "no", report.torn_bytes,
-              mono_ms() - recovery.begin_ms);
+              os_mono_ms() - recovery.begin_ms);
     return committer_begin(server, log, error);
 }
 
@@ -256,9 +250,9 @@ void server_truncate(struct server *server)
             atomic_load_explicit(&server->shared.threads[i]->groups.cut_lsn, memory_order_acquire);
         lsn = cut < lsn ? cut : lsn;
     }
-    if (lsn <= server->truncated_lsn || mono_ms() < server->truncate_again_ms)
+    if (lsn <= server->truncated_lsn || os_mono_ms() < server->truncate_again_ms)
         return;
-    server->truncate_again_ms = mono_ms() + TRUNCATE_AGAIN_MS;
+    server->truncate_again_ms = os_mono_ms() + TRUNCATE_AGAIN_MS;
     int st = store_keyspaces(server);
     if (st < 0 && !server->keyspaces_unstored)
         log_event(LOG_ERROR, "keyspaces_not_stored", "error=%s", status_text(st));

@@ -1,10 +1,10 @@
 #include "run/server_room.h"
 
 #include <inttypes.h>
-#include <time.h>
 
 #include "base/logger.h"
 #include "host/disk_posix.h"
+#include "net/os.h"
 #include "run/server_private.h"
 
 #define LOOK_MS            500 /* once room is short; before, at each tick */
@@ -27,13 +27,6 @@ struct room {
     uint64_t free_bytes, kept_bytes;
     bool near, is_short, was_short;
 };
-
-static uint64_t mono_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 /* Free, and of files that pass: they are being written, or go when nobody reads them any more. */
 static uint64_t free_and_passing(struct server *server, uint64_t free_bytes)
@@ -188,7 +181,7 @@ static unsigned looks_waited(const struct server *server)
 
 void server_room_tick(struct server *server)
 {
-    uint64_t now_ms = mono_ms();
+    uint64_t now_ms = os_mono_ms();
     look_shared(server, now_ms);
     if (now_ms < server->room.look_ms)
         return;

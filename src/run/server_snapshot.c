@@ -27,6 +27,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "host/disk_posix.h"
+#include "net/os.h"
 #include "net/thread.h"
 #include "run/server_private.h"
 #include "store/log_format.h"
@@ -45,13 +46,6 @@ struct snapshot {
     int status;
     char path[512];
 };
-
-static uint64_t wall_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 /* --- flushing the shards --- */
 
@@ -337,7 +331,7 @@ static void *snapshot_body(void *argument)
     struct snapshot *snapshot = argument;
     struct server *server = snapshot->server;
     struct node *node = server->shared.node;
-    uint64_t begin_ms = wall_ms(), writes = node_writes(node);
+    uint64_t begin_ms = os_wall_ms(), writes = node_writes(node);
     thread_name("torc-snapshot");
     thread_background();
     committer_hold(server->shared.committer);
@@ -347,9 +341,9 @@ static void *snapshot_body(void *argument)
     __atomic_store_n(&node->save_status, st, __ATOMIC_RELAXED);
     if (st == 0) {
         __atomic_store_n(&node->saved_writes, writes, __ATOMIC_RELAXED);
-        __atomic_store_n(&node->last_save_ms, wall_ms(), __ATOMIC_RELAXED);
+        __atomic_store_n(&node->last_save_ms, os_wall_ms(), __ATOMIC_RELAXED);
         log_event(LOG_NOTICE, "snapshot", "path=%s ms=%" PRIu64, snapshot->path,
-                  wall_ms() - begin_ms);
+                  os_wall_ms() - begin_ms);
     } else {
         log_event(LOG_ERROR, "snapshot_failed", "error=%s", status_text(st));
     }
@@ -406,7 +400,7 @@ void server_snapshot_tick(struct server *server)
 {
     const struct settings *s = __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
     uint64_t every_ms = (uint64_t)s->snapshot_every * 1000;
-    uint64_t now_ms = wall_ms();
+    uint64_t now_ms = os_wall_ms();
     if (server->snapshot_last_ms == 0 || server->snapshot_last_ms > now_ms)
         server->snapshot_last_ms = now_ms;
     if (every_ms > 0 && now_ms - server->snapshot_last_ms >= every_ms) {

@@ -12,7 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/logger.h"
@@ -21,6 +20,7 @@
 #include "command/abandoned.h"
 #include "command/auth.h"
 #include "host/disk_watch.h"
+#include "net/os.h"
 #include "net/thread.h"
 #include "run/server_private.h"
 #include "run/stand_in.h"
@@ -43,19 +43,12 @@ struct server_watch {
     } shards[NODE_SHARDS_MAX];
 };
 
-static uint64_t mono_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
 /* --- the disk --- */
 
 static void probe(void *ctx)
 {
     const struct server_watch *w = ctx;
-    uint64_t now_ms = mono_ms();
+    uint64_t now_ms = os_mono_ms();
     int fd = w->server->dir.lock_fd;
     /* An error is an answer: whoever writes what counts meets it, too. */
     if (pwrite(fd, &now_ms, sizeof(now_ms), 0) > 0)
@@ -216,9 +209,9 @@ static void *body(void *argument)
     thread_name("torc-watch");
     while (!atomic_load(&w->stop)) {
         unsigned waits_ms;
-        uint64_t now_ms = mono_ms();
+        uint64_t now_ms = os_mono_ms();
         bool hung = disk_watch_look(w->disk, now_ms, &waits_ms), still = any_still(w, now_ms);
-        abandoned_heartbeat(w->server->fronts, server_mono_us()); /* the main thread may wait */
+        abandoned_heartbeat(w->server->fronts, os_mono_us()); /* the main thread may wait */
         tell(w, hung);
         if (still && waits_ms == 0)
             disk_watch_ask(w->disk);
@@ -257,7 +250,7 @@ int server_watch_start(struct server *server)
     struct server_watch *w = mem_zalloc(sizeof(*w));
     w->server = server;
     w->stand_in = stand_in_create(&handlers, w);
-    w->looked_ms = mono_ms();
+    w->looked_ms = os_mono_ms();
     int st = 0;
     if (pipe2(w->given, O_NONBLOCK | O_CLOEXEC) < 0) {
         st = status_from_errno(errno);

@@ -4,7 +4,6 @@
 #include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -14,6 +13,7 @@
 #include "base/status.h"
 #include "command/front.h"
 #include "host/committer.h"
+#include "net/os.h"
 #include "net/peers.h"
 #include "net/thread.h"
 
@@ -32,10 +32,7 @@ static struct shard_thread *of_env(struct env *env)
 
 static uint64_t real_now_mono_us(struct env *env)
 {
-    (void)env;
-    struct timespec t; /* not the turn's time: what a slow command took is measured with it */
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+    return os_mono_us();
 }
 
 static uint64_t real_now_wall_ms(struct env *env)
@@ -45,25 +42,17 @@ static uint64_t real_now_wall_ms(struct env *env)
 
 static uint64_t real_now_wall_us(struct env *env)
 {
-    (void)env;
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+    return os_clock_us(CLOCK_REALTIME);
 }
 
 static uint64_t real_ran_us(struct env *env)
 {
-    (void)env;
-    struct timespec t;
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+    return os_clock_us(CLOCK_THREAD_CPUTIME_ID);
 }
 
 static uint64_t real_random(struct env *env)
 {
-    uint64_t value;
-    CHECK(getrandom(&value, sizeof(value), 0) == sizeof(value));
-    return value;
+    return os_random();
 }
 
 static int real_persist(struct env *env, struct log_batch *batch, uint64_t *ret_lsn)

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/glob.h"
 #include "base/utf8.h"
@@ -42,13 +41,6 @@ struct import {
     struct progress progress;
     uint64_t saved_ms;
 };
-
-static int64_t wall_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
-}
 
 /* A state that can't be written spoils nothing but a later --resume, so it is said once, then left.
  */
@@ -152,7 +144,7 @@ static int take_entry(struct import *im, const struct entry *entry, uint64_t lin
     struct sink_mark mark = {.line = line, .behind = input_place(im->input)};
     if (!is_selected(im, buffer_slice(&entry->key)))
         return 0;
-    if (entry->expires_at_ms > 0 && entry->expires_at_ms <= wall_ms()) {
+    if (entry->expires_at_ms > 0 && entry->expires_at_ms <= (int64_t)wall_ms()) {
         im->expired++;
         return 0;
     }
