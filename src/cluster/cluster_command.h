@@ -33,6 +33,15 @@ struct cluster_nodes {
     uint64_t list[RING_REPLICAS_MAX];
 };
 
+static inline bool cluster_nodes_has(const struct cluster_nodes *nodes, uint64_t id)
+{
+    for (unsigned i = 0; i < nodes->count; i++) {
+        if (nodes->list[i] == id)
+            return true;
+    }
+    return false;
+}
+
 /* As they stand in the command; walked by cluster_places_next(). */
 struct cluster_places {
     uint16_t count;

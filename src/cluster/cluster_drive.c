@@ -24,15 +24,6 @@
 
 /* --- the log's replicas --- */
 
-static uint64_t replica_in(const struct ring_set *set, uint64_t node)
-{
-    for (unsigned i = 0; i < set->count; i++) {
-        if (set->list[i].node == node)
-            return set->list[i].id;
-    }
-    return 0;
-}
-
 int cluster_lost_below(const struct cluster_state *s, uint64_t self, const struct groups *gs,
                        uint32_t group, uint64_t *ret_lost)
 {
@@ -89,7 +80,7 @@ static void replica_turn(struct cluster *c)
     const struct cluster_state *s = cluster_newest(c);
     struct groups *gs = cluster_groups(c);
     struct group *g = cluster_group(c);
-    uint64_t epoch, own = replica_in(cluster_state_voters(s, &epoch), c->options.self);
+    uint64_t epoch, own = ring_set_replica(cluster_state_voters(s, &epoch), c->options.self);
     if (cluster_state_id(s) == 0)
         return;
     if (g == NULL) {

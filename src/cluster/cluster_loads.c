@@ -9,13 +9,9 @@
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_look.h"
+#include "node/metrics.h"
 
 #define TELL_US 5000000
-
-static uint64_t get(const uint64_t *at)
-{
-    return __atomic_load_n(at, __ATOMIC_RELAXED);
-}
 
 static void set(uint64_t *at, uint64_t value)
 {
@@ -26,7 +22,7 @@ unsigned cluster_loads_put(struct cluster *c, struct buffer *out)
 {
     const struct node_load *own = &c->shard->node->loads[0];
     uint64_t now_us = c->shard->now_us;
-    if (get(&own->told_us) == 0 || now_us < c->told_load_us + TELL_US)
+    if (metrics_read(&own->told_us) == 0 || now_us < c->told_load_us + TELL_US)
         return 0;
     c->told_load_us = now_us;
     buffer_append_u8(out, NODE_LOAD_COUNT);
@@ -43,9 +39,9 @@ static struct node_load *place_of(const struct cluster *c, uint64_t node)
 {
     struct node_load *loads = c->shard->node->loads, *free = NULL;
     for (unsigned i = 1; i < NODE_LOADS; i++) {
-        if (get(&loads[i].node) == node)
+        if (metrics_read(&loads[i].node) == node)
             return &loads[i];
-        uint64_t told_us = get(&loads[i].told_us);
+        uint64_t told_us = metrics_read(&loads[i].told_us);
         if (free == NULL && (told_us == 0 || told_us + NODE_LOAD_OLD_US < c->shard->now_us))
             free = &loads[i];
     }
@@ -82,8 +78,8 @@ int64_t cluster_load(const struct cluster_facts *f, uint64_t node, enum node_loa
 {
     const struct node_load *loads = f->node->loads;
     for (unsigned i = 0; i < NODE_LOADS; i++) {
-        bool is = i == 0 ? node == f->view->self : get(&loads[i].node) == node;
-        uint64_t told_us = get(&loads[i].told_us);
+        bool is = i == 0 ? node == f->view->self : metrics_read(&loads[i].node) == node;
+        uint64_t told_us = metrics_read(&loads[i].told_us);
         if (is && told_us > 0 && f->now_us < told_us + NODE_LOAD_OLD_US)
             return __atomic_load_n(&loads[i].values[field], __ATOMIC_RELAXED);
     }

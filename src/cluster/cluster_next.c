@@ -83,21 +83,12 @@ static unsigned voters_in_zone(const struct cluster_state *s, const struct clust
     return in;
 }
 
-static bool votes(const struct cluster_nodes *voters, uint64_t node)
-{
-    for (unsigned i = 0; i < voters->count; i++) {
-        if (voters->list[i] == node)
-            return true;
-    }
-    return false;
-}
-
 static bool add_voter(const struct cluster_state *s, struct cluster_nodes *voters)
 {
     unsigned count, fewest = 0;
     const struct ring_member *members = ring_map_members(s->map, &count), *best = NULL;
     for (unsigned i = 0; i < count; i++) {
-        if (members[i].state != RING_ACTIVE || votes(voters, members[i].id))
+        if (members[i].state != RING_ACTIVE || cluster_nodes_has(voters, members[i].id))
             continue;
         unsigned in = voters_in_zone(s, voters, members[i].zone);
         if (best == NULL || in < fewest) {

@@ -13,11 +13,7 @@
 static bool is_dead(const struct cluster_state *s, const struct cluster_nodes *lost, uint64_t node)
 {
     const struct ring_member *m = ring_map_member(s->map, node);
-    for (unsigned i = 0; i < lost->count; i++) {
-        if (lost->list[i] == node)
-            return true;
-    }
-    return m != NULL && m->state == RING_REMOVING;
+    return cluster_nodes_has(lost, node) || (m != NULL && m->state == RING_REMOVING);
 }
 
 static unsigned count_dead(const struct cluster_state *s, const struct cluster_nodes *lost,

@@ -207,15 +207,6 @@ void cluster_shard_step(struct cluster_shard *cs, unsigned partition, const stru
     cluster_shard_propose(cs, partition, &command);
 }
 
-static uint64_t replica_of(const struct ring_set *set, uint64_t node)
-{
-    for (unsigned i = 0; i < set->count; i++) {
-        if (set->list[i].node == node)
-            return set->list[i].id;
-    }
-    return 0;
-}
-
 /* This node's replica is lost: it gets another, from the others. */
 static void propose_anew(struct cluster_shard *cs, unsigned partition, const struct ring_row *row)
 {
@@ -232,8 +223,8 @@ static void propose_anew(struct cluster_shard *cs, unsigned partition, const str
     if (cluster_lost_below(view->state, self, cs->shard->node->groups[cs->shard->id], partition,
                            &lost) != 0)
         return; /* or what is given now would count as lost, too */
-    uint64_t coming = replica_of(&row->other, self);
-    if (row->stage == RING_LEARN && coming != 0 && coming != replica_of(&row->owners, self)) {
+    uint64_t coming = ring_set_replica(&row->other, self);
+    if (row->stage == RING_LEARN && coming != 0 && coming != ring_set_replica(&row->owners, self)) {
         cluster_shard_step(cs, partition, row,
                            RING_SETTLED); /* the newcomer: back, and begun again */
         return;
@@ -255,7 +246,8 @@ static void propose_anew(struct cluster_shard *cs, unsigned partition, const str
 /* The replica that this node is to have: the later one where it replaces its own. */
 static uint64_t own_replica(const struct ring_row *row, uint64_t self)
 {
-    uint64_t owner = replica_of(&row->owners, self), other = replica_of(&row->other, self);
+    uint64_t owner = ring_set_replica(&row->owners, self),
+             other = ring_set_replica(&row->other, self);
     if (row->stage == RING_CLEANUP)
         return owner;
     if (PLANTED(driver_leaves_at_joint) && row->stage == RING_JOINT)
@@ -284,7 +276,7 @@ static void begin(struct cluster_shard *cs, unsigned partition, const struct rin
         propose_anew(cs, partition, row);
         return;
     }
-    bool first = row->first && replica_of(&row->owners, view->self) == own;
+    bool first = row->first && ring_set_replica(&row->owners, view->self) == own;
     if (first)
         set_of(&row->owners, RAFT_VOTER, &config);
     /* May have been without a group: then what was written is its own. */

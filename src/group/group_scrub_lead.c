@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "group/group_scrub.h"
+#include "node/metrics.h"
 
 #define PAGE_BYTES   (256u << 10)
 #define NARROW_BYTES (8u << 10) /* of a page in parts: so each may have another who is wrong */
@@ -48,11 +49,6 @@ struct group_scrub_lead {
     uint64_t wrong_node;
     bool unjudged;
 };
-
-static uint64_t get(const uint64_t *from)
-{
-    return __atomic_load_n(from, __ATOMIC_RELAXED);
-}
 
 static struct node_part *part_of(const struct group *g)
 {
@@ -480,12 +476,12 @@ static bool rebuilt(const struct group *g)
 {
     const struct node_part *part = part_of(g);
     const struct raft_config *config = group_config(g);
-    bool well = g->shard->now_ms >= get(&part->scrub_ms) + REBUILT_MS;
+    bool well = g->shard->now_ms >= metrics_read(&part->scrub_ms) + REBUILT_MS;
     for (unsigned i = 0; i < config->count; i++) {
         uint64_t id = config->members[i].id;
         well = well && (id == g->log.state.replica || heard(g, id));
     }
-    return well || get(&part->scrub_wrong) == 0;
+    return well || metrics_read(&part->scrub_wrong) == 0;
 }
 
 bool group_scrub_fits(const struct group *g)

@@ -2,6 +2,7 @@
  * every node->scrub_every_us, or soon when it is asked for. And what is noted of the result. Those
  * of MODE quorum take turns with the others. */
 #include "group/quorum_private.h"
+#include "node/metrics.h"
 
 #define LOOK_US  500000  /* for a partition whose turn it is */
 #define AGAIN_US 5000000 /* after one that could not be ended */
@@ -9,11 +10,6 @@
 static void set(uint64_t *to, uint64_t value)
 {
     __atomic_store_n(to, value, __ATOMIC_RELAXED);
-}
-
-static uint64_t get(const uint64_t *from)
-{
-    return __atomic_load_n(from, __ATOMIC_RELAXED);
 }
 
 static struct node_part *part_of(const struct groups *gs, uint32_t partition)
@@ -25,7 +21,7 @@ static struct node_part *part_of(const struct groups *gs, uint32_t partition)
 void groups_scrub_note(struct groups *gs, uint32_t partition, const struct scrub_found *found)
 {
     struct node_part *part = part_of(gs, partition);
-    bool before = get(&part->scrub_wrong) > 0, again = found->wrong > 0 && !found->stays;
+    bool before = metrics_read(&part->scrub_wrong) > 0, again = found->wrong > 0 && !found->stays;
     /* One that took no part now may be what differed before: the tries that are left go on. */
     if (found->wrong > 0 || found->all || !before) {
         set(&part->scrub_wanted, again && !before ? NODE_SCRUB_TRIES : 0);
@@ -54,7 +50,7 @@ struct choice {
 
 static void consider(const struct groups *gs, struct choice *c, uint32_t place, bool asked)
 {
-    if (asked && get(&part_of(gs, place)->scrub_wanted) == 0)
+    if (asked && metrics_read(&part_of(gs, place)->scrub_wanted) == 0)
         return;
     c->count++;
     c->first = place < c->first ? place : c->first;
@@ -79,7 +75,7 @@ static bool choose(const struct groups *gs, bool asked, struct choice *c)
 /* Its time has come: from now on it is as if somebody had asked for it. */
 static void ask_for_next(struct groups *gs)
 {
-    uint64_t every_us = get(&gs->shard->node->scrub_every_us), now_us = gs->shard->now_us;
+    uint64_t every_us = metrics_read(&gs->shard->node->scrub_every_us), now_us = gs->shard->now_us;
     struct choice c;
     bool any = every_us > 0 && choose(gs, false, &c);
     if (!any || gs->scrub_asked_us == 0)
@@ -94,7 +90,7 @@ static void begin(struct groups *gs, uint32_t place)
 {
     struct node_part *part = part_of(gs, place);
     struct group *g = groups_find(gs, place);
-    set(&part->scrub_wanted, get(&part->scrub_wanted) - 1);
+    set(&part->scrub_wanted, metrics_read(&part->scrub_wanted) - 1);
     if (g != NULL)
         group_scrub_begin(g);
     else

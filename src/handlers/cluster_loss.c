@@ -175,15 +175,6 @@ static unsigned in_zone(const struct candidates *all, const struct cluster_nodes
     return in;
 }
 
-static bool is_in(const struct cluster_nodes *nodes, uint64_t node)
-{
-    for (unsigned i = 0; i < nodes->count; i++) {
-        if (nodes->list[i] == node)
-            return true;
-    }
-    return false;
-}
-
 /* Who has the least, of other zones if there are any. What is uneven then, moves even out. */
 static struct cluster_nodes choose(struct candidates *all, unsigned replicas)
 {
@@ -191,7 +182,7 @@ static struct cluster_nodes choose(struct candidates *all, unsigned replicas)
     while (nodes.count < replicas) {
         unsigned best = all->count, fewest = 0;
         for (unsigned m = 0; m < all->count; m++) {
-            if (all->owned[m] == UINT32_MAX || is_in(&nodes, all->members[m].id))
+            if (all->owned[m] == UINT32_MAX || cluster_nodes_has(&nodes, all->members[m].id))
                 continue;
             unsigned in = in_zone(all, &nodes, all->members[m].zone);
             if (best < all->count &&

@@ -19,15 +19,6 @@ static bool is_forced(struct call *c)
     return c->argc > 2 && call_arg_is(c, c->argc - 1, "force");
 }
 
-static bool is_in(const struct cluster_nodes *nodes, uint64_t node)
-{
-    for (unsigned i = 0; i < nodes->count; i++) {
-        if (nodes->list[i] == node)
-            return true;
-    }
-    return false;
-}
-
 /* false: an error was replied. */
 static bool parse(struct call *c, const struct cluster_view *view, struct cluster_nodes *ret_lost)
 {
@@ -45,7 +36,7 @@ static bool parse(struct call *c, const struct cluster_view *view, struct cluste
         const struct ring_member *m = cluster_look_named(c, view, i);
         if (m == NULL)
             return false;
-        if (!is_in(&lost, m->id))
+        if (!cluster_nodes_has(&lost, m->id))
             lost.list[lost.count++] = m->id;
     }
     struct cluster_facts facts = cluster_look_facts(c);
@@ -209,7 +200,7 @@ static bool feature_step(struct call *c, const struct cluster_view *view,
         const struct ring_member *at = ring_map_member(cluster_state_map(view->state), m->id);
         if (m->features & FEATURE)
             continue;
-        if (!is_in(lost, m->id) &&
+        if (!cluster_nodes_has(lost, m->id) &&
             (at->state != RING_REMOVING || cluster_look_how(view, m->id) == CLUSTER_ALIVE)) {
             reply_error(c, "ERR node %s does not know feature %u: upgrade it first", m->name,
                         WIRE_FEATURE_REBUILD);

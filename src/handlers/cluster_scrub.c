@@ -4,13 +4,9 @@
 #include "cluster/cluster_setting.h"
 #include "command/cluster_call.h"
 #include "command/handlers.h"
+#include "node/metrics.h"
 
 #define SHOWN_MAX 64 /* partitions with replicas that differ */
-
-static uint64_t get(const uint64_t *from)
-{
-    return __atomic_load_n(from, __ATOMIC_RELAXED);
-}
 
 /* false: there is nothing to compare. */
 static bool ask(struct call *c, const struct cluster_view *view, unsigned partition)
@@ -44,10 +40,10 @@ static void ask_for(struct call *c, const struct cluster_view *view)
 static void reply_differing(struct call *c, const struct cluster_view *view, unsigned partition)
 {
     const struct node_part *part = &c->node->parts[partition];
-    uint64_t node = get(&part->scrub_node), ended_ms = get(&part->scrub_ms);
+    uint64_t node = metrics_read(&part->scrub_node), ended_ms = metrics_read(&part->scrub_ms);
     reply_map(c, 4);
     reply_field_int(c, "partition", partition);
-    reply_field_int(c, "replicas", (int64_t)get(&part->scrub_wrong));
+    reply_field_int(c, "replicas", (int64_t)metrics_read(&part->scrub_wrong));
     reply_field(c, "node", node == 0 ? "" : cluster_look_name(view, node));
     reply_field_int(c, "ms_ago", (int64_t)(c->shard->now_ms - ended_ms));
 }
@@ -62,12 +58,12 @@ static void show(struct call *c, const struct cluster_view *view)
         if (cluster_view_row(view, p) == NULL)
             continue;
         partitions++;
-        uint64_t ended_ms = get(&part->scrub_ms);
+        uint64_t ended_ms = metrics_read(&part->scrub_ms);
         compared += ended_ms != 0;
         oldest_ms = ended_ms != 0 && ended_ms < oldest_ms ? ended_ms : oldest_ms;
-        waiting += get(&part->scrub_asked_ms) > ended_ms;
-        differing += get(&part->scrub_wrong) != 0;
-        rows += get(&part->scrub_rows);
+        waiting += metrics_read(&part->scrub_asked_ms) > ended_ms;
+        differing += metrics_read(&part->scrub_wrong) != 0;
+        rows += metrics_read(&part->scrub_rows);
     }
     reply_map(c, 7);
     reply_field_int(c, "every_ms",
@@ -81,7 +77,7 @@ static void show(struct call *c, const struct cluster_view *view)
     unsigned left = differing < SHOWN_MAX ? differing : SHOWN_MAX;
     reply_array(c, left);
     for (unsigned p = 0; p < places && left > 0; p++) {
-        if (cluster_view_row(view, p) == NULL || get(&c->node->parts[p].scrub_wrong) == 0)
+        if (cluster_view_row(view, p) == NULL || metrics_read(&c->node->parts[p].scrub_wrong) == 0)
             continue;
         reply_differing(c, view, p);
         left--;

@@ -5,6 +5,7 @@
 #include "base/glob.h"
 #include "catalog/category.h"
 #include "command/call.h"
+#include "command/cluster_call.h"
 #include "command/handlers.h"
 #include "handlers/syntax.h"
 
@@ -277,12 +278,6 @@ void cmd_command_list(struct call *c)
 
 /* --- COMMAND DOCS --- */
 
-static void reply_pair(struct call *c, const char *name, const char *text)
-{
-    reply_text(c, name);
-    reply_text(c, text);
-}
-
 static const char *type_name(const struct syntax_node *node)
 {
     static const char *const names[] = {
@@ -307,7 +302,7 @@ static void reply_arguments(struct call *c, const struct syntax *syntax, int fir
         reply_map(c, 2 + key + token + (flags > 0) + (node->child >= 0));
         reply_text(c, "name");
         reply_bulk(c, slice_make(node->name, node->name_len));
-        reply_pair(c, "type", type_name(node));
+        reply_field(c, "type", type_name(node));
         if (key) {
             reply_text(c, "key_spec_index");
             reply_int(c, 0);
@@ -337,10 +332,10 @@ static void reply_docs(struct call *c, const struct command *cmd)
     bool arguments = cmd->syntax[0] != '\0' && syntax_parse(slice_str(cmd->syntax), &syntax) == 0;
     reply_bulk(c, name_of(cmd));
     reply_map(c, 4u + arguments + (cmd->sub_count > 0));
-    reply_pair(c, "summary", cmd->summary);
-    reply_pair(c, "since", cmd->since);
-    reply_pair(c, "group", command_group_name(cmd->group));
-    reply_pair(c, "complexity", cmd->complexity);
+    reply_field(c, "summary", cmd->summary);
+    reply_field(c, "since", cmd->since);
+    reply_field(c, "group", command_group_name(cmd->group));
+    reply_field(c, "complexity", cmd->complexity);
     if (arguments) {
         reply_text(c, "arguments");
         reply_arguments(c, &syntax, syntax.first);

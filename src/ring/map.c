@@ -107,6 +107,15 @@ const struct ring_row *ring_map_row(const struct ring_map *map, unsigned layer, 
     return find_row(map, layer, partition);
 }
 
+uint64_t ring_set_replica(const struct ring_set *set, uint64_t node)
+{
+    for (unsigned i = 0; i < set->count; i++) {
+        if (set->list[i].node == node)
+            return set->list[i].id;
+    }
+    return 0;
+}
+
 bool ring_set_has_node(const struct ring_set *set, uint64_t node)
 {
     for (unsigned i = 0; i < set->count; i++) {

@@ -142,4 +142,5 @@ bool ring_map_may_step(const struct ring_map *map, unsigned layer, unsigned part
                        enum ring_stage stage);
 int ring_map_step(struct ring_map *map, unsigned layer, unsigned partition, enum ring_stage stage);
 
+uint64_t ring_set_replica(const struct ring_set *set, uint64_t node); /* its id; 0: none */
 bool ring_set_has_node(const struct ring_set *set, uint64_t node);

@@ -29,15 +29,6 @@ void serve_end(struct serve_item *i, enum serve_outcome outcome)
     i->batch->left--;
 }
 
-static void item_refuse(struct serve_item *i, const char *text)
-{
-    struct buffer *out = &i->batch->results;
-    i->request.result_at = out->len;
-    buffer_printf(out, "-%s\r\n", text);
-    i->request.result_len = out->len - i->request.result_at;
-    serve_end(i, SERVE_REFUSED);
-}
-
 struct group *serve_group(const struct serve_item *i)
 {
     const struct shard *s = i->batch->front->shard;
@@ -61,7 +52,7 @@ static void item_failed(struct serve_item *i, int st)
     if (st == ST_CLOSED)
         serve_moved(i, serve_group(i));
     else if (st == ST_NOSPACE)
-        item_refuse(i, DISKFULL_TEXT);
+        serve_refuse(i, DISKFULL_TEXT);
     else
         serve_end(i, st == ST_UNCERTAIN && !PLANTED(serve_uncertain_as_busy) ? SERVE_UNCERTAIN
                                                                              : SERVE_BUSY);
@@ -220,8 +211,8 @@ static void on_applied(struct group_proposal *p, int st, struct slice result)
     if (st == 0 && result.len > 0 && result.data[0] == MACHINE_LOCKED && !i->tries_locks) {
         item_met(i, result);
     } else if (st == 0 && i->tells && result.len > txn_part_bytes_max(f)) {
-        item_refuse(i, "ERR what the transaction reads in one partition is longer than "
-                       "cluster-command-bytes-max");
+        serve_refuse(i, "ERR what the transaction reads in one partition is longer than "
+                        "cluster-command-bytes-max");
     } else if (i->state == ITEM_TICKS && st == 0) {
         i->state = ITEM_WAITS;
     } else if (st != 0) {
@@ -247,7 +238,7 @@ static void item_propose(struct serve_item *i, struct group *g, struct slice com
     if (st == 0)
         i->state = (uint8_t)state;
     else if (st == ST_LIMIT)
-        item_refuse(i, "ERR the command is longer than a group's log takes");
+        serve_refuse(i, "ERR the command is longer than a group's log takes");
     else
         item_failed(i, st);
 }
@@ -303,7 +294,7 @@ static void item_write(struct serve_item *i, struct group *g)
     if (st == ST_NOSPACE || st == ST_AGAIN)
         item_failed(i, st);
     else
-        item_refuse(i, MISCONF_TEXT);
+        serve_refuse(i, MISCONF_TEXT);
 }
 
 /* --- reads --- */
@@ -337,7 +328,7 @@ void serve_fetch(struct serve_item *i, struct group *g)
     struct front *f = i->batch->front;
     metrics_add(&f->node->metrics[f->shard->id].cold_waits, 1);
     if (++i->rounds > FETCH_ROUNDS_MAX) {
-        item_refuse(i, FETCH_ROUNDS_TEXT);
+        serve_refuse(i, FETCH_ROUNDS_TEXT);
         return;
     }
     i->state = ITEM_FETCHES;
@@ -358,13 +349,13 @@ static void item_local(struct serve_item *i, struct group *g)
     else if (serve_awaits_replica(i, CREATED_US))
         return; /* a view that has just come is acted on at the end of the turn */
     if (g == NULL || status.state != GROUP_RUNNING) {
-        item_refuse(i, "NOREPLICA this node has no replica of the key's partition");
+        serve_refuse(i, "NOREPLICA this node has no replica of the key's partition");
         return;
     }
     if (unlikely(group_applied(g) < i->request.index)) {
         static const struct machine_txn nobody;
         if (front_now_us(f) >= i->request.index_due_us)
-            item_refuse(i, SERVE_BEHIND_TEXT);
+            serve_refuse(i, SERVE_BEHIND_TEXT);
         else
             serve_block(i, &nobody); /* the next tick looks again */
         return;

@@ -109,15 +109,6 @@ static void on_lapse(struct env_timer *timer)
 
 /* --- answers --- */
 
-static void refuse(struct serve_item *i, const char *text)
-{
-    struct buffer *out = &i->batch->results;
-    i->request.result_at = out->len;
-    buffer_printf(out, "-%s\r\n", text);
-    i->request.result_len = out->len - i->request.result_at;
-    serve_end(i, SERVE_REFUSED);
-}
-
 static void done(struct serve_item *i)
 {
     struct buffer *out = &i->batch->results;
@@ -139,7 +130,7 @@ static void image(struct serve_item *i, struct still *s)
     if (st == 0)
         done(i);
     else
-        refuse(i, backup_image_error(st));
+        serve_refuse(i, backup_image_error(st));
 }
 
 /* --- steps --- */
@@ -157,7 +148,7 @@ static void on_still(struct group_hold *h, int st)
         s->index = h->index;
     }
     if (st != 0 && s->quorum) {
-        refuse(i, "TRYAGAIN a replica may lack writes that it acknowledged");
+        serve_refuse(i, "TRYAGAIN a replica may lack writes that it acknowledged");
         release(s); /* the backup may go on without it, and not come back */
     } else if (st != 0) {
         serve_moved(i, serve_group(i));
@@ -170,7 +161,7 @@ static void on_still(struct group_hold *h, int st)
             quorum_deafen(quorum_of(i->batch->front->reach, s->place), true);
         image(i, s);
     } else {
-        refuse(i, "TRYAGAIN the partition's leader has changed");
+        serve_refuse(i, "TRYAGAIN the partition's leader has changed");
     }
     serve_advance(i->batch);
 }
@@ -221,7 +212,7 @@ static void on_confirmed(struct group_read *read, int st)
     if (st == 0 && g != NULL && raft_term(group_raft(g)) == i->still_term)
         done(i);
     else
-        refuse(i, "TRYAGAIN the partition's leader has changed");
+        serve_refuse(i, "TRYAGAIN the partition's leader has changed");
     serve_advance(i->batch);
 }
 
@@ -243,7 +234,7 @@ static void look(struct serve_item *i, struct group *g, struct still *s)
     } else if (same && group_read(g, &i->read) == 0) {
         i->state = ITEM_READS;
     } else {
-        refuse(i, "TRYAGAIN the partition's leader has changed");
+        serve_refuse(i, "TRYAGAIN the partition's leader has changed");
     }
 }
 
@@ -284,7 +275,7 @@ static void step(struct serve_item *i, enum backup_step step, uint64_t id)
         if (PLANTED(backup_released_unseen) && s == NULL && g != NULL)
             step_unseen(i, g, step, id);
         else
-            refuse(i, "TRYAGAIN the partition was paused for too long");
+            serve_refuse(i, "TRYAGAIN the partition was paused for too long");
     } else if (step == BACKUP_IMAGE) {
         s->images = true;
         wait_still(i, g, s);
@@ -311,11 +302,11 @@ bool serve_backup(struct serve_item *i)
     bool sound = machine_bytes_open(i->request.command, &o) && take_u8(&o.rest.left, &what) &&
                  take_u64(&o.rest.left, &id) && what >= BACKUP_HOLD && what <= BACKUP_DROP;
     if (sound && what == BACKUP_HOLD && is_behind(i, o.rest.left))
-        refuse(i, "TRYAGAIN a replica has not received the last change of keyspaces");
+        serve_refuse(i, "TRYAGAIN a replica has not received the last change of keyspaces");
     else if (sound)
         step(i, (enum backup_step)what, id);
     else
-        refuse(i, "ERR this node does not know that step of a backup");
+        serve_refuse(i, "ERR this node does not know that step of a backup");
     return true;
 }
 
