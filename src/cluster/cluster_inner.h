@@ -179,7 +179,6 @@ struct cluster {
     bool repairing;
     struct group_proposal own;
     bool own_busy;
-    uint8_t own_code;
     uint64_t own_node, own_epoch;
     uint64_t drive_us, led_us; /* led: the log since; 0: does not */
     uint64_t hand_us;          /* the log's leadership is handed on again then */

@@ -600,7 +600,6 @@ int committer_append(struct committer *c, unsigned shard, struct log_batch *batc
         st = log_append(c->log, batch, ret_end_lsn);
     if (st == 0) {
         c->stats.appends++;
-        c->stats.appended_bytes += bytes;
         promise_spend(c, shard, bytes);
         publish(c);
         if (c->options.policy == FSYNC_ALWAYS && !sync_quick(c))

@@ -88,7 +88,7 @@ void committer_hold(struct committer *c);
 void committer_unhold(struct committer *c);
 
 struct committer_stats {
-    uint64_t appends, appended_bytes, syncs, sync_us_total, sync_us_max;
+    uint64_t appends, syncs, sync_us_total, sync_us_max;
     uint64_t sync_us_now; /* so long one is under way; 0: none */
     uint64_t start_lsn, end_lsn, synced_lsn;
 };

@@ -278,7 +278,6 @@ void replica_status(const struct replica *r, struct replica_status *ret_status)
         .open = r->opens_count,
         .reads = r->looks_count,
         .late = r->late_count,
-        .catching_up = r->stream.on,
         .recalls = r->recall.needed,
         .dropped = r->dropped,
     };

@@ -333,7 +333,6 @@ struct replica_status {
     bool sure;      /* nothing that it answered can be missing here */
     uint64_t purge; /* deletes up to here are known to all */
     unsigned open, reads, late;
-    bool catching_up;
     bool recalls;     /* replica_seen() lacks dots of records that are here, for now */
     unsigned owners;  /* with those that come and leave */
     unsigned there;   /* of them can be reached, this one counted */

@@ -243,7 +243,7 @@ void ring_map_insert_member(struct ring_map *map, const struct ring_member *m)
     map->members[at] = *m;
 }
 
-bool ring_map_delete_member(struct ring_map *map, uint64_t id)
+static bool delete_member(struct ring_map *map, uint64_t id)
 {
     unsigned at = member_place(map, id);
     if (at == map->member_count || map->members[at].id != id)
@@ -295,7 +295,7 @@ int ring_map_remove_member(struct ring_map *map, uint64_t id)
                 return ST_AGAIN;
         }
     }
-    ring_map_delete_member(map, id);
+    delete_member(map, id);
     ring_map_remember_removed(map, (struct ring_removed){.id = id, .epoch = map->epoch});
     return 0;
 }

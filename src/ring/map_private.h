@@ -29,6 +29,5 @@ bool ring_stage_valid(uint8_t mode, uint8_t stage);
 /* The row with its sets and stage; the epoch is not looked at. */
 bool ring_row_valid(const struct ring_map *map, uint8_t mode, const struct ring_row *row);
 void ring_map_insert_member(struct ring_map *map, const struct ring_member *m);
-bool ring_map_delete_member(struct ring_map *map, uint64_t id); /* false: there is none */
 void ring_map_remember_removed(struct ring_map *map, struct ring_removed removed);
 void ring_map_make_layer(struct ring_map *map, struct ring_layer layer); /* the next */

@@ -180,7 +180,6 @@ struct table_stats {
     uint64_t index_bytes, ordered_bytes, spare_bytes; /* spare: chunks kept for reuse */
     uint64_t hits, misses;                            /* of table_read() */
     uint64_t evictions, promotions, ghost_hits;
-    uint64_t moved_rows;        /* by compaction and promotion */
     uint64_t split_buckets_max; /* most buckets split in one operation */
 };
 void table_stats(const struct table *t, struct table_stats *ret_stats);

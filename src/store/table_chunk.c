@@ -13,7 +13,6 @@
 #define ACTOR_MAP_BYTES   (ACTOR_MAP_SLOTS * sizeof(uint32_t))
 #define AHEAD_BYTES       (2 * PAGES_HUGE_BYTES) /* made ready before they are needed */
 #define AHEAD_FROM_BYTES  (8u << 20)
-#define CHUNKS_PER_SLAB   (SLAB_BYTES / CHUNK_BYTES)
 #define CHUNK_HEADS_BYTES (CHUNK_COLOURS * CHUNK_COLOUR_BYTES)
 
 void chunks_init(struct table *t)
@@ -420,6 +419,5 @@ struct row *row_move(struct table *t, struct row *r, struct generation *g)
         generation_order_insert(g, to);
     row_retire(t, r);
     t->debt_rows--;
-    t->counted.moved_rows++;
     return to;
 }

@@ -57,7 +57,7 @@ struct tier_range {
 
 struct tier_stats {
     uint64_t disk_bytes, cache_bytes, rows_estimate;
-    uint64_t compaction_pending_bytes, level0_files;
+    uint64_t level0_files;
     uint64_t background_errors; /* of compactions and the like, since it was opened */
 };
 

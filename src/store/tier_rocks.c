@@ -397,7 +397,6 @@ static void rocks_stats(struct tier *t, struct tier_stats *ret_stats)
         .disk_bytes = rocks_property(r, "rocksdb.total-sst-files-size"),
         .cache_bytes = rocksdb_cache_get_usage(r->cache),
         .rows_estimate = rows_estimate(r),
-        .compaction_pending_bytes = rocks_property(r, "rocksdb.estimate-pending-compaction-bytes"),
         .level0_files = rocks_level0_files(r),
         .background_errors = rocks_property(r, "rocksdb.background-errors"),
     };

@@ -273,14 +273,6 @@ void reply_write_set(struct reply *r, size_t count)
     write_header(r, r->version == 3 ? '~' : '*', (int64_t)count);
 }
 
-void reply_write_bool(struct reply *r, bool value)
-{
-    if (r->version == 3)
-        reply_raw(r, value ? "#t\r\n" : "#f\r\n", 4);
-    else
-        reply_write_int(r, value);
-}
-
 void reply_write_double(struct reply *r, double value)
 {
     char text[64];

@@ -47,7 +47,6 @@ static void write_all(struct reply *r)
     reply_write_array(r, 2);
     reply_write_map(r, 2);
     reply_write_set(r, 3);
-    reply_write_bool(r, true);
     reply_write_double(r, 1.5);
     reply_write_double(r, -INFINITY);
     reply_write_verbatim(r, slice_str("text"));
@@ -59,7 +58,7 @@ static void test_resp2(void **state)
     reply_init(&r);
     write_all(&r);
     expect(&r, "+OK\r\n-ERR a  "
-               "b\r\n:-42\r\n$4\r\nhi\r\n\r\n$0\r\n\r\n$-1\r\n*-1\r\n*2\r\n*4\r\n*3\r\n:1\r\n"
+               "b\r\n:-42\r\n$4\r\nhi\r\n\r\n$0\r\n\r\n$-1\r\n*-1\r\n*2\r\n*4\r\n*3\r\n"
                "$3\r\n1.5\r\n$4\r\n-inf\r\n$4\r\ntext\r\n");
     reply_free(&r);
 }
@@ -70,10 +69,8 @@ static void test_resp3(void **state)
     reply_init(&r);
     r.version = 3;
     write_all(&r);
-    expect(
-        &r,
-        "+OK\r\n-ERR a  b\r\n:-42\r\n$4\r\nhi\r\n\r\n$0\r\n\r\n_\r\n_\r\n*2\r\n%2\r\n~3\r\n#t\r\n"
-        ",1.5\r\n,-inf\r\n=8\r\ntxt:text\r\n");
+    expect(&r, "+OK\r\n-ERR a  b\r\n:-42\r\n$4\r\nhi\r\n\r\n$0\r\n\r\n_\r\n_\r\n*2\r\n%2\r\n~3\r\n"
+               ",1.5\r\n,-inf\r\n=8\r\ntxt:text\r\n");
     reply_free(&r);
 }
 
