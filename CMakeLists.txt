@@ -89,7 +89,7 @@ function(torc_library name)
   endforeach()
 endfunction()
 
-torc_library(base DEPS xxhash murmurhash m)
+torc_library(base DEPS xxhash murmurhash sodium crypto m)
 torc_library(wire DEPS torc_base)
 torc_library(store DEPS torc_base ${ROCKSDB_LIBS})
 torc_library(ring DEPS torc_wire torc_base)

@@ -1,16 +1,16 @@
 #include "acl/user.h"
 
 #include <ctype.h>
+#include <sodium/crypto_hash_sha256.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "base/sha256.h"
 #include "base/status.h"
 #include "catalog/category.h"
 #include "node/config.h"
 
-_Static_assert(USER_HASH_BYTES == 2 * SHA256_BYTES, "two digits a byte");
+_Static_assert(USER_HASH_BYTES == 2 * crypto_hash_sha256_BYTES, "two digits a byte");
 
 static const char unknown[] = "Unknown command or category name in ACL";
 static const char syntax[] = "Syntax error";
@@ -316,9 +316,9 @@ static const char *set_part(struct user_part *part, struct slice word)
 void user_hash(struct slice password, char ret_hash[USER_HASH_BYTES])
 {
     static const char digits[] = "0123456789abcdef";
-    uint8_t hash[SHA256_BYTES];
-    sha256(password, hash);
-    for (unsigned i = 0; i < SHA256_BYTES; i++) {
+    uint8_t hash[crypto_hash_sha256_BYTES];
+    crypto_hash_sha256(hash, password.data, password.len);
+    for (unsigned i = 0; i < crypto_hash_sha256_BYTES; i++) {
         ret_hash[2 * i] = digits[hash[i] >> 4];
         ret_hash[2 * i + 1] = digits[hash[i] & 15];
     }

@@ -1,8 +1,9 @@
 #include "command/audit.h"
 
+#include <sodium/crypto_hash_sha256.h>
+
 #include "base/bytes.h"
 #include "base/json_text.h"
-#include "base/sha256.h"
 #include "base/utc.h"
 #include "command/permit.h"
 
@@ -69,8 +70,8 @@ static void add_name(struct buffer *line, unsigned n, const char *field, struct 
         json_text_append_bytes(line, cut(name));
         return;
     }
-    uint8_t digest[SHA256_BYTES];
-    sha256(name, digest);
+    uint8_t digest[crypto_hash_sha256_BYTES];
+    crypto_hash_sha256(digest, name.data, name.len);
     buffer_append_u8(line, '"');
     for (unsigned i = 0; i < HASH_BYTES; i++)
         buffer_printf(line, "%02x", digest[i]);

@@ -2,6 +2,7 @@
 
 #include <stdbool.h>
 
+#include "base/base64.h"
 #include "base/bytes.h"
 #include "base/codec.h"
 #include "base/hash.h"
@@ -13,49 +14,6 @@
 #define HEAD_BYTES    (1 + 8)
 #define CRC_BYTES     4
 #define BYTES_MAX     (TOKEN_TEXT_BYTES / 4 * 3)
-
-static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
-static void text_write(struct buffer *out, struct slice bytes)
-{
-    uint32_t bits = 0, have = 0;
-    for (size_t i = 0; i < bytes.len; i++) {
-        bits = bits << 8 | bytes.data[i];
-        for (have += 8; have >= 6; have -= 6)
-            buffer_append_u8(out, (uint8_t)digits[bits >> (have - 6) & 63]);
-    }
-    if (have > 0)
-        buffer_append_u8(out, (uint8_t)digits[bits << (6 - have) & 63]);
-}
-
-static int digit(uint8_t c)
-{
-    if (c >= 'A' && c <= 'Z')
-        return c - 'A';
-    if (c >= 'a' && c <= 'z')
-        return c - 'a' + 26;
-    if (c >= '0' && c <= '9')
-        return c - '0' + 52;
-    return c == '-' ? 62 : c == '_' ? 63 : -1;
-}
-
-/* false: it has other bytes, or bits to spare that are not 0. */
-static bool text_read(struct slice text, struct buffer *out)
-{
-    uint32_t bits = 0, have = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        int d = digit(text.data[i]);
-        if (d < 0)
-            return false;
-        bits = bits << 6 | (uint32_t)d;
-        have += 6;
-        if (have < 8)
-            continue;
-        have -= 8;
-        buffer_append_u8(out, (uint8_t)(bits >> have));
-    }
-    return have < 6 && (bits & ((1u << have) - 1)) == 0;
-}
 
 /* --- partitions of strong keyspaces --- */
 
@@ -145,7 +103,7 @@ void token_write(struct buffer *out, uint64_t cluster, const uint64_t *index, un
     if (quorum)
         shown_write(&bytes, shown);
     buffer_append_u32(&bytes, crc32c(0, bytes.data, bytes.len));
-    text_write(out, buffer_slice(&bytes));
+    base64url_append(out, buffer_slice(&bytes));
 }
 
 static bool rest_read(uint8_t format, struct slice rest, uint64_t *index, unsigned partitions,
@@ -174,7 +132,7 @@ int token_read(struct slice text, uint64_t cluster, uint64_t *index, unsigned pa
                struct shown_places *shown)
 {
     BUFFER_AUTO struct buffer bytes = {0};
-    if (!text_read(text, &bytes) || bytes.len < HEAD_BYTES + CRC_BYTES ||
+    if (base64url_decode(text, &bytes) != 0 || bytes.len < HEAD_BYTES + CRC_BYTES ||
         (bytes.data[0] != FORMAT && bytes.data[0] != FORMAT_QUORUM))
         return ST_PROTOCOL;
     size_t len = bytes.len - CRC_BYTES;

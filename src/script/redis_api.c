@@ -12,7 +12,7 @@
 
 enum { REPL_NONE = 0, REPL_AOF = 1, REPL_REPLICA = 2, REPL_ALL = 3 };
 
-#define HASH_BYTES   (64u << 10) /* whole blocks of SHA-1, between two looks at the clock */
+#define HASH_BYTES   (64u << 10) /* hashed between two looks at the clock */
 #define NUMBER_BYTES 32          /* a number as "%.17g", with its terminator */
 
 void push_error(lua_State *L, struct slice text)
@@ -138,10 +138,10 @@ static int redis_sha1hex(lua_State *L)
         return raise(L, "wrong number of arguments");
     size_t len = 0;
     const char *text = lua_tolstring(L, 1, &len);
-    struct sha1 h;
-    sha1_begin(&h);
+    SHA_CTX h;
+    SHA1_Init(&h);
     for (; len > HASH_BYTES; len -= HASH_BYTES, text += HASH_BYTES) {
-        sha1_blocks(&h, (const uint8_t *)text, HASH_BYTES);
+        SHA1_Update(&h, text, HASH_BYTES);
         script_step(L, script_of(L), HASH_BYTES / 8);
     }
     char sha1[SCRIPT_SHA1_BYTES];

@@ -1,15 +1,12 @@
-/* SHA-1 (FIPS 180-4), by which clients name scripts. Not for anything that has to be secure. */
+/* SHA-1, by which clients name scripts. Not for anything that has to be secure.
+ *
+ * libcrypto's SHA1_Init() and SHA1_Update() are deprecated, but their successors allocate, and
+ * look the algorithm up under a lock. That takes longer than hashing a short script. */
 #pragma once
+
+#define OPENSSL_SUPPRESS_DEPRECATED
+#include <openssl/sha.h>
 
 #include "script/script.h"
 
-#define SHA1_BLOCK_BYTES 64
-
-struct sha1 {
-    uint32_t state[5];
-    uint64_t len;
-};
-
-void sha1_begin(struct sha1 *h);
-void sha1_blocks(struct sha1 *h, const uint8_t *data, size_t len); /* whole blocks */
-void sha1_end(struct sha1 *h, struct slice rest, char ret_sha1[SCRIPT_SHA1_BYTES]);
+void sha1_end(SHA_CTX *h, struct slice rest, char ret_sha1[SCRIPT_SHA1_BYTES]);

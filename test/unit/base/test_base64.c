@@ -46,9 +46,9 @@ static void test_all_bytes(void **state)
 
 static void test_refuses(void **state)
 {
-    static const char *const texts[] = {"Z",      "Zg",       "Zg=",  "Zg===", "Z===",
-                                        "====",   "Zg==Zg==", "Zh==", "Zm9=",  "Zm 9",
-                                        "Zm9v\n", "Zm-_",     "=Zg="};
+    static const char *const texts[] = {"Z",      "Zg",       "Zg=",  "Zg===",   "Z===",
+                                        "====",   "Zg==Zg==", "Zh==", "Zm9=",    "Zm 9",
+                                        "Zm9v\n", "Zm-_",     "=Zg=", "Zm\xffv", "Zm9\x80"};
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         BUFFER_AUTO struct buffer out = {0};
         buffer_append_str(&out, "kept");
