@@ -17,7 +17,6 @@
 #include "backup/backup_report.h"
 #include "backup/backup_restore.h"
 #include "base/json_text.h"
-#include "base/mem.h"
 #include "base/plural.h"
 #include "base/utc.h"
 #include "client/fields.h"

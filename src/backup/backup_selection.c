@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/codec.h"
 #include "base/glob.h"
 #include "base/hash.h"
 #include "base/number.h"

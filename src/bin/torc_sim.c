@@ -7,7 +7,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
 #include "sim/check/history.h"

@@ -11,7 +11,6 @@
 #include "base/plural.h"
 #include "client/fields.h"
 #include "client/layout.h"
-#include "client/progress.h"
 
 #define BAR_COLUMNS     40
 #define BAR_COLUMNS_MIN 8

@@ -4,9 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "base/mem.h"
-#include "base/number.h"
 #include "client/interrupt.h"
 #include "client/now.h"
 

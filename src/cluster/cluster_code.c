@@ -18,7 +18,6 @@
  */
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "base/mem.h"
 #include "base/reader.h"
 #include "base/status.h"

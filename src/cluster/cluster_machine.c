@@ -18,7 +18,6 @@
  *
  * States of one cluster are ordered by their epochs: the newest counts, wherever it came from. */
 #include "base/check.h"
-#include "base/mem.h"
 #include "base/status.h"
 #include "cluster/cluster_inner.h"
 

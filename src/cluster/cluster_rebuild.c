@@ -1,7 +1,6 @@
 /* The cluster log's part of a rebuild: steps 1 and 3 of cluster_rebuild.h. */
 #include "cluster/cluster_rebuild.h"
 
-#include "base/check.h"
 #include "base/planted.h"
 #include "base/status.h"
 #include "cluster/cluster_private.h"

@@ -2,7 +2,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
 #include "cluster/cluster_private.h"

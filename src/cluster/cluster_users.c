@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "base/mem.h"
 #include "base/status.h"
 #include "cluster/cluster_private.h"
 #include "wire/version.h"

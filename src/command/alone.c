@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "base/buffer.h"
-#include "base/hash.h"
 #include "base/mem.h"
 #include "command/dispatch.h"
 #include "command/handlers.h"

@@ -4,7 +4,6 @@
 
 #include "base/mem.h"
 #include "command/admit.h"
-#include "command/dispatch.h"
 #include "command/eval_private.h"
 #include "command/pubsub.h"
 #include "node/timing.h"

@@ -1,6 +1,5 @@
 /* KEYS and SCAN in scripts, on a node alone: what a list of keys says (key_lists.h), and what the
  * script itself has written. */
-#include "base/number.h"
 #include "command/eval.h"
 #include "command/key_lists.h"
 #include "command/overlay_rows.h"

@@ -1,5 +1,4 @@
 /* Texts of scripts at the shards of a node: what EVALSHA names, SCRIPT LOAD, EXISTS and FLUSH. */
-#include "command/dispatch.h"
 #include "command/eval_private.h"
 #include "command/front_state.h"
 #include "command/session_state.h"

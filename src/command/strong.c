@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "base/check.h"
 #include "base/planted.h"
 
 #define STRONG(text) "NEEDSTRONG " text

@@ -21,7 +21,6 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/hlc.h"
-#include "base/logger.h"
 #include "base/planted.h"
 #include "base/status.h"
 #include "group/group_private.h"

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "base/check.h"
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"

@@ -13,8 +13,6 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "base/check.h"
-#include "base/hlc.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"

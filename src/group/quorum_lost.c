@@ -1,7 +1,6 @@
 /* How much of the conflict ledger a partition keeps (replica/replica_lost.c). Keyspaces have no
  * switch of their own for it, as the design had: the limit bounds what it costs, and conflict-keep
  * 0 ends it for all. */
-#include "base/mem.h"
 #include "base/status.h"
 #include "group/quorum_private.h"
 

@@ -5,7 +5,6 @@
 
 #include "acl/rights.h"
 #include "base/mem.h"
-#include "base/number.h"
 #include "catalog/category.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"

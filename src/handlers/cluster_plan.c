@@ -10,13 +10,11 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "base/number.h"
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_setting.h"
 #include "command/handlers.h"
 #include "handlers/cluster_change.h"
 #include "node/node.h"
-#include "ring/diff.h"
 #include "ring/plan.h"
 
 #define NEW_NODES_MAX 64 /* of one PLAN JOIN */

@@ -2,7 +2,6 @@
  * other pages of the client draw what these reply. */
 #include "base/mem.h"
 #include "cluster/cluster_report.h"
-#include "command/admin.h"
 #include "command/cluster_call.h"
 #include "command/front_state.h"
 #include "command/handlers.h"

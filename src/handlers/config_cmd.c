@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/glob.h"
-#include "base/map.h"
 #include "base/mem.h"
 #include "command/admin.h"
 #include "command/front_state.h"

@@ -9,7 +9,6 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "base/number.h"
 #include "base/plural.h"
 #include "base/utc.h"
 #include "command/admin.h"

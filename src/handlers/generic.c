@@ -5,7 +5,6 @@
 #include "command/call.h"
 #include "command/dump.h"
 #include "command/handlers.h"
-#include "node/node.h"
 
 /* Redis' shared small integers, which OBJECT REFCOUNT shows as immortal. */
 #define SHARED_INTEGERS  10000

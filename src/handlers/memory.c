@@ -1,6 +1,4 @@
 /* MEMORY, and OBJECT HELP. */
-#include "base/number.h"
-#include "command/admin.h"
 #include "command/handlers.h"
 #include "handlers/figures.h"
 

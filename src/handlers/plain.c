@@ -1,5 +1,4 @@
 /* Torc's own verbs: RANGE, PREFIX, CAS; and RANDOMKEY and DBSIZE, which ask the engines too. */
-#include "base/number.h"
 #include "command/admin.h"
 #include "command/handlers.h"
 #include "handlers/range_args.h"

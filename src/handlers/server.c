@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "cluster/cluster_numbers.h"
-#include "command/admin.h"
 #include "command/cluster_call.h"
 #include "command/handlers.h"
 #include "command/watch.h"

@@ -1,5 +1,4 @@
 /* SLOWLOG, over the slow logs of all shards; they are held meanwhile. */
-#include "base/mem.h"
 #include "base/number.h"
 #include "command/admin.h"
 #include "command/front_state.h"

@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "base/check.h"
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"

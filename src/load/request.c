@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "base/mem.h"
 
 #define VALUES_MORE               4096 /* bytes that values may begin at */

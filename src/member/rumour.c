@@ -2,7 +2,6 @@
  * when it is sent; the least told go first, of them the newest; after lambda * log10(members) times
  * it is dropped. They ride on probes and their answers, and while there are any, some members are
  * sent what fits a datagram, each gossip interval. */
-#include "base/check.h"
 #include "base/planted.h"
 #include "member/member_private.h"
 

@@ -17,7 +17,6 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "net/loop_private.h"
-#include "net/loop_ring.h"
 #include "net/os.h"
 
 #define EVENTS_A_LOOK   32 /* at a guest */

@@ -5,7 +5,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/check.h"
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"

@@ -8,8 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/slice.h"
-
 #define REGION     "us-east-1" /* also what other stores than AWS' take, if they care at all */
 #define LINE_BYTES 10000       /* more than the longest token */
 

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/check.h"
 #include "base/codec.h"
 #include "base/mem.h"
 #include "base/status.h"

@@ -9,7 +9,6 @@
  * found is simple, so all swaps of a chain are valid together, in whatever order they are made. */
 #include <stdlib.h>
 
-#include "base/check.h"
 #include "base/mem.h"
 #include "ring/placement_private.h"
 

@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/hlc.h"
 #include "base/logger.h"
 #include "base/mem.h"
 #include "cluster/cluster_view.h"

@@ -11,7 +11,6 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "command/dispatch.h"
 #include "command/token.h"
 #include "group/groups.h"
 #include "route/relay_private.h"

@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/mem.h"
 #include "base/planted.h"
 #include "command/admit.h"
 #include "command/fetch.h"
@@ -13,7 +12,6 @@
 #include "route/serve_quorum.h"
 #include "route/txn.h"
 #include "route/txn_share.h"
-#include "store/engine.h"
 
 void serve_end(struct serve_item *i, enum serve_outcome outcome)
 {

@@ -7,7 +7,6 @@
 #include "base/mem.h"
 #include "command/front_state.h"
 #include "command/machine_private.h"
-#include "group/groups.h"
 #include "group/quorums.h"
 #include "route/serve_private.h"
 #include "store/engine.h"

@@ -1,7 +1,6 @@
 /* A script that was sent to the leader of its keys' partition, where it shares an entry with those
  * of other clients (txn_share.h). No group sees it. */
 #include "base/status.h"
-#include "command/eval.h"
 #include "command/machine_private.h"
 #include "route/serve_private.h"
 #include "route/txn_share.h"

@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "base/build.h"
-#include "base/check.h"
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"

@@ -5,7 +5,6 @@
 
 #include "base/build.h"
 #include "base/json_text.h"
-#include "base/mem.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_report.h"
 #include "run/figures_board.h"

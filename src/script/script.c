@@ -5,7 +5,6 @@
 
 #include "base/mem.h"
 #include "base/status.h"
-#include "script/json.h"
 #include "script/state.h"
 
 #define CHUNK              "@user_script"
