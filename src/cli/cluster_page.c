@@ -1,25 +1,15 @@
+/* The status page for a terminal. cluster_page_ring.c and cluster_page_moves.c draw the others. */
 #include "cli/cluster_page.h"
 
 #include <ctype.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
-#include "base/mem.h"
 #include "base/plural.h"
 #include "client/fields.h"
 #include "client/layout.h"
-
-#define BAR_COLUMNS     40
-#define BAR_COLUMNS_MIN 8
-#define MOVES_COLUMNS   40
-#define SENT_COLUMNS    10
-#define RING_COLUMNS    64
-#define RING_ROWS_MAX   4
-#define SLOTS           16384
-#define LETTERS         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
 /* --- members --- */
 
@@ -37,7 +27,7 @@ void cluster_page_sort(struct resp_reply *status)
 }
 
 /* Who is dead leads nothing; servers of before said whom they knew last. */
-static int64_t leads(const struct resp_reply *member)
+int64_t cluster_page_leads(const struct resp_reply *member)
 {
     return strcmp(fields_text(member, "reach"), "dead") == 0 ? 0 : fields_int(member, "leads", 0);
 }
@@ -81,7 +71,7 @@ static void append_log(const struct resp_reply *status, struct buffer *out)
 }
 
 /* "2 replicas each", or "1 to 3 replicas" where keyspaces have their own numbers. */
-static void append_replicas(const struct resp_reply *partitions, struct buffer *out)
+void cluster_page_replicas(const struct resp_reply *partitions, struct buffer *out)
 {
     int64_t wanted = fields_int(partitions, "replicas_wanted", 0);
     int64_t least = fields_int(partitions, "replicas_least", wanted);
@@ -96,7 +86,7 @@ static void append_partitions(const struct resp_reply *status, struct buffer *ou
 {
     const struct resp_reply *p = fields_get(status, "partitions");
     buffer_printf(out, "partitions  %" PRId64 ", with ", fields_int(p, "count", 0));
-    append_replicas(p, out);
+    cluster_page_replicas(p, out);
     static const struct {
         const char *field, *text;
     } counts[] = {{"moving", "moving"},
@@ -181,7 +171,7 @@ static void add_member(struct table *t, const struct resp_reply *m, const struct
         layout_ago(&cell, fields_int(m, "heard_ms_ago", -1));
     table_cell(t, 5, &cell);
     table_number(t, 6, fields_int(m, "replicas", 0));
-    table_number(t, 7, leads(m));
+    table_number(t, 7, cluster_page_leads(m));
     buffer_clear(&cell);
     layout_bytes(&cell, (uint64_t)fields_int(m, "bytes", 0));
     table_cell(t, 8, &cell);
@@ -318,378 +308,4 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
     for (size_t i = 0; i < fields_count(status, "members"); i++)
         add_member(&t, fields_item(status, "members", i), figures == NULL ? NULL : &figures[i]);
     table_print(&t, width, out);
-}
-
-/* --- ring --- */
-
-static char letter_of(const struct resp_reply *status, const char *id)
-{
-    for (size_t i = 0; i < fields_count(status, "members"); i++) {
-        if (strcmp(fields_text(fields_item(status, "members", i), "id"), id) == 0)
-            return i < strlen(LETTERS) ? LETTERS[i] : '?';
-    }
-    return '.';
-}
-
-/* Databases 0 to 15 are of MODE quorum. Servers of before don't say it: there nobody leads, and no
- * partition lacks a leader. */
-static bool needs_no_leader(const struct resp_reply *status)
-{
-    int64_t led = fields_int(fields_get(status, "partitions"), "slots_led", -1);
-    if (led >= 0)
-        return led == 0;
-    led = 0;
-    for (size_t i = 0; i < fields_count(status, "members"); i++)
-        led += leads(fields_item(status, "members", i));
-    return led == 0 && fields_int(fields_get(status, "partitions"), "without_leader", -1) == 0;
-}
-
-/* Clients are sent to somebody where nobody leads, too: who leads nothing is no leader. */
-static char leader_letter(const struct resp_reply *status, const char *id)
-{
-    for (size_t i = 0; i < fields_count(status, "members"); i++) {
-        const struct resp_reply *member = fields_item(status, "members", i);
-        if (strcmp(fields_text(member, "id"), id) == 0 && leads(member) == 0 &&
-            fields_get(member, "leads") != NULL)
-            return '.';
-    }
-    return letter_of(status, id);
-}
-
-/* One cell a partition, up to four rows of them; else each stands for as many as there must be. */
-static void append_strip(const struct resp_reply *status, const struct resp_reply *slots,
-                         struct buffer *out)
-{
-    int64_t all = fields_int(fields_get(status, "partitions"), "count", 0);
-    int64_t partitions = fields_int(fields_get(status, "partitions"), "in_slots", all);
-    int64_t cells =
-        partitions < RING_COLUMNS * RING_ROWS_MAX ? partitions : RING_COLUMNS * RING_ROWS_MAX;
-    char strip[RING_COLUMNS * RING_ROWS_MAX];
-    bool leaderless = needs_no_leader(status);
-    buffer_printf(out, "  slot  %s, a letter a partition%s\n",
-                  leaderless ? "node with the first replica (no leaders)" : "leader",
-                  partitions == all ? "" : " of databases 0 to 15");
-    if (cells <= 0)
-        return;
-    memset(strip, '.', sizeof(strip));
-    for (size_t i = 0; i < slots->count; i++) {
-        const struct resp_reply *range = &slots->items[i];
-        if (range->count < 3 || range->items[2].count < 3 || range->items[2].items[2].data == NULL)
-            continue;
-        const char *id = (const char *)range->items[2].items[2].data;
-        char letter = leaderless ? letter_of(status, id) : leader_letter(status, id);
-        for (int64_t cell = 0; cell < cells; cell++) {
-            int64_t slot = cell * (SLOTS / cells);
-            if (slot >= range->items[0].integer && slot <= range->items[1].integer)
-                strip[cell] = letter;
-        }
-    }
-    for (int64_t at = 0; at < cells; at += RING_COLUMNS) {
-        int64_t in_row = cells - at < RING_COLUMNS ? cells - at : RING_COLUMNS;
-        buffer_printf(out, "%6" PRId64 "  %.*s\n", at * (SLOTS / cells), (int)in_row, strip + at);
-    }
-}
-
-/* What stands behind the bar of a member. */
-static void append_share(const struct resp_reply *m, int64_t all, struct buffer *out)
-{
-    int64_t share = all == 0 ? 0 : fields_int(m, "replicas", 0) * 1000 / all;
-    int64_t ideal = fields_int(m, "ideal_permille", 0);
-    buffer_printf(out,
-                  " %3" PRId64 ".%" PRId64 " %% of %" PRId64 ".%" PRId64 " %%  %" PRId64
-                  " %s, leads %" PRId64,
-                  share / 10, share % 10, ideal / 10, ideal % 10,
-                  COUNTED(fields_int(m, "replicas", 0), "replica", "replicas"), leads(m));
-    if (strcmp(fields_text(m, "reach"), "alive") != 0) {
-        buffer_append_str(out, ", ");
-        layout_clean(out, fields_text(m, "reach"));
-    }
-}
-
-/* How long bars may be beside names and shares. */
-static int64_t bar_columns(const struct resp_reply *status, int64_t all, int names, unsigned width)
-{
-    int64_t most = 0;
-    for (size_t i = 0; i < fields_count(status, "members"); i++) {
-        BUFFER_AUTO struct buffer text = {0};
-        append_share(fields_item(status, "members", i), all, &text);
-        most = (int64_t)text.len > most ? (int64_t)text.len : most;
-    }
-    int64_t left = (int64_t)width - most - names - 8;
-    return width == 0 || left > BAR_COLUMNS ? BAR_COLUMNS
-           : left < BAR_COLUMNS_MIN         ? BAR_COLUMNS_MIN
-                                            : left;
-}
-
-static void append_bar(struct buffer *out, int64_t columns, int64_t share, int64_t ideal,
-                       int64_t whole)
-{
-    int64_t full = whole == 0 ? 0 : share * columns / whole;
-    int64_t mark = whole == 0 ? 0 : ideal * columns / whole;
-    mark = mark >= columns ? columns - 1 : mark;
-    buffer_append_u8(out, '[');
-    for (int64_t i = 0; i < columns; i++)
-        buffer_append_u8(out, i == mark ? '|' : i < full ? '=' : ' ');
-    buffer_append_u8(out, ']');
-}
-
-/* Members in the order of their zones, as sorted by the caller. */
-static void append_shares(const struct resp_reply *status, const size_t *order, size_t count,
-                          unsigned columns, struct buffer *out)
-{
-    int64_t all = 0, whole = 1;
-    int width = 4;
-    for (size_t i = 0; i < count; i++)
-        all += fields_int(fields_item(status, "members", i), "replicas", 0);
-    for (size_t i = 0; i < count; i++) {
-        const struct resp_reply *m = fields_item(status, "members", i);
-        int64_t share = all == 0 ? 0 : fields_int(m, "replicas", 0) * 1000 / all;
-        int64_t ideal = fields_int(m, "ideal_permille", 0);
-        int len = (int)strlen(fields_text(m, "name"));
-        whole = share > whole ? share : ideal > whole ? ideal : whole;
-        width = len > width ? len : width;
-    }
-    whole += whole / 4;
-    int64_t bar = bar_columns(status, all, width, columns);
-    const char *zone = NULL;
-    for (size_t i = 0; i < count; i++) {
-        const struct resp_reply *m = fields_item(status, "members", order[i]);
-        int64_t share = all == 0 ? 0 : fields_int(m, "replicas", 0) * 1000 / all;
-        int64_t ideal = fields_int(m, "ideal_permille", 0);
-        if (zone == NULL || strcmp(zone, fields_text(m, "zone")) != 0) {
-            zone = fields_text(m, "zone");
-            buffer_append_str(out, "\nzone ");
-            layout_clean(out, zone[0] == '\0' ? "-" : zone);
-            buffer_append_str(out, "\n");
-        }
-        BUFFER_AUTO struct buffer name = {0};
-        layout_clean(&name, fields_text(m, "name"));
-        buffer_printf(out, "  %c  %.*s%*s ", letter_of(status, fields_text(m, "id")), (int)name.len,
-                      (const char *)name.data, width - (int)name.len, "");
-        append_bar(out, bar, share, ideal, whole);
-        append_share(m, all, out);
-        buffer_append_str(out, "\n");
-    }
-}
-
-void cluster_page_ring(const struct resp_reply *status, const struct resp_reply *slots,
-                       unsigned width, struct buffer *out)
-{
-    size_t count = fields_count(status, "members");
-    const struct resp_reply *p = fields_get(status, "partitions");
-    MEM_AUTO size_t *order = mem_alloc((count + 1) * sizeof(*order));
-    for (size_t i = 0; i < count; i++) { /* by zone, and as they come within */
-        size_t at = i;
-        const char *zone = fields_text(fields_item(status, "members", i), "zone");
-        for (; at > 0; at--) {
-            if (strcmp(fields_text(fields_item(status, "members", order[at - 1]), "zone"), zone) <=
-                0)
-                break;
-            order[at] = order[at - 1];
-        }
-        order[at] = i;
-    }
-    buffer_printf(out, "%" PRId64 " %s, with ",
-                  COUNTED(fields_int(p, "count", 0), "partition", "partitions"));
-    append_replicas(p, out);
-    buffer_printf(out, ", over %zu %s\n\n", COUNTED(count, "node", "nodes"));
-    append_strip(status, slots, out);
-    append_shares(status, order, count, width, out);
-}
-
-/* --- moves --- */
-
-uint64_t cluster_page_left(const struct resp_reply *moves)
-{
-    int64_t left = fields_int(moves, "under_way", 0) + fields_int(moves, "to_come", 0);
-    return left < 0 ? 0 : (uint64_t)left;
-}
-
-static void append_names(struct buffer *out, const struct resp_reply *move, const char *name)
-{
-    for (size_t i = 0; i < fields_count(move, name); i++) {
-        const struct resp_reply *item = fields_item(move, name, i);
-        buffer_append_str(out, i == 0 ? "" : ", ");
-        layout_clean(out, item->data == NULL ? "" : (const char *)item->data);
-    }
-    if (fields_count(move, name) == 0)
-        buffer_append_str(out, "-");
-}
-
-/* How far the rows of a move are on their way: nothing where that is not known. */
-static void append_sent(struct buffer *out, const struct resp_reply *move)
-{
-    int64_t sent = fields_int(move, "bytes_sent", -1), total = fields_int(move, "bytes_total", -1);
-    if (sent < 0 || total < sent)
-        return;
-    buffer_append_u8(out, '[');
-    for (int64_t i = 0; i < SENT_COLUMNS; i++)
-        buffer_append_u8(out, total > 0 && i < sent / ((total - 1) / SENT_COLUMNS + 1) ? '=' : ' ');
-    buffer_append_str(out, "] ");
-    layout_bytes(out, (uint64_t)sent);
-    buffer_append_str(out, " of ");
-    layout_bytes(out, (uint64_t)total);
-    buffer_append_str(out, ", ");
-    int64_t rate = fields_int(move, "bytes_per_s", 0);
-    layout_bytes(out, rate < 0 ? 0 : (uint64_t)rate);
-    buffer_append_str(out, "/s");
-}
-
-static void append_done(struct buffer *out, uint64_t left, uint64_t most)
-{
-    uint64_t done = most - left;
-    buffer_append_u8(out, '[');
-    for (uint64_t i = 0; i < MOVES_COLUMNS; i++)
-        buffer_append_u8(out, i < done * MOVES_COLUMNS / most ? '=' : ' ');
-    buffer_printf(out, "] %3" PRIu64 " %%  ", done * 100 / most);
-}
-
-void cluster_page_moves(const struct resp_reply *moves, uint64_t most, unsigned width,
-                        struct buffer *out)
-{
-    uint64_t left = cluster_page_left(moves);
-    if (left == 0) {
-        buffer_append_str(out, "nothing moves\n");
-        return;
-    }
-    if (most > 0)
-        append_done(out, left, most < left ? left : most);
-    buffer_printf(out, "%" PRId64 " under way, %" PRId64 " to come\n\n",
-                  fields_int(moves, "under_way", 0), fields_int(moves, "to_come", 0));
-    bool waits = false;
-    for (size_t i = 0; i < fields_count(moves, "moves"); i++)
-        waits = waits || fields_text(fields_item(moves, "moves", i), "waits_for")[0] != '\0';
-    struct table t = {.columns = waits ? 8 : 7, .numbers = 1u | 1u << 5, .keep = 1};
-    static const char *const heads[] = {"partition", "stage",  "from", "to",
-                                        "leader",    "behind", "sent", "waits, because"};
-    for (unsigned i = 0; i < t.columns; i++)
-        table_text(&t, i, heads[i]);
-    for (size_t i = 0; i < fields_count(moves, "moves"); i++) {
-        const struct resp_reply *m = fields_item(moves, "moves", i);
-        BUFFER_AUTO struct buffer cell = {0};
-        table_number(&t, 0, fields_int(m, "partition", -1));
-        table_text(&t, 1, fields_text(m, "stage"));
-        append_names(&cell, m, "from");
-        table_cell(&t, 2, &cell);
-        buffer_clear(&cell);
-        append_names(&cell, m, "to");
-        table_cell(&t, 3, &cell);
-        table_text(&t, 4, fields_text(m, "leader"));
-        int64_t behind = fields_int(m, "entries_behind", -1);
-        if (behind < 0)
-            table_text(&t, 5, "?");
-        else
-            table_number(&t, 5, behind);
-        buffer_clear(&cell);
-        append_sent(&cell, m);
-        table_cell(&t, 6, &cell);
-        if (waits)
-            table_text(&t, 7, fields_text(m, "waits_for"));
-    }
-    table_print(&t, width, out);
-}
-
-/* --- plan --- */
-
-static void append_flows(const struct resp_reply *plan, unsigned width, struct buffer *out)
-{
-    struct table t = {.columns = 6, .numbers = 3u << 4};
-    for (size_t i = 0; i < fields_count(plan, "flows"); i++) {
-        const struct resp_reply *flow = fields_item(plan, "flows", i);
-        const char *from = fields_text(flow, "from");
-        table_text(&t, 0, "  from");
-        table_text(&t, 1, from[0] == '\0' ? "(no live replica)" : from);
-        table_text(&t, 2, "to");
-        table_text(&t, 3, fields_text(flow, "to"));
-        table_number(&t, 4, fields_int(flow, "partitions", 0));
-        BUFFER_AUTO struct buffer cell = {0};
-        layout_bytes(&cell, (uint64_t)fields_int(flow, "bytes", 0));
-        table_cell(&t, 5, &cell);
-    }
-    table_print(&t, width, out);
-}
-
-/* At what rate, and how long that takes at least. */
-static void append_pace(const struct resp_reply *plan, struct buffer *out)
-{
-    int64_t rate = fields_int(plan, "bytes_per_s", 0), seconds = fields_int(plan, "seconds", 0);
-    if (rate <= 0) {
-        buffer_append_str(out, "\n");
-        return;
-    }
-    buffer_append_str(out, "; at ");
-    layout_bytes(out, (uint64_t)rate);
-    buffer_append_str(out, "/s of each node that is about ");
-    if (seconds < 120)
-        buffer_printf(out, "%" PRId64 " s\n", seconds);
-    else if (seconds < 7200)
-        buffer_printf(out, "%" PRId64 " min\n", seconds / 60);
-    else
-        buffer_printf(out, "%" PRId64 " h\n", seconds / 3600);
-}
-
-static const char *fatal(const struct resp_reply *m, const char *node, const char *zone)
-{
-    return fields_int(m, node, 0)   ? "its failure stops some"
-           : fields_int(m, zone, 0) ? "its zone's failure stops some"
-                                    : "survivable";
-}
-
-static void append_fates(const struct resp_reply *plan, unsigned width, struct buffer *out)
-{
-    struct table t = {.columns = 6, .numbers = 3u << 2};
-    static const char *const heads[] = {"node",  "zone",   "replicas",
-                                        "after", "before", "afterwards"};
-    for (unsigned i = 0; i < 6; i++)
-        table_text(&t, i, heads[i]);
-    for (size_t i = 0; i < fields_count(plan, "members"); i++) {
-        const struct resp_reply *m = fields_item(plan, "members", i);
-        table_text(&t, 0, fields_text(m, "name"));
-        table_text(&t, 1, fields_text(m, "zone")[0] == '\0' ? "-" : fields_text(m, "zone"));
-        table_number(&t, 2, fields_int(m, "replicas_before", 0));
-        table_number(&t, 3, fields_int(m, "replicas_after", 0));
-        table_text(&t, 4, fatal(m, "fatal_before", "zone_fatal_before"));
-        table_text(&t, 5, fatal(m, "fatal_after", "zone_fatal_after"));
-    }
-    table_print(&t, width, out);
-}
-
-/* `obstacle`: why the cluster takes no change now; empty where it does, and from older servers. */
-static void append_obstacle(const char *obstacle, struct buffer *out)
-{
-    buffer_append_str(out, "\nNothing was changed");
-    if (obstacle[0] != '\0') {
-        buffer_append_str(out, ", and nothing can be at present: ");
-        layout_clean(out, obstacle);
-    }
-    buffer_append_str(out, ".\n");
-}
-
-void cluster_page_plan(const struct resp_reply *plan, const char *change, unsigned width,
-                       struct buffer *out)
-{
-    buffer_append_str(out, "plan for ");
-    layout_clean(out, change);
-    buffer_printf(out, ": %" PRId64 " %s, %" PRId64 " %s copied, about ",
-                  COUNTED(fields_int(plan, "moves", 0), "partition moves", "partitions move"),
-                  COUNTED(fields_int(plan, "replicas_copied", 0), "replica is", "replicas are"));
-    layout_bytes(out, (uint64_t)fields_int(plan, "bytes", 0));
-    append_pace(plan, out);
-    append_flows(plan, width, out);
-    buffer_printf(out,
-                  "\nsimultaneous node failures tolerated: %" PRId64 " now, %" PRId64
-                  " meanwhile, %" PRId64 " afterwards\n",
-                  fields_int(plan, "survives_before", 0), fields_int(plan, "survives_meanwhile", 0),
-                  fields_int(plan, "survives_after", 0));
-    if (fields_int(plan, "lost_before", 0) > 0)
-        buffer_printf(out, "without a majority now: %" PRId64 " %s; afterwards %" PRId64 "\n",
-                      COUNTED(fields_int(plan, "lost_before", 0), "partition", "partitions"),
-                      fields_int(plan, "lost_after", 0));
-    if (fields_int(plan, "under_replicated_after", 0) > 0)
-        buffer_printf(
-            out, "with fewer replicas than wanted afterwards: %" PRId64 " %s\n",
-            COUNTED(fields_int(plan, "under_replicated_after", 0), "partition", "partitions"));
-    buffer_append_str(out, "\n");
-    append_fates(plan, width, out);
-    append_obstacle(fields_text(plan, "obstacle"), out);
 }
