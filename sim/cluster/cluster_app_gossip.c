@@ -67,7 +67,8 @@ static void gossip_to(struct cluster_sim *s, unsigned to)
     cluster_gossip(cluster_sim_host(s, to)->cluster, all, count, clock_ok);
 }
 
-/* As run/server_watch.c and run/cluster_peers.c do it: on threads that don't wait for the disk. */
+/* As run/server_watch.c and run/cluster_peers_listen.c do it: on threads that don't wait for the
+ * disk. */
 static void tell_disk(struct cluster_sim *s, unsigned i)
 {
     struct cluster_host *h = cluster_sim_runs(s, i) ? cluster_sim_life(s, i) : NULL;

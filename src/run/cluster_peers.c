@@ -1,10 +1,11 @@
+/* The addresses of this node and of the others, the start and end of gossip, and the driver's
+ * orders to it. cluster_peers_listen.c handles what arrives from other nodes. */
 #include "run/cluster_peers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/check.h"
 #include "base/logger.h"
@@ -15,253 +16,11 @@
 #include "net/os.h"
 #include "net/seeker.h"
 #include "node/timing.h"
+#include "run/cluster_peers_private.h"
 #include "run/server_private.h"
-#include "run/server_tls.h"
 
-#define HOST_BYTES       256
-#define DEFAULT_PORT     7401
-#define JOIN_SPACE       ", \t"
-
-#define VERSION_EVERY_US 1000000 /* a refusal for a version is handed on */
-#define COPIED_US        60000000
-#define COPIED_SURE_US   8000000
-
-struct cluster_peers {
-    struct server *server;
-    struct peers *peers;
-    struct gossip *gossip;
-    struct seeker *seeker;
-    unsigned home;
-    char host[HOST_BYTES];
-    struct map64 *removed; /* told of, by the home shard's thread */
-    atomic_bool left, picture_waits;
-    uint64_t begun_us;
-    uint64_t copied_us; /* first said to be a copy, 0: not */
-    bool copied;
-    uint64_t version_us; /* a refusal for a version was handed on last */
-};
-
-/* --- from the peers' thread --- */
-
-static bool on_frame(void *ctx, unsigned shard, struct peers_frame *frame)
-{
-    struct cluster_peers *p = ctx;
-    return shard_thread_frame(p->server->shared.threads[shard], frame);
-}
-
-static void on_datagram(void *ctx, const struct peer_address *from, struct slice bytes)
-{
-    gossip_datagram(((struct cluster_peers *)ctx)->gossip, from, bytes);
-}
-
-static void on_stream(void *ctx, uint64_t link, const struct peer_address *from, struct slice bytes)
-{
-    gossip_stream(((struct cluster_peers *)ctx)->gossip, link, from, bytes);
-}
-
-struct picture_task {
-    struct env_task task;
-    struct cluster_peers *peers;
-    struct shard_thread *home;
-    struct gossip_picture *picture;
-};
-
-static void run_picture(struct env_task *task, struct shard *s)
-{
-    struct picture_task *p = container_of(task, struct picture_task, task);
-    const struct gossip_picture *picture = p->picture;
-    atomic_store(&p->peers->picture_waits, false);
-    if (p->home->live)
-        cluster_gossip(p->home->groups.cluster, picture->all, picture->count, picture->clock_ok);
-    free(p->picture);
-    free(p);
-}
-
-/* One at a time: another comes within a second. */
-static void on_picture(void *ctx, struct gossip_picture *picture)
-{
-    struct cluster_peers *p = ctx;
-    for (unsigned i = 0; i < picture->count; i++)
-        if (picture->all[i].meta.len > 0) /* else nothing is known yet */
-            peers_takes_tls(p->peers, picture->all[i].peer.node,
-                            cluster_meta_takes_tls(picture->all[i].meta));
-    if (atomic_exchange(&p->picture_waits, true)) {
-        free(picture);
-        return;
-    }
-    struct picture_task *task = mem_zalloc(sizeof(*task));
-    *task =
-        (struct picture_task){{.run = run_picture}, p, p->server->shared.threads[p->home], picture};
-    shard_thread_post(task->home, &task->task);
-}
-
-struct node_task {
-    struct env_task task;
-    struct shard_thread *home;
-    uint64_t from, epoch;
-};
-
-static void post(struct cluster_peers *p, void (*run)(struct env_task *, struct shard *),
-                 uint64_t from, uint64_t epoch)
-{
-    struct node_task *n = mem_zalloc(sizeof(*n));
-    *n = (struct node_task){{.run = run}, p->server->shared.threads[p->home], from, epoch};
-    shard_thread_post(n->home, &n->task);
-}
-
-static void run_epoch(struct env_task *task, struct shard *s)
-{
-    struct node_task *n = container_of(task, struct node_task, task);
-    if (n->home->live)
-        cluster_heard_epoch(n->home->groups.cluster, n->from, n->epoch);
-    free(n);
-}
-
-static void on_epoch(void *ctx, uint64_t from, uint64_t epoch)
-{
-    post(ctx, run_epoch, from, epoch);
-}
-
-static void run_version(struct env_task *task, struct shard *s)
-{
-    struct node_task *n = container_of(task, struct node_task, task);
-    if (n->home->live)
-        cluster_version_refused(n->home->groups.cluster);
-    free(n);
-}
-
-static void run_removed(struct env_task *task, struct shard *s)
-{
-    struct node_task *n = container_of(task, struct node_task, task);
-    if (n->home->live)
-        cluster_removed_by(n->home->groups.cluster, n->from);
-    free(n);
-}
-
-static void on_removed(void *ctx, uint64_t by)
-{
-    post(ctx, run_removed, by, 0);
-}
-
-/* --- what keeps other nodes from this one --- */
-
-static const char *apart_secret =
-    "a node that was dialed has another cluster-secret: it must be the "
-    "same on all nodes, set it right and start again";
-static const char *apart_cluster =
-    "a peer belongs to another cluster: clusters can't be merged; the nodes of one have to empty "
-    "their data directories before they JOIN the other";
-static const char *apart_copy =
-    "two running nodes have the same node id: one data directory is a copy "
-    "of the other, stop that node";
-static const char *apart_tls =
-    "the other nodes require TLS: set peer-tls here as there, and restart this node";
-struct apart_task {
-    struct env_task task;
-    struct shard_thread *home;
-    const char *text; /* NULL: a node that was removed was met */
-    char address[PEER_ADDRESS_TEXT_BYTES];
-};
-
-static void run_apart(struct env_task *task, struct shard *s)
-{
-    struct apart_task *t = container_of(task, struct apart_task, task);
-    if (t->home->live && t->text != NULL)
-        cluster_kept_apart(t->home->groups.cluster, t->text, slice_str(t->address));
-    else if (t->home->live)
-        cluster_met_removed(t->home->groups.cluster, slice_str(t->address));
-    free(t);
-}
-
-static void kept_apart(struct cluster_peers *p, const char *text, struct slice address)
-{
-    struct apart_task *t = mem_zalloc(sizeof(*t));
-    *t = (struct apart_task){{.run = run_apart}, p->server->shared.threads[p->home], text, ""};
-    snprintf(t->address, sizeof(t->address), "%.*s", (int)address.len, (const char *)address.data);
-    shard_thread_post(t->home, &t->task);
-}
-
-/* Strangers may come as often as they like, and are not believed: only whom this node dialed. */
-static void on_link_refused(void *ctx, uint64_t node, const struct peer_address *address,
-                            enum handshake_refusal why, bool by_peer, bool dialed)
-{
-    struct cluster_peers *p = ctx;
-    uint64_t now_us = os_mono_us();
-    if (why == HANDSHAKE_REFUSED_VERSION && now_us >= p->version_us + VERSION_EVERY_US) {
-        p->version_us = now_us;
-        post(p, run_version, node, 0);
-    }
-    char text[PEER_ADDRESS_TEXT_BYTES];
-    peer_address_format(address, text);
-    if (dialed && why == HANDSHAKE_REFUSED_SECRET)
-        kept_apart(p, apart_secret, slice_str(text));
-    else if (dialed && why == HANDSHAKE_REFUSED_CLUSTER)
-        kept_apart(p, apart_cluster, slice_str(text));
-}
-
-static void on_wants_tls(void *ctx, const struct peer_address *address)
-{
-    char text[PEER_ADDRESS_TEXT_BYTES];
-    peer_address_format(address, text);
-    kept_apart(ctx, apart_tls, slice_str(text));
-}
-
-static void on_member_refused(void *ctx, enum member_refusal why, struct slice address)
-{
-    const char *text = why == MEMBER_REFUSED_CLUSTER     ? apart_cluster
-                       : why == MEMBER_REFUSED_DUPLICATE ? apart_copy
-                                                         : NULL;
-    if (text != NULL || why == MEMBER_REFUSED_REMOVED)
-        kept_apart(ctx, text, address);
-}
-
-/* That of a machine that died is taken to run for some seconds: so what another node says counts
- * when it says so for longer. Only soon after the start: later nobody ends us by such words. */
-static void on_copied(void *ctx, bool there, const struct peer_address *address)
-{
-    struct cluster_peers *p = ctx;
-    char text[PEER_ADDRESS_TEXT_BYTES];
-    uint64_t now_us = os_mono_us();
-    if (p->copied || now_us > p->begun_us + COPIED_US)
-        return;
-    p->copied_us = p->copied_us == 0 ? now_us : p->copied_us;
-    if (!there && now_us < p->copied_us + COPIED_SURE_US)
-        return;
-    p->copied = true;
-    peer_address_format(address, text);
-    log_event(LOG_ERROR, "node_runs_already",
-              "node=%016" PRIx64 " %s=%s text=this node runs already: was the data directory "
-              "copied? Only one of the two may run: this one ends",
-              p->server->dir.identity.node_id, there ? "address" : "says", text);
-    server_give_up(p->server, EXIT_UNFIT);
-}
-
-static struct tls_context *on_tls(void *ctx)
-{
-    return server_tls_context(((struct cluster_peers *)ctx)->server->shared.tls, TLS_FOR_NODES);
-}
-
-static const char *on_name(void *ctx, uint64_t node, char to[CLUSTER_NAME_BYTES_MAX + 1])
-{
-    return gossip_name(((struct cluster_peers *)ctx)->gossip, node, to);
-}
-
-static void on_left(void *ctx)
-{
-    atomic_store(&((struct cluster_peers *)ctx)->left, true);
-}
-
-static uint64_t on_clock_ms(void *ctx)
-{
-    return node_clock_ms(((struct cluster_peers *)ctx)->server->shared.node);
-}
-
-/* Whoever encodes it may be waiting for that very disk. */
-static void on_meta(void *ctx, uint8_t *bytes, size_t len)
-{
-    const struct server *server = ((struct cluster_peers *)ctx)->server;
-    cluster_meta_set_hung(bytes, len, node_disk_failed(server->shared.node));
-}
+#define DEFAULT_PORT 7401
+#define JOIN_SPACE   ", \t"
 
 /* --- addresses --- */
 
@@ -400,55 +159,6 @@ static bool needless(const struct server *server)
            s->expect == 0 && datadir_cluster(&server->dir) == 0;
 }
 
-static int listen_to(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES])
-{
-    struct server *server = p->server;
-    BUFFER_AUTO struct buffer secret = {0};
-    struct peers_options options;
-    uint64_t boot = 0;
-    int st = peers_options_from(server->settings, &secret, &options, error);
-    if (st == 0 && (st = datadir_boot(&server->dir, &boot)) < 0)
-        snprintf(error, CONFIG_ERROR_BYTES, "can't write to data directory %s: %s",
-                 server->dir.path, status_text(st));
-    if (st < 0)
-        return st;
-    options.self = (struct handshake_id){.version = wire_versions.own,
-                                         .cluster = datadir_cluster(&server->dir),
-                                         .node = server->dir.identity.node_id,
-                                         .boot = boot,
-                                         .process = os_random()};
-    options.shards = server->shared.count;
-    /* Shards drop frames while they load. Other nodes may still take this one for a leader: with a
-     * link they would send it writes, and never learn that those were not carried out. */
-    options.accept_later = true;
-    options.handlers = (struct peers_handlers){.frame = on_frame,
-                                               .datagram = on_datagram,
-                                               .stream = on_stream,
-                                               .refused = on_link_refused,
-                                               .copied = on_copied,
-                                               .wants_tls = on_wants_tls,
-                                               .tls_context = on_tls,
-                                               .name = on_name};
-    options.ctx = p;
-    struct gossip_options gossip = {
-        .cluster = options.self.cluster,
-        .node = options.self.node,
-        .boot = boot,
-        .process = options.self.process,
-        .zone = server->settings->zone,
-        .skew_ms_max = (uint32_t)server->settings->max_clock_skew,
-        .clock_kept = __atomic_load_n(&server->shared.node->clock_kept, __ATOMIC_RELAXED),
-        .handlers = {on_picture, on_epoch, on_left, on_removed, on_clock_ms, on_member_refused,
-                     on_meta},
-        .ctx = p,
-    };
-    p->gossip = gossip_create(&gossip);
-    st = peers_start(&options, &p->peers, error);
-    if (secret.data != NULL)
-        explicit_bzero(secret.data, secret.len);
-    return st;
-}
-
 int cluster_peers_open(struct server *server, struct cluster_peers **ret_peers,
                        char error[CONFIG_ERROR_BYTES])
 {
@@ -458,7 +168,7 @@ int cluster_peers_open(struct server *server, struct cluster_peers **ret_peers,
     p->removed = map64_create(os_random());
     p->seeker = seeker_create(
         &(struct seeker_options){.default_port = DEFAULT_PORT, .found = on_found, .ctx = p});
-    int st = listen_to(p, error);
+    int st = cluster_peers_listen(p, error);
     if (st == ST_EXISTS && needless(server)) {
         log_event(LOG_WARNING, "no_peers", "reason=%s text=%s", error,
                   "this node goes on without a port for others, and can't join any");
