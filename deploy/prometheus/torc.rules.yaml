@@ -33,7 +33,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "members of the cluster that are not alive: {{ $value }}"
+          summary: "members of the cluster that are neither alive nor suspect: {{ $value }}"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
       - alert: TorcNodeNotServing

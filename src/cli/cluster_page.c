@@ -158,7 +158,7 @@ static void add_member(struct table *t, const struct resp_reply *m, const struct
     if (fields_int(m, "disk_short", 0) != 0)
         buffer_append_str(&cell, ", disk full");
     if (fields_int(m, "disk_hung", 0) != 0)
-        buffer_append_str(&cell, ", disk hangs");
+        buffer_append_str(&cell, ", disk does not answer");
     if (fields_int(m, "unwritable", 0) != 0)
         buffer_append_str(&cell, ", store damaged");
     if (fields_int(m, "parted", 0) != 0)

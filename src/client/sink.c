@@ -62,7 +62,7 @@ static int take(struct sink *s, struct resp_reply *reply, struct failure *failur
     if (is_fatal(reply)) {
         /* a server that is starting is as good as one that can't be reached yet */
         st = failure_set(failure, client_error_is(reply, "LOADING") ? ST_CLOSED : ST_DENIED,
-                         "the server takes no writes: %.*s%s", (int)reply->len, reply->data,
+                         "the server accepts no writes: %.*s%s", (int)reply->len, reply->data,
                          client_advice(reply));
     } else if (reply->type == RESP_REPLY_ERROR) {
         s->ops->refused(s->ctx, &request->mark, resp_reply_text(reply));

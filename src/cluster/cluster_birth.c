@@ -395,15 +395,15 @@ static const char *others_expect_otherwise(const struct cluster *c)
             continue;
         if (k->meta.expect != c->options.expect || k->meta.partitions != c->shard->node->partitions)
             return "another node expects another number of nodes, or has another number of "
-                   "partitions: give all the same --expect and --partitions";
+                   "partitions: give all nodes the same --expect and --partitions";
         struct cluster_founding same_timeout = k->meta.founding;
         same_timeout.election_ms = c->founding.election_ms;
         if (!cluster_founding_equal(k->meta.founding, same_timeout))
             return "another node would bootstrap the cluster with a different election timeout: "
-                   "give all the same --election-timeout";
+                   "give all nodes the same --election-timeout";
         if (!cluster_founding_equal(k->meta.founding, c->founding))
             return "another node would bootstrap the cluster with a different kind of keyspaces: "
-                   "give all the same --mode, --replicas, --read-quorum and --write-quorum";
+                   "give all nodes the same --mode, --replicas, --read-quorum and --write-quorum";
     }
     return NULL;
 }

@@ -664,7 +664,8 @@ static void say_what_may_fail(const struct cluster_facts *f, const struct cluste
         buffer_append_str(out, " The cluster tolerates no node failure now.");
     else if (may < count)
         buffer_printf(out,
-                      " The cluster tolerates one node failure, but only of %u of its %u nodes.",
+                      " The cluster tolerates the failure of one node, but only if it is one of %u "
+                      "of its %u nodes.",
                       may, count);
     else
         buffer_printf(out, " The cluster tolerates the failure of any one of its %u nodes.", count);

@@ -3,11 +3,13 @@
  * Rows of keyspace ROW_KEYSPACE_LOCKS; their keys begin with the partition, because rows in memory
  * are found without it:
  *
- *   be16 partition | 'L' | be32 incarnation | key        u64 node | u64 stamp | u16 shard | u16
- * home be16 partition | 'T' | u64 node | u64 stamp | u16 shard u16 home | u32 n | n x (u32 keyspace
- * | u32 incarnation | u8 flags | u32 length | key | [u64 expire_ms | u32 length | value]) be16
- * partition | 'D' | u64 node | u64 stamp | u16 shard u8 commits | u64 time | u16 n | n x u16
- * partition
+ *   be16 partition | 'L' | be32 incarnation | key
+ *       u64 node | u64 stamp | u16 shard | u16 home
+ *   be16 partition | 'T' | u64 node | u64 stamp | u16 shard
+ *       u16 home | u32 n | n x (u32 keyspace | u32 incarnation | u8 flags | u32 length | key
+ *                               | [u64 expire_ms | u32 length | value])
+ *   be16 partition | 'D' | u64 node | u64 stamp | u16 shard
+ *       u8 commits | u64 time | u16 n | n x u16 partition
  *
  * An abort's decision expires when the transaction could not be committed any more; a commit's
  * stays until FORGET. The gate counts the first and the commits.

@@ -141,7 +141,7 @@ static void take_request(struct reader *r)
     } else if (st == ST_VERSION) {
         refuse(r, 505, "HTTP/1.0 and 1.1 are spoken here\n");
     } else if (st < 0) {
-        refuse(r, 400, "this is no request of HTTP/1.1\n");
+        refuse(r, 400, "this is not an HTTP/1.1 request\n");
     } else if (r->http->served == HTTP_READERS_MAX) {
         refuse(r, 503, "too many readers at a time: try again\n");
     } else {

@@ -159,10 +159,10 @@ bool peers_stopped(const struct peers *p); /* asked by a task */
 
 #define PEERS_COUNTER_TABLE(X)                                               \
     X(nodes, "nodes known")                                                  \
-    X(links_out, "links to nodes that stand")                                \
-    X(links_in, "links from nodes that stand")                               \
+    X(links_out, "established links to nodes")                               \
+    X(links_in, "established links from nodes")                              \
     X(dials, "links begun")                                                  \
-    X(dials_failed, "links that did not come to stand")                      \
+    X(dials_failed, "links that could not be established")                   \
     X(accepted, "links accepted")                                            \
     X(refused, "links refused here")                                         \
     X(refused_by_peers, "links refused there")                               \

@@ -75,7 +75,7 @@ static int file_read(const char *name, const char *path, struct buffer *out,
     if (err == 0)
         return 0;
     snprintf(error, TLS_ERROR_BYTES, "%s: can't read %.300s: %s", name, path,
-             err == EINVAL ? "it is no file" : strerror(err));
+             err == EINVAL ? "it is not a file" : strerror(err));
     return status_from_errno(err);
 }
 

@@ -32,7 +32,7 @@
 
 #define HANDSHAKE_REFUSAL_TABLE(X)                                                             \
     X(NONE, "none", "not refused")                                                             \
-    X(MALFORMED, "malformed", "what came is no handshake of Torc's nodes")                     \
+    X(MALFORMED, "malformed", "the peer did not send a Torc handshake")                        \
     X(VERSION, "version", "the versions of Torc are too far apart")                            \
     X(CLUSTER, "cluster", "belongs to another cluster")                                        \
     X(ITSELF, "itself", "the address leads back to the node itself")                           \

@@ -251,7 +251,7 @@ static int read_scalar(struct resp_reply_reader *r, struct resp_reply *place, ch
         return store_text(r, place, RESP_REPLY_ERROR, text);
     case ':':
         if (!parse_integer(text, &place->integer))
-            return fail(r, ST_PROTOCOL, "an integer that is none");
+            return fail(r, ST_PROTOCOL, "an invalid integer");
         place->type = RESP_REPLY_INTEGER;
         return 0;
     case '_':
@@ -268,11 +268,11 @@ static int read_scalar(struct resp_reply_reader *r, struct resp_reply *place, ch
     case ',':
         st = store_text(r, place, RESP_REPLY_DOUBLE, text);
         if (st == 0 && !parse_double((char *)place->data, place->len, &place->number))
-            return fail(r, ST_PROTOCOL, "a double that is none");
+            return fail(r, ST_PROTOCOL, "an invalid double");
         return st;
     case '(':
         if (!is_bignum(text))
-            return fail(r, ST_PROTOCOL, "a big number that is none");
+            return fail(r, ST_PROTOCOL, "an invalid big number");
         return store_text(r, place, RESP_REPLY_BIGNUM, text);
     default:
         CHECK(false); /* take_line lets no other kind through */
@@ -289,7 +289,7 @@ static int read_line(struct resp_reply_reader *r, struct slice line, bool *ret_c
     bool aggregate = memchr("*%~>|", kind, 5) != NULL, bulk = memchr("$!=", kind, 3) != NULL;
     *ret_complete = true;
     if ((aggregate || bulk) && !parse_integer(text, &number))
-        return fail(r, ST_PROTOCOL, "a length that is no number");
+        return fail(r, ST_PROTOCOL, "an invalid length");
     if (bulk && number != -1) {
         if (number < 0)
             return fail(r, ST_PROTOCOL, "a negative length");

@@ -123,7 +123,7 @@ function stateOf(m) {
   if (m.reach !== "alive") notes.push(m.reach);
   if (m.draining) notes.push("draining");
   if (m.disk_short) notes.push("disk full");
-  if (m.disk_hung) notes.push("disk hangs");
+  if (m.disk_hung) notes.push("disk does not answer");
   if (m.unwritable) notes.push("store damaged");
   if (m.parted) notes.push("no link");
   const bad = m.reach === "dead" || m.disk_short || m.disk_hung || m.unwritable || m.parted;

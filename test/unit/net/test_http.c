@@ -91,7 +91,7 @@ static void test_answers(void **state)
     begin(0, 0);
     expect(GET, "HTTP/1.1 200 OK\r\n", "this is /page\n");
     expect("HEAD /page HTTP/1.1\r\nHost: a\r\n\r\n", "HTTP/1.1 200 OK\r\n", "");
-    expect("hello\r\n", "HTTP/1.1 400 ", "this is no request of HTTP/1.1\n");
+    expect("hello\r\n", "HTTP/1.1 400 ", "this is not an HTTP/1.1 request\n");
     /* The content that comes along is dropped, and takes no answer back. */
     expect("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello", "HTTP/1.1 405 ",
            "there are pages to read here only: GET or HEAD\n");

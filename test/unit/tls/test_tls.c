@@ -240,7 +240,7 @@ static void bad_files_are_named(void **state)
     fclose(damaged);
     refused("damaged.pem", "", "", "tls-cert-file: ");
     refused("node.pem", "", "damaged.pem", "or a damaged one");
-    refused(".", "", "", "it is no file");
+    refused(".", "", "", "it is not a file");
 }
 
 static void contents_are_compared(void **state)
