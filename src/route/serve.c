@@ -344,9 +344,11 @@ static void item_local(struct serve_item *i, struct group *g)
     struct group_status status;
     if (g != NULL)
         group_status(g, &status);
-    else if (serve_awaits_replica(i, CREATED_US))
+    /* A new replica votes once it has caught up. Until then its keys would read as absent. */
+    bool filled = g != NULL && raft_config_votes(group_config(g), status.id);
+    if (!filled && serve_awaits_replica(i, CREATED_US))
         return; /* a view that has just come is acted on at the end of the turn */
-    if (g == NULL || status.state != GROUP_RUNNING) {
+    if (!filled || status.state != GROUP_RUNNING) {
         serve_refuse(i, "NOREPLICA this node has no replica of the key's partition");
         return;
     }

@@ -65,10 +65,38 @@ static void test_local_and_receipts(void **state)
     rig_end(&rig);
 }
 
+/* A replica that replaces a lost one is empty at first. That must not read as "no such key". */
+static void test_local_at_an_empty_replica(void **state)
+{
+    rig_start(&rig, 13, 3, 3);
+    rig_leaders(&rig);
+    struct key key = key_make(slice_str("k"), 0, PARTITIONS, 5);
+    unsigned follower = leader_of(&rig, key.partition) % 3 + 1;
+    struct client *c = client_connect(&rig, follower);
+    client_expect(c, "SET k v", "+OK\r\n");
+    rig_run(&rig, 100000);
+    client_expect(c, "AT LOCAL GET k", "$1\r\nv\r\n");
+
+    struct groups *gs = host_of(&rig, follower)->on.groups;
+    assert_int_equal(groups_destroy(gs, key.partition), 0);
+    int st = ST_AGAIN;
+    for (unsigned n = 0; n < 100 && st == ST_AGAIN; n++) {
+        st = groups_add(gs, key.partition, 7001, &(struct raft_config){0});
+        process_ready(rig.p[follower]);
+        rig_run(&rig, 50000);
+    }
+    assert_int_equal(st, 0);
+    client_expect(c, "AT LOCAL GET k",
+                  "-NOREPLICA this node has no replica of the key's partition\r\n");
+    client_free(c);
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_local_and_receipts),
+        cmocka_unit_test(test_local_at_an_empty_replica),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
