@@ -148,11 +148,11 @@ static void add_member(struct table *t, const struct resp_reply *m, const struct
     table_text(t, 1, fields_text(m, "name"));
     table_text(t, 2, fields_text(m, "address"));
     table_text(t, 3, fields_text(m, "zone")[0] == '\0' ? "-" : fields_text(m, "zone"));
-    layout_clean(&cell, state);
-    if (strcmp(reach, "alive") != 0) {
+    if (strcmp(state, "active") != 0) {
+        layout_clean(&cell, state);
         buffer_append_str(&cell, ", ");
-        layout_clean(&cell, reach);
     }
+    layout_clean(&cell, reach);
     if (fields_int(m, "draining", 0) != 0)
         buffer_append_str(&cell, ", draining");
     if (fields_int(m, "disk_short", 0) != 0)

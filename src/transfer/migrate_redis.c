@@ -131,7 +131,7 @@ static void print_summary(const struct migration *m, bool complete)
         if (m->counts.vanished > 0)
             buffer_printf(&text, "gone meanwhile: %" PRIu64 "\n", m->counts.vanished);
         if (m->counts.left_count > 0) {
-            buffer_append_str(&text, "left, because Torc stores strings: ");
+            buffer_append_str(&text, "skipped, because Torc stores only strings: ");
             append_left(&m->counts, false, &text);
             buffer_append_u8(&text, '\n');
         }

@@ -120,14 +120,14 @@ function drawNode(s) {
 function stateOf(m) {
   const notes = [];
   if (m.state !== "active") notes.push(m.state);
-  if (m.reach !== "alive") notes.push(m.reach);
+  notes.push(m.reach);
   if (m.draining) notes.push("draining");
   if (m.disk_short) notes.push("disk full");
   if (m.disk_hung) notes.push("disk does not answer");
   if (m.unwritable) notes.push("store damaged");
   if (m.parted) notes.push("no link");
   const bad = m.reach === "dead" || m.disk_short || m.disk_hung || m.unwritable || m.parted;
-  return make("span", `pill ${bad ? "down" : notes.length > 0 ? "care" : ""}`, notes.join(", ") || "alive");
+  return make("span", `pill ${bad ? "down" : notes.join() !== "alive" ? "care" : ""}`, notes.join(", "));
 }
 
 function cell(className, of, ...children) {
@@ -164,7 +164,7 @@ function drawPartitions(p) {
   const lacking = Math.min(p.lacking, served - fewer);
   const moving = Math.min(p.moving, served - fewer - lacking);
   const parts = [["ok", served - fewer - lacking - moving, "with all replicas"], ["moving", moving, "moving"],
-    ["fewer", lacking, "served, a replica lacks writes"], ["fewer", fewer, "served, a replica is missing"],
+    ["fewer", lacking, "with a replica that lacks writes"], ["fewer", fewer, "with fewer live replicas"],
     ["unserved", unserved, "not served"]].filter((part) => part[1] > 0);
   const each = (p.replicas_least === p.replicas_most ? "" : `${p.replicas_least} to `) + plural(p.replicas_most, "replica");
   $("partitions-text").textContent = `${p.count}, each with ${each}`;

@@ -88,9 +88,9 @@ static void test_status(void **state)
         "\n"
         "   node        address        zone  state          seen        replicas  leads      data  "
         "     disk  requests  requests/s  read p99 ms  write p99 ms  from memory  memory  version\n"
-        "*  n1          10.0.0.1:7400  east  active         -                  3      2  65.8 MiB  "
+        "*  n1          10.0.0.1:7400  east  alive          -                  3      2  65.8 MiB  "
         "131.7 MiB     77000        5120         0.48         12.34       99.0 %  70 MiB  0.1.0\n"
-        "   n2          10.0.0.2:7400  -     active         250 ms ago         3      2  65.8 MiB  "
+        "   n2          10.0.0.2:7400  -     alive          250 ms ago         3      2  65.8 MiB  "
         "131.7 MiB         0           0            -             -            -   0 MiB  0.2.0\n"
         "   node-three  10.0.0.3:7400  east  leaving, dead  2 min ago          2      0  65.8 MiB  "
         "131.7 MiB         -           -            -             -            -       -  -\n");
