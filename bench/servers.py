@@ -1,6 +1,7 @@
 """The servers that are measured. Each runs on loopback in a temporary directory; leaving its `with` block removes both."""
 import contextlib
 import dataclasses
+import itertools
 import json
 import os
 import re
@@ -15,6 +16,8 @@ import typing
 WAIT_S = 120  # the longest that any one step may take
 SETTLE_S = 3  # the longest wait for background work between two rounds
 IDLE_CORES = 0.15  # a server that uses less has no background work
+PORTS = range(32000, 32768)  # below the ephemeral ports, which any outgoing connection can take before a server starts
+NEXT_PORTS = itertools.cycle(PORTS)
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
@@ -39,8 +42,16 @@ def output(*command: str, codes: tuple[int, ...] = (0,)) -> str:
 
 
 def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+    def is_free(port: int) -> bool:
+        with contextlib.suppress(OSError), socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
+            tcp.bind(("127.0.0.1", port))
+            udp.bind(("127.0.0.1", port))
+            return True
+        return False
+
+    ports = list(itertools.islice(filter(is_free, itertools.islice(NEXT_PORTS, len(PORTS))), count))
+    if len(ports) < count:
+        raise Failed(f"ports {PORTS[0]} to {PORTS[-1]} are in use")
     return ports
 
 
