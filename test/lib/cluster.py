@@ -416,16 +416,20 @@ class Shared:
     def __exit__(self, *exc):
         self.close()
 
+    def _reset(self):
+        for i in set(range(len(self.cluster.nodes))) - set(self.cluster.alive()):
+            self.cluster.start(i)
+        self.cluster.wait_formed()
+        self.cluster.call(0, "FLUSHALL")
+        self.cluster.watch_anew()
+
     def run(self, test):
-        if self.cluster is None:
+        used = self.cluster is not None
+        if not used:
             self.cluster = Cluster(*self.args, **self.options)
-        else:
-            for i in set(range(len(self.cluster.nodes))) - set(self.cluster.alive()):
-                self.cluster.start(i)
-            self.cluster.wait_formed()
-            self.cluster.call(0, "FLUSHALL")
-            self.cluster.watch_anew()
         try:
+            if used:
+                self._reset()
             test(self.cluster)
         except Skip:
             raise
