@@ -7,7 +7,6 @@
 
 #include "base/mem.h"
 #include "base/number.h"
-#include "base/plural.h"
 #include "cluster/cluster.h"
 #include "command/cluster_call.h"
 #include "command/handlers.h"
@@ -202,15 +201,15 @@ static void join_reply(const struct join *j, enum outcome outcome, const char *w
 {
     char text[64];
     bool founds = j->address[0] == '\0';
-    snprintf(text, sizeof(text), "OK: the cluster has %u %s",
-             COUNTED(count_members(j->home->view), "member", "members"));
+    snprintf(text, sizeof(text), "OK: the cluster has %u members", count_members(j->home->view));
     if (outcome == JOINED)
-        reply_status(j->c, founds ? "OK: this node is bootstrapping a cluster of one node" : text);
+        reply_status(j->c, founds ? "OK: a cluster of this node alone begins" : text);
     else if (outcome == KEPT_OUT)
         reply_error(j->c, "ERR %s", why);
     else if (outcome == LATER)
-        reply_status(j->c, "OK: a node was found that is not a member yet: CLUSTER STATUS shows "
-                           "when it has joined, and on that node what it waits for");
+        reply_status(j->c,
+                     "OK: a node was found that is no member yet: CLUSTER STATUS shows when it is, "
+                     "its own says what keeps it out");
     else if (founds)
         reply_error(j->c, "ERR no cluster was bootstrapped in time: nothing was changed");
     else

@@ -11,7 +11,6 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "base/plural.h"
 #include "command/handlers.h"
 #include "handlers/cluster_change.h"
 #include "ring/slot.h"
@@ -202,10 +201,8 @@ static struct cluster_nodes choose(struct candidates *all, unsigned replicas)
 static void renewed(struct call *c, const struct cluster_result *result)
 {
     char text[96];
-    snprintf(text, sizeof(text), "OK: %u %s recreated empty%s",
-             COUNTED((unsigned)result->value, "partition is", "partitions are"),
-             result->value == CLUSTER_PLACES_MAX ? "; there may be more: run the command again"
-                                                 : "");
+    snprintf(text, sizeof(text), "OK: %u partitions begin anew, empty%s", (unsigned)result->value,
+             result->value == CLUSTER_PLACES_MAX ? "; there may be more: say it again" : "");
     reply_status(c, text);
 }
 
@@ -213,9 +210,9 @@ static void renewed_over_survivor(struct call *c, const struct cluster_result *r
 {
     char text[160];
     snprintf(text, sizeof(text),
-             "OK: %u %s recreated empty; a replica that survived was dropped: CLUSTER REBUILD "
-             "keeps the data of such partitions",
-             COUNTED((unsigned)result->value, "partition is", "partitions are"));
+             "OK: %u partitions begin anew, empty; a replica that survived was dropped: CLUSTER "
+             "REBUILD keeps the data of such partitions",
+             (unsigned)result->value);
     reply_status(c, text);
 }
 

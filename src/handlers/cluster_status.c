@@ -48,7 +48,7 @@ void cmd_cluster_safe_to_stop(struct call *c)
         c->argc == 3 ? cluster_look_named(c, view, 2) : cluster_look_self(view);
     if (m == NULL) {
         if (c->argc == 2)
-            reply_status(c, "OK: this node is not a member of the cluster (any more)");
+            reply_status(c, "OK: this node is no member of the cluster (any more)");
         return;
     }
     struct cluster_facts f = cluster_look_risky(c);

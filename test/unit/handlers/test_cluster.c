@@ -148,7 +148,7 @@ static void test_join_of_who_cant(void **state)
         assert_int_equal(fake_log.given_up, bar);
     }
     fake_publish();
-    expect_join("JOIN 10.0.0.9:7411", 8000000, "+OK: a node was found that is not a member yet");
+    expect_join("JOIN 10.0.0.9:7411", 8000000, "+OK: a node was found that is no member yet");
     assert_int_equal(fake_log.given_up, CLUSTER_BAR_REMOVED);
     fake_sleep(client, 60000000); /* it never came */
     assert_int_equal(fake_log.given_up, CLUSTER_BAR_REMOVED + 1);
@@ -189,9 +189,8 @@ static void test_found(void **state)
     for (unsigned i = 0; i < node->count; i++)
         node->shards[i].shard->view = views[i];
     fake_sleep(client, 50000);
-    assert_true(
-        slice_equal(buffer_slice(&client->out),
-                    slice_str("+OK: this node is bootstrapping a cluster of one node\r\n")));
+    assert_true(slice_equal(buffer_slice(&client->out),
+                            slice_str("+OK: a cluster of this node alone begins\r\n")));
     assert_int_equal(fake_log.founded, 2);
 }
 

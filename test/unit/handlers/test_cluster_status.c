@@ -345,11 +345,11 @@ static void test_acceptloss(void **state)
     }
     fake_publish();
     expect_in("CLUSTER ACCEPTLOSS 8 FORCE", none);
-    expect_in("CLUSTER ACCEPTLOSS ALL FORCE", "+OK: 1 partition is recreated empty\r\n");
+    expect_in("CLUSTER ACCEPTLOSS ALL FORCE", "+OK: 1 partitions begin anew, empty\r\n");
     const struct ring_map *map = cluster_state_map(fake_state);
     assert_int_equal(ring_map_row(map, 0, 7)->owners.count, 1); /* who is heard */
     assert_int_equal(ring_map_row(map, 0, 9)->owners.count, 3);
-    expect_in("CLUSTER ACCEPTLOSS 9 FORCE", "+OK: 1 partition is recreated empty; a replica that "
+    expect_in("CLUSTER ACCEPTLOSS 9 FORCE", "+OK: 1 partitions begin anew, empty; a replica that "
                                             "survived was dropped: CLUSTER REBUILD");
     assert_int_equal(ring_map_row(map, 0, 9)->owners.list[0].node, FAKE_SELF);
 }
