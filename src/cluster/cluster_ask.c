@@ -29,6 +29,12 @@ static void tell(struct cluster *c, uint64_t node, struct raft_message *m)
     groups_tell(cluster_groups(c), node, m);
 }
 
+static bool has_link(const struct cluster *c, uint64_t node)
+{
+    struct env *env = c->shard->env;
+    return env->ops->link == NULL || env->ops->link(env, node) != 0;
+}
+
 /* --- states --- */
 
 static uint64_t pull_from(struct cluster *c)
@@ -182,7 +188,6 @@ static uint64_t guess(struct cluster *c)
 
 static void ask(struct cluster *c, struct cluster_proposal *p)
 {
-    struct env *env = c->shard->env;
     struct group *g = cluster_group(c);
     if (g != NULL && group_leads(g)) {
         p->entry.done = entry_done;
@@ -196,7 +201,7 @@ static void ask(struct cluster *c, struct cluster_proposal *p)
         later(c, p);
         return;
     }
-    if (env->ops->link != NULL && env->ops->link(env, leader) == 0) {
+    if (!has_link(c, leader)) {
         if (c->leader_hint == leader)
             c->leader_hint = 0;
         later(c, p);
@@ -260,18 +265,36 @@ static void answer(struct cluster *c, uint64_t node, uint64_t id, enum outcome o
     tell(c, node, &m);
 }
 
+static void inbound_free(struct cluster_inbound *in)
+{
+    buffer_free(&in->result);
+    free(in);
+}
+
+/* A node that has just started may send a command before this one has a link to it. The answer
+ * waits for that link, as long as the sender waits for the answer. */
+static void inbound_answer(struct cluster_inbound *in)
+{
+    struct cluster *c = in->of;
+    if (!has_link(c, in->from) && c->shard->now_us < in->due_us)
+        return;
+    answer(c, in->from, in->id,
+           in->st == 0              ? OUTCOME_RESULT
+           : in->st == ST_UNCERTAIN ? OUTCOME_UNCERTAIN
+                                    : OUTCOME_NOT_LEADER,
+           buffer_slice(&in->result));
+    list_remove(&in->link);
+    c->inbound_count--;
+    inbound_free(in);
+}
+
 static void inbound_done(struct group_proposal *entry, int st, struct slice result)
 {
     struct cluster_inbound *in = container_of(entry, struct cluster_inbound, entry);
-    struct cluster *c = in->of;
-    answer(c, in->from, in->id,
-           st == 0              ? OUTCOME_RESULT
-           : st == ST_UNCERTAIN ? OUTCOME_UNCERTAIN
-                                : OUTCOME_NOT_LEADER,
-           result);
-    list_remove(&in->link);
-    c->inbound_count--;
-    free(in);
+    in->ended = true;
+    in->st = st;
+    buffer_append(&in->result, result.data, result.len);
+    inbound_answer(in);
 }
 
 static bool seen_before(struct cluster *c, uint64_t from, uint64_t id)
@@ -291,7 +314,7 @@ static void on_propose(struct cluster *c, uint64_t from, const struct message_cl
     struct group *g = cluster_group(c);
     if (m->id == 0 || seen_before(c, from, m->id))
         return;
-    if (g == NULL || !group_leads(g) || c->inbound_count == CLUSTER_INBOUND_MAX) {
+    if (c->inbound_count == CLUSTER_INBOUND_MAX) {
         answer(c, from, m->id, OUTCOME_NOT_LEADER, slice_make(NULL, 0));
         return;
     }
@@ -301,13 +324,10 @@ static void on_propose(struct cluster *c, uint64_t from, const struct message_cl
     in->id = m->id;
     in->due_us = c->shard->now_us + timing_wait_us(c->shard->node, CLUSTER_ASK_US);
     in->entry.done = inbound_done;
-    if (group_propose(g, &in->entry, m->command) != 0) {
-        free(in);
-        answer(c, from, m->id, OUTCOME_NOT_LEADER, slice_make(NULL, 0));
-        return;
-    }
     list_push_back(&c->inbound, &in->link);
     c->inbound_count++;
+    if (g == NULL || !group_leads(g) || group_propose(g, &in->entry, m->command) != 0)
+        inbound_done(&in->entry, ST_CLOSED, slice_make(NULL, 0));
 }
 
 /* --- both --- */
@@ -337,10 +357,12 @@ void cluster_asks_turn(struct cluster *c)
     }
     list_foreach_safe (node, spare, &c->inbound) {
         struct cluster_inbound *in = list_entry(node, struct cluster_inbound, link);
-        if (now_us < in->due_us)
-            continue;
-        group_cancel(&in->entry);
-        inbound_done(&in->entry, ST_UNCERTAIN, slice_make(NULL, 0));
+        if (in->ended) {
+            inbound_answer(in);
+        } else if (now_us >= in->due_us) {
+            group_cancel(&in->entry);
+            inbound_done(&in->entry, ST_UNCERTAIN, slice_make(NULL, 0));
+        }
     }
 }
 
@@ -380,7 +402,7 @@ void cluster_message(struct cluster *c, uint64_t from, const struct raft_message
 void cluster_asks_free(struct cluster *c)
 {
     for (struct list_node *node; (node = list_pop_front(&c->inbound)) != NULL;)
-        free(list_entry(node, struct cluster_inbound, link));
+        inbound_free(list_entry(node, struct cluster_inbound, link));
     for (struct list_node *node; (node = list_pop_front(&c->waiting)) != NULL;)
         buffer_free(&list_entry(node, struct cluster_proposal, link)->command);
 }

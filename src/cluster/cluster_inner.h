@@ -80,6 +80,9 @@ struct cluster_inbound { /* a command that another node sent */
     struct list_node link;
     struct group_proposal entry;
     uint64_t from, id, due_us;
+    bool ended; /* with `st` and `result`; the answer waits for a link */
+    int st;
+    struct buffer result;
 };
 
 enum cluster_inbox_kind {

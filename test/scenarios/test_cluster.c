@@ -109,6 +109,35 @@ static void test_link_comes_later(void **state)
     rig_end(&rig);
 }
 
+/* A node that has just started may have its link to the leader before the leader has one to it. */
+static void test_link_back_comes_later(void **state)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    const struct cluster_command c = {.code = CLUSTER_FEATURE,
+                                      .feature = {.feature = WIRE_FEATURE_LAYERS}};
+    struct cluster_proposal p = {.done = command_done, .id = 1};
+    rig_start(&rig, 5);
+    for (unsigned i = 1; i <= 3; i++)
+        node_start(&rig, i, 3, true);
+    settle(&rig, 3, 20000);
+    struct cluster_host *leading = cluster_sim_leader(&rig.sim, partitions);
+    unsigned leader = (unsigned)leading->cluster->options.self, at = leader % 3 + 1;
+    leading->tapped.link = no_link;
+    net_block(rig.net, leader, at);
+    cluster_command_encode(&bytes, &c);
+    cluster_propose(cluster_sim_host(&rig.sim, at)->shard, &p, buffer_slice(&bytes));
+    process_ready(rig.sim.p[at]);
+    rig_run(&rig, 100);
+    assert_int_not_equal(p.id, 0);
+    net_heal(rig.net);
+    leading->tapped.link = NULL;
+    rig_run(&rig, 1000);
+    assert_int_equal(p.id, 0);
+    assert_int_equal(p.st, 0);
+    assert_int_equal(leading->cluster->inbound_count, 0);
+    rig_end(&rig);
+}
+
 static void test_grow(void **state)
 {
     rig_start(&rig, 3);
@@ -507,6 +536,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_found_by_three),
         cmocka_unit_test(test_cut_off),
         cmocka_unit_test(test_link_comes_later),
+        cmocka_unit_test(test_link_back_comes_later),
         cmocka_unit_test(test_grow),
         cmocka_unit_test(test_voter_that_never_comes),
         cmocka_unit_test(test_leaders),
