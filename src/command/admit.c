@@ -271,6 +271,19 @@ static int may_write(const struct call *c, uint64_t bytes)
     return st;
 }
 
+/* A compaction can take the last byte of a short disk until it ends, and the ballast is given up
+ * only when a delete needs it. So deletes are refused only after they have found no room for a
+ * while. */
+static bool delete_waits(const struct call *c)
+{
+    struct front *f = c->front;
+    if (!only_frees(c) || c->in_script)
+        return false;
+    if (f->no_room_us == 0)
+        f->no_room_us = c->shard->now_us;
+    return c->shard->now_us < f->no_room_us + DELETE_WAIT_US;
+}
+
 static unsigned pressure_of(const struct call *c)
 {
     unsigned pressure = engine_pressure(c->shard->engine);
@@ -290,8 +303,13 @@ const char *admit_write_refusal(struct call *c, uint64_t bytes, bool waited, uin
         return "ERR the command writes more than " TEXT_OF(ATOMIC_MEBIBYTES_MAX) " MiB at once";
     switch (may_write(c, bytes)) {
     case 0:
+        c->front->no_room_us = 0;
         break;
     case ST_NOSPACE:
+        if (delete_waits(c)) {
+            *ret_wait_us = WRITE_DELAY_US_MAX;
+            return NULL;
+        }
         metrics_add(&metrics->writes_refused_diskfull, 1);
         return DISKFULL_TEXT;
     case ST_NOMEM:

@@ -3,9 +3,10 @@
 
 #include "command/session_state.h"
 
-#define WRITE_DELAY_US_MAX 10000 /* of a writer under back-pressure */
-#define WRITE_RETRY_US     1000  /* when no write may be executed at all */
-#define PRESSURE_FULL      1000  /* engine_pressure(): none may */
+#define WRITE_DELAY_US_MAX 10000    /* of a writer under back-pressure */
+#define WRITE_RETRY_US     1000     /* when no write may be executed at all */
+#define DELETE_WAIT_US     10000000 /* for room on a full disk */
+#define PRESSURE_FULL      1000     /* engine_pressure(): none may */
 /* Behind the name of a command that Redis has and Torc has not. */
 #define FOREIGN_TEXT "(Torc stores strings: it has no lists, hashes, sets, sorted sets or streams)"
 #define DISKFULL_TEXT                                                                              \

@@ -71,6 +71,7 @@ struct front {
     bool draining;       /* front_drain() */
     uint64_t ran_us;     /* abandoned.c's: the shard last ran then, */
     unsigned stalls;     /* ... and has stalled so often */
+    uint64_t no_room_us; /* admit.c's: deletes have found no room since then; 0: they find some */
 
     struct call_key *keys; /* of the batch at hand */
     int key_count, key_cap;

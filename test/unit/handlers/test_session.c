@@ -2,6 +2,7 @@
  */
 #include <stdio.h>
 
+#include "command/admit.h"
 #include "command/dump.h"
 #include "handlers/fake_fixture.h"
 
@@ -369,6 +370,27 @@ static void test_disk_full(void **state)
     fake_expect(client, "SET a 2\r\n", "+OK\r\n");
 }
 
+/* A disk may be full only until a compaction ends. */
+static void test_delete_waits_for_room(void **state)
+{
+    fake_expect(client, "MSET a 1 b 2\r\n", "+OK\r\n");
+    node->full = true;
+    fake_expect(client, "DEL a\r\n", "");
+    fake_sleep(client, DELETE_WAIT_US / 2);
+    assert_int_equal(client->out.len, 0);
+    node->full = false;
+    fake_sleep(client, 100000);
+    assert_true(slice_equal(buffer_slice(&client->out), slice_str(":1\r\n")));
+
+    node->full = true;
+    fake_expect(client, "DEL b\r\n", "");
+    fake_sleep(client, DELETE_WAIT_US - 100000);
+    assert_int_equal(client->out.len, 0);
+    fake_sleep(client, 200000);
+    assert_true(slice_equal(buffer_slice(&client->out), slice_str("-" DISKFULL_TEXT "\r\n")));
+    fake_expect(client, "DEL b\r\n", "-" DISKFULL_TEXT "\r\n");
+}
+
 /* Sends the words as one request. */
 static void send_words(struct buffer *out, struct slice big, const char *line)
 {
@@ -651,6 +673,7 @@ int main(void)
         T(test_auth),
         T(test_hello),
         T(test_disk_full),
+        T(test_delete_waits_for_room),
         T(test_disk_short),
         T(test_growing_writes_on_a_full_disk),
         TS(test_growing_writes_on_a_full_disk),
