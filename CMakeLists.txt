@@ -117,7 +117,7 @@ torc_library(load DEPS torc_tls torc_base Threads::Threads m)
 torc_library(client DEPS torc_load torc_wire torc_tls torc_base jansson)
 torc_library(objstore DEPS torc_client sodium)
 torc_library(transfer DEPS torc_client torc_types)
-torc_library(backup DEPS torc_objstore torc_etcd torc_types zstd)
+torc_library(backup DEPS torc_objstore torc_types zstd)
 torc_library(bench DEPS torc_client)
 torc_library(cli DEPS torc_backup torc_transfer torc_bench edit)
 

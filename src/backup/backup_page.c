@@ -27,6 +27,8 @@ static uint64_t value_hash(uint32_t seed, const struct backup_item *item)
     if (object == NULL)
         return hash_murmur3(seed + item->form, value.data, value.len);
     size_t before = (size_t)(object - value.data);
+    if (head_is_etcd(value)) /* a restore raises its revision; its nodes are compared */
+        return hash_murmur3(seed, value.data, before);
     return hash_murmur3((uint32_t)hash_murmur3(seed, value.data, before),
                         object + HEAD_OBJECT_BYTES, value.len - before - HEAD_OBJECT_BYTES);
 }

@@ -44,6 +44,8 @@ static const struct {
     {GROUP_STREAM, "Streams", "These work as in Redis 7.0, in strong keyspaces."},
     {GROUP_GEO, "Positions", "These work as in Redis 7.0, in strong keyspaces."},
     {GROUP_HYPERLOGLOG, "HyperLogLogs", "These work as in Redis 7.0, in strong keyspaces."},
+    {GROUP_ETCD, "etcd's store",
+     "The gRPC port sends most of these. `ETCD GET` and `ETCD RANGE` show its keys to people."},
     {GROUP_GENERIC, "Keys", "These work as in Redis 7.0."},
     {GROUP_TRANSACTIONS, "Transactions", "See [guarantees.md](guarantees.md) for what is atomic."},
     {GROUP_PUBSUB, "Publish and subscribe",

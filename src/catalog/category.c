@@ -82,6 +82,7 @@ static uint32_t of_group(const struct command *cmd, bool container)
     case GROUP_SERVER:
     case GROUP_CLUSTER:
     case GROUP_PUBSUB:
+    case GROUP_ETCD:
         break;
     }
     return 0;
@@ -91,7 +92,8 @@ uint32_t categories_derive(const struct command *cmd)
 {
     static const char *const keyspace[] = {"dbsize", "flushall", "flushdb", "swapdb"};
     static const char *const dangerous[] = {
-        "flushall", "flushdb", "info", "keys", "list", "restore", "restorerows", "swapdb",
+        "etcd|init", "flushall", "flushdb",     "info",   "keys",
+        "list",      "restore",  "restorerows", "swapdb",
     };
     uint32_t flags = cmd->flags;
     uint32_t bits = of_group(cmd, cmd->sub_count > 0 && cmd->does == DO_none);

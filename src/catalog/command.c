@@ -308,6 +308,7 @@ const char *command_group_name(enum command_group group)
         [GROUP_STREAM] = "stream",
         [GROUP_GEO] = "geo",
         [GROUP_HYPERLOGLOG] = "hyperloglog",
+        [GROUP_ETCD] = "etcd",
     };
     return names[group];
 }

@@ -70,6 +70,7 @@ enum command_group {
     GROUP_STREAM,
     GROUP_GEO,
     GROUP_HYPERLOGLOG,
+    GROUP_ETCD,
 };
 
 /* What commands do. Two names for the same thing, DEL and UNLINK, share one. */

@@ -267,6 +267,9 @@ static int apply(struct args *args, enum option_id id, const char *value, struct
     case OPTION_INTO:
         args->into = value;
         return 0;
+    case OPTION_REVISION:
+        args->revision = value;
+        return 0;
     case OPTION_AT:
         args->at = value;
         return 0;
@@ -535,7 +538,7 @@ void args_print_help(FILE *to)
     options_print(to, OPTIONS_GENERAL);
     fputs("\nOptions of import and export:\n", to);
     options_print(to, OPTIONS_FILES);
-    fputs("\nOptions of status, ring and cluster:\n", to);
+    fputs("\nOptions of status, ring, cluster and etcd init:\n", to);
     options_print(to, OPTIONS_CLUSTER);
     fputs("\nOptions of bench:\n", to);
     options_print(to, OPTIONS_BENCH);

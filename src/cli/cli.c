@@ -44,6 +44,7 @@ static int run(const struct args *args)
     case ARGS_BENCH:
     case ARGS_BACKUP:
     case ARGS_CLUSTER:
+    case ARGS_ETCD:
         code = verbs_run(args, &client);
         break;
     case ARGS_INTERACTIVE:

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "bench/bench.h"
 #include "cli/cluster_run.h"
+#include "cli/etcd_init.h"
 #include "cli/follow.h"
 #include "transfer/export.h"
 #include "transfer/import.h"
@@ -95,6 +96,8 @@ int verbs_run(const struct args *args, struct client *client)
         return backup_run(args, client);
     case ARGS_CLUSTER:
         return cluster_run(args, client);
+    case ARGS_ETCD:
+        return etcd_init_run(args, client);
     default:
         CHECK(false);
         return CLI_ERROR;

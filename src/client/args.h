@@ -26,6 +26,7 @@ enum args_action {
     ARGS_WATCH,   /* not at the prompt: there it is the server's WATCH */
     ARGS_BACKUP,  /* backup/backup.h */
     ARGS_CLUSTER, /* status, ring, and some of cluster: cli/cluster_run.h */
+    ARGS_ETCD,    /* cli/etcd_init.h */
     ARGS_HELP,
     ARGS_VERSION,
 };
@@ -79,6 +80,7 @@ struct args {
     uint64_t every_ms; /* 0: not said */
     unsigned keep;     /* backups; 0: not said, or as a time */
     uint64_t keep_ms;
+    const char *revision;      /* of etcd init; NULL: not said */
     bool in_session;           /* typed at the prompt: the connection is there */
     const struct asker *asker; /* of the prompt; NULL: questions go to the terminal itself */
 

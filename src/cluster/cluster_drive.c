@@ -304,19 +304,21 @@ static bool found(struct cluster *c, struct buffer *out)
     return true;
 }
 
-/* A founder that may hold collections switches their feature on before it admits a member. So an
- * older build is refused, instead of being sent rows that it cannot read. */
+/* A founder that may hold collections switches their feature on before it admits a member, and that
+ * of etcd's store, which may be one. So an older build is refused, instead of being sent rows that
+ * it cannot read. */
 static bool founds_with_trees(const struct cluster *c, struct buffer *out)
 {
     const struct cluster_state *s = cluster_newest(c);
     struct cluster_result result;
     unsigned members;
     cluster_state_members(s, &members);
-    if (!node_has_trees(c->shard->node) || cluster_state_has_trees(s) || members > 0 ||
-        cluster_feature_check(s, WIRE_FEATURE_TYPES, &result) != 0)
+    uint8_t feature = cluster_state_has_trees(s) ? WIRE_FEATURE_ETCD : WIRE_FEATURE_TYPES;
+    if (!node_has_trees(c->shard->node) || (cluster_state_features(s) >> feature & 1) ||
+        members > 0 || cluster_feature_check(s, feature, &result) != 0)
         return false;
     const struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                            .feature = {.feature = WIRE_FEATURE_TYPES}};
+                                            .feature = {.feature = feature}};
     cluster_command_encode(out, &command);
     return true;
 }

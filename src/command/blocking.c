@@ -430,6 +430,7 @@ static void block_create(struct session *s, const struct call *c, const struct b
     b->words.argv = mem_alloc((size_t)c->argc * sizeof(*c->argv));
     b->since_us = env->ops->now_wall_us != NULL ? env->ops->now_wall_us(env)
                                                 : env->ops->now_wall_ms(env) * 1000;
+    b->keys[0].after = args->after;
     b->until_us = UINT64_MAX;
     b->timer.fire = on_timeout;
     b->trying = tries_keys_apart(c, args) ? TRY_NONE : TRY_ALL;

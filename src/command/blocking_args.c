@@ -3,6 +3,7 @@
 #include <math.h>
 
 #include "command/blocking.h"
+#include "command/etcd_read.h"
 #include "command/stream_read.h"
 
 const char *blocking_parse_timeout(struct slice text, uint64_t now_ms, uint64_t *ret_ms)
@@ -50,12 +51,30 @@ static bool parse_pop(const struct call *c, struct blocking_args *args)
            blocking_parse_timeout(timeout, c->now_ms, &args->timeout_ms) == NULL;
 }
 
+static bool parse_etcd(const struct call *c, struct blocking_args *args)
+{
+    struct etcd_read read;
+    if (etcd_read_parse(c->argv, c->argc, &read) != NULL || !read.blocks)
+        return false;
+    args->kind = WAIT_FOR_ETCD;
+    args->timeout_ms = read.block_ms;
+    args->after.ms = (uint64_t)read.from.revision - 1;
+    return true;
+}
+
+static bool parse_keys(const struct call *c, struct blocking_args *args)
+{
+    if (c->command->group == GROUP_ETCD)
+        return parse_etcd(c, args);
+    return is_stream(c) ? parse_stream(c, args) : parse_pop(c, args);
+}
+
 bool blocking_args_parse(const struct call *c, struct blocking_args *ret_args)
 {
     struct blocking_args args = {.moves = (c->command->flags & CMD_PUSH) != 0};
     args.keys = args.moves ? 1 : (unsigned)c->key_count;
     CHECK(c->command->flags & CMD_BLOCKING);
-    if (c->key_count == 0 || !(is_stream(c) ? parse_stream(c, &args) : parse_pop(c, &args)))
+    if (c->key_count == 0 || !parse_keys(c, &args))
         return false;
     *ret_args = args;
     return true;

@@ -7,10 +7,11 @@
 
 struct blocking_args {
     enum wait_kind kind;
-    uint64_t timeout_ms; /* 0: none */
-    unsigned keys;       /* it waits for so many of the call's first keys */
-    bool moves;          /* BLMOVE and BRPOPLPUSH: the second key is the target */
-    int group, block;    /* of streams: the indexes of these arguments; 0: none */
+    uint64_t timeout_ms;    /* 0: none */
+    unsigned keys;          /* it waits for so many of the call's first keys */
+    bool moves;             /* BLMOVE and BRPOPLPUSH: the second key is the target */
+    int group, block;       /* of streams: the indexes of these arguments; 0: none */
+    struct stream_id after; /* of ETCD EVENTS: what its wait has to exceed */
 };
 
 struct blocking_words { /* what the call of a try points to */

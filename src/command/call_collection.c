@@ -455,7 +455,7 @@ bool call_save(struct call *c, struct open_key *k, enum event event)
 {
     const struct nodes *n = &k->collection.nodes;
     bool stays =
-        n->changed && (collection_count(&k->collection) > 0 || n->head.type == TYPE_STREAM);
+        n->changed && (collection_count(&k->collection) > 0 || head_may_be_empty(n->head.type));
     bool goes = !stays && k->found && (n->changed || k->anew);
     if ((!stays && !goes) || !may_write(run_of(c->trees), k))
         return false;
@@ -545,6 +545,8 @@ static const char *way_out(const struct call *c)
     case DO_sort_ro:
         return "Keep the elements in a sorted set, and read it by ZRANGE";
     default:
+        if (c->command->group == GROUP_ETCD)
+            return "Use a smaller range of keys";
         if (c->command->group == GROUP_GEO)
             return "Use a smaller area or fewer members, or COUNT with ANY";
         if (c->key_count > 1)

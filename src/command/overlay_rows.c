@@ -50,6 +50,7 @@ static void place_put(struct call *c, const struct key *key, const struct record
     rows->typed |=
         record_typed(record) ||
         (c->key_count > 0 && key->keyspace == c->keys[0].key.keyspace + ROW_KEYSPACE_NODES);
+    rows->etcd |= record_typed(record) && head_is_etcd(record->value);
     if (!record_live(record, c->now_ms)) {
         place_delete(c, key);
         return;

@@ -33,6 +33,7 @@ struct overlay_rows {
     bool missed;
     bool grows;            /* a command without CMD_FREES has put a row */
     bool typed;            /* a head or node of a collection was put, even if that was undone */
+    bool etcd;             /* the same for a head of etcd's store */
     bool found;            /* of what was missed something had not been asked for before */
     const uint32_t *ids;   /* keyspaces by database, in a transaction that changes them; or NULL */
     const uint16_t *homes; /* theirs, if there are ids */

@@ -9,6 +9,7 @@
 #include "command/eval.h"
 #include "command/handlers.h"
 #include "command/overlay_rows.h"
+#include "types/head.h"
 
 /* --- rows --- */
 
@@ -106,7 +107,7 @@ void txn_overlay_forget(struct txn_overlay *o)
     }
     o->rows.len = kept * sizeof(*rows);
     o->node_bytes = 0;
-    o->typed = false;
+    o->typed = o->etcd = false;
     overlay_clear(o->writes);
 }
 
@@ -428,6 +429,7 @@ static void writes_note(struct txn_overlay *o)
         if (row_find(o, &key) == NULL)
             node_add(o, &key);
         o->typed |= record_typed(&record) || row_find(o, &key)->node;
+        o->etcd |= record_typed(&record) && head_is_etcd(record.value);
     }
 }
 
@@ -437,7 +439,7 @@ static void run_begin(struct txn_overlay *o, uint64_t now_ms, struct run *ret_ru
     struct machine_condition condition;
     if (!PLANTED(txn_writes_not_rewound))
         overlay_clear(o->writes);
-    o->typed = false;
+    o->typed = o->etcd = false;
     o->refusal[0] = '\0';
     notices_clear(&o->notices);
     o->notices.classes = m->shard->notices != NULL ? m->shard->notices->classes : 0;

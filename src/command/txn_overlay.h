@@ -59,6 +59,7 @@ struct txn_overlay {
     struct notices notices;          /* to be sent when the transaction has committed */
     unsigned complete;               /* requests before the first one that missed a row */
     bool typed;                      /* it writes a head or a node */
+    bool etcd;                       /* it writes a head of etcd's store */
     char refusal[RUN_REFUSAL_BYTES]; /* empty, or why it was stopped: an error's text */
 };
 

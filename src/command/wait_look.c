@@ -1,6 +1,7 @@
 #include "command/wait_look.h"
 
 #include "base/status.h"
+#include "etcd/state.h"
 #include "node/node.h"
 #include "types/type_stream_groups.h"
 
@@ -46,10 +47,27 @@ static struct wait_offer group_offer(struct collection *stream, struct slice nam
                                    type_stream_span(stream, stream_range_after(group.last)).count};
 }
 
+/* The try reports a store that is gone or damaged. It takes a key of another type as empty. */
+static struct wait_offer etcd_offer(const struct record *record)
+{
+    struct head head;
+    struct etcd_head store;
+    if (record != NULL && !(record_typed(record) && head_is_etcd(record->value)))
+        return (struct wait_offer){.all = WAIT_NOTHING};
+    if (record == NULL || head_decode(record->value, &head) != 0 ||
+        !etcd_head_decode(&head, &store))
+        return (struct wait_offer){.all = WAIT_READY};
+    return (struct wait_offer){.last = {.ms = (uint64_t)store.revision}};
+}
+
 bool wait_look(struct shard *shard, const struct key *key, const struct record *record,
                enum wait_kind kind, struct slice group, struct cold_rows *cold,
                struct wait_offer *ret_offer)
 {
+    if (kind == WAIT_FOR_ETCD) {
+        *ret_offer = etcd_offer(record);
+        return true;
+    }
     struct look look = {{.ops = &rows_ops, .sizes = TREE_SIZES_DEFAULT}, shard, cold};
     struct wait_offer offer = {0};
     enum head_type type = kind == WAIT_FOR_LIST   ? TYPE_LIST

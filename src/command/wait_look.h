@@ -9,7 +9,7 @@ struct shard;
 struct wait_offer {
     enum wait_news all;    /* for every waiter; if WAIT_NOTHING, see the rest */
     uint64_t elements;     /* of a list or sorted set, or undelivered entries of a group */
-    struct stream_id last; /* of a stream */
+    struct stream_id last; /* of a stream; of etcd's store `ms` is the revision */
 };
 
 /* `record` is the key's, NULL if it is absent. A damaged collection is WAIT_READY for all, so that

@@ -26,7 +26,9 @@
  *
  * ETCD INIT key [REVISION n]  ->  the revision. Makes the store unless it is there. REVISION raises
  *   the revision to n, and compacts to it.
- * ETCD GET key name [REVISION n], ETCD RANGE key first end [REVISION n] [LIMIT n]: for people.
+ * ETCD GET key name [REVISION n]  ->  the value, or null
+ * ETCD RANGE key first end [REVISION n] [LIMIT n]  ->  [[name, value, revision] ...]; "" is no
+ * bound
  *
  * Errors of the store are `-ETCD <gRPC status code> <text>`, from ETCD_ERRORS; nothing was written.
  * All other errors are those of any command on a collection. */
@@ -76,6 +78,7 @@
     X(MALFORMED, 3, "torc: the request is not a well-formed message of this call")              \
     X(KEY_TOO_LONG, 3, "torc: a key may have at most 64 KiB")                                   \
     X(TOO_DEEP, 3, "torc: transactions may be nested at most 16 deep")                          \
+    X(TOO_MUCH, 8, "torc: too many keys for one Txn, delete or sort: use a smaller range")      \
     X(BAD_CURSOR, 3, "torc: the cursor is not one that this call returned")                     \
     X(WRONG_SUBCOMMAND, 3, "torc: this call writes more than the subcommand allows: use WRITE") \
     X(NO_STORE, 9, "torc: there is no etcd store in this keyspace: run `torc etcd init`")

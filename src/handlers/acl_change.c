@@ -239,15 +239,20 @@ static bool is_prepared(struct call *c, const struct cluster_view *view)
 /* Older builds take rules about all commands of Redis, but not about newer ones of Torc's own. */
 static bool all_can_read(struct call *c, const struct cluster_view *view, struct slice rules)
 {
-    static const char *const newer[] = {" +restorerows", " -restorerows"};
-    bool on = (cluster_state_features(view->state) >> WIRE_FEATURE_TYPES & 1) != 0;
-    for (size_t i = 0; i < ARRAY_SIZE(newer) && !on; i++) {
-        if (memmem(rules.data, rules.len, newer[i], strlen(newer[i])) == NULL)
+    static const struct {
+        const char *allow, *deny, *name, *instead;
+        int feature;
+    } newer[] = {
+        {" +restorerows", " -restorerows", "RESTOREROWS", "@dangerous", WIRE_FEATURE_TYPES},
+        {" +etcd", " -etcd", "ETCD", "@read and @write", WIRE_FEATURE_ETCD},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(newer); i++) {
+        if ((cluster_state_features(view->state) >> newer[i].feature & 1) ||
+            (memmem(rules.data, rules.len, newer[i].allow, strlen(newer[i].allow)) == NULL &&
+             memmem(rules.data, rules.len, newer[i].deny, strlen(newer[i].deny)) == NULL))
             continue;
-        reply_error(c,
-                    "ERR A rule can name RESTOREROWS only once feature %d is on. Until then use "
-                    "@dangerous",
-                    WIRE_FEATURE_TYPES);
+        reply_error(c, "ERR A rule can name %s only once feature %d is on. Until then use %s",
+                    newer[i].name, newer[i].feature, newer[i].instead);
         return false;
     }
     return true;

@@ -16,12 +16,22 @@
 
 #define DUMP_MEBIBYTES_MAX 64 /* of a collection, as of any reply from one */
 
+/* A second store would give the same revisions to other changes. */
+static bool refuses_etcd(struct call *c, const struct record *source)
+{
+    if (!record_typed(source) || !head_is_etcd(source->value))
+        return false;
+    reply_error(c, "ERR An etcd store can't be renamed, moved, copied or dumped, since its "
+                   "revisions must not repeat. Use torc backup");
+    return true;
+}
+
 /* Puts the value and TTL of *source, the record of the command's first key, under `to`. moves: the
  * caller deletes that key next. false: the handler returns. */
 static bool put_copy(struct call *c, const struct record *source, const struct key *to, bool moves)
 {
     if (record_typed(source))
-        return call_copy(c, call_key(c, 1), source, to, moves);
+        return !refuses_etcd(c, source) && call_copy(c, call_key(c, 1), source, to, moves);
     if (!call_has_room(c, source->value.len))
         return false;
     call_put(c, to, source->value, record_expiry(source), EVENT_NONE);
@@ -200,7 +210,7 @@ static void dump_collection(struct call *c, const struct record *record)
     OPEN_KEY_AUTO struct open_key k = {0};
     BUFFER_AUTO struct buffer out = {0};
     struct head head;
-    if (!call_head(c, call_key(c, 1), record, &head) ||
+    if (refuses_etcd(c, record) || !call_head(c, call_key(c, 1), record, &head) ||
         !call_open_seen(c, call_key(c, 1), head.type, record, &k))
         return;
     if (dump_encode_collection(&out, &k.collection, (size_t)DUMP_MEBIBYTES_MAX << 20))
@@ -382,7 +392,7 @@ static const char *collection_encoding_name(const struct head *head)
     case TYPE_LIST:
         return "quicklist";
     default:
-        return "stream";
+        return head_type_name(head->type);
     }
 }
 

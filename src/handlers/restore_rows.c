@@ -10,11 +10,14 @@
  *
  * The bytes are a client's. The object's id is a digest of token and key, so no request can name
  * the tree of another key, and a closed object takes nothing more. A node is checked by itself, an
- * inline head wholly. Nodes that do not fit together make a collection that reads as damaged. */
+ * inline head wholly. Nodes that do not fit together make a collection that reads as damaged.
+ *
+ * etcd's store goes on at a far higher revision, with all earlier ones compacted. */
 #include <sodium/crypto_hash_sha256.h>
 
 #include "command/call_collection.h"
 #include "command/handlers.h"
+#include "etcd/state.h"
 #include "types/verify.h"
 
 #define TOKEN_BYTES_MAX 64
@@ -130,6 +133,23 @@ static bool claim_object(struct call *c, struct head *head, struct object *o)
     return true;
 }
 
+/* Clients may have seen revisions after the backup's, also those of the store that it replaces.
+ * false: the head is malformed. */
+static bool raise_revision(struct head *head, const struct record *old)
+{
+    struct etcd_head restored, replaced = {0};
+    struct head old_head;
+    if (!etcd_head_decode(head, &restored))
+        return false;
+    if (old != NULL && record_typed(old) && head_is_etcd(old->value) &&
+        head_decode(old->value, &old_head) == 0)
+        etcd_head_decode(&old_head, &replaced); /* a damaged one has no revision */
+    int64_t seen = restored.revision > replaced.revision ? restored.revision : replaced.revision;
+    etcd_head_raise(&restored, seen + ETCD_RESTORE_REVISIONS);
+    etcd_head_encode(&restored, head);
+    return true;
+}
+
 static void restore_head(struct call *c)
 {
     const struct key *key = call_key(c, ARG_KEY);
@@ -141,13 +161,15 @@ static void restore_head(struct call *c)
     if (!call_arg_range(c, ARG_FIRST + 1, 0, INT64_MAX,
                         "ERR The expiry must be a Unix time in milliseconds, or 0", &expire_ms))
         return;
-    if (!verify_head(c->argv[ARG_FIRST], &head)) {
+    int st = call_look(c, key, &old);
+    if (st == ST_COLD)
+        return;
+    if (!verify_head(c->argv[ARG_FIRST], &head) ||
+        (head.type == TYPE_ETCD && !raise_revision(&head, st == 0 ? &old : NULL))) {
         reply_error(c, "ERR The head is malformed, or of a newer version of Torc");
         return;
     }
-    int st = call_look(c, key, &old);
-    if (st == ST_COLD || (!head.is_inline && !claim_object(c, &head, &o)) ||
-        !call_may_write(c, write_bytes(c)))
+    if ((!head.is_inline && !claim_object(c, &head, &o)) || !call_may_write(c, write_bytes(c)))
         return;
     head_encode(&value, &head);
     const struct record record = record_make(buffer_slice(&value), (uint64_t)expire_ms, true);

@@ -342,7 +342,7 @@ struct scan_options {
 
 static int type_named(struct slice name)
 {
-    for (int type = 0; type <= TYPE_STREAM; type++)
+    for (int type = 0; type <= TYPE_ETCD; type++)
         if (slice_is_word(name, head_type_name(type)))
             return type;
     return UNKNOWN_TYPE;

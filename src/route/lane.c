@@ -160,10 +160,10 @@ static void fetch(struct lane *l, struct serve_item *i)
     serve_fetch_keys(i, &l->batch.cold);
 }
 
-static void await_types(struct lane *l, struct serve_item *i)
+static void await_types(struct lane *l, struct serve_item *i, bool etcd)
 {
     char error[TYPES_ERROR_BYTES];
-    if (types_switch_on(l->front->reach, error) == ST_VERSION)
+    if (types_switch_on(l->front->reach, etcd, error) == ST_VERSION)
         serve_refuse(i, error);
     else
         serve_block(i, &nobody); /* the next tick checks again */
@@ -200,7 +200,8 @@ static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
         serve_failed(i, ST_NOSPACE);
         break;
     case LANE_NO_TYPES:
-        await_types(l, i);
+    case LANE_NO_ETCD:
+        await_types(l, i, outcome == LANE_NO_ETCD);
         break;
     case LANE_REFUSED:
         serve_refuse(i, b->refusal);

@@ -353,7 +353,9 @@ static void run_request(struct run *run, struct buffer *result)
     check_size(run, overlay_put_bytes(b->writes) - put_bytes);
     run->remembers = run->request->opened.request.number > 0 &&
                      (!run->request->opened.first_try || overlay_puts(b->writes) != puts);
-    if ((run->rows.typed || run->remembers) && !b->types)
+    if (run->rows.etcd && !b->etcd)
+        stop(run, LANE_NO_ETCD);
+    else if ((run->rows.typed || run->remembers) && !b->types)
         stop(run, LANE_NO_TYPES);
     if (!run->rows.missed)
         return;
@@ -431,6 +433,7 @@ void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g, bo
         .begin_us = front_now_us(f),
         .disk_full = disk_full,
         .types = types_on(f->reach),
+        .etcd = types_on(f->reach) && types_etcd_on(f->reach),
         .writes = b->writes != NULL ? b->writes : overlay_create(),
         .stamps = b->stamps != NULL ? b->stamps : overlay_create(),
         .sessions = b->sessions != NULL ? b->sessions : overlay_create(),

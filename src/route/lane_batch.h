@@ -26,6 +26,7 @@ enum lane_outcome {
     LANE_STALE,    /* the incarnation is closed */
     LANE_NO_ROOM,  /* it adds data, and the disk is full */
     LANE_NO_TYPES, /* it needs WIRE_FEATURE_TYPES, which is not on */
+    LANE_NO_ETCD,  /* the same for WIRE_FEATURE_ETCD */
     LANE_REFUSED,  /* with `refusal` */
     LANE_AS_ENTRY, /* it writes much, and the replicas can run its commands themselves */
     LANE_LEAVES,   /* it needs another partition or keyspace, or is too large for the command */
@@ -36,7 +37,7 @@ struct lane_batch {
     struct group *group; /* only in the turn of lane_batch_begin() */
     uint64_t now_ms, begin_us;
     bool disk_full;
-    bool types; /* the feature is on */
+    bool types, etcd; /* these features are on */
     unsigned db;
     uint32_t keyspace, incarnation;
     uint16_t home;

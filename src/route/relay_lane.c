@@ -46,7 +46,8 @@ bool relay_members_know(struct session *s, struct call *c)
 {
     char error[TYPES_ERROR_BYTES];
     const struct reach *r = s->front->reach;
-    if (likely(types_known(r)) || !has_new_command(s, c) || !types_refused(r, error))
+    bool etcd = c->command->group == GROUP_ETCD && !types_etcd_on(r);
+    if (likely(types_known(r) && !etcd) || !has_new_command(s, c) || !types_refused(r, etcd, error))
         return true;
     reply_error(c, "%s", error);
     return false;

@@ -23,13 +23,19 @@ bool types_on(const struct reach *r)
     return (cluster_state_features(r->view->state) >> WIRE_FEATURE_TYPES & 1) != 0;
 }
 
-bool types_refused(const struct reach *r, char error[TYPES_ERROR_BYTES])
+bool types_etcd_on(const struct reach *r)
+{
+    return (cluster_state_features(r->view->state) >> WIRE_FEATURE_ETCD & 1) != 0;
+}
+
+bool types_refused(const struct reach *r, bool etcd, char error[TYPES_ERROR_BYTES])
 {
     struct cluster_result result;
-    if (cluster_feature_check(r->view->state, WIRE_FEATURE_TYPES, &result) == 0)
+    if (cluster_feature_check(r->view->state, WIRE_FEATURE_TYPES, &result) == 0 &&
+        (!etcd || cluster_feature_check(r->view->state, WIRE_FEATURE_ETCD, &result) == 0))
         return false;
-    snprintf(error, TYPES_ERROR_BYTES, "ERR this cluster can't have collections: %.200s",
-             result.why);
+    snprintf(error, TYPES_ERROR_BYTES, "ERR this cluster can't have %s: %.200s",
+             etcd ? "an etcd store" : "collections", result.why);
     return true;
 }
 
@@ -42,11 +48,11 @@ static void on_decided(struct cluster_proposal *p, int st, const struct cluster_
     free(t);
 }
 
-static void propose(struct reach *r)
+static void propose(struct reach *r, uint8_t feature)
 {
     BUFFER_AUTO struct buffer bytes = {0};
     const struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                            .feature = {.feature = WIRE_FEATURE_TYPES}};
+                                            .feature = {.feature = feature}};
     struct types_proposal *t = mem_zalloc(sizeof(*t));
     t->proposal.done = on_decided;
     t->front = r->front;
@@ -55,13 +61,13 @@ static void propose(struct reach *r)
     cluster_propose(r->front->shard, &t->proposal, buffer_slice(&bytes));
 }
 
-int types_switch_on(struct reach *r, char error[TYPES_ERROR_BYTES])
+int types_switch_on(struct reach *r, bool etcd, char error[TYPES_ERROR_BYTES])
 {
-    if (types_on(r))
+    if (types_on(r) && (!etcd || types_etcd_on(r)))
         return 0;
-    if (types_refused(r, error))
+    if (types_refused(r, etcd, error))
         return ST_VERSION;
     if (!r->types_asked)
-        propose(r);
+        propose(r, types_on(r) ? WIRE_FEATURE_ETCD : WIRE_FEATURE_TYPES);
     return ST_AGAIN;
 }

@@ -6,7 +6,9 @@
  *
  * Whoever is about to log a typed row asks types_switch_on(), after the commands have run. So a
  * command that fails or writes no collection leaves the way back to an older build open, unless it
- * has a number: only MACHINE_ROWS can record that. */
+ * has a number: only MACHINE_ROWS can record that.
+ *
+ * WIRE_FEATURE_ETCD is switched on in the same way, before a head of etcd's store is logged. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,8 +19,10 @@ struct reach;
 
 bool types_known(const struct reach *r); /* by all members */
 bool types_on(const struct reach *r);
-/* true: it can't be switched on, and `error` has the text of an error reply. */
-bool types_refused(const struct reach *r, char error[TYPES_ERROR_BYTES]);
+bool types_etcd_on(const struct reach *r);
+/* `etcd`, here and below: WIRE_FEATURE_ETCD too. true: it can't be switched on, and `error` has the
+ * text of an error reply. */
+bool types_refused(const struct reach *r, bool etcd, char error[TYPES_ERROR_BYTES]);
 /* 0: it is on. ST_AGAIN: the cluster log is being asked; call again later. ST_VERSION: as
  * types_refused(). */
-int types_switch_on(struct reach *r, char error[TYPES_ERROR_BYTES]);
+int types_switch_on(struct reach *r, bool etcd, char error[TYPES_ERROR_BYTES]);

@@ -51,7 +51,7 @@ struct wait *wait_bytes_open(const struct machine *m, const struct group *g, str
     struct wait_terms terms = {.client = reader_u64(&r)};
     terms.limit_ms = reader_u32(&r);
     struct slice group = reader_bytes(&r);
-    if (r.failed || r.left.len != 0 || kind < WAIT_FOR_LIST || kind > WAIT_FOR_STREAM)
+    if (r.failed || r.left.len != 0 || kind < WAIT_FOR_LIST || kind > WAIT_FOR_ETCD)
         return NULL;
     *ret_terms = terms;
     return wait_create(kind, group, since_us, rows, o.conditions);

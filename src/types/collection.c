@@ -32,7 +32,7 @@ bool collection_save(struct collection *c, struct slice *ret_head)
     if (n->rows->status != 0 || !n->changed)
         return false;
     buffer_clear(&c->key);
-    if (collection_count(c) > 0 || n->head.type == TYPE_STREAM) {
+    if (collection_count(c) > 0 || head_may_be_empty(n->head.type)) {
         nodes_save(n);
         head_encode(&c->key, &n->head);
     }

@@ -9,7 +9,7 @@ int head_type(struct slice bytes, enum head_type *ret_type)
 {
     if (bytes.len == 0 || bytes.data[0] == 0)
         return ST_CORRUPT;
-    if (bytes.data[0] > TYPE_STREAM)
+    if (bytes.data[0] > TYPE_ETCD)
         return ST_VERSION;
     *ret_type = bytes.data[0];
     return 0;
@@ -47,8 +47,8 @@ static bool decode_tree(struct slice in, struct head *head)
 
 static bool fits_type(const struct head *head)
 {
-    if (head->type == TYPE_STREAM)
-        return true;
+    if (head_may_be_empty(head->type))
+        return head->type != TYPE_ETCD || !head->is_inline;
     uint64_t count = head->roots[TREE_FIRST].count;
     bool indexed = head->type == TYPE_ZSET && !head->is_inline;
     return count > 0 && head->fields_len == 0 &&
@@ -101,7 +101,7 @@ void head_encode(struct buffer *out, const struct head *head)
 
 const char *head_type_name(enum head_type type)
 {
-    static const char *const names[] = {"string", "hash", "set", "list", "zset", "stream"};
+    static const char *const names[] = {"string", "hash", "set", "list", "zset", "stream", "etcd"};
     CHECK(type < ARRAY_SIZE(names));
     return names[type];
 }

@@ -9,7 +9,8 @@
  * Leaves and roots (refs) are drawn in leaf.h. The root of an empty tree is 0 0 0. The inline form
  * stores neither count nor length of the first leaf, so a change to it is one run of bytes.
  *
- * The fields are the type's own. Only streams have any, and only streams may be empty. */
+ * The fields are the type's own. Only streams and etcd's store have any, and only they may be
+ * empty. */
 #pragma once
 
 #include "types/leaf.h"
@@ -23,6 +24,7 @@ enum head_type {
     TYPE_LIST = 3,
     TYPE_ZSET = 4,
     TYPE_STREAM = 5,
+    TYPE_ETCD = 6, /* etcd/state.h */
 };
 
 enum head_tree { TREE_FIRST, TREE_SECOND, TREES };
@@ -42,6 +44,17 @@ struct head {
     uint8_t fields_len;
     uint8_t fields[UINT8_MAX];
 };
+
+static inline bool head_may_be_empty(enum head_type type)
+{
+    return type == TYPE_STREAM || type == TYPE_ETCD;
+}
+
+/* Of the value of a typed record. */
+static inline bool head_is_etcd(struct slice bytes)
+{
+    return bytes.len > 0 && bytes.data[0] == TYPE_ETCD;
+}
 
 /* Reads only the first byte. ST_CORRUPT, or ST_VERSION for an unknown type. */
 int head_type(struct slice bytes, enum head_type *ret_type);

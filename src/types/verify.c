@@ -50,7 +50,7 @@ static const char *verify_leaf(struct verify *v, const struct tree_node *leaf)
             return "a key is below its separator";
         v->last = entry.key;
         v->has_last = true;
-        if (head->type != TYPE_STREAM)
+        if (head->type != TYPE_STREAM && head->type != TYPE_ETCD)
             fault = verify_element(v->collection, leaf->tree, entry);
     }
     return fault;

@@ -79,6 +79,15 @@ static const char *const samples[] = {
     "RESTORE b 0 D REPLACE",
     "RESTOREROWS l2 t HEAD H 0",
     "RESTOREROWS l2 t NODES 1 N",
+    "ETCD INIT e",
+    "ETCD GET e k",
+    "ETCD RANGE e a z",
+    "ETCD READ e RANGE \n\1k",
+    "ETCD WRITE e PUT \n\1k\22\1w",
+    "ETCD FREE e DELETE \n\1k",
+    "ETCD EVENTS e 2 0",
+    "ETCD DUE e 0",
+    "ETCD UPKEEP e 0",
     "OBJECT ENCODING b",
     "OBJECT FREQ b",
     "OBJECT IDLETIME b",
@@ -307,6 +316,8 @@ static void begin(bool cold)
     }
     for (unsigned i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
         assert_true(reply_to_line(rows[i]).data[0] == '+');
+    assert_true(reply_to_line("ETCD INIT e").data[0] == ':');
+    assert_true(reply_to_line("ETCD WRITE e PUT \n\1k\22\1v").data[0] == '*');
     for (unsigned i = 0; cold && i < node->count; i++)
         fake_engine_all_cold(node->shards[i].engine, node->node->keyspaces.next_id - 1);
 }
@@ -377,7 +388,12 @@ static void test_all_in_one(void **state)
 {
     dump_b();
     compare(samples, COUNT, false);
-    compare(samples, COUNT, true);
+    const char *queued[COUNT]; /* ETCD would abort the transaction */
+    unsigned count = 0;
+    for (unsigned i = 0; i < COUNT; i++)
+        if (strncmp(samples[i], "ETCD ", 5) != 0)
+            queued[count++] = samples[i];
+    compare(queued, count, true);
 }
 
 /* Keys mean others behind these. */

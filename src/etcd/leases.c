@@ -1,0 +1,241 @@
+#include "etcd/leases.h"
+
+#include "base/check.h"
+#include "base/planted.h"
+#include "etcd/versions.h"
+
+#define STEP_MS_MIN      (ETCD_UPKEEP_MS * 3 / 4) /* so that a timer that fires early finds work */
+#define STEP_LEASES      256
+#define ID_NAME_BYTES    9  /* an 'A' name up to its key */
+#define ORDER_NAME_BYTES 17 /* a 'D' name */
+
+struct lease {
+    int64_t id, ttl_s, deadline_ms;
+};
+
+/* --- the clock --- */
+
+static int64_t clock_now(const struct etcd *e)
+{
+    int64_t passed = e->now_ms - e->head.clock_at_ms;
+    if (passed > LEASE_STEP_MS_MAX && !PLANTED(etcd_lease_clock_uncapped))
+        passed = LEASE_STEP_MS_MAX;
+    return e->head.clock_ms + (passed > 0 ? passed : 0);
+}
+
+static void clock_step(struct etcd *e)
+{
+    e->head.clock_ms = clock_now(e);
+    e->head.clock_at_ms = e->now_ms;
+}
+
+/* --- entries --- */
+
+static struct slice id_name(struct etcd *e, char kind, int64_t id)
+{
+    etcd_name(e, kind);
+    return etcd_name_add_number(e, id);
+}
+
+static struct slice order_name(struct etcd *e, const struct lease *l)
+{
+    id_name(e, 'D', l->deadline_ms);
+    return etcd_name_add_number(e, l->id);
+}
+
+static bool lease_get(struct etcd *e, int64_t id, struct lease *ret_lease)
+{
+    struct slice value;
+    int64_t n[2];
+    if (!etcd_entry_get(e, TREE_FIRST, id_name(e, 'L', id), &value))
+        return false;
+    if (!etcd_numbers_take(&value, n, ARRAY_SIZE(n)) || (uint64_t)n[0] > LEASE_TTL_S_MAX ||
+        n[1] < 0) {
+        nodes_corrupt(e->nodes, 0);
+        return false;
+    }
+    *ret_lease = (struct lease){id, n[0], n[1]};
+    return true;
+}
+
+static void lease_put(struct etcd *e, const struct lease *l)
+{
+    buffer_clear(&e->bytes);
+    etcd_numbers_append(&e->bytes, (const int64_t[]){l->ttl_s, l->deadline_ms}, 2);
+    etcd_entry_put(e, TREE_FIRST, id_name(e, 'L', l->id), buffer_slice(&e->bytes));
+    etcd_entry_put(e, TREE_FIRST, order_name(e, l), slice_str(""));
+}
+
+static void lease_renew(struct etcd *e, struct lease *l, struct buffer *out)
+{
+    clock_step(e);
+    l->deadline_ms = e->head.clock_ms + l->ttl_s * 1000 + LEASE_STEP_MS_MAX;
+    lease_put(e, l);
+    proto_put_number(out, 2, l->id);
+    proto_put_number(out, 3, l->ttl_s);
+}
+
+static void walk_keys(struct etcd *e, int64_t id, struct tree_walk *walk)
+{
+    uint64_t first = etcd_entry_rank(e, TREE_FIRST, id_name(e, 'A', id));
+    struct slice end = id == -1 ? etcd_name(e, 'A' + 1) /* the highest as a be64 */
+                                : id_name(e, 'A', (int64_t)((uint64_t)id + 1));
+    etcd_entry_walk(e, first, etcd_entry_rank(e, TREE_FIRST, end), walk);
+}
+
+static bool next_key(struct tree_walk *walk, struct slice *ret_key)
+{
+    struct leaf_entry entry;
+    if (!tree_walk_next(walk, &entry))
+        return false;
+    if (entry.key.len <= ID_NAME_BYTES) {
+        nodes_corrupt(walk->nodes, 0);
+        return false;
+    }
+    *ret_key = leaf_from(entry.key, ID_NAME_BYTES);
+    return true;
+}
+
+/* The lease that ends first; its TTL is not read. */
+static bool lease_first(struct etcd *e, struct lease *ret_lease)
+{
+    struct tree_path path;
+    uint64_t rank = etcd_entry_rank(e, TREE_FIRST, etcd_name(e, 'D'));
+    if (etcd_failed(e) || !tree_seek_rank(e->nodes, TREE_FIRST, rank, &path) || !path.found ||
+        path.entry.key.len != ORDER_NAME_BYTES || path.entry.key.data[0] != 'D')
+        return false;
+    *ret_lease = (struct lease){.deadline_ms = (int64_t)bytes_get_be64(path.entry.key.data + 1),
+                                .id = (int64_t)bytes_get_be64(path.entry.key.data + ID_NAME_BYTES)};
+    return true;
+}
+
+/* One step of a lease's end. Adds the keys and their bytes to *spent. true: keys are left. */
+static bool lease_end(struct etcd *e, struct lease *l, struct leaf_ref *spent)
+{
+    BUFFER_AUTO struct buffer keys = {0};
+    struct tree_walk walk;
+    struct slice key;
+    walk_keys(e, l->id, &walk);
+    for (int i = 0; i < LEASE_STEP_KEYS && keys.len < ETCD_PAGE_BYTES && next_key(&walk, &key); i++)
+        leaf_append_word(&keys, key);
+    bool more = walk.count > 0;
+    for (struct slice rest = buffer_slice(&keys); leaf_take_word(&rest, &key); spent->count++)
+        etcd_version_delete(e, key);
+    spent->bytes += keys.len;
+    etcd_entry_remove(e, TREE_FIRST, order_name(e, l));
+    l->deadline_ms = 0;
+    if (more)
+        lease_put(e, l);
+    else
+        etcd_entry_remove(e, TREE_FIRST, id_name(e, 'L', l->id));
+    return more;
+}
+
+/* --- calls --- */
+
+bool etcd_lease_lives(struct etcd *e, int64_t id)
+{
+    struct lease l;
+    return lease_get(e, id, &l) && l.deadline_ms != 0;
+}
+
+enum etcd_error etcd_lease_grant(struct etcd *e, const Etcd__Grant *grant, struct buffer *out)
+{
+    struct tree_rows *rows = e->nodes->rows;
+    struct lease other,
+        l = {.id = grant->id, .ttl_s = grant->ttl > LEASE_TTL_S_MIN ? grant->ttl : LEASE_TTL_S_MIN};
+    if (l.ttl_s > LEASE_TTL_S_MAX)
+        return ETCD_ERROR_TTL_TOO_LARGE;
+    while (l.id == 0 || lease_get(e, l.id, &other)) {
+        if (grant->id != 0)
+            return ETCD_ERROR_LEASE_EXISTS;
+        l.id = (int64_t)(rows->ops->random(rows) >> 1);
+    }
+    lease_renew(e, &l, out);
+    return ETCD_OK;
+}
+
+void etcd_lease_keep_alive(struct etcd *e, int64_t id, struct buffer *out)
+{
+    struct lease l;
+    if (!lease_get(e, id, &l) || l.deadline_ms == 0) {
+        proto_put_number(out, 2, id);
+        return;
+    }
+    etcd_entry_remove(e, TREE_FIRST, order_name(e, &l));
+    lease_renew(e, &l, out);
+}
+
+enum etcd_error etcd_lease_revoke(struct etcd *e, int64_t id, bool again, bool *ret_more)
+{
+    struct lease l;
+    bool found = lease_get(e, id, &l);
+    if (!found && !again)
+        return ETCD_ERROR_LEASE_NOT_FOUND;
+    /* Upkeep may have finished it meanwhile, and a Grant may have taken its id. */
+    *ret_more = found && !(again && l.deadline_ms != 0) && lease_end(e, &l, &(struct leaf_ref){0});
+    return ETCD_OK;
+}
+
+enum etcd_error etcd_lease_time_to_live(struct etcd *e, const Etcd__TimeToLive *ask,
+                                        struct buffer *out)
+{
+    struct tree_walk walk;
+    struct slice key;
+    struct lease l;
+    proto_put_number(out, 2, ask->id);
+    if (!lease_get(e, ask->id, &l) || l.deadline_ms == 0) {
+        proto_put_number(out, 3, -1);
+        return ETCD_OK;
+    }
+    int64_t left_ms = l.deadline_ms - LEASE_STEP_MS_MAX - clock_now(e);
+    proto_put_number(out, 3, left_ms > 0 ? left_ms / 1000 : 0);
+    proto_put_number(out, 4, l.ttl_s);
+    if (!ask->want_keys)
+        return ETCD_OK;
+    for (walk_keys(e, l.id, &walk); next_key(&walk, &key);) {
+        if (out->len > ETCD_BODY_BYTES_MAX)
+            return ETCD_ERROR_TOO_MUCH;
+        proto_put_bytes(out, 5, key);
+    }
+    return ETCD_OK;
+}
+
+enum etcd_error etcd_lease_list(struct etcd *e, struct buffer *out)
+{
+    struct tree_walk walk;
+    struct leaf_entry entry;
+    uint64_t first = etcd_entry_rank(e, TREE_FIRST, id_name(e, 'D', 1));
+    etcd_entry_walk(e, first, etcd_entry_rank(e, TREE_FIRST, etcd_name(e, 'D' + 1)), &walk);
+    while (tree_walk_next(&walk, &entry) &&
+           (entry.key.len == ORDER_NAME_BYTES || nodes_corrupt(e->nodes, 0))) {
+        if (out->len > ETCD_BODY_BYTES_MAX)
+            return ETCD_ERROR_TOO_MUCH;
+        size_t begun = proto_begin(out, 2);
+        proto_put_number(out, 1, (int64_t)bytes_get_be64(entry.key.data + ID_NAME_BYTES));
+        proto_end(out, begun);
+    }
+    return ETCD_OK;
+}
+
+bool etcd_lease_upkeep(struct etcd *e)
+{
+    struct leaf_ref spent = {0};
+    struct lease l;
+    int64_t passed = e->now_ms - e->head.clock_at_ms;
+    for (int ended = 0; lease_first(e, &l); ended++) {
+        if (ended == 0 && (passed >= STEP_MS_MIN || passed < 0))
+            clock_step(e);
+        if (l.deadline_ms > e->head.clock_ms)
+            break;
+        if (ended == STEP_LEASES || spent.count >= LEASE_STEP_KEYS ||
+            spent.bytes >= ETCD_PAGE_BYTES)
+            return true;
+        if (lease_get(e, l.id, &l))
+            lease_end(e, &l, &spent);
+        else
+            nodes_corrupt(e->nodes, 0);
+        etcd_commit(e);
+    }
+    return false;
+}
