@@ -100,7 +100,8 @@ struct cluster_options {
     const char *name, *host, *zone;
     const char *hostname; /* "": none, or NULL (cluster/cluster_hostnames.h) */
     uint16_t client_port, peer_port, weight;
-    bool clients_here; /* it listens to clients of its own machine only */
+    uint16_t etcd_port; /* 0: it serves none */
+    bool clients_here;  /* it listens to clients of its own machine only */
     uint16_t version_min, version_max;
     uint64_t features;
     unsigned expect; /* found with so many; 0: don't */

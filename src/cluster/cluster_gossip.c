@@ -4,7 +4,9 @@
  *
  *   u8 format 1 | u8 flags | u8 expect | u64 cluster | u64 seen | u64 promised | u64 features
  *   | u64 birth | u16 client port | u16 weight | u16 partitions | u8 length | name
- *   | cluster 0: what it founds (cluster/cluster_founding.h); else u8 more flags, left out when 0
+ *   | cluster 0: what it founds (cluster/cluster_founding.h); else u8 more flags | u16 etcd port
+ *
+ * The last two are left out while both are 0, and the port while it is. Older builds ignore it.
  *
  * flags: 1 asks to be let in, 2 has data of its own, 4 takes no leaderships: it is about to stop,
  * or has just started and applies its log, 8 has looked for data, 16 has no room on its disk but
@@ -110,8 +112,10 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
     buffer_append(out, o->name, name);
     if (c->id == 0)
         cluster_founding_put(out, c->founding);
-    else if (node_unwritable(c->shard->node))
-        buffer_append_u8(out, MORE_UNWRITABLE);
+    else if (node_unwritable(c->shard->node) || o->etcd_port != 0)
+        buffer_append_u8(out, node_unwritable(c->shard->node) ? MORE_UNWRITABLE : 0);
+    if (c->id != 0 && o->etcd_port != 0)
+        buffer_append_u16(out, o->etcd_port);
 }
 
 void cluster_meta_set_hung(uint8_t *meta, size_t len, bool hung)
@@ -152,6 +156,7 @@ static bool meta_decode(struct slice bytes, struct cluster_meta *ret_meta)
     size_t rest = bytes.len - META_HEAD_BYTES - name;
     m.founding = cluster_founding_get(slice_make(at, rest));
     m.unwritable = m.cluster != 0 && rest > 0 && (at[0] & MORE_UNWRITABLE) != 0;
+    m.etcd_port = m.cluster != 0 && rest >= 3 ? bytes_get_u16(at + 1) : 0;
     *ret_meta = m;
     return true;
 }
@@ -217,6 +222,7 @@ static struct cluster_known known_make(const struct cluster_gossip *g)
         k.peer.draining = k.meta.draining;
         k.peer.entering = k.meta.cluster == 0 || k.meta.promised != 0;
         k.peer.disk_short = k.meta.disk_short;
+        k.peer.etcd_port = k.meta.etcd_port;
         k.peer.clients_here = k.meta.clients_here;
         k.peer.disk_hung = k.meta.disk_hung;
         k.peer.unwritable = k.meta.unwritable;

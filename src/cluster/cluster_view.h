@@ -48,6 +48,7 @@ struct cluster_peer {
     uint64_t heard_us; /* monotonic, 0: never */
     int64_t clock_ahead_ms;
     uint16_t version_min, version_max; /* of the peers' protocol */
+    uint16_t etcd_port;                /* 0: it serves none */
     uint8_t reach;                     /* enum cluster_reach */
     bool clock_known;
     bool draining;     /* takes no leaderships: about to stop, or just started */

@@ -151,6 +151,7 @@ static void be(struct session *s, const struct user *u, bool authenticated)
     s->user = u;
     s->caller = (struct caller){.user = u, .peer = s->peer};
     s->authenticated = authenticated;
+    s->internal = false;
     s->unrestricted = authenticated && u->unrestricted && !(s->front->audits & AUDIT_COMMANDS);
 }
 
@@ -164,6 +165,12 @@ void permit_login(struct session *s, const struct user *u)
 {
     be(s, u, true);
     s->resp.limits.unauthenticated = false;
+}
+
+void permit_internal(struct session *s, const struct user *u)
+{
+    permit_login(s, u);
+    s->internal = s->unrestricted = true;
 }
 
 /* --- the users of a shard --- */
@@ -193,6 +200,8 @@ static bool monitor_allowed(const struct session *s)
 static void follow(struct session *s, const struct users *users, struct session *self)
 {
     const struct user *rescuer = s->front->rescuer;
+    if (s->internal)
+        return;
     const struct user *u =
         s->user == rescuer ? rescuer : users_find(users, slice_str(s->user->name));
     bool stays = u != NULL;
@@ -225,10 +234,10 @@ void permit_follow(struct front *f, struct users *users, struct session *self)
     users_unref(before);
 }
 
-static struct user *rescuer_create(void)
+struct user *permit_almighty(const char *name)
 {
     struct slice rules[] = {slice_str("on"), slice_str("~*"), slice_str("&*"), slice_str("+@all")};
-    struct user *u = user_create(slice_str("(emergency)"));
+    struct user *u = user_create(slice_str(name));
     char error[USER_ERROR_BYTES];
     CHECK(user_set(u, rules, ARRAY_SIZE(rules), error) == 0);
     return u;
@@ -239,7 +248,7 @@ void permit_front_init(struct front *f)
     denials_init(&f->denials);
     audit_front_init(f);
     f->nobody = user_create(slice_str("(deleted)"));
-    f->rescuer = rescuer_create();
+    f->rescuer = permit_almighty("(emergency)");
     f->users = users_ref(f->group->users);
     tell_node(f, f->users);
 }

@@ -36,6 +36,10 @@ const char *permit_called(const struct call *outer, struct audit_calls *calls,
 /* Whoever says nothing. authenticated: it gave the password of `default` before. */
 void permit_begin(struct session *s, bool authenticated);
 void permit_login(struct session *s, const struct user *u);
+/* A user with all rights that is not among the node's users; for user_unref(). */
+struct user *permit_almighty(const char *name);
+/* The server itself sends the next commands, as such a user. They are not audited. */
+void permit_internal(struct session *s, const struct user *u);
 /* Of `default`: nobody has to log in. */
 bool permit_is_open(const struct front *f);
 

@@ -26,6 +26,7 @@ struct tls_socket {
     struct loop_socket *socket; /* NULL: closed, while `work` runs */
     struct tls_context *context;
     const char *refusal;
+    bool selects_h2;
     enum stage stage;
     struct tls *tls; /* of `work` while that runs */
     size_t carried;  /* bytes of the owner that are in the output of `tls` */
@@ -306,6 +307,8 @@ static ssize_t receive_first(struct tls_socket *s, void *data, size_t len)
     }
     s->stage = STAGE_SHAKE;
     s->tls = tls_create_server(s->context);
+    if (s->selects_h2)
+        tls_select_h2(s->tls);
     if (s->refusal == NULL) /* else its time began when it was accepted */
         s->since_us = loop_now(s->port->loop).mono_us;
     return shake(s, slice_make(data, (size_t)n));
@@ -448,6 +451,11 @@ void tls_port_accept(struct tls_port *port, struct loop_socket *socket, struct t
     s->refusal = refusal;
     if (refusal != NULL)
         count_in(s);
+}
+
+void tls_port_select_h2(struct loop_socket *socket)
+{
+    of_layer(socket->layer)->selects_h2 = true;
 }
 
 void tls_port_dial(struct tls_port *port, struct loop_socket *socket, struct tls_context *context)

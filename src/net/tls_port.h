@@ -68,7 +68,8 @@ void tls_port_end_revoked(struct tls_port *port, struct tls_context *context);
  * before it is closed; NULL: it is served. The context's reference stays the caller's. */
 void tls_port_accept(struct tls_port *port, struct loop_socket *socket, struct tls_context *context,
                      const char *refusal);
-/* The same for a connection that begins here, and speaks TLS. */
+void tls_port_select_h2(struct loop_socket *socket); /* right behind that: tls_select_h2() */
+/* As tls_port_accept(), for a connection that begins here, and speaks TLS. */
 void tls_port_dial(struct tls_port *port, struct loop_socket *socket, struct tls_context *context);
 /* tls_binding() of a socket with TLS; false: it is plain. Something was received over it. */
 bool tls_port_binding(const struct loop_socket *socket, uint8_t *ret_binding);

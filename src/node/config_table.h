@@ -69,6 +69,14 @@
     X(TEXT, http_address, "http-address", NULL, "", 0, 1024, NULL, START,                          \
       "addresses to serve HTTP on, as in address; empty: none. From other machines everything "    \
       "but the probes /livez, /readyz and /healthz needs HTTPS and a login")                       \
+    X(INT, etcd_port, "etcd-port", NULL, "2379", 0, 65535, NULL, START,                            \
+      "port for clients of etcd's API, where etcd-address is set; 0 lets the system choose one")   \
+    X(TEXT, etcd_address, "etcd-address", NULL, "", 0, 1024, NULL, START,                          \
+      "addresses to serve etcd's API on (experimental), as in address; empty: none")               \
+    X(TEXT, etcd_keyspace, "etcd-keyspace", NULL, "etcd", 1, 64, NULL, START,                      \
+      "keyspace of the store that etcd's API serves; torc etcd init makes both")                   \
+    X(SECONDS, etcd_history, "etcd-history", NULL, "0", 0, INT32_MAX, NULL, LIVE,                  \
+      "compact revisions of etcd's store that are older than this; 0: only when a client asks")    \
     X(MILLIS, peer_timeout, "peer-timeout", NULL, "10000", 3000, 600000, NULL, START,              \
       "close a link to another node that has read or answered nothing for this long")              \
     X(TEXT, join, "join", NULL, "", 0, 2000, NULL, START,                                          \

@@ -57,6 +57,13 @@
     X(pubsub_published, "messages published here")                                    \
     X(pubsub_dropped, "messages lost between this node and others")                   \
     X(pubsub_delivered, "messages given to subscribers here")                         \
+    X(etcd_clients, "connections of the etcd port open now")                          \
+    X(etcd_calls, "gRPC calls begun there")                                           \
+    X(etcd_calls_failed, "those that ended with an error")                            \
+    X(etcd_request_bytes, "memory of its requests and watchers")                      \
+    X(etcd_watchers, "its watchers now")                                              \
+    X(etcd_watch_events, "events put into responses to them")                         \
+    X(etcd_watch_reads, "reads of the store for watchers that were behind")           \
     X(turns, "turns of the shard's loop")                                             \
     X(plain_connections, "connections accepted that speak no TLS")                    \
     X(tls_clients, "connections with TLS open now")                                   \

@@ -23,7 +23,6 @@
 #include "tls/tls.h"
 
 #define CONN_PIECES      16 /* of one writev */
-#define CONN_ADDRESS_MAX (INET6_ADDRSTRLEN + 16)
 #define TICK_PARTS       10 /* a second */
 #define KEEPALIVE_PROBES 3
 #define PUSHES_A_TURN    512     /* a write of some 3 us each */
@@ -45,7 +44,6 @@ struct conn {
     bool stalled;             /* the client has stopped reading */
     uint64_t taken, taken_us; /* bytes that it had read, and since when; 0: not watched */
     struct iovec iov[CONN_PIECES];
-    char peer[CONN_ADDRESS_MAX];
 };
 
 void conn_set_init(struct conn_set *set)
@@ -95,7 +93,7 @@ static uint64_t output_max(const struct shard_thread *t)
     return max > 0 ? max : UINT64_MAX;
 }
 
-static bool output_is_over(const struct shard_thread *t)
+bool conn_output_is_over(const struct shard_thread *t)
 {
     uint64_t sum = 0;
     for (unsigned i = 0; i < t->shared->count; i++)
@@ -135,8 +133,7 @@ static void on_closed(struct loop_socket *socket)
     list_remove(&c->link);
     free(c);
     t->conns.count--;
-    atomic_fetch_sub_explicit(&t->shared->clients, 1, memory_order_relaxed);
-    metrics_sub(&t->metrics->connected_clients, 1);
+    conn_count_out(t);
 }
 
 /* --- the session's side --- */
@@ -184,7 +181,7 @@ static bool host_has_room(void *host)
     if (c->socket.closing)
         return false;
     count_output(c, session_output_memory(c->session));
-    if (!output_is_over(c->thread))
+    if (!conn_output_is_over(c->thread))
         return true;
     push(&c->thread->conns.held, &c->held_link);
     c->thread->conns.may_evict |= c->stalled;
@@ -389,7 +386,7 @@ static bool has_to_evict(const struct shard_thread *t)
         if (metrics_read(&t->shared->node->metrics[i].client_output_bytes) >
             t->metrics->client_output_bytes)
             return false;
-    return output_is_over(t);
+    return conn_output_is_over(t);
 }
 
 /* The thread that holds most may have nobody to close. A client here that is paused, and sends on
@@ -408,13 +405,13 @@ static struct conn *paused_for_long(const struct shard_thread *t)
 static void limit_output(struct shard_thread *t)
 {
     struct conn *c;
-    while (t->conns.may_evict && output_is_over(t) &&
+    while (t->conns.may_evict && conn_output_is_over(t) &&
            (c = has_to_evict(t) ? greediest(t) : paused_for_long(t)) != NULL) {
         session_evicted(c->session);
         conn_close(c);
     }
     t->conns.may_evict = false;
-    if (list_empty(&t->conns.held) || output_is_over(t))
+    if (list_empty(&t->conns.held) || conn_output_is_over(t))
         return;
     struct list_node *node;
     while ((node = list_pop_front(&t->conns.held)) != NULL) {
@@ -519,15 +516,38 @@ bool conn_welcome(const struct shard_thread_shared *shared, int fd)
     return false;
 }
 
-/* Counts the connection in, unless there are too many. */
-static bool admit(struct shard_thread *t, const struct settings *s)
+bool conn_ends_of(int fd, struct conn_ends *ret_ends)
 {
+    struct sockaddr_storage peer = {0}, local = {0};
+    socklen_t peer_len = sizeof(peer), local_len = sizeof(local);
+    if (getpeername(fd, (struct sockaddr *)&peer, &peer_len) < 0 ||
+        getsockname(fd, (struct sockaddr *)&local, &local_len) < 0)
+        return false;
+    ret_ends->is_local = address_format(&peer, ret_ends->peer);
+    address_format(&local, ret_ends->local);
+    return true;
+}
+
+bool conn_count_in(struct shard_thread *t, int fd)
+{
+    const struct settings *s = settings_of(t);
     unsigned before = atomic_fetch_add_explicit(&t->shared->clients, 1, memory_order_relaxed);
-    if (before < (uint64_t)s->max_clients &&
-        before < atomic_load_explicit(&t->shared->clients_max, memory_order_relaxed))
-        return true;
+    if (before >= (uint64_t)s->max_clients ||
+        before >= atomic_load_explicit(&t->shared->clients_max, memory_order_relaxed)) {
+        atomic_fetch_sub_explicit(&t->shared->clients, 1, memory_order_relaxed);
+        metrics_add(&t->metrics->connections_rejected, 1);
+        return false;
+    }
+    socket_options(s, fd);
+    metrics_add(&t->metrics->connections_received, 1);
+    metrics_add(&t->metrics->connected_clients, 1);
+    return true;
+}
+
+void conn_count_out(struct shard_thread *t)
+{
     atomic_fetch_sub_explicit(&t->shared->clients, 1, memory_order_relaxed);
-    return false;
+    metrics_sub(&t->metrics->connected_clients, 1);
 }
 
 /* As if it came from the socket. */
@@ -544,15 +564,15 @@ static void feed(struct session *session, struct slice input)
     }
 }
 
-static bool session_start(struct conn *c, int fd, bool is_local, const char *local,
+static bool session_start(struct conn *c, int fd, const struct conn_ends *ends,
                           const struct conn_talk *talk)
 {
     struct session_options options = {
         .ops = &host_ops,
         .host = c,
-        .peer = c->peer,
-        .local = local,
-        .peer_local = is_local,
+        .peer = ends->peer,
+        .local = ends->local,
+        .peer_local = ends->is_local,
         .fd = fd,
         .authenticated = talk != NULL && talk->authenticated,
         .protocol = talk != NULL ? talk->protocol : 0,
@@ -561,7 +581,7 @@ static bool session_start(struct conn *c, int fd, bool is_local, const char *loc
         return false;
     const struct settings *s = settings_of(c->thread);
     if (s->tls != TLS_OFF && options.protocol == 0)
-        conn_tls_accept(&c->thread->tls, &c->socket, c->thread->shared->tls, s);
+        conn_tls_accept(&c->thread->tls, &c->socket, c->thread->shared->tls, s, conn_tls_only);
     c->session = session_create(c->thread->front, &options);
     if (talk != NULL)
         feed(c->session, talk->input);
@@ -570,13 +590,19 @@ static bool session_start(struct conn *c, int fd, bool is_local, const char *loc
 
 void conn_accept(struct shard_thread *t, int fd, const struct conn_talk *talk)
 {
-    const struct settings *s = settings_of(t);
-    struct sockaddr_storage peer = {0}, local = {0};
-    socklen_t peer_len = sizeof(peer), local_len = sizeof(local);
-    char local_text[CONN_ADDRESS_MAX];
-    if (getpeername(fd, (struct sockaddr *)&peer, &peer_len) < 0 ||
-        getsockname(fd, (struct sockaddr *)&local, &local_len) < 0) {
-        close(fd); /* gone already */
+    struct conn_ends ends;
+    if (!conn_ends_of(fd, &ends)) {
+        close(fd);
+        return;
+    }
+    if (is_denied(t->shared->node, settings_of(t), ends.is_local)) {
+        refuse(fd, denied);
+        metrics_add(&t->metrics->connections_rejected, 1);
+        metrics_add(&t->metrics->connections_denied, 1);
+        return;
+    }
+    if (!conn_count_in(t, fd)) {
+        refuse(fd, too_many);
         return;
     }
     struct conn *c = mem_zalloc(sizeof(*c));
@@ -586,32 +612,15 @@ void conn_accept(struct shard_thread *t, int fd, const struct conn_talk *talk)
     list_node_init(&c->push_link);
     list_node_init(&c->held_link);
     c->thread = t;
-    bool is_local = address_format(&peer, c->peer);
-    address_format(&local, local_text);
-    const char *refusal = NULL;
-    if (is_denied(t->shared->node, s, is_local))
-        refusal = denied;
-    else if (!admit(t, s))
-        refusal = too_many;
-    if (refusal != NULL) {
-        refuse(fd, refusal);
-        metrics_add(&t->metrics->connections_rejected, 1);
-        metrics_add(&t->metrics->connections_denied, refusal == denied);
-        free(c);
-        return;
-    }
-    socket_options(s, fd);
-    if (!session_start(c, fd, is_local, local_text, talk)) {
-        atomic_fetch_sub_explicit(&t->shared->clients, 1, memory_order_relaxed);
+    if (!session_start(c, fd, &ends, talk)) {
+        conn_count_out(t);
         close(fd);
         free(c);
         return;
     }
     t->conns.count++;
     share_output(t);
-    metrics_add(&t->metrics->connections_received, 1);
     metrics_add(&t->metrics->plain_connections, c->socket.layer == NULL);
-    metrics_add(&t->metrics->connected_clients, 1);
     list_push_back(&t->conns.all, &c->link);
     if (talk != NULL && talk->input.len > 0)
         make_runnable(c);

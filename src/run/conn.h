@@ -13,6 +13,7 @@
  *   limits, idle timeout). Closed after its output is sent: the end of input, QUIT, errors. */
 #pragma once
 
+#include <netinet/in.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -48,6 +49,23 @@ void conn_accept(struct shard_thread *thread, int fd, const struct conn_talk *ta
 /* Whether who connected may talk to this node (protected-mode); else it is told, and fd is closed.
  * From any thread, for who answers in a shard's thread's place. */
 bool conn_welcome(const struct shard_thread_shared *shared, int fd);
+
+/* --- shared with the etcd port's connections --- */
+
+#define CONN_ADDRESS_MAX (INET6_ADDRSTRLEN + 16)
+
+struct conn_ends {
+    char peer[CONN_ADDRESS_MAX], local[CONN_ADDRESS_MAX];
+    bool is_local; /* the peer is on this machine's loopback */
+};
+
+bool conn_ends_of(int fd, struct conn_ends *ret_ends); /* false: the peer is gone already */
+/* Counts an accepted client, and sets its socket's options. false: there are max-clients. */
+bool conn_count_in(struct shard_thread *thread, int fd);
+void conn_count_out(struct shard_thread *thread);
+bool conn_output_is_over(const struct shard_thread *thread); /* client-output-memory */
+
+/* --- all connections of a thread --- */
 
 /* Inside a turn: runs each runnable session once. */
 void conn_run_all(struct shard_thread *thread);

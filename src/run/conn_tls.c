@@ -63,12 +63,12 @@ void conn_tls_free(struct conn_tls *tls)
 }
 
 void conn_tls_accept(struct conn_tls *tls, struct loop_socket *socket, struct server_tls *certs,
-                     const struct settings *s)
+                     const struct settings *s, const char *refusal)
 {
     struct tls_context *context = server_tls_context(certs, TLS_FOR_CLIENTS);
     CHECK(context != NULL); /* config_check() */
     tls->port.shakes_max = (unsigned)(s->max_clients / SHAKES_PART) + 1;
-    tls_port_accept(&tls->port, socket, context, s->tls == TLS_REQUIRED ? conn_tls_only : NULL);
+    tls_port_accept(&tls->port, socket, context, s->tls == TLS_REQUIRED ? refusal : NULL);
     tls_context_unref(context);
 }
 

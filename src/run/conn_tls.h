@@ -24,9 +24,10 @@ void conn_tls_init(struct conn_tls *tls, struct loop *loop, struct executor *exe
 /* When all clients are closed, and the executor has ended. */
 void conn_tls_free(struct conn_tls *tls);
 
-/* Right behind loop_socket_add(), if `tls` is not off. */
+/* Right behind loop_socket_add(), if `tls` is not off. refusal: for a plain client, if TLS is
+ * required. */
 void conn_tls_accept(struct conn_tls *tls, struct loop_socket *socket, struct server_tls *certs,
-                     const struct settings *settings);
+                     const struct settings *settings, const char *refusal);
 /* What comes of handshakes, each turn. Those that take too long, and clients whose certificates
  * were revoked, some times a second. */
 void conn_tls_turn(struct conn_tls *tls);

@@ -166,6 +166,26 @@ static void write_blocked_clients(struct page *p)
     sample(p, p->figures->node.metrics.blocked_clients, NULL);
 }
 
+static void write_etcd_calls(struct page *p)
+{
+    sample(p, p->figures->node.metrics.etcd_calls, NULL);
+}
+
+static void write_etcd_calls_failed(struct page *p)
+{
+    sample(p, p->figures->node.metrics.etcd_calls_failed, NULL);
+}
+
+static void write_etcd_watchers(struct page *p)
+{
+    sample(p, p->figures->node.metrics.etcd_watchers, NULL);
+}
+
+static void write_etcd_watch_reads(struct page *p)
+{
+    sample(p, p->figures->node.metrics.etcd_watch_reads, NULL);
+}
+
 static void write_connections(struct page *p)
 {
     const struct shard_metrics *m = &p->figures->node.metrics;

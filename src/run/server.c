@@ -269,6 +269,9 @@ static int listen_all(struct server *server, char error[CONFIG_ERROR_BYTES])
         else
             snprintf(error, CONFIG_ERROR_BYTES, "too many addresses to listen on");
     }
+    struct shard_thread *first = server->shared.threads[0];
+    if (st == 0 && s->etcd_address[0] != '\0')
+        st = grpc_conns_open(first, s, &first->grpc, error);
     return st;
 }
 
@@ -558,12 +561,14 @@ static void thread_drain(struct shard_thread *t, void *ctx)
         loop_unlisten(t->loop, &t->listeners[i]);
         close(fd);
     }
+    grpc_conns_drain(t->grpc);
     conn_drain_all(t);
 }
 
 static void thread_close(struct shard_thread *t, void *ctx)
 {
     conn_close_all(t);
+    grpc_conns_close(t->grpc);
 }
 
 /* Waits for clients to take their replies, no longer than shutdown-timeout as it is now. */

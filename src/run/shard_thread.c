@@ -263,7 +263,8 @@ static void run_tasks(struct shard_thread *t)
 
 static bool sync_moved(const struct shard_thread *t)
 {
-    return t->live && t->shared->committer != NULL && !list_empty(&t->conns.output) &&
+    return t->live && t->shared->committer != NULL &&
+           (!list_empty(&t->conns.output) || t->grpc != NULL) &&
            committer_synced_lsn(t->shared->committer) != t->synced_lsn;
 }
 
@@ -280,7 +281,8 @@ static bool nothing_to_do(void *ctx)
 
 static uint64_t sleep_us(const struct shard_thread *t)
 {
-    if (t->pending != NULL || conn_any_runnable(&t->conns) || (t->live && t->engine_busy))
+    if (t->pending != NULL || conn_any_runnable(&t->conns) || grpc_conns_busy(t->grpc) ||
+        (t->live && t->engine_busy))
         return 0;
     return t->live ? ENGINE_TURN_US : UINT64_MAX;
 }
@@ -325,6 +327,7 @@ static void sync_turn(struct shard_thread *t)
      * before the message is on its way. */
     if (committer_turn_syncs(t->shared->committer) && !front_hands_out(t->front)) {
         conn_flush_all(t);
+        grpc_conns_flush(t->grpc);
         loop_submit(t->loop);
     }
     committer_turn_ended(t->shared->committer);
@@ -372,10 +375,12 @@ static void turn(struct shard_thread *t)
     conn_tls_turn(&t->tls);
     loop_dispatch(t->loop);
     conn_run_all(t);
+    grpc_conns_run(t->grpc);
     loop_fire_timers(t->loop);
     turn_end(t);
     send_all(t);
     conn_flush_all(t);
+    grpc_conns_flush(t->grpc);
     loop_submit(t->loop);
 }
 
@@ -519,6 +524,7 @@ static void go_live(struct shard_thread *t, void *ctx)
 {
     t->live = true;
     shard_turn_begin(t->shard); /* it runs inside a turn that began without one */
+    grpc_conns_start(t->grpc);
 }
 
 void shard_thread_go_live(struct shard_thread *t)
@@ -556,7 +562,10 @@ void shard_thread_close(struct shard_thread *t)
             close(fd);
     }
     conn_close_all(t);
+    grpc_conns_close(t->grpc);
     loop_dispatch(t->loop);
+    grpc_conns_free(t->grpc);
+    t->grpc = NULL;
     conn_tls_free(&t->tls);
     if (t->groups.cluster_shard != NULL)
         cluster_shard_free(t->groups.cluster_shard);

@@ -21,6 +21,7 @@
 #include "node/node.h"
 #include "run/conn.h"
 #include "run/conn_tls.h"
+#include "run/grpc_conns.h"
 #include "run/shard_groups.h"
 #include "run/shard_memory.h"
 
@@ -69,6 +70,7 @@ struct shard_thread {
     struct shard_memory memory;
     struct conn_set conns;
     struct conn_tls tls;
+    struct grpc_conns *grpc; /* NULL: it does not serve the etcd port */
     struct loop_listener listeners[LISTENERS_MAX];
     unsigned listener_count, id;
     bool live;        /* the shard may be touched */

@@ -96,6 +96,11 @@ struct tls *tls_create_server(struct tls_context *context)
     return t;
 }
 
+void tls_select_h2(struct tls *t)
+{
+    SSL_set_app_data(t->ssl, "\2h2");
+}
+
 struct tls *tls_create_client(struct tls_context *context, const char *host)
 {
     struct tls *t = create(context);

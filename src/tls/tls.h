@@ -23,6 +23,8 @@ struct tls;
 
 /* The side that accepts; holds a reference to the context. */
 struct tls *tls_create_server(struct tls_context *context);
+/* Before its handshake: if the client offers HTTP/2 by ALPN, that is selected. */
+void tls_select_h2(struct tls *tls);
 /* The side that calls. host: the name or address that the certificate must have; NULL: any. */
 struct tls *tls_create_client(struct tls_context *context, const char *host);
 void tls_free(struct tls *tls); /* NULL is fine */

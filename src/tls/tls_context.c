@@ -223,6 +223,17 @@ static int on_cert(SSL *ssl, void *ctx)
     return 1;
 }
 
+/* A connection's app data is the protocol that it selects, as ALPN writes it; NULL: none. */
+static int on_alpn(SSL *ssl, const uint8_t **ret_name, uint8_t *ret_len, const uint8_t *offered,
+                   unsigned offered_len, void *ctx)
+{
+    const uint8_t *own = SSL_get_app_data(ssl);
+    bool agreed = own != NULL && offered_len > 0 &&
+                  SSL_select_next_proto((uint8_t **)ret_name, ret_len, own, own[0] + 1u, offered,
+                                        offered_len) == OPENSSL_NPN_NEGOTIATED;
+    return agreed ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_NOACK;
+}
+
 static int on_verify_expired(int good, X509_STORE_CTX *chain)
 {
     if (!good && X509_STORE_CTX_get_error(chain) == X509_V_ERR_CERT_HAS_EXPIRED) {
@@ -256,6 +267,7 @@ static SSL_CTX *ssl_make(const struct tls_options *o)
                               SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_session_cache_mode(ssl, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_cert_cb(ssl, on_cert, NULL);
+    SSL_CTX_set_alpn_select_cb(ssl, on_alpn, NULL);
     int verify = o->ask == TLS_ASK_NO ? SSL_VERIFY_NONE : SSL_VERIFY_PEER;
     if (o->ask == TLS_ASK_YES)
         verify |= SSL_VERIFY_FAIL_IF_NO_PEER_CERT;

@@ -1,0 +1,391 @@
+/* A call: gRPC's framing, the stream's window, its memory, and how it ends.
+ *
+ * A small message fits the window that every stream has. A large one gets a window for all of it at
+ * once, while its client has less than LARGE_BYTES_MAX of them. So interleaved requests can't use
+ * up the memory with halves that never finish. */
+#include <stdlib.h>
+
+#include "acl/user.h"
+#include "base/mem.h"
+#include "grpc/private.h"
+#include "grpc/watch.h"
+
+#define CALL_BYTES       1024        /* what a stream costs here and in HTTP/2, about */
+#define SMALL_BYTES_MAX  (32u << 10) /* of a message */
+#define LARGE_BYTES_MAX  (16u << 20)
+#define OUTPUT_BYTES_MAX (256u << 10) /* with more of it unsent, a stream begins no response */
+#define BUFFER_KEEP      1024
+#define INCOMPLETE_S     10
+#define HEAD_BYTES_MAX   64 /* of the prefix and the header of a response */
+
+_Static_assert(SMALL_BYTES_MAX + GRPC_WINDOW_STEP < GRPC_WINDOW_BYTES, "it needs no update");
+
+/* Error replies of commands, by how they begin. */
+static const struct {
+    const char *begin;
+    enum grpc_code code;
+    const char *text; /* NULL: the reply's own */
+} errors[] = {
+    {"UNCERTAIN ", GRPC_UNAVAILABLE, "etcdserver: request timed out"},
+    {"CLUSTERDOWN ", GRPC_UNAVAILABLE, NO_LEADER_TEXT},
+    {"TRYAGAIN ", GRPC_UNAVAILABLE, NULL},
+    {"LOADING ", GRPC_UNAVAILABLE, NULL},
+    {"CLOCKSKEW ", GRPC_UNAVAILABLE, NULL},
+    {"MOVED ", GRPC_UNAVAILABLE, "torc: " REMOVED_TEXT},
+    {"MISCONF ", GRPC_UNAVAILABLE, NULL},
+    {"DISKFULL ", GRPC_RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded"},
+    {"OOM ", GRPC_RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded"},
+    {"NOPERM ", GRPC_PERMISSION_DENIED, DENIED_TEXT},
+    {"WRONGPASS ", GRPC_INVALID_ARGUMENT,
+     "etcdserver: authentication failed, invalid user ID or password"},
+    {"WRONGTYPE ", GRPC_FAILED_PRECONDITION,
+     "torc: the key `" ETCD_STORE_KEY "` in etcd-keyspace is not an etcd store"},
+    {"NEEDSTRONG ", GRPC_FAILED_PRECONDITION, NULL},
+};
+
+static struct slice input_of(const struct grpc_call *call)
+{
+    return call->in.len == 0
+               ? slice_str("")
+               : slice_make(call->in.data + call->in_taken, call->in.len - call->in_taken);
+}
+
+void grpc_call_count(struct grpc_call *call)
+{
+    uint64_t bytes = CALL_BYTES + (call->large > call->in.len ? call->large : call->in.len);
+    grpc_client_count(call->client, (int64_t)(bytes - call->counted));
+    grpc_client_count_output(call->client, (int64_t)(call->out.len - call->counted_out),
+                             (int64_t)(call->body.len - call->counted_body));
+    call->counted = bytes;
+    call->counted_out = call->out.len;
+    call->counted_body = call->body.len;
+}
+
+/* Drops the first *inout_used bytes, once that costs no more than they did. */
+static void buffer_drop(struct buffer *b, size_t *inout_used)
+{
+    size_t left = b->len - *inout_used;
+    if (*inout_used == 0 || left > *inout_used)
+        return;
+    memmove(b->data, b->data + *inout_used, left);
+    b->len = left;
+    *inout_used = 0;
+    if (left == 0 && b->cap > BUFFER_KEEP)
+        buffer_free(b);
+}
+
+/* --- the window --- */
+
+static void allow(struct grpc_call *call)
+{
+    size_t most = call->large > 0 ? call->large + 2 * GRPC_WINDOW_STEP : GRPC_WINDOW_BYTES;
+    size_t has = input_of(call).len;
+    if (most > has && call->client->ops->allow != NULL)
+        call->client->ops->allow(call->stream, most - has);
+}
+
+static void allow_large(struct grpc_client *client)
+{
+    for (struct list_node *node; client->large_bytes < LARGE_BYTES_MAX &&
+                                 (node = list_pop_front(&client->large)) != NULL;) {
+        struct grpc_call *call = list_entry(node, struct grpc_call, large_link);
+        call->large = GRPC_PREFIX_BYTES + bytes_get_be32(input_of(call).data + 1);
+        client->large_bytes += call->large;
+        grpc_call_count(call);
+        allow(call);
+    }
+}
+
+static void end_large(struct grpc_call *call)
+{
+    list_remove(&call->large_link);
+    call->client->large_bytes -= call->large;
+    call->large = 0;
+    allow_large(call->client);
+}
+
+/* --- requests --- */
+
+/* Looks at the prefix of the next message. false: the call is refused. */
+static bool check_prefix(struct grpc_call *call, struct slice input)
+{
+    size_t len = bytes_get_be32(input.data + 1), bytes = GRPC_PREFIX_BYTES + len;
+    bool begins_large = len > SMALL_BYTES_MAX && input.len < bytes && call->large == 0 &&
+                        !list_linked(&call->large_link);
+    if (input.data[0] != 0) {
+        grpc_call_finish(call, GRPC_UNIMPLEMENTED, "torc: compressed messages are not supported");
+    } else if (len > call->method->bytes_max) {
+        grpc_call_refuse(call, ETCD_ERROR_TOO_LARGE);
+    } else if (begins_large && !grpc_client_fits(call->client, bytes - input.len)) {
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
+    } else if (begins_large) {
+        list_push_back(&call->client->large, &call->large_link);
+        allow_large(call->client);
+    }
+    return !call->finished;
+}
+
+/* false: no whole message is there. */
+static bool take_message(struct grpc_call *call)
+{
+    struct slice rest = input_of(call), message;
+    if (rest.len < GRPC_PREFIX_BYTES || !check_prefix(call, rest) ||
+        !grpc_message_take(&rest, &message))
+        return false;
+    call->incomplete_s = 0;
+    list_remove(&call->large_link);
+    if (call->method->streams == 0) {
+        call->request = message;
+    } else {
+        call->in_taken += GRPC_PREFIX_BYTES + message.len;
+        end_large(call);
+    }
+    call->method->take(call, message);
+    return true;
+}
+
+bool grpc_call_has_room(const struct grpc_call *call)
+{
+    return call->out.len - call->out_sent < OUTPUT_BYTES_MAX;
+}
+
+/* Whether it is up to the client to go on. */
+static bool wants_message(const struct grpc_call *call)
+{
+    return !call->finished && call->request.data == NULL && call->asker.count == 0 &&
+           grpc_call_has_room(call);
+}
+
+void grpc_call_pump(struct grpc_call *call)
+{
+    if (!wants_message(call))
+        return;
+    while (take_message(call) && !call->finished && call->asker.count < call->method->streams &&
+           grpc_call_has_room(call))
+        continue;
+    if (call->finished)
+        return;
+    if (call->method->streams > 0) {
+        buffer_drop(&call->in, &call->in_taken);
+        allow(call);
+    }
+    grpc_call_count(call);
+    if (!call->ended || !wants_message(call))
+        return;
+    if (call->method->streams == 0 || input_of(call).len > 0)
+        grpc_call_finish(call, GRPC_INTERNAL, "torc: the stream ended before its request did");
+    else if (call->watch == NULL) /* watchers outlive the requests */
+        grpc_call_finish(call, GRPC_OK, "");
+}
+
+void grpc_call_receive(struct grpc_call *call, struct slice bytes)
+{
+    if (call->finished || call->request.data != NULL)
+        return;
+    if (call->in.len + bytes.len > call->large && !grpc_client_fits(call->client, bytes.len)) {
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
+        return;
+    }
+    buffer_append_slice(&call->in, bytes);
+    grpc_call_count(call);
+    grpc_call_pump(call);
+}
+
+void grpc_call_end(struct grpc_call *call)
+{
+    call->ended = true;
+    grpc_call_pump(call);
+}
+
+void grpc_call_tick(struct grpc_call *call)
+{
+    call->unread_s += call->out.len > 0;
+    if (!wants_message(call) || list_linked(&call->large_link) ||
+        (call->method->streams > 0 && input_of(call).len == 0))
+        return;
+    if (++call->incomplete_s > INCOMPLETE_S)
+        grpc_call_finish(call, GRPC_DEADLINE_EXCEEDED,
+                         "torc: the request was still incomplete after 10 s");
+}
+
+/* --- responses --- */
+
+static void put_head(const struct grpc_call *call, struct buffer *out, int64_t revision)
+{
+    buffer_append(out, "\0\0\0\0", GRPC_PREFIX_BYTES);
+    grpc_put_header(call->port, out, revision);
+}
+
+size_t grpc_reply_begin(struct grpc_call *call, int64_t revision)
+{
+    size_t begun = call->out.len;
+    put_head(call, &call->out, revision);
+    return begun;
+}
+
+void grpc_reply_end(struct grpc_call *call, size_t begun)
+{
+    bytes_put_be32(call->out.data + begun + 1,
+                   (uint32_t)(call->out.len - begun - GRPC_PREFIX_BYTES));
+    grpc_call_count(call);
+    call->client->ops->ready(call->stream);
+}
+
+void grpc_reply_add_page(struct grpc_call *call, struct slice fields)
+{
+    if (call->body.len == 0) {
+        buffer_reserve(&call->body, HEAD_BYTES_MAX);
+        call->body.len = HEAD_BYTES_MAX;
+    }
+    buffer_append_slice(&call->body, fields);
+    grpc_call_count(call);
+}
+
+void grpc_reply_pages(struct grpc_call *call, int64_t revision)
+{
+    put_head(call, &call->out, revision);
+    CHECK(call->out.len <= HEAD_BYTES_MAX);
+    call->out_sent = HEAD_BYTES_MAX - call->out.len;
+    memcpy(call->body.data + call->out_sent, call->out.data, call->out.len);
+    buffer_free(&call->out);
+    call->out = call->body;
+    call->body = (struct buffer){0};
+    grpc_reply_end(call, call->out_sent);
+}
+
+struct slice grpc_call_output(const struct grpc_call *call)
+{
+    return call->out.len == 0
+               ? slice_str("")
+               : slice_make(call->out.data + call->out_sent, call->out.len - call->out_sent);
+}
+
+void grpc_call_sent(struct grpc_call *call, size_t bytes)
+{
+    bool had_room = grpc_call_has_room(call);
+    CHECK(bytes <= call->out.len - call->out_sent);
+    if (bytes == 0)
+        return;
+    call->out_sent += bytes;
+    call->unread_s = 0;
+    if (!call->finished || call->out_sent == call->out.len)
+        buffer_drop(&call->out, &call->out_sent);
+    grpc_call_count(call);
+    if (had_room || !grpc_call_has_room(call))
+        return;
+    grpc_call_pump(call);
+    if (call->watch != NULL)
+        watch_stream_wake(call->watch);
+}
+
+/* --- the end --- */
+
+static void release(struct grpc_call *call)
+{
+    call->finished = true;
+    pool_cancel(&call->asker);
+    watch_stream_free(call->watch);
+    call->watch = NULL;
+    buffer_free(&call->in);
+    buffer_free(&call->body);
+    call->in_taken = 0;
+    end_large(call);
+}
+
+void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *text)
+{
+    if (call->finished)
+        return;
+    call->code = code;
+    call->text = text[0] != '\0' ? mem_strdup(text) : NULL;
+    metrics_add(&call->port->metrics->etcd_calls_failed, code != GRPC_OK);
+    release(call);
+    grpc_call_count(call);
+    call->client->ops->ready(call->stream);
+}
+
+void grpc_call_refuse(struct grpc_call *call, enum etcd_error error)
+{
+    grpc_call_finish(call, etcd_error_code(error), etcd_error_text(error));
+}
+
+void grpc_call_fail(struct grpc_call *call, const struct resp_reply *error)
+{
+    const struct slice reply = resp_reply_text(error);
+    BUFFER_AUTO struct buffer own = {0};
+    char *end;
+    size_t i = 0;
+    CHECK(error->type == RESP_REPLY_ERROR);
+    if (reply_begins(reply, "ETCD ")) {
+        long code = strtol((const char *)reply.data + strlen("ETCD "), &end, 10);
+        grpc_call_finish(call, code > 0 ? (enum grpc_code)code : GRPC_UNKNOWN, end + (*end == ' '));
+        return;
+    }
+    if (reply_begins(reply, "NOKEYSPACE ") || reply_begins(reply, "ERR there is no keyspace ")) {
+        grpc_call_refuse(call, ETCD_ERROR_NO_STORE);
+        return;
+    }
+    while (i < ARRAY_SIZE(errors) && !reply_begins(reply, errors[i].begin))
+        i++;
+    bool known = i < ARRAY_SIZE(errors);
+    buffer_printf(&own, "torc: %.*s%c", (int)reply.len, (const char *)reply.data, 0);
+    grpc_call_finish(call, known ? errors[i].code : GRPC_UNKNOWN,
+                     known && errors[i].text != NULL ? errors[i].text : (const char *)own.data);
+}
+
+bool grpc_call_status(const struct grpc_call *call, int *ret_code, const char **ret_text)
+{
+    if (!call->finished)
+        return false;
+    *ret_code = (int)call->code;
+    *ret_text = call->text != NULL ? call->text : "";
+    return true;
+}
+
+static void admit(struct grpc_call *call, const struct grpc_headers *headers)
+{
+    if (call->method == NULL)
+        grpc_call_finish(call, GRPC_UNIMPLEMENTED, grpc_method_instead(headers->path));
+    else if (call->port->draining)
+        grpc_call_finish(call, GRPC_UNAVAILABLE, STOPPED_TEXT);
+    else if (!grpc_client_fits(call->client, 0))
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
+    else
+        grpc_login_call(call, headers->token);
+    if (grpc_port_is_unsafe(call->port))
+        grpc_call_finish(call, GRPC_FAILED_PRECONDITION,
+                         "torc: a standalone node serves etcd's API only with `fsync always`, "
+                         "since a power cut must not undo revisions");
+}
+
+struct grpc_call *grpc_call_create(struct grpc_client *client, const struct grpc_headers *headers,
+                                   void *stream)
+{
+    struct grpc_call *call = mem_alloc(sizeof(*call));
+    *call = (struct grpc_call){.client = client,
+                               .port = client->port,
+                               .method = grpc_method_find(headers->path),
+                               .stream = stream,
+                               .needs_leader = headers->needs_leader};
+    list_node_init(&call->large_link);
+    list_push_back(&client->calls, &call->link);
+    pool_asker_init(&call->asker, call->method != NULL ? call->method->done : NULL);
+    metrics_add(&call->port->metrics->etcd_calls, 1);
+    grpc_call_count(call);
+    admit(call, headers);
+    return call;
+}
+
+void grpc_call_free(struct grpc_call *call)
+{
+    if (call == NULL)
+        return;
+    release(call);
+    buffer_free(&call->out);
+    grpc_call_count(call);
+    grpc_client_count(call->client, -(int64_t)call->counted);
+    list_remove(&call->link);
+    user_unref(call->user);
+    free(call->text);
+    free(call);
+}

@@ -1,0 +1,180 @@
+/* Who a call is: the user of its token, else of the client's certificate, else `default` if that
+ * needs no password. Clients spread their calls over the nodes, so no node stores a token:
+ *
+ *   hexadecimal of: be64 expiry in ms | MAC | user's name
+ *
+ * The MAC is BLAKE2b, keyed by the cluster's secret, of the expiry, the name and the user's
+ * passwords. So a changed password ends its tokens, and without a secret forging a token is still
+ * as hard as guessing the password. */
+#include <sodium/crypto_generichash.h>
+#include <sodium/utils.h>
+
+#include "acl/rights.h"
+#include "base/mem.h"
+#include "command/auth.h"
+#include "command/permit.h"
+#include "grpc/private.h"
+
+#define TOKEN_MS         (UINT64_C(24) * 3600 * 1000) /* not all clients ask for another one */
+#define MAC_BYTES        16
+#define TOKEN_HEAD_BYTES (8 + MAC_BYTES)
+#define TOKEN_BYTES_MAX  (TOKEN_HEAD_BYTES + USER_NAME_BYTES_MAX)
+
+#define PROTECTED_TEXT                                                                         \
+    "torc: no password is set, so only this machine is served: set a password, or switch the " \
+    "setting protected-mode off"
+
+void grpc_login_secret(struct grpc_port *port, struct slice secret)
+{
+    crypto_generichash(port->secret, sizeof(port->secret), secret.data, secret.len, NULL, 0);
+}
+
+static void make_mac(const struct grpc_port *port, const struct user *u, const uint8_t expiry[8],
+                     uint8_t ret_mac[MAC_BYTES])
+{
+    const char *setting = u == port->front->users->preset ? grpc_settings(port)->password : "";
+    crypto_generichash_state state;
+    crypto_generichash_init(&state, port->secret, sizeof(port->secret), MAC_BYTES);
+    crypto_generichash_update(&state, expiry, 8);
+    crypto_generichash_update(&state, (const uint8_t *)u->name, strlen(u->name) + 1);
+    for (unsigned i = 0; i < u->passwords.count; i++)
+        crypto_generichash_update(&state, (const uint8_t *)u->passwords.at[i].text,
+                                  u->passwords.at[i].len + 1);
+    if (u->no_password)
+        crypto_generichash_update(&state, (const uint8_t *)setting, strlen(setting));
+    crypto_generichash_final(&state, ret_mac, MAC_BYTES);
+}
+
+/* Whether Authenticate could accept the user. One for certificates has no secret to prove. */
+static bool has_tokens(const struct grpc_port *port, const struct user *u)
+{
+    if (u == NULL || !u->on)
+        return false;
+    if (!u->no_password)
+        return u->passwords.count > 0;
+    return u == port->front->users->preset ||
+           grpc_settings(port)->tls_auth_clients_user == TLS_USER_OFF;
+}
+
+/* NULL: it is forged, expired or outdated. */
+static const struct user *user_of_token(const struct grpc_port *port, struct slice token)
+{
+    uint8_t bytes[TOKEN_BYTES_MAX], mac[MAC_BYTES];
+    size_t len;
+    if (sodium_hex2bin(bytes, sizeof(bytes), (const char *)token.data, token.len, NULL, &len,
+                       NULL) < 0 ||
+        len <= TOKEN_HEAD_BYTES || bytes_get_be64(bytes) < front_wall_ms(port->front))
+        return NULL;
+    const struct user *u = users_find(port->front->users,
+                                      slice_make(bytes + TOKEN_HEAD_BYTES, len - TOKEN_HEAD_BYTES));
+    if (!has_tokens(port, u))
+        return NULL;
+    make_mac(port, u, bytes, mac);
+    return sodium_memcmp(mac, bytes + 8, MAC_BYTES) == 0 ? u : NULL;
+}
+
+static void reply_token(struct grpc_call *call, const struct user *u)
+{
+    uint8_t bytes[TOKEN_BYTES_MAX];
+    char text[2 * TOKEN_BYTES_MAX + 1];
+    size_t len = strlen(u->name);
+    bytes_put_be64(bytes, front_wall_ms(call->port->front) + TOKEN_MS);
+    make_mac(call->port, u, bytes, bytes + 8);
+    memcpy(bytes + TOKEN_HEAD_BYTES, u->name, len);
+    sodium_bin2hex(text, sizeof(text), bytes, TOKEN_HEAD_BYTES + len);
+    size_t begun = grpc_reply_begin(call, 0);
+    proto_put_bytes(&call->out, 2, slice_str(text));
+    grpc_reply_end(call, begun);
+    grpc_call_finish(call, GRPC_OK, "");
+}
+
+/* --- Authenticate --- */
+
+void grpc_login_take(struct grpc_call *call, struct slice message)
+{
+    PROTO_ARENA_AUTO struct proto_arena arena = {0};
+    const struct front *f = call->port->front;
+    const Etcd__Login *login = proto_unpack(&arena, &etcd__login__descriptor, message);
+    if (login == NULL) {
+        grpc_call_refuse(call, ETCD_ERROR_MALFORMED);
+        return;
+    }
+    const struct slice argv[] = {slice_str("AUTH"), proto_slice(login->user),
+                                 proto_slice(login->password)};
+    const struct user *u = users_find(f->users, argv[1]);
+    if (u == NULL && permit_is_open(f)) { /* the client goes on without a token */
+        grpc_call_finish(call, GRPC_FAILED_PRECONDITION,
+                         "etcdserver: authentication is not enabled");
+        return;
+    }
+    call->user = u != NULL ? user_ref(u) : NULL;
+    pool_ask(&call->client->pools[POOL_LOGINS], &call->asker, NULL, argv, ARRAY_SIZE(argv));
+}
+
+/* The token is for the user as it was before the check: a later change of it ends the token. */
+void grpc_login_done(struct pool_asker *asker, struct resp_reply *reply)
+{
+    struct grpc_call *call = container_of(asker, struct grpc_call, asker);
+    if (reply->type == RESP_REPLY_ERROR)
+        grpc_call_fail(call, reply);
+    else if (call->user == NULL)
+        grpc_call_finish(call, GRPC_UNAVAILABLE, "torc: the user has just been made: try again");
+    else
+        reply_token(call, call->user);
+}
+
+/* --- other calls --- */
+
+/* By way of a session, which has the rules for that, and writes the audit log. */
+void grpc_login_certificate(struct grpc_client *client, const char *name)
+{
+    static const struct session_host_ops unused = {0};
+    const struct session_options options = {
+        .ops = &unused, .peer = client->peer, .local = client->local, .fd = -1};
+    struct session *s = session_create(client->port->front, &options);
+    auth_certificate(s, slice_str(name));
+    if (s->user != client->port->front->users->preset)
+        client->certified = mem_strdup(s->user->name);
+    client->closed = s->killed;
+    session_free(s);
+    if (client->closed)
+        client->ops->close(client->host);
+}
+
+void grpc_login_call(struct grpc_call *call, struct slice token)
+{
+    const struct grpc_client *client = call->client;
+    const struct front *f = call->port->front;
+    const struct user *u = NULL;
+    if (client->closed) {
+        grpc_call_finish(call, GRPC_UNAVAILABLE, "torc: the connection is being closed");
+    } else if (!client->peer_local && grpc_settings(call->port)->protected_mode &&
+               !auth_needed(f->node)) {
+        grpc_call_finish(call, GRPC_PERMISSION_DENIED, PROTECTED_TEXT);
+    } else if (call->method->take == grpc_login_take) {
+        return;
+    } else if (token.len > 0) {
+        u = user_of_token(call->port, token);
+        metrics_add(&call->port->metrics->acl_denied_auth, u == NULL);
+        if (u == NULL)
+            grpc_call_finish(call, GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token");
+    } else if (client->certified != NULL) {
+        u = users_find(f->users, slice_str(client->certified));
+        if (u == NULL || !u->on)
+            grpc_call_finish(call, GRPC_PERMISSION_DENIED, DENIED_TEXT);
+    } else if (permit_is_open(f)) {
+        u = f->users->preset;
+    } else {
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "etcdserver: user name is empty");
+    }
+    if (!call->finished)
+        call->user = user_ref(u);
+}
+
+bool grpc_login_may(const struct grpc_call *call, const struct slice *argv, int argc)
+{
+    const struct user *u = users_find(call->port->front->users, slice_str(call->user->name));
+    int arg;
+    return u != NULL && u->on &&
+           rights_check(u, command_resolve(argv, argc), argv, argc, &arg) == RIGHTS_YES;
+}

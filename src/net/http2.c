@@ -1,0 +1,382 @@
+#include "net/http2.h"
+
+#include <nghttp2/nghttp2.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/list.h"
+#include "base/mem.h"
+#include "wire/reply.h"
+
+#define WINDOW_BYTES      (16 << 20) /* of the connection */
+#define HEADER_BYTES_MAX  512        /* of a path or a token; a longer one is cut, so it is wrong */
+#define QUEUED_FRAMES_MAX (4 * HTTP2_STREAMS_MAX)
+/* gRPC cancels a call by a reset, and waiting for a lock cancels a watch. */
+#define RESETS_BURST 100000
+#define RESETS_PER_S 20000
+
+#define HTTP1_ANSWER(status, text) \
+    "HTTP/1.1 " status "\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" text "\n"
+#define GRPC_ONLY_TEXT                                                                          \
+    "This port serves etcd's API by gRPC over HTTP/2 only, without a JSON gateway. Probes and " \
+    "metrics are on http-port."
+
+const char http2_tls_only[] = HTTP1_ANSWER("400 Bad Request", "This port takes TLS only.");
+static const char http1_answer[] = HTTP1_ANSWER("505 HTTP Version Not Supported", GRPC_ONLY_TEXT);
+
+struct stream {
+    struct http2 *h;
+    struct grpc_call *call; /* NULL: its headers are not all there, or it is no gRPC */
+    struct list_node link, ready_link;
+    int32_t id;
+    bool responded; /* its headers were submitted */
+};
+
+struct http2 {
+    nghttp2_session *session;
+    struct grpc_client *client;
+    void (*wake)(void *owner);
+    void *owner;
+    struct list_head streams, ready;
+    size_t preface_bytes; /* that have come */
+    bool not_http2, told, broken, aborted;
+
+    /* The headers of the request that is being read: those of two never interleave. */
+    struct buffer path, token;
+    bool is_post, is_grpc, needs_leader;
+};
+
+static nghttp2_nv header(const char *name, struct slice value)
+{
+    return (nghttp2_nv){(uint8_t *)name, (uint8_t *)value.data, strlen(name), value.len,
+                        NGHTTP2_NV_FLAG_NO_COPY_NAME};
+}
+
+/* --- what calls ask for --- */
+
+static void on_ready(void *stream)
+{
+    struct stream *s = stream;
+    if (!list_linked(&s->ready_link))
+        list_push_back(&s->h->ready, &s->ready_link);
+    s->h->wake(s->h->owner);
+}
+
+static void on_allow(void *stream, size_t bytes)
+{
+    const struct stream *s = stream;
+    int32_t has = nghttp2_session_get_stream_local_window_size(s->h->session, s->id);
+    if (has < 0 || bytes < (size_t)has + GRPC_WINDOW_STEP)
+        return;
+    s->h->broken |= nghttp2_submit_window_update(s->h->session, NGHTTP2_FLAG_NONE, s->id,
+                                                 (int32_t)bytes - has) < 0;
+    s->h->wake(s->h->owner);
+}
+
+static void on_abort(void *host)
+{
+    struct http2 *h = host;
+    h->aborted = true;
+    h->wake(h->owner);
+}
+
+static const struct grpc_host_ops host_ops = {
+    .ready = on_ready, .allow = on_allow, .close = on_abort};
+
+/* --- responses --- */
+
+struct status_fields {
+    char code[12];
+    struct buffer text;
+};
+
+/* Writes one or two headers, and returns how many. The text is percent-encoded. */
+static size_t put_status(nghttp2_nv *to, struct status_fields *fields, int code, const char *text)
+{
+    snprintf(fields->code, sizeof(fields->code), "%d", code);
+    for (const uint8_t *at = (const uint8_t *)text; *at != 0; at++) {
+        if (*at < ' ' || *at > '~' || *at == '%' || (*at == ' ' && at[1] == 0))
+            buffer_printf(&fields->text, "%%%02X", *at);
+        else
+            buffer_append_u8(&fields->text, *at);
+    }
+    to[0] = header("grpc-status", slice_str(fields->code));
+    to[1] = header("grpc-message", buffer_slice(&fields->text));
+    return fields->text.len > 0 ? 2 : 1;
+}
+
+static ssize_t on_read(nghttp2_session *session, int32_t id, uint8_t *to, size_t len,
+                       uint32_t *flags, nghttp2_data_source *source, void *user)
+{
+    const struct stream *s = source->ptr;
+    struct slice output = grpc_call_output(s->call);
+    struct status_fields fields = {0};
+    nghttp2_nv trailers[2];
+    const char *text;
+    int code;
+    len = len < output.len ? len : output.len;
+    memcpy(to, output.data, len);
+    grpc_call_sent(s->call, len);
+    if (grpc_call_output(s->call).len > 0 || !grpc_call_status(s->call, &code, &text))
+        return len > 0 ? (ssize_t)len : NGHTTP2_ERR_DEFERRED;
+    *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
+    int st =
+        nghttp2_submit_trailer(session, id, trailers, put_status(trailers, &fields, code, text));
+    buffer_free(&fields.text);
+    return st < 0 ? NGHTTP2_ERR_CALLBACK_FAILURE : (ssize_t)len;
+}
+
+/* The status of a call without output goes with the headers. A request that is not gRPC gets an
+ * error of HTTP, since its client would take 200 for success. */
+static void respond(struct stream *s)
+{
+    const nghttp2_data_provider body = {.source.ptr = s, .read_callback = on_read};
+    nghttp2_nv headers[4] = {header(":status", slice_str(s->call != NULL ? "200" : "415")),
+                             header("content-type", slice_str("application/grpc"))};
+    struct status_fields fields = {0};
+    const char *text = GRPC_ONLY_TEXT;
+    int code = 3; /* InvalidArgument */
+    bool ends = s->call == NULL ||
+                (grpc_call_output(s->call).len == 0 && grpc_call_status(s->call, &code, &text));
+    size_t count = 2 + (ends ? put_status(headers + 2, &fields, code, text) : 0);
+    s->responded = true;
+    s->h->broken |=
+        nghttp2_submit_response(s->h->session, s->id, headers, count, ends ? NULL : &body) < 0;
+    buffer_free(&fields.text);
+}
+
+/* A client that is still sending is told to stop (RFC 9113, 8.1). */
+static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *user)
+{
+    int32_t id = frame->hd.stream_id;
+    if (frame->hd.type == NGHTTP2_HEADERS && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) &&
+        nghttp2_session_get_stream_remote_close(session, id) == 0)
+        return nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
+    return 0;
+}
+
+/* --- requests --- */
+
+static bool is_request(const nghttp2_frame *frame)
+{
+    return frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST;
+}
+
+static int on_headers_begin(nghttp2_session *session, const nghttp2_frame *frame, void *user)
+{
+    struct http2 *h = user;
+    buffer_clear(&h->path);
+    buffer_clear(&h->token);
+    h->is_post = h->is_grpc = h->needs_leader = false;
+    return 0;
+}
+
+static void keep(struct buffer *to, struct slice value)
+{
+    buffer_clear(to);
+    buffer_append(to, value.data, value.len < HEADER_BYTES_MAX ? value.len : HEADER_BYTES_MAX);
+}
+
+static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name_data,
+                     size_t name_len, const uint8_t *value_data, size_t value_len, uint8_t flags,
+                     void *user)
+{
+    struct http2 *h = user;
+    const struct slice name = slice_make(name_data, name_len),
+                       value = slice_make(value_data, value_len);
+    if (slice_equal(name, slice_str(":path")))
+        keep(&h->path, value);
+    else if (slice_equal(name, slice_str(":method")))
+        h->is_post = slice_equal(value, slice_str("POST"));
+    else if (slice_equal(name, slice_str("content-type")))
+        h->is_grpc = slice_equal(value, slice_str("application/grpc")) ||
+                     slice_equal(value, slice_str("application/grpc+proto")) ||
+                     reply_begins(value, "application/grpc;");
+    else if (slice_equal(name, slice_str("token")))
+        keep(&h->token, value);
+    else if (slice_equal(name, slice_str("hasleader")))
+        h->needs_leader = slice_equal(value, slice_str("true"));
+    return 0;
+}
+
+static void stream_open(struct http2 *h, int32_t id)
+{
+    const struct grpc_headers headers = {.path = buffer_slice(&h->path),
+                                         .token = buffer_slice(&h->token),
+                                         .needs_leader = h->needs_leader};
+    struct stream *s = mem_alloc(sizeof(*s));
+    *s = (struct stream){.h = h, .id = id};
+    list_node_init(&s->ready_link);
+    list_push_back(&h->streams, &s->link);
+    CHECK(nghttp2_session_set_stream_user_data(h->session, id, s) == 0);
+    if (h->is_post && h->is_grpc)
+        s->call = grpc_call_create(h->client, &headers, s);
+    else
+        on_ready(s);
+}
+
+static void stream_free(struct stream *s)
+{
+    grpc_call_free(s->call);
+    list_remove(&s->link);
+    list_remove(&s->ready_link);
+    free(s);
+}
+
+static struct grpc_call *call_of(nghttp2_session *session, int32_t id)
+{
+    const struct stream *s = nghttp2_session_get_stream_user_data(session, id);
+    return s != NULL ? s->call : NULL;
+}
+
+static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *user)
+{
+    bool may_end = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
+    struct grpc_call *call;
+    if (is_request(frame) &&
+        nghttp2_session_get_stream_local_close(session, frame->hd.stream_id) == 0)
+        stream_open(user, frame->hd.stream_id);
+    if (may_end && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) &&
+        (call = call_of(session, frame->hd.stream_id)) != NULL)
+        grpc_call_end(call);
+    return 0;
+}
+
+static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const uint8_t *data,
+                   size_t len, void *user)
+{
+    struct grpc_call *call = call_of(session, id);
+    if (call != NULL)
+        grpc_call_receive(call, slice_make(data, len));
+    return nghttp2_session_consume_connection(session, len) < 0 ? NGHTTP2_ERR_CALLBACK_FAILURE : 0;
+}
+
+static int on_stream_closed(nghttp2_session *session, int32_t id, uint32_t error, void *user)
+{
+    struct stream *s = nghttp2_session_get_stream_user_data(session, id);
+    if (s != NULL)
+        stream_free(s);
+    return 0;
+}
+
+/* --- the connection --- */
+
+static nghttp2_session *session_create(struct http2 *h)
+{
+    static const nghttp2_settings_entry settings[] = {
+        {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, HTTP2_STREAMS_MAX},
+        {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
+    };
+    nghttp2_session_callbacks *callbacks;
+    nghttp2_option *option;
+    nghttp2_session *session;
+    CHECK(nghttp2_session_callbacks_new(&callbacks) == 0);
+    CHECK(nghttp2_option_new(&option) == 0);
+    nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, on_headers_begin);
+    nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
+    nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
+    nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
+    nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
+    nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_closed);
+    nghttp2_option_set_no_auto_window_update(option, 1);
+    nghttp2_option_set_no_closed_streams(option, 1);
+    nghttp2_option_set_stream_reset_rate_limit(option, RESETS_BURST, RESETS_PER_S);
+    CHECK(nghttp2_session_server_new2(&session, callbacks, h, option) == 0);
+    nghttp2_option_del(option);
+    nghttp2_session_callbacks_del(callbacks);
+    CHECK(nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, settings, ARRAY_SIZE(settings)) == 0);
+    CHECK(nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0, WINDOW_BYTES) == 0);
+    return session;
+}
+
+struct http2 *http2_create(struct grpc_port *port, const struct grpc_client_options *options,
+                           void (*wake)(void *owner), void *owner)
+{
+    struct http2 *h = mem_zalloc(sizeof(*h));
+    struct grpc_client_options own = *options;
+    own.ops = &host_ops;
+    own.host = h;
+    h->wake = wake;
+    h->owner = owner;
+    list_init(&h->streams);
+    list_init(&h->ready);
+    h->session = session_create(h);
+    h->client = grpc_client_create(port, &own);
+    return h;
+}
+
+void http2_free(struct http2 *h)
+{
+    if (h == NULL)
+        return;
+    for (struct list_node *node; (node = list_last(&h->streams)) != NULL;)
+        stream_free(list_entry(node, struct stream, link));
+    nghttp2_session_del(h->session);
+    grpc_client_free(h->client);
+    buffer_free(&h->path);
+    buffer_free(&h->token);
+    free(h);
+}
+
+void http2_receive(struct http2 *h, struct slice bytes)
+{
+    if (h->not_http2 || h->broken)
+        return;
+    ssize_t st = nghttp2_session_mem_recv(h->session, bytes.data, bytes.len);
+    if (h->preface_bytes < NGHTTP2_CLIENT_MAGIC_LEN)
+        h->preface_bytes += bytes.len;
+    h->not_http2 = st == NGHTTP2_ERR_BAD_CLIENT_MAGIC;
+    h->broken |= st < 0;
+}
+
+bool http2_wants_input(const struct http2 *h)
+{
+    return !h->broken && nghttp2_session_get_outbound_queue_size(h->session) < QUEUED_FRAMES_MAX;
+}
+
+static void submit_ready(struct http2 *h)
+{
+    for (struct list_node *node; (node = list_pop_front(&h->ready)) != NULL;) {
+        struct stream *s = list_entry(node, struct stream, ready_link);
+        if (!s->responded)
+            respond(s);
+        else /* it fails if the stream has not been deferred, and then there is nothing to do */
+            nghttp2_session_resume_data(h->session, s->id);
+    }
+}
+
+void http2_output(struct http2 *h, struct buffer *out, size_t bytes_max)
+{
+    if (h->not_http2 && !h->told)
+        buffer_append_str(out, http1_answer);
+    h->told = h->not_http2;
+    while (h->preface_bytes >= NGHTTP2_CLIENT_MAGIC_LEN && out->len < bytes_max && !h->broken) {
+        const uint8_t *data;
+        submit_ready(h);
+        ssize_t len = nghttp2_session_mem_send(h->session, &data);
+        h->broken |= len < 0;
+        if (len > 0)
+            buffer_append(out, data, (size_t)len);
+        else if (list_empty(&h->ready))
+            return;
+    }
+}
+
+void http2_drain(struct http2 *h)
+{
+    h->broken |= h->preface_bytes < NGHTTP2_CLIENT_MAGIC_LEN ||
+                 nghttp2_submit_goaway(h->session, NGHTTP2_FLAG_NONE,
+                                       nghttp2_session_get_last_proc_stream_id(h->session),
+                                       NGHTTP2_NO_ERROR, NULL, 0) < 0;
+}
+
+bool http2_is_over(const struct http2 *h)
+{
+    return h->broken ||
+           (!nghttp2_session_want_read(h->session) && !nghttp2_session_want_write(h->session));
+}
+
+bool http2_is_aborted(const struct http2 *h)
+{
+    return h->aborted;
+}

@@ -1,0 +1,339 @@
+#include "run/grpc_conns.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/logger.h"
+#include "base/mem.h"
+#include "base/status.h"
+#include "net/http2.h"
+#include "net/listener.h"
+#include "net/peers.h"
+#include "run/shard_thread.h"
+#include "tls/tls.h"
+
+#define INPUT_BYTES       (64u << 10)  /* of a connection in a turn */
+#define OUTPUT_BYTES      (256u << 10) /* made ahead of the socket */
+#define OUTPUT_KEEP_BYTES 4096
+
+struct grpc_conn {
+    struct loop_socket socket;
+    struct grpc_conns *all;
+    struct http2 *http2; /* NULL: nothing has come yet, and a TLS handshake may be under way */
+    struct list_node link, output_link;
+    struct buffer out;
+    struct iovec iov; /* what is left of `out` */
+    struct conn_ends ends;
+};
+
+struct grpc_conns {
+    struct shard_thread *thread;
+    struct grpc_port *port; /* NULL: the node loads */
+    struct listener_set sockets;
+    struct loop_listener listeners[LISTENERS_MAX];
+    unsigned listening;
+    struct list_head conns, output;
+    struct buffer secret; /* until the port is made */
+    uint8_t input[INPUT_BYTES];
+};
+
+static struct grpc_conn *conn_of(struct loop_socket *socket)
+{
+    return container_of(socket, struct grpc_conn, socket);
+}
+
+static void want_flush(void *owner)
+{
+    struct grpc_conn *c = owner;
+    if (!list_linked(&c->output_link))
+        list_push_back(&c->all->output, &c->output_link);
+}
+
+static void conn_close(struct grpc_conn *c)
+{
+    if (!c->socket.closing)
+        loop_socket_close(c->all->thread->loop, &c->socket);
+}
+
+static void on_closed(struct loop_socket *socket)
+{
+    struct grpc_conn *c = conn_of(socket);
+    http2_free(c->http2);
+    list_remove(&c->link);
+    list_remove(&c->output_link);
+    conn_count_out(c->all->thread);
+    buffer_free(&c->out);
+    free(c);
+}
+
+static void on_hung_up(struct loop_socket *socket)
+{
+    conn_close(conn_of(socket));
+}
+
+/* --- input --- */
+
+static void on_space(struct loop_socket *socket, void **ret_data, size_t *ret_len)
+{
+    *ret_data = conn_of(socket)->all->input;
+    *ret_len = INPUT_BYTES;
+}
+
+static void begin_http2(struct grpc_conn *c)
+{
+    const struct node *node = c->all->thread->shared->node;
+    const struct settings *s = __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE);
+    char name[TLS_NAME_BYTES];
+    bool named = s->tls_auth_clients_user == TLS_USER_CN && tls_port_peer_name(&c->socket, name);
+    const struct grpc_client_options options = {.peer = c->ends.peer,
+                                                .local = c->ends.local,
+                                                .peer_local = c->ends.is_local,
+                                                .tls = c->socket.layer != NULL,
+                                                .certificate = named ? name : NULL};
+    c->http2 = http2_create(c->all->port, &options, want_flush, c);
+}
+
+static void on_received(struct loop_socket *socket, ssize_t result)
+{
+    struct grpc_conn *c = conn_of(socket);
+    struct shard_metrics *metrics = c->all->thread->metrics;
+    if (result <= 0) {
+        conn_close(c);
+        return;
+    }
+    metrics_add(&metrics->net_input_bytes, (uint64_t)result);
+    metrics_add(&metrics->socket_reads, 1);
+    if (c->http2 == NULL)
+        begin_http2(c);
+    http2_receive(c->http2, slice_make(c->all->input, (size_t)result));
+    want_flush(c);
+}
+
+/* --- output --- */
+
+static void conn_flush(struct grpc_conn *c)
+{
+    struct loop *loop = c->all->thread->loop;
+    if (!c->socket.closing && http2_is_aborted(c->http2))
+        conn_close(c);
+    if (c->socket.closing)
+        return;
+    if (!c->socket.sending && c->iov.iov_len == 0) {
+        buffer_clear(&c->out);
+        http2_output(c->http2, &c->out, OUTPUT_BYTES);
+        c->iov = (struct iovec){c->out.data, c->out.len};
+    }
+    if (c->iov.iov_len == 0 && http2_is_over(c->http2)) {
+        conn_close(c);
+        return;
+    }
+    if (c->iov.iov_len == 0 && c->out.cap > OUTPUT_KEEP_BYTES)
+        buffer_free(&c->out);
+    if (c->iov.iov_len > 0 && !c->socket.sending)
+        loop_send(loop, &c->socket, &c->iov, 1);
+    if (!c->socket.receiving && http2_wants_input(c->http2))
+        loop_receive(loop, &c->socket);
+}
+
+static void on_sent(struct loop_socket *socket, ssize_t result)
+{
+    struct grpc_conn *c = conn_of(socket);
+    struct shard_metrics *metrics = c->all->thread->metrics;
+    if (result < 0) {
+        conn_close(c);
+        return;
+    }
+    metrics_add(&metrics->net_output_bytes, (uint64_t)result);
+    metrics_add(&metrics->socket_writes, 1);
+    c->iov.iov_base = (uint8_t *)c->iov.iov_base + result;
+    c->iov.iov_len -= (size_t)result;
+    conn_flush(c);
+}
+
+/* --- accepting --- */
+
+static const struct loop_socket_ops socket_ops = {
+    .space = on_space,
+    .received = on_received,
+    .sent = on_sent,
+    .hung_up = on_hung_up,
+    .closed = on_closed,
+};
+
+/* Protected mode refuses each call instead, since only a call can be told why. */
+static void on_accepted(struct loop_listener *listener, int fd)
+{
+    struct grpc_conns *all = listener->owner;
+    struct shard_thread *t = all->thread;
+    const struct settings *s = __atomic_load_n(&t->shared->node->settings, __ATOMIC_ACQUIRE);
+    struct conn_ends ends;
+    if (fd < 0) {
+        log_event(LOG_WARNING, "accept_failed", "error=%s", strerror(-fd));
+        return;
+    }
+    if (!conn_ends_of(fd, &ends) || !conn_count_in(t, fd)) {
+        close(fd);
+        return;
+    }
+    struct grpc_conn *c = mem_zalloc(sizeof(*c));
+    if (loop_socket_add(t->loop, &c->socket, fd, &socket_ops) < 0) {
+        conn_count_out(t);
+        close(fd);
+        free(c);
+        return;
+    }
+    c->all = all;
+    c->ends = ends;
+    list_node_init(&c->output_link);
+    list_push_back(&all->conns, &c->link);
+    if (s->tls != TLS_OFF) {
+        conn_tls_accept(&t->tls, &c->socket, t->shared->tls, s, http2_tls_only);
+        tls_port_select_h2(&c->socket);
+    }
+    metrics_add(&t->metrics->plain_connections, c->socket.layer == NULL);
+    loop_receive(t->loop, &c->socket);
+}
+
+static void stop_listening(struct grpc_conns *all)
+{
+    while (all->listening > 0)
+        loop_unlisten(all->thread->loop, &all->listeners[--all->listening]);
+    listener_close(&all->sockets);
+}
+
+/* --- all of them --- */
+
+static int read_secret(const struct settings *s, struct buffer *out, char error[CONFIG_ERROR_BYTES])
+{
+    BUFFER_AUTO struct buffer of_file = {0};
+    struct peers_options peers;
+    int st = peers_options_from(s, &of_file, &peers, error);
+    if (st == 0)
+        buffer_append_slice(out, peers.secret);
+    return st;
+}
+
+int grpc_conns_open(struct shard_thread *t, const struct settings *s, struct grpc_conns **ret_conns,
+                    char error[CONFIG_ERROR_BYTES])
+{
+    struct grpc_conns *all = mem_zalloc(sizeof(*all));
+    all->thread = t;
+    list_init(&all->conns);
+    list_init(&all->output);
+    int st = read_secret(s, &all->secret, error);
+    if (st == 0)
+        st = listener_open(s->etcd_address, (unsigned)s->etcd_port, (int)s->tcp_backlog, 1,
+                           "--etcd-port", &all->sockets, error);
+    if (st == 0 && all->sockets.count > LISTENERS_MAX) {
+        snprintf(error, CONFIG_ERROR_BYTES, "too many addresses in etcd-address");
+        st = ST_LIMIT;
+    }
+    if (st < 0) {
+        grpc_conns_free(all);
+        return st;
+    }
+    *ret_conns = all;
+    return 0;
+}
+
+unsigned grpc_conns_port(const struct grpc_conns *all)
+{
+    return all != NULL ? all->sockets.port : 0;
+}
+
+static void on_yield(void *ctx)
+{
+    shard_thread_yield(ctx);
+}
+
+static bool on_has_room(void *ctx)
+{
+    return !conn_output_is_over(ctx);
+}
+
+void grpc_conns_start(struct grpc_conns *all)
+{
+    if (all == NULL)
+        return;
+    struct shard_thread *t = all->thread;
+    const struct grpc_port_options options = {
+        .secret = buffer_slice(&all->secret), .yield = on_yield, .has_room = on_has_room, .ctx = t};
+    all->port = grpc_port_create(t->front, &options);
+    buffer_free(&all->secret);
+    for (unsigned i = 0; i < all->sockets.count; i++) {
+        int st = loop_listen(t->loop, &all->listeners[all->listening], all->sockets.fds[i],
+                             on_accepted, all);
+        if (st < 0)
+            log_event(LOG_WARNING, "accept_failed", "error=%s", status_text(st));
+        all->listening += st == 0;
+    }
+    log_event(LOG_NOTICE, "etcd", "port=%u", all->sockets.port);
+}
+
+void grpc_conns_run(struct grpc_conns *all)
+{
+    if (all != NULL && all->port != NULL)
+        grpc_port_run(all->port);
+}
+
+void grpc_conns_flush(struct grpc_conns *all)
+{
+    struct list_head batch;
+    if (all == NULL || all->port == NULL)
+        return;
+    grpc_port_collect(all->port);
+    list_init(&batch);
+    list_splice_back(&batch, &all->output);
+    for (struct list_node *node; (node = list_pop_front(&batch)) != NULL;)
+        conn_flush(list_entry(node, struct grpc_conn, output_link));
+}
+
+bool grpc_conns_busy(const struct grpc_conns *all)
+{
+    return all != NULL && all->port != NULL &&
+           (!list_empty(&all->output) || grpc_port_busy(all->port));
+}
+
+void grpc_conns_drain(struct grpc_conns *all)
+{
+    if (all == NULL || all->port == NULL)
+        return;
+    stop_listening(all);
+    grpc_port_drain(all->port);
+    list_foreach (node, &all->conns) {
+        struct grpc_conn *c = list_entry(node, struct grpc_conn, link);
+        if (c->http2 == NULL) {
+            conn_close(c);
+            continue;
+        }
+        http2_drain(c->http2);
+        want_flush(c);
+    }
+}
+
+void grpc_conns_close(struct grpc_conns *all)
+{
+    if (all == NULL)
+        return;
+    stop_listening(all);
+    list_foreach (node, &all->conns) {
+        struct grpc_conn *c = list_entry(node, struct grpc_conn, link);
+        conn_close(c);
+        http2_free(c->http2);
+        c->http2 = NULL;
+    }
+    grpc_port_free(all->port); /* it has sessions of its own */
+    all->port = NULL;
+}
+
+void grpc_conns_free(struct grpc_conns *all)
+{
+    if (all == NULL)
+        return;
+    CHECK(list_empty(&all->conns));
+    CHECK(all->port == NULL);
+    listener_close(&all->sockets);
+    buffer_free(&all->secret);
+    free(all);
+}
