@@ -173,7 +173,8 @@ static void test_heads_that_are_refused(void **state)
         int status;
     } cases[] = {
         {S(""), ST_CORRUPT},
-        {S("\6\1\0\0\0\1x"), ST_VERSION},
+        {S("\77\1\0\0\0\1x"), ST_VERSION},
+        {S("\6\1\0\0\0\1x"), ST_INVALID},
         {S("\3\3\0\0\0\1x"), ST_VERSION},
         {S("\2\1\0\0\1\0x"), ST_INVALID},
         {S("\3\1\0\0"), ST_CORRUPT},
