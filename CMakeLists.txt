@@ -145,7 +145,7 @@ target_link_libraries(torc_sim_store PUBLIC torc_store torc_base Threads::Thread
 file(GLOB_RECURSE sim_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sim/*.c)
 list(REMOVE_ITEM sim_sources ${sim_store})
 add_library(torc_sim STATIC ${sim_sources})
-target_link_libraries(torc_sim PUBLIC torc_sim_store torc_handlers)
+target_link_libraries(torc_sim PUBLIC torc_sim_store torc_handlers torc_grpc)
 add_dependencies(libraries torc_sim)
 
 # What the build is called, which no source knows: it is written anew for another commit only.

@@ -11,6 +11,7 @@
 #include "base/wall_judge.h"
 #include "command/handlers.h"
 #include "command/sweep.h"
+#include "grpc/grpc.h"
 #include "route/relay.h"
 #include "route/shards.h"
 #include "sim/cluster/cluster_conn.h"
@@ -264,6 +265,11 @@ static int host_start(struct process *p)
     process_env(p)->ops = &h->tapped;
     h->settings = settings_new();
     h->settings->debug_tiny_nodes = h->sim->tiny_nodes;
+    if (h->sim->etcd_keyspace != NULL) {
+        char error[CONFIG_ERROR_BYTES];
+        CHECK(config_set(h->settings, (unsigned)config_find(slice_str("etcd-keyspace")),
+                         slice_str(h->sim->etcd_keyspace), FROM_FLAG, error) == 0);
+    }
     struct node_options node = {
         .settings = h->settings,
         .shards = h->shards,
@@ -324,6 +330,9 @@ static int host_recovered(struct process *p, const struct log_recovery *report)
         sweep_install(h->fronts);
         for (unsigned i = 0; i < h->shards; i++)
             h->parts[i].front = front_create(h->fronts, h->parts[i].shard);
+        if (h->sim->etcd_keyspace != NULL)
+            h->port = grpc_port_create(h->parts[0].front,
+                                       &(struct grpc_port_options){.secret = slice_str("secret")});
     }
     h->recovered = st == 0;
     if (st == 0 && h->sim->members != NULL)
@@ -342,6 +351,7 @@ static void host_stop(struct process *p)
     if (h->recovered && h->sim->members != NULL)
         member_world_stop(h->sim->members, process_id(p));
     cluster_conns_end(h);
+    grpc_port_free(h->port);
     for (unsigned i = 0; i < h->shards; i++)
         front_free(h->parts[i].front);
     if (h->fronts != NULL)
@@ -477,6 +487,8 @@ static bool host_turn_end(struct process *p)
     struct cluster_host *h = process_user(p);
     bool more = cluster_parts_mail(h);
     more |= cluster_conns_run(h);
+    if (h->port != NULL)
+        grpc_port_run(h->port);
     host_upkeep(h);
     cluster_turn(h->cluster);
     clock_keep(h);
@@ -494,6 +506,11 @@ static bool host_turn_end(struct process *p)
     more |= cluster_parts_have_mail(h);
     cluster_watch_turn(h);
     cluster_holds_turn(h);
+    if (h->port != NULL) {
+        grpc_port_collect(h->port);
+        h->sim->turned(h);
+        more |= grpc_port_busy(h->port);
+    }
     return cluster_conns_collect(h) || more;
 }
 

@@ -18,6 +18,7 @@
 #define CLUSTER_SIM_PARTITIONS 64
 
 struct cluster_sim;
+struct grpc_port;
 
 struct cluster_part { /* a shard of it */
     struct cluster_host *host;
@@ -56,6 +57,7 @@ struct cluster_host { /* one life of a process */
     uint64_t map_version, map_lsn;
     struct list_head requests; /* the caller's */
     struct front_group *fronts;
+    struct grpc_port *port; /* on the first shard; NULL: none */
     struct list_head conns; /* sim/cluster/cluster_conn.h */
     /* sim/cluster/cluster_watch.h: epochs of the members of groups that it leads, 0: it does not */
     uint64_t led[CLUSTER_SIM_PARTITIONS], watched_lsn;
@@ -73,13 +75,15 @@ struct cluster_sim {
     uint64_t log_keep_bytes; /* of each group behind a flush, for who lags: else a snapshot */
     uint64_t cache_bytes;    /* of each shard; 0: enough for all rows */
     bool tiny_nodes;         /* the setting debug-tiny-nodes */
-    bool clock_reserved;     /* stamps are reserved ahead, as on real disks */
-    bool commands;           /* no `machine`: nodes have sessions, and apply what torcd applies */
-    bool backed_up;          /* a caller makes backups: sim/cluster/cluster_holds.h checks them */
-    bool sync_always;        /* replies wait for syncs; as the processes' option says */
+    const char *etcd_keyspace; /* that setting; NULL: nodes have no gRPC port */
+    bool clock_reserved;       /* stamps are reserved ahead, as on real disks */
+    bool commands;             /* no `machine`: nodes have sessions, and apply what torcd applies */
+    bool backed_up;            /* a caller makes backups: sim/cluster/cluster_holds.h checks them */
+    bool sync_always;          /* replies wait for syncs; as the processes' option says */
     struct member_world
         *members; /* who tells nodes whether their clocks are right; NULL: all are */
     void (*stopping)(struct cluster_host *h); /* its requests get no answer; may be NULL */
+    void (*turned)(struct cluster_host *h);   /* its gRPC port may have output */
     void (*said)(struct cluster_sim *s, unsigned node, const char *name, const char *text);
     void *ctx;
 

@@ -1,6 +1,7 @@
 /* Job queues (queue_jobs.h), large collections (queue_bulk.h) and transactions on lists
  * (queue_serial.h), on a standalone node or on three. Trees have tiny nodes, and most runs have
  * tiny caches. Keys are spread, or in a keyspace with PARTITIONS 1.
+ * The workload `etcd` is the same run with the clients of etcd_clients.h instead.
  *
  * After the faults the clients go through the phases of queue_client.h. Then the stored rows must
  * pass cluster_trees.h, or the run fails as `trees`. */
@@ -12,6 +13,7 @@
 #include "base/mem.h"
 #include "sim/cluster/cluster_damage.h"
 #include "sim/cluster/cluster_trees.h"
+#include "sim/cluster/etcd_clients.h"
 #include "sim/cluster/queue_bulk.h"
 #include "sim/cluster/queue_jobs.h"
 #include "sim/cluster/queue_serial.h"
@@ -33,7 +35,8 @@ struct run {
     struct queue_jobs *jobs;
     struct queue_bulk bulks[2];
     struct queue_serial *serial;
-    uint64_t phase_us; /* when the phase began */
+    struct etcd_clients *etcd; /* NULL, or in place of those three */
+    uint64_t phase_us;         /* when the phase began */
 };
 
 static const struct net_rates lossless = {.delay_min_us = 100, .delay_mean_us = 1000};
@@ -74,15 +77,39 @@ static void start_nodes(struct run *r)
         CHECK(process_start(r->processes[i]) == 0);
 }
 
-static void *create(struct world *w, struct net **ret_net, struct process ***ret_processes,
-                    unsigned *ret_count)
+static void begin_clients(struct run *r, bool etcd)
+{
+    if (etcd) {
+        r->etcd = etcd_clients_new(&r->scene);
+        return;
+    }
+    r->jobs = queue_jobs_new(&r->scene);
+    r->serial = queue_serial_new(&r->scene);
+    for (size_t i = 0; i < ARRAY_SIZE(r->bulks); i++)
+        queue_bulk_begin(&r->bulks[i], &r->scene);
+}
+
+static void end_clients(struct run *r)
+{
+    if (r->etcd != NULL) {
+        etcd_clients_free(r->etcd);
+        return;
+    }
+    queue_jobs_free(r->jobs);
+    queue_serial_free(r->serial);
+    for (size_t i = 0; i < ARRAY_SIZE(r->bulks); i++)
+        queue_client_end(&r->bulks[i].client);
+}
+
+static void *create(struct world *w, bool etcd, struct net **ret_net,
+                    struct process ***ret_processes, unsigned *ret_count)
 {
     struct run *r = mem_zalloc(sizeof(*r));
     struct queue_scene *scene = &r->scene;
     struct net_rates rates = lossless;
     *scene = (struct queue_scene){.sim = &r->sim, .random = world_prng(w, "queue workload", 0)};
     scene->standalone = queue_draw(scene, 4) == 0;
-    scene->homed = queue_draw(scene, 2) == 0;
+    scene->homed = queue_draw(scene, 2) == 0 || etcd;
     scene->serial_only = queue_draw(scene, 6) == 0;
     rates.loss_permille = queue_draw(scene, 3);
     r->nodes = scene->standalone ? 1 : NODES;
@@ -103,16 +130,25 @@ static void *create(struct world *w, struct net **ret_net, struct process ***ret
     r->damage = (struct cluster_damage){
         .sim = &r->sim, .random = &scene->random, .spares = is_settled, .ctx = r};
     cluster_damage_init(&r->damage);
-    r->jobs = queue_jobs_new(scene);
-    r->serial = queue_serial_new(scene);
-    for (size_t i = 0; i < ARRAY_SIZE(r->bulks); i++)
-        queue_bulk_begin(&r->bulks[i], scene);
+    begin_clients(r, etcd);
     cluster_sim_begin(&r->sim);
     start_nodes(r);
     *ret_net = r->sim.net;
     *ret_processes = r->processes;
     *ret_count = r->nodes;
     return r;
+}
+
+static void *create_queue(struct world *w, struct net **ret_net, struct process ***ret_processes,
+                          unsigned *ret_count)
+{
+    return create(w, false, ret_net, ret_processes, ret_count);
+}
+
+static void *create_etcd(struct world *w, struct net **ret_net, struct process ***ret_processes,
+                         unsigned *ret_count)
+{
+    return create(w, true, ret_net, ret_processes, ret_count);
 }
 
 static uint64_t faulty_us(void *run)
@@ -157,6 +193,9 @@ static const char *trees_fault(struct run *r)
 
 static bool phase_is_over(struct run *r, uint64_t lasts_us)
 {
+    if (r->etcd != NULL && r->scene.phase != QUEUE_BUSY)
+        return (r->scene.phase != QUEUE_DRAIN || lasts_us > SETTLE_US) &&
+               etcd_clients_ready(r->etcd);
     switch (r->scene.phase) {
     case QUEUE_BUSY:
         return is_settled(r) && r->scene.done > 0;
@@ -183,7 +222,10 @@ static bool finished(void *run)
     if (!phase_is_over(r, lasts_us)) {
         if (lasts_us > PHASE_US) {
             cluster_sim_note(&r->sim);
-            world_fail(w, "liveness", "too long after healing: %s", stuck[r->scene.phase]);
+            world_fail(w, "liveness", "too long after healing: %s",
+                       r->etcd != NULL && r->scene.phase != QUEUE_BUSY
+                           ? "leases do not end, or a watch stalls"
+                           : stuck[r->scene.phase]);
         }
         return false;
     }
@@ -209,10 +251,7 @@ static void end(void *run, struct workload_counts *ret_counts)
     cluster_damage_end(&r->damage);
     for (unsigned i = 0; i < r->nodes; i++)
         process_free(r->processes[i]);
-    queue_jobs_free(r->jobs);
-    queue_serial_free(r->serial);
-    for (size_t i = 0; i < ARRAY_SIZE(r->bulks); i++)
-        queue_client_end(&r->bulks[i].client);
+    end_clients(r);
     cluster_sim_end(&r->sim);
     net_free(r->sim.net);
     free(r);
@@ -223,7 +262,21 @@ const struct workload workload_queue = {
     .about = "job queues, blocking pops and large collections, on one node or three",
     .operations_min = 500,
     .without = 1u << FAULT_rot,
-    .create = create,
+    .create = create_queue,
+    .faulty_us = faulty_us,
+    .may_damage = may_damage,
+    .refused = refused,
+    .heal = heal,
+    .finished = finished,
+    .end = end,
+};
+
+const struct workload workload_etcd = {
+    .name = "etcd",
+    .about = "etcd's API: keys, transactions, leases and watches, on one node or three",
+    .operations_min = 300,
+    .without = 1u << FAULT_rot,
+    .create = create_etcd,
     .faulty_us = faulty_us,
     .may_damage = may_damage,
     .refused = refused,
