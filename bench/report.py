@@ -171,14 +171,35 @@ def huge_key(part: Result) -> Blocks:
                 [f"cold tier {part['reclaim_s']:.0f} s after `DEL`", f"{part['disk_left_bytes'] / MIB:,.0f} MiB"]])]
 
 
+def etcd_api(part: Result) -> Blocks:
+    if not part["cases"]:
+        return ["It needs etcd and its Go client, which were not installed."]
+    before, after = (f"{size / MIB:,.0f} MiB" for size in part["deaf_bytes"])
+    return [text("""Three nodes of each serve etcd's Go client (`bench/etcd/load.go`), which connects to the leader. Reads are
+                 linearizable. A Txn compares a key's revision and puts it. In the row of watchers a request is one event at one
+                 watcher, while ten clients write. CPU time is the sum of all nodes."""),
+            *comparison(part, "load"),
+            text(f"""With a watcher that never reads, Torc's nodes held {before} of responses after half of {part['deaf_puts']:,}
+                 puts of 64 KiB, and {after} after all.""")]
+
+
+def huge_etcd(part: Result) -> Blocks:
+    rows = ([f"{one['bytes'] / MIB / 1024:,.1f}", f"{one['per_s']:,.0f}", f"{one['p99_ms']:.1f}", f"{one['peak_bytes'] / MIB:,.0f}",
+             f"{one['elections']}"] for one in part["sizes"])
+    return [text(f"""Three nodes with `{part['flags']}` are filled through the etcd port. At each size `load {part['command']}`
+                 overwrites keys, while `etcd-history` compacts. Elections are counted from the start of the filling."""),
+            table(["GiB stored", "Puts/s", "p99 ms", "Largest resident set of a node, MiB", "Elections"], rows, labels=0)]
+
+
 SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "standalone": ("Standalone", standalone), "loads": ("Durability, TLS and scripts", other_loads), "cluster": ("Three nodes", three_nodes),
     "failover": ("Failover", failover), "memory": ("Memory and restart", memory), "disk": ("Data larger than memory", larger_than_memory),
     "latency": ("Tail latency", tail_latency), "operations": ("Idle cost and backups", operations),
     "types": ("Collections", types), "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues),
+    "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
-ON_REQUEST = "huge-list", "huge-hash"  # they take too long for every run
+ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for every run
 
 
 def introduction(results: Result) -> Blocks:
@@ -208,6 +229,6 @@ def page(results: Result) -> str:
             blocks += [f"## {heading}", *(section(part) if part else ["This run did not measure it."])]
     blocks += ["## Repeat a measurement",
                text(f"""`bench/run --only PART` repeats one section and leaves this page alone. The parts, in the order of the sections:
-                    {', '.join(f'`{name}`' for name in SECTIONS)}. The last two put 100,000,000 elements into 1 GiB of memory, and
-                    run only when they are named. Valkey is measured if `valkey-server` is on `PATH`.""")]
+                    {', '.join(f'`{name}`' for name in SECTIONS)}. The last three run only when they are named: they put 20 GiB
+                    into 2 GiB of memory, and 100,000,000 elements into 1 GiB. Valkey is measured if `valkey-server` is on `PATH`.""")]
     return "\n\n".join(blocks) + "\n"

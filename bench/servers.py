@@ -202,6 +202,32 @@ class TorcCluster(Server):
         return all(output(self.torc, "-p", str(port), "status") for port in self.ports)
 
 
+class TorcAsEtcd(TorcCluster):
+    """With the etcd port and its store."""
+
+    def __init__(self, programs: Programs, *flags: str) -> None:
+        super().__init__(programs, *flags)
+        self.etcd_ports, self.http_ports = free_ports(3), free_ports(3)
+        for command, etcd, http in zip(self.commands, self.etcd_ports, self.http_ports):
+            command += ["--etcd-address", "127.0.0.1", "--etcd-port", str(etcd), "--http-address", "127.0.0.1", "--http-port", str(http)]
+
+    def serves(self) -> bool:
+        return super().serves() and bool(output(self.torc, "-p", str(self.ports[0]), "etcd", "init"))
+
+
+def etcdctl(port: int, *words: str) -> str:
+    return output("env", "ETCDCTL_API=3", "etcdctl", "--endpoints", f"127.0.0.1:{port}", *words)
+
+
+def etcd_leader(ports: list[int]) -> int:
+    """Its index."""
+    for node, port in enumerate(ports):
+        status = json.loads(etcdctl(port, "-w", "json", "endpoint", "status"))[0]["Status"]
+        if status.get("leader") == status["header"]["member_id"]:
+            return node
+    raise Failed("there is no leader")
+
+
 class EtcdCluster(Server):
     def __init__(self) -> None:
         super().__init__("etcd")
@@ -214,14 +240,10 @@ class EtcdCluster(Server):
                          for node, (client, peer) in enumerate(zip(clients, peers))]
 
     def control(self, node: int, *words: str) -> str:
-        return output("env", "ETCDCTL_API=3", "etcdctl", "--endpoints", f"127.0.0.1:{self.ports[node]}", *words)
+        return etcdctl(self.ports[node], *words)
 
     def serves(self) -> bool:
         return all(self.control(node, "put", "ready", "1") for node in range(3))
 
     def leader(self) -> int:
-        for node in range(3):
-            status = json.loads(self.control(node, "-w", "json", "endpoint", "status"))[0]["Status"]
-            if status.get("leader") == status["header"]["member_id"]:
-                return node
-        raise Failed("etcd has no leader")
+        return etcd_leader(self.ports)

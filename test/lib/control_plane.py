@@ -18,6 +18,18 @@ TIMEOUT_S = 180
 CONTROLLERS = "serviceaccount,statefulset,deployment,replicaset,job,cronjob,endpointslice,disruption"
 
 
+def api_server(etcd_servers, port, certs, token, *more):
+    """kube-apiserver, for a user with that token and all rights."""
+    certificate, key = certs.sign("apiserver")
+    with open(tokens := certs.path("tokens"), "w", encoding="ascii") as file:
+        file.write("%s,admin,admin,system:masters\n" % token)
+    return Daemon("kube-apiserver", "--etcd-servers", etcd_servers, "--bind-address=127.0.0.1", "--secure-port=%d" % port,
+                  "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24",
+                  "--tls-cert-file", certificate, "--tls-private-key-file", key, "--token-auth-file", tokens,
+                  "--authorization-mode=RBAC", "--service-account-issuer=https://127.0.0.1",
+                  "--service-account-key-file", certificate, "--service-account-signing-key-file", key, *more)
+
+
 class ControlPlane:
     def __init__(self):
         need("etcd", "kube-apiserver", "kube-controller-manager", "kubectl")
@@ -25,20 +37,11 @@ class ControlPlane:
         self.config = os.path.join(self.folder, "config")
         self.env = {"PATH": os.environ["PATH"], "HOME": self.folder, "KUBECONFIG": self.config}
         self.certs, self.port, self.token = Certs(), free_port(), os.urandom(16).hex()
-        certificate, key = self.certs.sign("apiserver")
-        tokens = os.path.join(self.folder, "tokens")
-        with open(tokens, "w", encoding="ascii") as file:
-            file.write("%s,admin,admin,system:masters\n" % self.token)
         self._write_config("default")
         clients, peers = ("http://127.0.0.1:%d" % free_port() for _ in range(2))
         self.etcd = Daemon("etcd", "--listen-client-urls", clients, "--advertise-client-urls", clients, "--listen-peer-urls", peers,
                            "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers)
-        self.api = Daemon("kube-apiserver", "--etcd-servers", clients, "--bind-address=127.0.0.1", "--secure-port=%d" % self.port,
-                          "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
-                          "--service-cluster-ip-range=10.96.0.0/24",
-                          "--tls-cert-file", certificate, "--tls-private-key-file", key, "--token-auth-file", tokens,
-                          "--authorization-mode=RBAC", "--service-account-issuer=https://127.0.0.1",
-                          "--service-account-key-file", certificate, "--service-account-signing-key-file", key)
+        self.api = api_server(clients, self.port, self.certs, self.token)
         self.controllers = Daemon("kube-controller-manager", "--kubeconfig", self.config, "--secure-port=0", "--leader-elect=false",
                                   "--controllers", CONTROLLERS)
 
