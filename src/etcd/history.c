@@ -124,6 +124,11 @@ static bool sweep(struct etcd *e)
     }
     struct etcd_change *next = (struct etcd_change *)taken.data;
     for (struct slice key, rest = buffer_slice(&keys); leaf_take_word(&rest, &key); next++) {
+        if (etcd_step_is_full(e)) {
+            h->swept_revision = next->version.place.revision;
+            h->swept_position = next->version.place.position;
+            break;
+        }
         next->key = key;
         etcd_change_forget(e, next);
     }

@@ -109,8 +109,8 @@ static bool lease_first(struct etcd *e, struct lease *ret_lease)
     return true;
 }
 
-/* One step of a lease's end. Adds the keys and their bytes to *spent. true: keys are left. */
-static bool lease_end(struct etcd *e, struct lease *l, struct leaf_ref *spent)
+/* One step of a lease's end. Adds the deleted keys to *deleted. true: keys are left. */
+static bool lease_end(struct etcd *e, struct lease *l, unsigned *deleted)
 {
     BUFFER_AUTO struct buffer keys = {0};
     struct tree_walk walk;
@@ -118,10 +118,10 @@ static bool lease_end(struct etcd *e, struct lease *l, struct leaf_ref *spent)
     walk_keys(e, l->id, &walk);
     for (int i = 0; i < LEASE_STEP_KEYS && keys.len < ETCD_PAGE_BYTES && next_key(&walk, &key); i++)
         leaf_append_word(&keys, key);
-    bool more = walk.count > 0;
-    for (struct slice rest = buffer_slice(&keys); leaf_take_word(&rest, &key); spent->count++)
+    struct slice rest = buffer_slice(&keys);
+    for (; !etcd_step_is_full(e) && leaf_take_word(&rest, &key); ++*deleted)
         etcd_version_delete(e, key);
-    spent->bytes += keys.len;
+    bool more = walk.count > 0 || rest.len > 0;
     etcd_entry_remove(e, TREE_FIRST, order_name(e, l));
     l->deadline_ms = 0;
     if (more)
@@ -173,7 +173,7 @@ enum etcd_error etcd_lease_revoke(struct etcd *e, int64_t id, bool again, bool *
     if (!found && !again)
         return ETCD_ERROR_LEASE_NOT_FOUND;
     /* Upkeep may have finished it meanwhile, and a Grant may have taken its id. */
-    *ret_more = found && !(again && l.deadline_ms != 0) && lease_end(e, &l, &(struct leaf_ref){0});
+    *ret_more = found && !(again && l.deadline_ms != 0) && lease_end(e, &l, &(unsigned){0});
     return ETCD_OK;
 }
 
@@ -220,7 +220,7 @@ enum etcd_error etcd_lease_list(struct etcd *e, struct buffer *out)
 
 bool etcd_lease_upkeep(struct etcd *e)
 {
-    struct leaf_ref spent = {0};
+    unsigned deleted = 0;
     struct lease l;
     int64_t passed = e->now_ms - e->head.clock_at_ms;
     for (int ended = 0; lease_first(e, &l); ended++) {
@@ -228,11 +228,10 @@ bool etcd_lease_upkeep(struct etcd *e)
             clock_step(e);
         if (l.deadline_ms > e->head.clock_ms)
             break;
-        if (ended == STEP_LEASES || spent.count >= LEASE_STEP_KEYS ||
-            spent.bytes >= ETCD_PAGE_BYTES)
+        if (ended == STEP_LEASES || deleted >= LEASE_STEP_KEYS || etcd_step_is_full(e))
             return true;
         if (lease_get(e, l.id, &l))
-            lease_end(e, &l, &spent);
+            lease_end(e, &l, &deleted);
         else
             nodes_corrupt(e->nodes, 0);
         etcd_commit(e);

@@ -3,10 +3,11 @@
  *
  * Deadlines are times of the lease clock. Each of these writes, and upkeep, moves that clock by the
  * time since its last step, but by LEASE_STEP_MS_MAX at most; a deadline has that much to spare. So
- * neither an outage nor a jump of the wall clock ends a lease early.
+ * neither an outage nor a jump of the wall clock ends a lease early. Each further jump ahead
+ * between two renewals can take as much from it.
  *
  * A lease ends in two stages. It gets the deadline 0, and counts as absent from then on. Its keys
- * are then deleted, LEASE_STEP_KEYS a revision, and its entries go with the last of them.
+ * are then deleted, at most LEASE_STEP_KEYS a revision, and its entries go with the last of them.
  *
  *   'L' entry:  varint TTL in seconds | varint deadline
  *

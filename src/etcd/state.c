@@ -50,7 +50,8 @@ void etcd_open(struct etcd *e, struct collection *c, uint64_t now_ms)
                        .head = {.revision = 1},
                        .now_ms = (int64_t)now_ms,
                        .grace_ms = ETCD_GRACE_MS,
-                       .page_entries = ETCD_PAGE_ENTRIES};
+                       .page_entries = ETCD_PAGE_ENTRIES,
+                       .step_bytes = UINT64_MAX};
     if (n->head.is_inline)
         nodes_new_object(n);
     else if (!etcd_head_decode(&n->head, &e->head))

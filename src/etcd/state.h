@@ -38,6 +38,7 @@ struct etcd {
     int64_t now_ms;
     int64_t grace_ms;          /* for which compacted versions stay, for Ranges under way */
     uint64_t page_entries;     /* ETCD_PAGE_ENTRIES; tests set this and the grace lower */
+    uint64_t step_bytes;       /* of changed nodes, at which work that comes in steps stops */
     uint32_t events;           /* written so far for revision head.revision + 1 */
     struct buffer name, bytes; /* scratch: the key and the value of an entry */
 };
@@ -59,6 +60,12 @@ void etcd_head_raise(struct etcd_head *head, int64_t revision);
 static inline bool etcd_failed(const struct etcd *e)
 {
     return e->nodes->rows->status != 0;
+}
+
+/* A step that exceeded the limit of a command would fail for ever. */
+static inline bool etcd_step_is_full(const struct etcd *e)
+{
+    return e->nodes->rows->unsaved_bytes >= e->step_bytes;
 }
 
 /* The revision that a read sees, the open one included. */

@@ -22,7 +22,8 @@
 struct rig {
     struct fake fake;
     struct prng random;
-    uint64_t now_ms, page_entries;
+    uint64_t now_ms, page_entries, step_bytes;
+    uint64_t written_max; /* bytes of nodes, by one run */
     unsigned cold_percent;
     struct etcd_head head; /* after the last run */
     struct collection collection;
@@ -42,6 +43,7 @@ static void run_begin(struct rig *r)
     fake_open(&r->fake, TYPE_ETCD, &r->collection);
     etcd_open(&r->store, &r->collection, r->now_ms);
     r->store.page_entries = r->page_entries;
+    r->store.step_bytes = r->step_bytes;
 }
 
 /* false: it has to run again, with the nodes that it asked for. */
@@ -50,6 +52,8 @@ static bool run_end(struct rig *r, bool saves)
     r->status = r->fake.rows.status;
     if (r->status == 0 && saves) {
         r->head = r->store.head;
+        if (r->fake.rows.unsaved_bytes > r->written_max)
+            r->written_max = r->fake.rows.unsaved_bytes;
         fake_commit(&r->fake, &r->collection);
     } else {
         collection_close(&r->collection);
@@ -69,7 +73,8 @@ static void rig_begin(struct rig *r, struct tree_sizes sizes, uint64_t seed)
     *r = (struct rig){.fake = fake_make(sizes, seed),
                       .random = prng_make(seed),
                       .now_ms = UINT64_C(1700000000000),
-                      .page_entries = ETCD_PAGE_ENTRIES};
+                      .page_entries = ETCD_PAGE_ENTRIES,
+                      .step_bytes = UINT64_MAX};
     run_begin(r);
     etcd_commit(&r->store);
     run_end(r, true);
@@ -481,6 +486,30 @@ static void test_a_large_lease_ends_in_steps(void **state)
     rig_end(&r);
 }
 
+static void test_steps_stay_within_the_bytes_of_a_command(void **state)
+{
+    struct rig r;
+    rig_begin(&r, TREE_SIZES_DEFAULT, 1);
+    grant(&r, 7, 2);
+    for (int i = 0; i < 2000; i++) { /* each key of the lease has a leaf of its own */
+        char key[128];
+        snprintf(key, sizeof(key), "%0100d", i);
+        put(&r, key, i % 20 == 0 ? 7 : 0);
+    }
+    r.step_bytes = 20000;
+    r.written_max = 0;
+    for (int i = 0; i < 15; i++)
+        pass_time(&r, ETCD_UPKEEP_MS);
+    assert_int_equal(count_keys(&r), 1900);
+    put(&r, "last", 0);
+    compact(&r, r.head.revision);
+    pass_time(&r, ETCD_GRACE_MS);
+    assert_int_equal(count_entries(&r, TREE_FIRST), 1901);
+    assert_int_equal(count_entries(&r, TREE_SECOND), 1901);
+    assert_in_range(r.written_max, r.step_bytes, 2 * r.step_bytes);
+    rig_end(&r);
+}
+
 /* --- bad input --- */
 
 static enum etcd_error send_txn(struct rig *r, const struct buffer *txn)
@@ -584,6 +613,7 @@ int main(void)
         cmocka_unit_test(test_a_lease_ends_soon_after_its_last_renewal),
         cmocka_unit_test(test_jumps_of_the_clock_end_no_lease_early_or_late),
         cmocka_unit_test(test_a_large_lease_ends_in_steps),
+        cmocka_unit_test(test_steps_stay_within_the_bytes_of_a_command),
         cmocka_unit_test(test_requests_beyond_the_limits_are_refused),
         cmocka_unit_test(test_damaged_rows_and_requests_cause_errors_only),
     };
