@@ -49,7 +49,8 @@ def beside_etcd(plan: Plan) -> Result:
 
 
 def huge_store(plan: Plan) -> Result:
-    flags, sizes, filled = ("--maxmemory", "2gb", "--etcd-history", "10"), [], 0
+    flags, filled = ("--maxmemory", "2gb", "--etcd-history", "10"), 0
+    sizes: list[Result] = []
     command = f"set -c 200 --value-bytes {HUGE_VALUE_BYTES} --for {plan.time('120s')}"
     cluster = TorcAsEtcd(plan.programs, *flags)
     with cluster:
@@ -61,7 +62,7 @@ def huge_store(plan: Plan) -> Result:
                 load(plan, cluster, f"fill --first {first} --keys {min(keys, first + FILL_STEP_KEYS)} --value-bytes {HUGE_VALUE_BYTES}")
             filled = keys
             cluster.settle()
-            sizes.append({**load(plan, cluster, f"{command} --keys {keys}"), "bytes": keys * HUGE_VALUE_BYTES,
-                          "peak_bytes": cluster.peak_bytes(), "elections": elections(cluster) - before})
+            sizes.append(load(plan, cluster, f"{command} --keys {keys}"))
+            sizes[-1].update(bytes=keys * HUGE_VALUE_BYTES, peak_bytes=cluster.peak_bytes(), elections=elections(cluster) - before)
             plan.say(f"{keys:,} keys: {sizes[-1]}")
     return {"flags": " ".join(flags), "command": command, "sizes": sizes}

@@ -174,7 +174,7 @@ def huge_key(part: Result) -> Blocks:
 def etcd_api(part: Result) -> Blocks:
     if not part["cases"]:
         return ["It needs etcd and its Go client, which were not installed."]
-    before, after = (f"{size / MIB:,.0f} MiB" for size in part["deaf_bytes"])
+    before, after = (f"{size / 1024:,.0f} KiB" for size in part["deaf_bytes"])
     return [text("""Three nodes of each serve etcd's Go client (`bench/etcd/load.go`), which connects to the leader. Reads are
                  linearizable. A Txn compares a key's revision and puts it. In the row of watchers a request is one event at one
                  watcher, while ten clients write. CPU time is the sum of all nodes."""),

@@ -82,6 +82,7 @@ static int port_of(int index)
     return index == CONFIG_INDEX_address        ? CONFIG_INDEX_port
            : index == CONFIG_INDEX_peer_address ? CONFIG_INDEX_peer_port
            : index == CONFIG_INDEX_http_address ? CONFIG_INDEX_http_port
+           : index == CONFIG_INDEX_etcd_address ? CONFIG_INDEX_etcd_port
                                                 : -1;
 }
 

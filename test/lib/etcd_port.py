@@ -21,7 +21,7 @@ FIRST_WINDOW, FRAME_BYTES, WIDE = 65535, 16384, 1 << 30
 
 
 def port_flags(port):
-    return ["--etcd-address", "127.0.0.1", "--etcd-port", str(port)]
+    return ["--etcd-address", "127.0.0.1:%d" % port]
 
 
 def init_store(server):
