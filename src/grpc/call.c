@@ -14,6 +14,7 @@
 #define SMALL_BYTES_MAX  (32u << 10) /* of a message */
 #define LARGE_BYTES_MAX  (16u << 20)
 #define OUTPUT_BYTES_MAX (256u << 10) /* with more of it unsent, a stream begins no response */
+#define TINY_BYTES       64           /* the same with debug-tiny-nodes */
 #define BUFFER_KEEP      1024
 #define INCOMPLETE_S     10
 #define HEAD_BYTES_MAX   64 /* of the prefix and the header of a response */
@@ -146,7 +147,8 @@ static bool take_message(struct grpc_call *call)
 
 bool grpc_call_has_room(const struct grpc_call *call)
 {
-    return call->out.len - call->out_sent < OUTPUT_BYTES_MAX;
+    size_t most = grpc_settings(call->port)->debug_tiny_nodes ? TINY_BYTES : OUTPUT_BYTES_MAX;
+    return call->out.len - call->out_sent < most;
 }
 
 /* Whether it is up to the client to go on. */

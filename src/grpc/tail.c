@@ -3,10 +3,12 @@
 #include <stdlib.h>
 
 #include "base/number.h"
+#include "command/front_state.h"
 #include "wire/reply.h"
 
 #define BLOCK_MS    "1000"
 #define OPTIONS_MAX 3
+#define TINY_BYTES  1024 /* of the ring with debug-tiny-nodes, so that watchers fall behind */
 
 static struct tail_event *events_of(const struct tail *t)
 {
@@ -106,6 +108,13 @@ static void on_read(struct pool_asker *asker, struct resp_reply *reply)
     }
 }
 
+static size_t bytes_max(const struct tail *t)
+{
+    const struct node *node = t->pool.set->front->node;
+    const struct settings *s = __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE);
+    return s->debug_tiny_nodes ? TINY_BYTES : TAIL_BYTES_MAX;
+}
+
 const struct etcd_event *tail_next(struct tail *t)
 {
     if (t->taken < count_of(t))
@@ -113,7 +122,7 @@ const struct etcd_event *tail_next(struct tail *t)
     if (t->has_news) {
         t->has_news = false;
         t->announced = t->revision;
-        drop_beyond(t, TAIL_BYTES_MAX);
+        drop_beyond(t, bytes_max(t));
         read_on(t, true);
     }
     return NULL;
