@@ -4,7 +4,6 @@
 #include "etcd/leases.h"
 #include "etcd/txn.h"
 
-/* NULL: the request has no fields that matter. */
 static const ProtobufCMessageDescriptor *const request_types[ETCD_CALL_COUNT] = {
     [ETCD_CALL_RANGE] = &etcd__range__descriptor,
     [ETCD_CALL_PUT] = &etcd__put__descriptor,
@@ -15,6 +14,8 @@ static const ProtobufCMessageDescriptor *const request_types[ETCD_CALL_COUNT] = 
     [ETCD_CALL_REVOKE] = &etcd__lease__descriptor,
     [ETCD_CALL_KEEPALIVE] = &etcd__lease__descriptor,
     [ETCD_CALL_TIMETOLIVE] = &etcd__time_to_live__descriptor,
+    [ETCD_CALL_LEASES] = &etcd__watch_progress__descriptor, /* a message without fields */
+    [ETCD_CALL_STATUS] = &etcd__watch_progress__descriptor,
 };
 
 static enum etcd_error revoke(struct etcd *e, const Etcd__Lease *lease, struct slice cursor,
@@ -59,12 +60,11 @@ enum etcd_error etcd_request_run(struct etcd *e, enum etcd_call call, struct sli
                                  struct slice cursor, struct etcd_reply *reply)
 {
     PROTO_ARENA_AUTO struct proto_arena arena = {0};
-    const void *message = NULL;
     enum etcd_error error;
     if (request.len > ETCD_REQUEST_BYTES_MAX)
         return ETCD_ERROR_TOO_LARGE;
-    if (request_types[call] != NULL &&
-        (message = proto_unpack(&arena, request_types[call], request)) == NULL)
+    const void *message = proto_unpack(&arena, request_types[call], request);
+    if (message == NULL)
         return arena.full ? ETCD_ERROR_TOO_LARGE : ETCD_ERROR_MALFORMED;
     if (call == ETCD_CALL_RANGE) {
         error = etcd_range_check(message);
