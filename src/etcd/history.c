@@ -1,5 +1,6 @@
 #include "etcd/history.h"
 
+#include "base/check.h"
 #include "base/planted.h"
 #include "etcd/proto.h"
 
@@ -122,15 +123,16 @@ static bool sweep(struct etcd *e)
         buffer_append(&taken, &change, sizeof(change));
         leaf_append_word(&keys, change.key);
     }
-    struct etcd_change *next = (struct etcd_change *)taken.data;
-    for (struct slice key, rest = buffer_slice(&keys); leaf_take_word(&rest, &key); next++) {
+    struct slice rest = buffer_slice(&keys);
+    for (size_t at = 0; at < taken.len; at += sizeof(change)) {
+        memcpy(&change, taken.data + at, sizeof(change));
         if (etcd_step_is_full(e)) {
-            h->swept_revision = next->version.place.revision;
-            h->swept_position = next->version.place.position;
+            h->swept_revision = change.version.place.revision;
+            h->swept_position = change.version.place.position;
             break;
         }
-        next->key = key;
-        etcd_change_forget(e, next);
+        CHECK(leaf_take_word(&rest, &change.key));
+        etcd_change_forget(e, &change);
     }
     return h->swept_revision < h->floor;
 }

@@ -309,7 +309,7 @@ static void write_version(struct etcd *e, struct slice key, const struct slice *
 {
     BUFFER_AUTO struct buffer event = {0};
     uint8_t name[EVENT_NAME_BYTES];
-    struct etcd_version old = {0}, next = {.place = {e->head.revision + 1, e->events}};
+    struct etcd_version old = {0}, next = {.place = {e->head.revision + 1, e->events, 0}};
     struct tree_path path;
     e->events++;
     if (!tree_seek(e->nodes, TREE_FIRST, live_name(e, key), &path) ||
