@@ -68,6 +68,14 @@ groups:
           summary: "the disk of {{ $labels.instance }} will be full within 4 hours"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
+      - alert: TorcHistoryLarge
+        expr: sum without (keyspace) (torc_history_bytes) > torc_disk_free_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "histories take more of the disk of {{ $labels.instance }} than is free"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
       - alert: TorcWritesRefused
         expr: rate(torc_writes_refused_total[5m]) > 0
         labels: {severity: critical}

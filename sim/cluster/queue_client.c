@@ -49,6 +49,8 @@ static enum queue_outcome outcome_of(const struct queue_client *a, const struct 
     for (size_t i = 0; i < ARRAY_SIZE(refusals); i++)
         if (begins_with(r, refusals[i]))
             return QUEUE_REFUSED;
+    if (a->selected && a->hears_errors && !begins_with(r, "UNCERTAIN"))
+        return QUEUE_DONE;
     if (a->selected && !begins_with(r, "UNCERTAIN"))
         world_fail(a->scene->sim->world, "reply", "client %u got -%s", a->id, r->data);
     return QUEUE_UNCERTAIN;

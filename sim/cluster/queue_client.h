@@ -39,7 +39,8 @@ struct queue_client { /* embedded in its role */
     unsigned id, think_us;
     struct world_event event;
     struct cluster_conn conn;
-    bool selected; /* the connection is in the run's keyspace */
+    bool selected;     /* the connection is in the run's keyspace */
+    bool hears_errors; /* one that is neither a refusal nor UNCERTAIN is QUEUE_DONE for its role */
     struct queue_request {
         queue_hear *hear;
         uint32_t arg;

@@ -4,7 +4,9 @@
  * The workload `etcd` is the same run with the clients of etcd_clients.h instead.
  *
  * After the faults the clients go through the phases of queue_client.h. Then the stored rows must
- * pass cluster_trees.h, or the run fails as `trees`. */
+ * pass cluster_trees.h, or the run fails as `trees`.
+ *
+ * The workload `feed` has the same nodes and faults, and the clients of feed_clients.h. */
 #include "sim/cluster/queue_workload.h"
 
 #include <stdlib.h>
@@ -14,6 +16,7 @@
 #include "sim/cluster/cluster_damage.h"
 #include "sim/cluster/cluster_trees.h"
 #include "sim/cluster/etcd_clients.h"
+#include "sim/cluster/feed_clients.h"
 #include "sim/cluster/queue_bulk.h"
 #include "sim/cluster/queue_jobs.h"
 #include "sim/cluster/queue_serial.h"
@@ -36,6 +39,7 @@ struct run {
     struct queue_bulk bulks[2];
     struct queue_serial *serial;
     struct etcd_clients *etcd; /* NULL, or in place of those three */
+    struct feed_clients *feed; /* the same */
     uint64_t phase_us;         /* when the phase began */
 };
 
@@ -77,20 +81,37 @@ static void start_nodes(struct run *r)
         CHECK(process_start(r->processes[i]) == 0);
 }
 
-static void begin_clients(struct run *r, bool etcd)
+static void begin_etcd(struct run *r)
 {
-    if (etcd) {
-        r->etcd = etcd_clients_new(&r->scene);
-        return;
-    }
+    r->etcd = etcd_clients_new(&r->scene);
+}
+
+static void begin_queues(struct run *r)
+{
     r->jobs = queue_jobs_new(&r->scene);
     r->serial = queue_serial_new(&r->scene);
     for (size_t i = 0; i < ARRAY_SIZE(r->bulks); i++)
         queue_bulk_begin(&r->bulks[i], &r->scene);
 }
 
+static void begin_feed(struct run *r)
+{
+    struct queue_scene *scene = &r->scene;
+    struct feed_terms terms = {.brief = queue_draw(scene, 4) == 0};
+    terms.flushes = queue_draw(scene, 2) == 0;
+    terms.rolls_back = scene->standalone && !scene->homed && queue_draw(scene, 2) == 0;
+    r->sim.sync_always = r->sim.sync_always && !terms.rolls_back;
+    world_trace(r->sim.world, 0, "feed", {"brief", terms.brief}, {"flushes", terms.flushes},
+                {"rolls_back", terms.rolls_back});
+    r->feed = feed_clients_new(scene, terms);
+}
+
 static void end_clients(struct run *r)
 {
+    if (r->feed != NULL) {
+        feed_clients_free(r->feed);
+        return;
+    }
     if (r->etcd != NULL) {
         etcd_clients_free(r->etcd);
         return;
@@ -101,7 +122,7 @@ static void end_clients(struct run *r)
         queue_client_end(&r->bulks[i].client);
 }
 
-static void *create(struct world *w, bool etcd, struct net **ret_net,
+static void *create(void (*begin_clients)(struct run *r), struct world *w, struct net **ret_net,
                     struct process ***ret_processes, unsigned *ret_count)
 {
     struct run *r = mem_zalloc(sizeof(*r));
@@ -109,7 +130,7 @@ static void *create(struct world *w, bool etcd, struct net **ret_net,
     struct net_rates rates = lossless;
     *scene = (struct queue_scene){.sim = &r->sim, .random = world_prng(w, "queue workload", 0)};
     scene->standalone = queue_draw(scene, 4) == 0;
-    scene->homed = queue_draw(scene, 2) == 0 || etcd;
+    scene->homed = queue_draw(scene, 2) == 0 || begin_clients == begin_etcd;
     scene->serial_only = queue_draw(scene, 6) == 0;
     rates.loss_permille = queue_draw(scene, 3);
     r->nodes = scene->standalone ? 1 : NODES;
@@ -130,7 +151,7 @@ static void *create(struct world *w, bool etcd, struct net **ret_net,
     r->damage = (struct cluster_damage){
         .sim = &r->sim, .random = &scene->random, .spares = is_settled, .ctx = r};
     cluster_damage_init(&r->damage);
-    begin_clients(r, etcd);
+    begin_clients(r);
     cluster_sim_begin(&r->sim);
     start_nodes(r);
     *ret_net = r->sim.net;
@@ -142,13 +163,19 @@ static void *create(struct world *w, bool etcd, struct net **ret_net,
 static void *create_queue(struct world *w, struct net **ret_net, struct process ***ret_processes,
                           unsigned *ret_count)
 {
-    return create(w, false, ret_net, ret_processes, ret_count);
+    return create(begin_queues, w, ret_net, ret_processes, ret_count);
 }
 
 static void *create_etcd(struct world *w, struct net **ret_net, struct process ***ret_processes,
                          unsigned *ret_count)
 {
-    return create(w, true, ret_net, ret_processes, ret_count);
+    return create(begin_etcd, w, ret_net, ret_processes, ret_count);
+}
+
+static void *create_feed(struct world *w, struct net **ret_net, struct process ***ret_processes,
+                         unsigned *ret_count)
+{
+    return create(begin_feed, w, ret_net, ret_processes, ret_count);
 }
 
 static uint64_t faulty_us(void *run)
@@ -244,6 +271,27 @@ static bool finished(void *run)
     return fault == NULL;
 }
 
+static bool feed_finished(void *run)
+{
+    struct run *r = run;
+    struct world *w = r->sim.world;
+    enum queue_phase *phase = &r->scene.phase;
+    uint64_t lasts_us = world_now_us(w) - r->phase_us;
+    if (*phase == QUEUE_AUDIT && feed_clients_agree(r->feed))
+        return true;
+    if (*phase == QUEUE_BUSY ? phase_is_over(r, lasts_us)
+                             : *phase == QUEUE_DRAIN && lasts_us > 3 * SETTLE_US) {
+        *phase = *phase == QUEUE_BUSY ? QUEUE_DRAIN : QUEUE_AUDIT;
+        r->phase_us = world_now_us(w);
+        net_set_rates(r->sim.net, &lossless);
+    } else if (lasts_us > PHASE_US) {
+        cluster_sim_note(&r->sim);
+        world_fail(w, *phase == QUEUE_AUDIT ? "mirror" : "liveness", "too long after healing: %s",
+                   *phase == QUEUE_AUDIT ? "a mirror differs" : "the cluster does not settle");
+    }
+    return false;
+}
+
 static void end(void *run, struct workload_counts *ret_counts)
 {
     struct run *r = run;
@@ -282,5 +330,19 @@ const struct workload workload_etcd = {
     .refused = refused,
     .heal = heal,
     .finished = finished,
+    .end = end,
+};
+
+const struct workload workload_feed = {
+    .name = "feed",
+    .about = "mirrors by snapshot and change feed, on one node or three",
+    .operations_min = 100,
+    .without = 1u << FAULT_rot,
+    .create = create_feed,
+    .faulty_us = faulty_us,
+    .may_damage = may_damage,
+    .refused = refused,
+    .heal = heal,
+    .finished = feed_finished,
     .end = end,
 };

@@ -39,6 +39,8 @@ static uint32_t of_plain(const struct command *cmd)
         return 1u << CATEGORY_KEYSPACE;
     case DO_range: /* SCAN and GET */
     case DO_prefix:
+    case DO_changes_begin:
+    case DO_changes_read:
         return 1u << CATEGORY_KEYSPACE | 1u << CATEGORY_STRING;
     default:
         return 1u << CATEGORY_STRING;
@@ -51,7 +53,7 @@ static uint32_t of_group(const struct command *cmd, bool container)
     case GROUP_STRING:
         return 1u << CATEGORY_STRING;
     case GROUP_PLAIN:
-        return of_plain(cmd);
+        return container ? 0 : of_plain(cmd);
     case GROUP_BITMAP:
         return 1u << CATEGORY_BITMAP;
     case GROUP_HASH:

@@ -264,6 +264,15 @@ static int apply(struct args *args, enum option_id id, const char *value, struct
     case OPTION_WATCH:
         args->watch = true;
         return 0;
+    case OPTION_INITIAL:
+        args->initial = true;
+        return 0;
+    case OPTION_FROM:
+        args->from = value;
+        return 0;
+    case OPTION_CURSOR:
+        args->cursor_file = value;
+        return 0;
     case OPTION_INTO:
         args->into = value;
         return 0;
@@ -538,6 +547,8 @@ void args_print_help(FILE *to)
     options_print(to, OPTIONS_GENERAL);
     fputs("\nOptions of import and export:\n", to);
     options_print(to, OPTIONS_FILES);
+    fputs("\nOptions of watch, in a keyspace with a HISTORY:\n", to);
+    options_print(to, OPTIONS_WATCH);
     fputs("\nOptions of status, ring, cluster and etcd init:\n", to);
     options_print(to, OPTIONS_CLUSTER);
     fputs("\nOptions of bench:\n", to);

@@ -10,8 +10,6 @@
 #include "client/format.h"
 #include "client/quote.h"
 
-#define EVENT_COLUMNS 12 /* on a terminal; no event that Torc has is longer */
-
 bool follow_knows(struct slice command)
 {
     return slice_is_word(command, "subscribe") || slice_is_word(command, "psubscribe") ||
@@ -102,7 +100,7 @@ static void append_event(struct buffer *out, const struct following *f,
         return;
     }
     append_name(out, f->mode, event);
-    for (size_t at = event.len; f->mode == FORMAT_TTY && at < EVENT_COLUMNS; at++)
+    for (size_t at = event.len; f->mode == FORMAT_TTY && at < FOLLOW_EVENT_COLUMNS; at++)
         buffer_append_str(out, " ");
     buffer_append_str(out, f->mode == FORMAT_TTY ? " " : "\t");
     append_line(out, f->mode, key);
@@ -178,7 +176,7 @@ static int check_tells(struct client *client, struct failure *failure)
                                "notify-keyspace-events KEA` switches them on");
 }
 
-static void append_literally(struct buffer *out, const char *text)
+void follow_append_literally(struct buffer *out, const char *text)
 {
     for (; *text != '\0'; text++) {
         if (strchr("*?[]\\", *text) != NULL)
@@ -211,9 +209,7 @@ int follow_watch(const struct args *args, struct client *client)
     if (args->output == OUTPUT_AUTO && f.mode == FORMAT_RAW)
         f.mode = FORMAT_JSON;
     struct failure failure;
-    int st = args->operand_count > 1
-                 ? failure_set(&failure, ST_INVALID, "watch takes one prefix of keys.")
-                 : check_tells(client, &failure);
+    int st = check_tells(client, &failure);
     int number = args->keyspace;
     bool named = args->keyspace_name[0] != '\0';
     if (st == 0 && named)
@@ -229,7 +225,7 @@ int follow_watch(const struct args *args, struct client *client)
         buffer_printf(&pattern, "%d", number);
     buffer_append_str(&pattern, "__:");
     f.before = pattern.len;
-    append_literally(&pattern, args->operand_count == 1 ? args->operands[0] : "");
+    follow_append_literally(&pattern, args->operand_count == 1 ? args->operands[0] : "");
     buffer_append_str(&pattern, "*");
     const struct slice argv[] = {slice_str("PSUBSCRIBE"), buffer_slice(&pattern)};
     return follow(client, 2, argv, &f);

@@ -13,10 +13,14 @@
 #include "client/args.h"
 #include "client/client.h"
 
+#define FOLLOW_EVENT_COLUMNS 12 /* on a terminal; no event that Torc has is longer */
+
 /* subscribe, psubscribe, ssubscribe, monitor. */
 bool follow_knows(struct slice command);
 /* Returns the exit code. */
 int follow_run(const struct args *args, struct client *client, size_t argc,
                const struct slice *argv);
-/* Changes of the keys that begin with the operand; without one, of all. */
+/* Appends a pattern that matches only the text. */
+void follow_append_literally(struct buffer *out, const char *text);
+/* Notifications of the keys that begin with the operand; without one, of all. See watch.h. */
 int follow_watch(const struct args *args, struct client *client);

@@ -10,7 +10,7 @@
 #include "bench/bench.h"
 #include "cli/cluster_run.h"
 #include "cli/etcd_init.h"
-#include "cli/follow.h"
+#include "cli/watch.h"
 #include "transfer/export.h"
 #include "transfer/import.h"
 
@@ -89,7 +89,7 @@ int verbs_run(const struct args *args, struct client *client)
     case ARGS_RESTORE:
         return restore_run(args);
     case ARGS_WATCH:
-        return follow_watch(args, client);
+        return watch_run(args, client);
     case ARGS_BENCH:
         return bench_run(args, client);
     case ARGS_BACKUP:

@@ -72,6 +72,8 @@ struct args {
     bool no_header, resume, dry_run, utc, keys_as_written, no_quotes, guard_formulas;
     bool all; /* keyspaces */
     bool watch;
+    bool initial;                   /* of the verb watch, as are: */
+    const char *from, *cursor_file; /* NULL: not said */
     struct bench_options bench;
     bool merge, restore, skip_damaged, with_users, new_cluster, partial; /* of backup */
     const char *key_file, *endpoint_url;

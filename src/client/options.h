@@ -15,6 +15,7 @@
 enum options_section {
     OPTIONS_GENERAL,
     OPTIONS_FILES,
+    OPTIONS_WATCH,
     OPTIONS_CLUSTER,
     OPTIONS_BENCH,
     OPTIONS_BACKUP,

@@ -10,12 +10,13 @@
  *             u32 id | u32 incarnation | u64 epoch | u64 ttl ms | u8 layer | u8 place | text name
  *             | u16 home     from format 4 on
  *             | u16 number   from format 5 on
+ *             | u32 history | u32 seconds   from format 6 on
  *   u16 n | n x setting    ascending by name:  text name | text value
  *   u64 users' epoch | u32 length | users    from format 3 on: cluster/cluster_users.c
  *   map                    the rest: ring/map_code.h
  *   text: u16 length | bytes
  *
- * Formats 4 and 5 may have no users: their epoch is 0 then. Format 2 has no users. Format 1 has no
+ * Formats 4 to 6 may have no users: their epoch is 0 then. Format 2 has no users. Format 1 has no
  * places: keyspaces without a number have those behind the numbers, in their order.
  */
 #include <stdlib.h>
@@ -29,7 +30,8 @@
 #include "ring/slot.h"
 #include "wire/version.h"
 
-#define STATE_FORMAT           5
+#define STATE_FORMAT           6
+#define STATE_FORMAT_NUMBERS   5
 #define STATE_FORMAT_HOMES     4
 #define STATE_FORMAT_HOMELESS  3
 #define STATE_FORMAT_USERLESS  2
@@ -57,6 +59,10 @@ static void put_keyspace(struct buffer *out, const struct cluster_keyspace *k, u
         buffer_append_u16(out, k->home);
     if (format > STATE_FORMAT_HOMES)
         buffer_append_u16(out, k->number);
+    if (format > STATE_FORMAT_NUMBERS) {
+        buffer_append_u32(out, k->history);
+        buffer_append_u32(out, k->history_seconds);
+    }
 }
 
 static void put_member(struct buffer *out, const struct cluster_member *m)
@@ -86,8 +92,11 @@ static bool places_follow(const struct cluster_state *s)
 static uint8_t format_of_options(const struct cluster_state *s)
 {
     for (unsigned i = 0; i < s->keyspace_count; i++)
-        if (s->keyspaces[i].number != 0)
+        if (s->keyspaces[i].history != 0)
             return STATE_FORMAT;
+    for (unsigned i = 0; i < s->keyspace_count; i++)
+        if (s->keyspaces[i].number != 0)
+            return STATE_FORMAT_NUMBERS;
     return cluster_has_homes(s) ? STATE_FORMAT_HOMES : 0;
 }
 
@@ -155,6 +164,8 @@ static void get_keyspace(struct reader *r, struct cluster_state *s, uint8_t form
     struct slice name = reader_text(r);
     k->home = format > STATE_FORMAT_HOMELESS ? reader_u16(r) : SLOT_NO_HOME;
     k->number = format > STATE_FORMAT_HOMES ? reader_u16(r) : 0;
+    k->history = format > STATE_FORMAT_NUMBERS ? reader_u32(r) : 0;
+    k->history_seconds = format > STATE_FORMAT_NUMBERS ? reader_u32(r) : 0;
     unsigned place = placed ? k->place : cluster_keyspace_place(s, name);
     if (!cluster_keyspace_name_ok(name) || place >= CLUSTER_KEYSPACES_MAX) {
         r->failed = true;
@@ -328,6 +339,16 @@ static const char *voters_broken(const struct cluster_state *s)
     return cluster_set_lives(s, v, 0) ? NULL : "the voters have no majority";
 }
 
+static bool history_fits(const struct cluster_state *s, const struct cluster_keyspace *k)
+{
+    if (k->history == 0)
+        return k->history_seconds == 0;
+    return k->history <= s->keyspace_last && k->history < CLUSTER_TYPES_ID_END &&
+           k->history_seconds != 0 && k->history_seconds <= CLUSTER_HISTORY_SECONDS_MAX &&
+           !cluster_state_is_quorum(s, k->layer) && cluster_state_has_trees(s) &&
+           (s->features >> WIRE_FEATURE_HISTORY & 1);
+}
+
 /* Keyspaces are few enough for a sort, and too many for pairs. */
 static const char *keyspaces_broken(const struct cluster_state *s)
 {
@@ -348,6 +369,8 @@ static const char *keyspaces_broken(const struct cluster_state *s)
                                cluster_state_numbered(s, k->number) != k ||
                                !(s->features >> WIRE_FEATURE_NUMBERS & 1)))
             return "a keyspace with a number that it can't have";
+        if (!history_fits(s, k))
+            return "a keyspace with a history that it can't have";
         incarnations[i] = k->incarnation;
         int number = cluster_keyspace_number(slice_str(k->name));
         if (number >= 0 ? k->place != number

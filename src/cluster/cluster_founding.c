@@ -46,7 +46,13 @@ static bool found_next(struct found_reader *r, struct cluster_keyspace *k, struc
     *ret_name = reader_text(left);
     k->home = place & CLUSTER_FOUND_HOME ? reader_u16(left) : SLOT_NO_HOME;
     k->number = place & CLUSTER_FOUND_NUMBER ? reader_u16(left) : 0;
+    bool history = (k->ttl_ms & CLUSTER_FOUND_HISTORY) != 0;
+    k->ttl_ms &= ~CLUSTER_FOUND_HISTORY;
+    k->history = history ? reader_u32(left) : 0;
+    k->history_seconds = history ? reader_u32(left) : 0;
     if (!cluster_keyspace_name_ok(*ret_name) || k->ttl_ms > CLUSTER_TTL_MS_MAX ||
+        (history && (k->history == 0 || k->history_seconds == 0 ||
+                     k->history_seconds > CLUSTER_HISTORY_SECONDS_MAX)) ||
         ((place & CLUSTER_FOUND_NUMBER) && !cluster_keyspace_number_fits(*ret_name, k->number)))
         left->failed = true;
     return !left->failed;
@@ -74,6 +80,10 @@ static int check_incarnations(const struct cluster_found *c, uint8_t mode,
         if (k.home != SLOT_NO_HOME &&
             (mode != RING_STRONG || !slot_home_valid(k.home, c->partitions)))
             return cluster_refuse(result, ST_INVALID, "a keyspace has a home that it can't have");
+        if (k.history != 0 && (mode != RING_STRONG || k.history > c->keyspace_last ||
+                               c->keyspace_last >= CLUSTER_TYPES_ID_END))
+            return cluster_refuse(result, ST_INVALID,
+                                  "a keyspace has a history that it can't have");
         int number = cluster_keyspace_number(name);
         if (number >= 0) { /* one of those above, with its TTL */
             sound = bytes_get_u32(r.numbers.data + 4 * number) == k.incarnation;
@@ -132,6 +142,10 @@ static void found_named(struct cluster_state *s, const struct cluster_found *c, 
         to->home = k.home;
         if (k.home != SLOT_NO_HOME)
             s->features |= UINT64_C(1) << WIRE_FEATURE_HOMES;
+        to->history = k.history;
+        to->history_seconds = k.history_seconds;
+        if (k.history != 0)
+            s->features |= UINT64_C(1) << WIRE_FEATURE_HISTORY | UINT64_C(1) << WIRE_FEATURE_TYPES;
         if (number >= 0)
             continue;
         to->number = k.number;

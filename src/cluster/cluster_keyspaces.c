@@ -309,6 +309,10 @@ int cluster_do_home_flush(struct cluster_state *s, const struct cluster_home_flu
         return st;
     if (cluster_state_is_quorum(s, k->layer))
         return cluster_refuse(result, ST_DENIED, "keyspace %s is not strong", k->name);
+    if (k->history != 0 && k->home != c->home)
+        return cluster_refuse(result, ST_DENIED,
+                              "PARTITIONS can't be changed while keyspace %s has a HISTORY",
+                              k->name);
     st = flush(s, k->id, 0, 0, result);
     if (st == 0)
         k->home = c->home;
@@ -369,6 +373,33 @@ int cluster_do_number_alter(struct cluster_state *s, const struct cluster_number
         return st;
     cluster_begin(s);
     k->number = c->number;
+    k->epoch = ring_map_epoch(s->map);
+    return 0;
+}
+
+int cluster_do_history(struct cluster_state *s, const struct cluster_history *c,
+                       struct cluster_result *result)
+{
+    struct cluster_keyspace *k;
+    if (!(s->features >> WIRE_FEATURE_HISTORY & 1))
+        return cluster_refuse(result, ST_VERSION, "feature %u is not on", WIRE_FEATURE_HISTORY);
+    if (c->seconds > CLUSTER_HISTORY_SECONDS_MAX)
+        return cluster_refuse(result, ST_RANGE, "HISTORY is %u seconds at most",
+                              CLUSTER_HISTORY_SECONDS_MAX);
+    int st = look_keyspace(s, c->keyspace, c->epoch, result, &k);
+    if (st == 0)
+        st = cluster_feature_check(s, WIRE_FEATURE_TYPES, result);
+    if (st != 0)
+        return st;
+    if (cluster_state_is_quorum(s, k->layer))
+        return cluster_refuse(result, ST_DENIED, "keyspace %s is not strong", k->name);
+    bool begins = c->seconds != 0 && k->history == 0;
+    if (begins && s->keyspace_last + 1 >= CLUSTER_TYPES_ID_END)
+        return cluster_refuse(result, ST_LIMIT, "the ids of keyspaces are used up");
+    cluster_begin(s);
+    s->features |= UINT64_C(1) << WIRE_FEATURE_TYPES;
+    k->history = begins ? ++s->keyspace_last : c->seconds != 0 ? k->history : 0;
+    k->history_seconds = c->seconds;
     k->epoch = ring_map_epoch(s->map);
     return 0;
 }

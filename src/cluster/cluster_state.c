@@ -147,7 +147,8 @@ bool cluster_state_dropped(const struct cluster_state *s, uint32_t incarnation)
     if (incarnation > s->keyspace_last)
         return false; /* perhaps of the future: this copy may be behind */
     for (unsigned i = 0; i < s->keyspace_count; i++) {
-        if (s->keyspaces[i].incarnation == incarnation)
+        if (s->keyspaces[i].incarnation == incarnation ||
+            (incarnation != 0 && s->keyspaces[i].history == incarnation))
             return false;
     }
     return true;

@@ -31,6 +31,8 @@
 #define CLUSTER_KEYSPACES_MAX       64u /* NODE_SPACES: each has a place, from which sessions know it */
 #define CLUSTER_KEYSPACE_BYTES_MAX  64u /* of the name of one */
 #define CLUSTER_TTL_MS_MAX          (UINT64_C(1000000000) * 1000)
+#define CLUSTER_HISTORY_SECONDS_MAX (366u * 24 * 3600)
+#define CLUSTER_FOUND_HISTORY       (UINT64_C(1) << 63) /* in a keyspace's TTL in CLUSTER_FOUND */
 #define CLUSTER_SETTINGS_MAX        128u
 #define CLUSTER_USERS_BYTES_MAX     (256u << 10) /* of all: each change of the state is sent whole */
 #define CLUSTER_USER_NAME_BYTES_MAX 128u
@@ -61,7 +63,9 @@ struct cluster_keyspace {
     uint32_t id;
     uint32_t incarnation; /* what records carry; no number is one twice */
     uint64_t epoch;
-    uint64_t ttl_ms; /* of keys written without a life of their own; 0: none */
+    uint64_t ttl_ms;  /* of keys written without a life of their own; 0: none */
+    uint32_t history; /* its id (command/history.h), which no incarnation has; 0: none */
+    uint32_t history_seconds;
     uint16_t home;   /* of the incarnation (ring/slot.h) */
     uint16_t number; /* given by KEYSPACE ... DB; 0: none */
     uint8_t layer;   /* of the map: mode and replicas */
@@ -114,7 +118,7 @@ unsigned cluster_state_layers(const struct cluster_state *s);
 unsigned cluster_state_layer_for(const struct cluster_state *s, unsigned replicas);
 /* The layer is one of keyspaces of MODE QUORUM, for good: its partitions have no Raft groups. */
 bool cluster_state_is_quorum(const struct cluster_state *s, unsigned layer);
-/* No keyspace has this incarnation, and none ever will: its rows may go. */
+/* No keyspace has this incarnation or history, and none ever will: its rows may go. */
 bool cluster_state_dropped(const struct cluster_state *s, uint32_t incarnation);
 /* Whether ids from ROW_KEYSPACE_NODES on are those of nodes (store/record.h), which are dropped
  * with their incarnation. Else they are incarnations themselves. */

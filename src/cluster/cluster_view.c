@@ -125,6 +125,8 @@ _Static_assert(CLUSTER_NUMBER_MAX == NODE_NUMBER_MAX, "given numbers");
 _Static_assert(CLUSTER_KEYSPACE_BYTES_MAX == NODE_SPACE_NAME_BYTES_MAX, "names fit");
 /* NOLINTNEXTLINE(misc-redundant-expression): that they are the same today is no promise */
 _Static_assert(CLUSTER_TTL_MS_MAX == NODE_SPACE_TTL_MS_MAX, "as on a node alone");
+/* NOLINTNEXTLINE(misc-redundant-expression): likewise */
+_Static_assert(CLUSTER_HISTORY_SECONDS_MAX == NODE_HISTORY_SECONDS_MAX, "as on a node alone");
 
 bool cluster_view_keyspaces(const struct cluster_view *view, const struct node *node,
                             struct node_keyspaces *ret_keyspaces)
@@ -143,12 +145,15 @@ bool cluster_view_keyspaces(const struct cluster_view *view, const struct node *
         k->ttl_ms[db] = keyspace != NULL ? keyspace->ttl_ms : 0;
         k->home[db] = keyspace != NULL ? keyspace->home : SLOT_NO_HOME;
         k->number[db] = named ? keyspace->number : 0;
+        k->history[db] = keyspace != NULL ? keyspace->history : 0;
+        k->history_seconds[db] = keyspace != NULL ? keyspace->history_seconds : 0;
         memset(k->name[db], 0, sizeof(k->name[db]));
         if (named)
             memcpy(k->name[db], keyspace->name, strlen(keyspace->name));
         other = other || k->id[db] != node_keyspace(node, db) || k->born[db] != now->born[db] ||
                 k->ttl_ms[db] != now->ttl_ms[db] || k->home[db] != now->home[db] ||
-                k->number[db] != now->number[db];
+                k->number[db] != now->number[db] || k->history[db] != now->history[db] ||
+                k->history_seconds[db] != now->history_seconds[db];
     }
     return other;
 }

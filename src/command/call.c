@@ -6,6 +6,7 @@
 #include "base/number.h"
 #include "command/admit.h"
 #include "command/eval.h"
+#include "command/history_notes.h"
 #include "command/key_lists.h"
 #include "command/machine.h"
 #include "command/watch.h"
@@ -282,7 +283,9 @@ void call_write(struct call *c, const struct key *key, const struct record *reco
         c->place->ops->put(c, key, record);
     } else {
         watch_touch(c, key);
-        if (unlikely(!record_live(record, c->now_ms)))
+        if (unlikely(c->node->keyspaces.histories != 0))
+            history_write_alone(c->shard, key, record);
+        else if (unlikely(!record_live(record, c->now_ms)))
             shard_delete(c->shard, key); /* dead at once; a tombstone is smaller */
         else
             shard_write(c->shard, key, record);
@@ -299,7 +302,7 @@ static __attribute__((noinline)) void put_slow(struct call *c, const struct key 
                                                enum event event)
 {
     const struct record record = record_make(value, expire_ms, false);
-    if (likely(c->notices == NULL))
+    if (likely(c->notices == NULL && c->place != NULL))
         c->place->ops->put(c, key, &record);
     else
         call_write(c, key, &record, event);
@@ -308,7 +311,8 @@ static __attribute__((noinline)) void put_slow(struct call *c, const struct key 
 void call_put(struct call *c, const struct key *key, struct slice value, uint64_t expire_ms,
               enum event event)
 {
-    if (unlikely(c->notices != NULL) || unlikely(c->place != NULL)) {
+    if (unlikely(c->notices != NULL) || unlikely(c->place != NULL) ||
+        unlikely(c->node->keyspaces.histories != 0)) {
         put_slow(c, key, value, expire_ms, event);
         return;
     }
@@ -336,7 +340,10 @@ void call_delete(struct call *c, const struct key *key, enum event event)
         return;
     }
     watch_touch(c, key);
-    shard_delete(c->shard, key);
+    if (unlikely(c->node->keyspaces.histories != 0))
+        history_write_alone(c->shard, key, &(struct record){.flags = RECORD_TOMBSTONE});
+    else
+        shard_delete(c->shard, key);
     c->gate = c->shard->turn;
 }
 

@@ -16,6 +16,7 @@
 #include "command/fetch.h"
 #include "command/gather.h"
 #include "command/handlers.h"
+#include "command/history_notes.h"
 #include "command/inner.h"
 #include "command/monitor.h"
 #include "command/multi.h"
@@ -242,9 +243,22 @@ static void call_finish(struct session *s, struct call *c, uint64_t output_start
     dispatch_muted(s);
 }
 
+/* With a history no write is blind. false: the command runs again when the rows are here. */
+static bool histories_resident(struct call *c)
+{
+    if (c->place != NULL || !((c->command->flags & CMD_WRITE) || c->command->does == DO_exec))
+        return true;
+    for (int i = 0; i < c->key_count; i++)
+        if (c->keys[i].arg >= 0 && !history_resident(c, &c->keys[i].key))
+            c->status = ST_COLD;
+    return c->status == 0;
+}
+
 static inline void run_handler(struct call *c)
 {
     const struct command *cmd = c->command;
+    if (c->key_count > 0 && unlikely(c->node->keyspaces.histories != 0) && !histories_resident(c))
+        return;
     bool atomic = (cmd->flags & CMD_WRITE) && (c->key_count > 1 || (cmd->flags & CMD_ATOMIC));
     if (atomic)
         shard_atomic_begin(c->shard);

@@ -103,18 +103,19 @@ struct front {
     struct command_stats *stats; /* by command id */
     struct error_counts errors;
     struct timing timing;
-    struct slowlog *slowlog;     /* slowlog.c's */
-    struct scan_cursors *scans;  /* scan.c's */
-    struct pubsub *pubsub;       /* pubsub.h */
-    struct eval *eval;           /* eval.c's; NULL: no script was seen here */
-    struct sweep *sweep;         /* sweep.c's */
-    struct backup *backups;      /* route/backup_images.h's; NULL: none */
-    struct reach *reach;         /* reach.h; NULL: the node stands alone */
-    const uint16_t *homes;       /* by db: the node's, in a cluster reach's */
-    const uint8_t *layers;       /* reach's: of the map, by db; NULL: the first one of all */
-    struct notices notices;      /* events that wait for the turn's end; shard->notices */
-    struct engine_expiry expiry; /* notices_expiry.c's */
-    uint64_t born_ms;            /* wall time */
+    struct slowlog *slowlog;        /* slowlog.c's */
+    struct scan_cursors *scans;     /* scan.c's */
+    struct pubsub *pubsub;          /* pubsub.h */
+    struct eval *eval;              /* eval.c's; NULL: no script was seen here */
+    struct sweep *sweep;            /* sweep.c's */
+    struct history_upkeep *history; /* history_upkeep.c's; NULL: there was none yet */
+    struct backup *backups;         /* route/backup_images.h's; NULL: none */
+    struct reach *reach;            /* reach.h; NULL: the node stands alone */
+    const uint16_t *homes;          /* by db: the node's, in a cluster reach's */
+    const uint8_t *layers;          /* reach's: of the map, by db; NULL: the first one of all */
+    struct notices notices;         /* events that wait for the turn's end; shard->notices */
+    struct engine_expiry expiry;    /* notices_expiry.c's */
+    uint64_t born_ms;               /* wall time */
     int64_t cluster_events; /* reach's: the events that the cluster wants; -1: it says nothing */
     bool clustered;         /* as of the share at hand: keys are reached through groups */
     /* As of the share at hand, commands for other shards or nodes; NULL: all run here. */

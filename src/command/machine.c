@@ -4,7 +4,8 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
-#include "command/machine_private.h"
+#include "command/history_notes.h"
+#include "command/machine_history.h"
 #include "command/machine_writes.h"
 #include "command/sweep_step.h"
 
@@ -52,20 +53,18 @@ static void prepare(struct group_machine *base, struct group_apply *apply, struc
 {
     struct machine *m = machine_of(base);
     struct machine_opened *o = &m->opened;
-    uint8_t bytes[2];
     m->prepared = NULL;
     if (!machine_bytes_open(command, o) || o->op == MACHINE_TICK)
         return;
     bool runs = o->op == MACHINE_RUN || o->op == MACHINE_EXEC;
     int st = runs ? machine_gate_look(apply->group, &m->gate) : ST_COLD;
-    if (unlikely(st != 0)) {
-        struct key key = machine_gate_key(apply->group, bytes);
-        group_need(apply, &key);
-    }
+    bool events = unlikely(st != 0 || m->gate.histories.len > 0) && machine_history_need(m, apply);
     if (unlikely(o->request.number > 0 || o->op == MACHINE_SESSIONS))
         machine_request_prepare(apply, &o->request);
     if (machine_lock_is(o->op))
-        machine_lock_prepare(m, apply, o);
+        machine_lock_prepare(m, apply, o, events);
+    else if (o->op == MACHINE_HISTORY || o->op == MACHINE_EXPIRED)
+        machine_history_prepare(m, apply, o);
     else if (o->op == MACHINE_ROWS)
         machine_writes_prepare(m, apply, o);
     else if (o->op == MACHINE_SWEEP)
@@ -100,7 +99,8 @@ static bool is_told(const struct machine_opened *o)
 }
 
 static void apply_items(struct machine *m, struct group_apply *apply,
-                        const struct machine_opened *o, struct reader *r, struct buffer *out)
+                        const struct machine_opened *o, const struct history *history,
+                        struct reader *r, struct buffer *out)
 {
     struct call_place place = {
         .ops = &machine_place_ops,
@@ -110,6 +110,7 @@ static void apply_items(struct machine *m, struct group_apply *apply,
         .bulk_bytes_max = o->bulk_bytes_max,
         .spaces = &o->spaces,
         .scratch = &m->scratch,
+        .history = history->id != 0 ? history : NULL,
     };
     if (unlikely(m->shard->notices != NULL) && group_applies_own(apply) && !is_told(o))
         place.notices = m->shard->notices;
@@ -132,6 +133,8 @@ static void apply_items(struct machine *m, struct group_apply *apply,
         if (o->op == MACHINE_EXEC)
             bytes_put_u32(out->data + at, (uint32_t)(out->len - at - 4));
     }
+    if (unlikely(history->id != 0)) /* else many small APPENDs to a long value would fill memory */
+        history_commit(m->shard, apply, o->rest.left.len + HISTORY_DERIVED_BYTES);
 }
 
 bool machine_admitted(struct machine *m, struct group_apply *apply, const struct machine_opened *o,
@@ -187,12 +190,18 @@ static void apply_sound(struct machine *m, struct group_apply *apply,
         buffer_append_u8(out, MACHINE_TYPED);
         return;
     }
-    if (!machine_conditions_hold(m, apply, o, &r))
+    struct history history = {0};
+    unsigned db = (unsigned)__builtin_ctzll(o->dbs);
+    if (unlikely(gate.histories.len > 0) &&
+        !(PLANTED(history_switch_from_view) && history_of(m->shard, db).id == 0))
+        history = machine_history_find(&gate, o->spaces.keyspace[db]);
+    /* A lane's batch from before the history has merged the writes of its requests. */
+    if (!machine_conditions_hold(m, apply, o, &r) || (unlikely(history.id != 0) && is_told(o)))
         buffer_append_u8(out, MACHINE_BROKEN);
     else if (PLANTED(script_half_applied) && is_told(o) && machine_each_nth(apply->group, 2))
         buffer_append_u8(out, MACHINE_DONE);
     else
-        apply_items(m, apply, o, &r, out);
+        apply_items(m, apply, o, &history, &r, out);
     if (unlikely(o->request.number > 0))
         machine_request_keep(apply, &o->request, hash, slice_make(out->data + at, out->len - at),
                              false);
@@ -219,6 +228,11 @@ static void apply_bytes(struct group_machine *base, struct group_apply *apply, s
     }
     if (machine_lock_is(o->op)) {
         machine_lock_apply(m, apply, o, out);
+        history_commit(m->shard, apply, HISTORY_VALUES_BYTES);
+        return;
+    }
+    if (o->op == MACHINE_HISTORY || o->op == MACHINE_EXPIRED) {
+        machine_history_apply(m, apply, o, out);
         return;
     }
     if (o->op == MACHINE_ROWS) {

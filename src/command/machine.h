@@ -87,6 +87,9 @@ enum machine_op {
      * copy can arrive later. So it need not be remembered if it writes nothing. */
     MACHINE_FIRST_TRY,
     MACHINE_SWEEP = 27, /* sweep_step.h */
+    MACHINE_HISTORY,    /* these two: machine_history.h; they need WIRE_FEATURE_HISTORY */
+    MACHINE_EXPIRED,
+    MACHINE_CHANGES, /* a read of a history (history_read.h), with the same feature */
 };
 
 enum machine_flags {
@@ -180,6 +183,7 @@ struct machine_condition {
     uint64_t counter, stamp;
 };
 
+struct history;
 struct machine;
 
 int machine_create(struct shard *shard, struct machine **ret_machine);
@@ -285,7 +289,8 @@ struct call_place {
     uint64_t value_bytes_max, bulk_bytes_max;
     const struct machine_spaces *spaces; /* NULL: the node's */
     struct buffer *scratch;
-    struct notices *notices; /* of its calls; NULL: nobody wants events */
+    struct notices *notices;       /* of its calls; NULL: nobody wants events */
+    const struct history *history; /* of an entry's keyspace; NULL: it has none */
     /* For collections. A place sets it to the same state for each run of a request, so that a rerun
      * meets the same nodes; for a write that state comes from prng_split(), as object ids are made
      * of it. NULL: each run gets other numbers. */

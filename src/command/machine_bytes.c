@@ -71,7 +71,7 @@ bool machine_bytes_open(struct slice bytes, struct machine_opened *o)
     return !r.failed && flags <= FLAGS_KNOWN && (o->version == 2 || o->version == 3) &&
            o->value_bytes_max <= VALUE_BYTES_MAX &&
            ((o->op >= MACHINE_RUN && o->op <= MACHINE_NODES) || o->op == MACHINE_WAIT ||
-            o->op == MACHINE_SWEEP);
+            (o->op >= MACHINE_SWEEP && o->op <= MACHINE_CHANGES));
 }
 
 bool machine_next_condition(struct reader *r, struct machine_condition *ret_condition)
@@ -123,7 +123,8 @@ bool machine_scan_open(struct slice command, struct machine_scan *ret_scan, enum
 /* These go to each partition of a layer and name no key: a home means nothing to them. */
 static bool is_for_all_partitions(enum machine_op op)
 {
-    return op == MACHINE_CLOSE || op == MACHINE_SCAN || op == MACHINE_COUNT;
+    return op == MACHINE_CLOSE || op == MACHINE_SCAN || op == MACHINE_COUNT ||
+           (op >= MACHINE_HISTORY && op <= MACHINE_CHANGES);
 }
 
 void machine_write_head(struct buffer *out, const struct machine_head *head)

@@ -1,6 +1,7 @@
 /* The gate of a partition: one row that each command looks at before any other.
  *
  *   u32 transactions that hold locks | u32 decisions kept
+ *   | if that has the bit HAS_HISTORIES: u32 length | histories (machine_history.h)
  *   | n x (u32 keyspace | u32 lowest incarnation that is open)
  *
  * There is none while all of it is nothing: then a command pays for one look.
@@ -8,11 +9,13 @@
  * A command that names a newer incarnation than the gate closes the older ones, even if whoever
  * flushed the keyspace died before he told all groups. So in each partition all that is done in one
  * incarnation precedes all that is done in the next. */
+#include "base/codec.h"
 #include "base/planted.h"
 #include "command/machine_private.h"
 
-#define HEAD_BYTES   (4 + 4)
-#define CLOSED_BYTES (4 + 4)
+#define HEAD_BYTES    (4 + 4)
+#define CLOSED_BYTES  (4 + 4)
+#define HAS_HISTORIES (1u << 31)
 
 struct key machine_gate_key(const struct group *g, uint8_t bytes[2])
 {
@@ -20,15 +23,35 @@ struct key machine_gate_key(const struct group *g, uint8_t bytes[2])
     return group_key(g, ROW_KEYSPACE_CLOSED, slice_make(bytes, 2));
 }
 
-static void gate_of(const struct record *row, struct machine_gate *ret_gate)
+struct key machine_gate_key_of(const struct shard *s, uint16_t place, uint8_t bytes[2])
+{
+    struct key key = {slice_make(bytes, 2), .keyspace = ROW_KEYSPACE_CLOSED, .partition = place};
+    bytes_put_be16(bytes, place);
+    key.hash = key_hash(s->node->hash_seed, key.keyspace, key.bytes);
+    return key;
+}
+
+void machine_gate_decode(struct slice value, struct machine_gate *ret_gate)
 {
     *ret_gate = (struct machine_gate){0};
-    if (row->value.len < HEAD_BYTES)
+    if (value.len < HEAD_BYTES)
         return;
-    ret_gate->txns = bytes_get_u32(row->value.data);
-    ret_gate->decisions = bytes_get_u32(row->value.data + 4);
-    size_t len = row->value.len - HEAD_BYTES;
-    ret_gate->closed = slice_make(row->value.data + HEAD_BYTES, len - len % CLOSED_BYTES);
+    uint32_t decisions = bytes_get_u32(value.data + 4);
+    struct slice rest = slice_make(value.data + HEAD_BYTES, value.len - HEAD_BYTES);
+    ret_gate->txns = bytes_get_u32(value.data);
+    ret_gate->decisions = decisions & ~HAS_HISTORIES;
+    if (unlikely(decisions & HAS_HISTORIES))
+        take_sized(&rest, &ret_gate->histories);
+    ret_gate->closed = slice_make(rest.data, rest.len - rest.len % CLOSED_BYTES);
+}
+
+void machine_gate_encode(struct buffer *out, const struct machine_gate *gate)
+{
+    buffer_append_u32(out, gate->txns);
+    buffer_append_u32(out, gate->decisions | (gate->histories.len > 0 ? HAS_HISTORIES : 0));
+    if (gate->histories.len > 0)
+        buffer_append_sized(out, gate->histories);
+    buffer_append_slice(out, gate->closed);
 }
 
 void machine_gate_get(struct group_apply *apply, struct machine_gate *ret_gate)
@@ -38,7 +61,7 @@ void machine_gate_get(struct group_apply *apply, struct machine_gate *ret_gate)
     struct key key = machine_gate_key(apply->group, bytes);
     *ret_gate = (struct machine_gate){0};
     if (unlikely(group_get(apply, &key, &row) == 0))
-        gate_of(&row, ret_gate);
+        machine_gate_decode(row.value, ret_gate);
 }
 
 int machine_gate_look(struct group *g, struct machine_gate *ret_gate)
@@ -49,24 +72,20 @@ int machine_gate_look(struct group *g, struct machine_gate *ret_gate)
     int st = group_look(g, &key, &row);
     *ret_gate = (struct machine_gate){0};
     if (unlikely(st == 0))
-        gate_of(&row, ret_gate);
+        machine_gate_decode(row.value, ret_gate);
     return st == ST_COLD ? ST_COLD : 0;
 }
 
-static void gate_put(struct group_apply *apply, uint32_t txns, uint32_t decisions,
-                     struct slice closed)
+void machine_gate_put(struct group_apply *apply, const struct machine_gate *gate)
 {
     BUFFER_AUTO struct buffer fresh = {0};
     uint8_t bytes[2];
     struct key key = machine_gate_key(apply->group, bytes);
-    if (txns == 0 && decisions == 0 && closed.len == 0) {
+    machine_gate_encode(&fresh, gate);
+    if (gate->txns == 0 && gate->decisions == 0 && fresh.len == HEAD_BYTES)
         group_delete(apply, &key);
-        return;
-    }
-    buffer_append_u32(&fresh, txns);
-    buffer_append_u32(&fresh, decisions);
-    buffer_append_slice(&fresh, closed);
-    group_put(apply, &key, buffer_slice(&fresh), 0);
+    else
+        group_put(apply, &key, buffer_slice(&fresh), 0);
 }
 
 void machine_gate_count(struct group_apply *apply, int txns, int decisions)
@@ -75,7 +94,9 @@ void machine_gate_count(struct group_apply *apply, int txns, int decisions)
     machine_gate_get(apply, &gate);
     CHECK((int64_t)gate.txns + txns >= 0);
     CHECK((int64_t)gate.decisions + decisions >= 0);
-    gate_put(apply, gate.txns + (uint32_t)txns, gate.decisions + (uint32_t)decisions, gate.closed);
+    gate.txns += (uint32_t)txns;
+    gate.decisions += (uint32_t)decisions;
+    machine_gate_put(apply, &gate);
 }
 
 /* --- what is closed --- */
@@ -171,6 +192,7 @@ void machine_gate_close(struct group_apply *apply, const struct machine_opened *
         }
         bytes_put_u32(fresh.data + at + 4, below);
     }
+    gate.closed = buffer_slice(&fresh);
     if (fresh.len > 0)
-        gate_put(apply, gate.txns, gate.decisions, buffer_slice(&fresh));
+        machine_gate_put(apply, &gate);
 }

@@ -20,6 +20,8 @@
 
 #include "base/hlc.h"
 #include "base/planted.h"
+#include "command/history_notes.h"
+#include "command/machine_history.h"
 #include "command/machine_step.h"
 
 #define NAME_KEPT 200 /* of a longer key, followed by hashes of all of it */
@@ -232,8 +234,50 @@ static void need_txn(struct group_apply *apply, enum machine_row_kind kind,
     group_need(apply, &key);
 }
 
+static bool row_open(struct slice row, struct reader *ret_keys, uint32_t *ret_count)
+{
+    struct reader r = {.left = row};
+    reader_u16(&r);
+    *ret_count = reader_u32(&r);
+    *ret_keys = r;
+    return !r.failed;
+}
+
+static bool has_event(const struct lock_key *k)
+{
+    return (k->flags & (MACHINE_KEY_PUT | MACHINE_KEY_DELETE)) != 0 && !step_is_node(k);
+}
+
+static void need_old(struct machine *m, struct group_apply *apply, const struct lock_key *k)
+{
+    struct key key = step_row_key(m, apply->group, k);
+    if (has_event(k))
+        group_need(apply, &key);
+}
+
+/* The keys that the step may write: its own, and those of row T. If that row is made in the same
+ * entry, they are the keys of an earlier step there. */
+static void need_written(struct machine *m, struct group_apply *apply,
+                         const struct machine_opened *o, const struct step *s)
+{
+    uint8_t bytes[TXN_NAME_BYTES];
+    struct key name = txn_key(apply->group, MACHINE_ROW_TXN, &s->txn, bytes);
+    struct reader r = s->rest;
+    struct record row;
+    struct lock_key k;
+    uint32_t count = 0;
+    step_skip_conditions(o, &r);
+    for (uint32_t n = 0; n < o->commands && step_next_key(&r, o, &k); n++)
+        need_old(m, apply, &k);
+    if ((o->op == MACHINE_COMMIT || o->op == MACHINE_RESOLVE) &&
+        group_look(apply->group, &name, &row) == 0)
+        CHECK(row_open(row.value, &r, &count)); /* written here */
+    for (; count > 0 && step_next_row_key(&r, &k); count--)
+        need_old(m, apply, &k);
+}
+
 void machine_lock_prepare(struct machine *m, struct group_apply *apply,
-                          const struct machine_opened *o)
+                          const struct machine_opened *o, bool events)
 {
     struct machine_gate gate;
     struct step s;
@@ -241,6 +285,8 @@ void machine_lock_prepare(struct machine *m, struct group_apply *apply,
         return;
     need_txn(apply, MACHINE_ROW_DECISION, &s.txn);
     need_txn(apply, MACHINE_ROW_TXN, &s.txn);
+    if (unlikely(events) && step_sound(m, apply->group, o, &s))
+        need_written(m, apply, o, &s);
     if (!machine_op_locks(o->op) || !step_sound(m, apply->group, o, &s))
         return;
     bool locks = machine_gate_look(apply->group, &gate) != 0 || gate.txns > 0;
@@ -268,15 +314,6 @@ void machine_lock_prepare(struct machine *m, struct group_apply *apply,
 static bool too_late(const struct group_apply *apply, const struct machine_txn *t)
 {
     return apply->now_ms > hlc_wall_ms(t->stamp) + MACHINE_TXN_LIFE_MS;
-}
-
-static bool row_open(struct slice row, struct reader *ret_keys, uint32_t *ret_count)
-{
-    struct reader r = {.left = row};
-    reader_u16(&r);
-    *ret_count = reader_u32(&r);
-    *ret_keys = r;
-    return !r.failed;
 }
 
 /* The step's keys follow those of the row `before`, which may be empty. */
@@ -422,6 +459,10 @@ static void write_key(struct machine *m, struct group_apply *apply, const struct
         record_make(k->value, k->expire_ms, (k->flags & MACHINE_KEY_TYPED) != 0);
     if (!machine_gate_open_one(gate, k->keyspace, k->incarnation))
         return;
+    const struct history history = machine_history_find(gate, k->keyspace);
+    if (unlikely(history.id != 0) && has_event(k) &&
+        !(PLANTED(history_resolve_silent) && m->opened.op == MACHINE_RESOLVE))
+        history_note(m->shard, apply, &history, &key);
     if (k->flags & MACHINE_KEY_PUT)
         group_write(apply, &key, &record);
     else if (k->flags & MACHINE_KEY_DELETE)

@@ -7,6 +7,7 @@
  *   machine_writes.c the rows that a lane has written, applied
  *   machine_bytes.c  machine.h's bytes, written and opened
  *   machine_gate.c   a partition's gate: what is closed, and whether anything is locked
+ *   machine_history.c   the histories that it names, and their `expired` events
  *   machine_request.c   numbered requests, carried out once
  *   machine_lock.c   the partition's part in transactions over several
  *   machine_step.c   the bytes of their steps */
@@ -49,6 +50,7 @@ struct machine_gate {
     uint32_t txns;      /* transactions that hold locks here */
     uint32_t decisions; /* kept here, of commits */
     struct slice closed;
+    struct slice histories; /* machine_history.h */
 };
 
 struct machine {
@@ -114,8 +116,12 @@ bool machine_is_sound(struct machine *m, const struct group *g, const struct mac
 /* --- machine_gate.c --- */
 
 struct key machine_gate_key(const struct group *g, uint8_t bytes[2]);
+struct key machine_gate_key_of(const struct shard *s, uint16_t place, uint8_t bytes[2]);
 void machine_gate_get(struct group_apply *apply, struct machine_gate *ret_gate);
 int machine_gate_look(struct group *g, struct machine_gate *ret_gate); /* 0, ST_COLD */
+void machine_gate_encode(struct buffer *out, const struct machine_gate *gate);
+void machine_gate_decode(struct slice value, struct machine_gate *ret_gate);
+void machine_gate_put(struct group_apply *apply, const struct machine_gate *gate);
 void machine_gate_count(struct group_apply *apply, int txns, int decisions);
 /* Whether it names an incarnation newer than the gate has heard of; `follow` closes the older. */
 bool machine_gate_news(const struct machine_gate *gate, const struct machine_opened *o);
@@ -152,8 +158,9 @@ void machine_request_keep(struct group_apply *apply, const struct machine_reques
 #define MACHINE_LOCK_NAME_BYTES 256
 
 bool machine_lock_is(unsigned op); /* an operation of transactions */
+/* events: writes may have some, so their keys are read. */
 void machine_lock_prepare(struct machine *m, struct group_apply *apply,
-                          const struct machine_opened *o);
+                          const struct machine_opened *o, bool events);
 void machine_lock_apply(struct machine *m, struct group_apply *apply,
                         const struct machine_opened *o, struct buffer *out);
 /* Whether the step names a head or a node. */

@@ -108,8 +108,8 @@ enum machine_outcome machine_read(struct machine *m, struct group *g, struct sli
         outcome = read_command(m, g, &o, local, seed, result);
     else if (outcome == MACHINE_DONE && o.op == MACHINE_NODES)
         outcome = machine_read_nodes(m, g, &o, result);
-    else if (outcome == MACHINE_DONE && o.op != MACHINE_WAIT) /* which its caller goes on with */
-        outcome = MACHINE_BAD;
+    else if (outcome == MACHINE_DONE && o.op != MACHINE_WAIT && o.op != MACHINE_CHANGES)
+        outcome = MACHINE_BAD; /* the caller goes on with those two */
     if (outcome == MACHINE_DONE)
         return outcome;
     result->len = at;

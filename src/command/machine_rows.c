@@ -1,6 +1,7 @@
 /* How a command's handler reads and writes the rows of a group: machine_place_ops, which call.c
  * calls. */
 #include "command/call_collection.h"
+#include "command/history_notes.h"
 #include "command/machine_private.h"
 
 static int place_read(struct call *c, const struct key *key, struct record *ret_record)
@@ -34,6 +35,8 @@ static int place_read_node(struct call *c, const struct key *key, struct record 
 static void place_put(struct call *c, const struct key *key, const struct record *record)
 {
     CHECK(c->place->apply != NULL);
+    if (unlikely(c->place->history != NULL))
+        history_note(c->shard, c->place->apply, c->place->history, key);
     if (unlikely(!record_live(record, c->now_ms)))
         group_delete(c->place->apply, key);
     else
@@ -43,6 +46,8 @@ static void place_put(struct call *c, const struct key *key, const struct record
 static void place_delete(struct call *c, const struct key *key)
 {
     CHECK(c->place->apply != NULL);
+    if (unlikely(c->place->history != NULL))
+        history_note(c->shard, c->place->apply, c->place->history, key);
     group_delete(c->place->apply, key);
 }
 

@@ -1,8 +1,10 @@
 #include "command/machine_writes.h"
 
+#include "base/codec.h"
 #include "base/planted.h"
 #include "base/splice.h"
 #include "cluster/cluster_view.h"
+#include "command/machine_history.h"
 
 #define FLAGS_KNOWN (2 * MACHINE_WRITE_SPLICE - 1)
 
@@ -11,7 +13,8 @@ struct writes { /* the command, opened */
     struct group_apply *apply;
     struct machine_opened opened; /* its rest: the conditions */
     unsigned db;
-    struct slice rows, requests;
+    struct slice rows, requests, changes;
+    bool has_changes;
 };
 
 struct write {
@@ -58,6 +61,27 @@ bool machine_write_row(struct buffer *out, struct slice key, bool node, const st
     return spliced;
 }
 
+void machine_write_change(struct buffer *out, const struct history_change *change, bool first)
+{
+    const struct record *record = &change->record;
+    bool typed = record_typed(record);
+    buffer_append_u8(out, (record->flags & RECORD_TOMBSTONE ? MACHINE_WRITE_DELETES : 0) |
+                              (typed ? MACHINE_WRITE_TYPED : 0) |
+                              (change->existed ? MACHINE_WRITE_EXISTED : 0) |
+                              (first ? MACHINE_WRITE_FIRST : 0));
+    buffer_append_u64(out, change->old_expire_ms);
+    buffer_append_u64(out, record_expiry(record));
+    buffer_append_sized(out, change->key.bytes);
+    buffer_append_sized(out, typed ? slice_make(NULL, 0) : record->value);
+}
+
+void machine_write_changes(struct buffer *out, struct slice changes)
+{
+    buffer_append_u8(out, MACHINE_WRITE_CHANGES);
+    buffer_append_u32(out, 0);
+    buffer_append_sized(out, changes);
+}
+
 void machine_write_request(struct buffer *out, const struct machine_request *request)
 {
     size_t len = request->result.len <= MACHINE_REQUEST_KEPT_BYTES ? request->result.len : 0;
@@ -92,6 +116,42 @@ static bool next_write(const struct writes *all, struct reader *r, struct write 
     return !r->failed;
 }
 
+static bool next_change(const struct writes *all, struct reader *r, struct history_change *c,
+                        bool *ret_first)
+{
+    if (r->failed || r->left.len == 0)
+        return false;
+    uint8_t flags = reader_u8(r);
+    c->old_expire_ms = reader_u64(r);
+    uint64_t expire_ms = reader_u64(r);
+    struct slice key = reader_bytes(r);
+    c->record = record_make(reader_bytes(r), expire_ms, (flags & MACHINE_WRITE_TYPED) != 0);
+    c->record.flags |= flags & MACHINE_WRITE_DELETES ? RECORD_TOMBSTONE : 0;
+    c->existed = (flags & MACHINE_WRITE_EXISTED) != 0;
+    *ret_first = (flags & MACHINE_WRITE_FIRST) != 0;
+    r->failed |=
+        !machine_key_in(all->machine, all->apply->group, &all->opened, all->db, key, &c->key);
+    return !r->failed;
+}
+
+/* Takes the row of changes off the others. false: it is malformed. */
+static bool changes_open(struct writes *all)
+{
+    struct reader rows = {.left = all->rows};
+    struct history_change c;
+    bool first;
+    all->has_changes = reader_u8(&rows) == MACHINE_WRITE_CHANGES;
+    if (!all->has_changes)
+        return true;
+    reader_bytes(&rows);
+    all->changes = reader_bytes(&rows);
+    all->rows = rows.left;
+    struct reader changes = {.left = all->changes};
+    while (next_change(all, &changes, &c, &first))
+        continue;
+    return !rows.failed && !changes.failed;
+}
+
 static bool next_request(struct reader *r, struct machine_request *ret_request)
 {
     if (r->failed || r->left.len == 0)
@@ -119,6 +179,8 @@ static bool writes_open(struct machine *m, struct group_apply *apply,
     all->db = (unsigned)__builtin_ctzll(o->dbs);
     all->rows = reader_bytes(&all->opened.rest);
     all->requests = reader_bytes(&all->opened.rest);
+    if (!changes_open(all))
+        return false;
     struct reader rows = {.left = all->rows}, requests = {.left = all->requests};
     while (next_write(all, &rows, &w))
         continue;
@@ -230,6 +292,19 @@ static void put_all(const struct writes *all)
     requests_keep_all(all);
 }
 
+static void append_events(const struct writes *all, const struct history *history)
+{
+    struct history_writer w = history_writer(all->machine->shard, all->apply);
+    struct history_change c;
+    bool first;
+    for (struct reader r = {.left = all->changes}; next_change(all, &r, &c, &first);) {
+        if (first)
+            history_writer_end(&w);
+        history_change_add(&w, history, &c);
+    }
+    history_writer_end(&w);
+}
+
 void machine_writes_apply(struct machine *m, struct group_apply *apply,
                           const struct machine_opened *o, struct buffer *out)
 {
@@ -243,11 +318,15 @@ void machine_writes_apply(struct machine *m, struct group_apply *apply,
     machine_gate_get(apply, &gate);
     if (!machine_admitted(m, apply, &all.opened, &gate, out))
         return;
+    const struct history history = machine_history_find(&gate, o->spaces.keyspace[all.db]);
     bool fresh = requests_fresh(&all);
-    bool hold = fresh && machine_conditions_hold(m, apply, &all.opened, &conditions);
+    bool hold = fresh && (history.id == 0 || all.has_changes) &&
+                machine_conditions_hold(m, apply, &all.opened, &conditions);
     if (hold && bases_match(&all)) {
         if (!(PLANTED(script_half_applied) && machine_each_nth(apply->group, 2)))
             put_all(&all);
+        if (history.id != 0)
+            append_events(&all, &history);
         buffer_append_u8(out, MACHINE_DONE);
         return;
     }

@@ -8,6 +8,14 @@
  *                                   | u32 length | result, empty if it is too long to be kept
  *   | conditions
  *
+ * Where the lane saw a history, the first row has the flag CHANGES and no key. Its value has what
+ * each request has changed, as the other rows only say how the batch ended:
+ *
+ *   each:  u8 enum machine_write_flags | u64 old expire_ms | u64 expire_ms | u32 length | key
+ *          | u32 length | value
+ *
+ * A command without that row is MACHINE_BROKEN if the keyspace has a history by now.
+ *
  * The conditions are the stamps of all keys that the batch used. They also guard the nodes of those
  * keys, because each write of a collection puts its head.
  *
@@ -19,6 +27,7 @@
  * always they hold on the others, so it keeps the requests, whose rows outlive the keyspace. */
 #pragma once
 
+#include "command/history.h"
 #include "command/machine_private.h"
 
 #define MACHINE_SPLICES_MAX 4096 /* in one command: a replica needs all their bases in memory */
@@ -26,15 +35,21 @@
 enum machine_write_flags {
     MACHINE_WRITE_DELETES = 1,
     MACHINE_WRITE_EXPIRES = 2,
-    MACHINE_WRITE_TYPED = 4,  /* the value is a head */
-    MACHINE_WRITE_NODE = 8,   /* a row of the database's nodes */
-    MACHINE_WRITE_SPLICE = 16 /* the value is a splice (base/splice.h) */
+    MACHINE_WRITE_TYPED = 4,   /* the value is a head */
+    MACHINE_WRITE_NODE = 8,    /* a row of the database's nodes */
+    MACHINE_WRITE_SPLICE = 16, /* the value is a splice (base/splice.h) */
+    MACHINE_WRITE_CHANGES = 32,
+    MACHINE_WRITE_EXISTED = 64, /* of a change */
+    MACHINE_WRITE_FIRST = 128,  /* change of its request */
 };
 
 /* Appends a row. base: the record that it replaces; NULL: the row goes whole. Returns whether it is
  * a splice. */
 bool machine_write_row(struct buffer *out, struct slice key, bool node, const struct record *record,
                        const struct record *base);
+/* Appends a change; and the row that holds them all. */
+void machine_write_change(struct buffer *out, const struct history_change *change, bool first);
+void machine_write_changes(struct buffer *out, struct slice changes);
 /* Appends a request with its hash and result. */
 void machine_write_request(struct buffer *out, const struct machine_request *request);
 

@@ -65,7 +65,8 @@ void multi_spaces_follow(struct spaces *at, const struct queued *q)
             at->fresh[i] = true;
     } else if (q->command->does == DO_swapdb) {
         int a = db_by_argument(at->shard, q->argv[1]), b = db_by_argument(at->shard, q->argv[2]);
-        if (a < 0 || b < 0)
+        const uint32_t *history = at->shard->node->keyspaces.history;
+        if (a < 0 || b < 0 || (history[a] | history[b]) != 0) /* refused */
             return;
         uint32_t id = at->id[a];
         uint16_t home = at->home[a];

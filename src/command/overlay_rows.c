@@ -1,6 +1,7 @@
 #include "command/overlay_rows.h"
 
 #include "command/call_collection.h"
+#include "command/history_notes.h"
 #include "command/session_state.h"
 #include "ring/slot.h"
 #include "store/cold_keys.h"
@@ -95,7 +96,12 @@ static bool shard_reach(struct overlay_rows *rows, unsigned shard)
 
 static void alone_reach(struct overlay_rows *rows, unsigned db, const struct key *key)
 {
-    shard_reach(rows, node_shard_index(rows->outer->node, key->partition));
+    struct call *c = rows->outer;
+    if (shard_reach(rows, node_shard_index(c->node, key->partition)) &&
+        unlikely(c->node->keyspaces.histories != 0) && !history_resident(c, key)) {
+        rows->missed = true;
+        rows->found |= c->found_more;
+    }
 }
 
 static int alone_read(struct overlay_rows *rows, const struct key *key, struct record *ret_record)

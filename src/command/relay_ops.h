@@ -7,6 +7,7 @@
 #include "command/call.h"
 #include "command/channels.h"
 
+struct changes_round;
 struct cluster_keyspace;
 struct front;
 struct gather_ops;
@@ -43,4 +44,8 @@ struct relay_ops {
     void (*backup)(struct call *c); /* BACKUP, also on a node alone: route/backup.h */
     /* KEYSPACE ALTER ... PARTITIONS (route/flush.h) */
     void (*rehome)(struct call *c, const struct cluster_keyspace *k, uint16_t home);
+    /* KEYSPACE ... HISTORY (route/flush.h) */
+    void (*history)(struct call *c, const struct cluster_keyspace *k, uint32_t seconds);
+    void (*changes)(struct changes_round *round); /* route/changes_leaders.h */
+    void (*changes_cancel)(struct changes_round *round);
 };

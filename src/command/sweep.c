@@ -10,6 +10,7 @@
 #include "base/status.h"
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
+#include "command/history_upkeep.h"
 #include "command/machine.h"
 #include "command/sweep_step.h"
 #include "group/groups.h"
@@ -520,6 +521,7 @@ static void turn_end(struct front *f)
     struct sweep *x = f->sweep;
     if (likely(!node_upgraded(f->node)) || f->draining)
         return;
+    history_upkeep_turn_end(f);
     uint64_t due_us = pass_due_us(x);
     for (unsigned i = 0; i < JOBS && x->count + x->jobs_used > 0; i++) {
         uint64_t job_us = job_due_us(&x->jobs[i]);
@@ -536,6 +538,7 @@ static void sweep_free(struct front *f)
     struct sweep *x = f->sweep;
     if (x == NULL)
         return;
+    history_upkeep_free(f);
     engine_heads_watch(f->shard->engine, NULL);
     if (x->timer.armed)
         f->shard->env->ops->timer_cancel(f->shard->env, &x->timer);

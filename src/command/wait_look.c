@@ -1,6 +1,7 @@
 #include "command/wait_look.h"
 
 #include "base/status.h"
+#include "command/history.h"
 #include "etcd/state.h"
 #include "node/node.h"
 #include "types/type_stream_groups.h"
@@ -70,6 +71,14 @@ bool wait_look(struct shard *shard, const struct key *key, const struct record *
     }
     struct look look = {{.ops = &rows_ops, .sizes = TREE_SIZES_DEFAULT}, shard, cold};
     struct wait_offer offer = {0};
+    if (kind == WAIT_FOR_EVENTS) {
+        struct history_head head = {0};
+        offer.all =
+            record != NULL && history_head_decode(record->value, &head) ? WAIT_NOTHING : WAIT_READY;
+        offer.last = (struct stream_id){key->keyspace - ROW_KEYSPACE_NODES, head.next};
+        *ret_offer = offer;
+        return true;
+    }
     enum head_type type = kind == WAIT_FOR_LIST   ? TYPE_LIST
                           : kind == WAIT_FOR_ZSET ? TYPE_ZSET
                                                   : TYPE_STREAM;

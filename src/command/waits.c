@@ -260,7 +260,7 @@ static void queue_check(struct wait_queue *q)
         queue_stop_timer(q);
     if (offer.all != WAIT_NOTHING)
         wake_first(q, UINT64_MAX, offer.all);
-    else if (q->kind == WAIT_FOR_STREAM || q->kind == WAIT_FOR_ETCD)
+    else if (q->kind == WAIT_FOR_STREAM || q->kind == WAIT_FOR_EVENTS || q->kind == WAIT_FOR_ETCD)
         wake_readers(q, offer.last);
     else
         wake_takers(q, offer.elements);

@@ -28,6 +28,7 @@ enum wait_kind {
     WAIT_FOR_ZSET = 2,
     WAIT_FOR_GROUP = 3,  /* entries that a consumer group has not delivered */
     WAIT_FOR_STREAM = 4, /* a last id above wait_row.after */
+    WAIT_FOR_EVENTS = 5, /* the key is a history's head; `after` is its id and the next number */
     WAIT_FOR_ETCD = 6,   /* a revision above wait_row.after.ms */
 };
 

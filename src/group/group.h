@@ -40,6 +40,7 @@ struct group_apply {
     unsigned position; /* of the command in the entry */
     unsigned missing;  /* rows being fetched */
     bool damaged; /* the machine found rows that the log can't have led to: the replica stops */
+    bool marked;  /* the machine's, from one prepare() to the later ones of the entry */
 };
 
 /* What commands mean. Both functions depend on nothing but the command and the rows. */

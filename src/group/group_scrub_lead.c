@@ -245,7 +245,7 @@ static void set_name(struct buffer *to, uint32_t keyspace)
 }
 
 /* The first keyspace from there on whose rows must be the same: one that is in use, that of its
- * nodes, or the partition's own rows. */
+ * nodes or its history, or the partition's own rows. */
 static uint32_t keyspace_from(const struct node *node, uint32_t first)
 {
     uint32_t found = first > ROW_KEYSPACE_OWN_FIRST ? first : ROW_KEYSPACE_OWN_FIRST;
@@ -254,6 +254,9 @@ static uint32_t keyspace_from(const struct node *node, uint32_t first)
         if (id < first && id < ROW_KEYSPACE_IDS)
             id += ROW_KEYSPACE_NODES;
         if (id >= first && id < found)
+            found = id;
+        id = node->keyspaces.history[db] + ROW_KEYSPACE_NODES;
+        if (id != ROW_KEYSPACE_NODES && id >= first && id < found)
             found = id;
     }
     return found;

@@ -231,6 +231,11 @@ void cluster_change_judged(struct call *c, const struct cluster_command *command
     begin(c, command, then, true);
 }
 
+void cluster_change_hand_on(struct call *c)
+{
+    *(struct change **)c->state = NULL;
+}
+
 /* --- members --- */
 
 static void mark(struct call *c, const struct ring_member *m, enum ring_state state)

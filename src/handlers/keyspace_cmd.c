@@ -19,8 +19,10 @@
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_numbers.h"
 #include "command/admin.h"
+#include "command/admit.h"
 #include "command/db_number.h"
 #include "command/handlers.h"
+#include "command/machine_history.h"
 #include "command/permit.h"
 #include "command/relay_ops.h"
 #include "command/watch.h"
@@ -28,8 +30,12 @@
 #include "route/reach.h"
 #include "wire/version.h"
 
-#define SHOWN_BYTES 64 /* of a name that is none */
-#define FOLLOWS_MAX 3  /* replicas that may be wanted before there are members for them */
+#define SHOWN_BYTES         64 /* of a name that is none */
+#define FOLLOWS_MAX         3  /* replicas that may be wanted before there are members for them */
+
+#define QUORUM_HISTORY_TEXT "NEEDSTRONG HISTORY is for strong keyspaces, not for MODE quorum"
+#define REHOME_HISTORY_TEXT \
+    "ERR PARTITIONS can't be changed while the keyspace has a history: set HISTORY 0 first"
 
 static void use(struct call *c, unsigned db, uint32_t born)
 {
@@ -70,7 +76,7 @@ static int find_alone(struct call *c)
 
 struct options {
     int64_t replicas, read, write; /* 0: not said */
-    int64_t ttl_s;                 /* -1: not said */
+    int64_t ttl_s, history_s;      /* -1: not said */
     bool together, moded, quorum;  /* moded: MODE was said */
     bool partitioned, one, flush;  /* partitioned: PARTITIONS was said; one: with 1 */
     bool numbered;                 /* DB was said */
@@ -81,7 +87,7 @@ struct options {
 static bool is_repeated(struct call *c, int i, unsigned *inout_given)
 {
     static const char *const names[] = {"REPLICAS", "MODE",       "TTL",   "TOGETHER", "READ",
-                                        "WRITE",    "PARTITIONS", "FLUSH", "DB"};
+                                        "WRITE",    "PARTITIONS", "FLUSH", "DB",       "HISTORY"};
     for (unsigned n = 0; n < ARRAY_SIZE(names); n++) {
         if (!call_arg_is(c, i, names[n]))
             continue;
@@ -127,7 +133,7 @@ static bool parse_number(struct call *c, int i, struct options *o)
 static bool parse_options(struct call *c, struct options *o)
 {
     unsigned given = 0;
-    *o = (struct options){.ttl_s = -1};
+    *o = (struct options){.ttl_s = -1, .history_s = -1};
     for (int i = 3; i < c->argc; i++) {
         bool more = i + 1 < c->argc;
         if (is_repeated(c, i, &given))
@@ -152,6 +158,11 @@ static bool parse_options(struct call *c, struct options *o)
             if (!call_arg_range(c, ++i, 0, NODE_SPACE_TTL_MS_MAX / 1000,
                                 "ERR TTL is a number of seconds, 0 for none, 1000000000 at most",
                                 &o->ttl_s))
+                return false;
+        } else if (more && call_arg_is(c, i, "history")) {
+            if (!call_arg_range(c, ++i, 0, NODE_HISTORY_SECONDS_MAX,
+                                "ERR HISTORY is a number of seconds, 0 for none, 366 days at most",
+                                &o->history_s))
                 return false;
         } else if (more && call_arg_is(c, i, "partitions")) {
             if (!parse_partitions(c, ++i, o))
@@ -206,6 +217,36 @@ static uint8_t quorum_replicas(const struct call *c, const struct options *o)
                                                                                 : o->replicas);
 }
 
+static void history_in_cluster(struct call *c, const struct cluster_keyspace *k,
+                               const struct options *o)
+{
+    const struct cluster_state *s = c->shard->view->state;
+    if (o->history_s == 0 && !(cluster_state_features(s) >> WIRE_FEATURE_HISTORY & 1))
+        reply_ok(c); /* there never was one, and older members do not know the command */
+    else if (cluster_changeable(c))
+        c->front->group->relay->history(c, k, (uint32_t)o->history_s);
+}
+
+static void history_behind_create(struct call *c, const struct cluster_result *result)
+{
+    const struct cluster_keyspace *k =
+        cluster_state_keyspace(c->shard->view->state, call_arg(c, 2));
+    struct options o;
+    CHECK(parse_options(c, &o)); /* as before */
+    if (k == NULL) {
+        reply_error(c, "UNCERTAIN the keyspace was created, but has no history yet: run KEYSPACE "
+                       "ALTER with HISTORY");
+        return;
+    }
+    cluster_change_hand_on(c);
+    c->front->group->relay->history(c, k, (uint32_t)o.history_s);
+}
+
+static cluster_then_fn *behind_create(const struct options *o)
+{
+    return o->history_s > 0 ? history_behind_create : NULL;
+}
+
 static void create_with_home(struct call *c, const struct options *o)
 {
     const struct cluster_state *s = c->shard->view->state;
@@ -217,7 +258,7 @@ static void create_with_home(struct call *c, const struct options *o)
                         .home = cluster_home_choose(
                             s, cluster_state_layer_for(s, (unsigned)o->replicas))},
     };
-    cluster_change(c, &command, NULL);
+    cluster_change(c, &command, behind_create(o));
 }
 
 static void create_with_number(struct call *c, const struct options *o)
@@ -235,7 +276,7 @@ static void create_with_number(struct call *c, const struct options *o)
                           .home = o->one ? cluster_home_choose(s, layer) : SLOT_NO_HOME,
                           .number = o->number},
     };
-    cluster_change(c, &command, NULL);
+    cluster_change(c, &command, behind_create(o));
 }
 
 static void create(struct call *c, const struct options *o)
@@ -263,7 +304,7 @@ static void create(struct call *c, const struct options *o)
                             .replicas = (uint8_t)o->replicas,
                             .ttl_ms = ttl_ms_of(o, 0)},
     };
-    cluster_change(c, o->quorum ? &quorum : &command, NULL);
+    cluster_change(c, o->quorum ? &quorum : &command, behind_create(o));
 }
 
 static void create_behind_feature(struct call *c, const struct cluster_result *result)
@@ -333,6 +374,8 @@ static void rehome_in_cluster(struct call *c, const struct cluster_view *view,
 {
     if (cluster_state_is_quorum(view->state, k->layer)) {
         reply_error(c, "ERR PARTITIONS is for strong keyspaces: %s is of MODE quorum", k->name);
+    } else if (k->history != 0) {
+        reply_error(c, REHOME_HISTORY_TEXT);
     } else if (!o->flush) {
         c->db = k->place;
         call_count(c, k->incarnation, reply_needs_flush);
@@ -375,6 +418,10 @@ static void alter_in_cluster(struct call *c, const struct cluster_view *view,
     }
     if (o->numbered) {
         renumber_in_cluster(c, k, o);
+        return;
+    }
+    if (o->history_s >= 0) {
+        history_in_cluster(c, k, o);
         return;
     }
     unsigned members = members_for_data(view);
@@ -444,9 +491,18 @@ static bool options_of(struct call *c, struct options *o)
         return false;
     bool numbers = o->read != 0 || o->write != 0;
     bool others = o->replicas != 0 || o->ttl_s >= 0 || numbers || o->moded;
-    if ((alter ? !others && !o->partitioned && !o->numbered : o->together) ||
+    if ((alter ? !others && !o->partitioned && !o->numbered && o->history_s < 0 : o->together) ||
         (o->flush && !(alter && o->partitioned))) {
         reply_syntax_error(c);
+        return false;
+    }
+    if (alter && o->history_s >= 0 && (others || o->partitioned || o->numbered || o->together)) {
+        reply_error(c,
+                    "ERR HISTORY can't be changed together with other options: use two commands");
+        return false;
+    }
+    if (o->history_s > 0 && o->quorum) {
+        reply_error(c, QUORUM_HISTORY_TEXT);
         return false;
     }
     if (alter && o->partitioned && (others || o->together)) {
@@ -492,9 +548,20 @@ static void change_behind_numbers(struct call *c, const struct cluster_result *r
 /* What is refused here switches no feature on. */
 static bool may_begin(struct call *c, const struct cluster_view *view, const struct options *o)
 {
+    struct cluster_result result = {0};
+    if (o->history_s > 0)
+        result.st = cluster_feature_check(view->state, WIRE_FEATURE_HISTORY, &result);
+    if (result.st != 0) {
+        cluster_reply_refusal(c, 0, &result);
+        return false;
+    }
     if (c->command->does == DO_keyspace_create)
         return name_allowed(c) && (!o->quorum || cluster_quorum_allowed(c));
     const struct cluster_keyspace *k = find(c, view);
+    if (k != NULL && o->history_s >= 0 && cluster_state_is_quorum(view->state, k->layer)) {
+        reply_error(c, QUORUM_HISTORY_TEXT);
+        return false;
+    }
     return k != NULL && (!o->numbered || may_number(c, k->place));
 }
 
@@ -571,6 +638,30 @@ static bool name_is_free(struct call *c)
     return false;
 }
 
+/* The rows of a history need an id below ROW_KEYSPACE_IDS. */
+static bool history_fits_alone(struct call *c, const struct options *o)
+{
+    uint64_t histories = (uint64_t)__builtin_popcountll(c->node->keyspaces.histories) + 1;
+    if (o->history_s > 0 && !c->node->durable)
+        reply_error(c, "ERR HISTORY needs persistence, and this node keeps nothing on disk");
+    else if (o->history_s > 0 && c->node->keyspaces.next_id + UINT64_C(2) > ROW_KEYSPACE_IDS)
+        reply_error(c, "ERR the ids of keyspaces are used up: restore a backup into a new node");
+    else if (o->history_s >= 0 && /* for the gates and heads */
+             !shard_has_room(c->shard, (histories + 1) * SHARD_WRITE_BYTES * c->node->partitions))
+        reply_error(c, "%s", DISKFULL_TEXT);
+    else
+        return true;
+    return false;
+}
+
+static void history_alone(struct call *c, unsigned db, const struct options *o)
+{
+    if (o->history_s >= 0 && o->history_s != c->node->keyspaces.history_seconds[db])
+        machine_history_switch_alone(c->shard, db, (uint32_t)o->history_s);
+    c->gate = c->shard->turn;
+    reply_ok(c);
+}
+
 void cmd_keyspace_create(struct call *c)
 {
     if (c->front->clustered) {
@@ -579,7 +670,7 @@ void cmd_keyspace_create(struct call *c)
     }
     struct options o;
     if (!options_alone(c, &o) || !name_allowed(c) || !name_is_free(c) ||
-        !number_is_free(c, -1, o.number) || !ids_left(c))
+        !number_is_free(c, -1, o.number) || !ids_left(c) || !history_fits_alone(c, &o))
         return;
     uint16_t home = o.one ? node_home_choose(c->node) : SLOT_NO_HOME;
     if (node_space_create(c->node, c->shard, call_arg(c, 2), ttl_ms_of(&o, 0), home, o.number) <
@@ -587,8 +678,7 @@ void cmd_keyspace_create(struct call *c)
         reply_error(c, "ERR there are %u keyspaces already", NODE_SPACES);
         return;
     }
-    c->gate = c->shard->turn;
-    reply_ok(c);
+    history_alone(c, (unsigned)node_space_find(c->node, call_arg(c, 2)), &o);
 }
 
 /* If a shard does not know its number of keys, they are counted once and the command runs again. */
@@ -612,6 +702,10 @@ static void needs_flush_alone(struct call *c, unsigned db)
 
 static void rehome_alone(struct call *c, unsigned db, const struct options *o)
 {
+    if (c->node->keyspaces.history[db] != 0) {
+        reply_error(c, REHOME_HISTORY_TEXT);
+        return;
+    }
     if (!o->flush) {
         needs_flush_alone(c, db);
         return;
@@ -652,6 +746,11 @@ void cmd_keyspace_alter(struct call *c)
         renumber_alone(c, (unsigned)db, &o);
         return;
     }
+    if (o.history_s >= 0) {
+        if (history_fits_alone(c, &o))
+            history_alone(c, (unsigned)db, &o);
+        return;
+    }
     uint64_t now_ms = c->node->keyspaces.ttl_ms[db];
     if (ttl_ms_of(&o, now_ms) != now_ms) {
         node_space_ttl(c->node, c->shard, (unsigned)db, ttl_ms_of(&o, now_ms));
@@ -681,6 +780,7 @@ struct info {
     const char *name;
     uint64_t id, incarnation, ttl_ms;
     unsigned wanted, possible;
+    uint32_t history_s;
     uint16_t home, number;
     struct cluster_numbers numbers; /* replicas 0: it is strong */
 };
@@ -699,6 +799,7 @@ static struct info of_node(const struct node *node, unsigned db, char number[4])
                          .ttl_ms = k->ttl_ms[db],
                          .home = k->home[db],
                          .number = k->number[db],
+                         .history_s = k->history_seconds[db],
                          .wanted = 1,
                          .possible = 1};
 }
@@ -712,6 +813,7 @@ static struct info of_cluster(const struct cluster_view *view, const struct clus
                          .ttl_ms = k->ttl_ms,
                          .home = k->home,
                          .number = k->number,
+                         .history_s = k->history_seconds,
                          .wanted = layer == NULL ? 0 : layer->replicas,
                          .possible = cluster_look_wanted(view, k->layer),
                          .numbers = cluster_numbers(view->state, k)};
@@ -727,16 +829,18 @@ static void reply_number(struct call *c, const char *name, unsigned number)
         reply_null(c);
 }
 
-/* Only a keyspace with a given number or a home has these fields. */
+/* Only a keyspace with a given number, a history or a home has these fields. */
 static unsigned optional_fields(const struct info *info)
 {
-    return (info->number != 0) + (info->home != SLOT_NO_HOME ? 2 : 0);
+    return (info->number != 0) + (info->history_s != 0) + (info->home != SLOT_NO_HOME ? 2 : 0);
 }
 
 static void reply_optional(struct call *c, const struct info *info)
 {
     if (info->number != 0)
         reply_field_int(c, "db", info->number);
+    if (info->history_s != 0)
+        reply_field_int(c, "history", info->history_s);
     if (info->home == SLOT_NO_HOME)
         return;
     reply_field_int(c, "partitions", 1);

@@ -72,6 +72,11 @@ void cmd_swapdb(struct call *c)
         reply_error(c, DB_RANGE_TEXT);
         return;
     }
+    if (a != b && (c->node->keyspaces.history[a] | c->node->keyspaces.history[b]) != 0) {
+        reply_error(
+            c, "ERR a keyspace with a HISTORY can't be swapped, as its readers would miss that");
+        return;
+    }
     if (a != b) {
         watch_before_change(c, a, b);
         watch_before_change(c, b, a);

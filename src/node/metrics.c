@@ -16,6 +16,7 @@ void metrics_reset(struct shard_metrics *m)
                                  .etcd_request_bytes = m->etcd_request_bytes,
                                  .etcd_watchers = m->etcd_watchers,
                                  .sweep_waiting = m->sweep_waiting,
+                                 .history_bytes = m->history_bytes,
                                  .client_output_bytes = m->client_output_bytes};
 #define X(name, text) __atomic_store_n(&m->name, kept.name, __ATOMIC_RELAXED);
     METRICS_TABLE(X)

@@ -46,6 +46,10 @@
     X(sweep_waiting, "those that are queued for it, or under way")                    \
     X(sweep_nodes, "tree nodes that were deleted with them")                          \
     X(sweep_passes, "searches for such trees that a shard has completed")             \
+    X(history_events, "events that this node's replicas added to histories")          \
+    X(history_bytes, "size of the histories on this node, an estimate")               \
+    X(history_events_read, "events that CHANGES READ returned")                       \
+    X(history_gaps, "calls of CHANGES that were answered HISTORYGONE")                \
     X(frames_dropped, "frames to peers that were not sent")                           \
     X(quorum_writes, "keys written in keyspaces of MODE quorum, coordinated here")    \
     X(quorum_reads, "keys read there")                                                \

@@ -13,7 +13,8 @@
 #include "node/log_splice.h"
 #include "ring/map.h"
 
-#define KEYSPACES_FORMAT          4
+#define KEYSPACES_FORMAT          5
+#define KEYSPACES_FORMAT_GIVEN    4
 #define KEYSPACES_FORMAT_HOMES    3
 #define KEYSPACES_FORMAT_HOMELESS 2
 #define KEYSPACES_FORMAT_NUMBERS  1 /* none but the numbers' keyspaces, without TTLs */
@@ -89,7 +90,8 @@ static bool map_lacks(const struct node_keyspaces *k, uint32_t keyspace)
     if (sequence % 2 != 0 || keyspace >= __atomic_load_n(&k->next_id, __ATOMIC_ACQUIRE))
         return false;
     for (unsigned db = 0; db < NODE_SPACES; db++)
-        if (__atomic_load_n(&k->id[db], __ATOMIC_ACQUIRE) == keyspace)
+        if (__atomic_load_n(&k->id[db], __ATOMIC_ACQUIRE) == keyspace ||
+            (keyspace != 0 && __atomic_load_n(&k->history[db], __ATOMIC_ACQUIRE) == keyspace))
             return false;
     return __atomic_load_n(&k->sequence, __ATOMIC_RELAXED) == sequence;
 }
@@ -193,7 +195,7 @@ uint16_t node_home_choose(const struct node *node)
 
 static bool space_told(const struct node_keyspaces *k, unsigned db)
 {
-    return db < NODE_DBS ? k->ttl_ms[db] != 0 || k->home[db] != SLOT_NO_HOME
+    return db < NODE_DBS ? k->ttl_ms[db] != 0 || k->home[db] != SLOT_NO_HOME || k->history[db] != 0
                          : k->id[db] != NODE_SPACE_NONE;
 }
 
@@ -207,7 +209,8 @@ void node_keyspaces_encode(const struct node *node, struct buffer *out)
         if (k->id[db] != NODE_SPACE_NONE && k->id[db] >= next_id)
             next_id = k->id[db] + 1;
     }
-    uint8_t format = has_given_numbers(k)   ? KEYSPACES_FORMAT
+    uint8_t format = k->histories != 0      ? KEYSPACES_FORMAT
+                     : has_given_numbers(k) ? KEYSPACES_FORMAT_GIVEN
                      : node_has_homes(node) ? KEYSPACES_FORMAT_HOMES
                      : told > 0             ? KEYSPACES_FORMAT_HOMELESS
                                             : KEYSPACES_FORMAT_NUMBERS;
@@ -230,16 +233,21 @@ void node_keyspaces_encode(const struct node *node, struct buffer *out)
         buffer_append_str(out, k->name[db]);
         if (format >= KEYSPACES_FORMAT_HOMES)
             buffer_append_u16(out, k->home[db]);
-        if (format == KEYSPACES_FORMAT)
+        if (format >= KEYSPACES_FORMAT_GIVEN)
             buffer_append_u16(out, k->number[db]);
+        if (format == KEYSPACES_FORMAT) {
+            buffer_append_u32(out, k->history[db]);
+            buffer_append_u32(out, k->history_seconds[db]);
+        }
     }
 }
 
 /* Those that are told of beside the numbers' ids. false: it is no map. */
 static bool spaces_decode(struct slice left, unsigned format, struct node_keyspaces *k)
 {
-    bool homes = format >= KEYSPACES_FORMAT_HOMES, numbers = format == KEYSPACES_FORMAT;
-    size_t tail_bytes = sizeof(uint16_t) * (homes + numbers);
+    bool homes = format >= KEYSPACES_FORMAT_HOMES, numbers = format >= KEYSPACES_FORMAT_GIVEN;
+    bool histories = format == KEYSPACES_FORMAT;
+    size_t tail_bytes = sizeof(uint16_t) * (homes + numbers) + 2 * sizeof(uint32_t) * histories;
     if (left.len == 0)
         return false;
     unsigned told = left.data[0];
@@ -265,6 +273,10 @@ static bool spaces_decode(struct slice left, unsigned format, struct node_keyspa
             (db < NODE_DBS || k->number[db] < NODE_DBS || k->number[db] > NODE_NUMBER_MAX))
             return false;
         len += tail_bytes;
+        k->history[db] = histories ? bytes_get_u32(name.data + len - 8) : 0;
+        k->history_seconds[db] = histories ? bytes_get_u32(name.data + len - 4) : 0;
+        if ((k->history[db] == 0) != (k->history_seconds[db] == 0) || k->history[db] >= k->next_id)
+            return false;
         left = slice_make(name.data + len, left.len - SPACE_HEADER_BYTES - len);
     }
     return left.len == 0;
@@ -314,12 +326,16 @@ static void keyspaces_install(struct node_keyspaces *to, const struct node_keysp
     __atomic_store_n(&to->sequence, sequence + 1, __ATOMIC_RELAXED);
     /* Release: who sees one of these sees the odd sequence too. */
     __atomic_store_n(&to->next_id, k->next_id, __ATOMIC_RELEASE);
+    to->histories = 0;
     for (unsigned db = 0; db < NODE_SPACES; db++) {
         __atomic_store_n(&to->id[db], k->id[db], __ATOMIC_RELEASE);
+        __atomic_store_n(&to->history[db], k->history[db], __ATOMIC_RELEASE);
+        to->histories |= (uint64_t)(k->history[db] != 0) << db;
         __atomic_store_n(&to->home[db], k->home[db], __ATOMIC_RELAXED);
     }
     memcpy(to->born, k->born, sizeof(to->born)); /* read by who holds a shard, or may be held */
     memcpy(to->ttl_ms, k->ttl_ms, sizeof(to->ttl_ms));
+    memcpy(to->history_seconds, k->history_seconds, sizeof(to->history_seconds));
     memcpy(to->number, k->number, sizeof(to->number));
     memcpy(to->name, k->name, sizeof(to->name));
     __atomic_store_n(&to->sequence, sequence + 2, __ATOMIC_RELEASE);
@@ -339,9 +355,20 @@ void node_keyspaces_turn(struct node *node, uint64_t lsn, uint64_t synced_lsn)
         keyspaces_install(durable, pending);
 }
 
+/* No command's result depends on the rows of a history, so in a cluster too they go at once. */
+static void histories_drop_old(struct node *node, const struct node_keyspaces *before)
+{
+    for (unsigned db = 0; db < NODE_SPACES; db++) {
+        uint32_t id = before->history[db];
+        for (unsigned i = 0; id != 0 && id != node->keyspaces.history[db] && i < node->shards; i++)
+            engine_drop_keyspace(node->shard[i]->engine, id + ROW_KEYSPACE_NODES);
+    }
+}
+
 /* Engines forget the incarnations that `before` had and the map has no more. */
 static void keyspaces_drop_old(struct node *node, const struct node_keyspaces *before)
 {
+    histories_drop_old(node, before);
     for (unsigned db = 0; db < NODE_SPACES; db++) {
         if (before->id[db] == NODE_SPACE_NONE || !node_keyspace_dropped(node, before->id[db]))
             continue;
@@ -447,6 +474,19 @@ void node_space_ttl(struct node *node, struct shard *s, unsigned db, uint64_t tt
     keyspaces_change(node, s, &k);
 }
 
+void node_space_history(struct node *node, struct shard *s, unsigned db, uint32_t seconds)
+{
+    CHECK(db < NODE_SPACES && node_space_there(node, db));
+    struct node_keyspaces k = node->keyspaces;
+    if (seconds == 0)
+        k.history[db] = 0;
+    else if (k.history[db] == 0)
+        k.history[db] = k.next_id++;
+    k.history_seconds[db] = seconds;
+    shard_upgrade_directory(s);
+    keyspaces_change(node, s, &k);
+}
+
 void node_space_drop(struct node *node, struct shard *s, unsigned db)
 {
     CHECK(db >= NODE_DBS && db < NODE_SPACES && node_space_there(node, db));
@@ -454,6 +494,7 @@ void node_space_drop(struct node *node, struct shard *s, unsigned db)
     k.id[db] = NODE_SPACE_NONE;
     k.born[db] = 0;
     k.number[db] = 0;
+    k.history[db] = k.history_seconds[db] = 0;
     k.home[db] = SLOT_NO_HOME;
     k.ttl_ms[db] = 0;
     memset(k.name[db], 0, sizeof(k.name[db]));
@@ -462,14 +503,17 @@ void node_space_drop(struct node *node, struct shard *s, unsigned db)
 
 void node_keyspaces_follow(struct node *node, const struct node_keyspaces *to)
 {
-    struct node_keyspaces k = *to;
+    struct node_keyspaces k = *to, before = node->keyspaces;
     k.version = node->keyspaces.version + 1;
     k.next_id = node->keyspaces.next_id;
     for (unsigned db = 0; db < NODE_SPACES; db++) {
         if (k.id[db] != NODE_SPACE_NONE && k.id[db] >= k.next_id)
             k.next_id = k.id[db] + 1;
+        if (k.history[db] >= k.next_id)
+            k.next_id = k.history[db] + 1;
     }
     keyspaces_install(&node->keyspaces, &k);
+    histories_drop_old(node, &before);
 }
 
 /* --- recovery --- */

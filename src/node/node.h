@@ -29,6 +29,7 @@ struct groups;   /* group/groups.h */
 #define NODE_SPACE_NONE           UINT32_MAX /* the incarnation of a place that is empty */
 #define NODE_SPACE_NAME_BYTES_MAX 64u
 #define NODE_SPACE_TTL_MS_MAX     (UINT64_C(1000000000) * 1000) /* thirty-one years */
+#define NODE_HISTORY_SECONDS_MAX  (366u * 24 * 3600)
 #define NODE_NUMBER_MAX           32767 /* given to a keyspace with a name; the lowest is NODE_DBS */
 #define NODE_SHARDS_MAX           64
 /* The actor of all that a Raft group writes: its log says what came first, so it needs no life. */
@@ -39,22 +40,25 @@ struct groups;   /* group/groups.h */
  * for the keyspace's whole life, so that who was in one that is gone is told, whatever is there
  * now. Stored whole, in log records (LOG_META) and in the cold tier under "keyspaces":
  *
- *   u8 format 4 | u64 version | u32 next_id | u8 NODE_DBS | NODE_DBS x u32 id
+ *   u8 format 5 | u64 version | u32 next_id | u8 NODE_DBS | NODE_DBS x u32 id
  *   | u8 n | n x (u8 place | u32 id | u32 born | u64 ttl_ms | u8 length | name | u16 home
- *                 | u16 number)
+ *                 | u16 number | u32 history | u32 seconds)
  *
- * where n are the named ones, and those of numbers with a TTL or a home (without a name).
- * Format 3 has no given numbers, format 2 no homes either, format 1 ends before n. An id below
- * next_id that is not in the map is dropped. */
+ * where n are the named ones, and those of numbers with a TTL, a home or a history (without a
+ * name). Format 4 has no histories, format 3 no given numbers either, format 2 no homes, format 1
+ * ends before n. An id below next_id that is not in the map is dropped. */
 struct node_keyspaces {
     uint64_t version;
     uint64_t sequence; /* odd while the map is being changed */
     uint32_t next_id;
-    uint32_t id[NODE_SPACES];     /* NODE_SPACE_NONE: the place is empty */
-    uint32_t born[NODE_SPACES];   /* 0: of a number */
-    uint64_t ttl_ms[NODE_SPACES]; /* of keys written without a life of their own; 0: none */
-    uint16_t home[NODE_SPACES];   /* of the incarnation (ring/slot.h) */
-    uint16_t number[NODE_SPACES]; /* given by KEYSPACE ... DB (command/db_number.h); 0: none */
+    uint32_t id[NODE_SPACES];      /* NODE_SPACE_NONE: the place is empty */
+    uint32_t born[NODE_SPACES];    /* 0: of a number */
+    uint64_t ttl_ms[NODE_SPACES];  /* of keys written without a life of their own; 0: none */
+    uint16_t home[NODE_SPACES];    /* of the incarnation (ring/slot.h) */
+    uint16_t number[NODE_SPACES];  /* given by KEYSPACE ... DB (command/db_number.h); 0: none */
+    uint32_t history[NODE_SPACES]; /* its id (command/history.h), from next_id too; 0: none */
+    uint32_t history_seconds[NODE_SPACES];
+    uint64_t histories; /* the places that have one, a bit each */
     char name[NODE_SPACES][NODE_SPACE_NAME_BYTES_MAX + 1]; /* "": a number's, or empty */
 };
 
@@ -96,6 +100,9 @@ struct node_part {
     uint64_t scrub_wrong;    /* replicas that it found to differ, */
     uint64_t scrub_node;     /* the last of them there; 0: no majority says who is right */
     uint64_t scrub_here;     /* enum node_scrub_here: who ended it tells the others */
+    /* Of its shard alone (command/history_upkeep.c): no `expired` event is due before that time, as
+     * found in that term of the group. */
+    uint64_t due_ms, due_term;
 };
 
 enum node_scrub_here { NODE_SCRUB_ELSEWHERE, NODE_SCRUB_UNTOLD, NODE_SCRUB_TOLD };
@@ -406,6 +413,8 @@ int node_space_create(struct node *node, struct shard *s, struct slice name, uin
                       uint16_t home, uint16_t number);
 void node_space_renumber(struct node *node, struct shard *s, unsigned db, uint16_t number);
 void node_space_ttl(struct node *node, struct shard *s, unsigned db, uint64_t ttl_ms);
+/* seconds 0 ends the history. One that exists keeps its id. */
+void node_space_history(struct node *node, struct shard *s, unsigned db, uint32_t seconds);
 void node_space_rehome(struct node *node, struct shard *s, unsigned db,
                        uint16_t home);                                 /* flushes */
 void node_space_drop(struct node *node, struct shard *s, unsigned db); /* none of the numbers */

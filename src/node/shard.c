@@ -80,6 +80,8 @@ void shard_free(struct shard *s)
     if (s == NULL)
         return;
     log_batch_free(&s->batch);
+    if (s->notes != NULL)
+        s->notes->free(s->notes);
     free(s->latency);
     buffer_free(&state_of(s)->splice);
     free(s->impl);
@@ -287,6 +289,8 @@ bool shard_has_room(struct shard *s, uint64_t bytes)
 {
     if (!s->node->durable)
         return true;
+    if (unlikely(s->node->keyspaces.histories != 0)) /* a write brings up to four rows more */
+        bytes += 3 * bytes < SHARD_EVENTS_BYTES_MAX ? 3 * bytes : SHARD_EVENTS_BYTES_MAX;
     if (unlikely(bytes > SHARD_SMALL_BYTES))
         state_of(s)->room_kept = true;
     return s->env->ops->log_room(s->env, bytes + SLACK_BYTES);
@@ -435,6 +439,8 @@ void shard_atomic_end(struct shard *s)
 {
     CHECK(s->atomic_depth > 0);
     struct shard_state *state = state_of(s);
+    if (unlikely(s->notes != NULL) && s->notes->pending && s->atomic_depth == 1)
+        s->notes->commit(s);
     if (--s->atomic_depth > 0 || state->atomic_out == NULL)
         return;
     state->atomic_out = NULL;

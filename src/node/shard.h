@@ -28,6 +28,8 @@
 #define SHARD_WRITE_BYTES 128
 /* A value that short needs no room of its own: numbers, flags and framing of any command. */
 #define SHARD_SMALL_BYTES 8192
+/* That events add to one log record, at most. */
+#define SHARD_EVENTS_BYTES_MAX (UINT64_C(60) << 20)
 
 struct node;
 struct cluster_view;
@@ -43,6 +45,13 @@ struct shard_written {
 struct shard_watcher {
     struct shard_watcher *next;
     void (*put)(struct shard_watcher *w, const struct key *key);
+};
+
+/* Keys whose events are still to be written: command/history_notes.c embeds it. */
+struct shard_notes {
+    bool pending;
+    void (*commit)(struct shard *s); /* before an atomic log record ends */
+    void (*free)(struct shard_notes *notes);
 };
 
 struct shard_pending { /* a turn written to the log but not yet committed */
@@ -66,6 +75,7 @@ struct shard {
     uint64_t retired_epoch;
     struct notices *notices;        /* events of keys (command/notices.h); NULL: nobody wants any */
     struct shard_watcher *watchers; /* NULL: nobody */
+    struct shard_notes *notes;      /* NULL: there were none yet */
 
     uint64_t now_ms;  /* wall time of this turn: never runs backwards; expiry is judged by it */
     uint64_t now_us;  /* monotonic, of this turn */

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "command/history.h"
 #include "command/machine_txn.h"
 #include "types/nodes.h"
 #include "wire/backup_row.h"
@@ -102,7 +103,7 @@ int backup_rows_put(void *rows, struct buffer *out, const struct record_op *op)
     bool live = record_live(&op->record, r->made_ms);
     bool node = r->trees && row_keyspace_is_nodes(op->key.keyspace);
     if ((!live && !r->changed) || op->key.keyspace >= ROW_KEYSPACE_OWN_FIRST ||
-        names_owner(node, op->key.bytes))
+        names_owner(node, op->key.bytes) || (node && history_owns_name(op->key.bytes)))
         return 0;
     const struct backup_row row = {
         .kind = live ? BACKUP_ROW : BACKUP_GONE,

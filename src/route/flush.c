@@ -48,6 +48,8 @@
  * gets TRYAGAIN (machine_renew()). So that later commands don't, the answer also waits until the
  * other members know of the change.
  *
+ * KEYSPACE ... HISTORY goes the same way, with MACHINE_HISTORY for the groups.
+ *
  * The end of all sessions goes the same way: the cluster log switches on the feature that it needs,
  * or says that it is on, then each group ends its own (command/requests.h). Keyspaces of MODE
  * QUORUM take no numbered requests. */
@@ -62,6 +64,7 @@
 #include "cluster/cluster_setting.h"
 #include "cluster/cluster_spread.h"
 #include "command/handlers.h"
+#include "command/machine_history.h"
 #include "command/pending.h"
 #include "group/quorums.h"
 #include "ring/slot.h"
@@ -82,11 +85,15 @@
 #define SESSIONS_TEXT \
     "TRYAGAIN not all partitions could be told that the sessions of numbered requests are over"
 
+#define HISTORY_TEXT                                                                           \
+    "UNCERTAIN HISTORY may not be in force in all partitions yet: run KEYSPACE ALTER with it " \
+    "again"
+
 struct flush {
     bool sessions; /* they are to end that were begun before, and nothing is flushed */
     uint64_t before_ms;
-    bool rehomes;
-    struct cluster_spread spread; /* only if it rehomes */
+    bool rehomes, history;        /* history: it is switched, and nothing is flushed */
+    struct cluster_spread spread; /* only for these two */
     /* Proposed once the feature is on that it needs; code 0: nothing else is to be proposed. */
     struct cluster_command then;
     struct call *call; /* NULL: the client is gone */
@@ -127,7 +134,7 @@ static void flush_end(struct flush *x)
 
 static void flush_fail(struct flush *x, const char *text)
 {
-    reply_error(x->call, "%s", x->sessions ? SESSIONS_TEXT : text);
+    reply_error(x->call, "%s", x->sessions ? SESSIONS_TEXT : x->history ? HISTORY_TEXT : text);
     flush_end(x);
 }
 
@@ -149,7 +156,7 @@ static void on_closed(void *owner)
         flush_fail(x, UNCONFIRMED_TEXT);
         return;
     }
-    if (x->rehomes) {
+    if (x->rehomes || x->history) {
         x->proposed = true;
         x->spread.done = on_spread;
         cluster_spread(x->front->shard, &x->spread, x->epoch);
@@ -177,6 +184,26 @@ static void sessions_end(struct flush *x)
     }
 }
 
+/* Tells all groups what this shard's view says, which may be newer than the command. */
+static void history_tell(struct flush *x)
+{
+    struct front *f = x->front;
+    unsigned db = (unsigned)__builtin_ctzll(x->dbs);
+    const struct machine_head head = route_layer_head(f, MACHINE_HISTORY, x->dbs);
+    const struct history h = history_of(f->shard, db);
+    bool strong = h.keyspace != 0 && !(f->reach->quorum & x->dbs); /* else it was dropped */
+    for (unsigned p = 0; strong && p < f->node->partitions; p++) {
+        struct buffer *out;
+        route_add(x->route,
+                  (uint16_t)slot_place(f->reach->spaces.layer[db], p, f->node->partitions), true,
+                  &out);
+        machine_write_head(out, &head);
+        machine_history_write_switch(out, &h, cluster_state_epoch(f->reach->view->state));
+        route_added(x->route);
+    }
+    x->dbs = 0;
+}
+
 /* Tells all groups of the databases. Replicas of MODE QUORUM are asked who has heard of it. */
 static void flush_close(struct flush *x)
 {
@@ -185,6 +212,8 @@ static void flush_close(struct flush *x)
     x->route = route_layer_create(f);
     if (x->sessions)
         sessions_end(x);
+    if (x->history)
+        history_tell(x);
     for (unsigned layer = 0; layer < RING_LAYERS_MAX && !PLANTED(route_flush_untold); layer++) {
         struct machine_head head = route_layer_head(f, MACHINE_CLOSE, 0);
         for (unsigned db = 0; db < NODE_SPACES; db++)
@@ -240,13 +269,15 @@ static void on_decided(struct cluster_proposal *p, int st, const struct cluster_
     struct flush *x = container_of(p, struct flush, proposal);
     x->proposed = false;
     bool on = st == 0 && (result->st == 0 || result->st == ST_EXISTS); /* if it was a feature */
-    if (x->then.code != 0 && st == 0 && (on || !x->rehomes)) {
+    if (x->then.code != 0 && st == 0 && (on || !(x->rehomes || x->history))) {
         begin_now(x, on); /* also when the client is gone: it has asked for it */
     } else if (x->call == NULL) {
         flush_free(x);
     } else if (st == ST_CLOSED) {
         reply_error(x->call, "CLUSTERDOWN the cluster log has no leader: %s",
-                    x->sessions ? "no session was ended" : "nothing was flushed");
+                    x->sessions  ? "no session was ended"
+                    : x->history ? "HISTORY was not changed"
+                                 : "nothing was flushed");
         flush_end(x);
     } else if (st != 0 && PLANTED(level_flush_undecided)) {
         flush_fail(x, UNCONFIRMED_TEXT);
@@ -329,6 +360,21 @@ void route_flush_rehome(struct call *c, const struct cluster_keyspace *k, uint16
     struct flush *x = begin(c, begins ? &feature : &command);
     x->dbs = UINT64_C(1) << k->place;
     x->rehomes = true;
+    if (begins)
+        x->then = command;
+}
+
+void route_flush_history(struct call *c, const struct cluster_keyspace *k, uint32_t seconds)
+{
+    const struct cluster_command feature = {.code = CLUSTER_FEATURE,
+                                            .feature = {.feature = WIRE_FEATURE_HISTORY}};
+    const struct cluster_command command = {
+        .code = CLUSTER_HISTORY,
+        .history = {.keyspace = k->id, .epoch = k->epoch, .seconds = seconds}};
+    bool begins = !(cluster_state_features(c->shard->view->state) >> WIRE_FEATURE_HISTORY & 1);
+    struct flush *x = begin(c, begins ? &feature : &command);
+    x->dbs = UINT64_C(1) << k->place;
+    x->history = true;
     if (begins)
         x->then = command;
 }

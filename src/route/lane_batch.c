@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "command/call_collection.h"
 #include "command/eval.h"
+#include "command/machine_history.h"
 #include "command/machine_writes.h"
 #include "command/overlay_rows.h"
 #include "command/requests.h"
@@ -126,7 +127,8 @@ static const struct overlay_below group_below = {
 
 static void gate_look(struct run *run)
 {
-    const struct lane_batch *b = run->batch;
+    struct lane_batch *b = run->batch;
+    struct machine_gate opened;
     uint8_t name[2];
     struct key gate = machine_gate_key(b->group, name);
     enum machine_outcome outcome = machine_open(b->group, b->keyspace, b->incarnation);
@@ -137,6 +139,8 @@ static void gate_look(struct run *run)
         stop_cold(run, &gate);
     else if (outcome == MACHINE_STALE || outcome == MACHINE_NEW)
         stop(run, outcome == MACHINE_STALE ? LANE_STALE : LANE_NEW);
+    else if (machine_gate_look(b->group, &opened) == 0)
+        b->history = machine_history_find(&opened, b->keyspace).id != 0;
 }
 
 /* --- numbered requests --- */
@@ -290,7 +294,7 @@ static void run_exec(struct run *run, struct buffer *result)
 /* At least as long as the command of the batch. */
 static uint64_t command_bytes(const struct lane_batch *b, unsigned rows)
 {
-    return overlay_bytes(b->writes) + overlay_bytes(b->stamps) + b->requests.len +
+    return overlay_bytes(b->writes) + overlay_bytes(b->stamps) + b->requests.len + b->changes.len +
            (uint64_t)rows * ROW_BYTES;
 }
 
@@ -333,6 +337,25 @@ static void check_size(struct run *run, uint64_t put_bytes)
         stop(run, LANE_NO_ROOM);
 }
 
+/* Keeps the state in which the request has left each key: later ones may replace it. */
+static void changes_add(struct run *run)
+{
+    struct lane_batch *b = run->batch;
+    const struct record *before;
+    struct history_change c;
+    struct record old;
+    size_t begin = b->changes.len;
+    for (size_t at = 0; overlay_next_saved(b->writes, &at, &c.key, &c.record, &before);) {
+        if (c.key.keyspace != b->incarnation || (PLANTED(history_batch_merged) && before != NULL))
+            continue;
+        if (before == NULL && row_look(run, &c.key, false, &old) == 0)
+            before = &old;
+        c.existed = before != NULL && record_live(before, b->now_ms);
+        c.old_expire_ms = c.existed ? record_expiry(before) : 0;
+        machine_write_change(&b->changes, &c, b->changes.len == begin);
+    }
+}
+
 /* The result is appended. If the run is stopped, the batch is as before. */
 static void run_request(struct run *run, struct buffer *result)
 {
@@ -340,7 +363,7 @@ static void run_request(struct run *run, struct buffer *result)
     struct shard_metrics *metrics = &b->front->node->metrics[b->front->shard->id];
     uint64_t hits = metrics->keyspace_hits, misses = metrics->keyspace_misses;
     uint64_t put_bytes = overlay_put_bytes(b->writes), puts = overlay_puts(b->writes);
-    size_t noted = notices_mark(&b->notices);
+    size_t noted = notices_mark(&b->notices), changed = b->changes.len;
     overlay_save(b->writes);
     overlay_save(b->stamps);
     bool holds = watches_hold(run);
@@ -350,12 +373,14 @@ static void run_request(struct run *run, struct buffer *result)
     else if (holds)
         run_exec(run, result);
     eval_count_ns(b->front, run->rows.place.spent_ns);
+    if (b->history && !run->rows.missed)
+        changes_add(run);
     check_size(run, overlay_put_bytes(b->writes) - put_bytes);
     run->remembers = run->request->opened.request.number > 0 &&
                      (!run->request->opened.first_try || overlay_puts(b->writes) != puts);
     if (run->rows.etcd && !b->etcd)
         stop(run, LANE_NO_ETCD);
-    else if ((run->rows.typed || run->remembers) && !b->types)
+    else if ((run->rows.typed || run->remembers || b->history) && !b->types)
         stop(run, LANE_NO_TYPES);
     if (!run->rows.missed)
         return;
@@ -363,6 +388,7 @@ static void run_request(struct run *run, struct buffer *result)
         overlay_undo(b->writes);
     overlay_undo(b->stamps);
     notices_cut(&b->notices, noted);
+    b->changes.len = changed;
     /* What it has read counts when it runs again. */
     metrics_sub(&metrics->keyspace_hits, metrics->keyspace_hits - hits);
     metrics_sub(&metrics->keyspace_misses, metrics->keyspace_misses - misses);
@@ -438,6 +464,7 @@ void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g, bo
         .stamps = b->stamps != NULL ? b->stamps : overlay_create(),
         .sessions = b->sessions != NULL ? b->sessions : overlay_create(),
         .requests = b->requests,
+        .changes = b->changes,
         .notices = b->notices,
         .cold = b->cold,
     };
@@ -445,6 +472,7 @@ void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g, bo
     overlay_clear(b->stamps);
     overlay_clear(b->sessions);
     buffer_clear(&b->requests);
+    buffer_clear(&b->changes);
     notices_clear(&b->notices);
     b->notices.classes = f->shard->notices != NULL ? f->shard->notices->classes : 0;
 }
@@ -455,6 +483,7 @@ void lane_batch_free(struct lane_batch *b)
     overlay_free(b->stamps);
     overlay_free(b->sessions);
     buffer_free(&b->requests);
+    buffer_free(&b->changes);
     notices_free(&b->notices);
     cold_keys_clear(&b->cold);
 }
@@ -496,6 +525,8 @@ static void write_rows(const struct lane_batch *b, struct buffer *out)
     unsigned splices = 0;
     size_t begin = out->len;
     buffer_append_u32(out, 0);
+    if (b->history)
+        machine_write_changes(out, buffer_slice(&b->changes));
     for (size_t at = 0; overlay_next(b->writes, &at, &key, &record);) {
         bool node = key.keyspace != b->incarnation;
         bool based = splices < MACHINE_SPLICES_MAX && !(record.flags & RECORD_TOMBSTONE) &&

@@ -46,6 +46,8 @@ struct lane_batch {
     unsigned rows;            /* in `stamps` */
     struct overlay *sessions; /* rows of numbered requests, as they will be */
     struct buffer requests;   /* those requests, for the command */
+    bool history;             /* the keyspace has one: */
+    struct buffer changes;    /* ... what each request has changed, for the command */
     size_t reply_bytes;
     bool logged;            /* it needs an entry even if it writes nothing */
     bool grows;             /* a request adds data */

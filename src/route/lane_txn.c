@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "command/history.h"
 #include "command/txn_overlay.h"
 #include "route/lane_request.h"
 #include "route/serve_private.h"
@@ -38,7 +39,8 @@ static bool share_add(struct lane_txn *t, struct share *s, struct serve_item *i,
                       const struct lane_request *q)
 {
     const struct machine_opened *o = &q->opened;
-    bool alone = i->lane.alone || o->request.number > 0;
+    bool alone =
+        i->lane.alone || o->request.number > 0 || history_of(t->front->shard, q->db).id != 0;
     s->closed |=
         s->count > 0 && (alone || s->head.conditions + o->conditions > UINT16_MAX ||
                          s->conditions.len + s->commands.len + q->command.len > TXN_SHARED_BYTES);

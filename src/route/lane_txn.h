@@ -11,7 +11,8 @@
  *
  * - A request that the transaction leaves out is the first of the next one.
  * - If the transaction fails for what may be the fault of one request, each gets its own.
- * - A numbered request has its own, as a transaction has one number. */
+ * - A numbered request has its own, as a transaction has one number.
+ * - So has each request in a keyspace with a history, as a transaction gives a key one event. */
 #pragma once
 
 #include <stdint.h>

@@ -21,6 +21,7 @@
 #include "node/timing.h"
 #include "ring/slot.h"
 #include "route/backup.h"
+#include "route/changes_leaders.h"
 #include "route/flush.h"
 #include "route/pubsub_backlog.h"
 #include "route/pubsub_nodes.h"
@@ -604,6 +605,9 @@ static const struct relay_ops ops = {
     .restore = relay_restore,
     .backup = backup_command,
     .rehome = route_flush_rehome,
+    .history = route_flush_history,
+    .changes = changes_leaders_ask,
+    .changes_cancel = changes_leaders_cancel,
 };
 
 void relay_install(struct front_group *group)

@@ -189,6 +189,11 @@ void route_passes(struct route *r, uint64_t due_us)
     r->last_us = due_us + WORD_US / 2; /* that one waits for our word */
 }
 
+void route_hurries(struct route *r, uint64_t due_us)
+{
+    r->hurry_us = due_us;
+}
+
 enum route_outcome route_outcome(const struct route *r, unsigned item)
 {
     return route_item_of(r, item)->request.outcome;

@@ -55,6 +55,8 @@ void route_sleeps(struct route *r);
 /* It came from a node that does not reach the leaders: who is not reached from here either is not
  * asked through a third one. It gives up at that time. */
 void route_passes(struct route *r, uint64_t due_us);
+/* It gives up at that time, if that is sooner than it would. */
+void route_hurries(struct route *r, uint64_t due_us);
 /* true: all items are done at once; else done comes later. */
 bool route_go(struct route *r, void (*done)(void *owner), void *owner);
 enum route_outcome route_outcome(const struct route *r, unsigned item);

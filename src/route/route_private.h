@@ -63,8 +63,9 @@ struct route {
     struct route_after *afters; /* others may read them until all parts are back */
     void (*done)(void *owner);
     void *owner;
-    uint64_t due_us;  /* gives up, */
-    uint64_t last_us; /* ... also on who is heard and has not answered yet */
+    uint64_t due_us;   /* gives up, */
+    uint64_t last_us;  /* ... also on who is heard and has not answered yet */
+    uint64_t hurry_us; /* route_hurries(); 0: it does not */
     unsigned left;
     bool apart, raw, stepping, gone; /* gone: freed, but other shards still have parts */
     bool over;                       /* all have ended, and that was told */

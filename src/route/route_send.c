@@ -345,6 +345,8 @@ static bool step(struct route *r)
 void route_set_due(struct route *r)
 {
     r->due_us = reach_due_us(r->reach->front);
+    if (unlikely(r->hurry_us != 0) && r->hurry_us < r->due_us)
+        r->due_us = r->hurry_us;
     r->last_us = r->due_us + (r->queues ? ROUTE_QUEUE_US : WORD_US);
 }
 

@@ -328,7 +328,9 @@ static int item_room(struct serve_item *i, struct group *g, enum machine_op op, 
 /* Only the leader makes these, from its own rows. A wrong one could stop all replicas. */
 static bool is_leaders_own(struct slice command)
 {
-    return command.len > 1 && (command.data[1] == MACHINE_ROWS || command.data[1] == MACHINE_SWEEP);
+    return command.len > 1 &&
+           (command.data[1] == MACHINE_ROWS || command.data[1] == MACHINE_SWEEP ||
+            command.data[1] == MACHINE_EXPIRED);
 }
 
 static void item_write(struct serve_item *i, struct group *g)
@@ -539,6 +541,11 @@ static void item_look(struct serve_item *i, struct group *g)
         serve_wait(i, g);
         return;
     }
+    if (outcome == MACHINE_DONE && unlikely(i->request.command.data[1] == MACHINE_CHANGES)) {
+        b->results.len = at;
+        serve_changes(i, g);
+        return;
+    }
     if (outcome != MACHINE_COLD) {
         i->request.result_at = at;
         i->request.result_len = b->results.len - at;
@@ -659,6 +666,7 @@ void serve_stop(struct serve_item *i)
     group_read_cancel(&i->read);
     cold_rows_cancel(&i->rows, i->batch->front->shard->engine);
     serve_scan_free(i);
+    serve_changes_free(i);
     serve_wait_stop(i);
     bool waits = i->state == ITEM_BLOCKED;
     if (serve_in_lane(i)) {

@@ -49,12 +49,13 @@ struct serve_item {
     struct serve_batch *batch;
     struct cold_rows rows;
     struct item_scan *scan;
-    struct item_quorum *quorum; /* serve_quorum.c's */
-    struct item_heard *heard;   /* serve_whole.c's */
-    struct item_wait *wait;     /* serve_wait.c's */
-    struct lane_item lane;      /* only in a batch with `lanes` */
-    uint64_t seed;              /* of a read's random picks; 0: none yet */
-    struct still *still;        /* serve_backup.c's */
+    struct item_quorum *quorum;   /* serve_quorum.c's */
+    struct item_heard *heard;     /* serve_whole.c's */
+    struct item_wait *wait;       /* serve_wait.c's */
+    struct item_changes *changes; /* serve_changes.c's */
+    struct lane_item lane;        /* only in a batch with `lanes` */
+    uint64_t seed;                /* of a read's random picks; 0: none yet */
+    struct still *still;          /* serve_backup.c's */
     uint64_t still_term;
     uint64_t scan_ms;         /* by the clock, when it was first begun; 0: not yet */
     struct list_node blocked; /* reach.blocked */

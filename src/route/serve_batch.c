@@ -82,6 +82,7 @@ static bool begin(struct serve_batch *b, struct front *f)
         i->heard = NULL;
         i->still = NULL;
         i->wait = NULL;
+        i->changes = NULL;
         i->scan_ms = i->seed = 0;
         i->request.leader = 0;
         i->rows = (struct cold_rows){0};

@@ -3,6 +3,7 @@
  *   serve_batch.c  batches: there and back, their items in order
  *   serve.c        an item: writes, reads of keys, locks in the way
  *   serve_scan.c   reads of many rows
+ *   serve_changes.c   reads of a history
  *   lane*.c        scripts, writes of collections, and the requests beside them
  *   serve_wait.c   waits of blocked clients
  *   serve_backup.c leaders that stand still for a backup
@@ -89,3 +90,7 @@ bool serve_scan(struct serve_item *i, struct group *g);
 void serve_scan_begin(struct serve_item *i, const struct machine_scan *scan, enum machine_op op,
                       uint32_t incarnation, uint64_t now_ms);
 void serve_scan_free(struct serve_item *i);
+
+/* MACHINE_CHANGES, once the leadership is confirmed and the gate has let it in. */
+void serve_changes(struct serve_item *i, struct group *g);
+void serve_changes_free(struct serve_item *i); /* of any item */

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "command/blocking.h"
+#include "command/history.h"
 #include "command/machine_private.h"
 
 void wait_bytes_write(struct buffer *out, const struct machine_spaces *spaces, unsigned db,
@@ -39,11 +40,13 @@ struct wait *wait_bytes_open(const struct machine *m, const struct group *g, str
         return NULL;
     MEM_AUTO struct wait_row *rows = mem_zalloc(o.conditions * sizeof(*rows));
     struct reader r = o.rest;
+    uint8_t head[HISTORY_NAME_BYTES];
+    bool keys = true;
     for (unsigned i = 0; i < o.conditions; i++) {
         struct machine_condition condition;
-        if (!machine_next_condition(&r, &condition) ||
-            !machine_key_in(m, g, &o, condition.db, condition.key, &rows[i].key))
+        if (!machine_next_condition(&r, &condition))
             return NULL;
+        keys = keys && machine_key_in(m, g, &o, condition.db, condition.key, &rows[i].key);
         rows[i].after = (struct stream_id){condition.counter, condition.stamp};
     }
     uint8_t kind = reader_u8(&r);
@@ -51,7 +54,12 @@ struct wait *wait_bytes_open(const struct machine *m, const struct group *g, str
     struct wait_terms terms = {.client = reader_u64(&r)};
     terms.limit_ms = reader_u32(&r);
     struct slice group = reader_bytes(&r);
-    if (r.failed || r.left.len != 0 || kind < WAIT_FOR_LIST || kind > WAIT_FOR_ETCD)
+    if (kind == WAIT_FOR_EVENTS) {
+        keys = o.conditions == 1 && rows[0].after.ms < ROW_KEYSPACE_IDS;
+        rows[0].key =
+            history_head_key(m->shard, (uint32_t)rows[0].after.ms, (uint16_t)group_id(g), head);
+    }
+    if (r.failed || r.left.len != 0 || !keys || kind < WAIT_FOR_LIST || kind > WAIT_FOR_ETCD)
         return NULL;
     *ret_terms = terms;
     return wait_create(kind, group, since_us, rows, o.conditions);

@@ -11,6 +11,7 @@
 #include "cluster/cluster_events.h"
 #include "cluster/cluster_usage.h"
 #include "command/front_state.h"
+#include "command/history_upkeep.h"
 #include "host/disk_posix.h"
 #include "host/disk_used.h"
 #include "net/os.h"
@@ -50,15 +51,18 @@ static void copy_keyspaces(const struct node *node, struct server_figures *f)
     char number[4];
     for (unsigned db = 0; db < NODE_SPACES; db++) {
         snprintf(f->space[db], sizeof(f->space[db]), "%s", node_space_name(node, db, number));
-        f->keyspaces[db] = (struct figures_keyspace){.incarnation = node_keyspace(node, db),
-                                                     .home = node_home(node, db),
-                                                     .ttl_ms = node->keyspaces.ttl_ms[db]};
+        f->keyspaces[db] =
+            (struct figures_keyspace){.incarnation = node_keyspace(node, db),
+                                      .home = node_home(node, db),
+                                      .ttl_ms = node->keyspaces.ttl_ms[db],
+                                      .history_s = node->keyspaces.history_seconds[db]};
     }
     f->counted = !node_loading(node);
 }
 
-static void add_sizes(const struct shard *s, struct server_figures *f)
+static void add_sizes(const struct front *front, struct server_figures *f)
 {
+    const struct shard *s = front->shard;
     bool trees = cluster_view_clustered(s->view)
                      ? s->view->state != NULL && cluster_state_has_trees(s->view->state)
                      : node_has_trees(s->node);
@@ -68,6 +72,7 @@ static void add_sizes(const struct shard *s, struct server_figures *f)
             f->keyspaces[db].bytes += engine_keyspace_bytes(s->engine, id);
         if (trees && id < ROW_KEYSPACE_IDS)
             f->keyspaces[db].bytes += engine_keyspace_tree_bytes(s->engine, id);
+        f->keyspaces[db].history_bytes += history_upkeep_bytes(front, db);
     }
 }
 
@@ -79,7 +84,7 @@ static void run_round(struct env_task *task, struct shard *on)
     if (b->at == 0)
         copy_keyspaces(shared->node, b->next);
     if (b->next->counted)
-        add_sizes(t->front->shard, b->next);
+        add_sizes(t->front, b->next);
     figures_add(t->front, &b->next->node);
     group_figures_add(t->groups.groups, shared->node->partitions, &b->next->groups);
     errors_merge(&b->next->errors, &t->front->errors);

@@ -23,6 +23,8 @@ struct figures_keyspace {
     uint16_t home;
     uint64_t ttl_ms;
     uint64_t bytes; /* of keys and values on this node */
+    uint32_t history_s;
+    uint64_t history_bytes; /* on this node */
 };
 
 struct server_figures {

@@ -301,6 +301,19 @@ static void write_disk_free(struct page *p)
         sample(p, p->figures->free_bytes, NULL);
 }
 
+static void write_history_bytes(struct page *p)
+{
+    const struct server_figures *f = p->figures;
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        if (f->space[db][0] != '\0' && (f->keyspaces[db].history_s != 0 || db == 0))
+            sample(p, f->keyspaces[db].history_bytes, "keyspace=\"%s\"", f->space[db]);
+}
+
+static void write_history_gaps(struct page *p)
+{
+    sample(p, p->figures->node.metrics.history_gaps, NULL);
+}
+
 static void write_damaged_files(struct page *p)
 {
     sample(p, __atomic_load_n(&p->server->shared.node->damaged_files, __ATOMIC_RELAXED), NULL);

@@ -203,6 +203,7 @@ struct keyspace_row {
     unsigned replicas;
     struct cluster_numbers numbers; /* all 0 in a strong keyspace */
     uint64_t ttl_ms;
+    uint32_t history_s;
     uint16_t home;
     struct cluster_usage usage;
 };
@@ -218,6 +219,8 @@ static void append_keyspace(const struct keyspace_row *k, bool first, struct buf
     append_known(out, "read", quorum, k->numbers.read);
     append_known(out, "write", quorum, k->numbers.write);
     append_known(out, "ttl", true, k->ttl_ms / 1000);
+    if (k->history_s != 0)
+        append_known(out, "history", true, k->history_s);
     append_known(out, "home", k->home != SLOT_NO_HOME, slot_home_partition(k->home));
     append_known(out, "keys", k->usage.known, k->usage.keys);
     append_known(out, "bytes", k->usage.known, k->usage.bytes);
@@ -238,6 +241,7 @@ static void append_cluster_keyspaces(const struct server_look *look, struct buff
             .replicas = layer == NULL ? 0 : layer->replicas,
             .numbers = cluster_numbers(state, k),
             .ttl_ms = k->ttl_ms,
+            .history_s = k->history_seconds,
             .home = k->home,
             .usage = cluster_usage(&look->facts, k),
         };
@@ -252,6 +256,7 @@ static void append_standalone_keyspaces(const struct server_figures *f, struct b
             .name = f->space[db],
             .replicas = 1,
             .ttl_ms = f->keyspaces[db].ttl_ms,
+            .history_s = f->keyspaces[db].history_s,
             .home = f->keyspaces[db].home,
             .usage = {.known = true,
                       .estimated = !f->node.db[db].exact,

@@ -55,7 +55,7 @@ void engine_fill(struct engine *e, const struct key *key, const struct record *r
 void engine_filled(struct engine *e, const struct key *key, const struct record *record)
 {
     if ((record->flags & RECORD_EXPIRES) && record->expire_ms <= e->expire_ms)
-        e->counted.expired++; /* engine_expire.c will not hear of it */
+        e->counted.expired += !row_keyspace_is_nodes(key->keyspace); /* no upkeep will find it */
     if (e->warm != NULL)
         engine_keyspace_filled(e, key, record);
     else

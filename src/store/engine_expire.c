@@ -22,7 +22,7 @@ enum table_verdict engine_expired(void *ctx, const struct key *key, const struct
         engine_keyspace(e, key->keyspace)->tally.unknown = true;
         return TABLE_KEEP;
     }
-    e->counted.expired++;
+    e->counted.expired += !row_keyspace_is_nodes(key->keyspace); /* events are no keys */
     engine_keyspace_expired(e, key, record, clean);
     if (e->expiry != NULL)
         e->expiry->over(e->expiry, key, record->expire_ms, 0);

@@ -234,6 +234,19 @@ bool overlay_next(const struct overlay *o, size_t *at, struct key *ret_key,
     return false;
 }
 
+bool overlay_next_saved(const struct overlay *o, size_t *at, struct key *ret_key,
+                        struct record *ret_record, const struct record **ret_before)
+{
+    CHECK(o->depth == 1);
+    if (*at >= o->undo.len / sizeof(struct before))
+        return false;
+    const struct before *before = (const struct before *)(const void *)o->undo.data + (*at)++;
+    *ret_key = o->rows[before->row].key;
+    *ret_record = o->rows[before->row].record;
+    *ret_before = before->written ? &before->record : NULL;
+    return true;
+}
+
 uint64_t overlay_bytes(const struct overlay *o)
 {
     return o->bytes;

@@ -35,6 +35,10 @@ void overlay_pop(struct overlay *o);  /* drops the innermost one, and keeps what
 /* `size_t at = 0; while (overlay_next(o, &at, &key, &record))` visits all that was written. */
 bool overlay_next(const struct overlay *o, size_t *at, struct key *ret_key,
                   struct record *ret_record);
+/* The same for what was written behind the only savepoint. *ret_before is what the overlay had
+ * under the key at the savepoint; NULL: nothing. */
+bool overlay_next_saved(const struct overlay *o, size_t *at, struct key *ret_key,
+                        struct record *ret_record, const struct record **ret_before);
 uint64_t overlay_bytes(const struct overlay *o); /* of the keys and values that it holds */
 /* Of all that was ever put since it was made or cleared, and how often that was. */
 uint64_t overlay_put_bytes(const struct overlay *o);

@@ -288,14 +288,14 @@ function drawMoves(m) {
 function keyspaceRow(k) {
   const about = k.estimated ? "≈" : "";
   const options = [k.ttl > 0 && `TTL ${duration(k.ttl)}`, k.home != null && `only in partition ${k.home}`,
-    k.read != null && `read ${k.read}, write ${k.write}`].filter(Boolean);
+    k.history > 0 && `history ${duration(k.history)}`, k.read != null && `read ${k.read}, write ${k.write}`].filter(Boolean);
   return make("tr", "", make("td", "", make("strong", "", k.name), " ", note(options.join(" · "))), make("td", "", k.mode),
     ...[count(k.replicas), about + count(k.keys), about + bytes(k.bytes)].map((text) => make("td", "number", text)));
 }
 
 // Databases 1 to 15 always exist, and most are never used.
 function drawKeyspaces(all) {
-  const shown = (all || []).filter((k) => !/^([1-9]|1[0-5])$/.test(k.name) || k.keys > 0 || k.ttl > 0 || k.home != null)
+  const shown = (all || []).filter((k) => !/^([1-9]|1[0-5])$/.test(k.name) || k.keys > 0 || k.ttl > 0 || k.history > 0 || k.home != null)
     .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
   $("keyspaces-table").hidden = shown.length === 0;
   show("keyspaces", ...shown.map(keyspaceRow));

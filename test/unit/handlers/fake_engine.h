@@ -130,6 +130,11 @@ int engine_get(struct engine *e, const struct key *key, struct record *ret_recor
     return 0;
 }
 
+int engine_peek(struct engine *e, const struct key *key, struct record *ret_record)
+{
+    return engine_get(e, key, ret_record);
+}
+
 int engine_look(struct engine *e, const struct key *key, struct record *ret_record)
 {
     return engine_get(e, key, ret_record);
@@ -240,9 +245,12 @@ void engine_scan(struct engine *e, struct engine_scan *scan)
 void engine_scan_free(struct engine_scan *scan)
 {
     struct engine *e = scan->impl;
+    if (e == NULL) /* it never ran */
+        return;
     if (e->scan == scan)
         e->scan = NULL;
     free(scan->rows);
+    scan->rows = NULL;
 }
 
 static double fake_count(struct engine *e, struct engine_count *count)

@@ -99,3 +99,55 @@ const struct raft *group_raft(const struct group *g)
 {
     return NULL;
 }
+
+/* What a history asks of a group. These tests have one only on a standalone node. */
+bool group_settled(const struct group *g)
+{
+    return false;
+}
+
+uint32_t group_id(const struct group *g)
+{
+    abort();
+}
+
+struct key group_key(const struct group *g, uint32_t keyspace, struct slice bytes)
+{
+    abort();
+}
+
+int group_look(struct group *g, const struct key *key, struct record *ret_record)
+{
+    abort();
+}
+
+int group_propose(struct group *g, struct group_proposal *p, struct slice command)
+{
+    abort();
+}
+
+void group_cancel(struct group_proposal *p)
+{
+    abort();
+}
+
+void group_need(struct group_apply *apply, const struct key *key)
+{
+    abort();
+}
+
+int group_get(struct group_apply *apply, const struct key *key, struct record *ret_record)
+{
+    abort();
+}
+
+void group_put(struct group_apply *apply, const struct key *key, struct slice value,
+               uint64_t expire_ms)
+{
+    abort();
+}
+
+void group_delete(struct group_apply *apply, const struct key *key)
+{
+    abort();
+}

@@ -1,0 +1,22 @@
+/* What a shard does for its histories (history.h) besides writing them. Five times a second it
+ * visits each of its partitions:
+ *
+ *   - It adds up the size of the histories.
+ *   - Where it leads, it proposes what its view says of histories and the gate does not. So a
+ *     switch reaches all partitions, whatever became of the node that was asked for it.
+ *   - Where it leads and a key may be due, it scans the due rows and proposes them. They become
+ *     `expired` events, also for keys that are on disk only.
+ *
+ * A standalone node leads all its partitions, and writes the rows itself. A node that never had a
+ * history does nothing. */
+#pragma once
+
+#include <stdint.h>
+
+struct front;
+
+/* Called with the sweep (sweep.h). */
+void history_upkeep_turn_end(struct front *f);
+void history_upkeep_free(struct front *f);
+/* Of the database's history on this shard, an estimate. */
+uint64_t history_upkeep_bytes(const struct front *f, unsigned db);
