@@ -27,7 +27,7 @@
 /* What a write may leave. Expired values count until they are replaced or the floor passes them.
  * Merging drops nothing, so a record may reach these limits once for each actor. */
 #define SIBLINGS_VALUES_MAX 64u
-#define SIBLINGS_BYTES_MAX  (1u << 20) /* of several values together; a single one may be larger */
+#define SIBLINGS_BYTES_MAX  (1u << 20) /* of all values together, also of a single one */
 
 static inline bool siblings_record(const struct record *r)
 {
@@ -45,6 +45,7 @@ struct sibling {
  * left, or it is malformed (packed->len > 0). */
 bool siblings_take(struct slice *packed, struct sibling *ret_sibling);
 /* Replaces *out by an array of struct sibling: the values of `packed` that are live at now_ms.
+ * They are sorted by their bytes.
  * Equal values appear once, with their latest expiry. Returns how many; ST_CORRUPT: malformed. */
 int siblings_live(struct slice packed, uint64_t now_ms, struct buffer *out);
 
@@ -57,7 +58,7 @@ int siblings_live(struct slice packed, uint64_t now_ms, struct buffer *out);
  * - ST_NOTFOUND (BEHIND): the context names a write that this replica lacks. The coordinator then
  *   reads the key from the other owners and calls run() once more. Only the last run counts.
  * - ST_LIMIT: too many values or bytes would be left. A delete always fits, and so does a write
- *   that replaces all values. */
+ *   that replaces all values by one of at most SIBLINGS_BYTES_MAX. */
 int siblings_edit(struct version_edit *e, const struct siblings_context *context,
                   const struct sibling *value);
 
