@@ -28,6 +28,9 @@
 #define DOTS_RANGES_MAX  1024u /* of one actor; beyond, the highest are forgotten */
 #define DOTS_ACTORS_MAX  4096u /* beyond, dots of others are not kept */
 
+/* An actor is the id of its replica, followed by so many random bits. */
+#define DOTS_ACTOR_RANDOM_BITS 40
+
 struct dot {
     uint64_t actor, counter;
 };

@@ -146,8 +146,23 @@ static bool take_base(struct slice *in, struct version_base *ret_base)
     return true;
 }
 
-/* Takes what each kind begins with: the dots beside the record's own. */
-static bool take_dots(struct slice *in, uint8_t *ret_kind, struct slice *ret_dots)
+bool parts_vector_take(struct parts_vector *v, struct dot *ret_dot)
+{
+    struct slice rest = v->others;
+    struct dot dot;
+    if (parts_take_dot(&rest, &dot) && (v->own.counter == 0 || dot.actor < v->own.actor)) {
+        v->others = rest;
+        *ret_dot = dot;
+        return true;
+    }
+    if (v->own.counter == 0)
+        return false;
+    *ret_dot = v->own;
+    v->own.counter = 0;
+    return true;
+}
+
+bool parts_take_dots(struct slice *in, uint8_t *ret_kind, struct slice *ret_dots)
 {
     uint64_t count;
     struct dot dot;
@@ -166,7 +181,7 @@ static bool take_head(struct slice *in, uint8_t *ret_flags, struct version_base 
 {
     uint8_t kind;
     struct slice dots;
-    return take_dots(in, &kind, &dots) && kind == VERSION_PARTS && take_u8(in, ret_flags) &&
+    return parts_take_dots(in, &kind, &dots) && kind == VERSION_PARTS && take_u8(in, ret_flags) &&
            take_base(in, ret_base);
 }
 
@@ -237,7 +252,7 @@ struct slice parts_dots(const struct record *r)
 {
     struct slice in = r->versions, dots = {0};
     uint8_t kind;
-    CHECK(version_plain(r) || take_dots(&in, &kind, &dots));
+    CHECK(version_plain(r) || parts_take_dots(&in, &kind, &dots));
     return dots;
 }
 

@@ -1,5 +1,5 @@
 /* The parts of a record, decoded: for version.c and version_edit.c only. What they are and their
- * bytes: version.h. */
+ * bytes: version.h. Records of siblings share the functions for dots. */
 #pragma once
 
 #include "replica/version.h"
@@ -34,6 +34,16 @@ void parts_write(const struct parts *p, struct record *r, struct buffer *scratch
 /* The dots of a record beside its own, as bytes for parts_take_dot(). */
 struct slice parts_dots(const struct record *r);
 bool parts_take_dot(struct slice *in, struct dot *ret_dot);
+/* Takes what `versions` of each kind begin with: the kind, and those dots. */
+bool parts_take_dots(struct slice *in, uint8_t *ret_kind, struct slice *ret_dots);
+
+/* All dots of a record, its own among them, by ascending actors. */
+struct parts_vector {
+    struct slice others; /* parts_dots() */
+    struct dot own;      /* counter 0: it was taken */
+};
+bool parts_vector_take(struct parts_vector *v, struct dot *ret_dot);
+
 /* Base of a record that is not plain, read without the rest. */
 struct version_base parts_base(const struct record *r, bool *ret_deleted);
 

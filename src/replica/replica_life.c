@@ -15,8 +15,9 @@ bool replica_counts(const struct replica *r, unsigned owner, uint32_t life)
 /* No dot names two records: nobody knows how far the former actor came. */
 void replica_actor_begin(struct replica *r)
 {
-    uint64_t random = r->ops->random(r->ctx) >> (64 - ACTOR_RANDOM_BITS);
-    r->actor = r->id << ACTOR_RANDOM_BITS | random | 2; /* never 0, nor the actor of Raft groups */
+    uint64_t random = r->ops->random(r->ctx) >> (64 - DOTS_ACTOR_RANDOM_BITS);
+    r->actor =
+        r->id << DOTS_ACTOR_RANDOM_BITS | random | 2; /* never 0, nor the actor of Raft groups */
     r->count = 0;
 }
 

@@ -60,8 +60,8 @@ struct replica_open {
     unsigned need;
     int st;
     bool looks, builds;
-    bool beaten, again;
-    bool asked; /* what others hold was read first */
+    bool beaten, again; /* again: it is not stamped another time */
+    bool asked;         /* what others hold was read first */
     bool fetching, ended;
     struct replica_fetch fetch;
     struct replica_read read;
@@ -89,6 +89,7 @@ struct replica_look {
     bool changed; /* `best` is not what was held here any more */
     bool repairs; /* enough have answered: now enough are to have `best` */
     uint64_t put; /* that the answer rests on */
+    uint64_t purge; /* of the floor, when it looked at its own record */
     struct shown after;
     struct replica_fetch fetch;
     struct buffer key_bytes;
@@ -304,10 +305,10 @@ struct replica {
 
 bool replica_there(const struct replica *r, unsigned owner);
 /* Actors are random, but say whose they are, also those of former lives. */
-#define ACTOR_RANDOM_BITS 40
 static inline bool replica_is_actor(uint64_t id, uint64_t actor)
 {
-    return id << ACTOR_RANDOM_BITS == actor >> ACTOR_RANDOM_BITS << ACTOR_RANDOM_BITS;
+    return id << DOTS_ACTOR_RANDOM_BITS == actor >> DOTS_ACTOR_RANDOM_BITS
+                                                        << DOTS_ACTOR_RANDOM_BITS;
 }
 enum replica_space replica_space(const struct replica *r, const struct key *key);
 void replica_told_space(struct replica *r, uint32_t keyspace); /* others hear that it knows it */
@@ -388,7 +389,7 @@ enum taken {
     TAKEN_KNOWN,   /* held or beaten before: see what is held */
     TAKEN_BEATEN,  /* what is held has a later base */
     TAKEN_COLD,    /* the row has to be fetched first: nothing was done */
-    TAKEN_REFUSED, /* its stamp can't be, or not yet */
+    TAKEN_REFUSED, /* its stamp can't be, or not yet; or it has too many siblings */
     TAKEN_GONE,    /* its keyspace is no more: it counts as seen, and nobody has it */
 };
 enum taken replica_take(struct replica *r, const struct key *key, const struct record *record);

@@ -17,6 +17,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "replica/replica_private.h"
+#include "replica/siblings.h"
 
 #define LOOKS_MAX     65536u
 #define CHAINS        64u
@@ -249,6 +250,7 @@ static void look_begin(struct replica_look *l)
         return;
     }
     l->sure = replica_answers(r);
+    l->purge = r->purge;
     if (l->heard)
         replica_told_space(r, l->key.keyspace);
     int st = l->heard ? ST_NOTFOUND : r->ops->get(r->ctx, &l->key, REPLICA_READS, &held);
@@ -335,10 +337,20 @@ static void repair_send(struct replica_look *l)
             replica_send(r, i, &m);
 }
 
-/* The doubt of this replica has ended since it looked: it has caught up, and may hold more. */
+/* The floor has risen since the read began. One answer may then hold a sibling that was replaced
+ * meanwhile, and a later one no trace of that: merged, they would bring the sibling back. */
+static bool spans_floor(const struct replica_look *l)
+{
+    return l->purge != l->r->purge && l->best.len > 0 && siblings_record(&l->record) &&
+           !PLANTED(siblings_look_spans_floor);
+}
+
+/* It also begins again when the doubt of this replica has ended since it looked: the replica has
+ * caught up, and may hold more. */
 static bool look_again(struct replica_look *l)
 {
-    if (l->sure || l->repairs || l->heard || !replica_answers(l->r))
+    bool caught_up = !l->sure && replica_answers(l->r);
+    if (l->repairs || l->heard || !(caught_up || spans_floor(l)))
         return false;
     look_unname(l);
     look_name(l); /* answers to the first question may still come */
@@ -393,6 +405,8 @@ static bool best_merge(struct replica_look *l, unsigned from, struct slice bytes
         op.key.keyspace != l->key.keyspace)
         return false;
     enum version_merged how = version_merge(best_of(l), &op.record, r->purge, &r->scratch, &merged);
+    if (how == VERSION_TOO_LARGE)
+        return false;
     if (how != VERSION_OTHER && how != VERSION_MIXED) {
         l->of[from].same = how == VERSION_NONE;
         return true;

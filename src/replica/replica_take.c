@@ -9,6 +9,7 @@
 #include "base/status.h"
 #include "replica/lost.h"
 #include "replica/replica_private.h"
+#include "replica/siblings.h"
 
 /* --- answers --- */
 
@@ -296,6 +297,8 @@ enum taken take_merge(struct replica *r, const struct key *key, const struct rec
         return st == ST_COLD ? TAKEN_COLD : TAKEN_REFUSED;
     enum version_merged merged =
         version_merge(st == 0 ? &held : NULL, record, r->purge, &r->scratch, &best);
+    if (merged == VERSION_TOO_LARGE)
+        return TAKEN_REFUSED;
     if (merged == VERSION_FIRST && !version_known(&held, &r->seen))
         r->follows = false; /* its dot was forgotten, and may come back without a put */
     if (st == 0 && merged != VERSION_NONE)
@@ -321,14 +324,15 @@ static struct version_base settled_base(struct replica *r, const struct record *
 /* A replica that may have lost writes, or has yet to move some (replica_flushed.c), answers as if
  * it had one of the highest stamp that they can have: also beside a later record that it holds, as
  * the other may be later still. To a record with parts it says nothing, as these are only good on
- * the right base. */
+ * the right base. Siblings depend on no base. */
 static void answer_write(struct replica *r, unsigned from, const struct message_q_write *write,
                          const struct key *key, const struct record *theirs,
                          const struct record *held)
 {
     struct raft_message m = {.code = MESSAGE_Q_WROTE};
     bool sure = replica_answers(r) || PLANTED(quorum_reservation_ignored);
-    if (!sure && (write->builds || !version_plain(theirs) || PLANTED(quorum_doubt_refuses)))
+    bool has_parts = !version_plain(theirs) && !siblings_record(theirs);
+    if (!sure && (write->builds || has_parts || PLANTED(quorum_doubt_refuses)))
         return;
     m.q_wrote.id = write->id;
     m.q_wrote.beaten = 1;

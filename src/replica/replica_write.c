@@ -10,7 +10,8 @@
  * one. The owners that know say so. When `need` of them have answered, all they have shown is
  * merged here, so the next stamp is above each write that was answered by a majority before this
  * one began. The commands run again, once. What beats the record then is concurrent, and it counts
- * as had.
+ * as had. Siblings are never stamped again: nothing beats them, and a second run would add the
+ * value twice.
  *
  * A record that too few answer holds up all writes to its key, also those that ask for fewer
  * replicas. So it gives way to them after a while: see open_give_way(). */
@@ -22,6 +23,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "replica/replica_private.h"
+#include "replica/siblings.h"
 
 #define CHAINS_MIN    8u
 #define GIVE_WAY_PART 5 /* of the timeout */
@@ -219,19 +221,26 @@ static void on_read(struct replica_read *read, int st, const struct record *reco
         open_stamp(o); /* what was read is held here now */
 }
 
+/* Reads the key from other owners, and then runs the commands again. false: it has done so. */
+static bool open_read(struct replica_open *o, unsigned need, const struct shown *after)
+{
+    if (o->asked)
+        return false;
+    o->asked = true;
+    o->read = (struct replica_read){.key = o->key, .need = need, .after = after, .done = on_read};
+    o->fetching = replica_read(o->r, &o->read) == 0;
+    o->read.after = NULL; /* it was copied */
+    if (!o->fetching)
+        open_end(o, o->id != 0 ? ST_UNCERTAIN : ST_AGAIN);
+    return true;
+}
+
 /* INCR and EXPIRE find no live value here. Others may have one: it is read as the write asks for.
  */
 static bool open_ask(struct replica_open *o)
 {
-    struct replica *r = o->r;
-    if (!o->builds || o->need <= 1 || o->asked || PLANTED(quorum_builds_unasked))
-        return false;
-    o->asked = true;
-    o->read = (struct replica_read){.key = o->key, .need = o->need, .done = on_read};
-    o->fetching = replica_read(r, &o->read) == 0;
-    if (!o->fetching)
-        open_end(o, o->id != 0 ? ST_UNCERTAIN : ST_AGAIN);
-    return true;
+    return o->builds && o->need > 1 && !PLANTED(quorum_builds_unasked) &&
+           open_read(o, o->need, NULL);
 }
 
 /* Runs the commands on what is held here, and puts what comes of it under the next dot and stamp.
@@ -264,6 +273,7 @@ static void open_stamp(struct replica_open *o)
     uint64_t now_ms = r->ops->now_ms(r->ctx), promised_ms = hlc_wall_ms(r->promised);
     version_edit_begin(&edit, present ? &held : NULL, write,
                        now_ms > promised_ms ? now_ms : promised_ms, &r->scratch);
+    edit.seen = &r->seen;
     bool expired = present && !(held.flags & RECORD_TOMBSTONE) && !version_edit_live(&edit);
     if (expired && open_ask(o))
         return;
@@ -273,6 +283,9 @@ static void open_stamp(struct replica_open *o)
         if (!w->late)
             w->run(w, &edit);
     }
+    /* A context names writes that have not arrived here: any owner that has them will do. */
+    if (shown_any(&edit.lacks) && open_read(o, 1, &edit.lacks))
+        return;
     if (!edit.changed && open_ask(o))
         return;
     if (!edit.changed) {
@@ -280,6 +293,7 @@ static void open_stamp(struct replica_open *o)
         open_end(o, 0);
         return;
     }
+    o->again |= siblings_record(&edit.record) && !PLANTED(siblings_restamped);
     r->count++;
     replica_put(r, &o->key, &edit.record);
     o->version = write;

@@ -9,6 +9,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "replica/parts.h"
+#include "replica/siblings.h"
 
 int version_compare(const struct version_base *a, const struct version_base *b)
 {
@@ -33,11 +34,17 @@ int version_check(const struct record *r)
         return ST_PROTOCOL;
     if (version_plain(r))
         return 0;
+    if (siblings_record(r))
+        return siblings_check(r);
     return r->versions.data[0] == VERSION_PARTS ? parts_check(r) : ST_VERSION;
 }
 
 static struct version_base base_of(const struct record *r, bool *ret_deleted)
 {
+    if (siblings_record(r)) {
+        *ret_deleted = false;
+        return (struct version_base){0};
+    }
     if (!version_plain(r))
         return parts_base(r, ret_deleted);
     *ret_deleted = r->flags & RECORD_TOMBSTONE;
@@ -77,7 +84,7 @@ bool version_known(const struct record *r, const struct dots *seen)
 
 bool version_value_known(const struct record *r, const struct dots *seen)
 {
-    if (version_plain(r) || version_known(r, seen))
+    if (version_plain(r) || siblings_record(r) || version_known(r, seen))
         return version_known(r, seen);
     PARTS_AUTO struct parts p = {0};
     parts_read(r, &p);
@@ -136,7 +143,7 @@ static bool ended(const struct record *r, uint64_t floor)
     if (r->flags & RECORD_TOMBSTONE)
         return r->stamp <= floor;
     return r->flags & RECORD_EXPIRES && r->expire_ms <= hlc_wall_ms(floor) &&
-           version_expired(r).stamp <= floor;
+           (siblings_record(r) ? r->stamp : version_expired(r).stamp) <= floor;
 }
 
 bool version_settle(struct record *r, uint64_t floor, struct buffer *scratch)
@@ -145,6 +152,8 @@ bool version_settle(struct record *r, uint64_t floor, struct buffer *scratch)
         return false;
     if (version_plain(r))
         return true;
+    if (siblings_record(r))
+        return siblings_settle(r, floor, scratch);
     struct version_base base = version_base(r), settled = settled_base(r, floor);
     if (version_compare(&base, &settled) != 0) {
         PARTS_AUTO struct parts p = {0};
@@ -227,6 +236,8 @@ static int compare(const struct record *first, const struct record *other, uint6
 {
     if (first == NULL || other == NULL)
         return first == NULL ? -1 : 1;
+    if (siblings_record(first) || siblings_record(other)) /* no keyspace has both kinds */
+        return siblings_record(first) - siblings_record(other);
     struct version_base a = settled_base(first, floor), b = settled_base(other, floor);
     int order = version_compare(&a, &b);
     if (order != 0)
@@ -245,6 +256,8 @@ enum version_merged version_merge(const struct record *first, const struct recor
     if (first == NULL && other == NULL)
         return VERSION_NONE;
     int order = compare(first, other, floor);
+    if (order == 0 && siblings_record(first))
+        return siblings_merge(first, other, floor, scratch, ret_record);
     enum version_merged merged = order > 0 ? VERSION_FIRST : VERSION_OTHER;
     struct record r;
     if (order == 0)

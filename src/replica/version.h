@@ -16,7 +16,7 @@
  *   u8 kind | varint n | n x (u64 actor | varint counter) | rest
  *
  * The n dots are those of the record beside its own; readable without knowing the kind. Kind 1 is
- * parts, kind 2 is reserved for siblings. Of kind 1 the rest is
+ * parts, kind 2 is siblings (siblings.h). Of kind 1 the rest is
  *
  *   u8 flags (1: the base is a DEL or nothing, 2: there is an expiry)
  *   | u64 stamp, u64 actor, varint counter of the base
@@ -81,10 +81,11 @@ void version_shown(const struct record *r, struct shown *shown); /* to a reader 
 bool version_settle(struct record *r, uint64_t floor, struct buffer *scratch);
 
 enum version_merged {
-    VERSION_NONE,  /* nothing is left of either */
-    VERSION_FIRST, /* the first as it is (settled): the other brings nothing new */
-    VERSION_OTHER, /* the other as it is (settled) */
-    VERSION_MIXED, /* has something of both */
+    VERSION_NONE,      /* nothing is left of either */
+    VERSION_FIRST,     /* the first as it is (settled): the other brings nothing new */
+    VERSION_OTHER,     /* the other as it is (settled) */
+    VERSION_MIXED,     /* has something of both */
+    VERSION_TOO_LARGE, /* siblings that don't fit into one record: the first as it is */
 };
 /* Either may be NULL: no record. *ret_record may be one of them. */
 enum version_merged version_merge(const struct record *first, const struct record *other,
@@ -102,6 +103,9 @@ struct version_edit {
     uint64_t now_ms;
     struct version_base write; /* dot and stamp that changes are made under */
     struct buffer *scratch;
+    /* For siblings_edit(): */
+    const struct dots *seen; /* the partition clock; set after version_edit_begin() */
+    struct shown lacks;      /* dots that contexts named, and that the replica has not seen */
 };
 
 /* `held`: what the replica has, settled; NULL: nothing. The stamp of `write` is above all that the

@@ -4,6 +4,7 @@
 #include "base/number.h"
 #include "base/status.h"
 #include "replica/parts.h"
+#include "replica/siblings.h"
 #include "replica/version.h"
 
 void version_edit_begin(struct version_edit *e, const struct record *held,
@@ -116,6 +117,8 @@ static int add_to_new_base(struct version_edit *e, int64_t by, int64_t *ret_tota
 
 int version_edit_add(struct version_edit *e, int64_t by, int64_t *ret_total)
 {
+    if (siblings_record(&e->record))
+        return ST_INVALID;
     if (base_is_new(e))
         return add_to_new_base(e, by, ret_total);
     PARTS_AUTO struct parts p = {0};
@@ -141,7 +144,7 @@ int version_edit_add(struct version_edit *e, int64_t by, int64_t *ret_total)
 
 static int expire(struct version_edit *e, uint64_t expire_ms, bool by_default)
 {
-    if (!version_edit_live(e))
+    if (!version_edit_live(e) || siblings_record(&e->record))
         return ST_NOTFOUND;
     if (expire_ms != 0 && expire_ms <= e->now_ms) {
         version_edit_delete(e);

@@ -110,7 +110,7 @@ static void test_refused(void **state)
     expect_refused(r, ST_PROTOCOL); /* it has a value */
     r.flags = RECORD_VERSIONED;
     expect_refused(r, ST_PROTOCOL); /* and no versions */
-    r.versions = slice_make("\2", 2);
+    r.versions = slice_make("\3", 2);
     expect_refused(r, ST_VERSION);
 
     BUFFER_AUTO struct buffer scratch = {0};
