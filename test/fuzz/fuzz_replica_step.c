@@ -15,7 +15,7 @@ static uint64_t take_actor(struct world *w)
     replica_status(w->r, &status);
     uint8_t kind = byte(w);
     return kind < 60    ? status.actor
-           : kind < 220 ? (uint64_t)(2 + kind % 4) << ACTOR_RANDOM_BITS | 2
+           : kind < 220 ? (uint64_t)(2 + kind % 4) << DOTS_ACTOR_RANDOM_BITS | 2
                         : number(w);
 }
 
