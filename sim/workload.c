@@ -11,12 +11,14 @@
 #include "sim/cluster/rebuild_workload.h"
 #include "sim/raft/raft_workload.h"
 #include "sim/replica/replica_workload.h"
+#include "sim/replica/siblings_workload.h"
 #include "sim/toy.h"
 
 const struct workload *const workloads[] = {
-    &workload_toy,    &workload_canary, &workload_raft,    &workload_cluster, &workload_scrub,
-    &workload_backup, &workload_lives,  &workload_quorum,  &workload_replica, &workload_drills,
-    &workload_keys,   &workload_single, &workload_rebuild, &workload_queue,   NULL,
+    &workload_toy,     &workload_canary, &workload_raft,     &workload_cluster,
+    &workload_scrub,   &workload_backup, &workload_lives,    &workload_quorum,
+    &workload_replica, &workload_drills, &workload_keys,     &workload_single,
+    &workload_rebuild, &workload_queue,  &workload_siblings, NULL,
 };
 
 const struct workload *workload_find(const char *name)

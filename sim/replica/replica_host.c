@@ -229,10 +229,13 @@ static void on_put(void *ctx, const struct key *key, const struct record *record
     CHECK(record_decode(slice_make(arena_dup(&rig->arena, bytes.data, bytes.len), bytes.len),
                         &e->record) == 0);
     const char *why;
-    if (e->key < REPLICA_KEYS)
+    if (rig->judge != NULL) {
+        rig->judge(rig->judge_ctx, h, e->key, &e->record);
+    } else if (e->key < REPLICA_KEYS) {
         e->meaning = meaning_read(&rig->arena, &e->record, &why);
-    if (e->key < REPLICA_KEYS && e->meaning == NULL)
-        world_fail(rig->world, "record", "replica %u puts %s", h->i + 1, why);
+        if (e->meaning == NULL)
+            world_fail(rig->world, "record", "replica %u puts %s", h->i + 1, why);
+    }
     entry_apply(h, h->count - 1);
     trace_put(h, e);
     if (e->meaning != NULL)

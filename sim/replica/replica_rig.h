@@ -34,5 +34,8 @@ struct replica_rig {
     uint64_t round_gap_us;            /* between rounds of the floor */
     uint64_t step_us;                 /* on average */
     struct replica_compared compared; /* what came of the last comparison of rows */
+    /* Judges each record before it is put, in place of `check`; NULL: `check` does. */
+    void (*judge)(void *ctx, struct replica_host *h, unsigned key, const struct record *record);
+    void *judge_ctx;
     int rotten; /* the host with a row that its disk has lost or changed; -1: all are fine */
 };

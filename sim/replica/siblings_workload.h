@@ -1,0 +1,5 @@
+#pragma once
+
+#include "sim/world/workload.h"
+
+extern const struct workload workload_siblings;
