@@ -117,8 +117,6 @@ static void lent_over(struct replica_host *h)
 
 static struct slice lend(struct replica_host *h, struct slice bytes)
 {
-    if (h->lent.cap - h->lent.len < bytes.len)
-        lent_over(h); /* thousands of reads ago: no call into the core makes so many */
     uint8_t *at = h->lent.data + h->lent.len;
     buffer_append_slice(&h->lent, bytes);
     return slice_make(at, bytes.len);
@@ -140,6 +138,8 @@ static int on_get(void *ctx, const struct key *key, enum replica_access how,
     if (h->newest[k] < 0)
         return ST_NOTFOUND;
     *ret_record = h->log[h->newest[k]].record;
+    if (h->lent.cap - h->lent.len < ret_record->value.len + ret_record->versions.len)
+        lent_over(h); /* hundreds of reads ago: no call into the core makes so many */
     ret_record->value = lend(h, ret_record->value);
     ret_record->versions = lend(h, ret_record->versions);
     return ST_OK;
