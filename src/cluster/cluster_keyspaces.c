@@ -358,6 +358,24 @@ int cluster_do_number_create(struct cluster_state *s, const struct cluster_numbe
     return st;
 }
 
+int cluster_do_siblings_create(struct cluster_state *s, const struct cluster_siblings_create *c,
+                               struct cluster_result *result)
+{
+    const struct cluster_quorum_create quorum = {c->name, c->replicas, c->read, c->write,
+                                                 c->ttl_ms};
+    if (!(s->features >> WIRE_FEATURE_SIBLINGS & 1))
+        return cluster_refuse(result, ST_VERSION, "feature %u is not on", WIRE_FEATURE_SIBLINGS);
+    int st = c->number != 0 ? check_number(s, c->name, c->number, result) : 0;
+    if (st == 0)
+        st = cluster_do_quorum_create(s, &quorum, result); /* checks that a setting fits */
+    if (st != 0)
+        return st;
+    struct cluster_keyspace *k = &s->keyspaces[s->keyspace_count - 1];
+    k->number = c->number;
+    cluster_words_put(s, k->id, &(struct cluster_word){"siblings", 1}, 1);
+    return 0;
+}
+
 int cluster_do_number_alter(struct cluster_state *s, const struct cluster_number_alter *c,
                             struct cluster_result *result)
 {

@@ -63,6 +63,7 @@ struct cluster_numbers cluster_numbers(const struct cluster_state *s,
         return (struct cluster_numbers){0};
     struct cluster_numbers n = given(s, k->id);
     n.replicas = ring_map_layer(s->map, k->layer)->replicas;
+    n.siblings = cluster_word(s, k->id, "siblings", 1) == 1;
     n.read = n.read != 0 ? n.read : (uint8_t)majority(n.replicas);
     n.write = n.write != 0 ? n.write : (uint8_t)majority(n.replicas);
     return n;
@@ -251,7 +252,8 @@ void cluster_numbers_promise(const struct cluster_numbers *n, char text[CLUSTER_
     snprintf(text, CLUSTER_PROMISE_BYTES, "%s. %s. Reads wait for %u of %u replicas, writes for %u",
              fresh ? "A read shows every write that was acknowledged before it, or a newer one"
                    : "A read may show an old value, as READ + WRITE is not above REPLICAS",
-             ordered ? "Of two writes, one after the other, the later one wins"
+             n->siblings ? "Concurrent values are all kept, until a write names them in its context"
+             : ordered ? "Of two writes, one after the other, the later one wins"
                      : "Of two writes, one after the other, the earlier one may win where clocks "
                        "differ, as WRITE is not a majority",
              n->read, n->replicas, n->write);

@@ -3,7 +3,8 @@
  *
  * R and W are a majority of N, unless the owner of the keyspace gave numbers. Those are kept in the
  * cluster's settings, under quorum.ID of the keyspace, as words with a space between: "read=1
- * write=3". Words that this build does not know are kept and have no meaning here. */
+ * write=3". A keyspace with SIBLINGS has the word "siblings=1". Words that this build does not know
+ * are kept and have no meaning here. */
 #pragma once
 
 #include "cluster/cluster_state.h"
@@ -11,6 +12,7 @@
 struct cluster_numbers {
     uint8_t replicas; /* N; 0: the keyspace is strong */
     uint8_t read, write;
+    bool siblings; /* concurrent values are all kept; fixed at creation */
 };
 
 struct cluster_numbers cluster_numbers(const struct cluster_state *s,

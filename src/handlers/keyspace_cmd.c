@@ -75,13 +75,14 @@ struct options {
     bool partitioned, one, flush;  /* partitioned: PARTITIONS was said; one: with 1 */
     bool numbered;                 /* DB was said */
     uint16_t number;               /* 0: none */
+    bool siblings;
 };
 
 /* Of two values none is surely the one that was meant. */
 static bool is_repeated(struct call *c, int i, unsigned *inout_given)
 {
     static const char *const names[] = {"REPLICAS", "MODE",       "TTL",   "TOGETHER", "READ",
-                                        "WRITE",    "PARTITIONS", "FLUSH", "DB"};
+                                        "WRITE",    "PARTITIONS", "FLUSH", "DB", "SIBLINGS"};
     for (unsigned n = 0; n < ARRAY_SIZE(names); n++) {
         if (!call_arg_is(c, i, names[n]))
             continue;
@@ -163,6 +164,8 @@ static bool parse_options(struct call *c, struct options *o)
             o->flush = true;
         } else if (call_arg_is(c, i, "together")) {
             o->together = true;
+        } else if (call_arg_is(c, i, "siblings")) {
+            o->siblings = true;
         } else {
             reply_syntax_error(c);
             return false;
@@ -238,8 +241,26 @@ static void create_with_number(struct call *c, const struct options *o)
     cluster_change(c, &command, NULL);
 }
 
+static void create_with_siblings(struct call *c, const struct options *o)
+{
+    struct cluster_command command = {
+        .code = CLUSTER_SIBLINGS_CREATE,
+        .siblings_create = {.name = call_arg(c, 2),
+                            .replicas = quorum_replicas(c, o),
+                            .read = (uint8_t)o->read,
+                            .write = (uint8_t)o->write,
+                            .ttl_ms = ttl_ms_of(o, 0),
+                            .number = o->number},
+    };
+    cluster_change(c, &command, NULL);
+}
+
 static void create(struct call *c, const struct options *o)
 {
+    if (o->siblings) {
+        create_with_siblings(c, o);
+        return;
+    }
     if (o->number != 0) {
         create_with_number(c, o);
         return;
@@ -442,6 +463,15 @@ static bool options_of(struct call *c, struct options *o)
     bool alter = c->command->does == DO_keyspace_alter;
     if (!parse_options(c, o))
         return false;
+    if (o->siblings && alter) {
+        reply_error(c, "ERR SIBLINGS is fixed when a keyspace is created: create another one, and "
+                       "copy with torc export and torc import");
+        return false;
+    }
+    if (o->siblings && !o->quorum) {
+        reply_error(c, "ERR SIBLINGS is for keyspaces of MODE quorum");
+        return false;
+    }
     bool numbers = o->read != 0 || o->write != 0;
     bool others = o->replicas != 0 || o->ttl_s >= 0 || numbers || o->moded;
     if ((alter ? !others && !o->partitioned && !o->numbered : o->together) ||
@@ -489,6 +519,26 @@ static void change_behind_numbers(struct call *c, const struct cluster_result *r
     create_or_alter(c, c->shard->view, &o);
 }
 
+static void change_with_numbers(struct call *c, const struct cluster_view *view,
+                                const struct options *o)
+{
+    if (o->number != 0 && !(cluster_state_features(view->state) >> WIRE_FEATURE_NUMBERS & 1))
+        switch_on(c, WIRE_FEATURE_NUMBERS, change_behind_numbers);
+    else
+        create_or_alter(c, view, o);
+}
+
+static void change_behind_siblings(struct call *c, const struct cluster_result *result)
+{
+    struct options o;
+    if (result->st < 0 && result->st != ST_EXISTS) {
+        cluster_reply_refusal(c, 0, result);
+        return;
+    }
+    CHECK(parse_options(c, &o)); /* as before */
+    change_with_numbers(c, c->shard->view, &o);
+}
+
 /* What is refused here switches no feature on. */
 static bool may_begin(struct call *c, const struct cluster_view *view, const struct options *o)
 {
@@ -508,10 +558,10 @@ static void change_in_cluster(struct call *c)
         drop_in_cluster(c, view);
     else if (!options_of(c, &o) || !may_begin(c, view, &o))
         return;
-    else if (o.number != 0 && !(cluster_state_features(view->state) >> WIRE_FEATURE_NUMBERS & 1))
-        switch_on(c, WIRE_FEATURE_NUMBERS, change_behind_numbers);
+    else if (o.siblings && !(cluster_state_features(view->state) >> WIRE_FEATURE_SIBLINGS & 1))
+        switch_on(c, WIRE_FEATURE_SIBLINGS, change_behind_siblings); /* the newest feature first */
     else
-        create_or_alter(c, view, &o);
+        change_with_numbers(c, view, &o);
 }
 
 static bool options_alone(struct call *c, struct options *o)
@@ -727,16 +777,18 @@ static void reply_number(struct call *c, const char *name, unsigned number)
         reply_null(c);
 }
 
-/* Only a keyspace with a given number or a home has these fields. */
+/* Only a keyspace with a given number, siblings or a home has these fields. */
 static unsigned optional_fields(const struct info *info)
 {
-    return (info->number != 0) + (info->home != SLOT_NO_HOME ? 2 : 0);
+    return (info->number != 0) + info->numbers.siblings + (info->home != SLOT_NO_HOME ? 2 : 0);
 }
 
 static void reply_optional(struct call *c, const struct info *info)
 {
     if (info->number != 0)
         reply_field_int(c, "db", info->number);
+    if (info->numbers.siblings)
+        reply_field_int(c, "siblings", 1);
     if (info->home == SLOT_NO_HOME)
         return;
     reply_field_int(c, "partitions", 1);

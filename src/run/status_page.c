@@ -217,6 +217,7 @@ static void append_keyspace(const struct keyspace_row *k, bool first, struct buf
     append_known(out, "replicas", true, k->replicas);
     append_known(out, "read", quorum, k->numbers.read);
     append_known(out, "write", quorum, k->numbers.write);
+    append_known(out, "siblings", quorum, k->numbers.siblings);
     append_known(out, "ttl", true, k->ttl_ms / 1000);
     append_known(out, "home", k->home != SLOT_NO_HOME, slot_home_partition(k->home));
     append_known(out, "keys", k->usage.known, k->usage.keys);

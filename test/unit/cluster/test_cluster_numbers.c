@@ -168,7 +168,7 @@ static void test_promise(void **state)
     for (uint8_t n = 1; n <= RING_REPLICAS_MAX; n++) {
         for (uint8_t r = 1; r <= n; r++) {
             for (uint8_t w = 1; w <= n; w++) {
-                cluster_numbers_promise(&(struct cluster_numbers){n, r, w}, text);
+                cluster_numbers_promise(&(struct cluster_numbers){n, r, w, false}, text);
                 assert_int_equal(strstr(text, "may show an old value") != NULL, r + w <= n);
                 assert_int_equal(strstr(text, "the earlier one may win") != NULL, 2 * w <= n);
                 assert_true(strlen(text) < CLUSTER_PROMISE_BYTES - 1);
@@ -177,12 +177,36 @@ static void test_promise(void **state)
     }
 }
 
+static void test_siblings(void **state)
+{
+    struct cluster_state *s = make_quorum_state();
+    struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {WIRE_FEATURE_SIBLINGS}};
+    struct cluster_command c = {.code = CLUSTER_SIBLINGS_CREATE,
+                                .siblings_create = {.name = slice_str("carts"), .read = 1}};
+    assert_int_equal(apply(s, &c).st, ST_VERSION);
+    assert_int_equal(apply(s, &on).st, 0);
+    c.siblings_create.number = 20;
+    assert_int_equal(apply(s, &c).st, ST_VERSION); /* numbers are another feature */
+    c.siblings_create.number = 0;
+    uint64_t carts = apply(s, &c).value;
+    assert_int_equal(alter(s, carts, 0, 0, 3, false).st, 0);
+    expect(s, "carts", 3, 1, 3);
+    assert_true(cluster_numbers(s, cluster_state_keyspace(s, slice_str("carts"))).siblings);
+
+    /* An existing keyspace does not get the option. */
+    assert_int_equal(create(s, "q", 3, 0, 0).st, 0);
+    c.siblings_create.name = slice_str("q");
+    assert_int_equal(apply(s, &c).st, ST_EXISTS);
+    assert_false(cluster_numbers(s, cluster_state_keyspace(s, slice_str("q"))).siblings);
+    cluster_state_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_feature_first),    cmocka_unit_test(test_numbers),
         cmocka_unit_test(test_kept_in_settings), cmocka_unit_test(test_levels),
-        cmocka_unit_test(test_promise),
+        cmocka_unit_test(test_promise),          cmocka_unit_test(test_siblings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
