@@ -35,6 +35,7 @@ static uint32_t of_plain(const struct command *cmd)
 {
     switch (cmd->does) {
     case DO_del:
+    case DO_vdel:
     case DO_list: /* KEYS */
         return 1u << CATEGORY_KEYSPACE;
     case DO_range: /* SCAN and GET */

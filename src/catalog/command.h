@@ -50,6 +50,7 @@ enum command_flags {
     CMD_BLOCKING = 1 << 26, /* its handler is one try: a null reply means "nothing yet" */
     CMD_PUSH = 1 << 27,     /* adds to a list, set, sorted set or stream */
     CMD_MOVABLE = 1 << 28,  /* its keys are counted by an argument, or follow a word */
+    CMD_SIBLINGS = 1 << 29, /* only in keyspaces with SIBLINGS */
 };
 
 enum command_group {

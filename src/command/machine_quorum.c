@@ -7,7 +7,10 @@
 #include "base/status.h"
 #include "command/machine_private.h"
 #include "command/strong.h"
+#include "replica/siblings.h"
 #include "ring/slot.h"
+
+#define KEY_SHOWN_BYTES 64
 
 struct opened {
     struct machine_quorum base;
@@ -77,11 +80,24 @@ struct place {
     struct machine_rows *rows; /* of a read */
     enum command_does does;
     struct key cold_key; /* the first that was cold */
+    struct machine_siblings siblings;
+    const struct key *several; /* a key of which GET or MGET found several values */
 };
 
 static struct place *place_of(struct call *c)
 {
     return container_of(c->place, struct place, base);
+}
+
+/* GET and MGET show the value of a record of siblings if it has only one. */
+static void unpack(struct call *c, const struct key *key, struct record *inout_record)
+{
+    struct buffer *live = call_scratch(c);
+    int count = siblings_live(inout_record->value, c->now_ms, live);
+    CHECK(count > 0); /* the record is live, and has passed version_check() */
+    inout_record->value = ((const struct sibling *)(void *)live->data)->value;
+    if (count > 1)
+        place_of(c)->several = key;
 }
 
 static int place_read(struct call *c, const struct key *key, struct record *ret_record)
@@ -91,7 +107,15 @@ static int place_read(struct call *c, const struct key *key, struct record *ret_
         int st = p->rows->get(p->rows, key, ret_record);
         if (st == ST_COLD && c->status == 0)
             p->cold_key = *key;
-        return st == 0 && !record_live(ret_record, c->now_ms) ? ST_NOTFOUND : st;
+        if (st != 0)
+            return st;
+        bool live = record_live(ret_record, c->now_ms);
+        if (unlikely(siblings_record(ret_record))) {
+            p->siblings.held = *ret_record;
+            if (live && !c->looks && (p->does == DO_get || p->does == DO_mget))
+                unpack(c, key, ret_record);
+        }
+        return live ? 0 : ST_NOTFOUND;
     }
     if (!version_edit_live(p->edit) || !record_live(&p->edit->record, c->now_ms))
         return ST_NOTFOUND;
@@ -173,6 +197,11 @@ static const struct call_place_ops place_ops = {
     .key = place_key,
 };
 
+struct machine_siblings *machine_quorum_siblings(struct call *c)
+{
+    return c->place != NULL && c->place->ops == &place_ops ? &place_of(c)->siblings : NULL;
+}
+
 static void run(struct machine *m, const struct opened *o, struct place *p,
                 const struct machine_item *item, const struct call_key *keys, unsigned key_count,
                 uint64_t now_ms, struct call *ret_call)
@@ -186,6 +215,8 @@ static void run(struct machine *m, const struct opened *o, struct place *p,
         .notices = o->base.notices,
     };
     p->does = o->base.command->does;
+    p->siblings.keyspace = o->base.keyspace;
+    p->siblings.edit = p->edit;
     m->reply.version = o->head.version;
     buffer_clear(&m->keys);
     buffer_append(&m->keys, keys, key_count * sizeof(*keys));
@@ -203,7 +234,8 @@ bool machine_quorum_looks(const struct machine_quorum *q)
 {
     enum command_does does = q->command->does;
     bool tells_new = q->notices != NULL && (q->notices->classes & EVENTS_NEW);
-    return machine_quorum_builds(q) || does == DO_del || tells_new;
+    return machine_quorum_builds(q) || does == DO_del || tells_new ||
+           (q->command->flags & CMD_SIBLINGS) != 0;
 }
 
 /* The command as if it named its key n alone. */
@@ -277,6 +309,14 @@ int machine_quorum_read(struct machine *m, const struct machine_quorum *q,
         notices_cut(q->notices, noted);
         *ret_cold = p.cold_key;
         return ST_COLD;
+    }
+    if (unlikely(p.several != NULL)) {
+        struct slice key = p.several->bytes;
+        reply_truncate(&m->reply, mark);
+        reply_error(&call, "SIBLINGS key '%.*s' has several concurrent values: read it with VGET",
+                    (int)(key.len < KEY_SHOWN_BYTES ? key.len : KEY_SHOWN_BYTES),
+                    (const char *)key.data);
+        metrics_add(&call.node->metrics[m->shard->id].siblings_read, 1);
     }
     machine_reply_move(m, out);
     return 0;

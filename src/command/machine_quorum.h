@@ -34,6 +34,15 @@ bool machine_quorum_builds(const struct machine_quorum *q);
 /* Appends the one reply of all keys to *out. */
 void machine_quorum_join(const struct buffer *replies, unsigned count, struct buffer *out);
 
+/* What VGET, VSET and VDEL work on. */
+struct machine_siblings {
+    uint32_t keyspace;         /* its id */
+    struct version_edit *edit; /* of a write */
+    struct record held;        /* what call_read() met, live or not; all zero: nothing */
+};
+/* NULL: the call does not run in a quorum keyspace. */
+struct machine_siblings *machine_quorum_siblings(struct call *c);
+
 /* A read of records that `get` finds: 0, ST_NOTFOUND, ST_COLD. The reply is appended to *out; else
  * ST_COLD, and *ret_cold is the key. */
 struct machine_rows {

@@ -124,3 +124,51 @@ const char *command_needs_strong(const struct command *cmd, const struct slice *
         return COLLECTIONS_TEXT;
     }
 }
+
+#define CONTEXT(text) \
+    "NEEDCONTEXT a key of this keyspace may have several values: read it with VGET" text
+
+const char *command_siblings_refusal(const struct command *cmd, bool siblings)
+{
+    if (cmd->flags & CMD_SIBLINGS)
+        return siblings ? NULL
+                        : "ERR VGET, VSET and VDEL need a keyspace with siblings: in a cluster, "
+                          "create one with KEYSPACE CREATE name MODE quorum SIBLINGS";
+    if (!siblings)
+        return NULL;
+    switch (cmd->does) {
+    case DO_get:
+    case DO_mget:
+    case DO_exists:
+    case DO_touch:
+    case DO_type:
+    case DO_ttl:
+    case DO_pttl:
+    case DO_expiretime:
+    case DO_pexpiretime:
+    case DO_object_encoding:
+    case DO_object_freq:
+    case DO_object_idletime:
+    case DO_object_refcount:
+    case DO_memory_usage:
+    case DO_req:
+        return NULL;
+    case DO_del:
+    case DO_getdel:
+        return CONTEXT(", then send VDEL key context");
+    case DO_expire:
+    case DO_pexpire:
+    case DO_expireat:
+    case DO_pexpireat:
+    case DO_persist:
+    case DO_getex:
+        return CONTEXT(", then send VSET key context value with EX, PX or PERSIST");
+    default:
+        break;
+    }
+    bool on_strings = cmd->group == GROUP_STRING || cmd->group == GROUP_BITMAP ||
+                      cmd->group == GROUP_GENERIC || cmd->group == GROUP_PLAIN;
+    if ((cmd->flags & CMD_STRONG) && !on_strings)
+        return NULL;
+    return cmd->flags & CMD_WRITE ? CONTEXT(", then send VSET key context value") : CONTEXT("");
+}

@@ -5,6 +5,7 @@
 #include "base/status.h"
 #include "group/quorum_private.h"
 #include "node/config.h"
+#include "replica/siblings.h"
 
 /* A row on its way to a replica. */
 struct fetch {
@@ -123,6 +124,13 @@ static bool on_room(void *ctx, uint64_t bytes)
     return groups_room(q->of, bytes) && shard_pressure_status(quorum_shard(q)) == 0;
 }
 
+static void count_siblings(struct shard *s, struct slice packed)
+{
+    struct sibling first, second;
+    if (siblings_take(&packed, &first) && siblings_take(&packed, &second))
+        metrics_add(&s->node->metrics[s->id].siblings_stored, 1);
+}
+
 static void on_put(void *ctx, const struct key *key, const struct record *record)
 {
     struct quorum *q = ctx;
@@ -132,6 +140,8 @@ static void on_put(void *ctx, const struct key *key, const struct record *record
     highest_note(q, k.keyspace, record->stamp);
     if (unlikely(k.keyspace == ROW_KEYSPACE_LOST))
         quorum_lost_put(q, &k, record);
+    if (unlikely(siblings_record(record)))
+        count_siblings(quorum_shard(q), record->value);
     shard_put_record(quorum_shard(q), &k, record);
     quorum_first_put(q, record);
 }

@@ -11,6 +11,8 @@
 #include "group/groups.h"
 #include "group/quorums.h"
 #include "replica/replica.h"
+#include "replica/siblings.h"
+#include "route/reach.h"
 #include "types/head.h"
 
 struct explained {
@@ -22,6 +24,7 @@ struct explained {
     const struct replica *replica;
     struct record record; /* of it, in memory */
     bool found;
+    bool siblings; /* of the keyspace */
     struct group_status status;
 };
 
@@ -123,6 +126,30 @@ static void reply_known(struct call *c, const struct explained *e, const struct 
         reply_null(c);
 }
 
+/* The entries of the key's version vector here that the owner has seen, as it last said. Null if
+ * this node has no record of the key in memory. */
+static void reply_vector(struct call *c, const struct explained *e, uint64_t owner)
+{
+    BUFFER_AUTO struct buffer all = {0}, known = {0};
+    reply_text(c, "vector");
+    if (e->replica == NULL || !e->found || !siblings_record(&e->record)) {
+        reply_null(c);
+        return;
+    }
+    siblings_vector_format(&all, &e->record);
+    struct siblings_context left = {buffer_slice(&all)};
+    const uint8_t *entry = all.data;
+    for (struct dot dot; siblings_context_take(&left, &dot);) {
+        const uint8_t *end = all.data + all.len - left.vector.len; /* behind the entry's comma */
+        const struct record write = {.actor = dot.actor, .counter = dot.counter};
+        if (replica_known(e->replica, owner, &write))
+            buffer_append(&known, entry, (size_t)(end - entry));
+        entry = end;
+    }
+    known.len -= known.len > 0 && known.data[known.len - 1] == ',';
+    reply_bulk(c, buffer_slice(&known));
+}
+
 static void reply_versions(struct call *c, const struct explained *e)
 {
     struct replica_status status = {0};
@@ -147,7 +174,7 @@ static void reply_replicas(struct call *c, const struct explained *e, const stru
             owner ? &row->owners.list[i] : &row->other.list[i - row->owners.count];
         if (!owner && ring_set_has_node(&row->owners, r->node))
             continue;
-        reply_map(c, quorum && owner ? 8 : 4);
+        reply_map(c, quorum && owner ? 8 + e->siblings : 4);
         reply_field(c, "node", cluster_look_name(e->view, r->node));
         reply_field(c, "part",
                     r->node == leader            ? "leader"
@@ -161,6 +188,8 @@ static void reply_replicas(struct call *c, const struct explained *e, const stru
             const char *state = lag_of(c, e, i, r->node);
             reply_field(c, "state", state);
             reply_known(c, e, r, strcmp(state, "level") == 0);
+            if (e->siblings)
+                reply_vector(c, e, r->id);
         }
     }
 }
@@ -199,6 +228,7 @@ void cmd_explain(struct call *c)
     if (e.group != NULL)
         group_status(e.group, &e.status);
     bool leaderless = e.view != NULL && cluster_view_quorum(e.view, e.key.partition);
+    e.siblings = leaderless && c->front->reach != NULL && c->front->reach->numbers[c->db].siblings;
     if (e.quorum && gs != NULL) {
         struct quorum *q = quorums_find(gs, e.key.partition);
         e.replica = q != NULL ? quorum_replica(q) : NULL;

@@ -1,7 +1,9 @@
 /* Torc's own verbs: RANGE, PREFIX, CAS; and RANDOMKEY and DBSIZE, which ask the engines too. */
 #include "command/admin.h"
+#include "command/front_state.h"
 #include "command/handlers.h"
 #include "handlers/range_args.h"
+#include "route/reach.h"
 #include "store/engine.h"
 
 #define RANGE_REPLY_BYTES_MAX (UINT64_C(64) << 20)
@@ -35,6 +37,11 @@ static void on_range_keys(struct call *c, int st, const struct call_rows *rows)
 
 static void range_run(struct call *c, const struct range_args *r)
 {
+    if (!r->keys_only && c->front->reach != NULL && c->front->reach->numbers[c->db].siblings) {
+        reply_error(c, "NEEDCONTEXT a key of this keyspace may have several values: add KEYSONLY, "
+                       "and read each key with VGET");
+        return;
+    }
     if (range_is_empty(r)) {
         reply_array(c, 0);
         return;

@@ -65,6 +65,17 @@ static bool set_options_parse(struct call *c, int from, bool for_set, struct set
     return true;
 }
 
+bool expiry_parse_options(struct call *c, int from, uint64_t *ret_expire_ms)
+{
+    struct set_options o;
+    if (!set_options_parse(c, from, false, &o))
+        return false;
+    if (o.expire_arg != 0)
+        return expiry_parse(c, o.expire_arg, o.unit, ret_expire_ms);
+    *ret_expire_ms = o.flags & SET_PERSIST ? 0 : call_expiry(c);
+    return true;
+}
+
 void cmd_get(struct call *c)
 {
     struct record old;

@@ -54,6 +54,9 @@
     X(quorum_conflicts_listed, "writes that CONFLICTS lists since, by this node")     \
     X(quorum_conflicts_dropped, "writes that it does not list, for lack of space")    \
     X(quorum_caught_up, "records that a replica had missed, and got later")           \
+    X(siblings_stored, "times that a replica here stored a key with several values")  \
+    X(siblings_read, "reads that found several values of a key")                      \
+    X(siblings_refused, "VSETs refused because the key has too many values or bytes") \
     X(pubsub_published, "messages published here")                                    \
     X(pubsub_dropped, "messages lost between this node and others")                   \
     X(pubsub_delivered, "messages given to subscribers here")                         \

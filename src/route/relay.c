@@ -438,7 +438,8 @@ enum verdict relay_data(struct session *s, struct call *c)
     }
     if (!relay_may_ask(s, c))
         return VERDICT_DONE;
-    if (unlikely(s->front->reach->quorum != 0) && !relay_quorum_admits(s, c, relay_dbs(s, c)))
+    if (unlikely(s->front->reach->quorum != 0 || (c->command->flags & CMD_SIBLINGS)) &&
+        !relay_quorum_admits(s, c, relay_dbs(s, c)))
         return VERDICT_DONE;
     if (unlikely(machine_way_of(c->command) == MACHINE_BY_LANE) && !relay_members_know(s, c))
         return VERDICT_DONE;

@@ -1,5 +1,6 @@
 /* What is different for a client in keyspaces of MODE QUORUM: commands that need a strong one are
  * refused before anything is sent, and so is a level that the keyspace has too few replicas for.
+ * Commands on siblings are refused here in all other keyspaces, so no Raft log ever has one.
  * After a start or a pause commands wait until the view is confirmed (route/reach_confirm.h). */
 #include "command/strong.h"
 #include "route/relay_private.h"
@@ -10,10 +11,13 @@ bool relay_quorum_admits(struct session *s, struct call *c, uint64_t dbs)
 {
     const struct reach *r = s->front->reach;
     dbs &= r->quorum;
-    if (dbs == 0)
+    if (dbs == 0 && !(c->command->flags & CMD_SIBLINGS))
         return true;
-    const char *text = command_needs_strong(c->command, c->argv, c->argc);
-    unsigned db = (unsigned)__builtin_ctzll(dbs), replicas = r->numbers[db].replicas;
+    unsigned db = dbs != 0 ? (unsigned)__builtin_ctzll(dbs) : c->db;
+    unsigned replicas = r->numbers[db].replicas;
+    const char *text = command_siblings_refusal(c->command, r->numbers[db].siblings);
+    if (text == NULL)
+        text = command_needs_strong(c->command, c->argv, c->argc);
     if (text != NULL) {
         reply_error(c, "%s", text);
         return false;

@@ -12,6 +12,7 @@
 #include "command/fetch.h"
 #include "command/machine_private.h"
 #include "command/machine_quorum.h"
+#include "command/strong.h"
 #include "group/quorums.h"
 #include "node/timing.h"
 #include "ring/slot.h"
@@ -432,7 +433,7 @@ unsigned serve_need(const struct serve_item *i, uint32_t keyspace, uint32_t inca
         return 0;
     if (i->request.kind == SERVE_LOCAL)
         return 1;
-    struct cluster_numbers numbers = cluster_numbers(s, k);
+    struct cluster_numbers numbers = i->batch->front->reach->numbers[k->place];
     if (unlikely(meets_minority(&numbers, i->request.level, write)) &&
         owners_most(i) > numbers.replicas)
         return owners_most(i);
@@ -479,6 +480,18 @@ static bool may_be_old(const struct serve_item *i, const struct replica *r,
     const struct cluster_state *s = i->batch->front->reach->view->state;
     struct cluster_numbers numbers = cluster_numbers(s, keyspace_of(s, command->keyspace));
     return meets_minority(&numbers, CLUSTER_LEVEL_DEFAULT, true);
+}
+
+/* The coordinator has checked this. It is checked again because one plain record among siblings, or
+ * the reverse, would lose values. */
+static bool suits_keyspace(struct serve_item *i, const struct machine_quorum *command)
+{
+    const struct reach *r = i->batch->front->reach;
+    bool siblings = r->numbers[keyspace_of(r->view->state, command->keyspace)->place].siblings;
+    const char *refusal = command_siblings_refusal(command->command, siblings);
+    if (refusal != NULL)
+        serve_refuse(i, refusal);
+    return refusal == NULL;
 }
 
 /* Whether it can be answered now, as far as this replica knows; else it has ended. */
@@ -603,7 +616,7 @@ void serve_quorum(struct serve_item *i)
         return;
     }
     unsigned asks = serve_asks(i, need);
-    if (!may_begin(i, quorum, command, need, asks)) {
+    if (!suits_keyspace(i, command) || !may_begin(i, quorum, command, need, asks)) {
         machine_quorum_free(command);
         return;
     }

@@ -375,6 +375,14 @@ static void write_conflicts(struct page *p)
     sample(p, m->quorum_conflicts_dropped, "listed=\"no\"");
 }
 
+static void write_siblings(struct page *p)
+{
+    const struct shard_metrics *m = &p->figures->node.metrics;
+    sample(p, m->siblings_stored, "event=\"stored\"");
+    sample(p, m->siblings_read, "event=\"read\"");
+    sample(p, m->siblings_refused, "event=\"refused\"");
+}
+
 /* --- backups --- */
 
 /* Nothing where there never was one: so nobody is warned who makes none. */
