@@ -432,6 +432,9 @@ static void print_restored(const struct backup_restore_options *o, const struct 
     if (done->missing.pages + done->damaged > 0)
         buffer_printf(&text, "; %" PRIu64 " %s missing, as the backup is damaged",
                       COUNTED(done->missing.rows + done->damaged, "is", "are"));
+    if (done->siblings_left > 0)
+        buffer_printf(&text, "; %" PRIu64 " %s left out, as keys had too many siblings",
+                      COUNTED(done->siblings_left, "value was", "values were"));
     buffer_append_str(&text, o->dry_run ? "; nothing was changed\n" : "\n");
     print(&text);
 }
@@ -446,7 +449,7 @@ static void print_restored_json(const struct backup_restore_options *o,
     buffer_printf(&text,
                   ",\"moment_ms\":%" PRIu64 ",\"keys\":%" PRIu64 ",\"missing\":%" PRIu64
                   ",\"users\":%u,\"dry_run\":%s}\n",
-                  point->moment_ms, done->rows, done->missing.rows + done->damaged, done->users,
+                  point->moment_ms, done->rows, done->missing.rows + done->damaged + done->siblings_left, done->users,
                   o->dry_run ? "true" : "false");
     print(&text);
 }
@@ -492,7 +495,8 @@ static int restore_with(struct asked *a, const struct backup_restore_options *op
                  : restore_backup(a, options, failure, &point, &done);
     if (st < 0)
         return st;
-    a->incomplete = done.missing.pages > 0 || done.damaged > 0 || done.missing.differs;
+    a->incomplete = done.missing.pages > 0 || done.damaged > 0 || done.missing.differs ||
+                    done.siblings_left > 0;
     if (options->json)
         print_restored_json(options, &point, &done);
     else

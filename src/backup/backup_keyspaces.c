@@ -9,7 +9,7 @@
 #include "client/keyspaces.h"
 
 #define NUMBER_BYTES 24
-#define WORDS_MAX    15
+#define WORDS_MAX    16
 #define MERGE_TEXT   "say --merge: then keys of the backup take the place of those of the same name."
 
 /* --- new keyspaces --- */
@@ -49,6 +49,7 @@ struct backup_target_keyspace backup_keyspace_fit(const struct backup_target *t,
         most = t->replicas;
     fit.replicas = before < most ? before : most;
     if (k->write > 0) {
+        fit.siblings = k->siblings;
         fit.read = fit_level(k->read, before, fit.replicas);
         fit.write = fit_level(k->write, before, fit.replicas);
     }
@@ -58,6 +59,8 @@ struct backup_target_keyspace backup_keyspace_fit(const struct backup_target *t,
 void backup_keyspace_describe(const struct backup_target_keyspace *kind, struct buffer *out)
 {
     buffer_append_str(out, kind->write > 0 ? "MODE quorum" : "MODE strong");
+    if (kind->siblings)
+        buffer_append_str(out, " SIBLINGS");
     if (kind->replicas > 0)
         buffer_printf(out, " REPLICAS %u", kind->replicas);
     if (kind->write > 0)
@@ -88,7 +91,7 @@ void backup_keyspace_tell_fit(const struct backup_target *t, const struct backup
         return;
     fit.replicas = t->clustered ? fit.replicas : 1;
     fit.ttl_s = 0;
-    fit.one_partition = false;
+    fit.one_partition = fit.siblings = false;
     backup_keyspace_describe(
         &(struct backup_target_keyspace){.replicas = before, .read = k->read, .write = k->write},
         &was);
@@ -123,6 +126,8 @@ static int create(struct client *client, const char *name, bool quorum,
     struct words w = {.list = {slice_str("KEYSPACE"), slice_str("CREATE"), slice_str(name),
                                slice_str("MODE"), slice_str("quorum")},
                       .count = quorum ? 5 : 3};
+    if (kind->siblings)
+        w.list[w.count++] = slice_str("SIBLINGS");
     add_option(&w, "REPLICAS", kind->replicas);
     add_option(&w, "READ", kind->read);
     add_option(&w, "WRITE", kind->write);

@@ -13,6 +13,7 @@
 #define FORMAT             1
 #define FORMAT_PARTIAL     2
 #define FORMAT_COLLECTIONS 3
+#define FORMAT_SIBLINGS    4
 #define PARTIAL            "-partial" /* in the name */
 #define LEVEL              3
 #define NAMES_TRIED        100
@@ -81,6 +82,9 @@ bool backup_manifest_has_collections(const struct backup_manifest *m)
 /* The lowest that no build misreads. */
 static unsigned format_of(const struct backup_manifest *m)
 {
+    for (size_t i = 0; i < m->keyspace_count; i++)
+        if (m->keyspaces[i].siblings)
+            return FORMAT_SIBLINGS;
     if (backup_manifest_has_collections(m))
         return FORMAT_COLLECTIONS;
     return m->lack_count > 0 ? FORMAT_PARTIAL : FORMAT;
@@ -142,6 +146,8 @@ static json_t *keyspace_json(const struct backup_keyspace *k)
         json_object_set_new(o, "db", number(k->number));
     if (k->one_partition)
         json_object_set_new(o, "partitions", number(1));
+    if (k->siblings)
+        json_object_set_new(o, "siblings", number(1));
     if (k->collections)
         json_object_set_new(o, "collections", number(1));
     json_object_set_new(o, "rows", number(k->sum.rows));
@@ -302,6 +308,7 @@ static bool read_keyspace(const json_t *o, unsigned partitions, struct backup_ke
     k->write = (unsigned)get_number(o, "write");
     k->number = (unsigned)get_number(o, "db");
     k->one_partition = get_number(o, "partitions") == 1;
+    k->siblings = get_number(o, "siblings") == 1;
     k->collections = get_number(o, "collections") == 1;
     k->sum = (struct backup_sum){
         .rows = get_number(o, "rows"),
@@ -432,7 +439,7 @@ int backup_manifest_get_as(struct store *s, const char *object, struct failure *
                       ? json_loadb((const char *)text.data, text.len, 0, NULL)
                       : NULL;
     uint64_t format = get_number(all, "format");
-    if (all != NULL && format > FORMAT_COLLECTIONS)
+    if (all != NULL && format > FORMAT_SIBLINGS)
         st = failure_set(failure, ST_VERSION,
                          "backup %s was written by a later version of torc: use that one.", name);
     else if (all == NULL || !read_manifest(all, &m))

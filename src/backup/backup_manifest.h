@@ -10,7 +10,9 @@
  * One with a head or node of a collection, partial or not, has format 3: older builds would restore
  * those as strings. Such a keyspace has "collections": 1, and a page of nodes has a 1 as its fifth
  * field. A restore of a point in time reads all manifests on its way, so one of format 3 is enough
- * to stop an older build. */
+ * to stop an older build.
+ *
+ * One with a keyspace with SIBLINGS has format 4, and that keyspace has "siblings": 1. */
 #pragma once
 
 #include "backup/backup_page.h"
@@ -31,6 +33,7 @@ struct backup_keyspace {
     unsigned read, write; /* of MODE quorum; 0: it is strong */
     unsigned number;      /* DB; 0: none */
     bool one_partition;   /* PARTITIONS 1 */
+    bool siblings;        /* SIBLINGS */
     bool collections;     /* its pages have heads or nodes */
     struct backup_sum sum;
     struct backup_page *pages;

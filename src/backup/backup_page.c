@@ -18,6 +18,8 @@
 #define ROW_BYTES_MAX ((uint64_t)80 << 20) /* the longest key and value */
 #define FORM_SHIFT    30
 
+_Static_assert(BACKUP_FORMS_END == 1u << (32 - FORM_SHIFT), "every form in a page is known");
+
 /* --- sums --- */
 
 static uint64_t value_hash(uint32_t seed, const struct backup_item *item)
@@ -25,7 +27,7 @@ static uint64_t value_hash(uint32_t seed, const struct backup_item *item)
     const struct slice value = item->value;
     const uint8_t *object = item->form == BACKUP_HEAD ? head_object(value) : NULL;
     if (object == NULL)
-        return hash_murmur3(seed + item->form, value.data, value.len);
+        return hash_murmur3(seed + (item->form == BACKUP_HEAD), value.data, value.len);
     size_t before = (size_t)(object - value.data);
     return hash_murmur3((uint32_t)hash_murmur3(seed, value.data, before),
                         object + HEAD_OBJECT_BYTES, value.len - before - HEAD_OBJECT_BYTES);
@@ -83,7 +85,7 @@ void backup_longest_add_item(struct backup_longest *longest, const struct backup
 {
     if (item->form != BACKUP_NODE)
         backup_longest_add(longest, item->key.len,
-                           item->form == BACKUP_STRING ? item->value.len : 0);
+                           item->form != BACKUP_HEAD ? item->value.len : 0);
 }
 
 void backup_page_add(struct buffer *rows, const struct backup_item *item)
@@ -109,7 +111,6 @@ bool backup_page_next(struct slice *rows, struct backup_item *ret_item)
     struct slice left = *rows;
     uint32_t word, value_len;
     if (!take_u64(&left, &item.expire_ms) || !take_u32(&left, &word) ||
-        word >> FORM_SHIFT >= BACKUP_FORMS_END ||
         !take_bytes(&left, word % (1u << FORM_SHIFT), &item.key) || !take_u32(&left, &value_len) ||
         !take_bytes(&left, value_len, &item.value))
         return false;

@@ -22,7 +22,7 @@
 
 /* Of keys, in any order and however they are split: equal rows have equal sums. Those that expire
  * are counted apart, as they may be gone when somebody looks again. The object id in a head is left
- * out, as a restore gives it another. */
+ * out, as a restore gives it another. Siblings count as the string that a trial makes of them. */
 struct backup_sum {
     uint64_t rows, bytes, hash;
     uint64_t expiring_rows, expiring_hash;

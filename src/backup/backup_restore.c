@@ -27,6 +27,7 @@
 #include "client/sink.h"
 
 #define SESSION_AHEAD_MS 60000 /* a session may say that it was begun so much later than it was */
+#define LEFT_NAMED_MAX   10    /* siblings that are left out, by each lane */
 
 /* --- rows --- */
 
@@ -37,7 +38,7 @@ struct lane {
     struct sink *sink;
     struct backup_batch batch;
     struct backup_probe probe; /* of a dry run */
-    uint64_t planned, expired;
+    uint64_t planned, expired, siblings_left;
     char refused[500]; /* the first write that was; "": none */
 };
 
@@ -87,8 +88,15 @@ static void on_refused(void *ctx, const struct sink_mark *mark, struct slice err
     if (lane->refused[0] != '\0')
         return;
     quote_append(&key, slice_str(mark->key));
+    struct slice words = error;
+    if (!slice_is_word(slice_word(&words), "SIBLINGS"))
     snprintf(lane->refused, sizeof(lane->refused), "%.*s: %.*s", (int)key.len,
              (const char *)key.data, (int)error.len, (const char *)error.data);
+    else if (lane->siblings_left++ < LEFT_NAMED_MAX)
+        fprintf(stderr,
+                "torc: WARNING: keyspace %s: a value of key %.*s is not restored, as the key would "
+                "have too many values or bytes.\n",
+                lane->of->plan->name, (int)key.len, (const char *)key.data);
 }
 
 static void lanes_begin(struct restore *r)
@@ -137,6 +145,7 @@ static void lanes_end(struct restore *r, struct backup_restored *ret_counts)
     *ret_counts = (struct backup_restored){.rows = r->stored};
     for (unsigned i = 0; i < BACKUP_LANES; i++) {
         ret_counts->expired += r->lanes[i].expired;
+        ret_counts->siblings_left += r->lanes[i].siblings_left;
         sink_free(r->lanes[i].sink);
         backup_batch_done(&r->lanes[i].batch);
         backup_probe_free(&r->lanes[i].probe);
@@ -144,10 +153,21 @@ static void lanes_end(struct restore *r, struct backup_restored *ret_counts)
     }
 }
 
+/* The longest of a row's siblings, as a string. */
+static struct backup_item longest_sibling(const struct backup_item *item)
+{
+    struct backup_item longest = {.key = item->key};
+    struct slice left = item->value, value;
+    for (uint64_t expire_ms; backup_sibling_take(&left, &value, &expire_ms);)
+        longest.value = value.len > longest.value.len ? value : longest.value;
+    return longest;
+}
+
 static int plan_item(struct lane *lane, const struct backup_item *item, struct failure *failure)
 {
     const struct restore *r = lane->of;
-    int st = backup_target_check(&r->target, r->plan->name, r->plan->kind.write > 0, item, failure);
+    const struct backup_item sent = item->form == BACKUP_SIBLINGS ? longest_sibling(item) : *item;
+    int st = backup_target_check(&r->target, r->plan->name, r->plan->kind.write > 0, &sent, failure);
     lane->planned++;
     if (st == 0 && r->options->dry_run && r->plan->kind.keys > 0)
         st = backup_probe_add(&lane->probe, lane->client, item->key, failure);
@@ -189,6 +209,29 @@ static uint64_t expired_ms(const struct restore *r)
     return wall_ms() / 1000 * 1000 - r->ahead_ms;
 }
 
+/* The key is counted with its first value. */
+static int put_siblings(struct lane *lane, const struct backup_item *item, struct failure *failure)
+{
+    const struct sink_mark mark = backup_batch_mark(item->key);
+    struct backup_item one = {.key = item->key};
+    struct sink_write write = {.key = item->key};
+    struct slice left = item->value;
+    int st = 0;
+    while (st == 0 && backup_sibling_take(&left, &one.value, &one.expire_ms)) {
+        if (one.expire_ms != 0 && backup_item_expired(&one, expired_ms(lane->of)))
+            continue;
+        write.value = one.value;
+        write.expires_at_ms = (int64_t)one.expire_ms;
+        write.for_good = one.expire_ms == 0;
+        st = sink_put(lane->sink, &write, &mark, failure);
+        write.uncounted = true;
+    }
+    if (st == 0 && left.len > 0)
+        return failure_set(failure, ST_CORRUPT, "keyspace %s: the siblings of a key are damaged.",
+                           lane->of->plan->name);
+    return st;
+}
+
 static int put_key(void *ctx, unsigned lane_index, const struct backup_item *item, bool later,
                    struct failure *failure)
 {
@@ -205,6 +248,8 @@ static int put_key(void *ctx, unsigned lane_index, const struct backup_item *ite
     }
     if (r->plans_only)
         return plan_item(lane, item, failure);
+    if (item->form == BACKUP_SIBLINGS && !r->options->rows_only)
+        return put_siblings(lane, item, failure);
     return head ? backup_batch_head(&lane->batch, item, failure) : put_string(lane, item, failure);
 }
 
@@ -308,6 +353,13 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
     p->exists = st == 0;
     if (!p->exists)
         p->kind = backup_keyspace_fit(&r->target, k);
+    uint64_t rows = k->sum.rows + k->sum.expiring_rows;
+    if (k->siblings && !p->kind.siblings && rows > 0 && !o->rows_only)
+        return failure_set(failure, ST_UNSUPPORTED,
+                           "nothing was restored: keyspace %s has SIBLINGS in the backup, and "
+                           "would lose concurrent values here. Restore it into a cluster, and name "
+                           "a new keyspace or one with SIBLINGS with -n and --into.",
+                           k->name);
     /* That flushes it: so only if it is empty, and nobody expects to write beside the restore. */
     p->gets_home = p->exists && k->one_partition && !p->kind.one_partition && p->kind.write == 0 &&
                    p->kind.keys == 0 && !o->merge && o->only.match == NULL;
@@ -320,7 +372,6 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
         return st;
     bool counts =
         o->dry_run || o->only.match != NULL || !backup_target_takes(&r->target, &r->m->longest);
-    uint64_t rows = k->sum.rows + k->sum.expiring_rows;
     st = counts ? count_rows(r, i, failure) : 0;
     r->total += counts ? p->rows : rows;
     p->unused = o->only.match != NULL && p->rows == 0;

@@ -12,6 +12,9 @@
  *
  * A restore of selected keys leaves sessions, settings, users and existing keyspaces as they are.
  *
+ * Each of a key's siblings is added by a VSET of its own. Those beyond the key's limits are named and
+ * left out, and the rest goes on.
+ *
  * A key is left out only if it has expired by the clocks of both `torc` and the server. A value
  * that does not fit into one command with its key is written in parts, except in MODE quorum. */
 #pragma once
@@ -27,19 +30,20 @@ struct backup_restore_options {
     bool json;         /* the standard output takes only JSON */
     bool skip_damaged; /* backup_skip_damaged(); whoever calls backup_restore() has done so */
     bool with_users;
-    bool rows_only; /* of a trial: keyspaces are made without their modes and replicas */
+    bool rows_only; /* of a trial: no modes and replicas, and a key's siblings are one string */
 };
 
 struct backup_restored {
     uint64_t rows, expired; /* expired: since the backup, so not written */
     uint64_t overwritten;   /* of the rows; counted only by a dry run */
     uint64_t damaged;       /* collections that were left out */
+    uint64_t siblings_left; /* values that were left out, as their key had too many */
     uint64_t trees_hash;    /* the sum of what backup_trees_summary() says of each keyspace */
     unsigned users;
     struct backup_missing missing;
 };
 /* Pages are to be verified before. Nothing was written after ST_LIMIT: a row is too long for the
- * server; ST_UNSUPPORTED: it can't hold a collection; ST_CORRUPT: a collection is damaged. */
+ * server; ST_UNSUPPORTED: it can't hold a collection or siblings; ST_CORRUPT: a collection is damaged. */
 int backup_restore(struct client *client, struct store *store, const struct backup_manifest *m,
                    const struct backup_restore_options *options, struct failure *failure,
                    struct backup_restored *ret_restored);

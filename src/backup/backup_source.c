@@ -106,6 +106,7 @@ static void take_keyspaces(struct backup_source *s, const struct resp_reply *rep
         k->write = (unsigned)item(row, 6)->integer;
         k->number = (unsigned)item(row, 8)->integer;
         k->one_partition = item(row, 7)->integer == 1;
+        k->siblings = item(row, 9)->integer == 1;
         /* READ and WRITE mean nothing without the number of replicas. */
         k->replicas = k->layer == 0 && k->write == 0 ? 0 : (unsigned)item(row, 4)->integer;
         m->keyspace_count++;
@@ -541,7 +542,7 @@ static int give(struct backup_source *s, const struct reading *r, unsigned place
     for (struct backup_keyspace *k = m->keyspaces; k < m->keyspaces + m->keyspace_count; k++) {
         if (k->space != space)
             continue;
-        k->collections |= row->form != BACKUP_STRING;
+        k->collections |= row->form == BACKUP_HEAD || row->form == BACKUP_NODE;
         return r->visit->row(r->visit->ctx, partition_of(s, place), k, row, failure);
     }
     return 0; /* of one that was dropped or flushed before */

@@ -74,6 +74,7 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
             .keys = (uint64_t)fields_int(&reply, "keys", 0),
             .number = (unsigned)fields_int(&reply, "db", 0),
             .one_partition = fields_int(&reply, "partitions", 0) == 1,
+            .siblings = fields_int(&reply, "siblings", 0) == 1,
         };
     resp_reply_free(&reply);
     return st;

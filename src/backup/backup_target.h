@@ -20,6 +20,7 @@ struct backup_target_keyspace {
     uint64_t ttl_s, keys;
     unsigned number;    /* DB; 0: none */
     bool one_partition; /* PARTITIONS 1 */
+    bool siblings;
 };
 
 /* Limits that the server does not tell refuse nothing. */

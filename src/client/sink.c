@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "client/keyspaces.h"
 #include "client/quote.h"
 
 #define SEND_BYTES      (64u << 10) /* queued before the socket is troubled */
@@ -15,8 +16,11 @@ struct request {
     struct sink_mark mark;
     bool follows; /* the one before it, and is not told of */
     bool is_step, ends_steps;
+    bool probes; /* its reply tells the keyspace's kind */
     size_t bytes;
 };
+
+enum keyspace_kind { KIND_UNKNOWN, KIND_PLAIN, KIND_SIBLINGS };
 
 struct sink {
     struct client *client;
@@ -24,6 +28,10 @@ struct sink {
     void *ctx;
     struct request ring[SINK_REQUESTS_MAX];
     size_t first, count, bytes;
+    /* The keyspace that was written last, named as in struct client: */
+    int keyspace;
+    char keyspace_name[CLIENT_KEYSPACE_BYTES_MAX + 1];
+    enum keyspace_kind kind;
     /* Of the record whose steps are being answered: */
     struct buffer error;
     uint64_t empty_steps;
@@ -107,7 +115,11 @@ static int take(struct sink *s, struct resp_reply *reply, struct failure *failur
 {
     struct request *request = &s->ring[s->first];
     int st = 0;
-    if (is_fatal(reply)) {
+    if (request->probes && reply->type != RESP_REPLY_ERROR)
+        s->kind = KIND_PLAIN;
+    if (request->probes && client_error_is(reply, "NEEDCONTEXT")) {
+        s->kind = KIND_SIBLINGS;
+    } else if (is_fatal(reply)) {
         /* a server that is starting is as good as one that can't be reached yet */
         st = failure_set(failure, client_error_is(reply, "LOADING") ? ST_CLOSED : ST_DENIED,
                          "the server accepts no writes: %.*s%s", (int)reply->len, reply->data,
@@ -190,6 +202,32 @@ void sink_end_steps(struct sink *s, const struct sink_mark *mark)
     last->mark = *mark;
 }
 
+static enum keyspace_kind kind_of_current(const struct sink *s)
+{
+    const struct client *c = s->client;
+    if (c->keyspace_name[0] == '\0' && c->keyspace < KEYSPACES_NUMBERED)
+        return KIND_PLAIN;
+    bool same = c->keyspace == s->keyspace && strcmp(c->keyspace_name, s->keyspace_name) == 0;
+    return same ? s->kind : KIND_UNKNOWN;
+}
+
+bool sink_adds_siblings(const struct sink *s)
+{
+    return kind_of_current(s) == KIND_SIBLINGS;
+}
+
+/* Sends the SET and waits for its reply. In a keyspace with SIBLINGS the caller hears nothing. */
+static int probe(struct sink *s, size_t argc, const struct slice *set, struct request request,
+                 struct failure *failure)
+{
+    s->keyspace = s->client->keyspace;
+    memcpy(s->keyspace_name, s->client->keyspace_name, sizeof(s->keyspace_name));
+    s->kind = KIND_UNKNOWN;
+    request.probes = true;
+    int st = queue(s, argc, set, request, failure);
+    return st == 0 ? sink_finish(s, failure) : st;
+}
+
 int sink_put(struct sink *s, const struct sink_write *write, const struct sink_mark *mark,
              struct failure *failure)
 {
@@ -199,8 +237,18 @@ int sink_put(struct sink *s, const struct sink_write *write, const struct sink_m
     const struct slice set[] = {slice_str("SET"), write->key, write->value,
                                 slice_str(write->expires_at_ms ? "PXAT" : "PX"), slice_str(number)};
     const struct slice persist[] = {slice_str("PERSIST"), write->key};
-    int st = sink_command(s, expiry ? 5 : 3, set, true, mark, failure);
-    return st == 0 && write->for_good ? sink_command(s, 2, persist, false, mark, failure) : st;
+    const struct request request = {.mark = *mark, .follows = write->uncounted};
+    enum keyspace_kind kind = kind_of_current(s);
+    int st = 0;
+    if (kind != KIND_SIBLINGS)
+        st = (kind == KIND_PLAIN ? queue : probe)(s, expiry ? 5 : 3, set, request, failure);
+    if (st < 0)
+        return st;
+    if (kind == KIND_PLAIN || s->kind != KIND_SIBLINGS)
+        return write->for_good ? sink_command(s, 2, persist, false, mark, failure) : 0;
+    const struct slice vset[] = {slice_str("VSET"), write->key, slice_str(""), write->value,
+                                 expiry ? set[3] : persist[0], set[4]};
+    return queue(s, expiry ? 6 : write->for_good ? 5 : 4, vset, request, failure);
 }
 
 /* One more command for the write before it, once that is answered. */

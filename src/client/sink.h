@@ -2,7 +2,10 @@
  * carries a mark of its caller, and every answer, in order, comes back to him with it.
  *
  * A server that can't take writes at all (disk full, no memory, no login, still loading ...) ends
- * the run: what follows would fail alike. An error about one key goes to the caller. */
+ * the run: what follows would fail alike. An error about one key goes to the caller.
+ *
+ * In a keyspace with SIBLINGS a write adds its value to those of the key. The reply to the first SET
+ * tells whether it is one, so that needs no right beyond writing. */
 #pragma once
 
 #include "client/client.h"
@@ -37,12 +40,15 @@ struct sink_write {
     int64_t ttl_ms;        /* 0: none */
     int64_t expires_at_ms; /* 0: none; else since 1970, instead of ttl_ms */
     bool for_good;         /* none, whatever the keyspace gives to what has none */
+    bool uncounted;        /* stored() does not hear of it */
 };
 
 /* Queues one write; waits only while the pipeline is full. */
 int sink_put(struct sink *sink, const struct sink_write *write, const struct sink_mark *mark,
              struct failure *failure);
-/* The same for a value that is too long for one command: SET, SETRANGE for each further part, and
+/* Whether writes so far have shown that the client's current keyspace has SIBLINGS. */
+bool sink_adds_siblings(const struct sink *sink);
+/* As sink_put(), for a value that is too long for one command: SET, SETRANGE for each further part, and
  * the expiry last, so that no part outlives the others. Others may read it half written. Not for
  * ttl_ms. */
 int sink_put_parts(struct sink *sink, const struct sink_write *write, size_t part_bytes,

@@ -117,7 +117,8 @@ static void reply_keyspace(struct call *c, const char *name, uint32_t space, uns
                            uint64_t ttl_ms, const struct cluster_numbers *numbers, uint16_t home,
                            uint16_t number)
 {
-    reply_array(c, number != 0 ? 9 : home != SLOT_NO_HOME ? 8 : 7);
+    unsigned fields = numbers->siblings ? 10 : number != 0 ? 9 : home != SLOT_NO_HOME ? 8 : 7;
+    reply_array(c, fields);
     reply_text(c, name);
     reply_int(c, space);
     reply_int(c, layer);
@@ -125,10 +126,12 @@ static void reply_keyspace(struct call *c, const char *name, uint32_t space, uns
     reply_int(c, numbers->replicas);
     reply_int(c, numbers->read);
     reply_int(c, numbers->write);
-    if (home != SLOT_NO_HOME || number != 0)
+    if (fields >= 8)
         reply_int(c, home != SLOT_NO_HOME);
-    if (number != 0)
+    if (fields >= 9)
         reply_int(c, number);
+    if (fields >= 10)
+        reply_int(c, numbers->siblings);
 }
 
 /* Only those that were given: a restore leaves the others as its target has them. The target

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "command/machine_txn.h"
+#include "replica/siblings.h"
 #include "types/nodes.h"
 #include "wire/backup_row.h"
 
@@ -94,6 +95,23 @@ static int put_txn(struct backup_rows *r, struct buffer *out, const struct recor
     return 0;
 }
 
+/* The row with the live values of its record. A restore needs no versions. */
+static int put_siblings(const struct backup_rows *r, struct buffer *out, struct backup_row row)
+{
+    BUFFER_AUTO struct buffer live = {0}, values = {0};
+    int count = siblings_live(row.value, r->made_ms, &live);
+    if (count < 0)
+        return count;
+    for (int i = 0; i < count; i++) {
+        const struct sibling *s = (const struct sibling *)(void *)live.data + i;
+        backup_sibling_put(&values, s->value, s->expire_ms);
+    }
+    row.form = BACKUP_SIBLINGS;
+    row.value = buffer_slice(&values);
+    backup_row_put(out, &row);
+    return 0;
+}
+
 int backup_rows_put(void *rows, struct buffer *out, const struct record_op *op)
 {
     struct backup_rows *r = rows;
@@ -112,6 +130,8 @@ int backup_rows_put(void *rows, struct buffer *out, const struct record_op *op)
         .key = op->key.bytes,
         .value = live ? op->record.value : slice_make(NULL, 0),
     };
+    if (live && siblings_record(&op->record))
+        return put_siblings(r, out, row);
     backup_row_put(out, &row);
     return 0;
 }

@@ -203,7 +203,8 @@ static int close_key(struct import *im, struct failure *failure)
 static void check_overwrites(struct import *im)
 {
     uint64_t place = im->snapshot != NULL ? im->mark.behind.line : im->mark.behind.offset;
-    if (place <= im->seen_until || (im->snapshot != NULL && !im->args->keyspace_given))
+    if (place <= im->seen_until || (im->snapshot != NULL && !im->args->keyspace_given) ||
+        sink_adds_siblings(im->sink))
         return;
     im->seen_until = place;
     uint64_t earlier = seen_add(&im->seen, slice_str(im->keyspace), buffer_slice(&im->key),

@@ -13,9 +13,10 @@
 #define VALUES_BYTES_MAX                                                    \
     ((int64_t)16 << 20) /* asked for at once, unless a single one is longer \
                          */
+#define SIBLINGS_BYTES ((int64_t)1 << 20) /* assumed for a key whose length can't be asked */
 
 struct key_info {
-    bool is_string;
+    bool is_string, has_siblings;
     enum head_type type; /* of a collection that is wanted; else 0 */
     int64_t bytes;       /* of the value */
     int64_t expiry;      /* as the server answered: -1 none, -2 gone */
@@ -104,6 +105,9 @@ static int receive_info(struct scan *s, struct key_info *ret_info)
         return st;
     if (reply.type == RESP_REPLY_INTEGER && reply.integer > 0) /* other types: an error */
         info.bytes = reply.integer < VALUES_BYTES_MAX ? reply.integer : VALUES_BYTES_MAX;
+    info.has_siblings = client_error_is(&reply, "NEEDCONTEXT");
+    if (info.has_siblings)
+        info.bytes = SIBLINGS_BYTES;
     resp_reply_free(&reply);
 
     st = receive(s, "PTTL", RESP_REPLY_INTEGER, &reply);
@@ -134,6 +138,24 @@ static int deliver(struct scan *s, struct slice key, struct slice value, int64_t
     return s->visit(s->ctx, &item, s->failure);
 }
 
+/* A reply of VGET: the context, the values, and their expiry times. */
+static int deliver_siblings(struct scan *s, struct slice key, const struct resp_reply *reply)
+{
+    if (reply->type != RESP_REPLY_ARRAY || reply->count != 3 ||
+        reply->items[1].count != reply->items[2].count)
+        return unexpected(s, "VGET", reply);
+    const struct resp_reply *values = &reply->items[1], *expiries = &reply->items[2];
+    int st = 0;
+    s->counts->vanished += values->count == 0;
+    for (size_t i = 0; st == 0 && i < values->count; i++) {
+        int64_t expiry = expiries->items[i].integer;
+        if (expiry > 0 && !s->absolute) /* the user may not run PEXPIRETIME */
+            expiry = expiry > (int64_t)wall_ms() ? expiry - (int64_t)wall_ms() : 0;
+        st = deliver(s, key, resp_reply_text(&values->items[i]), expiry);
+    }
+    return st;
+}
+
 static int fetch_collections(struct scan *s, const struct resp_reply *keys,
                              const struct key_info *info)
 {
@@ -152,7 +174,7 @@ static int fetch_values(struct scan *s, const struct resp_reply *keys, const str
 {
     for (size_t i = from; i < to; i++) {
         if (info[i].is_string)
-            ask(s, "GET", resp_reply_text(&keys->items[i]));
+            ask(s, info[i].has_siblings ? "VGET" : "GET", resp_reply_text(&keys->items[i]));
     }
     int st = 0;
     for (size_t i = from; st == 0 && i < to; i++) {
@@ -162,7 +184,9 @@ static int fetch_values(struct scan *s, const struct resp_reply *keys, const str
         st = connection_receive(s->source->connection, s->failure, &reply);
         if (st < 0)
             return st;
-        if (reply.type == RESP_REPLY_STRING)
+        if (info[i].has_siblings)
+            st = deliver_siblings(s, resp_reply_text(&keys->items[i]), &reply);
+        else if (reply.type == RESP_REPLY_STRING)
             st = deliver(s, resp_reply_text(&keys->items[i]), resp_reply_text(&reply),
                          info[i].expiry);
         else if (reply.type == RESP_REPLY_NIL || client_error_is(&reply, "WRONGTYPE"))

@@ -38,3 +38,21 @@ int backup_row_take(struct slice *in, struct backup_row *ret_row)
     *ret_row = row;
     return 0;
 }
+
+void backup_sibling_put(struct buffer *out, struct slice value, uint64_t expire_ms)
+{
+    buffer_append_u64(out, expire_ms);
+    buffer_append_u32(out, (uint32_t)value.len);
+    buffer_append_slice(out, value);
+}
+
+bool backup_sibling_take(struct slice *in, struct slice *ret_value, uint64_t *ret_expire_ms)
+{
+    struct slice left = *in;
+    uint32_t len;
+    if (!take_u64(&left, ret_expire_ms) || !take_u32(&left, &len) ||
+        !take_bytes(&left, len, ret_value))
+        return false;
+    *in = left;
+    return true;
+}

@@ -251,16 +251,15 @@ static void test_forms_in_pages(void **state)
 {
     static const char released[] = "\7\0\0\0\0\0\0\0\1\0\0\0k\1\0\0\0v";
     struct backup_item item = {.key = slice_str("k"), .value = slice_str("v"), .expire_ms = 7}, got;
-    for (; item.form <= BACKUP_FORMS_END; item.form++) {
+    for (; item.form < BACKUP_FORMS_END; item.form++) {
         BUFFER_AUTO struct buffer rows = {0};
         backup_page_add(&rows, &item);
         struct slice left = buffer_slice(&rows);
         assert_int_equal(slice_equal(left, slice_make(released, sizeof(released) - 1)),
                          item.form == BACKUP_STRING);
-        bool known = item.form < BACKUP_FORMS_END;
-        assert_int_equal(backup_page_next(&left, &got), known);
-        assert_int_equal(left.len, known ? 0 : rows.len);
-        assert_true(!known || (got.form == item.form && slice_equal(got.key, item.key)));
+        assert_true(backup_page_next(&left, &got));
+        assert_int_equal(left.len, 0);
+        assert_true(got.form == item.form && slice_equal(got.key, item.key));
     }
 }
 

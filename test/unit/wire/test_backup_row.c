@@ -56,9 +56,23 @@ static void test_malformed(void **state)
     for (unsigned kind = 0; kind < 256; kind++) { /* a key too short for a transaction's name */
         struct slice left = buffer_slice(&bytes);
         bytes.data[0] = (uint8_t)kind;
-        bool known = kind < 48 && (kind % 16 == BACKUP_ROW || kind % 16 == BACKUP_GONE);
+        bool known = kind < 64 && (kind % 16 == BACKUP_ROW || kind % 16 == BACKUP_GONE);
         assert_int_equal(backup_row_take(&left, &row), known ? 0 : ST_PROTOCOL);
     }
+}
+
+static void test_siblings(void **state)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    struct slice value;
+    uint64_t expire_ms;
+    backup_sibling_put(&bytes, slice_str("milk"), 7);
+    for (size_t len = 0; len <= bytes.len; len++) {
+        struct slice left = slice_make(bytes.data, len);
+        assert_int_equal(backup_sibling_take(&left, &value, &expire_ms), len == bytes.len);
+        assert_int_equal(left.len, len == bytes.len ? 0 : len);
+    }
+    assert_true(slice_equal(value, slice_str("milk")) && expire_ms == 7);
 }
 
 int main(void)
@@ -66,6 +80,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_there_and_back),
         cmocka_unit_test(test_malformed),
+        cmocka_unit_test(test_siblings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
