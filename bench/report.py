@@ -27,7 +27,7 @@ def table(head: list[str], rows: typing.Iterable[list[str]], labels: int = 1) ->
     return "\n".join([first, rule, *others])
 
 
-def comparison(part: Result, program: str = "torc bench") -> Blocks:
+def comparison(part: Result, program: str | None = "torc bench") -> Blocks:
     """A row for each case: requests a second, the first server's ratio to each other one, and CPU time."""
     first, *others = names = list(part["cases"][0]["rounds"])
     rows, spread = [], 0.0
@@ -39,9 +39,9 @@ def comparison(part: Result, program: str = "torc bench") -> Blocks:
                      *(f"**{rate[first] / rate[name]:.2f}**" for name in others),
                      "/".join(f"{median(rounds[name], 'cpu_us'):.1f}" for name in names)])
     head = ["Load", "Arguments", *names, *(f"{first}÷{name}" for name in others), "CPU µs"]
+    command = f"Command: `{program} ARGUMENTS {part['common']}`." if program else ""
     return [table(head, rows, labels=2),
-            text(f"""Command: `{program} ARGUMENTS {part['common']}`. Rounds: {len(rounds[first])}; the largest deviation from a
-                 median is {spread:.0%}.""")]
+            text(f"{command} Rounds: {len(rounds[first])}; the largest deviation from a median is {spread:.0%}.")]
 
 
 def standalone(part: Result) -> Blocks:
@@ -154,6 +154,14 @@ def cluster_queues(part: Result) -> Blocks:
             jobs(part)]
 
 
+def siblings(part: Result) -> Blocks:
+    return [text(f"""Three nodes with default settings have a quorum keyspace with [siblings](siblings.md) and a plain one, each with
+                 {part['keys']:,} values of 100 bytes. A round reads or replaces each value once, without conflicts.
+                 {part['clients']} clients of `bench/siblings.py` use all nodes, at depth {part['depth']}. CPU time is the sum of all
+                 nodes."""),
+            *comparison(part, None)]
+
+
 def huge_key(part: Result) -> Blocks:
     def neighbour(when: str) -> str:
         return f"{part[when]['p99']:.1f} / {part[when]['max']:.1f} ms"
@@ -176,7 +184,7 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "failover": ("Failover", failover), "memory": ("Memory and restart", memory), "disk": ("Data larger than memory", larger_than_memory),
     "latency": ("Tail latency", tail_latency), "operations": ("Idle cost and backups", operations),
     "types": ("Collections", types), "large": ("One large key", large_key), "queues": ("Job queues", queues),
-    "cluster-queues": ("Job queues on three nodes", cluster_queues),
+    "cluster-queues": ("Job queues on three nodes", cluster_queues), "siblings": ("Siblings", siblings),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
 ON_REQUEST = "huge-list", "huge-hash"  # they take too long for every run
 
