@@ -239,16 +239,28 @@ static bool is_prepared(struct call *c, const struct cluster_view *view)
 /* Older builds take rules about all commands of Redis, but not about newer ones of Torc's own. */
 static bool all_can_read(struct call *c, const struct cluster_view *view, struct slice rules)
 {
-    static const char *const newer[] = {" +restorerows", " -restorerows"};
-    bool on = (cluster_state_features(view->state) >> WIRE_FEATURE_TYPES & 1) != 0;
-    for (size_t i = 0; i < ARRAY_SIZE(newer) && !on; i++) {
-        if (memmem(rules.data, rules.len, newer[i], strlen(newer[i])) == NULL)
+    static const struct {
+        const char *command, *instead;
+        unsigned feature;
+    } newer[] = {{"RESTOREROWS", "@dangerous", WIRE_FEATURE_TYPES},
+                 {"VGET", "@read", WIRE_FEATURE_SIBLINGS},
+                 {"VSET", "@write", WIRE_FEATURE_SIBLINGS},
+                 {"VDEL", "@write", WIRE_FEATURE_SIBLINGS}};
+    while (rules.len > 0) {
+        struct slice word = slice_word(&rules);
+        if (word.len == 0 || (word.data[0] != '+' && word.data[0] != '-'))
             continue;
-        reply_error(c,
-                    "ERR A rule can name RESTOREROWS only once feature %d is on. Until then use "
-                    "@dangerous",
-                    WIRE_FEATURE_TYPES);
-        return false;
+        size_t len = 1; /* the name may be followed by an argument, or by the end of a selector */
+        while (len < word.len && word.data[len] != '|' && word.data[len] != ')')
+            len++;
+        for (size_t i = 0; i < ARRAY_SIZE(newer); i++) {
+            if ((cluster_state_features(view->state) >> newer[i].feature & 1) ||
+                !slice_is_word(slice_make(word.data + 1, len - 1), newer[i].command))
+                continue;
+            reply_error(c, "ERR A rule can name %s only once feature %u is on. Until then use %s",
+                        newer[i].command, newer[i].feature, newer[i].instead);
+            return false;
+        }
     }
     return true;
 }

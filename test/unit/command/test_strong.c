@@ -27,7 +27,7 @@ static const char *ask(const char *line)
 
 /* What a keyspace of MODE QUORUM has: with keys, or about all of its keys. */
 static const char works[] =
-    " get mget exists touch strlen getrange substr getbit bitcount bitpos bitfield_ro type ttl "
+    " vget vset vdel get mget exists touch strlen getrange substr getbit bitcount bitpos bitfield_ro type ttl "
     "pttl "
     "expiretime pexpiretime dump set setex psetex restore del unlink expire pexpire expireat "
     "pexpireat persist getex incr decr incrby decrby mset batchput put read delete scan keys range "
@@ -92,6 +92,22 @@ static void test_every_command(void **state)
     assert_int_equal(seen, count_words(needs) + count_words(works)); /* all are commands */
 }
 
+/* No command writes a plain record among siblings, or shows their packed value. */
+static void test_siblings(void **state)
+{
+    static const char allowed[] = " vget vset vdel get read mget exists touch type ttl pttl "
+                                  "expiretime pexpiretime object|encoding object|freq "
+                                  "object|idletime object|refcount memory|usage ";
+    for (unsigned i = 0; i < command_table_len; i++) {
+        const struct command *cmd = &command_table[i];
+        bool own = is_in(" vget vset vdel ", cmd->name);
+        assert_int_equal(command_siblings_refusal(cmd, false) != NULL, own);
+        bool refused = command_siblings_refusal(cmd, true) != NULL || (cmd->flags & CMD_STRONG);
+        if (cmd->first > 0 && refused == is_in(allowed, cmd->name))
+            fail_msg("%s is %s", cmd->name, refused ? "refused" : "allowed");
+    }
+}
+
 static void test_options(void **state)
 {
     static const char *const good[] = {
@@ -134,7 +150,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_command),
-        cmocka_unit_test(test_options),
+        cmocka_unit_test(test_siblings), cmocka_unit_test(test_options),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -396,7 +396,7 @@ static void test_samples_are_complete(void **state)
 {
     for (unsigned i = 0; i < command_table_len; i++) {
         const struct command *cmd = &command_table[i];
-        bool found = cmd->first == 0 || cmd->does == DO_watch;
+        bool found = cmd->first == 0 || cmd->does == DO_watch || (cmd->flags & CMD_SIBLINGS);
         for (unsigned n = 0; n < COUNT && !found; n++) {
             char text[160], *rest = NULL;
             snprintf(text, sizeof(text), "%s", samples[n]);
