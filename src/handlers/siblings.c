@@ -52,7 +52,7 @@ static void reply_refusal(struct call *c, int st)
     metrics_add(&c->node->metrics[c->shard->id].siblings_refused, 1);
     reply_error(c,
                 "SIBLINGS the key would have more than %u values, or more than %u bytes in "
-                "several, so nothing was written: read it with VGET, merge the values, and send "
+                "all, so nothing was written: read it with VGET, merge the values, and send "
                 "VSET with that context",
                 SIBLINGS_VALUES_MAX, SIBLINGS_BYTES_MAX);
 }
@@ -102,7 +102,10 @@ static void replace(struct call *c, const struct sibling *value)
 void cmd_vset(struct call *c)
 {
     struct sibling value = {.value = call_arg(c, 3)};
-    if (expiry_parse_options(c, 4, &value.expire_ms))
+    if (value.value.len > SIBLINGS_BYTES_MAX && machine_quorum_siblings(c) != NULL)
+        reply_error(c, "ERR a value in a keyspace with siblings has at most %u bytes",
+                    SIBLINGS_BYTES_MAX);
+    else if (expiry_parse_options(c, 4, &value.expire_ms))
         replace(c, value.expire_ms == 0 || value.expire_ms > c->now_ms ? &value : NULL);
 }
 

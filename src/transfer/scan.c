@@ -13,7 +13,7 @@
 #define VALUES_BYTES_MAX                                                    \
     ((int64_t)16 << 20) /* asked for at once, unless a single one is longer \
                          */
-#define SIBLINGS_BYTES ((int64_t)1 << 20) /* assumed for a key whose length can't be asked */
+#define SIBLINGS_BYTES ((int64_t)1 << 20) /* what writes may leave in a key with siblings */
 
 struct key_info {
     bool is_string, has_siblings;
