@@ -449,7 +449,8 @@ static void print_restored_json(const struct backup_restore_options *o,
     buffer_printf(&text,
                   ",\"moment_ms\":%" PRIu64 ",\"keys\":%" PRIu64 ",\"missing\":%" PRIu64
                   ",\"users\":%u,\"dry_run\":%s}\n",
-                  point->moment_ms, done->rows, done->missing.rows + done->damaged + done->siblings_left, done->users,
+                  point->moment_ms, done->rows,
+                  done->missing.rows + done->damaged + done->siblings_left, done->users,
                   o->dry_run ? "true" : "false");
     print(&text);
 }

@@ -84,8 +84,7 @@ void backup_longest_add(struct backup_longest *longest, uint64_t key_bytes, uint
 void backup_longest_add_item(struct backup_longest *longest, const struct backup_item *item)
 {
     if (item->form != BACKUP_NODE)
-        backup_longest_add(longest, item->key.len,
-                           item->form != BACKUP_HEAD ? item->value.len : 0);
+        backup_longest_add(longest, item->key.len, item->form != BACKUP_HEAD ? item->value.len : 0);
 }
 
 void backup_page_add(struct buffer *rows, const struct backup_item *item)

@@ -90,8 +90,8 @@ static void on_refused(void *ctx, const struct sink_mark *mark, struct slice err
     quote_append(&key, slice_str(mark->key));
     struct slice words = error;
     if (!slice_is_word(slice_word(&words), "SIBLINGS"))
-    snprintf(lane->refused, sizeof(lane->refused), "%.*s: %.*s", (int)key.len,
-             (const char *)key.data, (int)error.len, (const char *)error.data);
+        snprintf(lane->refused, sizeof(lane->refused), "%.*s: %.*s", (int)key.len,
+                 (const char *)key.data, (int)error.len, (const char *)error.data);
     else if (lane->siblings_left++ < LEFT_NAMED_MAX)
         fprintf(stderr,
                 "torc: WARNING: keyspace %s: a value of key %.*s is not restored, as the key would "
@@ -167,7 +167,8 @@ static int plan_item(struct lane *lane, const struct backup_item *item, struct f
 {
     const struct restore *r = lane->of;
     const struct backup_item sent = item->form == BACKUP_SIBLINGS ? longest_sibling(item) : *item;
-    int st = backup_target_check(&r->target, r->plan->name, r->plan->kind.write > 0, &sent, failure);
+    int st =
+        backup_target_check(&r->target, r->plan->name, r->plan->kind.write > 0, &sent, failure);
     lane->planned++;
     if (st == 0 && r->options->dry_run && r->plan->kind.keys > 0)
         st = backup_probe_add(&lane->probe, lane->client, item->key, failure);

@@ -12,8 +12,8 @@
  *
  * A restore of selected keys leaves sessions, settings, users and existing keyspaces as they are.
  *
- * Each of a key's siblings is added by a VSET of its own. Those beyond the key's limits are named and
- * left out, and the rest goes on.
+ * Each of a key's siblings is added by a VSET of its own. Those beyond the key's limits are named
+ * and left out, and the rest goes on.
  *
  * A key is left out only if it has expired by the clocks of both `torc` and the server. A value
  * that does not fit into one command with its key is written in parts, except in MODE quorum. */
@@ -43,7 +43,8 @@ struct backup_restored {
     struct backup_missing missing;
 };
 /* Pages are to be verified before. Nothing was written after ST_LIMIT: a row is too long for the
- * server; ST_UNSUPPORTED: it can't hold a collection or siblings; ST_CORRUPT: a collection is damaged. */
+ * server; ST_UNSUPPORTED: it can't hold a collection or siblings; ST_CORRUPT: a collection is
+ * damaged. */
 int backup_restore(struct client *client, struct store *store, const struct backup_manifest *m,
                    const struct backup_restore_options *options, struct failure *failure,
                    struct backup_restored *ret_restored);

@@ -246,8 +246,12 @@ int sink_put(struct sink *s, const struct sink_write *write, const struct sink_m
         return st;
     if (kind == KIND_PLAIN || s->kind != KIND_SIBLINGS)
         return write->for_good ? sink_command(s, 2, persist, false, mark, failure) : 0;
-    const struct slice vset[] = {slice_str("VSET"), write->key, slice_str(""), write->value,
-                                 expiry ? set[3] : persist[0], set[4]};
+    const struct slice vset[] = {slice_str("VSET"),
+                                 write->key,
+                                 slice_str(""),
+                                 write->value,
+                                 expiry ? set[3] : persist[0],
+                                 set[4]};
     return queue(s, expiry ? 6 : write->for_good ? 5 : 4, vset, request, failure);
 }
 

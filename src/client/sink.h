@@ -4,8 +4,8 @@
  * A server that can't take writes at all (disk full, no memory, no login, still loading ...) ends
  * the run: what follows would fail alike. An error about one key goes to the caller.
  *
- * In a keyspace with SIBLINGS a write adds its value to those of the key. The reply to the first SET
- * tells whether it is one, so that needs no right beyond writing. */
+ * In a keyspace with SIBLINGS a write adds its value to those of the key. The reply to the first
+ * SET tells whether it is one, so that needs no right beyond writing. */
 #pragma once
 
 #include "client/client.h"
@@ -48,9 +48,9 @@ int sink_put(struct sink *sink, const struct sink_write *write, const struct sin
              struct failure *failure);
 /* Whether writes so far have shown that the client's current keyspace has SIBLINGS. */
 bool sink_adds_siblings(const struct sink *sink);
-/* As sink_put(), for a value that is too long for one command: SET, SETRANGE for each further part, and
- * the expiry last, so that no part outlives the others. Others may read it half written. Not for
- * ttl_ms. */
+/* As sink_put(), for a value that is too long for one command: SET, SETRANGE for each further part,
+ * and the expiry last, so that no part outlives the others. Others may read it half written. Not
+ * for ttl_ms. */
 int sink_put_parts(struct sink *sink, const struct sink_write *write, size_t part_bytes,
                    const struct sink_mark *mark, struct failure *failure);
 /* Queues any other command. counts: stored() hears of it; refused() always does. */

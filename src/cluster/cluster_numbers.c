@@ -253,8 +253,8 @@ void cluster_numbers_promise(const struct cluster_numbers *n, char text[CLUSTER_
              fresh ? "A read shows every write that was acknowledged before it, or a newer one"
                    : "A read may show an old value, as READ + WRITE is not above REPLICAS",
              n->siblings ? "Concurrent values are all kept, until a write names them in its context"
-             : ordered ? "Of two writes, one after the other, the later one wins"
-                     : "Of two writes, one after the other, the earlier one may win where clocks "
-                       "differ, as WRITE is not a majority",
+             : ordered   ? "Of two writes, one after the other, the later one wins"
+                       : "Of two writes, one after the other, the earlier one may win where clocks "
+                         "differ, as WRITE is not a majority",
              n->read, n->replicas, n->write);
 }

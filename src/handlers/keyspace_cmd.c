@@ -82,7 +82,7 @@ struct options {
 static bool is_repeated(struct call *c, int i, unsigned *inout_given)
 {
     static const char *const names[] = {"REPLICAS", "MODE",       "TTL",   "TOGETHER", "READ",
-                                        "WRITE",    "PARTITIONS", "FLUSH", "DB", "SIBLINGS"};
+                                        "WRITE",    "PARTITIONS", "FLUSH", "DB",       "SIBLINGS"};
     for (unsigned n = 0; n < ARRAY_SIZE(names); n++) {
         if (!call_arg_is(c, i, names[n]))
             continue;

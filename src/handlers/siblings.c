@@ -8,7 +8,8 @@
 #include "command/strong.h"
 #include "handlers/expiry.h"
 
-/* A cluster refuses other keyspaces before a handler runs. A standalone node gets the error here. */
+/* A cluster refuses other keyspaces before a handler runs. A standalone node gets the error here.
+ */
 static struct machine_siblings *siblings_of(struct call *c)
 {
     struct machine_siblings *s = machine_quorum_siblings(c);

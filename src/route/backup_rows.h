@@ -22,5 +22,6 @@ void backup_rows_free(void *rows);
 /* changed: the walk is of what has changed since another image, so what is gone is said. */
 void backup_rows_choose(struct backup_rows *rows, enum backup_part part, bool changed);
 enum backup_part backup_rows_part(const struct backup_rows *rows);
-/* For struct engine_image_options. ST_CORRUPT: a row of a transaction or of siblings is malformed. */
+/* For struct engine_image_options. ST_CORRUPT: a row of a transaction or of siblings is malformed.
+ */
 int backup_rows_put(void *rows, struct buffer *out, const struct record_op *op);

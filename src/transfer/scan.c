@@ -10,9 +10,9 @@
 #include "transfer/scan_collections.h"
 
 #define COUNT "1000"
-#define VALUES_BYTES_MAX                                                    \
-    ((int64_t)16 << 20) /* asked for at once, unless a single one is longer \
-                         */
+#define VALUES_BYTES_MAX                                                                      \
+    ((int64_t)16 << 20)                   /* asked for at once, unless a single one is longer \
+                                           */
 #define SIBLINGS_BYTES ((int64_t)1 << 20) /* what writes may leave in a key with siblings */
 
 struct key_info {

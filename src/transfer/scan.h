@@ -1,7 +1,7 @@
 /* All keys of a server's keyspace with values and expiries, in no order: SCAN, and pipelined
  * questions about each portion. A key that changes meanwhile may come with either value; one that
- * is there all the time comes at least once. A key with siblings comes once for each value. Types of
- * modules are counted and left. */
+ * is there all the time comes at least once. A key with siblings comes once for each value. Types
+ * of modules are counted and left. */
 #pragma once
 
 #include "client/client.h"

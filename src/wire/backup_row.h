@@ -26,8 +26,8 @@ enum backup_row_kind {
 /* The numbers are stored, in pages (backup/backup_page.h). */
 enum backup_form {
     BACKUP_STRING,
-    BACKUP_HEAD, /* of a collection (types/head.h) */
-    BACKUP_NODE, /* types/nodes.h; in the space of its head, behind all keys of the partition */
+    BACKUP_HEAD,     /* of a collection (types/head.h) */
+    BACKUP_NODE,     /* types/nodes.h; in the space of its head, behind all keys of the partition */
     BACKUP_SIBLINGS, /* the concurrent values of a key: n x (u64 expire_ms | u32 length | value) */
     BACKUP_FORMS_END,
 };
@@ -46,6 +46,7 @@ void backup_row_put(struct buffer *out, const struct backup_row *row);
 /* Takes the first row off *in. ST_NOTFOUND at the end, ST_PROTOCOL: it is none. */
 int backup_row_take(struct slice *in, struct backup_row *ret_row);
 
-/* One value in a row of BACKUP_SIBLINGS. false: there is none left, or *in is malformed and stays. */
+/* One value in a row of BACKUP_SIBLINGS. false: there is none left, or *in is malformed and stays.
+ */
 void backup_sibling_put(struct buffer *out, struct slice value, uint64_t expire_ms);
 bool backup_sibling_take(struct slice *in, struct slice *ret_value, uint64_t *ret_expire_ms);

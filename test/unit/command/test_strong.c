@@ -27,7 +27,8 @@ static const char *ask(const char *line)
 
 /* What a keyspace of MODE QUORUM has: with keys, or about all of its keys. */
 static const char works[] =
-    " vget vset vdel get mget exists touch strlen getrange substr getbit bitcount bitpos bitfield_ro type ttl "
+    " vget vset vdel get mget exists touch strlen getrange substr getbit bitcount bitpos "
+    "bitfield_ro type ttl "
     "pttl "
     "expiretime pexpiretime dump set setex psetex restore del unlink expire pexpire expireat "
     "pexpireat persist getex incr decr incrby decrby mset batchput put read delete scan keys range "
@@ -150,7 +151,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_command),
-        cmocka_unit_test(test_siblings), cmocka_unit_test(test_options),
+        cmocka_unit_test(test_siblings),
+        cmocka_unit_test(test_options),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
