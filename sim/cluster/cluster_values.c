@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "cluster/cluster_numbers.h"
 #include "group/quorums.h"
 #include "ring/slot.h"
 #include "sim/cluster/cluster_conn.h"
@@ -521,11 +522,11 @@ static struct replica *replica_at(const struct cluster_values *v, unsigned node,
     return q != NULL ? quorum_replica(q) : NULL;
 }
 
-static const char *compare(const struct cluster_values *v, bool seen)
+static const char *compare(const struct cluster_values *v, const char *space, bool seen)
 {
     const struct cluster_state *state = cluster_sim_newest(v->sim);
     const struct cluster_keyspace *k =
-        state != NULL ? cluster_state_keyspace(state, slice_str(CLUSTER_VALUES_SPACE)) : NULL;
+        state != NULL ? cluster_state_keyspace(state, slice_str(space)) : NULL;
     if (k == NULL)
         return "the quorum keyspace is not there";
     for (unsigned p = 0; p < v->sim->partitions; p++) {
@@ -560,14 +561,19 @@ static bool row_at(const struct cluster_values *v, unsigned node, const struct c
     struct key key =
         key_make(slice_str(name), k->incarnation, v->sim->partitions, h->node->hash_seed);
     key.partition = (uint16_t)slot_place(k->layer, key.partition, v->sim->partitions);
-    cluster_sim_row_whole(h, &key, out);
+    /* The stamp of a row of siblings depends on the floor at the time when it was stored. */
+    if (cluster_numbers(cluster_sim_newest(v->sim), k).siblings)
+        cluster_sim_row(h, &key, out);
+    else
+        cluster_sim_row_whole(h, &key, out);
     return true;
 }
 
-/* All owners have the same, and nobody else has anything. */
-static const char *key_differs(const struct cluster_values *v, const struct cluster_state *state,
-                               const struct cluster_keyspace *k, const char *name)
+const char *cluster_values_key_apart(const struct cluster_values *v, const char *space,
+                                     const char *name)
 {
+    const struct cluster_state *state = cluster_sim_newest(v->sim);
+    const struct cluster_keyspace *k = cluster_state_keyspace(state, slice_str(space));
     unsigned partition = key_make(slice_str(name), 0, v->sim->partitions, 0).partition;
     const struct ring_row *row = ring_map_row(cluster_state_map(state), k->layer, partition);
     BUFFER_AUTO struct buffer first = {0};
@@ -592,23 +598,26 @@ static const char *key_differs(const struct cluster_values *v, const struct clus
     return NULL;
 }
 
+const char *cluster_values_seen_apart(const struct cluster_values *v, const char *space)
+{
+    return compare(v, space, true);
+}
+
 const char *cluster_values_apart(const struct cluster_values *v)
 {
-    const char *why = compare(v, true);
-    const struct cluster_state *state = cluster_sim_newest(v->sim);
+    const char *why = cluster_values_seen_apart(v, CLUSTER_VALUES_SPACE);
     for (unsigned i = 0; why == NULL && i < CLUSTER_VALUES_CLIENTS * KEYS; i++) {
         char name[16];
         unsigned key = i % KEYS;
         snprintf(name, sizeof(name), "%c%u:%u", key == KEYS - 1 ? 'c' : 'v', i / KEYS, key);
-        why = key_differs(v, state, cluster_state_keyspace(state, slice_str(CLUSTER_VALUES_SPACE)),
-                          name);
+        why = cluster_values_key_apart(v, CLUSTER_VALUES_SPACE, name);
     }
     return why;
 }
 
-const char *cluster_values_doubted(const struct cluster_values *v)
+const char *cluster_values_doubted(const struct cluster_values *v, const char *space)
 {
-    return compare(v, false);
+    return compare(v, space, false);
 }
 
 uint64_t cluster_values_done(const struct cluster_values *v)

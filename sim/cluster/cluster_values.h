@@ -44,6 +44,11 @@ const char *cluster_values_missing(const struct cluster_values *v, unsigned but)
 void cluster_values_demand(struct cluster_values *v, unsigned but, bool reads);
 /* NULL: all replicas have the same. Else what differs. */
 const char *cluster_values_apart(const struct cluster_values *v);
+/* The same in two steps, for any quorum keyspace: replicas have seen the same writes; all owners
+ * have the same row of a key, and nobody else has one. */
+const char *cluster_values_seen_apart(const struct cluster_values *v, const char *space);
+const char *cluster_values_key_apart(const struct cluster_values *v, const char *space,
+                                     const char *name);
 /* NULL: all owners have their replicas, and none of these may lack what it answered once. */
-const char *cluster_values_doubted(const struct cluster_values *v);
+const char *cluster_values_doubted(const struct cluster_values *v, const char *space);
 uint64_t cluster_values_done(const struct cluster_values *v);

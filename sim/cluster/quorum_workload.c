@@ -19,10 +19,11 @@
  *
  * All the time the owners' rows are compared.
  *
- * Checked: what sim/cluster/cluster_values.h says of each key of that keyspace, and
- * sim/cluster/cluster_callers.h of a strong one; no node stamps ahead of the clocks; no comparison
- * finds a difference; after healing all nodes serve again, all replicas have the same, and nodes
- * serve while another one's disk hangs (sim/cluster/cluster_hang.h). */
+ * Checked: what sim/cluster/cluster_values.h says of each key of that keyspace,
+ * sim/cluster/cluster_carts.h of one with SIBLINGS, and sim/cluster/cluster_callers.h of a strong
+ * one; no node stamps ahead of the clocks; no comparison finds a difference; after healing all
+ * nodes serve again, all replicas have the same, and nodes serve while another one's disk hangs
+ * (sim/cluster/cluster_hang.h). */
 #include "sim/cluster/quorum_workload.h"
 
 #include <inttypes.h>
@@ -33,6 +34,7 @@
 #include "base/mem.h"
 #include "sim/cluster/cluster_app.h"
 #include "sim/cluster/cluster_callers.h"
+#include "sim/cluster/cluster_carts.h"
 #include "sim/cluster/cluster_clocks.h"
 #include "sim/cluster/cluster_damage.h"
 #include "sim/cluster/cluster_hang.h"
@@ -50,7 +52,7 @@
 #define FOUNDERS   4
 #define REPLICAS   3 /* of the keyspace, in the end */
 #define PARTITIONS 8
-#define LAYER      1 /* of the keyspace: no other one has a number of replicas of its own */
+#define LAYER      1 /* of the keyspace: it is the first with a number of replicas of its own */
 #define FAULTY_US  (UINT64_C(60) * 1000000)
 #define LIVELY_US  (UINT64_C(90) * 1000000) /* after healing */
 #define CHANGE_US  5000000                  /* between what the operator does, about */
@@ -59,6 +61,7 @@
 struct run {
     struct cluster_sim sim;
     struct cluster_values *values;
+    struct cluster_carts *carts;
     struct cluster_callers *callers; /* of keyspace 0, a strong one */
     struct process *processes[NODES];
     struct cluster_hang hang;
@@ -289,7 +292,8 @@ static bool spares_one(void *ctx)
         for (unsigned p = 0; p < PARTITIONS; p++)
             if (ring_map_row(cluster_state_map(s), layer, p)->owners.count < 3)
                 return false;
-    return cluster_values_doubted(r->values) == NULL;
+    return cluster_values_doubted(r->values, CLUSTER_VALUES_SPACE) == NULL &&
+           cluster_values_doubted(r->values, CLUSTER_CARTS_SPACE) == NULL;
 }
 
 static bool may_damage(void *run, unsigned i)
@@ -366,6 +370,7 @@ static void *create(struct world *w, struct net **ret_net, struct process ***ret
         CHECK(process_start(r->processes[i]) == 0);
     }
     cluster_values_begin(r->values);
+    r->carts = cluster_carts_new(&r->sim, r->values);
     cluster_callers_begin(r->callers);
     r->damage = (struct cluster_damage){
         .sim = &r->sim, .random = &r->random, .spares = spares_one, .ctx = r};
@@ -420,6 +425,8 @@ static const char *at_rest(struct run *r)
     const char *why = cluster_callers_audit(r->callers);
     if (why == NULL)
         why = cluster_rows_differ(&r->sim, strong_key, r->callers);
+    if (why == NULL)
+        why = cluster_carts_apart(r->carts);
     return why != NULL ? why : cluster_values_apart(r->values);
 }
 
@@ -454,6 +461,10 @@ static bool finished(void *run)
         cluster_values_rest(r->values);
         cluster_callers_quiet(r->callers);
     }
+    if (why == NULL && cluster_carts_audit(r->carts)) {
+        r->deadline_us = world_now_us(r->sim.world) + LIVELY_US;
+        return false;
+    }
     if (why == NULL)
         why = at_rest(r);
     if (why == NULL)
@@ -471,6 +482,7 @@ static void end(void *run, struct workload_counts *ret_counts)
     if (world_failed(r->sim.world) == NULL)
         cluster_callers_judge(r->callers);
     *ret_counts = (struct workload_counts){.operations = cluster_values_done(r->values) +
+                                                         cluster_carts_done(r->carts) +
                                                          cluster_callers_done(r->callers)};
     world_cancel(r->sim.world, &r->operator_event);
     cluster_scrubs_end(&r->scrubs);
@@ -480,6 +492,7 @@ static void end(void *run, struct workload_counts *ret_counts)
     quorum_outlive_end(&r->outlive);
     for (unsigned i = 0; i < NODES; i++)
         process_free(r->processes[i]);
+    cluster_carts_free(r->carts);
     cluster_values_free(r->values);
     cluster_callers_free(r->callers);
     cluster_sim_end(&r->sim);
