@@ -48,7 +48,7 @@ struct entry {
     int64_t expires_at_ms;  /* since 1970; 0: not said. Goes before ttl_ms */
     struct buffer keyspace; /* a number or a name; "": not said */
     struct entry_part part;
-    struct buffer unused_expiry; /* the name of a field that may be about expiry, but is data */
+    struct buffer unused_expiry; /* why a field that may be about expiry has set no TTL */
 };
 
 static inline void entry_clear(struct entry *e)

@@ -134,7 +134,7 @@ static int parse_number(struct slice text, int64_t *ret_whole, int *ret_thousand
     return 0;
 }
 
-/* "10s", "5 min" is none, "86400000 ms". */
+/* "10s", "1.5h", "86400000 ms". "5 min" is none, nor is "60.000 ms", which may mean thousands. */
 static bool parse_with_unit(struct slice text, int64_t *ret_ms)
 {
     char plain[DIGITS_MAX + 1];
@@ -146,6 +146,10 @@ static bool parse_with_unit(struct slice text, int64_t *ret_ms)
         if (text.data[i] != ' ')
             plain[len++] = (char)text.data[i];
     }
+    plain[len] = '\0';
+    const char *point = strchr(plain, '.');
+    if (point != NULL && strspn(point + 1, "0123456789") == THOUSANDS_GROUP)
+        return false;
     if (number_parse_duration(slice_make(plain, len), 0, &ms) < 0 || ms == 0 || ms > INT64_MAX)
         return false;
     *ret_ms = (int64_t)ms;

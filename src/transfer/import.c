@@ -279,17 +279,14 @@ static int run_snapshot(struct import *im, struct failure *failure)
     return finished < 0 ? finished : st;
 }
 
-static void warn_of_expiry(struct import *im, struct slice name)
+static void warn_of_expiry(struct import *im, const struct sink_mark *mark, struct slice why)
 {
     BUFFER_AUTO struct buffer text = {0};
-    if (name.len == 0 || im->warned_of_expiry)
+    if (why.len == 0 || im->warned_of_expiry)
         return;
     im->warned_of_expiry = true;
-    buffer_printf(
-        &text,
-        "torc: \"%.*s\" is stored as data, and sets no TTL. If keys should expire, call it "
-        "ttl_s, ttl_ms or expires_at; --ttl-unit none silences this warning.",
-        (int)name.len, (const char *)name.data);
+    buffer_printf(&text, "line %" PRIu64 ", and any like it, gets no TTL from the file: %.*s",
+                  mark->line, (int)why.len, (const char *)why.data);
     tell(im, &text);
 }
 
@@ -301,7 +298,7 @@ static int take_record(struct import *im, const struct entry *entry, const struc
                                     .ttl_ms = entry->ttl_ms,
                                     .expires_at_ms = entry->expires_at_ms,
                                     .part = entry->part};
-    warn_of_expiry(im, buffer_slice(&entry->unused_expiry));
+    warn_of_expiry(im, mark, buffer_slice(&entry->unused_expiry));
     return take_entry(im, &view, buffer_slice(&entry->keyspace), mark, failure);
 }
 

@@ -82,6 +82,13 @@ static bool is_whole_record(const struct entry_fields *fields)
     return fields->key && !fields->value;
 }
 
+/* A record that is stored whole may have any fields: the "ttl" of a DNS record is not its key's.
+ * So one that is unclear gets a warning and sets no TTL, unless --ttl-unit asks for TTLs. */
+static bool forgives_expiry(const struct entry_fields *fields)
+{
+    return is_whole_record(fields) && fields->ttl_unit == ENTRY_UNIT_UNSAID;
+}
+
 /* Whether a field has the role of its name, given the fields that the user has chosen. In a record
  * that is stored whole, "expiry" and the like may be about a contract or a card, not the key. */
 static bool counts(enum role role, struct slice name, const struct entry_fields *fields)
@@ -158,20 +165,28 @@ void role_map_init(struct role_map *map)
     }
 }
 
+static void note_odd(struct role_map *map, struct slice name)
+{
+    if (map->odd[0] == '\0')
+        snprintf(map->odd, sizeof(map->odd), "%.*s", (int)name.len, (const char *)name.data);
+}
+
 void role_map_add(struct role_map *map, const struct entry_fields *fields, int i, struct slice name,
                   bool last_wins)
 {
     int spelling = ROLE_RESEMBLES;
     enum role role = role_of(name, fields, &spelling);
     if (role == ROLE_OTHER) {
-        if (map->odd[0] == '\0' && is_about_expiry(name))
-            snprintf(map->odd, sizeof(map->odd), "%.*s", (int)name.len, (const char *)name.data);
+        if (is_about_expiry(name))
+            note_odd(map, name);
         return;
     }
     bool exact = spelling != ROLE_RESEMBLES, had_exact = map->spelling[role] != ROLE_RESEMBLES;
     bool again = exact && spelling == map->spelling[role] && last_wins;
     if (map->field[role] >= 0 && !again && exact == had_exact) {
         map->rival[role] = i;
+        if (role >= ROLE_EXPIRES_AT_MS)
+            note_odd(map, name);
         return;
     }
     if (had_exact && !exact)
@@ -189,7 +204,8 @@ enum role role_find_rivals(struct role_map *map, const struct entry_fields *fiel
     for (int role = ROLE_KEY; role < ROLE_COUNT; role++) {
         if (map->rival[role] < 0)
             continue;
-        if (role < ROLE_EXPIRES_AT_MS || fields->ttl_unit != ENTRY_UNIT_IGNORED)
+        if (role < ROLE_EXPIRES_AT_MS ||
+            (fields->ttl_unit != ENTRY_UNIT_IGNORED && !forgives_expiry(fields)))
             return (enum role)role;
         map->field[role] = -1;
     }
@@ -228,7 +244,10 @@ void role_note_unused_expiry(const struct role_map *map, const struct entry_fiel
                              struct entry *entry)
 {
     if (has_only_odd_expiry(map, fields))
-        buffer_append_str(&entry->unused_expiry, map->odd);
+        buffer_printf(&entry->unused_expiry,
+                      "\"%s\" is stored as data: if keys should expire, give them one field "
+                      "called ttl_s, ttl_ms or expires_at",
+                      map->odd);
 }
 
 int role_check_expiry(const struct role_map *map, const struct entry_fields *fields,
@@ -270,10 +289,15 @@ int role_take_expiry(const struct slice texts[ROLE_COUNT],
                                    : role == ROLE_TTL_S ? ENTRY_UNIT_S
                                                         : fields->ttl_unit,
                                    &entry->ttl_ms, &why);
-        return st == 0 ? 0
-                       : failure_set(failure, st, "\"%.*s\": %s",
-                                     field_names[role].len > 60 ? 60 : (int)field_names[role].len,
-                                     (const char *)field_names[role].data, why.text);
+        buffer_clear(&entry->unused_expiry);
+        if (st == 0)
+            return 0;
+        failure_set(failure, st, "\"%.*s\": %s",
+                    field_names[role].len > 60 ? 60 : (int)field_names[role].len,
+                    (const char *)field_names[role].data, why.text);
+        if (!forgives_expiry(fields))
+            return st;
+        buffer_append_str(&entry->unused_expiry, failure->text);
     }
     return 0;
 }

@@ -40,7 +40,7 @@ void role_map_init(struct role_map *map);
 void role_map_add(struct role_map *map, const struct entry_fields *fields, int i, struct slice name,
                   bool last_wins);
 /* After all fields: the first role that has rivals, else ROLE_OTHER. Those about expiry are left
- * out when the user said that keys last. */
+ * out when the user said that keys last, and in a record that is stored whole. */
 enum role role_find_rivals(struct role_map *map, const struct entry_fields *fields);
 /* ENTRY_UNCLEAR. `what` names both fields, `choice` is one of them as --key-field takes it. */
 int role_refuse_rivals(enum role role, const struct entry_fields *fields, const char *what,
@@ -60,7 +60,8 @@ void role_note_unused_expiry(const struct role_map *map, const struct entry_fiel
                              struct entry *entry);
 
 /* When an entry expires, from the texts of its fields (empty where there is none). `names` are the
- * fields' own, for errors. ST_INVALID, ENTRY_UNCLEAR. */
+ * fields' own, for errors. ST_INVALID, ENTRY_UNCLEAR; in a record that is stored whole without
+ * --ttl-unit, the reason goes to entry->unused_expiry instead. */
 int role_take_expiry(const struct slice texts[ROLE_COUNT], const struct slice names[ROLE_COUNT],
                      const struct entry_fields *fields, struct entry *entry,
                      struct failure *failure);
