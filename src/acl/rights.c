@@ -256,6 +256,11 @@ enum rights rights_check(const struct user *u, const struct command *cmd, const 
     *ret_arg = 0;
     for (unsigned i = 0; i < u->part_count; i++) {
         enum rights one = part_check(&u->parts[i], cmd, argv, argc, &arg);
+        if (one == RIGHTS_YES && cmd->does == DO_publish && !u->unrestricted &&
+            slice_equal(argv[1], slice_str(SENTINEL_CHANNEL))) {
+            one = RIGHTS_NO_CHANNEL;
+            arg = 1;
+        }
         if (one == RIGHTS_YES)
             return one;
         if (one < result || (one == result && arg <= *ret_arg))

@@ -11,6 +11,10 @@
 
 #include "acl/user.h"
 
+/* Only a user with all rights may publish here: some Sentinel clients connect to the address in
+ * such a message, and send their password there. */
+#define SENTINEL_CHANNEL "+switch-master"
+
 enum rights {
     RIGHTS_YES,
     RIGHTS_NO_COMMAND,

@@ -9,10 +9,10 @@
  * Each node tells only its own subscribers of a change, as a Sentinel does. */
 #pragma once
 
+#include "acl/rights.h"
 #include "cluster/cluster_health.h"
 #include "command/call.h"
 
-#define SENTINEL_CHANNEL    "+switch-master"
 #define SENTINEL_HOST_BYTES 256
 
 struct sentinel_address {

@@ -5,7 +5,6 @@
 #include "command/admin.h"
 #include "command/handlers.h"
 #include "command/relay_ops.h"
-#include "command/sentinel.h"
 #include "command/session_state.h"
 #include "route/reach.h"
 
@@ -199,12 +198,7 @@ static void publish(struct call *c, enum topic_kind kind)
 
 void cmd_publish(struct call *c)
 {
-    /* Some libraries connect to the address in such a message, and send their password there. */
-    if (slice_equal(call_arg(c, 1), slice_str(SENTINEL_CHANNEL)))
-        reply_error(c,
-                    "ERR only the server publishes to " SENTINEL_CHANNEL ": use another channel");
-    else
-        publish(c, TOPIC_CHANNEL);
+    publish(c, TOPIC_CHANNEL);
 }
 
 void cmd_spublish(struct call *c)
