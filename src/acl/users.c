@@ -18,14 +18,24 @@ static struct users *make(unsigned room)
     return users;
 }
 
-static void add(struct users *users, const struct user *u)
+static uint64_t bytes_of(const struct user *u)
 {
     BUFFER_AUTO struct buffer text = {0};
     user_text(u, &text);
-    users->bytes += strlen(u->name) + text.len;
+    return strlen(u->name) + text.len;
+}
+
+static void append(struct users *users, const struct user *u)
+{
     users->of[users->count++] = u;
     if (strcmp(u->name, USERS_DEFAULT) == 0)
         users->preset = u;
+}
+
+static void add(struct users *users, const struct user *u)
+{
+    users->bytes += bytes_of(u);
+    append(users, u);
 }
 
 static struct user *default_begin(void)
@@ -82,11 +92,12 @@ static struct users *copy(const struct users *users, unsigned at, const struct u
                           const struct user *left_out)
 {
     struct users *fresh = make(users->count + 1);
+    fresh->bytes = users->bytes - (left_out != NULL ? bytes_of(left_out) : 0);
     for (unsigned i = 0; i <= users->count; i++) {
         if (i == at && user != NULL)
             add(fresh, user);
         if (i < users->count && users->of[i] != left_out)
-            add(fresh, user_ref(users->of[i]));
+            append(fresh, user_ref(users->of[i]));
     }
     return fresh;
 }

@@ -39,6 +39,13 @@ uint64_t multi_dbs(const struct session *s, const struct machine_spaces *spaces)
     return dbs;
 }
 
+/* Inside EXEC, ACL LOAD and ACL SAVE answer at once, and need no other shard. */
+static bool is_impossible(const struct command *cmd)
+{
+    return (cmd->flags & (CMD_ALL | CMD_ASYNC | CMD_KEYSPACES)) != 0 && cmd->does != DO_acl_load &&
+           cmd->does != DO_acl_save;
+}
+
 enum multi_place multi_place(struct session *s, struct call *c, const struct machine_spaces *spaces,
                              uint16_t *ret_partition)
 {
@@ -55,7 +62,7 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
     }
     for (int i = 0; i < m->count; i++) {
         const struct queued *q = &m->queue[i];
-        if ((q->command->flags & (CMD_ALL | CMD_ASYNC | CMD_KEYSPACES)) != 0)
+        if (is_impossible(q->command))
             return refuse(s, c,
                           "EXECABORT Transaction discarded because of: '%s' can't be part of a "
                           "transaction in a cluster",

@@ -436,6 +436,10 @@ void cmd_acl_load(struct call *c)
         reply_ok(c);
         return;
     }
+    if (c->in_exec) {
+        reply_error(c, "ERR users can't be changed inside a transaction: run ACL LOAD by itself");
+        return;
+    }
     if (!may_begin(c))
         return;
     if (hooks->users_read(hooks->ctx, &users, error, sizeof(error)) < 0) {

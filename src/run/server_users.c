@@ -88,18 +88,39 @@ int server_users_read(void *ctx, struct users **ret_users, char *error, size_t e
     return st;
 }
 
+/* If acl-file has these users, as after ACL LOAD and ACL SAVE, it counts as applied: the next start
+ * compares it with them to find out whether it was edited. */
+static int note_applied(const struct server *server, struct slice users)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    char ignored[CONFIG_ERROR_BYTES];
+    const char *path = server->settings->acl_file;
+    struct tier *tier = server->dir.tier;
+    struct users *named;
+    if (!server->durable || path[0] == '\0' || read_acl_file(path, NULL, &named, ignored) < 0)
+        return 0;
+    users_encode(named, &bytes);
+    users_unref(named);
+    return slice_equal(buffer_slice(&bytes), users)
+               ? tier->ops->put_meta(tier, slice_str(META_USERS_NAMED), users)
+               : 0;
+}
+
 /* From any thread; one at a time. */
 int server_users_write(void *ctx, const struct users *users, char *error, size_t error_bytes)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     const char *path = ((const struct server *)ctx)->settings->acl_file, *name;
-    BUFFER_AUTO struct buffer text = {0};
+    BUFFER_AUTO struct buffer text = {0}, bytes = {0};
     struct disk *disk;
     users_file_text(users, &text);
+    users_encode(users, &bytes);
     int st = server_open_directory_of(path, &disk, &name);
     if (st == 0) {
         pthread_mutex_lock(&lock);
         st = disk_replace_file(disk, name, buffer_slice(&text));
+        if (st == 0)
+            st = note_applied(ctx, buffer_slice(&bytes));
         pthread_mutex_unlock(&lock);
         disk_posix_close(disk);
     }
@@ -180,8 +201,10 @@ int server_users_store(void *ctx, uint64_t version, struct slice users)
     pthread_mutex_lock(&lock);
     if (version > server->users_stored)
         st = tier->ops->put_meta(tier, slice_str(META_USERS), users);
-    if (st == 0 && version > server->users_stored)
+    if (st == 0 && version > server->users_stored) {
         server->users_stored = version;
+        st = note_applied(server, users);
+    }
     pthread_mutex_unlock(&lock);
     return st;
 }
