@@ -14,9 +14,9 @@
 #define MISCONF_TEXT                                                                   \
     "MISCONF flushing to the cold tier fails, see the log: writes stop, reads go on; " \
     "what was acknowledged is in the commit log. Fix the disk and restart"
-/* What a command or a transaction may write as one log record, with room for its framing. */
 /* Word for word as in Redis: health checks compare all of it. */
-#define LOADING_TEXT         "LOADING Redis is loading the dataset in memory"
+#define LOADING_TEXT "LOADING Redis is loading the dataset in memory"
+/* What a command or a transaction may write as one log record, with room for its framing. */
 #define ATOMIC_MEBIBYTES_MAX 256
 #define ATOMIC_BYTES_MAX     ((uint64_t)ATOMIC_MEBIBYTES_MAX << 20)
 #define TEXT_OF_(x)          #x

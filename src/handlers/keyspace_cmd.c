@@ -19,6 +19,7 @@
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_numbers.h"
 #include "command/admin.h"
+#include "command/admit.h"
 #include "command/db_number.h"
 #include "command/handlers.h"
 #include "command/permit.h"
@@ -885,7 +886,7 @@ void cmd_keyspace_use(struct call *c)
 static bool knows_keyspaces(struct call *c)
 {
     if (node_loading(c->node))
-        reply_error(c, "LOADING Torc is loading the dataset in memory");
+        reply_error(c, LOADING_TEXT);
     else if (!cluster_look_clustered(c) || cluster_look(c) != NULL)
         return true;
     c->session->closing = true;

@@ -129,6 +129,11 @@ static const char *take_value(struct arguments *a, bool optional)
     return next;
 }
 
+static bool value_is_optional(int index)
+{
+    return config_rows[index].kind == KIND_BOOL || index == CONFIG_INDEX_virtual_nodes;
+}
+
 /* After a file of Redis, as in Debian's service: `redis.conf --supervised systemd`. */
 static int parse_idle(struct settings *s, struct arguments *a, const struct flag *flag,
                       char error[CONFIG_ERROR_BYTES])
@@ -150,7 +155,7 @@ static int parse_setting(struct settings *s, struct arguments *a, struct flag *f
         config_error_unknown(error, flag->where, flag->name);
         return ST_INVALID;
     }
-    bool optional = config_rows[index].kind == KIND_BOOL || index == CONFIG_INDEX_virtual_nodes;
+    bool optional = value_is_optional(index);
     if (flag->value == NULL)
         flag->value = take_value(a, optional);
     if (flag->value == NULL && optional)
@@ -222,8 +227,8 @@ int config_flags_path(int argc, char **argv, const char **inout_path,
             continue;
         struct flag flag = flag_split(argv[a.at]);
         int index = flag_setting(&flag);
-        if (flag.value == NULL && index >= 0 && config_secret((unsigned)index))
-            take_value(&a, false); /* a password may be "-c" */
+        if (flag.value == NULL && index >= 0)
+            take_value(&a, value_is_optional(index)); /* it may be "-c" */
         if (!is_config(&flag))
             continue;
         if (is_path(argv[1])) {
