@@ -430,7 +430,8 @@ static void set(struct call *c, enum cluster_setting_id id, bool present, struct
 {
     char whole[32];
     uint64_t number;
-    if (value.len > 0 && memchr(value.data, '.', value.len) != NULL &&
+    if (id != CLUSTER_SETTING_LABEL && value.len > 0 &&
+        memchr(value.data, '.', value.len) != NULL &&
         cluster_setting_parse(id, value, &number) == 0) { /* older builds can't read "1.5s" */
         cluster_setting_format(id, number, whole);
         value = slice_str(whole);
