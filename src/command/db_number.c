@@ -41,6 +41,15 @@ int db_by_name(const struct shard *shard, struct slice name)
     return view->state != NULL ? place_of(cluster_state_keyspace(view->state, name)) : -1;
 }
 
+unsigned db_number_shown(const struct node *node, unsigned db)
+{
+    if (db < NODE_DBS)
+        return db;
+    if (node->keyspaces.number[db] != 0)
+        return node->keyspaces.number[db];
+    return node_space_numbered(node, db) < 0 ? db : NODE_NUMBER_MAX + db;
+}
+
 uint64_t db_targets_slow(const struct shard *shard, const struct command *command,
                          const struct slice *argv, int argc)
 {

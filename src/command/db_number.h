@@ -19,9 +19,11 @@ int db_of_call(const struct call *c, int64_t number);
 /* The place of the keyspace with that name; -1: there is none. */
 int db_by_name(const struct shard *shard, struct slice name);
 
-/* The keyspaces that the arguments of COPY or MOVE name, a bit for each place. 0 for other
- * commands.
- */
+/* What MONITOR and CLIENT LIST show for a place. A keyspace without a number gets one that no other
+ * keyspace has. */
+unsigned db_number_shown(const struct node *node, unsigned db);
+
+/* The keyspaces that COPY or MOVE names, a bit for each place. 0 for other commands. */
 uint64_t db_targets_slow(const struct shard *shard, const struct command *command,
                          const struct slice *argv, int argc);
 static inline uint64_t db_targets(const struct shard *shard, const struct command *command,

@@ -122,11 +122,14 @@ void cmd_monitor(struct call *c)
 {
     struct session *s = c->session;
     struct front_group *group = s->front->group;
+    struct monitor_inbox *inbox = &group->monitor_inboxes[s->shard->id];
     reply_ok(c);
     if (s->monitors)
         return;
+    if (list_empty(&inbox->sessions)) /* it may have been set after the last monitor was closed */
+        __atomic_store_n(&inbox->overflowed, false, __ATOMIC_RELAXED);
     s->monitors = true;
-    list_push_back(&group->monitor_inboxes[s->shard->id].sessions, &s->monitor_link);
+    list_push_back(&inbox->sessions, &s->monitor_link);
     __atomic_or_fetch(&group->monitored, UINT64_C(1) << s->shard->id, __ATOMIC_SEQ_CST);
 }
 
@@ -148,17 +151,19 @@ static void line_begin(struct buffer *out, const struct front *f, unsigned db, c
     struct env *env = f->shard->env;
     uint64_t now_us =
         env->ops->now_wall_us != NULL ? env->ops->now_wall_us(env) : front_wall_ms(f) * 1000;
-    unsigned given = db < NODE_DBS ? 0 : f->node->keyspaces.number[db];
     buffer_printf(out, "+%" PRIu64 ".%06" PRIu64 " [%u %s]", now_us / 1000000, now_us % 1000000,
-                  given != 0 ? given : db, source);
+                  db_number_shown(f->node, db), source);
 }
 
 /* As in Redis, the line of a SELECT has the database that it selects. */
 static unsigned db_shown(const struct front *f, unsigned db, const struct command *cmd,
                          const struct slice *argv)
 {
-    bool selects = cmd->does == DO_select && !node_loading(f->node);
-    int to = selects ? db_by_argument(f->shard, argv[1]) : -1;
+    if (cmd->does != DO_select || node_loading(f->node))
+        return db;
+    int to = db_by_argument(f->shard, argv[1]);
+    if (to < 0)
+        to = db_by_name(f->shard, argv[1]);
     return to >= 0 ? (unsigned)to : db;
 }
 

@@ -9,6 +9,7 @@
 #include "cluster/cluster_numbers.h"
 #include "command/abandoned.h"
 #include "command/blocking.h"
+#include "command/db_number.h"
 #include "command/dispatch.h"
 #include "command/fetch.h"
 #include "command/gather.h"
@@ -404,10 +405,9 @@ void session_touch_all(struct session *s, uint64_t dbs)
 
 unsigned session_db_shown(const struct session *s)
 {
-    if (s->db < NODE_DBS)
-        return s->db;
-    const struct node_keyspaces *k = &s->front->node->keyspaces;
-    return k->born[s->db] == s->space && k->number[s->db] != 0 ? k->number[s->db] : s->db;
+    const struct node *node = s->front->node;
+    bool dropped = s->db >= NODE_DBS && node->keyspaces.born[s->db] != s->space;
+    return dropped ? s->db : db_number_shown(node, s->db);
 }
 
 bool session_space_gone(const struct session *s)
