@@ -52,6 +52,7 @@ static void copy_keyspaces(const struct node *node, struct server_figures *f)
         snprintf(f->space[db], sizeof(f->space[db]), "%s", node_space_name(node, db, number));
         f->keyspaces[db] = (struct figures_keyspace){.incarnation = node_keyspace(node, db),
                                                      .home = node_home(node, db),
+                                                     .number = node->keyspaces.number[db],
                                                      .ttl_ms = node->keyspaces.ttl_ms[db]};
     }
     f->counted = !node_loading(node);

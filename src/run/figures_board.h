@@ -20,7 +20,7 @@ struct figures_files { /* looked at each ten seconds, or less often where they a
 
 struct figures_keyspace {
     uint32_t incarnation;
-    uint16_t home;
+    uint16_t home, number;
     uint64_t ttl_ms;
     uint64_t bytes; /* of keys and values on this node */
 };

@@ -203,7 +203,7 @@ struct keyspace_row {
     unsigned replicas;
     struct cluster_numbers numbers; /* all 0 in a strong keyspace */
     uint64_t ttl_ms;
-    uint16_t home;
+    uint16_t home, number;
     struct cluster_usage usage;
 };
 
@@ -214,6 +214,7 @@ static void append_keyspace(const struct keyspace_row *k, bool first, struct buf
     append_text(out, "name", k->name);
     buffer_append_str(out, ",");
     append_text(out, "mode", quorum ? "quorum" : "strong");
+    append_known(out, "db", k->number != 0, k->number);
     append_known(out, "replicas", true, k->replicas);
     append_known(out, "read", quorum, k->numbers.read);
     append_known(out, "write", quorum, k->numbers.write);
@@ -239,6 +240,7 @@ static void append_cluster_keyspaces(const struct server_look *look, struct buff
             .numbers = cluster_numbers(state, k),
             .ttl_ms = k->ttl_ms,
             .home = k->home,
+            .number = k->number,
             .usage = cluster_usage(&look->facts, k),
         };
         append_keyspace(&row, i == 0, out);
@@ -253,6 +255,7 @@ static void append_standalone_keyspaces(const struct server_figures *f, struct b
             .replicas = 1,
             .ttl_ms = f->keyspaces[db].ttl_ms,
             .home = f->keyspaces[db].home,
+            .number = f->keyspaces[db].number,
             .usage = {.known = true,
                       .estimated = !f->node.db[db].exact,
                       .keys = f->node.db[db].keys,

@@ -287,7 +287,7 @@ function drawMoves(m) {
 
 function keyspaceRow(k) {
   const about = k.estimated ? "≈" : "";
-  const options = [k.ttl > 0 && `TTL ${duration(k.ttl)}`, k.home != null && `only in partition ${k.home}`,
+  const options = [k.db != null && `DB ${k.db}`, k.ttl > 0 && `TTL ${duration(k.ttl)}`, k.home != null && `only in partition ${k.home}`,
     k.read != null && `read ${k.read}, write ${k.write}`].filter(Boolean);
   return make("tr", "", make("td", "", make("strong", "", k.name), " ", note(options.join(" · "))), make("td", "", k.mode),
     ...[count(k.replicas), about + count(k.keys), about + bytes(k.bytes)].map((text) => make("td", "number", text)));
