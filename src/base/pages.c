@@ -22,8 +22,13 @@ void *pages_map(size_t bytes, size_t align)
             munmap(at + bytes, spare - before);
     }
     if (bytes >= PAGES_HUGE_BYTES)
-        madvise(at, bytes, MADV_HUGEPAGE); /* a hint: no matter when it fails */
+        pages_allow_huge(at, bytes, true);
     return at;
+}
+
+void pages_allow_huge(void *at, size_t bytes, bool allowed)
+{
+    madvise(at, bytes, allowed ? MADV_HUGEPAGE : MADV_NOHUGEPAGE); /* a hint: it may fail */
 }
 
 void pages_ready(void *at, size_t bytes)

@@ -3,6 +3,7 @@
  * first written. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #define PAGES_HUGE_BYTES ((size_t)2 << 20)
@@ -19,3 +20,7 @@ void pages_unmap(void *at, size_t bytes);
 
 /* The bytes (whole pages) read as zero from now on and take no memory until written. */
 void pages_forget(void *at, size_t bytes);
+
+/* Whether the system may make further huge pages there; pages_map() allows it. It makes one in the
+ * background around any page that is in use, and so takes back what was forgotten beside it. */
+void pages_allow_huge(void *at, size_t bytes, bool allowed);

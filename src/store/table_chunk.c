@@ -16,6 +16,11 @@
 #define AHEAD_FROM_BYTES  (8u << 20)
 #define CHUNK_HEADS_BYTES (CHUNK_COLOURS * CHUNK_COLOUR_BYTES)
 
+struct slab {
+    void *at;
+    uint32_t cold; /* its chunks in table.spare_cold */
+};
+
 void chunks_init(struct table *t)
 {
     list_init(&t->spare);
@@ -46,7 +51,7 @@ void chunks_done(struct table *t)
         free(d);
     }
     for (uint32_t i = 0; i < t->slab_count; i++)
-        pages_unmap(t->slabs[i], SLAB_BYTES);
+        pages_unmap(t->slabs[i].at, SLAB_BYTES);
     if (t->slab_next != NULL)
         pages_unmap(t->slab_next, SLAB_BYTES);
     free(t->slabs);
@@ -72,7 +77,7 @@ static void slab_map(struct table *t)
     t->slabs = mem_realloc(t->slabs, (t->slab_count + 1) * sizeof(*t->slabs));
     if (t->slab_next == NULL)
         t->slab_next = pages_map(SLAB_BYTES, SLAB_BYTES);
-    t->slabs[t->slab_count++] = t->slab_next;
+    t->slabs[t->slab_count++] = (struct slab){.at = t->slab_next};
     t->slab_next = NULL;
     t->slab_used = 0;
     t->slab_shown -= t->slab_shown < SLAB_BYTES ? t->slab_shown : SLAB_BYTES;
@@ -90,10 +95,22 @@ void *table_memory_coming(struct table *t, size_t *ret_bytes)
     t->slab_shown += PAGES_HUGE_BYTES;
     *ret_bytes = PAGES_HUGE_BYTES;
     if (at < SLAB_BYTES)
-        return (uint8_t *)t->slabs[t->slab_count - 1] + at;
+        return (uint8_t *)t->slabs[t->slab_count - 1].at + at;
     if (t->slab_next == NULL)
         t->slab_next = pages_map(SLAB_BYTES, SLAB_BYTES);
     return (uint8_t *)t->slab_next + (at - SLAB_BYTES);
+}
+
+/* A slab gets no new huge pages while it has cold chunks: they would take their memory again. */
+static void slab_count_cold(struct table *t, const struct chunk *c, int change)
+{
+    struct slab *s = t->slabs;
+    while ((uintptr_t)c - (uintptr_t)s->at >= SLAB_BYTES)
+        s++;
+    bool had = s->cold > 0;
+    s->cold += (uint32_t)change;
+    if (had != (s->cold > 0))
+        pages_allow_huge(s->at, SLAB_BYTES, had);
 }
 
 static struct chunk *chunk_take(struct table *t)
@@ -104,11 +121,14 @@ static struct chunk *chunk_take(struct table *t)
         return list_entry(node, struct chunk, link);
     }
     node = list_pop_front(&t->spare_cold);
-    if (node != NULL)
-        return list_entry(node, struct chunk, link);
+    if (node != NULL) {
+        struct chunk *c = list_entry(node, struct chunk, link);
+        slab_count_cold(t, c, -1);
+        return c;
+    }
     if (t->slab_count == 0 || t->slab_used == SLAB_BYTES)
         slab_map(t);
-    uintptr_t base = (uintptr_t)t->slabs[t->slab_count - 1] + t->slab_used;
+    uintptr_t base = (uintptr_t)t->slabs[t->slab_count - 1].at + t->slab_used;
     t->slab_used += CHUNK_BYTES;
     return chunk_at(base);
 }
@@ -175,6 +195,7 @@ static struct chunk *chunk_new(struct table *t, struct generation *g, enum queue
 /* Gives back all but the page of the header, which links it. */
 static void chunk_forget(struct table *t, struct chunk *c)
 {
+    slab_count_cold(t, c, 1);
     pages_forget((void *)(chunk_base(c) + CHUNK_HEADS_BYTES), CHUNK_BYTES - CHUNK_HEADS_BYTES);
     list_push_back(&t->spare_cold, &c->link);
 }

@@ -19,9 +19,8 @@
 #define COPY_ROW_BYTES   512 /* copying so many bytes counts as one more row of work */
 #define SPARED_BYTES_MAX (16u << 20)
 #define TTL_SAMPLES      16
-#define INDEX_RECORD_BYTES                                                \
-    16 /* the index does not shrink: it counts with at most so much a row \
-        */
+/* The index does not shrink, so it counts with at most this much a row. */
+#define INDEX_RECORD_BYTES 16
 
 void table_evict_policy(struct table *t, struct evict_policy policy)
 {

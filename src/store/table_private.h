@@ -161,7 +161,7 @@ struct table {
     uint32_t chunk_count, chunk_room;
     struct list_head spare, spare_cold; /* free chunks; cold: their memory was given back */
     uint32_t spare_count;
-    void **slabs;
+    struct slab *slabs;
     void *slab_next; /* mapped already, or NULL */
     uint32_t slab_count;
     uint64_t slab_used, big_bytes;

@@ -4,7 +4,9 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -14,6 +16,7 @@
 #include "base/status.h"
 #include "store/table.h"
 #include "store/table_evict.h"
+#include "support/skip.h"
 
 #define KEYS        6000
 #define NODE_EVERY  8 /* such a key is a tree node */
@@ -173,12 +176,60 @@ static void test_urgency_bounds_the_copying(void **state)
     model_free(m);
 }
 
+static bool gets_huge_pages(const void *at)
+{
+    char line[1024];
+    unsigned long begin, end;
+    bool inside = false, huge = false;
+    FILE *file = fopen("/proc/self/smaps", "re");
+    assert_non_null(file);
+    while (fgets(line, sizeof(line), file) != NULL) {
+        char *rest;
+        begin = strtoul(line, &rest, 16);
+        if (*rest == '-') {
+            end = strtoul(rest + 1, NULL, 16);
+            inside = begin <= (uintptr_t)at && (uintptr_t)at < end;
+        } else if (inside && strncmp(line, "VmFlags:", strlen("VmFlags:")) == 0) {
+            huge = strstr(line, " hg") != NULL;
+        }
+    }
+    fclose(file);
+    return huge;
+}
+
+/* The system would make a huge page around each free chunk's header, and the process would grow. */
+static void test_memory_that_was_given_back_stays_free(void **state)
+{
+    struct model *m = model_make((struct evict_policy){EVICT_LRU, false});
+    uint8_t bytes[4];
+    struct key key = key_of(1, bytes);
+    struct record first;
+    for (uint32_t i = 0; i < KEYS; i++)
+        put(m, i, 2000, 0);
+    assert_int_equal(table_find(m->table, &key, &first), 0);
+    if (!gets_huge_pages(first.value.data)) {
+        model_free(m);
+        skip_because("this kernel has no transparent huge pages");
+        return;
+    }
+    shrink(m, 0);
+    table_spare_limit(m->table, 0);
+    while (table_step(m->table, 8))
+        continue;
+    assert_false(gets_huge_pages(first.value.data));
+    for (uint32_t i = 0; i < KEYS; i++)
+        put(m, i, 4000, 0);
+    assert_true(gets_huge_pages(first.value.data));
+    model_free(m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_operations),
         cmocka_unit_test(test_a_kept_row_that_gets_a_ttl_can_go),
         cmocka_unit_test(test_urgency_bounds_the_copying),
+        cmocka_unit_test(test_memory_that_was_given_back_stays_free),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
