@@ -26,6 +26,7 @@
 
 struct room {
     uint64_t free_bytes, kept_bytes;
+    uint64_t work_bytes; /* the most that flushes or a compaction write before space returns */
     bool near, is_short, was_short;
 };
 
@@ -37,19 +38,27 @@ static uint64_t free_and_passing(struct server *server, uint64_t free_bytes)
     return with_bytes > later_bytes ? with_bytes : later_bytes;
 }
 
+static uint64_t unflushed_sum(const struct server *server)
+{
+    uint64_t bytes = 0;
+    for (unsigned i = 0; i < server->shared.count; i++)
+        bytes +=
+            atomic_load_explicit(&server->shared.threads[i]->unflushed_bytes, memory_order_relaxed);
+    return bytes;
+}
+
 static struct room look(struct server *server)
 {
     uint64_t compact_bytes = tier_rocks_compact_bytes(server->dir.tier);
+    uint64_t unflushed_bytes = unflushed_sum(server);
     uint64_t segment_bytes = (uint64_t)server->settings->log_segment_bytes;
     struct room r = {
         .free_bytes = disk_posix_free_bytes(server->dir.path),
-        .kept_bytes = compact_bytes + BALLAST_BYTES +
+        .kept_bytes = compact_bytes + 2 * unflushed_bytes + BALLAST_BYTES +
                       (compact_bytes < segment_bytes ? compact_bytes : segment_bytes),
+        .work_bytes = compact_bytes + unflushed_bytes + BALLAST_BYTES,
         .was_short = node_disk_short(server->shared.node),
     };
-    for (unsigned i = 0; i < server->shared.count; i++)
-        r.kept_bytes += 2 * atomic_load_explicit(&server->shared.threads[i]->unflushed_bytes,
-                                                 memory_order_relaxed);
     if (server->dir.log_copied || server->room.shared)
         r.kept_bytes += COPIED_SEGMENTS * segment_bytes;
     uint64_t enough = r.was_short ? r.kept_bytes / 100 * AGAIN_PERCENT : r.kept_bytes;
@@ -78,13 +87,27 @@ static bool deleted_since_short(struct server *server, const struct room *r)
     return lsn > server->room.full_lsn || __atomic_load_n(&node->freed, __ATOMIC_RELAXED);
 }
 
+/* A spare segment of the log is given up as soon as deletes may need it: a disk that is not quite
+ * full stops a compaction just as well. It is made again only when that leaves the disk not short,
+ * or it would take the space back from the compaction. */
+static void lend_segment(struct server *server, const struct room *r, bool deleted)
+{
+    uint64_t segment_bytes = (uint64_t)server->settings->log_segment_bytes;
+    if (deleted && r->free_bytes < r->work_bytes)
+        server->room.segment_lent = true;
+    else if (r->free_bytes >= r->kept_bytes + GROW_BYTES_MIN + segment_bytes)
+        server->room.segment_lent = false;
+}
+
 /* Others have taken what was kept, too. What was deleted since then is on its way to give some
  * back, and needs a little for it. So does a cold tier that has stopped, and until it goes on no
  * file passes. */
 static void lend(struct server *server, const struct room *r)
 {
     struct ballast *ballast = &server->dir.ballast;
-    if (deleted_since_short(server, r) && r->free_bytes < BALLAST_BYTES)
+    bool deleted = deleted_since_short(server, r);
+    lend_segment(server, r, deleted);
+    if (deleted && r->free_bytes < BALLAST_BYTES)
         ballast_lend(ballast);
     if (disk_posix_free_bytes(server->dir.path) < BALLAST_BYTES &&
         tier_rocks_recovers(server->dir.tier))
@@ -109,9 +132,9 @@ static void make_do(struct server *server, const struct room *r)
     atomic_store_explicit(&server->shared.log_bytes,
                           log_bytes < log_bytes_max ? log_bytes : log_bytes_max,
                           memory_order_relaxed);
-    committer_lean(server->shared.committer, server->dir.ballast.lent ? LOG_LEAN_LAST
-                                             : r->near                ? LOG_LEAN_READY
-                                                                      : LOG_LEAN_NOT);
+    committer_lean(server->shared.committer, server->room.segment_lent ? LOG_LEAN_LAST
+                                             : r->near                 ? LOG_LEAN_READY
+                                                                       : LOG_LEAN_NOT);
     tier_rocks_level0_files(server->dir.tier, r->is_short ? LEVEL0_FILES_SHORT
                                               : r->near   ? LEVEL0_FILES_NEAR
                                                           : 0); /* what fails is tried again */

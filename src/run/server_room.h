@@ -19,8 +19,11 @@
  * more than a few percent of them; when room is running out or the node writes less than about
  * 0.5 MB a second, those that are at least half such keys.
  *
- * Where others than Torc take the room that is kept, deletes still go on: what they have to write
- * gets most of the ballast and a spare segment of the log. Not guaranteed: that it is enough. */
+ * Where others than Torc take the room that is kept, deletes still go on. The first one frees a
+ * spare segment of the log, and most of the ballast if that is needed, too. So the space of deleted
+ * rows returns if what is unflushed, what a compaction keeps of its input, and BALLAST_BYTES fit
+ * into one segment. If they don't, more has to be deleted. Not guaranteed: that the log has made
+ * its spares before the disk is full, and that the others leave the freed segment alone. */
 #pragma once
 
 #include <stdbool.h>
@@ -33,6 +36,7 @@ struct server_room {
     uint64_t full_lsn; /* so far the log went before writes were refused */
     unsigned waits;    /* looks for which writers have waited */
     bool told;         /* in the log: it is short */
+    bool segment_lent; /* the log keeps one spare segment less */
     bool shared;       /* a snapshot of the file system has the ballast's blocks */
     bool quiet;        /* little was written before quiet_lsn */
     uint64_t shared_look_ms;

@@ -128,6 +128,10 @@ class SmallDisk:
                 except OSError:
                     pass
 
+    def give_back(self, mib):
+        """Of what fill() took."""
+        os.truncate(self.ballast, os.path.getsize(self.ballast) - (mib << 20))
+
     def make_room(self):
         os.unlink(self.ballast)
 
