@@ -36,12 +36,12 @@ static size_t common_suffix(struct slice a, struct slice b, size_t max)
 static size_t header_put(uint8_t to[HEADER_BYTES_MAX], const struct splice *splice)
 {
     size_t len = sizeof(uint64_t);
-    bytes_put_u64(to, splice->base_stamp);
+    bytes_put_u64(to, splice->base_id);
     len += varint_put(to + len, splice->offset);
     return len + varint_put(to + len, splice->removed);
 }
 
-bool splice_compute(uint64_t base_stamp, struct slice base, struct slice value,
+bool splice_compute(uint64_t base_id, struct slice base, struct slice value,
                     struct splice *ret_splice)
 {
     uint8_t header[HEADER_BYTES_MAX];
@@ -50,7 +50,7 @@ bool splice_compute(uint64_t base_stamp, struct slice base, struct slice value,
         return false;
     size_t prefix = common_prefix(base.data, value.data, shorter);
     size_t same = prefix + common_suffix(base, value, shorter - prefix);
-    struct splice splice = {.base_stamp = base_stamp,
+    struct splice splice = {.base_id = base_id,
                             .offset = prefix,
                             .removed = base.len - same,
                             .added = slice_make(value.data + prefix, value.len - same)};
@@ -69,7 +69,7 @@ void splice_encode(struct buffer *out, const struct splice *splice)
 int splice_decode(struct slice bytes, struct splice *ret_splice)
 {
     struct splice splice;
-    if (!take_u64(&bytes, &splice.base_stamp) || !take_varint(&bytes, &splice.offset) ||
+    if (!take_u64(&bytes, &splice.base_id) || !take_varint(&bytes, &splice.offset) ||
         !take_varint(&bytes, &splice.removed))
         return ST_CORRUPT;
     splice.added = bytes;

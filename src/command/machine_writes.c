@@ -24,6 +24,11 @@ struct write {
 
 /* --- bytes --- */
 
+static uint64_t id_of(const struct record *base)
+{
+    return splice_base_id(base->actor, base->counter, base->stamp);
+}
+
 static bool may_splice(bool node, const struct record *record, const struct record *base)
 {
     return base != NULL && (node || (record_typed(record) && record_typed(base))) &&
@@ -36,7 +41,7 @@ bool machine_write_row(struct buffer *out, struct slice key, bool node, const st
     struct splice splice;
     bool deletes = record->flags & RECORD_TOMBSTONE;
     bool spliced = !deletes && may_splice(node, record, base) &&
-                   splice_compute(base->stamp, base->value, record->value, &splice);
+                   splice_compute(id_of(base), base->value, record->value, &splice);
     buffer_append_u8(out, (deletes ? MACHINE_WRITE_DELETES : 0) |
                               (record_expiry(record) != 0 ? MACHINE_WRITE_EXPIRES : 0) |
                               (record_typed(record) ? MACHINE_WRITE_TYPED : 0) |
@@ -161,7 +166,7 @@ static bool base_get(const struct writes *all, const struct write *w, struct rec
 {
     const struct splice *s = &w->splice;
     return group_get(all->apply, &w->key, ret_base) == 0 &&
-           (ret_base->stamp == s->base_stamp || PLANTED(lane_base_unchecked)) &&
+           (id_of(ret_base) == s->base_id || PLANTED(lane_base_unchecked)) &&
            s->offset <= ret_base->value.len && s->removed <= ret_base->value.len - s->offset;
 }
 

@@ -7,6 +7,11 @@
 
 #define SCRATCH_BYTES_MAX (1u << 20) /* a bigger buffer is not kept */
 
+static uint64_t id_of(const struct record *base)
+{
+    return splice_base_id(base->actor, base->counter, base->stamp);
+}
+
 void log_splice_make(struct shard *s, struct engine *e, struct record_op *op,
                      struct buffer *scratch)
 {
@@ -18,7 +23,7 @@ void log_splice_make(struct shard *s, struct engine *e, struct record_op *op,
     /* With the same expiry, a row is of no use to a replay that finds its base expired. */
     bool alike = base.flags == record->flags && record_expiry(&base) == record_expiry(record);
     if ((!alike && !PLANTED(splice_over_new_expiry)) || base.value.len == 0 ||
-        !splice_compute(base.stamp, base.value, record->value, &splice))
+        !splice_compute(id_of(&base), base.value, record->value, &splice))
         return;
     if (scratch->cap > SCRATCH_BYTES_MAX)
         buffer_free(scratch);
@@ -42,7 +47,7 @@ int log_splice_replay(struct engine *e, const struct record_op *op)
         st = ST_NOTFOUND;
     if (st != 0 && st != ST_NOTFOUND && st != ST_CORRUPT)
         return st;
-    bool fits = st == 0 && base.stamp == splice.base_stamp && base.value.len > 0 &&
+    bool fits = st == 0 && id_of(&base) == splice.base_id && base.value.len > 0 &&
                 splice_apply(&value, base.value, &splice) == 0;
     if (value.len > VALUE_BYTES_MAX)
         return ST_CORRUPT;

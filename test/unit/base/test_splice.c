@@ -51,7 +51,7 @@ static void test_random_changes_come_back(void **state)
         assert_true(splice.added.len <= added);
         splice_encode(&encoded, &splice);
         assert_int_equal(splice_decode(buffer_slice(&encoded), &decoded), 0);
-        assert_int_equal(decoded.base_stamp, i);
+        assert_int_equal(decoded.base_id, i);
         assert_int_equal(splice_apply(&applied, base, &decoded), 0);
         assert_true(slice_equal(buffer_slice(&applied), buffer_slice(&value)));
     }

@@ -1,15 +1,16 @@
 /* The replay of splices whose base is on disk only, missing or another one. */
 #include "base/splice.h"
 #include "node/log_splice.h"
+#include "node/node.h"
 #include "store/engine_fixture.h"
 
 #define BASE "a value that is long enough to be worth a splice"
 
 /* Replays a splice that puts "x" before the value. */
-static int replay(struct fixture *f, uint64_t base_stamp, uint64_t stamp)
+static int replay(struct fixture *f, uint64_t base_id, uint64_t stamp)
 {
     BUFFER_AUTO struct buffer bytes = {0};
-    splice_encode(&bytes, &(struct splice){.base_stamp = base_stamp, .added = slice_str("x")});
+    splice_encode(&bytes, &(struct splice){.base_id = base_id, .added = slice_str("x")});
     const struct record_op op = {
         .key = key_in(SPACE, "k"),
         .record = {.value = buffer_slice(&bytes), .stamp = stamp, .flags = RECORD_SPLICE}};
@@ -32,14 +33,14 @@ static void test_base_on_disk(void **state)
     flush(&f);
     restart(&f);
     tier_model_fail(f.model, TIER_MODEL_GET, ST_IO, 1);
-    assert_int_equal(replay(&f, 0, 1), ST_IO);
-    assert_int_equal(replay(&f, 0, 1), 0);
-    assert_int_equal(replay(&f, 1, 2), 0);
+    assert_int_equal(replay(&f, splice_base_id(1, 1, 0), 1), ST_IO);
+    assert_int_equal(replay(&f, splice_base_id(1, 1, 0), 1), 0);
+    assert_int_equal(replay(&f, splice_base_id(0, 0, 1), 2), 0);
     expect_row(&f, "xx" BASE, 0);
     finish(&f);
 }
 
-/* The row stays malformed, although the next splice names its stamp and would fit. */
+/* The row stays malformed, although the next splice names it and would fit. */
 static void test_wrong_base(void **state)
 {
     for (int missing = 0; missing < 2; missing++) {
@@ -49,8 +50,34 @@ static void test_wrong_base(void **state)
             put(&f, "k", BASE);
         assert_int_equal(replay(&f, 7, 8), 0);
         expect_row(&f, "", RECORD_TYPED);
-        assert_int_equal(replay(&f, 8, 9), 0);
+        assert_int_equal(replay(&f, splice_base_id(0, 0, 8), 9), 0);
         expect_row(&f, "", RECORD_TYPED);
+        finish(&f);
+    }
+}
+
+/* Two shards wrote the row in one millisecond, and the log has lost the second write. */
+static void test_other_base_with_the_same_stamp(void **state)
+{
+    static struct node node;
+    const struct record first = {
+        .value = slice_str("1" BASE), .actor = 1, .counter = 1, .stamp = 7, .flags = RECORD_TYPED};
+    struct record second = first;
+    second.value = slice_str("2" BASE);
+    second.counter++;
+    for (int lost = 0; lost < 2; lost++) {
+        BUFFER_AUTO struct buffer scratch = {0};
+        struct record_op op = {.key = key_in(SPACE, "k"), .record = second};
+        struct fixture f;
+        start(&f, false);
+        engine_put(f.e, &op.key, &second);
+        op.record.value = slice_str("2" BASE "!");
+        log_splice_make(&(struct shard){.node = &node}, f.e, &op, &scratch);
+        assert_true(op.record.flags & RECORD_SPLICE);
+        if (lost)
+            engine_put(f.e, &op.key, &first);
+        assert_int_equal(log_splice_replay(f.e, &op), 0);
+        expect_row(&f, lost ? "" : "2" BASE "!", RECORD_TYPED);
         finish(&f);
     }
 }
@@ -70,6 +97,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_base_on_disk),
         cmocka_unit_test(test_wrong_base),
+        cmocka_unit_test(test_other_base_with_the_same_stamp),
         cmocka_unit_test(test_only_the_log_has_splices),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
