@@ -13,7 +13,7 @@ from listener import Listener
 JOB = re.compile(rb"job-\d{6}")
 POP = re.compile(rb"\r\nB[LR]POP\r\n", re.I)
 QUIT = re.compile(rb"\r\nQUIT\r\n$", re.I)
-ERROR = re.compile(rb"(?:^|\r\n)-([A-Z]+) ")
+ERROR = re.compile(rb"(?:^|\r\n)-(ERR [^\r]{0,160}|[A-Z]+(?= ))")
 
 
 class Balancer(Listener):
@@ -21,7 +21,7 @@ class Balancer(Listener):
 
     def __init__(self, ports):
         self.ports = ports
-        self.errors = collections.Counter()  # replies, by their first word
+        self.errors = collections.Counter()  # replies, by their first word; after ERR also by their text
         self.broken = 0  # connections that a server ended, other than after QUIT
         self.broken_pops = 0  # those of them whose BLPOP or BRPOP had no reply yet
         self.failed_pops = 0  # pops that got -UNCERTAIN, or whose client closed its connection first
@@ -67,7 +67,7 @@ class Balancer(Listener):
         with contextlib.suppress(ConnectionError):
             data = server.recv(1 << 16)
         with self._lock:
-            self.errors.update(word.decode() for word in ERROR.findall(data) if word != b"NOSCRIPT")
+            self.errors.update(word.decode(errors="replace") for word in ERROR.findall(data) if word != b"NOSCRIPT")
             self.broken += not (data or quitting)
             self.broken_pops += popping and not data
             if popping:
