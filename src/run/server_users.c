@@ -97,7 +97,7 @@ static int note_applied(const struct server *server, struct slice users)
     const char *path = server->settings->acl_file;
     struct tier *tier = server->dir.tier;
     struct users *named;
-    if (!server->durable || path[0] == '\0' || read_acl_file(path, NULL, &named, ignored) < 0)
+    if (!server->durable || path[0] == '\0' || read_acl_file(path, NULL, &named, ignored) != 0)
         return 0;
     users_encode(named, &bytes);
     users_unref(named);

@@ -45,6 +45,7 @@ void shard_memory_publish(struct shard_thread *t)
 void shard_memory_limit(struct shard_thread *t)
 {
     const struct shard_thread_shared *shared = t->shared;
+    CHECK(shared->count > 0);
     int64_t left = (int64_t)t->memory.node_bytes, evictable = left, kept_here = 0;
     for (unsigned i = 0; i < shared->count; i++) {
         struct shard_memory *m = &shared->threads[i]->memory;
