@@ -76,6 +76,7 @@ struct entry_view {
     int64_t ttl_ms, expires_at_ms; /* both or none, if it is written to a file */
     const char *keyspace;          /* NULL: not said */
     struct entry_part part;
+    bool is_sibling; /* of the entry before it: another value of the same key */
 };
 
 /* What a number in a column "ttl" is. */

@@ -51,11 +51,12 @@ static void reply_refusal(struct call *c, int st)
     }
     CHECK(st == ST_LIMIT);
     metrics_add(&c->node->metrics[c->shard->id].siblings_refused, 1);
-    reply_error(c,
-                "SIBLINGS the key would have more than %u values, or more than %u bytes in "
-                "all, so nothing was written: read it with VGET, merge the values, and send "
-                "VSET with that context",
-                SIBLINGS_VALUES_MAX, SIBLINGS_BYTES_MAX);
+    reply_error(
+        c,
+        "SIBLINGS the key would have more than %u values or %u bytes (expired ones count for "
+        "a while), so nothing was written: read it with VGET, merge the values, and send "
+        "VSET with that context",
+        SIBLINGS_VALUES_MAX, SIBLINGS_BYTES_MAX);
 }
 
 static bool parse_context(struct call *c, uint32_t keyspace, struct siblings_context *ret_context)

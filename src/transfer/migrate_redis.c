@@ -74,6 +74,12 @@ static int on_item(void *ctx, const struct entry_view *item, struct failure *fai
     buffer_append_slice(&m->key, item->key);
     struct sink_mark mark = {0};
     sink_mark_key(&mark, buffer_slice(&m->key));
+    if (item->is_sibling && !m->args->dry_run && !sink_adds_siblings(m->sink)) {
+        on_refused(m, &mark,
+                   slice_str("one of its concurrent values is left out: copy into a keyspace with "
+                             "SIBLINGS"));
+        return 0;
+    }
     m->has_parts |= item->part.kind != PART_STRING;
     return m->args->dry_run ? foresee(m, item, &mark)
                             : part_store(m->sink, buffer_slice(&m->key), item, &mark, failure);

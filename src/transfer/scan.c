@@ -130,10 +130,12 @@ static struct entry_view entry_of(const struct scan *s, struct slice key, int64_
     return item;
 }
 
-static int deliver(struct scan *s, struct slice key, struct slice value, int64_t expiry)
+static int deliver(struct scan *s, struct slice key, struct slice value, int64_t expiry,
+                   bool is_sibling)
 {
     struct entry_view item = entry_of(s, key, expiry);
     item.value = value;
+    item.is_sibling = is_sibling;
     s->counts->strings++;
     return s->visit(s->ctx, &item, s->failure);
 }
@@ -151,7 +153,7 @@ static int deliver_siblings(struct scan *s, struct slice key, const struct resp_
         int64_t expiry = expiries->items[i].integer;
         if (expiry > 0 && !s->absolute) /* the user may not run PEXPIRETIME */
             expiry = expiry > (int64_t)wall_ms() ? expiry - (int64_t)wall_ms() : 0;
-        st = deliver(s, key, resp_reply_text(&values->items[i]), expiry);
+        st = deliver(s, key, resp_reply_text(&values->items[i]), expiry, i > 0);
     }
     return st;
 }
@@ -188,7 +190,7 @@ static int fetch_values(struct scan *s, const struct resp_reply *keys, const str
             st = deliver_siblings(s, resp_reply_text(&keys->items[i]), &reply);
         else if (reply.type == RESP_REPLY_STRING)
             st = deliver(s, resp_reply_text(&keys->items[i]), resp_reply_text(&reply),
-                         info[i].expiry);
+                         info[i].expiry, false);
         else if (reply.type == RESP_REPLY_NIL || client_error_is(&reply, "WRONGTYPE"))
             s->counts->vanished++;
         else
