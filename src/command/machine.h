@@ -285,7 +285,8 @@ struct call_place {
     uint64_t value_bytes_max, bulk_bytes_max;
     const struct machine_spaces *spaces; /* NULL: the node's */
     struct buffer *scratch;
-    struct notices *notices; /* of its calls; NULL: nobody wants events */
+    struct notices *notices;           /* of its calls; NULL: nobody wants events */
+    struct machine_siblings *siblings; /* machine_quorum.h; NULL outside quorum keyspaces */
     /* For collections. A place sets it to the same state for each run of a request, so that a rerun
      * meets the same nodes; for a write that state comes from prng_split(), as object ids are made
      * of it. NULL: each run gets other numbers. */

@@ -197,11 +197,6 @@ static const struct call_place_ops place_ops = {
     .key = place_key,
 };
 
-struct machine_siblings *machine_quorum_siblings(struct call *c)
-{
-    return c->place != NULL && c->place->ops == &place_ops ? &place_of(c)->siblings : NULL;
-}
-
 static void run(struct machine *m, const struct opened *o, struct place *p,
                 const struct machine_item *item, const struct call_key *keys, unsigned key_count,
                 uint64_t now_ms, struct call *ret_call)
@@ -213,6 +208,7 @@ static void run(struct machine *m, const struct opened *o, struct place *p,
         .spaces = &o->head.spaces,
         .scratch = &m->scratch,
         .notices = o->base.notices,
+        .siblings = &p->siblings,
     };
     p->does = o->base.command->does;
     p->siblings.keyspace = o->base.keyspace;

@@ -41,7 +41,10 @@ struct machine_siblings {
     struct record held;        /* what call_read() met, live or not; all zero: nothing */
 };
 /* NULL: the call does not run in a quorum keyspace. */
-struct machine_siblings *machine_quorum_siblings(struct call *c);
+static inline struct machine_siblings *machine_quorum_siblings(const struct call *c)
+{
+    return c->place != NULL ? c->place->siblings : NULL;
+}
 
 /* A read of records that `get` finds: 0, ST_NOTFOUND, ST_COLD. The reply is appended to *out; else
  * ST_COLD, and *ret_cold is the key. */
