@@ -7,6 +7,8 @@
 #include "base/number.h"
 #include "client/fields.h"
 
+#define NAME_OF_NUMBER "db%s" /* of a keyspace that is created for a database above 15 */
+
 static void add(struct keyspaces *list, struct slice name, uint64_t keys)
 {
     if (name.len > CLIENT_KEYSPACE_BYTES_MAX || list->count == KEYSPACES_MAX)
@@ -115,13 +117,19 @@ const char *keyspaces_current(const struct client *client, char text[CLIENT_KEYS
     return text;
 }
 
+/* word: SELECT, USE, CREATE, or DB, which creates a keyspace with the number `name`. */
 static int ask(struct client *client, const char *word, const char *name, struct failure *failure)
 {
     struct resp_reply reply;
-    bool select = strcmp(word, "SELECT") == 0;
-    int st = client_call_words(client, failure, &reply, select ? 2 : 3,
-                               select ? (const char *[]){"SELECT", name}
-                                      : (const char *[]){"KEYSPACE", word, name});
+    bool select = strcmp(word, "SELECT") == 0, numbered = strcmp(word, "DB") == 0;
+    char given[CLIENT_KEYSPACE_BYTES_MAX + 1];
+    snprintf(given, sizeof(given), NAME_OF_NUMBER, name);
+    int st = select ? client_call_words(client, failure, &reply, 2, (const char *[]){word, name})
+             : numbered
+                 ? client_call_words(client, failure, &reply, 5,
+                                     (const char *[]){"KEYSPACE", "CREATE", given, word, name})
+                 : client_call_words(client, failure, &reply, 3,
+                                     (const char *[]){"KEYSPACE", word, name});
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_ERROR)
@@ -146,13 +154,30 @@ int keyspaces_use(struct client *client, const char *name, bool create, struct f
         st = 0;
     }
     *ret_created = false;
-    if (st == ST_DENIED && create && !is_number && ask(client, "CREATE", name, failure) == 0) {
+    if (st == ST_DENIED && create && !keyspaces_is_numbered(name) &&
+        ask(client, is_number ? "DB" : "CREATE", name, failure) == 0) {
         *ret_created = true;
-        st = ask(client, "USE", name, failure);
+        st = ask(client, is_number ? "SELECT" : "USE", name, failure);
     }
     if (st < 0)
         return st;
     client->keyspace = is_number ? (int)number : 0;
     snprintf(client->keyspace_name, sizeof(client->keyspace_name), "%s", is_number ? "" : name);
     return 0;
+}
+
+void keyspaces_tell_created(const struct client *client)
+{
+    char text[CLIENT_KEYSPACE_BYTES_MAX + 1];
+    const char *name = keyspaces_current(client, text);
+    if (client->keyspace_name[0] == '\0')
+        fprintf(stderr,
+                "created keyspace " NAME_OF_NUMBER
+                " as database %s; KEYSPACE ALTER changes its replicas and its TTL\n",
+                name, name);
+    else
+        fprintf(stderr,
+                "created keyspace %s; KEYSPACE ALTER changes its replicas and its TTL. A database "
+                "number is not copied: if it had one, send KEYSPACE ALTER %s DB number\n",
+                name, name);
 }

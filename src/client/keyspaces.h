@@ -28,6 +28,8 @@ const char *keyspaces_current(const struct client *client,
                               char text[CLIENT_KEYSPACE_BYTES_MAX + 1]);
 
 /* Uses another one from now on, also after the client connects again. `create`: *ret_created when
- * there was none of that name. */
+ * there was none of that name or number. */
 int keyspaces_use(struct client *client, const char *name, bool create, struct failure *failure,
                   bool *ret_created);
+/* Says on the standard error that the current keyspace was created, and what it may lack. */
+void keyspaces_tell_created(const struct client *client);

@@ -155,8 +155,7 @@ static int follow_keyspace(struct import *im, struct slice name, struct failure 
     if (st < 0)
         return st;
     if (created)
-        fprintf(stderr, "created keyspace %s; KEYSPACE ALTER changes its replicas and its TTL\n",
-                text);
+        keyspaces_tell_created(im->client);
     memcpy(im->keyspace, text, sizeof(text));
     return 0;
 }

@@ -163,9 +163,11 @@ static int copy_all(struct migration *m, struct client *target, struct failure *
     int st = redis_source_list(m->source, false, failure);
     for (size_t i = 0; st == 0 && i < m->source->databases.count; i++) {
         const char *name = m->source->databases.rows[i].name;
-        bool created;
+        bool created = false;
         if (!m->args->dry_run)
             st = keyspaces_use(target, name, true, failure, &created);
+        if (st == 0 && created)
+            keyspaces_tell_created(target);
         if (st == 0)
             st = copy_database(m, name, failure);
         if (st == 0 && !m->args->dry_run)
