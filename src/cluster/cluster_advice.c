@@ -92,10 +92,12 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
                         const struct cluster_risk *risk, struct cluster_health *h)
 {
     const char *name = cluster_look_name(f->view, m->id);
-    unsigned stalled = cluster_outlook_stalls(f, m->id).count;
-    if (stalled > 0)
+    struct cluster_stalls stalls = cluster_outlook_stalls(f, m->id);
+    if (stalls.count > stalls.electing)
         add_step(h, m->id, "start node %s again: without it %u %s can't elect a leader", name,
-                 COUNTED(stalled, "partition", "partitions"));
+                 COUNTED(stalls.count - stalls.electing, "partition", "partitions"));
+    else if (stalls.count > 0)
+        add_step(h, m->id, "start node %s again", name);
     else if (m->state == RING_REMOVING)
         set_command(add_step(h, m->id, "wait until other nodes have the replicas of node %s", name),
                     "CLUSTER MOVES", "");
@@ -127,6 +129,15 @@ static bool may_be_cut_off(const struct cluster_view *view)
     return 2 * heard <= voters->count;
 }
 
+/* A live majority elects a leader by itself, however long an overloaded machine takes for it. */
+static void step_elections(const struct cluster_facts *f, struct cluster_health *h)
+{
+    struct cluster_stalls stalls = cluster_outlook_stalls(f, 0);
+    if (stalls.count > 0 || (h->tally.without_leader > 0 && h->tally.gone == 0))
+        add_step(h, 0, "elections may be under way: wait, and check the load of the nodes%s",
+                 stalls.count > 0 ? ". If it lasts, look for group_stopped in their logs" : "");
+}
+
 static void steps_members(const struct cluster_facts *f, struct env *links,
                           struct cluster_health *h)
 {
@@ -140,6 +151,7 @@ static void steps_members(const struct cluster_facts *f, struct env *links,
         add_step(h, f->view->self,
                  "this node may be cut off, as it reaches no majority of the voters: check the "
                  "network, and ask another node for its status");
+    step_elections(f, h);
     for (unsigned i = 0; i < count; i++)
         step_member(f, sorted[i], tls_fails, &h->risks[sorted[i] - members], h);
 }

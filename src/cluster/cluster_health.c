@@ -390,7 +390,8 @@ static void judge_partitions(const struct cluster_facts *f, struct cluster_healt
                    name_keyspaces(f->view, t->unled, &names));
     if (stalls.count > 0)
         add_reason(h, "down",
-                   "a replica on a live node may be stopped or lost in %u %s (first: partition %u)",
+                   "elections are slow, or a replica on a live node may be stopped or lost in %u "
+                   "%s (first: partition %u)",
                    COUNTED(stalls.count, "partition", "partitions"), stalls.first);
     if (t->without_rows > 0)
         add_reason(h, "down", "the data of %u %s of MODE quorum is lost: no replica has it",

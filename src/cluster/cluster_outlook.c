@@ -42,12 +42,22 @@ bool cluster_outlook_stalled(const struct cluster_facts *f, unsigned place)
     return waits_for(f, place, 0);
 }
 
+/* Nothing shows that a replica of the stalled partition is lost. */
+static bool may_be_electing(const struct cluster_facts *f, unsigned place)
+{
+    return cluster_outlook_stalled(f, place) &&
+           __atomic_load_n(&f->node->parts[place].blank, __ATOMIC_RELAXED) == 0;
+}
+
 struct cluster_stalls cluster_outlook_stalls(const struct cluster_facts *f, uint64_t node)
 {
     struct cluster_stalls stalls = {0};
     for (unsigned place = 0; place < cluster_view_places(f->view); place++) {
-        if (waits_for(f, place, node) && stalls.count++ == 0)
+        if (!waits_for(f, place, node))
+            continue;
+        if (stalls.count++ == 0)
             stalls.first = place;
+        stalls.electing += may_be_electing(f, place);
     }
     return stalls;
 }
@@ -108,7 +118,8 @@ unsigned cluster_outlook_count(const struct cluster_facts *f, const struct clust
     for (unsigned place = 0; place < cluster_view_places(f->view); place++) {
         struct ring_set survivors;
         enum cluster_loss loss = cluster_outlook_loss(f, lost, place, &survivors);
-        count += loss != CLUSTER_LOSS_UNTOUCHED && loss != CLUSTER_LOSS_ALL;
+        count += loss != CLUSTER_LOSS_UNTOUCHED && loss != CLUSTER_LOSS_ALL &&
+                 !may_be_electing(f, place);
     }
     return count;
 }

@@ -3,8 +3,9 @@
  * are stalled.
  *
  * A strong partition is stalled if a majority of its nodes is up, another one is unreachable, and
- * it has had no leader for longer than an election takes. A replica on a live node then does not
- * vote: it is stopped, damaged or lost. Only a leader could replace that replica. */
+ * it has had no leader for longer than an election should take. Either the nodes are overloaded and
+ * still electing, or a replica on a live node does not vote: it is stopped, damaged or lost. Only a
+ * leader could replace that replica. */
 #pragma once
 
 #include "cluster/cluster_health.h"
@@ -14,6 +15,7 @@ bool cluster_outlook_stalled(const struct cluster_facts *f, unsigned place);
 
 struct cluster_stalls {
     unsigned count, first; /* partitions; the first one's place */
+    unsigned electing;     /* those of them with no replica that is known to be lost */
 };
 /* The stalled partitions that wait for this unreachable node; 0: for any. */
 struct cluster_stalls cluster_outlook_stalls(const struct cluster_facts *f, uint64_t node);
@@ -26,5 +28,5 @@ struct cluster_nodes cluster_outlook_unreachable(const struct cluster_facts *f);
 enum cluster_loss cluster_outlook_loss(const struct cluster_facts *f,
                                        const struct cluster_nodes *lost, unsigned place,
                                        struct ring_set *ret_survivors);
-/* How many partitions would be rebuilt from a survivor. */
+/* How many partitions would be rebuilt from a survivor, without those that may be electing. */
 unsigned cluster_outlook_count(const struct cluster_facts *f, const struct cluster_nodes *lost);

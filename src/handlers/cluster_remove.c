@@ -50,6 +50,13 @@ static bool may_lose(struct call *c, const struct cluster_view *view, uint64_t n
     const char *name = cluster_look_name(view, node);
     struct cluster_facts facts = cluster_look_facts(c);
     struct cluster_stalls stalls = cluster_outlook_stalls(&facts, node);
+    if (stalls.count > 0 && stalls.electing == stalls.count) {
+        reply_error(c,
+                    "ERR partition %u has no leader, and may need node %s: wait for its election. "
+                    "If a log says group_stopped, see CLUSTER REBUILD",
+                    stalls.first, name);
+        return false;
+    }
     if (stalls.count > 0) {
         reply_error(c,
                     "ERR without node %s partition %u has no majority of working replicas: see "

@@ -30,6 +30,12 @@ static void stall(void)
 static void check_rebuilds_stalled(void)
 {
     expect_in("CLUSTER STATUS", "may be stopped or lost in 1 partition (first: partition 9)");
+    expect_in("STATUS", "next        elections may be under way: wait, and check the load");
+    expect_in("CLUSTER STATUS", "start node n3 again");
+    expect_not_in("CLUSTER STATUS", "can't elect");
+    expect_not_in("CLUSTER STATUS", "REBUILD");
+    expect_not_in("CLUSTER STATUS", "CLUSTER REMOVE");
+    node->node->parts[9].blank = 1; /* the replica here is known to be lost */
     expect_in("CLUSTER STATUS", "start node n3 again: without it 1 partition can't elect a leader");
     expect_in("CLUSTER STATUS", "if n3 is gone for good, see what a rebuild of 1 partition from");
     expect_not_in("CLUSTER STATUS", "CLUSTER REMOVE");
@@ -47,7 +53,10 @@ static void test_stalled(void **state)
     stall();
     expect_in("CLUSTER REBUILD n3", "no partition needs a rebuild"); /* n3 is alive */
     lose(2);
+    expect_in("CLUSTER REMOVE n3", "partition 9 has no leader, and may need node n3: wait");
+    node->node->parts[9].blank = 1;
     expect_in("CLUSTER REMOVE n3", "partition 9 has no majority of working replicas");
+    node->node->parts[9].blank = 0;
     check_rebuilds_stalled();
 }
 

@@ -190,7 +190,8 @@ static void test_status_page(void **state)
             node->node->parts[p].leaderless_told_us[i] = node->mono_us;
     }
     expect_in("STATUS", "health      down: 128 partitions have no leader, in keyspace 0\n");
-    expect_in("STATUS", "next        check the links between the nodes: 128 partitions have no "
+    expect_in("STATUS", "next        elections may be under way");
+    expect_in("STATUS", "check the links between the nodes: 128 partitions have no "
                         "leader: CLUSTER LINKS\n");
     expect_in("CLUSTER SAFE-TO-STOP n2", "-NOTSAFE 128 partitions have no leader now");
 }
