@@ -1,5 +1,6 @@
 #include "catalog/missing.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -14,16 +15,36 @@
     "Torc has no primary to follow: JOIN adds a node to a cluster, and torc import copies the " \
     "keys of a Redis"
 #define NO_HYPERLOGLOG_DEBUG "Torc has no commands to debug HyperLogLogs: GET shows their bytes"
+#define NO_FIELD_TTL                                                                               \
+    "Torc has no TTLs for the fields of a hash: EXPIRE the whole hash, or give the field its own " \
+    "key"
+#define NO_BLOOM NO_MODULES ": use a set (SADD, SISMEMBER), or bits (SETBIT, GETBIT)"
 
+/* A name that ends in a dot stands for all commands of a module. */
 static const struct missing table[] = {
+    {"bf.", false, NO_BLOOM},
+    {"cf.", false, NO_BLOOM},
     {"failover", true, "Torc elects leaders by itself: CLUSTER TRANSFER moves them off a node"},
     {"fcall", true, NO_FUNCTIONS},
     {"fcall_ro", true, NO_FUNCTIONS},
+    {"ft.", false, NO_MODULES ": keep an index in a set or a sorted set, or find keys by RANGE"},
     {"function|delete", true, NO_FUNCTIONS},
     {"function|dump", true, NO_FUNCTIONS},
     {"function|kill", true, NO_FUNCTIONS},
     {"function|load", true, NO_FUNCTIONS},
     {"function|restore", true, NO_FUNCTIONS},
+    {"hexpire", false, NO_FIELD_TTL},
+    {"hexpireat", false, NO_FIELD_TTL},
+    {"hexpiretime", false, NO_FIELD_TTL},
+    {"hgetex", false, NO_FIELD_TTL},
+    {"hpersist", false, NO_FIELD_TTL},
+    {"hpexpire", false, NO_FIELD_TTL},
+    {"hpexpireat", false, NO_FIELD_TTL},
+    {"hpexpiretime", false, NO_FIELD_TTL},
+    {"hpttl", false, NO_FIELD_TTL},
+    {"hsetex", false, NO_FIELD_TTL},
+    {"httl", false, NO_FIELD_TTL},
+    {"json.", false, NO_MODULES ": store JSON as a string, and change it in a script with cjson"},
     {"migrate", false,
      "Torc moves keys within a cluster by itself: copy them to another server with DUMP and "
      "RESTORE, or torc export"},
@@ -38,12 +59,26 @@ static const struct missing table[] = {
     {"restore-asking", false,
      "Torc takes no slots from a Redis Cluster: copy its keys with torc import, or use RESTORE"},
     {"script|debug", true, "Torc has no debugger for scripts: use redis.log, or MONITOR"},
+    {"sentinel|ckquorum", true, "torc status says whether the cluster can lose a node"},
+    {"sentinel|myid", true, "INFO shows this node's run_id, and CLUSTER MYID its id in a cluster"},
     {"slaveof", true, NO_PRIMARY},
     {"sync", true, NO_STREAM},
+    {"ts.", false, NO_MODULES ": keep samples in a stream (XADD, XRANGE) or a sorted set"},
     {"waitaof", false,
      "Torc syncs a write as the setting fsync says: RECEIPT shows how many replicas have synced "
      "it"},
 };
+
+static bool is_named(struct slice name, const char *known)
+{
+    size_t len = strlen(known);
+    if (known[len - 1] != '.')
+        return slice_is_word(name, known);
+    for (size_t i = len; i < name.len; i++)
+        if (!isalpha(name.data[i]) && name.data[i] != '_')
+            return false;
+    return name.len > len && slice_is_word(slice_make(name.data, len), known);
+}
 
 const struct missing *missing_find(const struct command *container, struct slice name)
 {
@@ -53,7 +88,7 @@ const struct missing *missing_find(const struct command *container, struct slice
         if (before != (bar != NULL ? (size_t)(bar - full) + 1 : 0) ||
             (container != NULL && memcmp(full, container->name, container->name_len) != 0))
             continue;
-        if (slice_is_word(name, full + before))
+        if (is_named(name, full + before))
             return &table[i];
     }
     return NULL;

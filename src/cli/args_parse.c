@@ -410,10 +410,10 @@ static int check_delete(const struct args *args, struct failure *failure)
     return 0;
 }
 
+/* Also one that is out of range: it is refused, and not sent to the default server. */
 static bool is_port(const char *text)
 {
-    int64_t port;
-    return number_parse_i64(slice_str(text), &port) == 0 && port > 0 && port <= UINT16_MAX;
+    return text[0] != '\0' && text[strspn(text, "0123456789")] == '\0';
 }
 
 /* How many of the words name the server: "HOST PORT", "HOST:PORT" or none. No command is called
@@ -431,7 +431,10 @@ static int take_server(struct args *args, int count, char **argv, int *at, struc
 {
     int st = apply(args, OPTION_SERVER, argv[*at], failure);
     if (st == 0 && count == 2)
-        st = apply(args, OPTION_PORT, argv[*at + 1], failure);
+        st = apply(args, OPTION_PORT, argv[*at + 1], failure) == 0
+                 ? 0
+                 : failure_set(failure, ST_INVALID, "%s is not a port: it must be 1 to 65535.",
+                               argv[*at + 1]);
     args->given |= OPTION_BIT(OPTION_SERVER);
     *at += count;
     return st;

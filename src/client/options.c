@@ -23,6 +23,29 @@ static const struct {
     {"servers", OPTION_SERVER}, {"db", OPTION_KEYSPACE},    {"pass", OPTION_PASSWORD},
 };
 
+#define NO_URL                                                                             \
+    "give the parts of the URL as -h HOST:PORT, --user, -a PASSWORD and -n DATABASE, and " \
+    "--tls for rediss://"
+
+/* Options of redis-cli that torc lacks. */
+static const struct {
+    const char *name, *instead;
+} lacking[] = {
+    {"u", NO_URL},
+    {"uri", NO_URL},
+    {"url", NO_URL},
+    {"scan", "`torc list [PATTERN]` prints the keys"},
+    {"pattern", "`torc list PATTERN` prints the keys that match"},
+};
+
+static const char *instead_of(struct slice name)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(lacking); i++)
+        if (slice_equal(name, slice_str(lacking[i].name)))
+            return lacking[i].instead;
+    return "torc --help lists them";
+}
+
 static int find_name(struct slice name)
 {
     for (int i = 0; i < OPTION_COUNT; i++)
@@ -57,8 +80,8 @@ int options_find(const char *text, struct failure *failure, enum option_id *ret_
     if (id < 0 && text[1] != '-')
         id = find_letter(text, &value);
     if (id < 0) /* its value may be a password */
-        return failure_set(failure, ST_INVALID, "unknown option %.*s; torc --help lists them.",
-                           (int)strcspn(text, "="), text);
+        return failure_set(failure, ST_INVALID, "unknown option %.*s; %s.", (int)strcspn(text, "="),
+                           text, instead_of(slice_make(name, strcspn(name, "="))));
     if (value != NULL && options[id].argument == NULL)
         return failure_set(failure, ST_INVALID, "option --%s takes no value.", options[id].name);
     *ret_id = (enum option_id)id;

@@ -134,7 +134,20 @@ static bool value_is_optional(int index)
     return config_rows[index].kind == KIND_BOOL || index == CONFIG_INDEX_virtual_nodes;
 }
 
-/* After a file of Redis, as in Debian's service: `redis.conf --supervised systemd`. */
+/* Whether the flag is read as a directive of Redis without an effect. All are after a file of
+ * Redis, as in Debian's service: `redis.conf --supervised systemd`. Without one, `--appendonly no`
+ * is Torc's setting, and so is `--save ""`. */
+static bool is_idle(const struct settings *s, const struct arguments *a, const struct flag *flag)
+{
+    if (s->notes.redis_dump != NULL)
+        return config_redis_is_idle(flag->name);
+    const char *value = flag->value != NULL   ? flag->value
+                        : a->at + 1 < a->argc ? a->argv[a->at + 1]
+                                              : "";
+    return config_redis_is_refused(flag->name) ||
+           (flag_is(flag, "save") && isdigit((unsigned char)value[0]));
+}
+
 static int parse_idle(struct settings *s, struct arguments *a, const struct flag *flag,
                       char error[CONFIG_ERROR_BYTES])
 {
@@ -148,7 +161,7 @@ static int parse_idle(struct settings *s, struct arguments *a, const struct flag
 static int parse_setting(struct settings *s, struct arguments *a, struct flag *flag,
                          char error[CONFIG_ERROR_BYTES])
 {
-    if (s->notes.redis_dump != NULL && config_redis_is_idle(flag->name))
+    if (is_idle(s, a, flag))
         return parse_idle(s, a, flag, error);
     int index = flag_setting(flag);
     if (index < 0) {

@@ -124,6 +124,12 @@ bool config_redis_is_idle(struct slice name)
     return idle_find(name) != NULL;
 }
 
+bool config_redis_is_refused(struct slice name)
+{
+    const struct idle_row *row = idle_find(name);
+    return row != NULL && row->verdict == REFUSED;
+}
+
 static void note_ignored(struct settings *s, struct slice name)
 {
     struct buffer *names = &s->notes.ignored;
@@ -260,6 +266,19 @@ int config_redis_line(struct config_redis *r, struct settings *s, const char *wh
         return 0;
     }
     *ret_index = index;
+    if (index == CONFIG_INDEX_script_time_max && number_parse_i64(value, &number) == 0 &&
+        (number <= 0 || number > config_rows[index].max)) {
+        s->script_time_max = config_rows[index].max;
+        s->source[index] = FROM_FILE;
+        config_warn(s, "%s: %.*s: Torc ends a script after %d ms at most, and uses that limit",
+                    where, (int)name.len, (const char *)name.data, (int)s->script_time_max);
+        return 0;
+    }
+    char named[CONFIG_ERROR_BYTES]; /* an error names the setting, which the file may not */
+    if (!slice_is_word(name, config_name((unsigned)index))) {
+        snprintf(named, sizeof(named), "%s: %.*s", where, (int)name.len, (const char *)name.data);
+        where = named;
+    }
     return set_words(r, s, where, (unsigned)index, words + 1, count - 1, error);
 }
 

@@ -35,6 +35,8 @@ char *config_redis_path(const struct config_redis *r, struct slice path);
 
 /* Whether it names a directive that is never a setting in a file of Redis. */
 bool config_redis_is_idle(struct slice name);
+/* One of these whose neglect would harm. */
+bool config_redis_is_refused(struct slice name);
 /* Ignores or refuses such a directive. `value` is its first word, or empty. */
 int config_redis_idle(struct settings *s, const char *where, struct slice name, struct slice value,
                       char error[CONFIG_ERROR_BYTES]);

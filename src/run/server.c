@@ -336,14 +336,19 @@ static void banner(const struct server *server)
               : server->settings->fsync == FSYNC_EVERYSEC ? "everysec"
                                                           : "never",
               (int)getpid(), TORC_VERSION, build_name());
+    const char *tls = server->settings->tls != TLS_REQUIRED ? ""
+                      : server->settings->tls_auth_clients == TLS_AUTH_YES
+                          ? " --tls --cacert CA_FILE --cert FILE --key FILE"
+                          : " --tls --cacert CA_FILE";
     if (server_begins_alone(server))
-        log_file_tell("torcd %s serves on port %u. Try: torc -h %s:%u put name value   or   "
-                      "redis-cli -h %.*s -p %u",
-                      TORC_VERSION, port, host, port, (int)strcspn(bare, "]"), bare, port);
+        log_file_tell("torcd %s serves on port %u. Try: torc -h %s:%u%s put name value   or   "
+                      "redis-cli -h %.*s -p %u%s",
+                      TORC_VERSION, port, host, port, tls, (int)strcspn(bare, "]"), bare, port,
+                      tls);
     else /* it may have to wait for others */
         log_file_tell("torcd %s listens on port %u, and serves as soon as its cluster does. To "
-                      "check: torc -h %s:%u status",
-                      TORC_VERSION, port, host, port);
+                      "check: torc -h %s:%u%s status",
+                      TORC_VERSION, port, host, port, tls);
     if (!server->durable)
         log_file_tell("Nothing is kept: persistence (appendonly) is no, so all data is lost when "
                       "torcd stops.");

@@ -123,6 +123,10 @@ static void test_refuses(void **state)
     bad("-h", "needs a value");
     bad("-h host:0 ping", "not a port");
     bad("-h host:65536 ping", "not a port");
+    bad("localhost 99999 ping", "99999 is not a port");
+    bad("localhost:0 ping", "not a port");
+    bad("-u redis://h ping", "-h HOST:PORT");
+    bad("--scan", "torc list");
     bad("-h []:1 ping", "no host");
     bad("-prot=1 ping", "unknown option -prot;");
     bad("-h [::1 ping", "not an address");

@@ -59,6 +59,7 @@ static void test_directives_take_effect(void **state)
         {"io-threads 4", "io-threads", "0"},
         {"databases 1", "databases", "16"},
         {"lua-time-limit 100", "script-time-max", "100"},
+        {"lua-time-limit 0", "script-time-max", "60000"},
         {"availability-zone a", "zone", "a"},
         {"logfile l\ndir /d/", "log-file", "/d/l"},
         {"logfile \"\"\ndir /d", "log-file", ""},
@@ -122,6 +123,7 @@ static void test_what_would_harm_is_refused_without_a_password(void **state)
         {"tls-key-file-pass SSS", "openssl pkey"},
         {"acl-pubsub-default allchannels", "&*"},
         {TLS "tls-port 1", "redis.conf:3: Torc has one port"},
+        {"lua-time-limit soon", "redis.conf:1: lua-time-limit: bad value"},
         {"port 0", "choose a port"},
         {"requirpass SSS", "did you mean 'requirepass'?"},
         {"requirepass SSS SSS", "takes one value"},
@@ -140,6 +142,8 @@ static void test_what_would_harm_is_refused_without_a_password(void **state)
             fail_msg("%s: %s", rows[i].text, error);
     }
     assert_null(load("port 1", "--replicaof", "h 1"));
+    assert_null(load("port = 1", "--replicaof", "h"));
+    assert_non_null(strstr(error, "follows no other server"));
     assert_null(load("port 1", "--config", "redis.conf"));
     assert_null(load("port = 1", "--daemonize", "yes"));
     assert_non_null(strstr(error, "is a directive of Redis"));
