@@ -318,6 +318,7 @@ static int verify(struct asked *a, struct failure *failure)
 {
     struct backup_manifest m;
     char name[BACKUP_NAME_BYTES], mark[STORE_NAME_BYTES_MAX + 1];
+    uint64_t siblings_left = 0;
     int st = choose(a, failure, name, &m);
     if (st < 0)
         return st;
@@ -329,7 +330,14 @@ static int verify(struct asked *a, struct failure *failure)
     if (st == 0 && a->name == NULL)
         st = verify_ground(a, name, m.moment_ms, failure);
     if (st == 0 && a->args->restore) {
-        st = backup_verify_restore(a->store, &m, failure);
+        st = backup_verify_restore(a->store, &m, failure, &siblings_left);
+        if (st == 0 && siblings_left > 0)
+            st =
+                failure_set(failure, ST_LIMIT,
+                            "backup %s is undamaged, but a restore would leave out %" PRIu64
+                            " %s of the keys named above. Merge the siblings of each with VGET and "
+                            "VSET, then make a new backup.",
+                            name, COUNTED(siblings_left, "value", "values"));
         snprintf(mark, sizeof(mark), BACKUP_VERIFIED "%s", name);
         if (st == 0)
             st = store_touch(a->store, mark, failure);

@@ -27,7 +27,9 @@
 #include "client/sink.h"
 
 #define SESSION_AHEAD_MS 60000 /* a session may say that it was begun so much later than it was */
-#define LEFT_NAMED_MAX   10    /* siblings that are left out, by each lane */
+/* What VSET lets a key have, as in replica/siblings.h. */
+#define KEY_VALUES_MAX 64u
+#define KEY_BYTES_MAX  (1u << 20)
 
 /* --- rows --- */
 
@@ -39,7 +41,9 @@ struct lane {
     struct backup_batch batch;
     struct backup_probe probe; /* of a dry run */
     uint64_t planned, expired, siblings_left;
-    char refused[500]; /* the first write that was; "": none */
+    bool has_named;         /* a key of this keyspace that loses siblings: */
+    struct sink_mark named; /* the latest */
+    char refused[500];      /* the first write that was; "": none */
 };
 
 /* A keyspace of the backup in the target. */
@@ -81,6 +85,23 @@ static void on_stored(void *ctx, const struct sink_mark *mark)
         progress_update(&r->progress, rows, r->total, rows);
 }
 
+/* Counts a value that does not fit into its key, and names the key once. */
+static void leave_sibling(struct lane *lane, const struct sink_mark *mark)
+{
+    BUFFER_AUTO struct buffer key = {0};
+    lane->siblings_left++;
+    if (lane->has_named && strcmp(lane->named.key, mark->key) == 0)
+        return;
+    lane->has_named = true;
+    lane->named = *mark;
+    quote_append(&key, slice_str(mark->key));
+    fprintf(stderr,
+            "torc: WARNING: keyspace %s: a part of key %.*s %s restored, as the key would have too "
+            "many values or bytes.\n",
+            lane->of->plan->name, (int)key.len, (const char *)key.data,
+            lane->of->options->rows_only ? "can't be" : "is not");
+}
+
 static void on_refused(void *ctx, const struct sink_mark *mark, struct slice error)
 {
     struct lane *lane = ctx;
@@ -92,11 +113,8 @@ static void on_refused(void *ctx, const struct sink_mark *mark, struct slice err
     if (!slice_is_word(slice_word(&words), "SIBLINGS"))
         snprintf(lane->refused, sizeof(lane->refused), "%.*s: %.*s", (int)key.len,
                  (const char *)key.data, (int)error.len, (const char *)error.data);
-    else if (lane->siblings_left++ < LEFT_NAMED_MAX)
-        fprintf(stderr,
-                "torc: WARNING: keyspace %s: a value of key %.*s is not restored, as the key would "
-                "have too many values or bytes.\n",
-                lane->of->plan->name, (int)key.len, (const char *)key.data);
+    else
+        leave_sibling(lane, mark);
 }
 
 static void lanes_begin(struct restore *r)
@@ -132,6 +150,7 @@ static int lanes_finish(struct restore *r, struct failure *failure)
         st = backup_batch_send(&lane->batch, failure);
         if (st == 0)
             st = sink_finish(lane->sink, failure);
+        lane->has_named = false;
         if (st == 0 && lane->refused[0] != '\0')
             st =
                 failure_set(failure, ST_DENIED, "keyspace %s: the server refused a row, of key %s.",
@@ -233,6 +252,24 @@ static int put_siblings(struct lane *lane, const struct backup_item *item, struc
     return st;
 }
 
+/* A trial's server has no siblings, so this works out which VSETs an empty key would refuse. */
+static void try_siblings(struct lane *lane, const struct backup_item *item)
+{
+    const struct sink_mark mark = backup_batch_mark(item->key);
+    struct backup_item one = {.key = item->key};
+    size_t values = 0, bytes = 0;
+    for (struct slice left = item->value; backup_sibling_take(&left, &one.value, &one.expire_ms);) {
+        if (one.expire_ms != 0 && backup_item_expired(&one, expired_ms(lane->of)))
+            continue;
+        if (values == KEY_VALUES_MAX || bytes + one.value.len > KEY_BYTES_MAX) {
+            leave_sibling(lane, &mark);
+        } else {
+            values++;
+            bytes += one.value.len;
+        }
+    }
+}
+
 static int put_key(void *ctx, unsigned lane_index, const struct backup_item *item, bool later,
                    struct failure *failure)
 {
@@ -251,6 +288,8 @@ static int put_key(void *ctx, unsigned lane_index, const struct backup_item *ite
         return plan_item(lane, item, failure);
     if (item->form == BACKUP_SIBLINGS && !r->options->rows_only)
         return put_siblings(lane, item, failure);
+    if (item->form == BACKUP_SIBLINGS)
+        try_siblings(lane, item);
     return head ? backup_batch_head(&lane->batch, item, failure) : put_string(lane, item, failure);
 }
 

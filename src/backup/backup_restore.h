@@ -49,6 +49,7 @@ int backup_restore(struct client *client, struct store *store, const struct back
                    const struct backup_restore_options *options, struct failure *failure,
                    struct backup_restored *ret_restored);
 
-/* Restores it into a server of its own, in a temporary directory, and compares. */
+/* Restores it into a server of its own, in a temporary directory, and compares.
+ * *ret_siblings_left: the values that a real restore would leave out; their keys were named. */
 int backup_verify_restore(struct store *store, const struct backup_manifest *m,
-                          struct failure *failure);
+                          struct failure *failure, uint64_t *ret_siblings_left);

@@ -185,7 +185,7 @@ static int compare(const struct backup_manifest *m, const struct backup_manifest
 }
 
 int backup_verify_restore(struct store *store, const struct backup_manifest *m,
-                          struct failure *failure)
+                          struct failure *failure, uint64_t *ret_siblings_left)
 {
     struct trial t = {0};
     struct backup_restored restored;
@@ -206,6 +206,8 @@ int backup_verify_restore(struct store *store, const struct backup_manifest *m,
     if (st == 0 && trees_hash != restored.trees_hash)
         st = failure_set(failure, ST_CORRUPT,
                          "a collection is not what it was once it is restored.");
+    if (st == 0)
+        *ret_siblings_left = restored.siblings_left;
     backup_source_end(source);
     backup_manifest_free(&found.m);
     trial_end(&t);

@@ -151,8 +151,10 @@ const char *command_siblings_refusal(const struct command *cmd, bool siblings)
     case DO_object_idletime:
     case DO_object_refcount:
     case DO_memory_usage:
-    case DO_req:
         return NULL;
+    case DO_req:
+        return STRONG("numbered requests need a strong keyspace: VSET and VDEL may be sent again "
+                      "without a number, and VGET shows a repeated value once");
     case DO_del:
     case DO_getdel:
         return CONTEXT(", then send VDEL key context");

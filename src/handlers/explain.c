@@ -127,8 +127,9 @@ static void reply_known(struct call *c, const struct explained *e, const struct 
 }
 
 /* The entries of the key's version vector here that the owner has seen, as it last said. Null if
- * this node has no record of the key in memory. */
-static void reply_vector(struct call *c, const struct explained *e, uint64_t owner)
+ * that is not known: this node has no record of the key in memory, the owner has confirmed no
+ * entry, or it is level and may have the others without having said so yet. */
+static void reply_vector(struct call *c, const struct explained *e, uint64_t owner, bool level)
 {
     BUFFER_AUTO struct buffer all = {0}, known = {0};
     reply_text(c, "vector");
@@ -146,7 +147,11 @@ static void reply_vector(struct call *c, const struct explained *e, uint64_t own
             buffer_append(&known, entry, (size_t)(end - entry));
         entry = end;
     }
-    known.len -= known.len > 0 && known.data[known.len - 1] == ',';
+    if (known.len == 0 || (level && known.len < all.len)) {
+        reply_null(c);
+        return;
+    }
+    known.len -= known.data[known.len - 1] == ',';
     reply_bulk(c, buffer_slice(&known));
 }
 
@@ -187,9 +192,10 @@ static void reply_replicas(struct call *c, const struct explained *e, const stru
         if (quorum && owner) {
             const char *state = lag_of(c, e, i, r->node);
             reply_field(c, "state", state);
-            reply_known(c, e, r, strcmp(state, "level") == 0);
+            bool level = strcmp(state, "level") == 0;
+            reply_known(c, e, r, level);
             if (e->siblings)
-                reply_vector(c, e, r->id);
+                reply_vector(c, e, r->id, level);
         }
     }
 }

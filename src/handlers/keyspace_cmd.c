@@ -210,10 +210,10 @@ static uint8_t quorum_replicas(const struct call *c, const struct options *o)
                                                                                 : o->replicas);
 }
 
-static void create_with_home(struct call *c, const struct options *o)
+static struct cluster_command create_with_home(const struct call *c, const struct options *o)
 {
     const struct cluster_state *s = c->shard->view->state;
-    struct cluster_command command = {
+    return (struct cluster_command){
         .code = CLUSTER_HOME_CREATE,
         .home_create = {.name = call_arg(c, 2),
                         .replicas = (uint8_t)o->replicas,
@@ -221,14 +221,13 @@ static void create_with_home(struct call *c, const struct options *o)
                         .home = cluster_home_choose(
                             s, cluster_state_layer_for(s, (unsigned)o->replicas))},
     };
-    cluster_change(c, &command, NULL);
 }
 
-static void create_with_number(struct call *c, const struct options *o)
+static struct cluster_command create_with_number(const struct call *c, const struct options *o)
 {
     const struct cluster_state *s = c->shard->view->state;
     unsigned layer = cluster_state_layer_for(s, (unsigned)o->replicas);
-    struct cluster_command command = {
+    return (struct cluster_command){
         .code = CLUSTER_NUMBER_CREATE,
         .number_create = {.name = call_arg(c, 2),
                           .replicas = o->quorum ? quorum_replicas(c, o) : (uint8_t)o->replicas,
@@ -239,12 +238,11 @@ static void create_with_number(struct call *c, const struct options *o)
                           .home = o->one ? cluster_home_choose(s, layer) : SLOT_NO_HOME,
                           .number = o->number},
     };
-    cluster_change(c, &command, NULL);
 }
 
-static void create_with_siblings(struct call *c, const struct options *o)
+static struct cluster_command create_with_siblings(const struct call *c, const struct options *o)
 {
-    struct cluster_command command = {
+    return (struct cluster_command){
         .code = CLUSTER_SIBLINGS_CREATE,
         .siblings_create = {.name = call_arg(c, 2),
                             .replicas = quorum_replicas(c, o),
@@ -253,23 +251,16 @@ static void create_with_siblings(struct call *c, const struct options *o)
                             .ttl_ms = ttl_ms_of(o, 0),
                             .number = o->number},
     };
-    cluster_change(c, &command, NULL);
 }
 
-static void create(struct call *c, const struct options *o)
+static struct cluster_command create_command(const struct call *c, const struct options *o)
 {
-    if (o->siblings) {
-        create_with_siblings(c, o);
-        return;
-    }
-    if (o->number != 0) {
-        create_with_number(c, o);
-        return;
-    }
-    if (o->one) {
-        create_with_home(c, o);
-        return;
-    }
+    if (o->siblings)
+        return create_with_siblings(c, o);
+    if (o->number != 0)
+        return create_with_number(c, o);
+    if (o->one)
+        return create_with_home(c, o);
     struct cluster_command quorum = {
         .code = CLUSTER_QUORUM_CREATE,
         .quorum_create = {.name = call_arg(c, 2),
@@ -285,7 +276,13 @@ static void create(struct call *c, const struct options *o)
                             .replicas = (uint8_t)o->replicas,
                             .ttl_ms = ttl_ms_of(o, 0)},
     };
-    cluster_change(c, o->quorum ? &quorum : &command, NULL);
+    return o->quorum ? quorum : command;
+}
+
+static void create(struct call *c, const struct options *o)
+{
+    const struct cluster_command command = create_command(c, o);
+    cluster_change(c, &command, NULL);
 }
 
 static void create_behind_feature(struct call *c, const struct cluster_result *result)
@@ -315,13 +312,17 @@ static void layers_behind_feature(struct call *c, const struct cluster_result *r
         switch_on(c, WIRE_FEATURE_LAYERS, create_behind_feature);
 }
 
+static bool needs_layer(const struct cluster_view *view, const struct options *o)
+{
+    const struct ring_layer *first = ring_map_layer(cluster_state_map(view->state), 0);
+    return o->quorum || (o->replicas != 0 && o->replicas != first->replicas);
+}
+
 static void create_in_cluster(struct call *c, const struct cluster_view *view,
                               const struct options *o)
 {
-    const struct ring_layer *first = ring_map_layer(cluster_state_map(view->state), 0);
     uint64_t features = cluster_state_features(view->state);
-    bool own = o->quorum || (o->replicas != 0 && o->replicas != first->replicas);
-    bool layers = own && !(features >> WIRE_FEATURE_LAYERS & 1);
+    bool layers = needs_layer(view, o) && !(features >> WIRE_FEATURE_LAYERS & 1);
     if (o->quorum && !(features >> WIRE_FEATURE_QUORUM & 1))
         switch_on(c, WIRE_FEATURE_QUORUM, layers_behind_feature);
     else if (o->one && !(features >> WIRE_FEATURE_HOMES & 1))
@@ -372,13 +373,19 @@ static bool may_number(struct call *c, unsigned db)
     return !is_number(db);
 }
 
-static void renumber_in_cluster(struct call *c, const struct cluster_keyspace *k,
-                                const struct options *o)
+static struct cluster_command renumber_command(const struct cluster_keyspace *k,
+                                               const struct options *o)
 {
-    struct cluster_command command = {
+    return (struct cluster_command){
         .code = CLUSTER_NUMBER_ALTER,
         .number_alter = {.keyspace = k->id, .epoch = k->epoch, .number = o->number},
     };
+}
+
+static void renumber_in_cluster(struct call *c, const struct cluster_keyspace *k,
+                                const struct options *o)
+{
+    const struct cluster_command command = renumber_command(k, o);
     if (o->number == 0 && k->number == 0) /* older members may not know the command */
         reply_ok(c);
     else
@@ -540,13 +547,65 @@ static void change_behind_siblings(struct call *c, const struct cluster_result *
     change_with_numbers(c, c->shard->view, &o);
 }
 
+static bool try_on_copy(struct cluster_state *copy, const struct cluster_command *command,
+                        struct cluster_result *ret_result)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    cluster_command_encode(&bytes, command);
+    cluster_state_apply(copy, buffer_slice(&bytes), ret_result);
+    return ret_result->st >= 0;
+}
+
+/* A feature stays on for good. So if the command needs one that is off, all steps are first tried
+ * on a copy of the state, and a refusal there is the reply. `features` has a bit for each. */
+static bool is_worth_features(struct call *c, const struct cluster_view *view, uint64_t features,
+                              const struct cluster_command *command)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    struct cluster_state *copy;
+    struct cluster_result result;
+    uint64_t off = features & ~cluster_state_features(view->state);
+    if (off == 0)
+        return true;
+    cluster_state_encode(&bytes, view->state);
+    CHECK(cluster_state_decode(buffer_slice(&bytes), &copy) == 0);
+    bool ok = true;
+    for (int n = CLUSTER_FEATURES_MAX - 1; ok && n >= 0; n--) {
+        const struct cluster_command on = {.code = CLUSTER_FEATURE,
+                                           .feature = {.feature = (uint8_t)n}};
+        ok = !(off >> n & 1) || try_on_copy(copy, &on, &result);
+    }
+    ok = ok && try_on_copy(copy, command, &result);
+    cluster_state_free(copy);
+    if (!ok)
+        cluster_reply_refusal(c, 0, &result);
+    return ok;
+}
+
+static bool may_create(struct call *c, const struct cluster_view *view, const struct options *o)
+{
+    if (!name_allowed(c) || (o->quorum && !cluster_quorum_allowed(c)))
+        return false;
+    const struct cluster_command command = create_command(c, o);
+    uint64_t features = (uint64_t)o->siblings << WIRE_FEATURE_SIBLINGS |
+                        (uint64_t)(o->number != 0) << WIRE_FEATURE_NUMBERS |
+                        (uint64_t)o->one << WIRE_FEATURE_HOMES |
+                        (uint64_t)o->quorum << WIRE_FEATURE_QUORUM |
+                        (uint64_t)needs_layer(view, o) << WIRE_FEATURE_LAYERS;
+    return is_worth_features(c, view, features, &command);
+}
+
 /* What is refused here switches no feature on. */
 static bool may_begin(struct call *c, const struct cluster_view *view, const struct options *o)
 {
     if (c->command->does == DO_keyspace_create)
-        return name_allowed(c) && (!o->quorum || cluster_quorum_allowed(c));
+        return may_create(c, view, o);
     const struct cluster_keyspace *k = find(c, view);
-    return k != NULL && (!o->numbered || may_number(c, k->place));
+    if (k == NULL || (o->numbered && !may_number(c, k->place)))
+        return false;
+    const struct cluster_command command = renumber_command(k, o);
+    return o->number == 0 ||
+           is_worth_features(c, view, UINT64_C(1) << WIRE_FEATURE_NUMBERS, &command);
 }
 
 static void change_in_cluster(struct call *c)

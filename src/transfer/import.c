@@ -46,6 +46,7 @@ struct import {
     uint64_t seen_until; /* the place of the last key in it: after a reconnect keys come again */
     uint64_t overwritten;
     bool warned_of_expiry;
+    bool warned_of_siblings; /* in the current keyspace */
 
     struct resume_state state; /* place: everything before it is answered */
     uint64_t resumed;          /* records stored by earlier runs */
@@ -157,6 +158,7 @@ static int follow_keyspace(struct import *im, struct slice name, struct failure 
     if (created)
         keyspaces_tell_created(im->client);
     memcpy(im->keyspace, text, sizeof(text));
+    im->warned_of_siblings = false;
     return 0;
 }
 
@@ -197,6 +199,22 @@ static int close_key(struct import *im, struct failure *failure)
     return store(im, &entry, failure);
 }
 
+/* An export repeats a key for each of its siblings, and does not say what kind its keyspace was. */
+static void warn_of_siblings(struct import *im)
+{
+    BUFFER_AUTO struct buffer text = {0};
+    bool named = im->keyspace[strspn(im->keyspace, "0123456789")] != '\0';
+    if (!im->args->all || im->snapshot != NULL || !named || im->warned_of_siblings)
+        return;
+    im->warned_of_siblings = true;
+    buffer_printf(&text,
+                  "keyspace %s: the file repeats keys, as an export of a keyspace with SIBLINGS "
+                  "does. To keep all their values, create the target before the import: KEYSPACE "
+                  "CREATE %s MODE quorum SIBLINGS",
+                  im->keyspace, im->keyspace);
+    tell(im, &text);
+}
+
 /* Names the current key if an earlier record had it. A snapshot has each key of a database once,
  * so its keys meet only where --keyspace puts all databases into one. */
 static void check_overwrites(struct import *im)
@@ -208,6 +226,8 @@ static void check_overwrites(struct import *im)
     im->seen_until = place;
     uint64_t earlier = seen_add(&im->seen, slice_str(im->keyspace), buffer_slice(&im->key),
                                 im->snapshot != NULL ? place : im->mark.line);
+    if (earlier != 0)
+        warn_of_siblings(im);
     if (earlier == 0 || im->overwritten++ >= SHOWN_ERRORS_MAX)
         return;
     BUFFER_AUTO struct buffer text = {0};
