@@ -61,6 +61,7 @@ int replica_create(const struct replica_start *start, struct replica **ret_repli
     if (PLANTED(quorum_replay_takes_actor) && r->seen.count > 0)
         r->actor = r->seen.actors[r->seen.count - 1].actor;
     r->count = dots_highest(&r->seen, r->actor);
+    r->resumed = true; /* unless a new actor begins below */
     if (PLANTED(quorum_doubt_not_kept))
         r->doubtful = false;
     r->purges = PURGE_ROUNDS; /* nobody knows what was deleted before */

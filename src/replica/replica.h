@@ -193,6 +193,9 @@ uint64_t replica_state_id(struct slice state);
  * whatever the setting, and replica_begin() has said so. That can come again, when others know of
  * writes that this one has lost. */
 bool replica_silent(const struct replica *r);
+/* Whether the first write after a start should wait a moment, for the other owners to confirm that
+ * the replica may keep its actor. Asks them. A write that does not wait takes a new actor. */
+bool replica_actor_waits(struct replica *r);
 /* What it has is an old copy, from before deletes that nobody remembers: it is to begin anew, with
  * nothing. */
 bool replica_outdated(const struct replica *r);

@@ -90,6 +90,13 @@ static void tell(struct replica *r, uint64_t now_us)
     catchup_durable(r);
 }
 
+void catchup_ask(struct replica *r)
+{
+    r->news = true;
+    r->told_us = 0;
+    r->tell_gap_us = REPLICA_TELL_US; /* now_us() may be less than a longer gap */
+}
+
 /* This replica has all that the owner had, who was asked or spoke since its present life began. */
 static void caught_up(struct replica *r, struct replica_owner *owner, uint8_t caught)
 {
@@ -106,6 +113,10 @@ void catchup_dots(struct replica *r, unsigned from, const struct raft_message *m
     struct dots theirs = {0};
     if (dots_decode(m->q_dots.dots, &theirs) != 0) {
         r->dropped++;
+        return;
+    }
+    if (!replica_actor_check(r, owner, &theirs)) {
+        dots_free(&theirs);
         return;
     }
     lost_heard(r, from, m->q_dots.dots);

@@ -59,10 +59,8 @@ bool replica_ask_news(struct replica *r)
     if (r->silent || replica_is_behind(r) || !replica_sure(r))
         return false;
     if (now_us >= r->news_us + NEWS_US) {
-        r->news = true;
         r->news_us = now_us;
-        r->told_us = 0;
-        r->tell_gap_us = REPLICA_TELL_US; /* as in catchup_dots() */
+        catchup_ask(r);
     }
     return true;
 }

@@ -1,11 +1,18 @@
 /* The lives (incarnations) of a replica and of the other members.
  *
  * A life ends when its replica may have lost what it answered. What such a life said does not count
- * any more, whenever it arrives; and records get a new actor, so that no dot names two of them. */
+ * any more, whenever it arrives; and records get a new actor, so that no dot names two of them.
+ *
+ * A start with a whole log resumes the actor. But an older copy of the data directory looks whole,
+ * too, and would repeat dots that others ignore as known. So a resumed actor writes only after all
+ * other owners have told their dots, and none knows a later one of it. Otherwise the first write
+ * takes a new actor. Taking one at every start would be simpler, but an actor that has written
+ * stays in the clock (DOTS_ACTORS_MAX) and in each counter that it added to (VERSION_PARTS_MAX). */
 #include "base/planted.h"
 #include "replica/replica_private.h"
 
 #define LIFE_JUMP_MASK 0xffff
+#define CONFIRM_US     500000 /* so long writes wait for owners that can be reached */
 
 bool replica_counts(const struct replica *r, unsigned owner, uint32_t life)
 {
@@ -19,6 +26,54 @@ void replica_actor_begin(struct replica *r)
     r->actor =
         r->id << DOTS_ACTOR_RANDOM_BITS | random | 2; /* never 0, nor the actor of Raft groups */
     r->count = 0;
+    r->resumed = false;
+}
+
+bool replica_actor_check(struct replica *r, struct replica_owner *owner, const struct dots *theirs)
+{
+    if (!r->resumed)
+        return true;
+    owner->confirms = dots_highest(theirs, r->actor) <= r->count;
+    if (!owner->confirms)
+        replica_life_begin(r, true, r->ops->stamp(r->ctx));
+    return owner->confirms;
+}
+
+/* The other owners that have not confirmed the resumed actor, a bit each. */
+static uint32_t unconfirmed(const struct replica *r)
+{
+    uint32_t owners = 0;
+    for (unsigned i = 0; i < r->slots; i++)
+        if (i != r->self && r->owner[i].id != 0 && !r->owner[i].confirms)
+            owners |= 1u << i;
+    return owners;
+}
+
+bool replica_actor_waits(struct replica *r)
+{
+    /* An actor that has never written costs nothing to replace. */
+    uint32_t owners = r->resumed && r->count > 0 ? unconfirmed(r) : 0;
+    if (owners == 0)
+        return false;
+    for (unsigned i = 0; i < r->slots; i++)
+        if ((owners >> i & 1) != 0 && !replica_there(r, i))
+            return false;
+    uint64_t now_us = r->ops->now_us(r->ctx);
+    if (r->confirm_us == 0) {
+        r->confirm_us = now_us + CONFIRM_US;
+        catchup_ask(r);
+    }
+    return now_us < r->confirm_us;
+}
+
+struct dot replica_next_dot(struct replica *r)
+{
+    if (r->resumed && unconfirmed(r) != 0) {
+        replica_actor_begin(r);
+        r->unkept = true; /* a start before it is kept resumes the former one, which is as safe */
+    }
+    r->resumed = false;
+    return (struct dot){r->actor, r->count + 1};
 }
 
 /* A member has begun a new life: what it said in the former one is void. */
@@ -41,6 +96,7 @@ void replica_life_begin(struct replica *r, bool doubtful, uint64_t lost_to)
 {
     if (r->actor == 0 || !PLANTED(quorum_actor_reused))
         replica_actor_begin(r);
+    r->resumed = false;
     /* One that lost its end, or was put in place of it as an older copy, does not know how many
      * lives its former self has had. None of them may be taken for this one. */
     r->life += doubtful ? 1 + (r->actor >> 8 & LIFE_JUMP_MASK) : 1;

@@ -194,9 +194,11 @@ static void list(struct replica *r, const struct key *key, const struct record *
     uint64_t keep_ms = r->ops->lost(r->ctx, key->keyspace, sizeof(bytes) + value.len);
     if (keep_ms == 0 || value.len > VALUE_BYTES_MAX)
         return;
+    struct dot dot = replica_next_dot(r);
+    r->count++;
     struct record record = {.value = buffer_slice(&value),
-                            .actor = r->actor,
-                            .counter = ++r->count,
+                            .actor = dot.actor,
+                            .counter = dot.counter,
                             .stamp = r->ops->stamp(r->ctx),
                             .flags = RECORD_EXPIRES,
                             .expire_ms = now_ms + keep_ms};

@@ -30,6 +30,7 @@ struct replica_owner {
     uint64_t even_us;  /* when all that it had seen was here; 0: not yet */
     uint8_t caught;    /* since this replica may have lost writes */
     bool there;        /* as looked at last */
+    bool confirms;     /* it knows no dot of the resumed actor that this replica has lost */
     bool doubtful;     /* it says that it may have lost what it answered, */
     uint64_t doubt_us; /* ... since then */
     struct dots told;  /* what it has seen, as it said; empty: nothing that was missing here */
@@ -224,6 +225,9 @@ struct replica {
     bool tells_again;  /* who came to this epoch later may have missed what was told */
     uint64_t hurry_us; /* until then */
 
+    bool resumed;        /* the actor is from before the start, and has not written since */
+    uint64_t confirm_us; /* writes wait for the others to confirm it until then; 0: none came yet */
+
     /* kept */
     uint64_t actor;
     uint32_t life;
@@ -323,6 +327,11 @@ void replica_saw_all(struct replica *r, const struct dots *dots);
  * known. 0: it has not answered. */
 bool replica_counts(const struct replica *r, unsigned owner, uint32_t life);
 void replica_actor_begin(struct replica *r);
+/* An owner has told its dots. false: they show that this replica is an older copy of itself, and a
+ * new life has begun. */
+bool replica_actor_check(struct replica *r, struct replica_owner *owner, const struct dots *theirs);
+/* The dot for the next record; the caller raises `count` if it uses it. */
+struct dot replica_next_dot(struct replica *r);
 void replica_life_adopt(struct replica *r, struct replica_owner *owner, uint32_t life);
 void replica_life_begin(struct replica *r, bool doubtful, uint64_t lost_to);
 
@@ -440,6 +449,7 @@ void catchup_forget(struct replica *r, unsigned member);
 void catchup_dots(struct replica *r, unsigned from, const struct raft_message *m, bool knows);
 void catchup_rows(struct replica *r, unsigned from, const struct raft_message *m);
 void catchup_durable(struct replica *r);
+void catchup_ask(struct replica *r); /* has the other owners tell their dots at once */
 void catchup_tick(struct replica *r, uint64_t now_us);
 uint64_t catchup_due_us(const struct replica *r);
 

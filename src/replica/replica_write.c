@@ -268,8 +268,9 @@ static void open_stamp(struct replica_open *o)
         present = st == 0 && version_settle(&held, r->purge, &r->scratch);
     }
     struct version_edit edit;
+    struct dot next = replica_next_dot(r);
     struct version_base write = {
-        .stamp = r->ops->stamp(r->ctx), .actor = r->actor, .counter = r->count + 1};
+        .stamp = r->ops->stamp(r->ctx), .actor = next.actor, .counter = next.counter};
     uint64_t now_ms = r->ops->now_ms(r->ctx), promised_ms = hlc_wall_ms(r->promised);
     version_edit_begin(&edit, present ? &held : NULL, write,
                        now_ms > promised_ms ? now_ms : promised_ms, &r->scratch);

@@ -575,6 +575,16 @@ static bool waits_for_news(struct serve_item *i, struct quorum *quorum)
     return true;
 }
 
+static bool waits_for_actor(struct serve_item *i, struct quorum *quorum)
+{
+    static const struct machine_txn nobody;
+    if (!i->request.write || likely(!replica_actor_waits(quorum_replica(quorum))))
+        return false;
+    quorum_busy(quorum);
+    serve_block(i, &nobody); /* the next tick checks again */
+    return true;
+}
+
 /* What this node has is shown for as long as it is here. */
 bool serve_quorum_takes(const struct serve_item *i, struct quorum *q)
 {
@@ -621,7 +631,7 @@ void serve_quorum(struct serve_item *i)
         return;
     }
     if (waits_for_news(i, quorum) || waits_for_token(i, quorum_replica(quorum)) ||
-        waits_for_stamp(i, quorum)) {
+        waits_for_stamp(i, quorum) || waits_for_actor(i, quorum)) {
         machine_quorum_free(command);
         return;
     }

@@ -23,6 +23,73 @@ static bool copy_is_outdated(void)
     return outdated;
 }
 
+/* Starts again after `count` writes of its own. Returns the actor of these. */
+static uint64_t resume(struct hand *h, uint64_t count)
+{
+    BUFFER_AUTO struct buffer kept = {0};
+    hand_start(h);
+    uint64_t actor = h->core->actor;
+    dots_close(&h->core->seen, actor, count);
+    replica_keep(h->core);
+    buffer_append_slice(&kept, buffer_slice(&h->state));
+    replica_free(h->core);
+    core_start(h, REPLICA_SAFE, buffer_slice(&kept));
+    return actor;
+}
+
+static void tell_dots(struct hand *h, uint64_t from, uint64_t actor, uint64_t count)
+{
+    const uint8_t known[33] = {[0] = 1, [20] = 3, [21] = 1, [25] = 1, [29] = 1};
+    struct raft_message m = {
+        .code = MESSAGE_Q_DOTS, .group = PLACE, .to = 1, .from = from, .term = 1};
+    BUFFER_AUTO struct buffer bytes = {0};
+    struct dots dots = {0};
+    dots_close(&dots, actor, count);
+    dots_encode(&bytes, &dots);
+    dots_free(&dots);
+    m.q_dots.known = slice_make(known, sizeof(known));
+    m.q_dots.dots = buffer_slice(&bytes);
+    replica_message(h->core, &m);
+    settle(h);
+}
+
+static void test_confirmed_actor_goes_on(void **state)
+{
+    struct hand h;
+    uint64_t actor = resume(&h, 5);
+    tell_dots(&h, 2, actor, 5);
+    assert_true(replica_actor_waits(h.core));
+    tell_dots(&h, 3, actor, 4);
+    assert_false(replica_actor_waits(h.core));
+    struct dot next = replica_next_dot(h.core);
+    assert_int_equal(next.actor, actor);
+    assert_int_equal(next.counter, 6);
+    hand_end(&h);
+}
+
+static void test_unconfirmed_actor_ends_without_doubt(void **state)
+{
+    struct hand h;
+    uint64_t actor = resume(&h, 5);
+    tell_dots(&h, 2, actor, 5);
+    assert_true(replica_actor_waits(h.core));
+    h.now_us += 1000000;
+    assert_false(replica_actor_waits(h.core));
+    assert_int_not_equal(replica_next_dot(h.core).actor, actor);
+    assert_true(replica_answers(h.core));
+    hand_end(&h);
+}
+
+static void test_copy_hears_of_its_lost_writes(void **state)
+{
+    struct hand h;
+    uint64_t actor = resume(&h, 5);
+    tell_dots(&h, 2, actor, 6);
+    assert_int_not_equal(replica_next_dot(h.core).actor, actor);
+    assert_false(replica_answers(h.core));
+    hand_end(&h);
+}
+
 /* --- what it has told --- */
 
 /* A record that was beaten is nowhere in the log. Others keep no list of what they were told that
@@ -322,6 +389,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_beaten_is_remembered),
         cmocka_unit_test(test_copy_begins_anew),
+        cmocka_unit_test(test_confirmed_actor_goes_on),
+        cmocka_unit_test(test_unconfirmed_actor_ends_without_doubt),
+        cmocka_unit_test(test_copy_hears_of_its_lost_writes),
         cmocka_unit_test(test_flush_is_remembered),
         cmocka_unit_test(test_founds_anew),
         cmocka_unit_test(test_flush_heard_in_time),
