@@ -142,6 +142,9 @@ struct engine_reclaim {
     enum { RECLAIM_COUNTS, RECLAIM_FLUSHES, RECLAIM_TIDIES } state;
     uint64_t rows, due_ms; /* deleted since it last flushed */
     uint64_t lsn;          /* that it waits for */
+    unsigned repeats;      /* compactions that it will still ask for */
+    uint64_t repeat_ms;    /* when the next of them is due */
+    uint64_t least_bytes;  /* the tier's smallest size since the flush */
     struct work work;
 };
 

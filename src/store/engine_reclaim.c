@@ -5,6 +5,11 @@
 #define PAUSE_MS 1000  /* of the deletes */
 #define CHECK_MS 60000 /* between two looks at the size of the tier */
 
+/* A compaction that was asked for moves tombstones down by one level only. So the request is
+ * repeated until the tier has not shrunk for as many times as it can have levels. */
+#define REPEATS   6
+#define REPEAT_MS 10000
+
 void engine_reclaim_note(struct engine *e, uint64_t rows)
 {
     if (e->tier == NULL)
@@ -30,14 +35,29 @@ static void tidy_done(struct work *work)
     e->reclaim.state = RECLAIM_COUNTS;
 }
 
+static void tidy_begin(struct engine *e)
+{
+    struct engine_reclaim *r = &e->reclaim;
+    struct tier_stats stats;
+    e->tier->ops->stats(e->tier, &stats);
+    if (r->state == RECLAIM_FLUSHES || stats.disk_bytes < r->least_bytes) {
+        r->least_bytes = stats.disk_bytes;
+        r->repeats = REPEATS;
+    } else {
+        r->repeats--;
+    }
+    r->repeat_ms = e->now_ms + REPEAT_MS;
+    r->state = RECLAIM_TIDIES;
+    r->work = (struct work){.run = tidy_run, .done = tidy_done, .klass = WORK_FLUSH};
+    engine_submit(e, &r->work);
+}
+
 void engine_reclaim_turn(struct engine *e)
 {
     struct engine_reclaim *r = &e->reclaim;
-    if (r->state == RECLAIM_FLUSHES && e->flushed_lsn >= r->lsn) {
-        r->state = RECLAIM_TIDIES;
-        r->work = (struct work){.run = tidy_run, .done = tidy_done, .klass = WORK_FLUSH};
-        engine_submit(e, &r->work);
-    }
+    if ((r->state == RECLAIM_FLUSHES && e->flushed_lsn >= r->lsn) ||
+        (r->repeats > 0 && r->state == RECLAIM_COUNTS && e->now_ms >= r->repeat_ms))
+        tidy_begin(e);
     if (likely(r->rows < SCAN_DEAD_ROWS) || r->state != RECLAIM_COUNTS || e->now_ms < r->due_ms)
         return;
     struct tier_stats stats;

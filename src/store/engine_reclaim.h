@@ -7,5 +7,5 @@
 struct engine;
 
 /* So many nodes of trees were just deleted. Once such deletes pause, and are a good part of the
- * tier, the engine flushes them and asks for a compaction. */
+ * tier, the engine flushes them and asks for compactions. */
 void engine_reclaim_note(struct engine *e, uint64_t rows);
