@@ -60,7 +60,8 @@ def run(cluster: Server, keyspace: str, pipelines: list[Exchange], requests: int
                     awaited[key.data] = wanted[len(got):]
                 else:
                     send(key.data)
-        return {"requests": requests, "per_s": requests / (time.monotonic() - began)}
+        took_s = time.monotonic() - began
+    return {"requests": requests, "per_s": requests / took_s}
 
 
 def load(cluster: Server, keyspace: str, exchanges: list[Exchange]) -> tuple[Server, Load]:

@@ -283,10 +283,11 @@ static void on_reply(void *ctx, const struct resp_reply *r)
 {
     struct client *c = ctx;
     CHECK(c->replies > 0);
+    const char *text = r->data != NULL ? (const char *)r->data : "";
     world_note(c->of->sim->world, process_id(c->conn.host->p), "client %u gets type %d, %.*s",
-               c->id, r->type, (int)r->len, r->data != NULL ? (const char *)r->data : "");
+               c->id, r->type, (int)r->len, text);
     if (r->type == RESP_REPLY_ERROR && !c->failed)
-        on_error(c, (const char *)r->data);
+        on_error(c, text);
     if (--c->replies > 0)
         return;
     c->of->done += !c->failed;

@@ -208,7 +208,7 @@ static unsigned next_only(const struct writes *a, const struct writes *b, unsign
 }
 
 #define writes_foreach_only(id, a, b) \
-    for (unsigned id = 0; (id = next_only(a, b, id)) < SIBLINGS_WRITES_MAX; id++)
+    for (uint32_t id = 0; ((id) = next_only(a, b, id)) < SIBLINGS_WRITES_MAX; (id)++)
 
 static const struct writes nothing;
 
