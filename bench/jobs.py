@@ -53,7 +53,7 @@ class Application:
         self.folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="torc-bench-"))
         pathlib.Path(self.folder, "done").touch()
         env = {**os.environ, "QUEUE_PORT": str(server.ports[0]), "QUEUE_DB": str(db), "QUEUE_AT_ONCE": str(AT_ONCE),
-               "QUEUE_REQUEUE_S": "3600", "PYTHONDONTWRITEBYTECODE": "1"}
+               "QUEUE_REQUEUE_S": "3600", "QUEUE_SENTINELS": "", "PYTHONDONTWRITEBYTECODE": "1"}
         self.processes = []
         for command, record in zip(LIBRARIES[library](self.folder), ("enqueued", "done")):
             with open(f"{self.folder}/log", "ab") as log:

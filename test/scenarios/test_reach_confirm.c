@@ -5,6 +5,7 @@
 #define PAUSE_US 2000000
 #define QUICK_US 50000
 #define WAIT_US  2500000 /* half of cluster-timeout */
+#define ACTOR_US 500000  /* after a start, for the other owners' dots (replica/replica_life.c) */
 
 static int setup(void **state)
 {
@@ -58,7 +59,8 @@ static void test_alone_it_waits_once(void **state)
     assert_int_equal(process_start(rig.p[1]), 0);
     rig_run(&rig, QUICK_US);
     c = client_at_one(&rig, 1);
-    assert_in_range(write_us(c), WAIT_US - QUICK_US, WAIT_US + QUICK_US);
+    assert_in_range(write_us(c), WAIT_US + ACTOR_US - QUICK_US, WAIT_US + ACTOR_US + QUICK_US);
+    assert_in_range(write_us(c), 0, QUICK_US);
     client_free(c);
 }
 
