@@ -18,12 +18,20 @@ static void expect_at_once(struct drill_client *c, const char *command, const ch
     drill_check(c->drill, c->took_ms <= AT_ONCE_MS, "a reply that needs no wait came late");
 }
 
+/* A replica's first write after a start may wait for the other owners (replica/replica_life.c). */
+static void write_first(struct drill_client *a, struct drill_client *b)
+{
+    drill_expect(a, "AT all SET @first 1", "OK");
+    drill_expect(b, "AT all SET @first 2", "OK");
+}
+
 /* --- levels --- */
 
 /* Each level waits for as many replicas as it says, and for no more. */
 void drills_levels(struct drill *d)
 {
     struct drill_client *apart = drill_connect(d, d->owner[0]), *c = drill_connect(d, d->owner[1]);
+    write_first(apart, c);
     drill_isolate(d, d->owner[0]);
     expect_at_once(c, "AT two SET @two 1", "OK");
     expect_at_once(c, "AT quorum SET @quorum 1", "OK");
@@ -63,6 +71,7 @@ void drills_too_few(struct drill *d)
 void drills_no_wait(struct drill *d)
 {
     struct drill_client *at[] = {drill_connect(d, d->owner[1]), drill_connect(d, d->owner[2])};
+    write_first(at[0], at[1]);
     drill_kill(d, d->owner[0]);
     expect_at_once(at[0], "SET @k 1", "OK");
     expect_at_once(at[1], "GET @k", "1");
