@@ -196,7 +196,7 @@ def introduction(results: Result) -> Blocks:
     return ["# Benchmarks",
             "<!-- Written by bench/run. The text is in bench/report.py. -->",
             *(["**This is a trial with `--quick` or `--scale`. Its figures mean nothing.**"] if results["quick"] else []),
-            text("One run of `make bench` wrote this page. To measure your own deployment, use [`torc bench`](bench.md)."),
+            text("`make bench` wrote this page. Each section is one run. To measure your own deployment, use [`torc bench`](bench.md)."),
             text(f"""Machine: {machine['cores']} cores ({machine['processor']}), {machine['memory_bytes'] / MIB / 1024:.0f} GiB, Linux
                  {machine['linux']}, {machine['file_system']}. Servers: {', '.join(map(' '.join, versions.items()))}.{absent}"""),
             text("""Servers and the load generator share these cores and talk over loopback. The generator can be the limit, and the
