@@ -57,7 +57,7 @@ struct following {
     size_t before; /* bytes of a channel's name before the key */
 };
 
-/* A channel or an event: whoever may publish chooses it. */
+/* The name of a channel or an event is untrusted: any publisher can choose it. */
 static void append_name(struct buffer *out, enum format_mode mode, struct slice text)
 {
     if (mode == FORMAT_TTY)

@@ -30,7 +30,7 @@ struct figures_board {
     atomic_int stage;
     struct env_task task; /* while in STAGE_ROUND, at the shard `at` */
     unsigned at;
-    struct server_figures *next;            /* of whoever has the task; else of the main thread */
+    struct server_figures *next;            /* owned by the running task, or the main thread */
     uint64_t round_us, files_us, events_us; /* due then */
     struct executor_owner owner;            /* of: */
     struct work walk;                       /* looks at the files */
