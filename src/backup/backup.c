@@ -318,6 +318,7 @@ static int verify(struct asked *a, struct failure *failure)
 {
     struct backup_manifest m;
     char name[BACKUP_NAME_BYTES], mark[STORE_NAME_BYTES_MAX + 1];
+    uint64_t siblings_left = 0;
     int st = choose(a, failure, name, &m);
     if (st < 0)
         return st;
@@ -329,7 +330,14 @@ static int verify(struct asked *a, struct failure *failure)
     if (st == 0 && a->name == NULL)
         st = verify_ground(a, name, m.moment_ms, failure);
     if (st == 0 && a->args->restore) {
-        st = backup_verify_restore(a->store, &m, failure);
+        st = backup_verify_restore(a->store, &m, failure, &siblings_left);
+        if (st == 0 && siblings_left > 0)
+            st =
+                failure_set(failure, ST_LIMIT,
+                            "backup %s is undamaged, but a restore would leave out %" PRIu64
+                            " %s of the keys named above. Merge the siblings of each with VGET and "
+                            "VSET, then make a new backup.",
+                            name, COUNTED(siblings_left, "value", "values"));
         snprintf(mark, sizeof(mark), BACKUP_VERIFIED "%s", name);
         if (st == 0)
             st = store_touch(a->store, mark, failure);
@@ -432,6 +440,9 @@ static void print_restored(const struct backup_restore_options *o, const struct 
     if (done->missing.pages + done->damaged > 0)
         buffer_printf(&text, "; %" PRIu64 " %s missing, as the backup is damaged",
                       COUNTED(done->missing.rows + done->damaged, "is", "are"));
+    if (done->siblings_left > 0)
+        buffer_printf(&text, "; %" PRIu64 " %s left out, as keys had too many siblings",
+                      COUNTED(done->siblings_left, "value was", "values were"));
     buffer_append_str(&text, o->dry_run ? "; nothing was changed\n" : "\n");
     print(&text);
 }
@@ -446,7 +457,8 @@ static void print_restored_json(const struct backup_restore_options *o,
     buffer_printf(&text,
                   ",\"moment_ms\":%" PRIu64 ",\"keys\":%" PRIu64 ",\"missing\":%" PRIu64
                   ",\"users\":%u,\"dry_run\":%s}\n",
-                  point->moment_ms, done->rows, done->missing.rows + done->damaged, done->users,
+                  point->moment_ms, done->rows,
+                  done->missing.rows + done->damaged + done->siblings_left, done->users,
                   o->dry_run ? "true" : "false");
     print(&text);
 }
@@ -492,7 +504,8 @@ static int restore_with(struct asked *a, const struct backup_restore_options *op
                  : restore_backup(a, options, failure, &point, &done);
     if (st < 0)
         return st;
-    a->incomplete = done.missing.pages > 0 || done.damaged > 0 || done.missing.differs;
+    a->incomplete = done.missing.pages > 0 || done.damaged > 0 || done.missing.differs ||
+                    done.siblings_left > 0;
     if (options->json)
         print_restored_json(options, &point, &done);
     else

@@ -48,7 +48,7 @@ struct entry {
     int64_t expires_at_ms;  /* since 1970; 0: not said. Goes before ttl_ms */
     struct buffer keyspace; /* a number or a name; "": not said */
     struct entry_part part;
-    struct buffer unused_expiry; /* the name of a field that may be about expiry, but is data */
+    struct buffer unused_expiry; /* why a field that may be about expiry has set no TTL */
 };
 
 static inline void entry_clear(struct entry *e)
@@ -76,6 +76,7 @@ struct entry_view {
     int64_t ttl_ms, expires_at_ms; /* both or none, if it is written to a file */
     const char *keyspace;          /* NULL: not said */
     struct entry_part part;
+    bool is_sibling; /* of the entry before it: another value of the same key */
 };
 
 /* What a number in a column "ttl" is. */

@@ -240,20 +240,28 @@ static bool is_prepared(struct call *c, const struct cluster_view *view)
 static bool all_can_read(struct call *c, const struct cluster_view *view, struct slice rules)
 {
     static const struct {
-        const char *allow, *deny, *name, *instead;
-        int feature;
-    } newer[] = {
-        {" +restorerows", " -restorerows", "RESTOREROWS", "@dangerous", WIRE_FEATURE_TYPES},
-        {" +etcd", " -etcd", "ETCD", "@read and @write", WIRE_FEATURE_ETCD},
-    };
-    for (size_t i = 0; i < ARRAY_SIZE(newer); i++) {
-        if ((cluster_state_features(view->state) >> newer[i].feature & 1) ||
-            (memmem(rules.data, rules.len, newer[i].allow, strlen(newer[i].allow)) == NULL &&
-             memmem(rules.data, rules.len, newer[i].deny, strlen(newer[i].deny)) == NULL))
+        const char *command, *instead;
+        unsigned feature;
+    } newer[] = {{"RESTOREROWS", "@dangerous", WIRE_FEATURE_TYPES},
+                 {"VGET", "@read", WIRE_FEATURE_SIBLINGS},
+                 {"VSET", "@write", WIRE_FEATURE_SIBLINGS},
+                 {"VDEL", "@write", WIRE_FEATURE_SIBLINGS},
+                 {"ETCD", "@read and @write", WIRE_FEATURE_ETCD}};
+    while (rules.len > 0) {
+        struct slice word = slice_word(&rules);
+        if (word.len == 0 || (word.data[0] != '+' && word.data[0] != '-'))
             continue;
-        reply_error(c, "ERR A rule can name %s only once feature %d is on. Until then use %s",
-                    newer[i].name, newer[i].feature, newer[i].instead);
-        return false;
+        size_t len = 1; /* the name may be followed by an argument, or by the end of a selector */
+        while (len < word.len && word.data[len] != '|' && word.data[len] != ')')
+            len++;
+        for (size_t i = 0; i < ARRAY_SIZE(newer); i++) {
+            if ((cluster_state_features(view->state) >> newer[i].feature & 1) ||
+                !slice_is_word(slice_make(word.data + 1, len - 1), newer[i].command))
+                continue;
+            reply_error(c, "ERR A rule can name %s only once feature %u is on. Until then use %s",
+                        newer[i].command, newer[i].feature, newer[i].instead);
+            return false;
+        }
     }
     return true;
 }
@@ -439,6 +447,10 @@ void cmd_acl_load(struct call *c)
     struct users *users;
     if (hooks->users_read == NULL) { /* users are always as they are stored */
         reply_ok(c);
+        return;
+    }
+    if (c->in_exec) {
+        reply_error(c, "ERR users can't be changed inside a transaction: run ACL LOAD by itself");
         return;
     }
     if (!may_begin(c))

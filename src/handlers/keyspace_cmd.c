@@ -81,13 +81,14 @@ struct options {
     bool partitioned, one, flush;  /* partitioned: PARTITIONS was said; one: with 1 */
     bool numbered;                 /* DB was said */
     uint16_t number;               /* 0: none */
+    bool siblings;
 };
 
 /* Of two values none is surely the one that was meant. */
 static bool is_repeated(struct call *c, int i, unsigned *inout_given)
 {
-    static const char *const names[] = {"REPLICAS", "MODE",       "TTL",   "TOGETHER", "READ",
-                                        "WRITE",    "PARTITIONS", "FLUSH", "DB",       "HISTORY"};
+    static const char *const names[] = {"REPLICAS",   "MODE",  "TTL", "TOGETHER", "READ",   "WRITE",
+                                        "PARTITIONS", "FLUSH", "DB",  "SIBLINGS", "HISTORY"};
     for (unsigned n = 0; n < ARRAY_SIZE(names); n++) {
         if (!call_arg_is(c, i, names[n]))
             continue;
@@ -174,6 +175,8 @@ static bool parse_options(struct call *c, struct options *o)
             o->flush = true;
         } else if (call_arg_is(c, i, "together")) {
             o->together = true;
+        } else if (call_arg_is(c, i, "siblings")) {
+            o->siblings = true;
         } else {
             reply_syntax_error(c);
             return false;
@@ -247,10 +250,10 @@ static cluster_then_fn *behind_create(const struct options *o)
     return o->history_s > 0 ? history_behind_create : NULL;
 }
 
-static void create_with_home(struct call *c, const struct options *o)
+static struct cluster_command create_with_home(const struct call *c, const struct options *o)
 {
     const struct cluster_state *s = c->shard->view->state;
-    struct cluster_command command = {
+    return (struct cluster_command){
         .code = CLUSTER_HOME_CREATE,
         .home_create = {.name = call_arg(c, 2),
                         .replicas = (uint8_t)o->replicas,
@@ -258,14 +261,13 @@ static void create_with_home(struct call *c, const struct options *o)
                         .home = cluster_home_choose(
                             s, cluster_state_layer_for(s, (unsigned)o->replicas))},
     };
-    cluster_change(c, &command, behind_create(o));
 }
 
-static void create_with_number(struct call *c, const struct options *o)
+static struct cluster_command create_with_number(const struct call *c, const struct options *o)
 {
     const struct cluster_state *s = c->shard->view->state;
     unsigned layer = cluster_state_layer_for(s, (unsigned)o->replicas);
-    struct cluster_command command = {
+    return (struct cluster_command){
         .code = CLUSTER_NUMBER_CREATE,
         .number_create = {.name = call_arg(c, 2),
                           .replicas = o->quorum ? quorum_replicas(c, o) : (uint8_t)o->replicas,
@@ -276,19 +278,29 @@ static void create_with_number(struct call *c, const struct options *o)
                           .home = o->one ? cluster_home_choose(s, layer) : SLOT_NO_HOME,
                           .number = o->number},
     };
-    cluster_change(c, &command, behind_create(o));
 }
 
-static void create(struct call *c, const struct options *o)
+static struct cluster_command create_with_siblings(const struct call *c, const struct options *o)
 {
-    if (o->number != 0) {
-        create_with_number(c, o);
-        return;
-    }
-    if (o->one) {
-        create_with_home(c, o);
-        return;
-    }
+    return (struct cluster_command){
+        .code = CLUSTER_SIBLINGS_CREATE,
+        .siblings_create = {.name = call_arg(c, 2),
+                            .replicas = quorum_replicas(c, o),
+                            .read = (uint8_t)o->read,
+                            .write = (uint8_t)o->write,
+                            .ttl_ms = ttl_ms_of(o, 0),
+                            .number = o->number},
+    };
+}
+
+static struct cluster_command create_command(const struct call *c, const struct options *o)
+{
+    if (o->siblings)
+        return create_with_siblings(c, o);
+    if (o->number != 0)
+        return create_with_number(c, o);
+    if (o->one)
+        return create_with_home(c, o);
     struct cluster_command quorum = {
         .code = CLUSTER_QUORUM_CREATE,
         .quorum_create = {.name = call_arg(c, 2),
@@ -304,7 +316,13 @@ static void create(struct call *c, const struct options *o)
                             .replicas = (uint8_t)o->replicas,
                             .ttl_ms = ttl_ms_of(o, 0)},
     };
-    cluster_change(c, o->quorum ? &quorum : &command, behind_create(o));
+    return o->quorum ? quorum : command;
+}
+
+static void create(struct call *c, const struct options *o)
+{
+    const struct cluster_command command = create_command(c, o);
+    cluster_change(c, &command, behind_create(o));
 }
 
 static void create_behind_feature(struct call *c, const struct cluster_result *result)
@@ -334,13 +352,17 @@ static void layers_behind_feature(struct call *c, const struct cluster_result *r
         switch_on(c, WIRE_FEATURE_LAYERS, create_behind_feature);
 }
 
+static bool needs_layer(const struct cluster_view *view, const struct options *o)
+{
+    const struct ring_layer *first = ring_map_layer(cluster_state_map(view->state), 0);
+    return o->quorum || (o->replicas != 0 && o->replicas != first->replicas);
+}
+
 static void create_in_cluster(struct call *c, const struct cluster_view *view,
                               const struct options *o)
 {
-    const struct ring_layer *first = ring_map_layer(cluster_state_map(view->state), 0);
     uint64_t features = cluster_state_features(view->state);
-    bool own = o->quorum || (o->replicas != 0 && o->replicas != first->replicas);
-    bool layers = own && !(features >> WIRE_FEATURE_LAYERS & 1);
+    bool layers = needs_layer(view, o) && !(features >> WIRE_FEATURE_LAYERS & 1);
     if (o->quorum && !(features >> WIRE_FEATURE_QUORUM & 1))
         switch_on(c, WIRE_FEATURE_QUORUM, layers_behind_feature);
     else if (o->one && !(features >> WIRE_FEATURE_HOMES & 1))
@@ -393,13 +415,19 @@ static bool may_number(struct call *c, unsigned db)
     return !is_number(db);
 }
 
-static void renumber_in_cluster(struct call *c, const struct cluster_keyspace *k,
-                                const struct options *o)
+static struct cluster_command renumber_command(const struct cluster_keyspace *k,
+                                               const struct options *o)
 {
-    struct cluster_command command = {
+    return (struct cluster_command){
         .code = CLUSTER_NUMBER_ALTER,
         .number_alter = {.keyspace = k->id, .epoch = k->epoch, .number = o->number},
     };
+}
+
+static void renumber_in_cluster(struct call *c, const struct cluster_keyspace *k,
+                                const struct options *o)
+{
+    const struct cluster_command command = renumber_command(k, o);
     if (o->number == 0 && k->number == 0) /* older members may not know the command */
         reply_ok(c);
     else
@@ -489,6 +517,15 @@ static bool options_of(struct call *c, struct options *o)
     bool alter = c->command->does == DO_keyspace_alter;
     if (!parse_options(c, o))
         return false;
+    if (o->siblings && alter) {
+        reply_error(c, "ERR SIBLINGS is fixed when a keyspace is created: create another one, and "
+                       "copy with torc export and torc import");
+        return false;
+    }
+    if (o->siblings && !o->quorum) {
+        reply_error(c, "ERR SIBLINGS is for keyspaces of MODE quorum");
+        return false;
+    }
     bool numbers = o->read != 0 || o->write != 0;
     bool others = o->replicas != 0 || o->ttl_s >= 0 || numbers || o->moded;
     if ((alter ? !others && !o->partitioned && !o->numbered && o->history_s < 0 : o->together) ||
@@ -545,6 +582,74 @@ static void change_behind_numbers(struct call *c, const struct cluster_result *r
     create_or_alter(c, c->shard->view, &o);
 }
 
+static void change_with_numbers(struct call *c, const struct cluster_view *view,
+                                const struct options *o)
+{
+    if (o->number != 0 && !(cluster_state_features(view->state) >> WIRE_FEATURE_NUMBERS & 1))
+        switch_on(c, WIRE_FEATURE_NUMBERS, change_behind_numbers);
+    else
+        create_or_alter(c, view, o);
+}
+
+static void change_behind_siblings(struct call *c, const struct cluster_result *result)
+{
+    struct options o;
+    if (result->st < 0 && result->st != ST_EXISTS) {
+        cluster_reply_refusal(c, 0, result);
+        return;
+    }
+    CHECK(parse_options(c, &o)); /* as before */
+    change_with_numbers(c, c->shard->view, &o);
+}
+
+static bool try_on_copy(struct cluster_state *copy, const struct cluster_command *command,
+                        struct cluster_result *ret_result)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    cluster_command_encode(&bytes, command);
+    cluster_state_apply(copy, buffer_slice(&bytes), ret_result);
+    return ret_result->st >= 0;
+}
+
+/* A feature stays on for good. So if the command needs one that is off, all steps are first tried
+ * on a copy of the state, and a refusal there is the reply. `features` has a bit for each. */
+static bool is_worth_features(struct call *c, const struct cluster_view *view, uint64_t features,
+                              const struct cluster_command *command)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    struct cluster_state *copy;
+    struct cluster_result result;
+    uint64_t off = features & ~cluster_state_features(view->state);
+    if (off == 0)
+        return true;
+    cluster_state_encode(&bytes, view->state);
+    CHECK(cluster_state_decode(buffer_slice(&bytes), &copy) == 0);
+    bool ok = true;
+    for (int n = CLUSTER_FEATURES_MAX - 1; ok && n >= 0; n--) {
+        const struct cluster_command on = {.code = CLUSTER_FEATURE,
+                                           .feature = {.feature = (uint8_t)n}};
+        ok = !(off >> n & 1) || try_on_copy(copy, &on, &result);
+    }
+    ok = ok && try_on_copy(copy, command, &result);
+    cluster_state_free(copy);
+    if (!ok)
+        cluster_reply_refusal(c, 0, &result);
+    return ok;
+}
+
+static bool may_create(struct call *c, const struct cluster_view *view, const struct options *o)
+{
+    if (!name_allowed(c) || (o->quorum && !cluster_quorum_allowed(c)))
+        return false;
+    const struct cluster_command command = create_command(c, o);
+    uint64_t features = (uint64_t)o->siblings << WIRE_FEATURE_SIBLINGS |
+                        (uint64_t)(o->number != 0) << WIRE_FEATURE_NUMBERS |
+                        (uint64_t)o->one << WIRE_FEATURE_HOMES |
+                        (uint64_t)o->quorum << WIRE_FEATURE_QUORUM |
+                        (uint64_t)needs_layer(view, o) << WIRE_FEATURE_LAYERS;
+    return is_worth_features(c, view, features, &command);
+}
+
 /* What is refused here switches no feature on. */
 static bool may_begin(struct call *c, const struct cluster_view *view, const struct options *o)
 {
@@ -556,13 +661,17 @@ static bool may_begin(struct call *c, const struct cluster_view *view, const str
         return false;
     }
     if (c->command->does == DO_keyspace_create)
-        return name_allowed(c) && (!o->quorum || cluster_quorum_allowed(c));
+        return may_create(c, view, o);
     const struct cluster_keyspace *k = find(c, view);
     if (k != NULL && o->history_s >= 0 && cluster_state_is_quorum(view->state, k->layer)) {
         reply_error(c, QUORUM_HISTORY_TEXT);
         return false;
     }
-    return k != NULL && (!o->numbered || may_number(c, k->place));
+    if (k == NULL || (o->numbered && !may_number(c, k->place)))
+        return false;
+    const struct cluster_command command = renumber_command(k, o);
+    return o->number == 0 ||
+           is_worth_features(c, view, UINT64_C(1) << WIRE_FEATURE_NUMBERS, &command);
 }
 
 static void change_in_cluster(struct call *c)
@@ -575,10 +684,10 @@ static void change_in_cluster(struct call *c)
         drop_in_cluster(c, view);
     else if (!options_of(c, &o) || !may_begin(c, view, &o))
         return;
-    else if (o.number != 0 && !(cluster_state_features(view->state) >> WIRE_FEATURE_NUMBERS & 1))
-        switch_on(c, WIRE_FEATURE_NUMBERS, change_behind_numbers);
+    else if (o.siblings && !(cluster_state_features(view->state) >> WIRE_FEATURE_SIBLINGS & 1))
+        switch_on(c, WIRE_FEATURE_SIBLINGS, change_behind_siblings); /* the newest feature first */
     else
-        create_or_alter(c, view, &o);
+        change_with_numbers(c, view, &o);
 }
 
 static bool options_alone(struct call *c, struct options *o)
@@ -829,16 +938,19 @@ static void reply_number(struct call *c, const char *name, unsigned number)
         reply_null(c);
 }
 
-/* Only a keyspace with a given number, a history or a home has these fields. */
+/* Only a keyspace with a given number, siblings, a history or a home has these fields. */
 static unsigned optional_fields(const struct info *info)
 {
-    return (info->number != 0) + (info->history_s != 0) + (info->home != SLOT_NO_HOME ? 2 : 0);
+    return (info->number != 0) + info->numbers.siblings + (info->history_s != 0) +
+           (info->home != SLOT_NO_HOME ? 2 : 0);
 }
 
 static void reply_optional(struct call *c, const struct info *info)
 {
     if (info->number != 0)
         reply_field_int(c, "db", info->number);
+    if (info->numbers.siblings)
+        reply_field_int(c, "siblings", 1);
     if (info->history_s != 0)
         reply_field_int(c, "history", info->history_s);
     if (info->home == SLOT_NO_HOME)
@@ -989,7 +1101,7 @@ void cmd_keyspace_use(struct call *c)
 static bool knows_keyspaces(struct call *c)
 {
     if (node_loading(c->node))
-        reply_error(c, "LOADING Torc is loading the dataset in memory");
+        reply_error(c, LOADING_TEXT);
     else if (!cluster_look_clustered(c) || cluster_look(c) != NULL)
         return true;
     c->session->closing = true;

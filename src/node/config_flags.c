@@ -130,7 +130,25 @@ static const char *take_value(struct arguments *a, bool optional)
     return next;
 }
 
-/* After a file of Redis, as in Debian's service: `redis.conf --supervised systemd`. */
+static bool value_is_optional(int index)
+{
+    return config_rows[index].kind == KIND_BOOL || index == CONFIG_INDEX_virtual_nodes;
+}
+
+/* Whether the flag is read as a directive of Redis without an effect. All are after a file of
+ * Redis, as in Debian's service: `redis.conf --supervised systemd`. Without one, `--appendonly no`
+ * is Torc's setting, and so is `--save ""`. */
+static bool is_idle(const struct settings *s, const struct arguments *a, const struct flag *flag)
+{
+    if (s->notes.redis_dump != NULL)
+        return config_redis_is_idle(flag->name);
+    const char *value = flag->value != NULL   ? flag->value
+                        : a->at + 1 < a->argc ? a->argv[a->at + 1]
+                                              : "";
+    return config_redis_is_refused(flag->name) ||
+           (flag_is(flag, "save") && isdigit((unsigned char)value[0]));
+}
+
 static int parse_idle(struct settings *s, struct arguments *a, const struct flag *flag,
                       char error[CONFIG_ERROR_BYTES])
 {
@@ -144,14 +162,14 @@ static int parse_idle(struct settings *s, struct arguments *a, const struct flag
 static int parse_setting(struct settings *s, struct arguments *a, struct flag *flag,
                          char error[CONFIG_ERROR_BYTES])
 {
-    if (s->notes.redis_dump != NULL && config_redis_is_idle(flag->name))
+    if (is_idle(s, a, flag))
         return parse_idle(s, a, flag, error);
     int index = flag_setting(flag);
     if (index < 0) {
         config_error_unknown(error, flag->where, flag->name);
         return ST_INVALID;
     }
-    bool optional = config_rows[index].kind == KIND_BOOL || index == CONFIG_INDEX_virtual_nodes;
+    bool optional = value_is_optional(index);
     if (flag->value == NULL)
         flag->value = take_value(a, optional);
     if (flag->value == NULL && optional)
@@ -223,8 +241,8 @@ int config_flags_path(int argc, char **argv, const char **inout_path,
             continue;
         struct flag flag = flag_split(argv[a.at]);
         int index = flag_setting(&flag);
-        if (flag.value == NULL && index >= 0 && config_secret((unsigned)index))
-            take_value(&a, false); /* a password may be "-c" */
+        if (flag.value == NULL && index >= 0)
+            take_value(&a, value_is_optional(index)); /* it may be "-c" */
         if (!is_config(&flag))
             continue;
         if (is_path(argv[1])) {

@@ -31,7 +31,7 @@ struct figures_board {
     atomic_int stage;
     struct env_task task; /* while in STAGE_ROUND, at the shard `at` */
     unsigned at;
-    struct server_figures *next;            /* of whoever has the task; else of the main thread */
+    struct server_figures *next;            /* owned by the running task, or the main thread */
     uint64_t round_us, files_us, events_us; /* due then */
     struct executor_owner owner;            /* of: */
     struct work walk;                       /* looks at the files */
@@ -54,6 +54,7 @@ static void copy_keyspaces(const struct node *node, struct server_figures *f)
         f->keyspaces[db] =
             (struct figures_keyspace){.incarnation = node_keyspace(node, db),
                                       .home = node_home(node, db),
+                                      .number = node->keyspaces.number[db],
                                       .ttl_ms = node->keyspaces.ttl_ms[db],
                                       .history_s = node->keyspaces.history_seconds[db]};
     }

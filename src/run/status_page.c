@@ -204,7 +204,7 @@ struct keyspace_row {
     struct cluster_numbers numbers; /* all 0 in a strong keyspace */
     uint64_t ttl_ms;
     uint32_t history_s;
-    uint16_t home;
+    uint16_t home, number;
     struct cluster_usage usage;
 };
 
@@ -215,9 +215,11 @@ static void append_keyspace(const struct keyspace_row *k, bool first, struct buf
     append_text(out, "name", k->name);
     buffer_append_str(out, ",");
     append_text(out, "mode", quorum ? "quorum" : "strong");
+    append_known(out, "db", k->number != 0, k->number);
     append_known(out, "replicas", true, k->replicas);
     append_known(out, "read", quorum, k->numbers.read);
     append_known(out, "write", quorum, k->numbers.write);
+    append_known(out, "siblings", quorum, k->numbers.siblings);
     append_known(out, "ttl", true, k->ttl_ms / 1000);
     if (k->history_s != 0)
         append_known(out, "history", true, k->history_s);
@@ -243,6 +245,7 @@ static void append_cluster_keyspaces(const struct server_look *look, struct buff
             .ttl_ms = k->ttl_ms,
             .history_s = k->history_seconds,
             .home = k->home,
+            .number = k->number,
             .usage = cluster_usage(&look->facts, k),
         };
         append_keyspace(&row, i == 0, out);
@@ -258,6 +261,7 @@ static void append_standalone_keyspaces(const struct server_figures *f, struct b
             .ttl_ms = f->keyspaces[db].ttl_ms,
             .history_s = f->keyspaces[db].history_s,
             .home = f->keyspaces[db].home,
+            .number = f->keyspaces[db].number,
             .usage = {.known = true,
                       .estimated = !f->node.db[db].exact,
                       .keys = f->node.db[db].keys,

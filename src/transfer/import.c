@@ -46,6 +46,7 @@ struct import {
     uint64_t seen_until; /* the place of the last key in it: after a reconnect keys come again */
     uint64_t overwritten;
     bool warned_of_expiry;
+    bool warned_of_siblings; /* in the current keyspace */
 
     struct resume_state state; /* place: everything before it is answered */
     uint64_t resumed;          /* records stored by earlier runs */
@@ -155,9 +156,9 @@ static int follow_keyspace(struct import *im, struct slice name, struct failure 
     if (st < 0)
         return st;
     if (created)
-        fprintf(stderr, "created keyspace %s; KEYSPACE ALTER changes its replicas and its TTL\n",
-                text);
+        keyspaces_tell_created(im->client);
     memcpy(im->keyspace, text, sizeof(text));
+    im->warned_of_siblings = false;
     return 0;
 }
 
@@ -198,16 +199,35 @@ static int close_key(struct import *im, struct failure *failure)
     return store(im, &entry, failure);
 }
 
+/* An export repeats a key for each of its siblings, and does not say what kind its keyspace was. */
+static void warn_of_siblings(struct import *im)
+{
+    BUFFER_AUTO struct buffer text = {0};
+    bool named = im->keyspace[strspn(im->keyspace, "0123456789")] != '\0';
+    if (!im->args->all || im->snapshot != NULL || !named || im->warned_of_siblings)
+        return;
+    im->warned_of_siblings = true;
+    buffer_printf(&text,
+                  "keyspace %s: the file repeats keys, as an export of a keyspace with SIBLINGS "
+                  "does. To keep all their values, create the target before the import: KEYSPACE "
+                  "CREATE %s MODE quorum SIBLINGS",
+                  im->keyspace, im->keyspace);
+    tell(im, &text);
+}
+
 /* Names the current key if an earlier record had it. A snapshot has each key of a database once,
  * so its keys meet only where --keyspace puts all databases into one. */
 static void check_overwrites(struct import *im)
 {
     uint64_t place = im->snapshot != NULL ? im->mark.behind.line : im->mark.behind.offset;
-    if (place <= im->seen_until || (im->snapshot != NULL && !im->args->keyspace_given))
+    if (place <= im->seen_until || (im->snapshot != NULL && !im->args->keyspace_given) ||
+        sink_adds_siblings(im->sink))
         return;
     im->seen_until = place;
     uint64_t earlier = seen_add(&im->seen, slice_str(im->keyspace), buffer_slice(&im->key),
                                 im->snapshot != NULL ? place : im->mark.line);
+    if (earlier != 0)
+        warn_of_siblings(im);
     if (earlier == 0 || im->overwritten++ >= SHOWN_ERRORS_MAX)
         return;
     BUFFER_AUTO struct buffer text = {0};
@@ -279,17 +299,14 @@ static int run_snapshot(struct import *im, struct failure *failure)
     return finished < 0 ? finished : st;
 }
 
-static void warn_of_expiry(struct import *im, struct slice name)
+static void warn_of_expiry(struct import *im, const struct sink_mark *mark, struct slice why)
 {
     BUFFER_AUTO struct buffer text = {0};
-    if (name.len == 0 || im->warned_of_expiry)
+    if (why.len == 0 || im->warned_of_expiry)
         return;
     im->warned_of_expiry = true;
-    buffer_printf(
-        &text,
-        "torc: \"%.*s\" is stored as data, and sets no TTL. If keys should expire, call it "
-        "ttl_s, ttl_ms or expires_at; --ttl-unit none silences this warning.",
-        (int)name.len, (const char *)name.data);
+    buffer_printf(&text, "line %" PRIu64 ", and any like it, gets no TTL from the file: %.*s",
+                  mark->line, (int)why.len, (const char *)why.data);
     tell(im, &text);
 }
 
@@ -301,7 +318,7 @@ static int take_record(struct import *im, const struct entry *entry, const struc
                                     .ttl_ms = entry->ttl_ms,
                                     .expires_at_ms = entry->expires_at_ms,
                                     .part = entry->part};
-    warn_of_expiry(im, buffer_slice(&entry->unused_expiry));
+    warn_of_expiry(im, mark, buffer_slice(&entry->unused_expiry));
     return take_entry(im, &view, buffer_slice(&entry->keyspace), mark, failure);
 }
 

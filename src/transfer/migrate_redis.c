@@ -74,6 +74,12 @@ static int on_item(void *ctx, const struct entry_view *item, struct failure *fai
     buffer_append_slice(&m->key, item->key);
     struct sink_mark mark = {0};
     sink_mark_key(&mark, buffer_slice(&m->key));
+    if (item->is_sibling && !m->args->dry_run && !sink_adds_siblings(m->sink)) {
+        on_refused(m, &mark,
+                   slice_str("one of its concurrent values is left out: copy into a keyspace with "
+                             "SIBLINGS"));
+        return 0;
+    }
     m->has_parts |= item->part.kind != PART_STRING;
     return m->args->dry_run ? foresee(m, item, &mark)
                             : part_store(m->sink, buffer_slice(&m->key), item, &mark, failure);
@@ -163,9 +169,11 @@ static int copy_all(struct migration *m, struct client *target, struct failure *
     int st = redis_source_list(m->source, false, failure);
     for (size_t i = 0; st == 0 && i < m->source->databases.count; i++) {
         const char *name = m->source->databases.rows[i].name;
-        bool created;
+        bool created = false;
         if (!m->args->dry_run)
             st = keyspaces_use(target, name, true, failure, &created);
+        if (st == 0 && created)
+            keyspaces_tell_created(target);
         if (st == 0)
             st = copy_database(m, name, failure);
         if (st == 0 && !m->args->dry_run)
