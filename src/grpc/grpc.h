@@ -10,8 +10,8 @@
  *
  * Limits. Requests and watchers may take GRPC_CLIENT_BYTES_MAX of one client and
  * GRPC_PORT_BYTES_MAX of all. Beyond that they are refused, except for a client's first
- * GRPC_CLIENT_BYTES_MIN. Large requests wait for their window instead. Unsent responses count
- * towards client-output-memory. */
+ * GRPC_CLIENT_BYTES_MIN, which is all that it gets before a call has had a user. Large requests
+ * wait for their window instead. Unsent responses count towards client-output-memory. */
 #pragma once
 
 #include "base/buffer.h"
@@ -66,6 +66,7 @@ struct grpc_client_options {
 struct grpc_client *grpc_client_create(struct grpc_port *port,
                                        const struct grpc_client_options *options);
 void grpc_client_free(struct grpc_client *client);
+bool grpc_client_is_admitted(const struct grpc_client *client); /* a call has had a user */
 
 struct grpc_headers {
     struct slice path;  /* "/etcdserverpb.KV/Put" */

@@ -4,13 +4,14 @@
  *   hexadecimal of: be64 expiry in ms | MAC | user's name
  *
  * The MAC is BLAKE2b, keyed by the cluster's secret, of the expiry, the name and the user's
- * passwords. So a changed password ends its tokens, and without a secret forging a token is still
- * as hard as guessing the password. */
+ * passwords. So a changed password ends its tokens. A standalone node without a secret draws a key
+ * at each start: otherwise the hashes that ACL LIST shows would be enough to make a token. */
 #include <sodium/crypto_generichash.h>
 #include <sodium/utils.h>
 
 #include "acl/rights.h"
 #include "base/mem.h"
+#include "cluster/cluster_view.h"
 #include "command/auth.h"
 #include "command/permit.h"
 #include "grpc/private.h"
@@ -26,15 +27,21 @@
 
 void grpc_login_secret(struct grpc_port *port, struct slice secret)
 {
-    crypto_generichash(port->secret, sizeof(port->secret), secret.data, secret.len, NULL, 0);
+    struct env *env = port->front->shard->env;
+    crypto_generichash(port->cluster_secret, GRPC_SECRET_BYTES, secret.data, secret.len, NULL, 0);
+    memcpy(port->standalone_secret, port->cluster_secret, GRPC_SECRET_BYTES);
+    for (size_t at = 0; secret.len == 0 && at < GRPC_SECRET_BYTES; at += 8)
+        bytes_put_be64(port->standalone_secret + at, env->ops->random(env));
 }
 
 static void make_mac(const struct grpc_port *port, const struct user *u, const uint8_t expiry[8],
                      uint8_t ret_mac[MAC_BYTES])
 {
     const char *setting = u == port->front->users->preset ? grpc_settings(port)->password : "";
+    const uint8_t *key = cluster_view_clustered(port->front->shard->view) ? port->cluster_secret
+                                                                          : port->standalone_secret;
     crypto_generichash_state state;
-    crypto_generichash_init(&state, port->secret, sizeof(port->secret), MAC_BYTES);
+    crypto_generichash_init(&state, key, GRPC_SECRET_BYTES, MAC_BYTES);
     crypto_generichash_update(&state, expiry, 8);
     crypto_generichash_update(&state, (const uint8_t *)u->name, strlen(u->name) + 1);
     for (unsigned i = 0; i < u->passwords.count; i++)
@@ -143,7 +150,7 @@ void grpc_login_certificate(struct grpc_client *client, const char *name)
 
 void grpc_login_call(struct grpc_call *call, struct slice token)
 {
-    const struct grpc_client *client = call->client;
+    struct grpc_client *client = call->client;
     const struct front *f = call->port->front;
     const struct user *u = NULL;
     if (client->closed) {
@@ -167,8 +174,10 @@ void grpc_login_call(struct grpc_call *call, struct slice token)
     } else {
         grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "etcdserver: user name is empty");
     }
-    if (!call->finished)
-        call->user = user_ref(u);
+    if (call->finished)
+        return;
+    call->user = user_ref(u);
+    client->admitted = true;
 }
 
 bool grpc_login_may(const struct grpc_call *call, const struct slice *argv, int argc)
@@ -177,4 +186,25 @@ bool grpc_login_may(const struct grpc_call *call, const struct slice *argv, int 
     int arg;
     return u != NULL && u->on &&
            rights_check(u, command_resolve(argv, argc), argv, argc, &arg) == RIGHTS_YES;
+}
+
+static bool may_go_on(const struct grpc_call *call)
+{
+    bool renews = call->method->call == ETCD_CALL_KEEPALIVE;
+    const struct slice argv[] = {slice_str("ETCD"), slice_str(renews ? "FREE" : "EVENTS"),
+                                 slice_str(ETCD_STORE_KEY), slice_str("1"), slice_str("0")};
+    return grpc_login_may(call, argv, ARRAY_SIZE(argv));
+}
+
+void grpc_login_follow(struct grpc_port *port)
+{
+    users_unref(port->users);
+    port->users = users_ref(port->front->users);
+    list_foreach (node, &port->clients) {
+        list_foreach (of_call, &list_entry(node, struct grpc_client, link)->calls) {
+            struct grpc_call *call = list_entry(of_call, struct grpc_call, link);
+            if (!call->finished && call->method->streams > 0 && !may_go_on(call))
+                grpc_call_finish(call, GRPC_PERMISSION_DENIED, DENIED_TEXT);
+        }
+    }
 }

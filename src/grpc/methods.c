@@ -2,7 +2,7 @@
 #include "grpc/private.h"
 #include "grpc/watch.h"
 
-#define SHORT_BYTES_MAX    1024 /* of requests that are a few numbers */
+#define SHORT_BYTES_MAX    1024 /* of messages that are a few numbers */
 #define LOGIN_BYTES_MAX    8192
 #define WATCH_BYTES_MAX    (4 * ETCD_KEY_BYTES_MAX)
 #define RENEWALS_MAX       64          /* of one stream at a time */
@@ -62,10 +62,23 @@ static void reply_whole(struct grpc_call *call, const struct resp_reply *reply)
     grpc_reply_end(call, begun);
 }
 
-/* A write has happened, so its response is always sent. */
+/* Writes are not paused, or a long response would hold up the renewals of leases. So a client that
+ * reads nothing loses their long responses. */
+static bool write_response_fits(struct grpc_call *call, size_t bytes)
+{
+    if (bytes > SHORT_BYTES_MAX && grpc_client_is_full(call->client) &&
+        !grpc_port_has_room(call->port))
+        grpc_call_finish(
+            call, GRPC_RESOURCE_EXHAUSTED,
+            "torc: the write took effect, but its response does not fit client-output-memory");
+    return !call->finished;
+}
+
 static bool response_fits(struct grpc_call *call, size_t bytes)
 {
-    if (call->pool == POOL_WRITES || bytes <= ALWAYS_BYTES)
+    if (call->pool == POOL_WRITES)
+        return write_response_fits(call, bytes);
+    if (bytes <= ALWAYS_BYTES)
         return true;
     if (bytes > RESPONSE_BYTES_MAX)
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED,

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "acl/users.h"
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/number.h"
@@ -19,8 +20,8 @@
 bool grpc_client_fits(const struct grpc_client *client, uint64_t bytes)
 {
     uint64_t own = client->bytes + bytes;
-    return own <= GRPC_CLIENT_BYTES_MIN ||
-           (own <= GRPC_CLIENT_BYTES_MAX && client->port->bytes + bytes <= GRPC_PORT_BYTES_MAX);
+    return own <= GRPC_CLIENT_BYTES_MIN || (client->admitted && own <= GRPC_CLIENT_BYTES_MAX &&
+                                            client->port->bytes + bytes <= GRPC_PORT_BYTES_MAX);
 }
 
 void grpc_client_count(struct grpc_client *client, int64_t bytes)
@@ -30,13 +31,18 @@ void grpc_client_count(struct grpc_client *client, int64_t bytes)
     metrics_add(&client->port->metrics->etcd_request_bytes, (uint64_t)bytes);
 }
 
+bool grpc_client_is_full(const struct grpc_client *client)
+{
+    return client->output_bytes > CLIENT_OUTPUT_BYTES_MAX;
+}
+
 /* Pages of unfinished responses pause nothing: only more reads can finish them. */
 void grpc_client_count_output(struct grpc_client *client, int64_t out, int64_t body)
 {
     client->output_bytes += (uint64_t)out;
     metrics_add(&client->port->metrics->client_output_bytes, (uint64_t)(out + body));
-    pool_pause(&client->pools[POOL_READS], client->output_bytes > CLIENT_OUTPUT_BYTES_MAX);
-    pool_pause(&client->pools[POOL_LOCAL_READS], client->output_bytes > CLIENT_OUTPUT_BYTES_MAX);
+    pool_pause(&client->pools[POOL_READS], grpc_client_is_full(client));
+    pool_pause(&client->pools[POOL_LOCAL_READS], grpc_client_is_full(client));
 }
 
 bool grpc_port_has_room(const struct grpc_port *port)
@@ -47,7 +53,7 @@ bool grpc_port_has_room(const struct grpc_port *port)
 
 bool grpc_client_has_room(const struct grpc_client *client)
 {
-    return client->output_bytes <= CLIENT_OUTPUT_BYTES_MAX && grpc_port_has_room(client->port);
+    return !grpc_client_is_full(client) && grpc_port_has_room(client->port);
 }
 
 static uint64_t unread_bytes(const struct grpc_client *client)
@@ -131,6 +137,11 @@ void grpc_client_free(struct grpc_client *client)
     free(client);
 }
 
+bool grpc_client_is_admitted(const struct grpc_client *client)
+{
+    return client->admitted;
+}
+
 /* --- upkeep --- */
 
 /* A cluster syncs each write of a strong keyspace. Without persistence no store outlives a cut. */
@@ -207,6 +218,7 @@ struct grpc_port *grpc_port_create(struct front *front, const struct grpc_port_o
     struct grpc_port *port = mem_zalloc(sizeof(*port));
     port->front = front;
     port->metrics = &front->node->metrics[front->shard->id];
+    port->users = users_ref(front->users);
     port->timer.fire = on_tick;
     list_init(&port->clients);
     pool_set_init(&port->pools, front, options);
@@ -231,7 +243,8 @@ void grpc_port_free(struct grpc_port *port)
     pool_cancel(&port->upkeep);
     pool_free(&port->upkeep_pool);
     pool_set_free(&port->pools);
-    explicit_bzero(port->secret, sizeof(port->secret));
+    users_unref(port->users);
+    explicit_bzero(port, sizeof(*port)); /* for its secrets */
     free(port);
 }
 
@@ -242,6 +255,8 @@ void grpc_port_run(struct grpc_port *port)
 
 void grpc_port_collect(struct grpc_port *port)
 {
+    if (unlikely(port->users != port->front->users))
+        grpc_login_follow(port);
     pool_set_collect(&port->pools);
     watches_serve(port->watches);
 }

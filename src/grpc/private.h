@@ -42,8 +42,10 @@ struct grpc_port {
     struct list_head clients;
     struct env_timer timer;
     uint64_t ticks;
-    uint64_t bytes; /* of requests and watchers */
-    uint8_t secret[GRPC_SECRET_BYTES];
+    uint64_t bytes;      /* of requests and watchers */
+    struct users *users; /* by which the rights of streaming calls were checked */
+    /* The keys of tokens: */
+    uint8_t cluster_secret[GRPC_SECRET_BYTES], standalone_secret[GRPC_SECRET_BYTES];
     bool draining;
 };
 
@@ -61,7 +63,7 @@ struct grpc_client {
     uint64_t large_bytes;  /* of these, large requests that have their window */
     uint64_t output_bytes; /* of responses that are not sent */
     char *certified;       /* the user of its certificate; NULL: none */
-    bool peer_local, tls, closed;
+    bool peer_local, tls, closed, admitted;
     char peer[SESSION_ADDRESS_BYTES], local[SESSION_ADDRESS_BYTES];
 };
 
@@ -112,8 +114,9 @@ static inline const struct settings *grpc_settings(const struct grpc_port *port)
 bool grpc_client_fits(const struct grpc_client *client, uint64_t bytes);
 void grpc_client_count(struct grpc_client *client, int64_t bytes);
 void grpc_client_count_output(struct grpc_client *client, int64_t out, int64_t body);
-bool grpc_port_has_room(const struct grpc_port *port); /* in client-output-memory */
-bool grpc_client_has_room(const struct grpc_client *client);
+bool grpc_port_has_room(const struct grpc_port *port);       /* in client-output-memory */
+bool grpc_client_is_full(const struct grpc_client *client);  /* of its own unsent responses */
+bool grpc_client_has_room(const struct grpc_client *client); /* by both limits */
 /* A power cut could lose acknowledged writes, and then their revisions would be given again. */
 bool grpc_port_is_unsafe(const struct grpc_port *port);
 
@@ -152,5 +155,7 @@ void grpc_login_certificate(struct grpc_client *client, const char *name);
 void grpc_login_call(struct grpc_call *call, struct slice token); /* sets its user, or ends it */
 void grpc_login_take(struct grpc_call *call, struct slice message);
 void grpc_login_done(struct pool_asker *asker, struct resp_reply *reply);
+/* After users have changed: ends the streaming calls that their users may no longer make. */
+void grpc_login_follow(struct grpc_port *port);
 /* Whether the call's user may run that command now. */
 bool grpc_login_may(const struct grpc_call *call, const struct slice *argv, int argc);

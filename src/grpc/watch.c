@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "acl/users.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "grpc/ranges.h"
@@ -16,7 +15,6 @@
 #define READS_MAX          4           /* of watchers that are behind, at a time */
 #define PROGRESS_TICKS     (5 * GRPC_TICKS_PER_S)
 #define NO_LEADER_US       3000000
-#define CLOCK_EVERY        64 /* events */
 #define NO_ID              (-1)
 
 enum { /* fields of WatchReply */
@@ -68,7 +66,6 @@ struct watches {
     struct list_head streams;
     struct list_head ready;   /* streams that have something to do */
     struct list_head waiting; /* ... after the tail's next news, or the next tick */
-    struct users *users;      /* by which rights were checked */
     struct buffer events;     /* of a response */
     uint64_t watchers;
 };
@@ -357,26 +354,12 @@ static bool serve_stream(struct watches *all, struct watch_stream *s, uint64_t u
 static void announce(struct watches *all)
 {
     uint64_t until_us = front_now_us(all->port->front) + TURN_US;
-    const struct etcd_event *e;
-    for (unsigned n = 1; (e = tail_next(&all->tail)) != NULL; n++) {
+    for (const struct etcd_event *e; (e = tail_next(&all->tail)) != NULL;) {
         ranges_find(&all->ranges, e->key, on_match, e->revision);
-        if (n % CLOCK_EVERY == 0 && front_now_us(all->port->front) >= until_us)
+        if (front_now_us(all->port->front) >= until_us)
             return;
     }
     list_splice_back(&all->ready, &all->waiting);
-}
-
-static void check_rights(struct watches *all)
-{
-    const struct slice argv[] = {slice_str("ETCD"), slice_str("EVENTS"), slice_str(ETCD_STORE_KEY),
-                                 slice_str("1"), slice_str("0")};
-    users_unref(all->users);
-    all->users = users_ref(all->port->front->users);
-    list_foreach_safe (node, spare, &all->streams) {
-        struct watch_stream *s = list_entry(node, struct watch_stream, link);
-        if (!grpc_login_may(s->call, argv, ARRAY_SIZE(argv)))
-            grpc_call_finish(s->call, GRPC_PERMISSION_DENIED, DENIED_TEXT);
-    }
 }
 
 bool watches_busy(const struct watches *all)
@@ -386,8 +369,6 @@ bool watches_busy(const struct watches *all)
 
 void watches_serve(struct watches *all)
 {
-    if (unlikely(all->users != all->port->front->users))
-        check_rights(all);
     if (all->tail.has_news)
         announce(all);
     if (!tail_is_settled(&all->tail) || list_empty(&all->ready))
@@ -608,7 +589,6 @@ struct watches *watches_create(struct grpc_port *port)
     static const struct tail_ops tail_ops = {.skipped = on_skipped, .lost = on_lost};
     struct watches *all = mem_zalloc(sizeof(*all));
     all->port = port;
-    all->users = users_ref(port->front->users);
     tail_init(&all->tail, &port->pools, &tail_ops);
     ranges_init(&all->ranges, port->front->node->hash_seed);
     pool_init(&all->reads, &port->pools,
@@ -625,7 +605,6 @@ void watches_free(struct watches *all)
     tail_free(&all->tail);
     ranges_free(&all->ranges);
     pool_free(&all->reads);
-    users_unref(all->users);
     buffer_free(&all->events);
     free(all);
 }

@@ -10,6 +10,7 @@
 
 #define WINDOW_BYTES      (16 << 20) /* of the connection */
 #define HEADER_BYTES_MAX  512        /* of a path or a token; a longer one is cut, so it is wrong */
+#define INPUT_BYTES_FIRST 1024       /* at a time, until a call has had a user */
 #define QUEUED_FRAMES_MAX (4 * HTTP2_STREAMS_MAX)
 /* gRPC cancels a call by a reset, and waiting for a lock cancels a watch. */
 #define RESETS_BURST 100000
@@ -204,11 +205,14 @@ static void stream_open(struct http2 *h, int32_t id)
     const struct grpc_headers headers = {.path = buffer_slice(&h->path),
                                          .token = buffer_slice(&h->token),
                                          .needs_leader = h->needs_leader};
+    /* Otherwise the library sends nothing of later streams while an earlier one has output. */
+    const nghttp2_extpri in_turns = {.urgency = NGHTTP2_EXTPRI_DEFAULT_URGENCY, .inc = 1};
     struct stream *s = mem_alloc(sizeof(*s));
     *s = (struct stream){.h = h, .id = id};
     list_node_init(&s->ready_link);
     list_push_back(&h->streams, &s->link);
     CHECK(nghttp2_session_set_stream_user_data(h->session, id, s) == 0);
+    h->broken |= nghttp2_session_change_extpri_stream_priority(h->session, id, &in_turns, 1) < 0;
     if (h->is_post && h->is_grpc)
         s->call = grpc_call_create(h->client, &headers, s);
     else
@@ -329,9 +333,16 @@ void http2_receive(struct http2 *h, struct slice bytes)
     h->broken |= st < 0;
 }
 
-bool http2_wants_input(const struct http2 *h)
+/* A refused call takes memory until its status is sent, and a few bytes make one. */
+size_t http2_input_max(const struct http2 *h)
 {
-    return !h->broken && nghttp2_session_get_outbound_queue_size(h->session) < QUEUED_FRAMES_MAX;
+    return h != NULL && grpc_client_is_admitted(h->client) ? SIZE_MAX : INPUT_BYTES_FIRST;
+}
+
+bool http2_wants_input(const struct http2 *h, bool is_sending)
+{
+    return !h->broken && (!is_sending || grpc_client_is_admitted(h->client)) &&
+           nghttp2_session_get_outbound_queue_size(h->session) < QUEUED_FRAMES_MAX;
 }
 
 static void submit_ready(struct http2 *h)
@@ -368,6 +379,11 @@ void http2_drain(struct http2 *h)
                  nghttp2_submit_goaway(h->session, NGHTTP2_FLAG_NONE,
                                        nghttp2_session_get_last_proc_stream_id(h->session),
                                        NGHTTP2_NO_ERROR, NULL, 0) < 0;
+}
+
+bool http2_is_idle(const struct http2 *h)
+{
+    return list_empty(&h->streams);
 }
 
 bool http2_is_over(const struct http2 *h)

@@ -2,8 +2,8 @@
  * grpc/grpc.h. Bytes of the network go in and come out.
  *
  * The connection's window is always opened again, and the calls decide on their streams' windows.
- * So one stream that waits holds up no other. A client that speaks HTTP/1 gets a sentence in
- * HTTP/1, and a client that breaks the protocol a GOAWAY. */
+ * So one stream that waits holds up no other, and responses are sent in turns. A client that speaks
+ * HTTP/1 gets a sentence in HTTP/1, and a client that breaks the protocol a GOAWAY. */
 #pragma once
 
 #include "grpc/grpc.h"
@@ -22,10 +22,13 @@ struct http2 *http2_create(struct grpc_port *port, const struct grpc_client_opti
 void http2_free(struct http2 *h); /* NULL is allowed */
 
 void http2_receive(struct http2 *h, struct slice bytes);
-bool http2_wants_input(const struct http2 *h); /* false while too many frames wait to be sent */
+size_t http2_input_max(const struct http2 *h); /* for one http2_receive(); NULL: the first */
+/* false while too much waits to be sent. is_sending: the socket has not taken all output. */
+bool http2_wants_input(const struct http2 *h, bool is_sending);
 /* Appends what is to be sent, and stops once `out` has bytes_max. */
 void http2_output(struct http2 *h, struct buffer *out, size_t bytes_max);
 
 void http2_drain(struct http2 *h);            /* sends GOAWAY; the calls under way are finished */
+bool http2_is_idle(const struct http2 *h);    /* it has no stream */
 bool http2_is_over(const struct http2 *h);    /* close it when the output is sent */
 bool http2_is_aborted(const struct http2 *h); /* close it now */

@@ -528,6 +528,11 @@ bool conn_ends_of(int fd, struct conn_ends *ret_ends)
     return true;
 }
 
+bool conn_is_denied(const struct shard_thread *t, const struct conn_ends *ends)
+{
+    return is_denied(t->shared->node, settings_of(t), ends->is_local);
+}
+
 bool conn_count_in(struct shard_thread *t, int fd)
 {
     const struct settings *s = settings_of(t);
@@ -595,7 +600,7 @@ void conn_accept(struct shard_thread *t, int fd, const struct conn_talk *talk)
         close(fd);
         return;
     }
-    if (is_denied(t->shared->node, settings_of(t), ends.is_local)) {
+    if (conn_is_denied(t, &ends)) {
         refuse(fd, denied);
         metrics_add(&t->metrics->connections_rejected, 1);
         metrics_add(&t->metrics->connections_denied, 1);

@@ -60,6 +60,8 @@ struct conn_ends {
 };
 
 bool conn_ends_of(int fd, struct conn_ends *ret_ends); /* false: the peer is gone already */
+bool conn_is_denied(const struct shard_thread *thread,
+                    const struct conn_ends *ends); /* by protected mode */
 /* Counts an accepted client, and sets its socket's options. false: there are max-clients. */
 bool conn_count_in(struct shard_thread *thread, int fd);
 void conn_count_out(struct shard_thread *thread);

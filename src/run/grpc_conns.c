@@ -16,6 +16,10 @@
 #define INPUT_BYTES       (64u << 10)  /* of a connection in a turn */
 #define OUTPUT_BYTES      (256u << 10) /* made ahead of the socket */
 #define OUTPUT_KEEP_BYTES 4096
+#define TICK_US           1000000
+/* Only a call can be told why protected mode refuses it. So a few such connections stay a while. */
+#define DENIED_MAX 16
+#define DENIED_S   2
 
 struct grpc_conn {
     struct loop_socket socket;
@@ -25,6 +29,8 @@ struct grpc_conn {
     struct buffer out;
     struct iovec iov; /* what is left of `out` */
     struct conn_ends ends;
+    unsigned idle_s; /* since its last call or input; if denied, since it was accepted */
+    bool denied;
 };
 
 struct grpc_conns {
@@ -32,7 +38,8 @@ struct grpc_conns {
     struct grpc_port *port; /* NULL: the node loads */
     struct listener_set sockets;
     struct loop_listener listeners[LISTENERS_MAX];
-    unsigned listening;
+    unsigned listening, denied;
+    struct env_timer tick;
     struct list_head conns, output;
     struct buffer secret; /* until the port is made */
     uint8_t input[INPUT_BYTES];
@@ -56,6 +63,16 @@ static void conn_close(struct grpc_conn *c)
         loop_socket_close(c->all->thread->loop, &c->socket);
 }
 
+static void conn_drain(struct grpc_conn *c)
+{
+    if (c->http2 == NULL) {
+        conn_close(c);
+        return;
+    }
+    http2_drain(c->http2);
+    want_flush(c);
+}
+
 static void on_closed(struct loop_socket *socket)
 {
     struct grpc_conn *c = conn_of(socket);
@@ -63,6 +80,7 @@ static void on_closed(struct loop_socket *socket)
     list_remove(&c->link);
     list_remove(&c->output_link);
     conn_count_out(c->all->thread);
+    c->all->denied -= c->denied;
     buffer_free(&c->out);
     free(c);
 }
@@ -76,8 +94,10 @@ static void on_hung_up(struct loop_socket *socket)
 
 static void on_space(struct loop_socket *socket, void **ret_data, size_t *ret_len)
 {
-    *ret_data = conn_of(socket)->all->input;
-    *ret_len = INPUT_BYTES;
+    const struct grpc_conn *c = conn_of(socket);
+    size_t most = http2_input_max(c->http2);
+    *ret_data = c->all->input;
+    *ret_len = most < INPUT_BYTES ? most : INPUT_BYTES;
 }
 
 static void begin_http2(struct grpc_conn *c)
@@ -104,6 +124,8 @@ static void on_received(struct loop_socket *socket, ssize_t result)
     }
     metrics_add(&metrics->net_input_bytes, (uint64_t)result);
     metrics_add(&metrics->socket_reads, 1);
+    if (!c->denied)
+        c->idle_s = 0;
     if (c->http2 == NULL)
         begin_http2(c);
     http2_receive(c->http2, slice_make(c->all->input, (size_t)result));
@@ -132,7 +154,7 @@ static void conn_flush(struct grpc_conn *c)
         buffer_free(&c->out);
     if (c->iov.iov_len > 0 && !c->socket.sending)
         loop_send(loop, &c->socket, &c->iov, 1);
-    if (!c->socket.receiving && http2_wants_input(c->http2))
+    if (!c->socket.receiving && http2_wants_input(c->http2, c->socket.sending))
         loop_receive(loop, &c->socket);
 }
 
@@ -161,7 +183,6 @@ static const struct loop_socket_ops socket_ops = {
     .closed = on_closed,
 };
 
-/* Protected mode refuses each call instead, since only a call can be told why. */
 static void on_accepted(struct loop_listener *listener, int fd)
 {
     struct grpc_conns *all = listener->owner;
@@ -172,7 +193,10 @@ static void on_accepted(struct loop_listener *listener, int fd)
         log_event(LOG_WARNING, "accept_failed", "error=%s", strerror(-fd));
         return;
     }
-    if (!conn_ends_of(fd, &ends) || !conn_count_in(t, fd)) {
+    bool there = conn_ends_of(fd, &ends), denied = there && conn_is_denied(t, &ends);
+    metrics_add(&t->metrics->connections_rejected, denied);
+    metrics_add(&t->metrics->connections_denied, denied);
+    if (!there || (denied && all->denied == DENIED_MAX) || !conn_count_in(t, fd)) {
         close(fd);
         return;
     }
@@ -185,6 +209,8 @@ static void on_accepted(struct loop_listener *listener, int fd)
     }
     c->all = all;
     c->ends = ends;
+    c->denied = denied;
+    all->denied += denied;
     list_node_init(&c->output_link);
     list_push_back(&all->conns, &c->link);
     if (s->tls != TLS_OFF) {
@@ -203,6 +229,28 @@ static void stop_listening(struct grpc_conns *all)
 }
 
 /* --- all of them --- */
+
+/* A connection whose time is over gets a GOAWAY. It is closed a second later if it takes none. */
+static void conn_tick(struct grpc_conn *c, uint64_t timeout_s)
+{
+    uint64_t most_s = c->denied ? DENIED_S : timeout_s;
+    bool counts = c->denied || (most_s > 0 && (c->http2 == NULL || http2_is_idle(c->http2)));
+    c->idle_s = counts ? c->idle_s + 1 : 0;
+    if (c->idle_s > most_s + 1)
+        conn_close(c);
+    else if (c->idle_s > most_s)
+        conn_drain(c);
+}
+
+static void on_tick(struct env_timer *timer)
+{
+    struct grpc_conns *all = container_of(timer, struct grpc_conns, tick);
+    struct shard_thread *t = all->thread;
+    const struct settings *s = __atomic_load_n(&t->shared->node->settings, __ATOMIC_ACQUIRE);
+    list_foreach (node, &all->conns)
+        conn_tick(list_entry(node, struct grpc_conn, link), (uint64_t)s->timeout);
+    loop_timer(t->loop, timer, loop_now(t->loop).mono_us + TICK_US);
+}
 
 static int read_secret(const struct settings *s, struct buffer *out, char error[CONFIG_ERROR_BYTES])
 {
@@ -261,6 +309,8 @@ void grpc_conns_start(struct grpc_conns *all)
         .secret = buffer_slice(&all->secret), .yield = on_yield, .has_room = on_has_room, .ctx = t};
     all->port = grpc_port_create(t->front, &options);
     buffer_free(&all->secret);
+    all->tick.fire = on_tick;
+    on_tick(&all->tick);
     for (unsigned i = 0; i < all->sockets.count; i++) {
         int st = loop_listen(t->loop, &all->listeners[all->listening], all->sockets.fds[i],
                              on_accepted, all);
@@ -301,15 +351,8 @@ void grpc_conns_drain(struct grpc_conns *all)
         return;
     stop_listening(all);
     grpc_port_drain(all->port);
-    list_foreach (node, &all->conns) {
-        struct grpc_conn *c = list_entry(node, struct grpc_conn, link);
-        if (c->http2 == NULL) {
-            conn_close(c);
-            continue;
-        }
-        http2_drain(c->http2);
-        want_flush(c);
-    }
+    list_foreach (node, &all->conns)
+        conn_drain(list_entry(node, struct grpc_conn, link));
 }
 
 void grpc_conns_close(struct grpc_conns *all)
@@ -317,6 +360,7 @@ void grpc_conns_close(struct grpc_conns *all)
     if (all == NULL)
         return;
     stop_listening(all);
+    loop_timer_cancel(all->thread->loop, &all->tick);
     list_foreach (node, &all->conns) {
         struct grpc_conn *c = list_entry(node, struct grpc_conn, link);
         conn_close(c);

@@ -4,6 +4,7 @@ A message is a list of (field number, value) pairs, where a value is a number, b
 """
 
 import collections
+import contextlib
 import ctypes
 import socket
 import struct
@@ -20,17 +21,17 @@ END_STREAM, END_HEADERS, ACK = 1, 4, 1
 FIRST_WINDOW, FRAME_BYTES, WIDE = 65535, 16384, 1 << 30
 
 
-def port_flags(port):
-    return ["--etcd-address", "127.0.0.1:%d" % port]
+def port_flags(port, address="127.0.0.1"):
+    return ["--etcd-address", "%s:%d" % (address, port)]
 
 
 def init_store(server):
     return program.Client(server)("etcd", "init")
 
 
-def standalone(*extra, init=True, fsync="always"):
+def standalone(*extra, init=True, fsync="always", address="127.0.0.1"):
     port = free_port()
-    server = Server(fsync, [*port_flags(port), "--partitions", str(FEW), *extra], redis=False)
+    server = Server(fsync, [*port_flags(port, address), "--partitions", str(FEW), *extra], redis=False)
     server.etcd_port = port
     if init:
         init_store(server).expect()
@@ -211,8 +212,8 @@ class Stream:
 class Client:
     """`window`: what the server may send on each stream until Stream.allow(). `tls`: an SSLContext."""
 
-    def __init__(self, server, window=WIDE, tls=None, **metadata):
-        self.socket = socket.create_connection(("127.0.0.1", server.etcd_port), timeout=WAIT_S)
+    def __init__(self, server, window=WIDE, tls=None, host="127.0.0.1", **metadata):
+        self.socket = socket.create_connection((host, server.etcd_port), timeout=WAIT_S)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_hostname="localhost")
@@ -252,6 +253,11 @@ class Client:
             self.goaway = struct.unpack(">I", payload[4:8])[0]
         self.pongs += kind == PING
         stream.over |= kind == RESET or (kind in (DATA, HEADERS) and bool(flags & END_STREAM))
+
+    def read_to_close(self):
+        with contextlib.suppress(ConnectionError):
+            while True:
+                self.read()
 
     def ping(self):
         """The server has read all that was sent."""
