@@ -12,6 +12,8 @@
 #define HEADER_BYTES_MAX  512        /* of a path or a token; a longer one is cut, so it is wrong */
 #define INPUT_BYTES_FIRST 1024       /* at a time, until a call has had a user */
 #define QUEUED_FRAMES_MAX (4 * HTTP2_STREAMS_MAX)
+#define PING_FRAME_BYTES  17
+#define FRAME_TYPE_AT     3
 /* gRPC cancels a call by a reset, and waiting for a lock cancels a watch. */
 #define RESETS_BURST 100000
 #define RESETS_PER_S 20000
@@ -371,6 +373,11 @@ void http2_output(struct http2 *h, struct buffer *out, size_t bytes_max)
         else if (list_empty(&h->ready))
             return;
     }
+}
+
+bool http2_may_wait(struct slice output)
+{
+    return output.len == PING_FRAME_BYTES && output.data[FRAME_TYPE_AT] == NGHTTP2_PING;
 }
 
 void http2_drain(struct http2 *h)

@@ -27,6 +27,10 @@ size_t http2_input_max(const struct http2 *h); /* for one http2_receive(); NULL:
 bool http2_wants_input(const struct http2 *h, bool is_sending);
 /* Appends what is to be sent, and stops once `out` has bytes_max. */
 void http2_output(struct http2 *h, struct buffer *out, size_t bytes_max);
+/* Whether that output is only the answer to a ping. gRPC's clients send one behind each response,
+ * to size their windows. If its answer waits for the next response, both sides save a system call.
+ */
+bool http2_may_wait(struct slice output);
 
 void http2_drain(struct http2 *h);            /* sends GOAWAY; the calls under way are finished */
 bool http2_is_idle(const struct http2 *h);    /* it has no stream */

@@ -16,6 +16,7 @@
 #define INPUT_BYTES       (64u << 10)  /* of a connection in a turn */
 #define OUTPUT_BYTES      (256u << 10) /* made ahead of the socket */
 #define OUTPUT_KEEP_BYTES 4096
+#define WAIT_US           50000 /* of output that may wait for more */
 #define TICK_US           1000000
 /* Only a call can be told why protected mode refuses it. So a few such connections stay a while. */
 #define DENIED_MAX 16
@@ -27,7 +28,8 @@ struct grpc_conn {
     struct http2 *http2; /* NULL: nothing has come yet, and a TLS handshake may be under way */
     struct list_node link, output_link;
     struct buffer out;
-    struct iovec iov; /* what is left of `out` */
+    struct iovec iov; /* what is left of `out`; empty while that waits */
+    struct env_timer wait;
     struct conn_ends ends;
     unsigned idle_s; /* since its last call or input; if denied, since it was accepted */
     bool denied;
@@ -77,6 +79,7 @@ static void on_closed(struct loop_socket *socket)
 {
     struct grpc_conn *c = conn_of(socket);
     http2_free(c->http2);
+    loop_timer_cancel(c->all->thread->loop, &c->wait);
     list_remove(&c->link);
     list_remove(&c->output_link);
     conn_count_out(c->all->thread);
@@ -134,6 +137,27 @@ static void on_received(struct loop_socket *socket, ssize_t result)
 
 /* --- output --- */
 
+static void on_waited(struct env_timer *timer)
+{
+    struct grpc_conn *c = container_of(timer, struct grpc_conn, wait);
+    c->iov = (struct iovec){c->out.data, c->out.len};
+    want_flush(c);
+}
+
+static void take_output(struct grpc_conn *c)
+{
+    struct loop *loop = c->all->thread->loop;
+    if (!c->wait.armed)
+        buffer_clear(&c->out);
+    http2_output(c->http2, &c->out, OUTPUT_BYTES);
+    if (!http2_may_wait(buffer_slice(&c->out))) {
+        loop_timer_cancel(loop, &c->wait);
+        c->iov = (struct iovec){c->out.data, c->out.len};
+    } else if (!c->wait.armed) {
+        loop_timer(loop, &c->wait, loop_now(loop).mono_us + WAIT_US);
+    }
+}
+
 static void conn_flush(struct grpc_conn *c)
 {
     struct loop *loop = c->all->thread->loop;
@@ -141,16 +165,13 @@ static void conn_flush(struct grpc_conn *c)
         conn_close(c);
     if (c->socket.closing)
         return;
-    if (!c->socket.sending && c->iov.iov_len == 0) {
-        buffer_clear(&c->out);
-        http2_output(c->http2, &c->out, OUTPUT_BYTES);
-        c->iov = (struct iovec){c->out.data, c->out.len};
-    }
+    if (!c->socket.sending && c->iov.iov_len == 0)
+        take_output(c);
     if (c->iov.iov_len == 0 && http2_is_over(c->http2)) {
         conn_close(c);
         return;
     }
-    if (c->iov.iov_len == 0 && c->out.cap > OUTPUT_KEEP_BYTES)
+    if (c->out.len == 0 && c->out.cap > OUTPUT_KEEP_BYTES)
         buffer_free(&c->out);
     if (c->iov.iov_len > 0 && !c->socket.sending)
         loop_send(loop, &c->socket, &c->iov, 1);
@@ -208,6 +229,7 @@ static void on_accepted(struct loop_listener *listener, int fd)
         return;
     }
     c->all = all;
+    c->wait.fire = on_waited;
     c->ends = ends;
     c->denied = denied;
     all->denied += denied;
