@@ -1,0 +1,8 @@
+/* KEYSPACE CREATE, ALTER and DROP in a cluster. A change is a command to the cluster log, whose
+ * answer ends the call. The features that it needs are switched on first, so that no older node is
+ * asked for it. */
+#pragma once
+
+struct call;
+
+void keyspace_cluster_change(struct call *c);
