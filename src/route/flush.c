@@ -313,6 +313,18 @@ static bool has_stamp(const struct reach *r, uint64_t dbs)
     return (r->quorum & dbs) != 0 && (cluster_stamps_on(r->view->state) || may);
 }
 
+/* If the command needs the feature and that is off, it is switched on first. */
+static struct flush *begin_behind(struct call *c, uint8_t feature, bool needs,
+                                  const struct cluster_command *command)
+{
+    const struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {.feature = feature}};
+    if (!needs || (cluster_state_features(c->shard->view->state) >> feature & 1))
+        return begin(c, command);
+    struct flush *x = begin(c, &on);
+    x->then = *command;
+    return x;
+}
+
 static void flush(struct call *c, bool all)
 {
     const struct reach *r = c->front->reach;
@@ -328,25 +340,18 @@ static void flush(struct call *c, bool all)
     session_touch_all(c->session, UINT64_C(1) << c->db);
     struct cluster_command command = {.code = CLUSTER_KEYSPACE_FLUSH,
                                       .keyspace_flush = {.keyspace = keyspace, .epoch = epoch}};
-    const struct cluster_command feature = {.code = CLUSTER_FEATURE,
-                                            .feature = {.feature = WIRE_FEATURE_FLUSHES}};
     uint64_t stamp =
         has_stamp(r, dbs) ? quorums_flush_stamp(c->shard->node->groups[c->shard->id]) : 0;
     if (stamp != 0)
         command = (struct cluster_command){
             .code = CLUSTER_QUORUM_FLUSH,
             .quorum_flush = {.keyspace = keyspace, .epoch = epoch, .stamp = stamp}};
-    bool begins = stamp != 0 && !cluster_stamps_on(r->view->state);
-    struct flush *x = begin(c, begins ? &feature : &command);
+    struct flush *x = begin_behind(c, WIRE_FEATURE_FLUSHES, stamp != 0, &command);
     x->dbs = dbs;
-    if (begins)
-        x->then = command;
 }
 
 void route_flush_rehome(struct call *c, const struct cluster_keyspace *k, uint16_t home)
 {
-    const struct cluster_command feature = {.code = CLUSTER_FEATURE,
-                                            .feature = {.feature = WIRE_FEATURE_HOMES}};
     struct cluster_command command = {
         .code = CLUSTER_HOME_FLUSH,
         .home_flush = {.keyspace = k->id, .epoch = k->epoch, .home = home}};
@@ -354,29 +359,20 @@ void route_flush_rehome(struct call *c, const struct cluster_keyspace *k, uint16
         command =
             (struct cluster_command){.code = CLUSTER_KEYSPACE_FLUSH,
                                      .keyspace_flush = {.keyspace = k->id, .epoch = k->epoch}};
-    bool begins = home != k->home &&
-                  !(cluster_state_features(c->shard->view->state) >> WIRE_FEATURE_HOMES & 1);
     session_touch_all(c->session, UINT64_C(1) << k->place);
-    struct flush *x = begin(c, begins ? &feature : &command);
+    struct flush *x = begin_behind(c, WIRE_FEATURE_HOMES, home != k->home, &command);
     x->dbs = UINT64_C(1) << k->place;
     x->rehomes = true;
-    if (begins)
-        x->then = command;
 }
 
 void route_flush_history(struct call *c, const struct cluster_keyspace *k, uint32_t seconds)
 {
-    const struct cluster_command feature = {.code = CLUSTER_FEATURE,
-                                            .feature = {.feature = WIRE_FEATURE_HISTORY}};
     const struct cluster_command command = {
         .code = CLUSTER_HISTORY,
         .history = {.keyspace = k->id, .epoch = k->epoch, .seconds = seconds}};
-    bool begins = !(cluster_state_features(c->shard->view->state) >> WIRE_FEATURE_HISTORY & 1);
-    struct flush *x = begin(c, begins ? &feature : &command);
+    struct flush *x = begin_behind(c, WIRE_FEATURE_HISTORY, true, &command);
     x->dbs = UINT64_C(1) << k->place;
     x->history = true;
-    if (begins)
-        x->then = command;
 }
 
 /* BACKUP ENDSESSIONS */
