@@ -71,6 +71,8 @@ void backup_keyspace_describe(const struct backup_target_keyspace *kind, struct 
         buffer_append_str(out, " PARTITIONS 1");
     if (kind->number != 0)
         buffer_printf(out, " DB %u", kind->number);
+    if (kind->history_s != 0)
+        buffer_printf(out, " HISTORY %" PRIu64, kind->history_s);
 }
 
 void backup_keyspace_tell_fit(const struct backup_target *t, const struct backup_keyspace *k,
@@ -208,6 +210,25 @@ int backup_keyspace_set_number(struct client *client, const char *name, unsigned
                          (int)reply.len, (const char *)reply.data, client_advice(&reply));
     resp_reply_free(&reply);
     return st;
+}
+
+int backup_keyspace_set_history(struct client *client, const char *name, uint64_t seconds,
+                                struct failure *failure)
+{
+    char digits[NUMBER_BYTES];
+    struct resp_reply reply;
+    snprintf(digits, sizeof(digits), "%" PRIu64, seconds);
+    int st = client_call_words(client, failure, &reply, 5,
+                               (const char *[]){"KEYSPACE", "ALTER", name, "HISTORY", digits});
+    if (st < 0)
+        return st;
+    if (reply.type == RESP_REPLY_ERROR)
+        fprintf(stderr,
+                "torc: WARNING: keyspace %s has HISTORY %s in the backup, but setting it here "
+                "failed: %.*s\n",
+                name, digits, (int)reply.len, (const char *)reply.data);
+    resp_reply_free(&reply);
+    return 0;
 }
 
 /* --- keys that are there --- */

@@ -28,6 +28,9 @@ int backup_keyspace_set_home(struct client *client, const char *name, struct fai
 /* Gives it a database number. One that is taken, or a server without numbers, is only a warning. */
 int backup_keyspace_set_number(struct client *client, const char *name, unsigned number,
                                struct failure *failure);
+/* Starts a history. A refusal is only a warning. */
+int backup_keyspace_set_history(struct client *client, const char *name, uint64_t seconds,
+                                struct failure *failure);
 
 /* ST_EXISTS: the target holds keys of the selection. May change the keyspace that `client` uses. */
 int backup_keyspaces_check_empty(struct client *client, const struct backup_selection *s,

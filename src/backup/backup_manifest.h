@@ -27,6 +27,7 @@
 struct backup_keyspace {
     char name[CLIENT_KEYSPACE_BYTES_MAX + 1];
     uint64_t ttl_ms;
+    uint64_t history_s;   /* HISTORY; 0: none */
     uint32_t space;       /* the number of its rows: another one once it was flushed */
     unsigned layer;       /* its partitions are those of this layer */
     unsigned replicas;    /* 0: as databases 0 to 15 of the target have them */

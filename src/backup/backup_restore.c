@@ -53,6 +53,7 @@ struct plan {
     bool exists;
     bool gets_home;             /* it exists, and is altered to PARTITIONS 1 */
     bool gets_number;           /* the DB that it has in the backup */
+    bool gets_history;          /* its HISTORY, but not the events */
     bool unused;                /* no key of it matches, so it is left alone */
     uint64_t rows, overwritten; /* where they were counted */
     struct backup_trees *trees;
@@ -407,6 +408,9 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
     /* A copy under another name must not take the original's clients. */
     p->gets_number = k->number != 0 && p->kind.number == 0 && strcmp(p->name, k->name) == 0;
     p->kind.number = p->gets_number ? k->number : p->kind.number;
+    p->gets_history = k->history_s != 0 && p->kind.history_s == 0 && !o->rows_only &&
+                      (r->whole || !p->exists) && strcmp(p->name, k->name) == 0;
+    p->kind.history_s = p->gets_history ? k->history_s : p->kind.history_s;
     st = plan_collections(r, i, failure);
     if (st < 0)
         return st;
@@ -504,6 +508,11 @@ static int create_keyspaces(struct restore *r, struct failure *failure)
         if (r->plans[i].gets_number && !r->plans[i].unused)
             st = backup_keyspace_set_number(r->client, r->plans[i].name, r->plans[i].kind.number,
                                             failure);
+    /* Before the rows: keys that are older than the history have no event when they expire. */
+    for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
+        if (r->plans[i].gets_history && !r->plans[i].unused)
+            st = backup_keyspace_set_history(r->client, r->plans[i].name,
+                                             r->plans[i].kind.history_s, failure);
     return st;
 }
 

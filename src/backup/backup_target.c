@@ -71,6 +71,7 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
             .read = (unsigned)fields_int(&reply, "read", 0),
             .write = (unsigned)fields_int(&reply, "write", 0),
             .ttl_s = (uint64_t)fields_int(&reply, "ttl", 0),
+            .history_s = (uint64_t)fields_int(&reply, "history", 0),
             .keys = (uint64_t)fields_int(&reply, "keys", 0),
             .number = (unsigned)fields_int(&reply, "db", 0),
             .one_partition = fields_int(&reply, "partitions", 0) == 1,

@@ -17,7 +17,7 @@ struct backup_target {
 struct backup_target_keyspace {
     unsigned replicas;
     unsigned read, write; /* of MODE quorum; 0: it is strong */
-    uint64_t ttl_s, keys;
+    uint64_t ttl_s, history_s, keys;
     unsigned number;    /* DB; 0: none */
     bool one_partition; /* PARTITIONS 1 */
     bool siblings;

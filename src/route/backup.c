@@ -115,9 +115,13 @@ static void attempt_over(struct begin *x)
 
 static void reply_keyspace(struct call *c, const char *name, uint32_t space, unsigned layer,
                            uint64_t ttl_ms, const struct cluster_numbers *numbers, uint16_t home,
-                           uint16_t number)
+                           uint16_t number, uint32_t history_s)
 {
-    unsigned fields = numbers->siblings ? 10 : number != 0 ? 9 : home != SLOT_NO_HOME ? 8 : 7;
+    unsigned fields = history_s != 0         ? 11
+                      : numbers->siblings    ? 10
+                      : number != 0          ? 9
+                      : home != SLOT_NO_HOME ? 8
+                                             : 7;
     reply_array(c, fields);
     reply_text(c, name);
     reply_int(c, space);
@@ -132,6 +136,8 @@ static void reply_keyspace(struct call *c, const char *name, uint32_t space, uns
         reply_int(c, number);
     if (fields >= 10)
         reply_int(c, numbers->siblings);
+    if (fields >= 11)
+        reply_int(c, history_s);
 }
 
 /* Only those that were given: a restore leaves the others as its target has them. The target
@@ -181,7 +187,7 @@ static void reply_alone(struct call *c, const struct begin *x)
         char number[4];
         if (k->id[db] != NODE_SPACE_NONE)
             reply_keyspace(c, node_space_name(c->node, db, number), k->id[db], 0, k->ttl_ms[db],
-                           &none, k->home[db], k->number[db]);
+                           &none, k->home[db], k->number[db], k->history_seconds[db]);
     }
     reply_text(c, "nodes");
     reply_array(c, 1);
@@ -244,7 +250,7 @@ static void reply_cluster(struct call *c, const struct begin *x)
         if (numbers.replicas == 0)
             numbers.replicas = ring_map_layer(map, all[i].layer)->replicas;
         reply_keyspace(c, all[i].name, all[i].incarnation, all[i].layer, all[i].ttl_ms, &numbers,
-                       all[i].home, all[i].number);
+                       all[i].home, all[i].number, all[i].history_seconds);
     }
     reply_nodes(c, x);
     reply_settings(c, x->view);
