@@ -3,7 +3,8 @@
  *
  * A worker reads a batch of one partition's rows while the owner puts the batch before it into the
  * table, a few rows a turn, as a fetch does with one: keys that the table knows are left alone. It
- * ends when all rows were seen, or the cache has no more room: nothing is evicted for it.
+ * ends when all rows were seen, or the cache has no more room: nothing is evicted for it. It passes
+ * over the events of histories, which would take the place of keys.
  *
  * What was read may fill as long as memory still has all that is newer. That is so until a flush is
  * visible in the tier, whose rows may be evicted from then on, until a partition's rows are
@@ -81,6 +82,26 @@ static int batch_add(struct warm_batch *b, struct slice row, struct slice value)
     return 0;
 }
 
+/* Events are the only rows in the keyspaces of nodes that expire. */
+static bool is_event(const struct warm_row *r, const struct record *record)
+{
+    return row_keyspace_is_nodes(r->keyspace) && (record->flags & RECORD_EXPIRES);
+}
+
+/* If the batch's last row is an event, the next batch begins behind all events of that history.
+ * Their names begin with the same byte. */
+static bool batch_ends_at_events(struct warm_batch *b, struct slice value)
+{
+    const struct warm_row *r = &b->rows[b->count - 1];
+    struct record record;
+    if (!row_keyspace_is_nodes(r->keyspace) || record_decode(value, &record) != 0 ||
+        !is_event(r, &record) || r->key_len == 0 || b->bytes.data[r->at] == UINT8_MAX)
+        return false;
+    const uint8_t behind = b->bytes.data[r->at] + 1;
+    row_key_encode(&b->next, b->partition, b->generation, r->keyspace, slice_make(&behind, 1));
+    return true;
+}
+
 static void batch_run(struct work *work)
 {
     struct warm_batch *b = container_of(work, struct warm_batch, work);
@@ -97,6 +118,8 @@ static void batch_run(struct work *work)
             break;
         }
         b->st = batch_add(b, row, value);
+        if (b->st == 0 && batch_ends_at_events(b, value))
+            break;
     }
     b->st = b->st == ST_NOTFOUND ? 0 : b->st;
     tier->ops->iter_close(it);
@@ -210,6 +233,8 @@ static void row_fill(struct engine *e, const struct warm_batch *b, const struct 
         engine_warm_inexact(e); /* what is wrong is for a fetch to tell */
         return;
     }
+    if (unlikely(is_event(r, &record)))
+        engine_warm_inexact(e); /* rows behind it were passed over */
     if (unlikely(!list_empty(&e->drops)) && engine_drops_has(e, r->keyspace))
         return;
     uint64_t judge_ms = engine_part(e, b->partition)->pub.judge_ms;

@@ -244,6 +244,30 @@ static void test_full_cache_ends_it(void **state)
     finish(&f);
 }
 
+/* They are in the first partition, and would fill the cache before the keys of the others. */
+static void test_events_are_passed_over(void **state)
+{
+    struct fixture f;
+    char name[16];
+    static uint8_t value[16384];
+    const struct record event =
+        record_make(slice_make(value, sizeof(value)), UINT64_MAX / 2, false);
+    start_cold(&f, slice_str("1"));
+    for (int i = 0; i < KEYS; i++) {
+        snprintf(name, sizeof(name), "D%d", i);
+        const struct key key = key_in(SPACE + 1 + ROW_KEYSPACE_NODES, name);
+        assert_int_equal(key.partition, 0);
+        engine_partition(f.e, 0)->index++;
+        engine_put(f.e, &key, &event);
+    }
+    flush(&f);
+    restart(&f);
+    engine_warm(f.e);
+    warm_up(&f);
+    expect_warming(&f, 0, KEYS + 1);
+    finish(&f);
+}
+
 static void test_ends_with_the_tier(void **state)
 {
     struct fixture f;
@@ -268,6 +292,7 @@ int main(void)
         cmocka_unit_test(test_installation_overtakes),
         cmocka_unit_test(test_goes_on_between_flushes),
         cmocka_unit_test(test_full_cache_ends_it),
+        cmocka_unit_test(test_events_are_passed_over),
         cmocka_unit_test(test_ends_with_the_tier),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
