@@ -2,6 +2,7 @@
  * the session; blocking_execute() decides what follows. The exception is an end without a try under
  * way, which is replied at once, so that CLIENT PAUSE does not delay a timeout. */
 #include "command/blocking.h"
+#include "command/pending.h"
 
 #include <stdlib.h>
 
@@ -222,7 +223,7 @@ static void finish_empty(struct block *b)
     if (b->end == BLOCKING_TIMEOUT)
         reply_write_null_array(&b->session->reply);
     else if (b->end == BLOCKING_ERROR)
-        write_failure(b->session, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
+        write_failure(b->session, UNBLOCKED_TEXT);
     finish(b);
 }
 
@@ -475,6 +476,11 @@ bool blocking_is_blocked(const struct session *s)
 
 bool blocking_unblock(struct session *s, enum blocking_end end)
 {
+    if (s->pending != NULL && s->pending->blocks) {
+        s->pending->blocks = false;
+        s->pending->unblocked = end;
+        return true;
+    }
     if (!blocking_is_blocked(s) || list_linked(&s->block->unblock_link))
         return false;
     if (end > s->block->end)

@@ -42,6 +42,8 @@ struct wait_transport { /* route/wait_shards.c, route/wait_leaders.c */
     void (*free)(struct front *f);           /* what is still under way; standalone only */
 };
 
+#define UNBLOCKED_TEXT "UNBLOCKED client unblocked via CLIENT UNBLOCK"
+
 /* Why a blocked command ends without an element. A later one overrides an earlier one. */
 enum blocking_end { BLOCKING_GOES_ON, BLOCKING_TIMEOUT, BLOCKING_ERROR, BLOCKING_CLOSE };
 

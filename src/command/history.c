@@ -10,7 +10,7 @@
 #include "node/node.h"
 
 #define PREFIX_BYTES     3
-#define HEAD_BYTES       48
+#define HEAD_BYTES       49
 #define EVENT_HEAD_BYTES 38
 #define ROW_BYTES        48 /* about what the cold tier adds to a row's value */
 
@@ -91,6 +91,7 @@ bool history_head_decode(struct slice value, struct history_head *ret_head)
     ret_head->last_ms = reader_u64(&r);
     ret_head->bytes = reader_u64(&r);
     ret_head->bytes_before = reader_u64(&r);
+    ret_head->has_due = reader_u8(&r) != 0;
     return true;
 }
 
@@ -175,13 +176,16 @@ static uint64_t now_ms_of(const struct history_writer *w)
     return w->apply != NULL ? w->apply->now_ms : w->shard->now_ms;
 }
 
+static struct engine *engine_of(const struct history_writer *w, uint16_t place)
+{
+    return node_shard(w->shard->node, node_shard_index(w->shard->node, place))->engine;
+}
+
 int history_get(const struct history_writer *w, const struct key *key, struct record *ret_record)
 {
-    struct node *node = w->shard->node;
     if (w->apply != NULL)
         return group_get(w->apply, key, ret_record);
-    int st = engine_load(node_shard(node, node_shard_index(node, key->partition))->engine, key,
-                         ret_record);
+    int st = engine_load(engine_of(w, key->partition), key, ret_record);
     return st == 0 && !record_live(ret_record, now_ms_of(w)) ? ST_NOTFOUND : st;
 }
 
@@ -236,6 +240,7 @@ static void head_put(const struct history_writer *w, const struct history *h, ui
     bytes_put_u64(value + 24, head->last_ms);
     bytes_put_u64(value + 32, head->bytes);
     bytes_put_u64(value + 40, head->bytes_before);
+    value[48] = head->has_due;
     row_put(w, &key, slice_make(value, sizeof(value)), 0);
 }
 
@@ -270,6 +275,11 @@ static uint64_t first_of(struct history_writer *w, uint32_t id, uint16_t place, 
     return w->first;
 }
 
+static uint64_t time_of_next(const struct history_writer *w, const struct history_head *head)
+{
+    return now_ms_of(w) > head->last_ms ? now_ms_of(w) : head->last_ms;
+}
+
 /* The caller has set the event's kind, is_new, expiry and value. */
 static void event_put(struct history_writer *w, const struct history *h, const struct key *key,
                       struct history_event e)
@@ -282,7 +292,7 @@ static void event_put(struct history_writer *w, const struct history *h, const s
     e.incarnation_before = head.incarnation;
     e.incarnation = key->keyspace;
     e.position = (uint32_t)(head.next - first_of(w, h->id, key->partition, head.next));
-    e.time_ms = now_ms_of(w) > head.last_ms ? now_ms_of(w) : head.last_ms;
+    e.time_ms = time_of_next(w, &head);
     e.key = key->bytes;
     event_encode(&value, &e);
     row_put(w, &row, buffer_slice(&value), e.time_ms + keep_ms(h));
@@ -292,7 +302,11 @@ static void event_put(struct history_writer *w, const struct history *h, const s
     head.incarnation = e.incarnation;
     head.last_ms = e.time_ms;
     head.bytes += value.len + ROW_BYTES;
+    head.has_due |= e.expire_ms != 0;
     head_put(w, h, key->partition, &head);
+    /* Each event is a new row, so its place in the index would be a miss of the CPU's cache. */
+    row = history_event_key(w->shard, h->id, key->partition, head.next, name);
+    engine_prefetch(engine_of(w, key->partition), row.hash);
     metrics_add(&w->shard->node->metrics[w->shard->id].history_events, 1);
 }
 
@@ -303,13 +317,20 @@ void history_start(struct history_writer *w, const struct history *h, uint16_t p
     head_put(w, h, place, &head);
 }
 
-void history_retain(struct history_writer *w, const struct history *h, uint16_t place)
+/* A reader can no longer begin at or before the last event's time. */
+static void head_put_restarted(const struct history_writer *w, const struct history *h,
+                               uint16_t place, struct history_head *head)
+{
+    head->bytes = history_bytes(h, head, now_ms_of(w));
+    head->bytes_before = 0;
+    head->start_ms = head->last_ms = time_of_next(w, head) + 1;
+    head_put(w, h, place, head);
+}
+
+void history_lengthen(struct history_writer *w, const struct history *h, uint16_t place)
 {
     struct history_head head = head_get(w, h, place, 0);
-    uint64_t retained_ms = h->seconds * UINT64_C(1000);
-    if (head.start_ms + retained_ms < now_ms_of(w))
-        head.start_ms = now_ms_of(w) - retained_ms;
-    head_put(w, h, place, &head);
+    head_put_restarted(w, h, place, &head);
 }
 
 static void due_follow(struct history_writer *w, const struct history *h,
@@ -356,9 +377,7 @@ void history_break(struct history_writer *w, const struct history *h, const stru
     if (first_of(w, h->id, key->partition, head.next) != head.next)
         return; /* this command has left its gap already */
     head.next++;
-    head.last_ms = now_ms_of(w) > head.last_ms ? now_ms_of(w) : head.last_ms;
-    head.start_ms = ++head.last_ms;
-    head_put(w, h, key->partition, &head);
+    head_put_restarted(w, h, key->partition, &head);
 }
 
 void history_expire(struct history_writer *w, const struct history *h,

@@ -11,7 +11,7 @@
  *
  *   'H' | be16 place                        the head
  *       u64 next number | u32 crc | u32 incarnation | u64 start_ms | u64 last_ms
- *       | u64 bytes | u64 bytes before
+ *       | u64 bytes | u64 bytes before | u8 has had due rows
  *   'E' | be16 place | be64 number          an event; the row expires
  *       u32 crc before | u32 incarnation before | u32 incarnation | u8 kind | u8 is new
  *       | u32 position in its command | u64 time_ms | u64 expire_ms | u32 length | key | value
@@ -51,6 +51,7 @@ struct history_head {
     uint32_t incarnation; /* of the last event, or at the start */
     uint64_t start_ms, last_ms;
     uint64_t bytes, bytes_before; /* appended in the period of last_ms, and in the one before it */
+    bool has_due;                 /* false: the history never had a due row in this partition */
 };
 
 /* The numbers are stored. */
@@ -123,8 +124,9 @@ int history_get(const struct history_writer *w, const struct key *key, struct re
 /* The head of a history that begins. */
 void history_start(struct history_writer *w, const struct history *h, uint16_t place,
                    uint32_t incarnation);
-/* Before the retention changes: what `h` has let expire stays a gap. */
-void history_retain(struct history_writer *w, const struct history *h, uint16_t place);
+/* Before the retention of `h` grows. Its events will still expire by the old one, so the history
+ * vouches only for later ones. */
+void history_lengthen(struct history_writer *w, const struct history *h, uint16_t place);
 void history_change_add(struct history_writer *w, const struct history *h,
                         const struct history_change *change);
 /* A change of the key has no event: all readers get an error here. */

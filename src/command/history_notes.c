@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/planted.h"
 #include "command/call.h"
 #include "store/cold_keys.h"
 #include "store/overlay.h"
@@ -105,16 +106,19 @@ static struct history history_of_key(const struct shard *s, const struct key *ke
 void history_write_alone(struct shard *s, const struct key *key, const struct record *record)
 {
     const struct history h = history_of_key(s, key);
-    if (h.id != 0) {
-        shard_atomic_begin(s);
+    bool atomic = h.id != 0 && !PLANTED(history_event_own_record);
+    if (h.id != 0)
         history_note(s, NULL, &h, key);
-    }
+    if (atomic)
+        shard_atomic_begin(s);
     if (record_live(record, s->now_ms))
         shard_write(s, key, record);
     else
         shard_delete(s, key);
-    if (h.id != 0)
+    if (atomic)
         shard_atomic_end(s);
+    else if (PLANTED(history_event_own_record))
+        commit_alone(s);
 }
 
 bool history_resident(struct call *c, const struct key *key)

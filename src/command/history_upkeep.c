@@ -152,23 +152,27 @@ static uint64_t dbs_of(const struct job *j)
     return dbs;
 }
 
-/* Returns the databases that have no head. */
-static uint64_t heads_look(struct job *j, uint64_t dbs, bool counts)
+struct heads { /* databases, a bit each */
+    uint64_t missing, with_due;
+};
+
+static struct heads heads_look(struct job *j, uint64_t dbs, bool counts)
 {
     struct history_upkeep *x = j->of;
-    uint64_t missing = 0;
+    struct heads found = {0};
     for (; dbs != 0; dbs &= dbs - 1) {
         unsigned db = (unsigned)__builtin_ctzll(dbs);
         uint8_t name[HISTORY_NAME_BYTES];
         const struct history h = history_of(x->shard, db);
         const struct key key = history_head_key(x->shard, h.id, j->place, name);
-        struct history_head head;
+        struct history_head head = {0};
         if (!history_head_decode(job_look(j, &key), &head))
-            missing |= UINT64_C(1) << db;
+            found.missing |= UINT64_C(1) << db;
         else if (counts)
             x->counting[db] += history_bytes(&h, &head, x->shard->now_ms);
+        found.with_due |= (uint64_t)head.has_due << db;
     }
-    return missing;
+    return found;
 }
 
 /* A database whose entry in the gate is not what the view says, and is older; -1: none. */
@@ -369,16 +373,17 @@ static void job_move(struct job *j)
         job_end(j, false);
         return;
     }
-    uint64_t dbs = dbs_of(j), headless = heads_look(j, dbs, false);
+    uint64_t dbs = dbs_of(j);
+    const struct heads heads = heads_look(j, dbs, false);
     if (j->waits)
         return;
     heads_look(j, j->measured ? 0 : dbs, true);
     j->measured = true;
     bool leads = (g == NULL || group_settled(g)) && !has_other_job(j);
     if (leads)
-        job_switch(j, dbs, headless);
+        job_switch(j, dbs, heads.missing);
     if (leads && !j->waits && j->st == 0)
-        job_expire(j, g, dbs);
+        job_expire(j, g, heads.with_due); /* a scan makes puts keep an ordered index for a while */
     if (!j->waits && (j->dbs == 0 || j->st != 0 || !leads)) /* else a scan has ended at once */
         job_end(j, leads && j->st == 0);
 }

@@ -141,8 +141,8 @@ static void apply_switch(struct history_writer *w, struct machine_gate *gate,
     machine_gate_put(w->apply, gate);
     if (fresh->history.id != 0 && fresh->history.id != old.id)
         history_start(w, &fresh->history, place, incarnation);
-    else if (fresh->history.id != 0 && fresh->history.seconds != old.seconds)
-        history_retain(w, &old, place);
+    else if (fresh->history.id != 0 && fresh->history.seconds > old.seconds)
+        history_lengthen(w, &old, place);
 }
 
 void machine_history_apply(struct machine *m, struct group_apply *apply,
@@ -209,8 +209,8 @@ void machine_history_switch_alone(struct shard *s, unsigned db, uint32_t seconds
         machine_history_gate_alone(s, (uint16_t)place, seconds == 0 ? UINT64_C(1) << db : 0);
         if (seconds != 0 && old.id == 0)
             history_start(&w, &fresh, (uint16_t)place, node_keyspace(s->node, db));
-        else if (seconds != 0)
-            history_retain(&w, &old, (uint16_t)place);
+        else if (seconds > old.seconds)
+            history_lengthen(&w, &old, (uint16_t)place);
     }
     shard_atomic_end(s);
     if (seconds == 0)

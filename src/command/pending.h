@@ -1,6 +1,7 @@
 /* Commands that end later; see pending.c. */
 #pragma once
 
+#include "command/blocking.h"
 #include "command/session_state.h"
 
 struct call_pending {
@@ -8,6 +9,10 @@ struct call_pending {
     struct session *session;
     uint64_t output_start;
     bool again; /* the command at hand is executed afterwards, this was only to prepare it */
+    /* blocks: the command waits for something that may never come. It looks at `unblocked` at least
+     * once a second, which CLIENT UNBLOCK sets. */
+    bool blocks;
+    enum blocking_end unblocked;
     void (*cancel)(struct call *c);
     void *impl; /* of who suspended the call */
 };

@@ -37,7 +37,7 @@
 #define PAUSE_US_MIN    20000
 #define PAUSE_US_MAX    100000
 #define PAUSE_SHARE     16      /* a pause is this part of the time without events */
-#define WAIT_US         1000000 /* then a waiting reader looks for a flush, and for its client */
+#define WAIT_US         1000000 /* then a waiting reader looks for a flush, and at its client */
 
 #define GONE_ADVICE     ": begin a new cursor, and read the keys again"
 
@@ -449,8 +449,15 @@ static void read_on(struct reading *x)
 {
     const struct session *s = x->call->session;
     uint64_t now_us = front_now_us(x->front);
+    enum blocking_end unblocked = x->call->pending->unblocked;
+    if (unblocked == BLOCKING_ERROR) { /* the client still has its cursor */
+        reply_error(x->call, UNBLOCKED_TEXT);
+        finish(x);
+        return;
+    }
     bool flush = take_flush(x), empty = !flush && found_count(x) == 0;
-    bool blocks = empty && now_us < x->until_us && !x->front->draining && !s->ops->ended(s->host);
+    bool blocks = empty && now_us < x->until_us && unblocked == BLOCKING_GOES_ON &&
+                  !x->front->draining && !s->ops->ended(s->host);
     bool may_go_on = empty ? blocks || now_us - x->begin_us < FILTERED_US
                            : !flush && !is_full(x) && x->rounds < ROUNDS_MAX;
     if (may_go_on && has_more(x))
@@ -522,6 +529,7 @@ static void reading_run(struct reading *x, bool sound)
         return;
     }
     c->pending->impl = x;
+    c->pending->blocks = x->until_us != 0;
     call_suspend(c, on_cancel);
 }
 

@@ -134,7 +134,7 @@ static const char *end(void)
     return t.fault;
 }
 
-static void grow_to_three(void)
+static inline void grow_to_three(void)
 {
     rig.sim.in[1] = true;
     for (unsigned node = 2; node <= 3; node++) {
@@ -159,7 +159,7 @@ static void compact(struct cluster_host *h)
 }
 
 /* A full disk brings the next pass forward, and does not stop the sweep. */
-static void sweep_on_full_disks(void)
+static inline void sweep_on_full_disks(void)
 {
     for (uint64_t bytes = 0, n = 0; n < 2; n++, bytes = UINT64_MAX) {
         for (unsigned node = 1; node <= t.nodes; node++)
@@ -168,7 +168,7 @@ static void sweep_on_full_disks(void)
     }
 }
 
-static void check_trees(bool swept)
+static inline void check_trees(bool swept)
 {
     for (unsigned node = 1; node <= t.nodes; node++) {
         struct cluster_host *h = host(node);
@@ -230,7 +230,7 @@ __attribute__((format(printf, 1, 2))) static int64_t say(const char *format, ...
     return send_request(buffer_slice(&line));
 }
 
-static uint64_t sum_of(size_t offset)
+static inline uint64_t sum_of(size_t offset)
 {
     struct shard_metrics sum;
     node_metrics(host(1)->node, &sum);
