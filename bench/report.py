@@ -162,6 +162,19 @@ def siblings(part: Result) -> Blocks:
             *comparison(part, None)]
 
 
+def feed(part: Result) -> Blocks:
+    rows = ([one["title"], *(f"{one[cursor]['p50']:.1f} / {one[cursor]['p99']:.1f}" for cursor in ("all", "key")),
+             f"{one['catch_up']['per_s']:,.0f}", f"**{one['catch_up']['per_s'] / one['catch_up']['writes_per_s']:.2f}**",
+             f"{one['catch_up']['cpu_us']:.1f}"] for one in part["cases"])
+    return [text("""Servers with default settings take writes with a [history](changes.md) and without one. CPU time is the sum of
+                 all nodes."""),
+            *comparison(part),
+            text(f"""The delay runs from sending a `SET` until a reader with `BLOCK` has its event, at {part['probes_per_s']} writes
+                 a second; the table has its median and p99. To catch up, one reader takes the events of one more round of writes,
+                 with `COUNT {part['count']}`, after a restart, which leaves them on disk. The files are in the page cache."""),
+            table(["Servers", "Delay ms, all partitions", "Delay ms, `KEY`", "Catching up, events/s", "÷ writes/s", "CPU µs"], rows)]
+
+
 def huge_key(part: Result) -> Blocks:
     def neighbour(when: str) -> str:
         return f"{part[when]['p99']:.1f} / {part[when]['max']:.1f} ms"
@@ -205,6 +218,7 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "latency": ("Tail latency", tail_latency), "operations": ("Idle cost and backups", operations),
     "types": ("Collections", types), "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues), "siblings": ("Siblings", siblings),
+    "feed": ("The change feed", feed),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
 ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for every run
