@@ -82,6 +82,19 @@ func fill(client *clientv3.Client, from, to, batch int) {
 	}
 }
 
+func fillShares(all []*clientv3.Client) {
+	var done sync.WaitGroup
+	count := *keys - *first
+	for i := range all {
+		done.Add(1)
+		go func(i int) {
+			defer done.Done()
+			fill(all[i], *first+count*i/len(all), *first+count*(i+1)/len(all), fillBatch)
+		}(i)
+	}
+	done.Wait()
+}
+
 func request(load string, random *rand.Rand) clientv3.Op {
 	number := random.Intn(*keys)
 	switch load {
@@ -182,7 +195,7 @@ func main() {
 	}
 	switch load {
 	case "fill":
-		fill(all[0], *first, *keys, fillBatch)
+		fillShares(all)
 		fmt.Printf("{\"requests\": %d}\n", *keys-*first)
 	case "deaf":
 		deaf(all[0])

@@ -53,7 +53,7 @@ static void upgrade_for(struct cluster *c, const struct cluster_state *s)
     const uint64_t newer =
         UINT64_C(1) << WIRE_FEATURE_TYPES | UINT64_C(1) << WIRE_FEATURE_HOMES |
         UINT64_C(1) << WIRE_FEATURE_NUMBERS | UINT64_C(1) << WIRE_FEATURE_SIBLINGS |
-        UINT64_C(1) << WIRE_FEATURE_NUMBERS | UINT64_C(1) << WIRE_FEATURE_HISTORY;
+        UINT64_C(1) << WIRE_FEATURE_HISTORY;
     if (cluster_state_features(s) & newer)
         shard_upgrade_directory(c->shard);
 }

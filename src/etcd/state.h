@@ -18,7 +18,6 @@
 #include "types/collection.h"
 
 #define ETCD_REVISION_MAX      (INT64_C(1) << 62)
-#define ETCD_RESTORE_REVISIONS 1000000000  /* that a restore skips */
 #define ETCD_BODY_BYTES_MAX    (60u << 20) /* of a reply that is not paged */
 #define ETCD_GRACE_MS          60000
 

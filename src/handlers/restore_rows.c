@@ -21,6 +21,7 @@
 #include "types/verify.h"
 
 #define TOKEN_BYTES_MAX 64
+#define RESTORE_REVISIONS 1000000000 /* that a store skips if it is ahead of the clock */
 #define NODES_MAX       1024 /* in one command */
 /* Writes end well before the sweep may take the object: the lane does not notice its mark. */
 #define IDLE_MS_MAX (NODES_OPEN_MS - NODES_OPEN_MS / 24)
@@ -133,9 +134,10 @@ static bool claim_object(struct call *c, struct head *head, struct object *o)
     return true;
 }
 
-/* Clients may have seen revisions after the backup's, also those of the store that it replaces.
- * false: the head is malformed. */
-static bool raise_revision(struct head *head, const struct record *old)
+/* Clients may have seen revisions after the backup's: of the store that it replaces, of the lost
+ * one, or of an earlier restore of the same backup. So it goes on at the time in microseconds,
+ * which grows faster than any store's revision. false: the head is malformed. */
+static bool raise_revision(struct head *head, const struct record *old, uint64_t now_ms)
 {
     struct etcd_head restored, replaced = {0};
     struct head old_head;
@@ -145,7 +147,8 @@ static bool raise_revision(struct head *head, const struct record *old)
         head_decode(old->value, &old_head) == 0)
         etcd_head_decode(&old_head, &replaced); /* a damaged one has no revision */
     int64_t seen = restored.revision > replaced.revision ? restored.revision : replaced.revision;
-    etcd_head_raise(&restored, seen + ETCD_RESTORE_REVISIONS);
+    int64_t now_us = (int64_t)now_ms * 1000;
+    etcd_head_raise(&restored, now_us > seen ? now_us : seen + RESTORE_REVISIONS);
     etcd_head_encode(&restored, head);
     return true;
 }
@@ -165,7 +168,7 @@ static void restore_head(struct call *c)
     if (st == ST_COLD)
         return;
     if (!verify_head(c->argv[ARG_FIRST], &head) ||
-        (head.type == TYPE_ETCD && !raise_revision(&head, st == 0 ? &old : NULL))) {
+        (head.type == TYPE_ETCD && !raise_revision(&head, st == 0 ? &old : NULL, c->now_ms))) {
         reply_error(c, "ERR The head is malformed, or of a newer version of Torc");
         return;
     }
