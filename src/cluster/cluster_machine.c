@@ -50,10 +50,10 @@ void cluster_newest_take(struct cluster *c, struct slice bytes, uint64_t epoch)
 /* Before the state is stored. With these features on, no older build can be a member. */
 static void upgrade_for(struct cluster *c, const struct cluster_state *s)
 {
-    const uint64_t newer =
-        UINT64_C(1) << WIRE_FEATURE_TYPES | UINT64_C(1) << WIRE_FEATURE_HOMES |
-        UINT64_C(1) << WIRE_FEATURE_NUMBERS | UINT64_C(1) << WIRE_FEATURE_SIBLINGS |
-        UINT64_C(1) << WIRE_FEATURE_HISTORY;
+    const uint64_t newer = UINT64_C(1) << WIRE_FEATURE_TYPES | UINT64_C(1) << WIRE_FEATURE_HOMES |
+                           UINT64_C(1) << WIRE_FEATURE_NUMBERS |
+                           UINT64_C(1) << WIRE_FEATURE_SIBLINGS |
+                           UINT64_C(1) << WIRE_FEATURE_HISTORY;
     if (cluster_state_features(s) & newer)
         shard_upgrade_directory(c->shard);
 }

@@ -6,7 +6,7 @@
 
 #define PREVIOUS_ENTRIES 4 /* reading a previous value counts as so many entries of a page */
 #define SWEEP_EVENTS     256
-#define AGE_EVENTS       4096
+#define SWEEP_BYTES      (4u << 20) /* that a step reads */
 
 /* --- events --- */
 
@@ -82,22 +82,23 @@ enum etcd_error etcd_history_compact(struct etcd *e, int64_t revision)
     return ETCD_OK;
 }
 
-/* It begins when the oldest event is a tenth too old, so that it does not write all the time. */
+/* It begins when the oldest event is a tenth too old, so that it does not write all the time. A
+ * step reads a few events, at growing distances, and passes a quarter of the old ones or more. */
 static bool compact_by_age(struct etcd *e, int64_t keep_ms)
 {
     struct etcd_changes changes;
     struct etcd_change change;
     int64_t before_ms = e->now_ms - keep_ms, begin_ms = before_ms - keep_ms / 10;
-    uint64_t events = 0, bytes = 0;
-    etcd_changes_begin(e, e->head.compacted + 1, 0, AGE_EVENTS, &changes);
-    while (bytes < ETCD_PAGE_BYTES && etcd_changes_next(&changes, &change)) {
-        if (change.time_ms >= (events++ == 0 ? begin_ms : before_ms))
-            return false;
-        bytes += change.key.len + change.value.len;
+    uint64_t ahead = 0;
+    etcd_changes_begin(e, e->head.compacted + 1, 0, UINT64_MAX, &changes);
+    for (; ahead < changes.left; ahead = 4 * ahead + 3) {
+        if (!etcd_changes_peek(&changes, ahead, &change) ||
+            change.time_ms >= (ahead == 0 ? begin_ms : before_ms))
+            break;
         if (change.version.place.revision > e->head.compacted)
             e->head.compacted = change.version.place.revision;
     }
-    return events == AGE_EVENTS || bytes >= ETCD_PAGE_BYTES;
+    return ahead > 0;
 }
 
 static bool sweep(struct etcd *e)
@@ -114,7 +115,7 @@ static bool sweep(struct etcd *e)
     h->swept_revision = h->floor;
     h->swept_position = 0;
     while (etcd_changes_next(&changes, &change) && change.version.place.revision < end) {
-        if (events++ == SWEEP_EVENTS || bytes >= ETCD_PAGE_BYTES) {
+        if (events++ == SWEEP_EVENTS || bytes >= SWEEP_BYTES) {
             h->swept_revision = change.version.place.revision;
             h->swept_position = change.version.place.position;
             break;

@@ -17,9 +17,9 @@
 #include "etcd/commands.h"
 #include "types/collection.h"
 
-#define ETCD_REVISION_MAX      (INT64_C(1) << 62)
-#define ETCD_BODY_BYTES_MAX    (60u << 20) /* of a reply that is not paged */
-#define ETCD_GRACE_MS          60000
+#define ETCD_REVISION_MAX   (INT64_C(1) << 62)
+#define ETCD_BODY_BYTES_MAX (60u << 20) /* of a reply that is not paged */
+#define ETCD_GRACE_MS       60000
 
 /* 0 <= swept_revision, floor <= compacted <= revision. */
 struct etcd_head {

@@ -301,6 +301,16 @@ bool etcd_changes_next(struct etcd_changes *changes, struct etcd_change *ret_cha
     return tree_walk_next(&changes->walk, &entry) && change_decode(e, entry, ret_change);
 }
 
+bool etcd_changes_peek(const struct etcd_changes *changes, uint64_t ahead,
+                       struct etcd_change *ret_change)
+{
+    struct etcd *e = changes->store;
+    struct tree_path path;
+    CHECK(ahead < changes->left);
+    return tree_seek_rank(e->nodes, TREE_SECOND, changes->rank + ahead, &path) && path.found &&
+           change_decode(e, path.entry, ret_change);
+}
+
 /* --- writing --- */
 
 /* value NULL: a delete. */

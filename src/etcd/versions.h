@@ -82,6 +82,9 @@ struct etcd_changes { /* visits events in their order */
 void etcd_changes_begin(struct etcd *e, int64_t revision, int64_t position, uint64_t count_max,
                         struct etcd_changes *changes);
 bool etcd_changes_next(struct etcd_changes *changes, struct etcd_change *ret_change);
+/* Before the first of those: the event that comes so many later. ahead < changes->left. */
+bool etcd_changes_peek(const struct etcd_changes *changes, uint64_t ahead,
+                       struct etcd_change *ret_change);
 
 /* --- writing --- */
 

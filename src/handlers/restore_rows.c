@@ -20,9 +20,9 @@
 #include "etcd/state.h"
 #include "types/verify.h"
 
-#define TOKEN_BYTES_MAX 64
+#define TOKEN_BYTES_MAX   64
 #define RESTORE_REVISIONS 1000000000 /* that a store skips if it is ahead of the clock */
-#define NODES_MAX       1024 /* in one command */
+#define NODES_MAX         1024       /* in one command */
 /* Writes end well before the sweep may take the object: the lane does not notice its mark. */
 #define IDLE_MS_MAX (NODES_OPEN_MS - NODES_OPEN_MS / 24)
 

@@ -398,11 +398,30 @@ static void test_history_is_compacted_by_age(void **state)
     rig_begin(&r, TREE_SIZES_DEFAULT, 1);
     for (int second = 0; second < 300; second++) { /* revision n is made in second n - 2 */
         put(&r, "a", 0);
-        assert_false(upkeep(&r, 100000));
+        while (upkeep(&r, 100000))
+            continue;
         if (second > 111)
             assert_in_range(r.head.revision - r.head.compacted, 101, 112);
         r.now_ms += 1000;
     }
+    rig_end(&r);
+}
+
+/* Else it falls behind the writers of a store that is on disk. */
+static void test_compaction_by_age_reads_few_events(void **state)
+{
+    struct rig r;
+    unsigned steps = 0;
+    rig_begin(&r, TREE_SIZES_TINY, 1);
+    for (int i = 0; i < 3000; i++) {
+        put(&r, "a", 0);
+        r.now_ms += i == 1999 ? 200000 : 0;
+    }
+    r.cold_percent = 100;
+    for (; upkeep(&r, 100000); steps++)
+        assert_in_range(r.fake.gets, 1, 200);
+    assert_in_range(steps, 1, 30);
+    assert_int_equal(r.head.compacted, 2001);
     rig_end(&r);
 }
 
@@ -610,6 +629,7 @@ int main(void)
         cmocka_unit_test(test_frequent_compactions_do_not_put_off_the_work),
         cmocka_unit_test(test_a_page_fails_once_its_versions_may_be_gone),
         cmocka_unit_test(test_history_is_compacted_by_age),
+        cmocka_unit_test(test_compaction_by_age_reads_few_events),
         cmocka_unit_test(test_a_lease_ends_soon_after_its_last_renewal),
         cmocka_unit_test(test_jumps_of_the_clock_end_no_lease_early_or_late),
         cmocka_unit_test(test_a_large_lease_ends_in_steps),
