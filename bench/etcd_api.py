@@ -1,16 +1,24 @@
 """The measurements of etcd's API. Torc and etcd get the same loads from etcd's Go client."""
+import collections
 import contextlib
 import functools
 import http.client
 import json
 import re
+import shutil
+import tempfile
+import time
 
 from parts import Figures, Load, Plan, Result, alternate, running
-from servers import WAIT_S, EtcdCluster, Failed, Server, TorcAsEtcd, etcd_leader, output
+from servers import WAIT_S, EtcdCluster, Failed, Server, TorcAsEtcd, etcd_leader, etcdctl, output, wait_until
 
 GIB = 1 << 30
 HUGE_VALUE_BYTES = 4096
-FILL_STEP_KEYS = 20_000  # of one run of the load, which has a limited time
+HUGE_TIME = "65s"  # longer than the minute for which compacted versions stay
+FILL_STEP_KEYS = 100_000  # of one run of the load, which has a limited time
+MEMORY_MIB_MIN = 128
+DISK_FACTOR, DISK_MORE_BYTES = 1.5, 6 * GIB  # a replica's disk for each byte of values; for its log and old versions
+QUIET_S = 3
 LOADS = (("Put, 200 clients", "set -c 200"), ("Txn, 200 clients", "txn -c 200"), ("Range of one key, 200 clients", "get -c 200"),
          ("Range, pages of 500", "page -c 10"), ("1,000 watchers of a prefix", "watch -c 10 --watchers 1000"))
 
@@ -48,21 +56,45 @@ def beside_etcd(plan: Plan) -> Result:
     return {"common": common, "cases": cases, "deaf_puts": puts, "deaf_bytes": [deaf["half"], deaf["all"]]}
 
 
+def wait_for_leaders(cluster: TorcAsEtcd) -> int:
+    """A new cluster spreads its leaderships by elections. Returns their number when they have ended."""
+    counts = collections.deque([-1], maxlen=QUIET_S + 1)
+
+    def quiet() -> bool:
+        time.sleep(1)
+        counts.append(elections(cluster))
+        return len(set(counts)) == 1
+
+    wait_until("a cluster without elections", quiet)
+    return counts[0]
+
+
+def store_bytes(cluster: TorcAsEtcd) -> int:
+    return int(json.loads(etcdctl(cluster.etcd_ports[0], "-w", "json", "endpoint", "status"))[0]["Status"]["dbSize"])
+
+
 def huge_store(plan: Plan) -> Result:
-    flags, filled = ("--maxmemory", "2gb", "--etcd-history", "10"), 0
+    """The store has one replica where the disk can't hold three."""
+    small, large = (plan.size(stored // HUGE_VALUE_BYTES) for stored in (GIB, 20 * GIB))
+    replica_bytes = large * HUGE_VALUE_BYTES * DISK_FACTOR + plan.size(DISK_MORE_BYTES)
+    free = shutil.disk_usage(tempfile.gettempdir()).free
+    if free < replica_bytes:
+        raise Failed(f"it needs {replica_bytes / GIB:.0f} GiB of disk")
+    replicas, filled = 3 if free >= 3 * replica_bytes else 1, 0
+    flags = "--maxmemory", f"{max(plan.size(2048), MEMORY_MIB_MIN)}mb", "--etcd-history", "5"
     sizes: list[Result] = []
-    command = f"set -c 200 --value-bytes {HUGE_VALUE_BYTES} --for {plan.time('120s')}"
-    cluster = TorcAsEtcd(plan.programs, *flags)
+    command = f"set -c 200 --value-bytes {HUGE_VALUE_BYTES} --for {plan.time(HUGE_TIME)}"
+    cluster = TorcAsEtcd(plan.programs, *flags, replicas=replicas)
     with cluster:
-        cluster.settle(window_s=2)  # the leaderships of a new cluster are handed over by elections
-        before = elections(cluster)
-        for stored in GIB, 20 * GIB:
-            keys = plan.size(stored // HUGE_VALUE_BYTES)
+        before = wait_for_leaders(cluster)
+        for keys in small, large:
             for first in range(filled, keys, FILL_STEP_KEYS):
-                load(plan, cluster, f"fill --first {first} --keys {min(keys, first + FILL_STEP_KEYS)} --value-bytes {HUGE_VALUE_BYTES}")
+                load(plan, cluster, f"fill -c 4 --first {first} --keys {min(keys, first + FILL_STEP_KEYS)} --value-bytes {HUGE_VALUE_BYTES}")
             filled = keys
-            cluster.settle()
+            plan.say(f"{keys:,} keys in {replicas} of 3 nodes")
+            load(plan, cluster, f"{command} --keys {keys}")  # the next run frees the versions that this one replaces
             sizes.append(load(plan, cluster, f"{command} --keys {keys}"))
-            sizes[-1].update(bytes=keys * HUGE_VALUE_BYTES, peak_bytes=cluster.peak_bytes(), elections=elections(cluster) - before)
-            plan.say(f"{keys:,} keys: {sizes[-1]}")
-    return {"flags": " ".join(flags), "command": command, "sizes": sizes}
+            sizes[-1].update(bytes=keys * HUGE_VALUE_BYTES, end_bytes=store_bytes(cluster), peak_bytes=cluster.peak_bytes(),
+                             elections=elections(cluster) - before)
+            plan.say(str(sizes[-1]))
+    return {"flags": " ".join(flags), "replicas": replicas, "command": command, "sizes": sizes}

@@ -205,11 +205,15 @@ def etcd_api(part: Result) -> Blocks:
 
 
 def huge_etcd(part: Result) -> Blocks:
-    rows = ([f"{one['bytes'] / MIB / 1024:,.1f}", f"{one['per_s']:,.0f}", f"{one['p99_ms']:.1f}", f"{one['peak_bytes'] / MIB:,.0f}",
-             f"{one['elections']}"] for one in part["sizes"])
+    rows = ([*(f"{one[name] / MIB / 1024:,.1f}" for name in ("bytes", "end_bytes")), f"{one['per_s']:,.0f}", f"{one['p99_ms']:.1f}",
+             f"{one['peak_bytes'] / MIB:,.0f}", f"{one['elections']}"] for one in part["sizes"])
+    single = "" if part["replicas"] > 1 else """The store has one replica, since the disk could not hold three. So the elections are
+                                             those of the other partitions, which a stall of its node would cause."""
     return [text(f"""Three nodes with `{part['flags']}` are filled through the etcd port. At each size `load {part['command']}`
-                 overwrites keys, while `etcd-history` compacts. Elections are counted from the start of the filling."""),
-            table(["GiB stored", "Puts/s", "p99 ms", "Largest resident set of a node, MiB", "Elections"], rows, labels=0)]
+                 overwrites keys twice. The second run is measured, while compaction frees the versions that the first has replaced.
+                 Elections are counted from the start of the filling. {single}"""),
+            table(["GiB of values", "GiB with old versions", "Puts/s", "p99 ms", "Largest resident set of a node, MiB", "Elections"],
+                  rows, labels=0)]
 
 
 SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {

@@ -151,9 +151,12 @@ class Server:
         return pages * os.sysconf("SC_PAGE_SIZE")
 
     def peak_bytes(self) -> int:
-        """The largest resident set that the first node has had."""
-        with open(f"/proc/{self.processes[0].pid}/status", encoding="utf-8") as file:
-            return int(re.findall(r"VmHWM:\s*(\d+) kB", file.read())[0]) * 1024
+        """The largest resident set that any node has had."""
+        peak = 0
+        for process in self.processes.values():
+            with open(f"/proc/{process.pid}/status", encoding="utf-8") as file:
+                peak = max(peak, int(re.findall(r"VmHWM:\s*(\d+) kB", file.read())[0]) * 1024)
+        return peak
 
     def settle(self, limit_s: float = SETTLE_S, window_s: float = 0.1) -> None:
         """Waits for background work to end, so that it does not slow the next server's round."""
@@ -205,14 +208,20 @@ class TorcCluster(Server):
 class TorcAsEtcd(TorcCluster):
     """With the etcd port and its store."""
 
-    def __init__(self, programs: Programs, *flags: str) -> None:
+    def __init__(self, programs: Programs, *flags: str, replicas: int = 3) -> None:
         super().__init__(programs, *flags)
+        self.replicas = replicas
         self.etcd_ports, self.http_ports = free_ports(3), free_ports(3)
         for command, etcd, http in zip(self.commands, self.etcd_ports, self.http_ports):
             command += ["--etcd-address", "127.0.0.1", "--etcd-port", str(etcd), "--http-address", "127.0.0.1", "--http-port", str(http)]
 
     def serves(self) -> bool:
-        return super().serves() and bool(output(self.torc, "-p", str(self.ports[0]), "etcd", "init"))
+        if not super().serves():
+            return False
+        with contextlib.suppress(Failed):  # an earlier try has made it
+            ask(self.ports[0], f"KEYSPACE CREATE etcd MODE strong PARTITIONS 1 REPLICAS {self.replicas}")
+        ask(self.ports[0], "KEYSPACE USE etcd")
+        return bool(output(self.torc, "-p", str(self.ports[0]), "etcd", "init"))
 
 
 def etcdctl(port: int, *words: str) -> str:
