@@ -78,7 +78,7 @@
     X(MALFORMED, 3, "torc: the request is not a well-formed message of this call")              \
     X(KEY_TOO_LONG, 3, "torc: a key may have at most 64 KiB")                                   \
     X(TOO_DEEP, 3, "torc: transactions may be nested at most 16 deep")                          \
-    X(TOO_MUCH, 8, "torc: too many keys for one Txn, delete or sort: use a smaller range")      \
+    X(TOO_MUCH, 8, "torc: too much data for one Txn, delete or sort: use a smaller range")      \
     X(BAD_CURSOR, 3, "torc: the cursor is not one that this call returned")                     \
     X(WRONG_SUBCOMMAND, 3, "torc: this call writes more than the subcommand allows: use WRITE") \
     X(NO_STORE, 9, "torc: there is no etcd store in this keyspace: run `torc etcd init`")

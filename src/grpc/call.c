@@ -17,6 +17,7 @@
 #define TINY_BYTES       64           /* the same with debug-tiny-nodes */
 #define BUFFER_KEEP      1024
 #define INCOMPLETE_S     10
+#define DEFER_S          5
 #define HEAD_BYTES_MAX   64 /* of the prefix and the header of a response */
 
 _Static_assert(SMALL_BYTES_MAX + GRPC_WINDOW_STEP < GRPC_WINDOW_BYTES, "it needs no update");
@@ -30,7 +31,7 @@ static const struct {
     {"UNCERTAIN ", GRPC_UNAVAILABLE, "etcdserver: request timed out"},
     {"CLUSTERDOWN ", GRPC_UNAVAILABLE, NO_LEADER_TEXT},
     {"TRYAGAIN ", GRPC_UNAVAILABLE, NULL},
-    {"LOADING ", GRPC_UNAVAILABLE, NULL},
+    {"LOADING ", GRPC_UNAVAILABLE, "torc: this node is starting"},
     {"CLOCKSKEW ", GRPC_UNAVAILABLE, NULL},
     {"MOVED ", GRPC_UNAVAILABLE, "torc: " REMOVED_TEXT},
     {"MISCONF ", GRPC_UNAVAILABLE, NULL},
@@ -42,6 +43,8 @@ static const struct {
     {"WRONGTYPE ", GRPC_FAILED_PRECONDITION,
      "torc: the key `" ETCD_STORE_KEY "` in etcd-keyspace is not an etcd store"},
     {"NEEDSTRONG ", GRPC_FAILED_PRECONDITION, NULL},
+    {"ERR The command ran for longer ", GRPC_RESOURCE_EXHAUSTED,
+     "torc: the request took too long, and has changed nothing: try again, or with fewer keys"},
 };
 
 static struct slice input_of(const struct grpc_call *call)
@@ -155,7 +158,7 @@ bool grpc_call_has_room(const struct grpc_call *call)
 static bool wants_message(const struct grpc_call *call)
 {
     return !call->finished && call->request.data == NULL && call->asker.count == 0 &&
-           grpc_call_has_room(call);
+           !list_linked(&call->deferred_link) && grpc_call_has_room(call);
 }
 
 void grpc_call_pump(struct grpc_call *call)
@@ -199,8 +202,31 @@ void grpc_call_end(struct grpc_call *call)
     grpc_call_pump(call);
 }
 
+/* After these errors the command has had no effect, and never will. */
+bool grpc_call_defer(struct grpc_call *call, const struct resp_reply *error)
+{
+    const struct slice text = resp_reply_text(error);
+    bool passes = reply_begins(text, "LOADING ") || reply_begins(text, "TRYAGAIN ") ||
+                  (reply_begins(text, "CLUSTERDOWN ") && !call->needs_leader);
+    if (!passes || call->port->draining || (call->watch == NULL && call->age_s >= DEFER_S))
+        return false;
+    buffer_free(&call->body);
+    grpc_call_count(call);
+    list_push_back(&call->port->deferred, &call->deferred_link);
+    return true;
+}
+
+void grpc_call_resume(struct grpc_call *call)
+{
+    if (call->watch != NULL)
+        watch_ask_revision(call);
+    else
+        call->method->take(call, call->request);
+}
+
 void grpc_call_tick(struct grpc_call *call)
 {
+    call->age_s++;
     call->unread_s += call->out.len > 0;
     if (!wants_message(call) || list_linked(&call->large_link) ||
         (call->method->streams > 0 && input_of(call).len == 0))
@@ -285,6 +311,7 @@ void grpc_call_sent(struct grpc_call *call, size_t bytes)
 static void release(struct grpc_call *call)
 {
     call->finished = true;
+    list_remove(&call->deferred_link);
     pool_cancel(&call->asker);
     watch_stream_free(call->watch);
     call->watch = NULL;
@@ -352,7 +379,7 @@ static void admit(struct grpc_call *call, const struct grpc_headers *headers)
         grpc_call_finish(call, GRPC_UNAVAILABLE, STOPPED_TEXT);
     else if (!grpc_client_fits(call->client, 0))
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
-    else
+    else if (!call->method->is_public)
         grpc_login_call(call, headers->token);
     if (grpc_port_is_unsafe(call->port))
         grpc_call_finish(call, GRPC_FAILED_PRECONDITION,
@@ -370,6 +397,7 @@ struct grpc_call *grpc_call_create(struct grpc_client *client, const struct grpc
                                .stream = stream,
                                .needs_leader = headers->needs_leader};
     list_node_init(&call->large_link);
+    list_node_init(&call->deferred_link);
     list_push_back(&client->calls, &call->link);
     pool_asker_init(&call->asker, call->method != NULL ? call->method->done : NULL);
     metrics_add(&call->port->metrics->etcd_calls, 1);

@@ -100,7 +100,8 @@ static void unary_done(struct pool_asker *asker, struct resp_reply *reply)
         return;
     }
     if (reply->type == RESP_REPLY_ERROR) {
-        grpc_call_fail(call, reply);
+        if (!grpc_call_defer(call, reply))
+            grpc_call_fail(call, reply);
         return;
     }
     const struct slice body = resp_reply_text(&reply->items[REPLY_BODY]),
@@ -139,6 +140,18 @@ static void take_nothing(struct grpc_call *call, struct slice message)
     grpc_call_finish(call, GRPC_OK, "");
 }
 
+/* gRPC's own health check, which Kubernetes' probes use. It says only that the node has started. */
+static void take_health(struct grpc_call *call, struct slice message)
+{
+    enum { STATUS = 1, SERVING = 1, NOT_SERVING = 2 };
+    size_t begun = call->out.len;
+    buffer_append(&call->out, "\0\0\0\0", GRPC_PREFIX_BYTES);
+    proto_put_number(&call->out, STATUS,
+                     node_loading(call->port->front->node) ? NOT_SERVING : SERVING);
+    grpc_reply_end(call, begun);
+    grpc_call_finish(call, GRPC_OK, "");
+}
+
 static void take_alarm(struct grpc_call *call, struct slice message)
 {
     PROTO_ARENA_AUTO struct proto_arena arena = {0};
@@ -163,9 +176,9 @@ static void take_members(struct grpc_call *call, struct slice message)
 /* --- the table --- */
 
 #define PACKAGE "/etcdserverpb."
-#define STORE(path, take, bytes_max, name)                             \
-    {                                                                  \
-        PACKAGE path, take, unary_done, bytes_max, 0, ETCD_CALL_##name \
+#define STORE(path, take, bytes_max, name)                                    \
+    {                                                                         \
+        PACKAGE path, take, unary_done, bytes_max, 0, ETCD_CALL_##name, false \
     }
 
 static const struct grpc_method methods[] = {
@@ -180,12 +193,13 @@ static const struct grpc_method methods[] = {
     STORE("Lease/LeaseLeases", take_request, SHORT_BYTES_MAX, LEASES),
     STORE("Maintenance/Status", take_request, SHORT_BYTES_MAX, STATUS),
     {PACKAGE "Lease/LeaseKeepAlive", take_request, renewal_done, SHORT_BYTES_MAX, RENEWALS_MAX,
-     ETCD_CALL_KEEPALIVE},
+     ETCD_CALL_KEEPALIVE, false},
     {PACKAGE "Watch/Watch", watch_take, watch_done, WATCH_BYTES_MAX, .streams = 1},
     {PACKAGE "Auth/Authenticate", grpc_login_take, grpc_login_done, .bytes_max = LOGIN_BYTES_MAX},
     {PACKAGE "Cluster/MemberList", take_members, .bytes_max = SHORT_BYTES_MAX},
     {PACKAGE "Maintenance/Alarm", take_alarm, .bytes_max = SHORT_BYTES_MAX},
     {PACKAGE "Maintenance/Defragment", take_nothing, .bytes_max = SHORT_BYTES_MAX},
+    {"/grpc.health.v1.Health/Check", take_health, .bytes_max = SHORT_BYTES_MAX, .is_public = true},
 };
 
 static const struct {
@@ -194,8 +208,9 @@ static const struct {
     {PACKAGE "Auth/", "torc: users and their rights are Torc's: see ACL SETUSER"},
     {PACKAGE "Cluster/", "torc: members are Torc's nodes: see `torc help` on joining and leaving"},
     {PACKAGE "Maintenance/Snapshot", "torc: use `torc backup` in place of a snapshot"},
-    {PACKAGE "Maintenance/Hash", "torc: Torc compares its replicas by itself"},
-    {PACKAGE "Maintenance/MoveLeader", "torc: Torc places its leaders by itself"},
+    {PACKAGE "Maintenance/Hash", "torc: Torc compares its replicas by itself: see `torc status`"},
+    {PACKAGE "Maintenance/MoveLeader",
+     "torc: Torc places its leaders; a node that stops hands over"},
     {PACKAGE "KV/RangeStream", "torc: use Range with a limit"},
     {"/v3lockpb.", "torc: use a client's own locks, which are built on KV and Watch"},
     {"/v3electionpb.", "torc: use a client's own elections, which are built on KV and Watch"},

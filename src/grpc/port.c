@@ -208,6 +208,8 @@ static void on_tick(struct env_timer *timer)
     struct grpc_port *port = container_of(timer, struct grpc_port, timer);
     if (++port->ticks % GRPC_TICKS_PER_S == 0)
         each_second(port);
+    for (struct list_node *node; (node = list_pop_front(&port->deferred)) != NULL;)
+        grpc_call_resume(list_entry(node, struct grpc_call, deferred_link));
     upkeep_tick(port);
     watches_tick(port->watches);
     timer_arm(port);
@@ -221,6 +223,7 @@ struct grpc_port *grpc_port_create(struct front *front, const struct grpc_port_o
     port->users = users_ref(front->users);
     port->timer.fire = on_tick;
     list_init(&port->clients);
+    list_init(&port->deferred);
     pool_set_init(&port->pools, front, options);
     pool_init(&port->upkeep_pool, &port->pools,
               &(struct pool_options){1, 1, .peer = "etcd-upkeep:0", .local = "etcd-port:0"});

@@ -40,6 +40,7 @@ struct grpc_port {
     unsigned upkeep_pause; /* ticks */
     struct watches *watches;
     struct list_head clients;
+    struct list_head deferred; /* calls whose command is sent again at the next tick */
     struct env_timer timer;
     uint64_t ticks;
     uint64_t bytes;      /* of requests and watchers */
@@ -75,6 +76,7 @@ struct grpc_method {
     uint32_t bytes_max; /* of a message */
     unsigned streams;   /* so many of its commands may be under way; 0: it is unary */
     enum etcd_call call;
+    bool is_public; /* it has no user, and runs no command */
 };
 
 struct grpc_call {
@@ -82,7 +84,7 @@ struct grpc_call {
     struct grpc_port *port;
     const struct grpc_method *method; /* NULL: unknown, and the call is finished */
     void *stream;
-    struct list_node link, large_link;
+    struct list_node link, large_link, deferred_link;
     struct user *user;
     struct pool_asker asker;
     struct watch_stream *watch;
@@ -95,7 +97,7 @@ struct grpc_call {
     size_t out_sent;
     struct buffer body; /* of a response that is put together from pages */
     uint64_t counted, counted_out, counted_body;
-    unsigned incomplete_s, unread_s;
+    unsigned age_s, incomplete_s, unread_s;
 
     enum grpc_pool pool;
     bool needs_leader, ended, finished;
@@ -135,6 +137,10 @@ void grpc_reply_pages(struct grpc_call *call, int64_t revision);
 void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *text);
 void grpc_call_refuse(struct grpc_call *call, enum etcd_error error);
 void grpc_call_fail(struct grpc_call *call, const struct resp_reply *error);
+/* As etcd does, a call waits for a node that is starting and, unless it needs a leader, for one:
+ * a unary call for some seconds, a watch without limit. false: it is to fail with that error. */
+bool grpc_call_defer(struct grpc_call *call, const struct resp_reply *error);
+void grpc_call_resume(struct grpc_call *call);
 void grpc_call_tick(struct grpc_call *call); /* each second */
 
 /* --- methods.c --- */

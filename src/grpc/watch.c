@@ -415,7 +415,7 @@ void watch_stream_free(struct watch_stream *s)
 }
 
 /* Linearizable, and with the user's rights. */
-static void read_revision(struct grpc_call *call)
+void watch_ask_revision(struct grpc_call *call)
 {
     tail_ask(&call->client->pools[POOL_READS], &call->asker, call->user, INT64_MAX, 0, NULL, 0);
 }
@@ -449,7 +449,7 @@ static void take_create(struct watch_stream *s, const Etcd__WatchCreate *create)
     grpc_client_count(s->call->client, (int64_t)watcher_bytes(key, end));
     s->all->watchers++;
     metrics_add(&s->call->port->metrics->etcd_watchers, 1);
-    read_revision(s->call);
+    watch_ask_revision(s->call);
 }
 
 static void take_cancel(struct watch_stream *s, int64_t id)
@@ -474,7 +474,7 @@ void watch_take(struct grpc_call *call, struct slice message)
     else if (request->kind_case == ETCD__WATCH__KIND_CANCEL)
         take_cancel(call->watch, request->cancel->id);
     else if (request->kind_case == ETCD__WATCH__KIND_PROGRESS)
-        read_revision(call);
+        watch_ask_revision(call);
 }
 
 static void finish_create(struct watch_stream *s, int64_t newest, int64_t compacted)
@@ -507,7 +507,8 @@ void watch_done(struct pool_asker *asker, struct resp_reply *reply)
         watcher_free(s->creating);
         reply_refused(s, "rpc error: code = PermissionDenied desc = " DENIED_TEXT);
     } else if (failed) {
-        grpc_call_fail(call, reply);
+        if (!grpc_call_defer(call, reply))
+            grpc_call_fail(call, reply);
     } else if (s->creating != NULL) {
         finish_create(s, reply->items[TAIL_NEWEST].integer, reply->items[TAIL_COMPACTED].integer);
     } else {

@@ -28,6 +28,7 @@ void watches_tick(struct watches *all); /* each GRPC_TICK_MS */
 /* Of struct grpc_method. */
 void watch_take(struct grpc_call *call, struct slice message);
 void watch_done(struct pool_asker *asker, struct resp_reply *reply);
+void watch_ask_revision(struct grpc_call *call); /* the command of a request, also again */
 
 void watch_stream_wake(struct watch_stream *s); /* it has room for output again */
 void watch_stream_free(struct watch_stream *s); /* NULL is allowed */

@@ -137,6 +137,18 @@ static int parse_environment(struct settings *s, char **environment, char error[
     return 0;
 }
 
+/* A standalone node serves etcd's API only if a power cut undoes no revision. */
+static void sync_for_etcd(struct settings *s)
+{
+    if (s->etcd_address[0] == '\0' || s->join[0] != '\0' || s->expect >= 2 || !s->persistence)
+        return;
+    if (s->source[CONFIG_INDEX_fsync] == FROM_DEFAULT)
+        s->fsync = FSYNC_ALWAYS;
+    else if (s->fsync != FSYNC_ALWAYS)
+        config_warn(s, "etcd-address is set, but a standalone node refuses etcd's calls unless "
+                       "fsync is always");
+}
+
 int config_load(struct settings *s, int argc, char **argv, char **environment, config_read_fn *read,
                 struct config_request *ret_request, char error[CONFIG_ERROR_BYTES])
 {
@@ -161,6 +173,7 @@ int config_load(struct settings *s, int argc, char **argv, char **environment, c
                     "%s has no bind: Redis would listen on all addresses, and Torc listens only on "
                     "the local ones. Add 'bind *' or 'bind 127.0.0.1'",
                     path);
+    sync_for_etcd(s);
     *ret_request = request;
     return 0;
 }

@@ -134,7 +134,7 @@
       "name of this node: letters, digits, . _ and -; empty: one is generated")                    \
     X(ENUM, fsync, "fsync", "appendfsync", "everysec", 0, 0, "always|everysec|never=no", START,    \
       "when a write is synced to disk: before its reply, once a second, or when the system "       \
-      "decides")                                                                                   \
+      "decides. With etcd-address, a standalone node defaults to always")                          \
     X(BOOL, persistence, "persistence", "appendonly", "yes", 0, 0, NULL, START,                    \
       "keep data on disk; no: in memory only, gone at exit")                                       \
     X(INT, shards, "shards", NULL, "0", 0, 64, NULL, START,                                        \

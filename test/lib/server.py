@@ -99,7 +99,7 @@ def torcd_command(port, data_dir, fsync, extra, program=None, default_peer_port=
     command = [program or names.TORCD, "--port", str(port), "--data-dir", data_dir]
     if fsync is None:
         command.append("--no-persistence")
-    else:
+    elif fsync:  # "": the default
         command += ["--fsync", fsync]
     if "--peer-port" not in extra and not default_peer_port:
         command += ["--peer-port", str(free_port())]  # servers would race for the default, and all but one log a warning
