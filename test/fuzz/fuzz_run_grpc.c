@@ -1,8 +1,13 @@
 /* Whatever a client sends to the etcd port, the node comes to rest and frees what the client had.
  *
  * Byte 0 of the input: bit 0 says that the rest are bytes of HTTP/2, else they are steps of calls
- * above it; bit 1 makes two shards. A step is: u8 call and what happens | u8 length | message. */
+ * above it; bit 1 makes two shards; bit 2 turns the steps into frames of HTTP/2, since mutated
+ * bytes seldom get past the library; bit 3 sets debug-tiny-nodes, so that watchers fall behind. A
+ * step is: u8 call and what happens | u8 length | message. */
+#define FAKE_PARTITIONS_MAX 4096 /* each input makes a node */
 #include "handlers/fake_env.h"
+
+#include <nghttp2/nghttp2.h>
 
 #include "net/http2.h"
 
@@ -20,7 +25,30 @@ static const char *const paths[] = {
     "Maintenance/Alarm", "Maintenance/Status",
 };
 
-enum { STEP_CANCEL = ARRAY_SIZE(paths), STEP_SEND, STEP_END, STEP_READ, STEP_SLEEP, STEP_KINDS };
+enum {
+    STEP_CANCEL = ARRAY_SIZE(paths),
+    STEP_SEND,
+    STEP_END,
+    STEP_READ,
+    STEP_SLEEP,
+    STEP_RAW,
+    STEP_ADMIN,
+    STEP_DRAIN,
+    STEP_KINDS
+};
+
+/* What an operator does meanwhile. The length of the step's message chooses. */
+static const char *const admin_commands[] = {
+    "FLUSHALL\r\n",
+    "ETCD INIT store\r\n",
+    "ETCD INIT store REVISION 100\r\n",
+    "KEYSPACE DROP etcd\r\n",
+    "KEYSPACE CREATE etcd\r\nKEYSPACE USE etcd\r\n",
+    "CLIENT KILL TYPE normal\r\n",
+    "ACL SETUSER root on nopass ~* &* +@all\r\nAUTH root x\r\nACL SETUSER default -etcd\r\n",
+    "ACL SETUSER default +etcd\r\n",
+    "CONFIG SET password x\r\n",
+};
 
 struct fuzzed {
     struct fake_client *admin;
@@ -62,6 +90,8 @@ static void run_http2(struct fuzzed *f, struct slice input)
     http2_free(h);
 }
 
+/* --- steps above HTTP/2 --- */
+
 static void read_all(struct grpc_call *call)
 {
     struct slice rest = grpc_call_output(call), message;
@@ -72,42 +102,107 @@ static void read_all(struct grpc_call *call)
     grpc_call_sent(call, len);
 }
 
-static void step(struct grpc_client *client, struct grpc_call **call, unsigned kind,
-                 struct slice message)
+static void step_call(struct grpc_client *client, struct grpc_call **call, unsigned kind,
+                      struct slice path, struct slice bytes)
 {
-    BUFFER_AUTO struct buffer bytes = {0}, path = {0};
-    grpc_message_put(&bytes, message);
     if (kind <= STEP_CANCEL) {
         grpc_call_free(*call);
         *call = NULL;
     }
-    if (kind < STEP_CANCEL) {
-        buffer_printf(&path, "/etcdserverpb.%s", paths[kind]);
-        *call = grpc_call_create(client, &(struct grpc_headers){.path = buffer_slice(&path)}, NULL);
-    }
-    if (*call != NULL && kind <= STEP_SEND)
-        grpc_call_receive(*call, buffer_slice(&bytes));
+    if (kind < STEP_CANCEL)
+        *call = grpc_call_create(client, &(struct grpc_headers){.path = path}, NULL);
+    if (*call != NULL && (kind <= STEP_SEND || kind == STEP_RAW))
+        grpc_call_receive(*call, bytes);
     else if (*call != NULL && kind == STEP_END)
         grpc_call_end(*call);
     else if (*call != NULL && kind == STEP_READ)
         read_all(*call);
 }
 
-static void run_calls(struct fuzzed *f, struct slice input)
+/* --- steps as frames --- */
+
+static void send_frame(struct http2 *h, uint8_t type, uint8_t flags, uint32_t id,
+                       struct slice payload)
 {
-    struct grpc_client *client = grpc_client_create(f->port, &client_options);
+    uint8_t head[9];
+    bytes_put_be32(head, (uint32_t)payload.len << 8 | type);
+    head[4] = flags;
+    bytes_put_be32(head + 5, id);
+    http2_receive(h, slice_make(head, sizeof(head)));
+    http2_receive(h, payload);
+}
+
+static void send_headers(struct http2 *h, uint32_t id, struct slice path)
+{
+    /* HPACK: POST, http, an authority and content-type; 4 is the name :path. */
+    static const char fixed[] = "\x83\x86\x01\x01h\x0f\x10\x10"
+                                "application/grpc";
+    BUFFER_AUTO struct buffer block = {0};
+    buffer_append_u8(&block, 4);
+    buffer_append_u8(&block, (uint8_t)path.len);
+    buffer_append_slice(&block, path);
+    buffer_append_str(&block, fixed);
+    send_frame(h, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, id, buffer_slice(&block));
+}
+
+/* A new stream has a window of 64 bytes. The first two bytes of a raw step are type and flags. */
+static void step_frames(struct http2 *h, uint32_t *id, uint32_t fresh_id, unsigned kind,
+                        struct slice path, struct slice bytes)
+{
+    BUFFER_AUTO struct buffer out = {0};
+    if (kind <= STEP_CANCEL && *id != 0)
+        send_frame(h, NGHTTP2_RST_STREAM, 0, *id, slice_make("\0\0\0\x08", 4));
+    if (kind < STEP_CANCEL)
+        send_headers(h, *id = fresh_id, path);
+    if (*id != 0 && kind <= STEP_SEND)
+        send_frame(h, NGHTTP2_DATA, 0, *id, bytes);
+    else if (*id != 0 && kind == STEP_END)
+        send_frame(h, NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, *id, slice_str(""));
+    else if (*id != 0 && kind == STEP_READ)
+        send_frame(h, NGHTTP2_WINDOW_UPDATE, 0, *id, slice_make("\0\0\x10\0", 4));
+    else if (kind == STEP_RAW && bytes.len >= 2)
+        send_frame(h, bytes.data[0], bytes.data[1], *id, slice_make(bytes.data + 2, bytes.len - 2));
+    else if (kind == STEP_DRAIN)
+        http2_drain(h);
+    if (kind >= STEP_READ)
+        http2_output(h, &out, 4096);
+}
+
+static void run_steps(struct fuzzed *f, struct slice input, bool as_frames)
+{
+    struct http2 *h = as_frames ? http2_create(f->port, &client_options, ignore, NULL) : NULL;
+    struct grpc_client *client = as_frames ? NULL : grpc_client_create(f->port, &client_options);
     struct grpc_call *calls[CALLS] = {0};
+    uint32_t ids[CALLS] = {0};
+    if (as_frames) {
+        http2_receive(h, slice_str(NGHTTP2_CLIENT_MAGIC));
+        send_frame(h, NGHTTP2_SETTINGS, 0, 0, slice_make("\0\4\0\0\0\x40", 6));
+    }
     for (size_t at = 0; at + 2 <= input.len && input.data[at + 1] <= input.len - at - 2;
          at += 2 + input.data[at + 1]) {
+        BUFFER_AUTO struct buffer framed = {0}, path = {0};
         unsigned what = input.data[at], kind = (what >> 3) % STEP_KINDS;
-        step(client, &calls[what % CALLS], kind,
-             slice_make(input.data + at + 2, input.data[at + 1]));
+        const struct slice message = slice_make(input.data + at + 2, input.data[at + 1]);
+        const char *command = admin_commands[message.len % ARRAY_SIZE(admin_commands)];
+        grpc_message_put(&framed, message);
+        buffer_printf(&path, "/etcdserverpb.%s", kind < STEP_CANCEL ? paths[kind] : "");
+        const struct slice bytes = kind == STEP_RAW ? message : buffer_slice(&framed);
+        if (kind == STEP_ADMIN)
+            fake_send(f->admin, command, strlen(command));
+        else if (kind == STEP_DRAIN)
+            grpc_port_drain(f->port);
+        if (as_frames)
+            step_frames(h, &ids[what % CALLS], (uint32_t)at * 2 + 1, kind, buffer_slice(&path),
+                        bytes);
+        else
+            step_call(client, &calls[what % CALLS], kind, buffer_slice(&path), bytes);
         if (what & CALLS)
             settle(f, kind == STEP_SLEEP ? 1000000 : 1000);
     }
     for (unsigned i = 0; i < CALLS; i++)
         grpc_call_free(calls[i]);
     grpc_client_free(client);
+    http2_free(h);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -118,12 +213,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size < 1)
         return 0;
     struct fake_node *n = fake_node_create(1 + (data[0] >> 1 & 1));
+    n->settings->debug_tiny_nodes = data[0] >> 3 & 1;
     struct fuzzed f = {.admin = fake_connect(n, 0)};
     CHECK(fake_send(f.admin, init, sizeof(init) - 1) == 0);
     CHECK(slice_equal(buffer_slice(&f.admin->out), slice_str("+OK\r\n+OK\r\n:1\r\n")));
     n->node->durable = false; /* else the port would demand syncs */
     f.port = grpc_port_create(f.admin->home->front, &(struct grpc_port_options){0});
-    (data[0] & 1 ? run_http2 : run_calls)(&f, slice_make(data + 1, size - 1));
+    if (data[0] & 1)
+        run_http2(&f, slice_make(data + 1, size - 1));
+    else
+        run_steps(&f, slice_make(data + 1, size - 1), data[0] & 4);
     settle(&f, 1000000);
     const struct shard_metrics *m = &n->node->metrics[0];
     CHECK(m->etcd_request_bytes == 0 && m->etcd_watchers == 0 && m->client_output_bytes == 0);

@@ -12,8 +12,10 @@
 #include "store/engine_keyspaces.h"
 #include "store/engine_reclaim.h"
 
+#ifndef FAKE_PARTITIONS_MAX
 #define FAKE_PARTITIONS_MAX 16384
-#define FAKE_PARTITIONS     256 /* of the nodes that fake_env.h makes */
+#endif
+#define FAKE_PARTITIONS 256 /* of the nodes that fake_env.h makes */
 
 struct fake_row {
     struct record record;
