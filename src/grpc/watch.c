@@ -15,7 +15,12 @@
 #define READS_MAX          4           /* of watchers that are behind, at a time */
 #define PROGRESS_TICKS     (5 * GRPC_TICKS_PER_S)
 #define NO_LEADER_US       3000000
-#define NO_ID              (-1)
+/* A response costs its client several times as much as an event in it. So a round that has served
+ * many watchers is followed by a pause, in which events gather. */
+#define PAUSE_RESPONSES_MIN 250
+#define PAUSE_US_A_RESPONSE 40
+#define PAUSE_US_MAX        50000
+#define NO_ID               (-1)
 
 enum { /* fields of WatchReply */
        REPLY_ID = 2,
@@ -68,6 +73,8 @@ struct watches {
     struct list_head waiting; /* ... after the tail's next news, or the next tick */
     struct buffer events;     /* of a response */
     uint64_t watchers;
+    uint64_t responses; /* with events, since `ready` was last empty */
+    struct env_timer pause;
 };
 
 static void stream_move(struct watch_stream *s, struct list_head *to)
@@ -203,6 +210,7 @@ static void reply_events(struct watcher *w, struct slice events, int64_t revisio
     w->next = revision + 1;
     if (events.len > 0) {
         w->floor = revision;
+        w->stream->all->responses++;
         w->had_events = true;
         w->progress_due = false;
     }
@@ -362,21 +370,43 @@ static void announce(struct watches *all)
     list_splice_back(&all->ready, &all->waiting);
 }
 
+static bool may_serve(const struct watches *all)
+{
+    return tail_is_settled(&all->tail) && !list_empty(&all->ready) && !all->pause.armed;
+}
+
+static void on_pause_over(struct env_timer *timer)
+{
+    /* The turn that it causes serves. */
+}
+
+static void end_round(struct watches *all)
+{
+    struct env *env = all->port->front->shard->env;
+    uint64_t us = all->responses * PAUSE_US_A_RESPONSE;
+    if (all->responses >= PAUSE_RESPONSES_MIN)
+        env->ops->timer(env, &all->pause,
+                        front_now_us(all->port->front) + (us < PAUSE_US_MAX ? us : PAUSE_US_MAX));
+    all->responses = 0;
+}
+
 bool watches_busy(const struct watches *all)
 {
-    return all->tail.has_news || (tail_is_settled(&all->tail) && !list_empty(&all->ready));
+    return all->tail.has_news || may_serve(all);
 }
 
 void watches_serve(struct watches *all)
 {
     if (all->tail.has_news)
         announce(all);
-    if (!tail_is_settled(&all->tail) || list_empty(&all->ready))
+    if (!may_serve(all))
         return;
     uint64_t until_us = front_now_us(all->port->front) + TURN_US;
     for (struct list_node *node; (node = list_pop_front(&all->ready)) != NULL;)
         if (!serve_stream(all, list_entry(node, struct watch_stream, ready_link), until_us))
             break;
+    if (list_empty(&all->ready))
+        end_round(all);
     if (all->events.cap > 2 * RESPONSE_BYTES)
         buffer_free(&all->events);
 }
@@ -590,6 +620,7 @@ struct watches *watches_create(struct grpc_port *port)
     static const struct tail_ops tail_ops = {.skipped = on_skipped, .lost = on_lost};
     struct watches *all = mem_zalloc(sizeof(*all));
     all->port = port;
+    all->pause.fire = on_pause_over;
     tail_init(&all->tail, &port->pools, &tail_ops);
     ranges_init(&all->ranges, port->front->node->hash_seed);
     pool_init(&all->reads, &port->pools,
@@ -602,7 +633,10 @@ struct watches *watches_create(struct grpc_port *port)
 
 void watches_free(struct watches *all)
 {
+    struct env *env = all->port->front->shard->env;
     CHECK(list_empty(&all->streams));
+    if (all->pause.armed)
+        env->ops->timer_cancel(env, &all->pause);
     tail_free(&all->tail);
     ranges_free(&all->ranges);
     pool_free(&all->reads);
