@@ -279,13 +279,11 @@ void feed_clients_free(struct feed_clients *f)
     free(f);
 }
 
-/* A flush may close a partition between a transaction's commit and its writes there. */
 static void check_complete(const struct feed_clients *f, const struct reader *x)
 {
     for (uint32_t n = x->first_write; n <= f->write_count && !f->terms.rolls_back; n++) {
         const struct write *w = &f->writes[n];
-        bool may_vanish = f->terms.flushes && __builtin_popcount(w->keys) > 1;
-        if (w->outcome == QUEUE_DONE && w->seen[x->index] != w->keys && !may_vanish)
+        if (w->outcome == QUEUE_DONE && w->seen[x->index] != w->keys)
             world_fail(f->scene->sim->world, "missed", "reader %u has no event of write %u",
                        x->index, n);
     }

@@ -288,6 +288,8 @@ static void event_put(struct history_writer *w, const struct history *h, const s
     uint8_t name[HISTORY_NAME_BYTES];
     struct history_head head = head_get(w, h, key->partition, key->keyspace);
     struct key row = history_event_key(w->shard, h->id, key->partition, head.next, name);
+    if (key->keyspace < head.incarnation)
+        return; /* it was flushed before the history began */
     e.crc_before = head.crc;
     e.incarnation_before = head.incarnation;
     e.incarnation = key->keyspace;
@@ -376,7 +378,9 @@ void history_break(struct history_writer *w, const struct history *h, const stru
     struct history_head head = head_get(w, h, key->partition, key->keyspace);
     if (first_of(w, h->id, key->partition, head.next) != head.next)
         return; /* this command has left its gap already */
-    head.next++;
+    uint8_t name[HISTORY_NAME_BYTES];
+    struct key row = history_event_key(w->shard, h->id, key->partition, head.next++, name);
+    row_put(w, &row, slice_str(""), time_of_next(w, &head) + keep_ms(h));
     head_put_restarted(w, h, key->partition, &head);
 }
 

@@ -12,7 +12,7 @@
  *   'H' | be16 place                        the head
  *       u64 next number | u32 crc | u32 incarnation | u64 start_ms | u64 last_ms
  *       | u64 bytes | u64 bytes before | u8 has had due rows
- *   'E' | be16 place | be64 number          an event; the row expires
+ *   'E' | be16 place | be64 number          an event; the row expires. Empty: history_break()
  *       u32 crc before | u32 incarnation before | u32 incarnation | u8 kind | u8 is new
  *       | u32 position in its command | u64 time_ms | u64 expire_ms | u32 length | key | value
  *   'D' | be16 place | be64 expire_ms | u64 hash of the key     a key is due to expire

@@ -18,6 +18,7 @@ void history_ask_encode(struct buffer *out, const struct history_ask *ask)
     buffer_append_u8(out, (uint8_t)ask->mode);
     buffer_append_u8(out, (uint8_t)ask->filter);
     buffer_append_u8(out, ask->alone);
+    buffer_append_u8(out, ask->skips);
     buffer_append_u64(out, ask->from.number);
     buffer_append_u32(out, ask->from.crc);
     buffer_append_u32(out, ask->incarnation);
@@ -33,6 +34,7 @@ bool history_ask_decode(struct slice bytes, struct history_ask *ret_ask)
     ask.mode = reader_u8(&r);
     ask.filter = reader_u8(&r);
     ask.alone = reader_u8(&r) != 0;
+    ask.skips = reader_u8(&r) != 0;
     ask.from.number = reader_u64(&r);
     ask.from.crc = reader_u32(&r);
     ask.incarnation = reader_u32(&r);
@@ -84,9 +86,10 @@ static void end_at_head(struct history_read *r)
     bool fits = r->at.number == r->head.next && r->at.crc == r->head.crc;
     r->found_incarnation = r->incarnation;
     if ((!fits && !PLANTED(history_crc_ignored)) || r->incarnation < r->ask.incarnation)
-        end(r, HISTORY_GONE);
+        end(r, HISTORY_FOREIGN);
     else
-        end(r, r->incarnation > r->ask.incarnation ? HISTORY_FLUSHED : HISTORY_AT_HEAD);
+        end(r,
+            r->incarnation > r->ask.incarnation && !r->drains ? HISTORY_FLUSHED : HISTORY_AT_HEAD);
 }
 
 static void end_in_gap(struct history_read *r)
@@ -194,12 +197,17 @@ static bool is_full(struct history_read *r, const struct history_event *e)
 static void take_event(struct history_read *r, struct slice row)
 {
     struct history_event e;
+    if (row.len == 0) {
+        end(r, HISTORY_BROKEN);
+        return;
+    }
     if (!history_event_decode(row, &e)) {
         end_in_gap(r);
         return;
     }
-    if (e.crc_before != r->at.crc && !PLANTED(history_crc_ignored)) {
-        end(r, HISTORY_GONE);
+    if ((e.crc_before != r->at.crc && !PLANTED(history_crc_ignored)) ||
+        (e.incarnation < r->ask.incarnation && !r->ask.skips)) {
+        end(r, HISTORY_FOREIGN);
         return;
     }
     if (e.incarnation > r->ask.incarnation) {
@@ -303,7 +311,7 @@ static bool run(struct history_read *r)
             next_event(r);
         } else if (r->ask.mode == HISTORY_FROM_NOW) {
             r->found_incarnation = r->incarnation;
-            end(r, HISTORY_AT_HEAD);
+            end(r, r->drains ? HISTORY_MORE : HISTORY_AT_HEAD);
         } else {
             search(r);
         }

@@ -4,8 +4,8 @@
  *
  * In a cluster it is MACHINE_CHANGES, whose head (machine.h) names the database:
  *
- *   ask:     u32 history | u8 enum history_mode | u8 enum history_filter | u8 alone | u64 number
- *            | u32 crc | u32 incarnation | u32 count | u32 bytes | u32 length | text
+ *   ask:     u32 history | u8 enum history_mode | u8 enum history_filter | u8 alone | u8 skips
+ *            | u64 number | u32 crc | u32 incarnation | u32 count | u32 bytes | u32 length | text
  *   answer:  u8 enum history_state | u64 number | u32 crc | u32 incarnation
  *            | n x (u64 number | u32 length | event row)
  *
@@ -22,7 +22,7 @@
 /* The numbers of these enums are sent between nodes; those of filters are in cursors too. */
 enum history_mode {
     HISTORY_EVENTS,
-    HISTORY_FROM_NOW,    /* the answer has the current incarnation */
+    HISTORY_FROM_NOW,    /* the answer has the current incarnation; MORE: the gate drains */
     HISTORY_FROM_OLDEST, /* these two: the answer has that of the event before */
     HISTORY_FROM_TIME,   /* `number` is a Unix time in milliseconds */
 };
@@ -35,7 +35,9 @@ enum history_state {
     HISTORY_SPLIT,   /* more, of the same command */
     HISTORY_LARGE,   /* the next command is longer than `bytes`: ask with `alone` */
     HISTORY_FLUSHED, /* the reader's incarnation is over; the answer has the next one */
-    HISTORY_GONE,    /* the position is not in this history, or no longer */
+    HISTORY_GONE,    /* the position is no longer in this history */
+    HISTORY_BROKEN,  /* the next command was too large to get events */
+    HISTORY_FOREIGN, /* the position never was in this history: the data went back in time */
     HISTORY_SILENT,  /* the partition does not have this history, or its disk failed */
 };
 
@@ -50,7 +52,8 @@ struct history_ask {
     enum history_filter filter;
     struct slice text; /* the key or prefix; borrowed */
     struct history_position from;
-    uint32_t incarnation;  /* events of earlier ones are passed over, and a later one ends it */
+    uint32_t incarnation;  /* an event of a later one ends it */
+    bool skips;            /* events of earlier ones are passed over; else they are foreign */
     uint32_t count, bytes; /* events to return, and bytes to look at; for whole commands */
     bool alone;            /* the first command may be longer */
 };
@@ -72,6 +75,7 @@ struct history_read {
     uint16_t place;
     struct history history; /* that the partition has */
     uint32_t incarnation;   /* all before it are closed */
+    bool drains;            /* ... but may still get events (machine_gate.c) */
     uint64_t now_ms;
     struct history_ask ask;
     void (*done)(struct history_read *r);

@@ -145,7 +145,12 @@ bool machine_admitted(struct machine *m, struct group_apply *apply, const struct
         return false;
     }
     machine_gate_follow(apply, gate, o);
-    return likely(gate->txns == 0) || !machine_locked(m, apply, o, out);
+    if (likely(gate->txns == 0))
+        return true;
+    if (!machine_gate_holds_back(gate, o))
+        return !machine_locked(m, apply, o, out);
+    machine_result_held_back(out);
+    return false;
 }
 
 struct typed_keys {

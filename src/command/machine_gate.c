@@ -1,6 +1,6 @@
 /* The gate of a partition: one row that each command looks at before any other.
  *
- *   u32 transactions that hold locks | u32 decisions kept
+ *   u32 transactions that hold locks | u32 decisions kept, and two flags
  *   | if that has the bit HAS_HISTORIES: u32 length | histories (machine_history.h)
  *   | n x (u32 keyspace | u32 lowest incarnation that is open)
  *
@@ -8,14 +8,20 @@
  *
  * A command that names a newer incarnation than the gate closes the older ones, even if whoever
  * flushed the keyspace died before he told all groups. So in each partition all that is done in one
- * incarnation precedes all that is done in the next. */
+ * incarnation precedes all that is done in the next.
+ *
+ * A transaction that holds locks then may still commit. Its writes go nowhere, but a history must
+ * show them before the flush. So the gate DRAINS until no transaction is left: it admits no further
+ * locks, and no writes that have events, and readers of the history do not pass the flush. */
 #include "base/codec.h"
 #include "base/planted.h"
-#include "command/machine_private.h"
+#include "command/machine_history.h"
+#include "command/machine_txn.h"
 
 #define HEAD_BYTES    (4 + 4)
 #define CLOSED_BYTES  (4 + 4)
 #define HAS_HISTORIES (1u << 31)
+#define DRAINS        (1u << 30)
 
 struct key machine_gate_key(const struct group *g, uint8_t bytes[2])
 {
@@ -39,7 +45,8 @@ void machine_gate_decode(struct slice value, struct machine_gate *ret_gate)
     uint32_t decisions = bytes_get_u32(value.data + 4);
     struct slice rest = slice_make(value.data + HEAD_BYTES, value.len - HEAD_BYTES);
     ret_gate->txns = bytes_get_u32(value.data);
-    ret_gate->decisions = decisions & ~HAS_HISTORIES;
+    ret_gate->decisions = decisions & ~(HAS_HISTORIES | DRAINS);
+    ret_gate->drains = (decisions & DRAINS) != 0;
     if (unlikely(decisions & HAS_HISTORIES))
         take_sized(&rest, &ret_gate->histories);
     ret_gate->closed = slice_make(rest.data, rest.len - rest.len % CLOSED_BYTES);
@@ -48,7 +55,8 @@ void machine_gate_decode(struct slice value, struct machine_gate *ret_gate)
 void machine_gate_encode(struct buffer *out, const struct machine_gate *gate)
 {
     buffer_append_u32(out, gate->txns);
-    buffer_append_u32(out, gate->decisions | (gate->histories.len > 0 ? HAS_HISTORIES : 0));
+    buffer_append_u32(out, gate->decisions | (gate->histories.len > 0 ? HAS_HISTORIES : 0) |
+                               (gate->drains ? DRAINS : 0));
     if (gate->histories.len > 0)
         buffer_append_sized(out, gate->histories);
     buffer_append_slice(out, gate->closed);
@@ -96,6 +104,7 @@ void machine_gate_count(struct group_apply *apply, int txns, int decisions)
     CHECK((int64_t)gate.decisions + decisions >= 0);
     gate.txns += (uint32_t)txns;
     gate.decisions += (uint32_t)decisions;
+    gate.drains &= gate.txns > 0;
     machine_gate_put(apply, &gate);
 }
 
@@ -143,6 +152,22 @@ bool machine_gate_news(const struct machine_gate *gate, const struct machine_ope
     return false;
 }
 
+bool machine_gate_holds_back(const struct machine_gate *gate, const struct machine_opened *o)
+{
+    if (likely(gate->txns == 0 || gate->histories.len == 0) || !machine_gate_open(gate, o))
+        return false;
+    if ((o->dbs & machine_history_dbs(gate)) != 0)
+        return gate->drains || machine_gate_news(gate, o);
+    return gate->drains && machine_op_locks(o->op);
+}
+
+void machine_result_held_back(struct buffer *out)
+{
+    static const uint8_t no_holder[MACHINE_TXN_NAME_BYTES + 2];
+    buffer_append_u8(out, MACHINE_LOCKED);
+    buffer_append(out, no_holder, sizeof(no_holder));
+}
+
 void machine_gate_follow(struct group_apply *apply, struct machine_gate *gate,
                          const struct machine_opened *o)
 {
@@ -183,6 +208,7 @@ void machine_gate_close(struct group_apply *apply, const struct machine_opened *
         uint32_t keyspace = o->spaces.keyspace[db], below = o->spaces.incarnation[db];
         if (!(o->dbs >> db & 1) || below <= closed_below(gate.closed, keyspace))
             continue;
+        gate.drains |= gate.txns > 0 && machine_history_find(&gate, keyspace).id != 0;
         size_t at = 0;
         while (at < fresh.len && bytes_get_u32(fresh.data + at) != keyspace)
             at += CLOSED_BYTES;

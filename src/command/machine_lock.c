@@ -173,6 +173,10 @@ enum machine_outcome machine_holder(struct machine *m, struct group *g, struct s
     if (likely(gate.txns == 0) || !machine_bytes_open(command, &o) ||
         (o.op != MACHINE_RUN && o.op != MACHINE_EXEC && o.op != MACHINE_LOCK))
         return MACHINE_DONE;
+    if (unlikely(machine_gate_holds_back(&gate, &o))) {
+        *ret_holder = (struct machine_txn){0};
+        return MACHINE_LOCKED;
+    }
     enum machine_outcome outcome = machine_look_locks(m, g, &o, &row);
     if (outcome == MACHINE_LOCKED && !machine_txn_holder(buffer_slice(&row), ret_holder))
         return MACHINE_DONE;
@@ -436,6 +440,10 @@ static void apply_lock(struct machine *m, struct group_apply *apply, const struc
         return;
     }
     machine_gate_follow(apply, &gate, o);
+    if (unlikely(machine_gate_holds_back(&gate, o))) {
+        machine_result_held_back(out);
+        return;
+    }
     if (gate.txns > 0 && others_hold(m, apply, o, s, keys, out))
         return;
     txn_row_put(apply, o, s, before, keys);
@@ -450,16 +458,25 @@ static void apply_lock(struct machine *m, struct group_apply *apply, const struc
         buffer_append_u8(out, MACHINE_BROKEN);
 }
 
-/* Writes of a row T, or of a step's own keys; those of incarnations closed since go nowhere. */
-static void write_key(struct machine *m, struct group_apply *apply, const struct machine_gate *gate,
-                      const struct lock_key *k)
+/* Writes of a row T, or of a step's own keys. Those of incarnations closed since only get their
+ * events, through `flushed`. Some replicas have dropped the old rows, so the key counts as having
+ * existed. */
+static void write_key(struct machine *m, struct history_writer *flushed,
+                      const struct machine_gate *gate, const struct lock_key *k)
 {
+    struct group_apply *apply = flushed->apply;
     struct key key = step_row_key(m, apply->group, k);
     const struct record record =
         record_make(k->value, k->expire_ms, (k->flags & MACHINE_KEY_TYPED) != 0);
-    if (!machine_gate_open_one(gate, k->keyspace, k->incarnation))
-        return;
     const struct history history = machine_history_find(gate, k->keyspace);
+    if (!machine_gate_open_one(gate, k->keyspace, k->incarnation)) {
+        struct history_change change = {.key = key, .existed = true, .record = record};
+        if (!(k->flags & MACHINE_KEY_PUT))
+            change.record = (struct record){.flags = RECORD_TOMBSTONE};
+        if (gate->drains && history.id != 0 && has_event(k) && !PLANTED(history_flushed_silent))
+            history_change_add(flushed, &history, &change);
+        return;
+    }
     if (unlikely(history.id != 0) && has_event(k) &&
         !(PLANTED(history_resolve_silent) && m->opened.op == MACHINE_RESOLVE))
         history_note(m->shard, apply, &history, &key);
@@ -473,6 +490,7 @@ static void write_key(struct machine *m, struct group_apply *apply, const struct
 static void release(struct machine *m, struct group_apply *apply, const struct machine_txn *t,
                     struct slice row, bool writes)
 {
+    struct history_writer flushed = history_writer(m->shard, apply);
     struct machine_gate gate;
     struct reader r;
     uint32_t count;
@@ -483,7 +501,7 @@ static void release(struct machine *m, struct group_apply *apply, const struct m
         struct lock_key k;
         CHECK(step_next_row_key(&r, &k));
         if (writes)
-            write_key(m, apply, &gate, &k);
+            write_key(m, &flushed, &gate, &k);
         if (step_is_node(&k))
             continue;
         struct key key = step_row_key(m, apply->group, &k);
@@ -491,6 +509,7 @@ static void release(struct machine *m, struct group_apply *apply, const struct m
         if (!PLANTED(txn_lock_not_taken))
             group_delete(apply, &lock);
     }
+    history_writer_end(&flushed);
     struct key key = txn_key(apply->group, MACHINE_ROW_TXN, t, bytes);
     group_delete(apply, &key);
     machine_gate_count(apply, -1, 0);
@@ -540,6 +559,7 @@ static void apply_commit(struct machine *m, struct group_apply *apply,
         buffer_append_u8(out, MACHINE_GONE);
         return;
     }
+    struct history_writer flushed = history_writer(m->shard, apply);
     struct reader keys = s->rest;
     struct machine_gate gate;
     machine_gate_get(apply, &gate);
@@ -547,8 +567,9 @@ static void apply_commit(struct machine *m, struct group_apply *apply,
     for (uint32_t n = 0; n < o->commands; n++) {
         struct lock_key k;
         CHECK(step_next_key(&keys, o, &k));
-        write_key(m, apply, &gate, &k);
+        write_key(m, &flushed, &gate, &k);
     }
+    history_writer_end(&flushed);
     release(m, apply, &s->txn, row.value, o->commands == 0);
     decide(apply, s, true);
     if (q->number > 0)

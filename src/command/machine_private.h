@@ -49,6 +49,7 @@ struct machine_item { /* a command that was read; argv and keys are in the machi
 struct machine_gate {
     uint32_t txns;      /* transactions that hold locks here */
     uint32_t decisions; /* kept here, of commits */
+    bool drains;        /* some of those transactions may still add events from before a flush */
     struct slice closed;
     struct slice histories; /* machine_history.h */
 };
@@ -131,6 +132,9 @@ void machine_gate_close(struct group_apply *apply, const struct machine_opened *
 bool machine_gate_open(const struct machine_gate *gate, const struct machine_opened *o);
 bool machine_gate_open_one(const struct machine_gate *gate, uint32_t keyspace,
                            uint32_t incarnation);
+/* Whether the write or lock must wait until the gate has drained. */
+bool machine_gate_holds_back(const struct machine_gate *gate, const struct machine_opened *o);
+void machine_result_held_back(struct buffer *out); /* MACHINE_LOCKED, without a holder */
 /* For planted bugs: whether this is one of each nth replicas. */
 bool machine_each_nth(const struct group *g, unsigned n);
 

@@ -9,7 +9,10 @@
  *
  * BLOCK repeats the call until it has an event. A cursor of one partition waits for that
  * partition's head in between (command/waits.h). A wider one pauses, longer while nothing comes: a
- * wait in each of 256 partitions would cost more than the rounds do. */
+ * wait in each of 256 partitions would cost more than the rounds do.
+ *
+ * A shard spaces the polls of its readers by what they cost, so many readers poll less often. It
+ * refuses more than POLLERS_MAX blocked readers of several partitions. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -20,26 +23,32 @@
 #include "command/changes_round.h"
 #include "command/handlers.h"
 #include "command/pending.h"
+#include "command/permit.h"
 #include "command/relay_ops.h"
 #include "handlers/changes_cursor.h"
 #include "node/timing.h"
 #include "route/reach.h"
 
-#define COUNT_DEFAULT   1000
-#define COUNT_MAX       100000
-#define BLOCK_MS_MAX    (INT64_MAX / 4000) /* a longer wait is as long */
-#define REPLY_BYTES     (8u << 20)
-#define SHARE_BYTES_MIN 4096
-#define SHARE_BYTES_MAX (1u << 20)
-#define ROUNDS_MAX      4       /* of a call that has events */
-#define ROUND_US        1000000 /* a partition without a leader holds up the others so long */
-#define FILTERED_US     1000000 /* a call passes over events that are filtered for so long */
-#define PAUSE_US_MIN    20000
-#define PAUSE_US_MAX    100000
-#define PAUSE_SHARE     16      /* a pause is this part of the time without events */
-#define WAIT_US         1000000 /* then a waiting reader looks for a flush, and at its client */
+#define COUNT_DEFAULT     1000
+#define COUNT_MAX         100000
+#define BLOCK_MS_MAX      (INT64_MAX / 4000) /* a longer wait is as long */
+#define REPLY_BYTES       (8u << 20)
+#define SHARE_BYTES_MIN   4096
+#define SHARE_BYTES_MAX   (1u << 20)
+#define ROUNDS_MAX        4       /* of a call that has events */
+#define ROUND_US          1000000 /* a partition without a leader holds up the others so long */
+#define FILTERED_US       1000000 /* a call passes over events that are filtered for so long */
+#define PAUSE_US_MIN      20000
+#define PAUSE_US_MAX      100000
+#define PAUSE_SHARE       16      /* a pause is this part of the time without events */
+#define WAIT_US           1000000 /* then a waiting reader looks for a flush, and at its client */
+#define POLLERS_MAX       256
+#define POLL_GAP_US       40     /* behind a poll; about five times its CPU time in a cluster */
+#define POLL_PART_US      10     /* ... and for each of its partitions */
+#define POLL_DELAY_US_MAX 800000 /* so that a reader sees CLIENT UNBLOCK within a second */
+#define FROM_AHEAD_MS     60000  /* clocks differ: FROM may be so far in the future */
 
-#define GONE_ADVICE     ": begin a new cursor, and read the keys again"
+#define GONE_ADVICE       ": begin a new cursor, and read the keys again"
 
 struct found { /* an event of the reply */
     uint16_t partition;
@@ -59,6 +68,8 @@ struct reading {
 
     struct changes_round round;
     bool asking, in_handler, ended;
+    bool polls, blocked;    /* it counts in front.changes_pollers; in blocked_clients */
+    bool paced;             /* when the timer fires, the round still needs its turn */
     unsigned rounds;        /* since all partitions were asked */
     uint8_t *states;        /* enum history_state, for each partition of the cursor */
     uint32_t *incarnations; /* that they named */
@@ -116,8 +127,15 @@ static void answers_free(struct reading *x)
     x->round.count = 0;
 }
 
+static struct shard_metrics *metrics_of(const struct reading *x)
+{
+    return &x->front->node->metrics[x->front->shard->id];
+}
+
 static void reading_free(struct reading *x)
 {
+    x->front->changes_pollers -= x->polls;
+    metrics_sub(&metrics_of(x)->blocked_clients, x->blocked);
     rest_end(x);
     answers_free(x);
     changes_cursor_free(&x->cursor);
@@ -150,7 +168,7 @@ static void finish(struct reading *x)
 
 static void finish_gone(struct reading *x, const char *why)
 {
-    metrics_add(&x->front->node->metrics[x->front->shard->id].history_gaps, 1);
+    metrics_add(&metrics_of(x)->history_gaps, 1);
     reply_error(x->call, "HISTORYGONE %s", why);
     finish(x);
 }
@@ -214,7 +232,7 @@ static void finish_read(struct reading *x, bool flush)
         if (x->states[i] == HISTORY_SILENT)
             reply_int(c, x->cursor.first + i);
     reply_int(c, more);
-    metrics_add(&c->node->metrics[c->shard->id].history_events_read, found_count(x) + flush);
+    metrics_add(&metrics_of(x)->history_events_read, found_count(x) + flush);
     finish(x);
 }
 
@@ -236,22 +254,53 @@ static bool may_read(struct call *c)
     return false;
 }
 
+/* Rights may be taken away while a call blocks. false: an error has been replied. */
+static bool is_permitted(const struct reading *x)
+{
+    struct call *c = x->call;
+    const struct slice argv[] = {slice_str("CHANGES"),
+                                 slice_str(x->mode == HISTORY_EVENTS ? "READ" : "BEGIN"),
+                                 slice_str("")};
+    char error[PERMIT_TEXT_BYTES];
+    if (c->session->unrestricted)
+        return true;
+    if (!permit_command(c->session, c->command, argv, 2 + (x->mode == HISTORY_EVENTS), error))
+        reply_error(c, "%s", error);
+    else if (x->cursor.filter == HISTORY_KEY &&
+             !rights_key(c->session->user, buffer_slice(&x->cursor.text), COMMAND_READS))
+        reply_error(c, "NOPERM this user has no permissions to read the cursor's key");
+    else
+        return true;
+    return false;
+}
+
+static bool is_history_here(const struct shard *s, uint32_t id)
+{
+    for (unsigned db = 0; db < NODE_SPACES && id != 0; db++)
+        if (history_of(s, db).id == id)
+            return true;
+    return false;
+}
+
 /* false: the call has ended. */
 static bool check_history(struct reading *x)
 {
     struct call *c = x->call;
-    if (!may_read(c)) {
+    if (!may_read(c) || !is_permitted(x)) {
         finish(x);
     } else if (x->cursor.history != 0 && history_of(c->shard, c->db).id == x->cursor.history) {
         return true;
+    } else if (is_history_here(c->shard, x->cursor.history)) {
+        reply_error(c, "ERR the cursor is of another keyspace: SELECT that one first");
+        finish(x);
     } else if (spaces_of(x->front) != NULL &&
                x->cursor.history > cluster_state_keyspace_last(c->shard->view->state)) {
         reply_error(c, "TRYAGAIN this node has not heard of the cursor's history. If no node has, "
                        "the cursor is of another cluster");
         finish(x);
     } else {
-        finish_gone(x, "the cursor is of another keyspace, or HISTORY was switched off "
-                       "since" GONE_ADVICE);
+        finish_gone(x, "the cursor's history was switched off or dropped, or is of another "
+                       "server" GONE_ADVICE);
     }
     return false;
 }
@@ -278,7 +327,8 @@ static void parts_choose(struct reading *x)
                     .text = buffer_slice(&cursor->text),
                     .from = x->mode == HISTORY_EVENTS ? cursor->positions[i]
                                                       : (struct history_position){x->from_ms, 0},
-                    .incarnation = cursor->incarnation}};
+                    .incarnation = cursor->incarnation,
+                    .skips = cursor->skips}};
     }
     CHECK(count > 0);
     uint64_t events = (x->count - found_count(x)) / count,
@@ -308,19 +358,46 @@ static void ask(struct reading *x)
 
 /* --- between rounds --- */
 
-static void on_timer(struct env_timer *timer)
-{
-    struct reading *x = container_of(timer, struct reading, timer);
-    rest_end(x);
-    ask(x);
-}
-
 static void ask_in(struct reading *x, uint64_t us)
 {
     uint64_t now_us = front_now_us(x->front), due_us = now_us + us;
     if (x->until_us > now_us && x->until_us < due_us)
         due_us = x->until_us;
     x->front->shard->env->ops->timer(x->front->shard->env, &x->timer, due_us);
+}
+
+/* How long the poll waits for its turn. A call that times out earlier takes none. */
+static uint64_t poll_delay_us(struct reading *x)
+{
+    struct front *f = x->front;
+    uint64_t now_us = front_now_us(f);
+    uint64_t us = f->changes_poll_us > now_us ? f->changes_poll_us - now_us : 0;
+    us = us < POLL_DELAY_US_MAX ? us : POLL_DELAY_US_MAX;
+    if (now_us + us < x->until_us)
+        f->changes_poll_us = now_us + us + POLL_GAP_US + x->cursor.count * POLL_PART_US;
+    return now_us < x->until_us ? us : 0;
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct reading *x = container_of(timer, struct reading, timer);
+    uint64_t delay_us = x->paced ? poll_delay_us(x) : 0;
+    x->paced = false;
+    rest_end(x);
+    delay_us > 0 ? ask_in(x, delay_us) : ask(x);
+}
+
+static void count_blocked(struct reading *x)
+{
+    metrics_add(&metrics_of(x)->blocked_clients, !x->blocked);
+    x->blocked = true;
+}
+
+static void poll_in(struct reading *x, uint64_t us)
+{
+    count_blocked(x);
+    x->paced = true;
+    ask_in(x, us);
 }
 
 static void on_waited(struct wait_call *call, const struct wait *w)
@@ -339,6 +416,7 @@ static void wait_for_head(struct reading *x)
     uint16_t place = (uint16_t)slot_place(layer, x->cursor.first, f->node->partitions);
     const struct wait_row row = {.key = history_head_key(f->shard, x->cursor.history, place, name),
                                  .after = {x->cursor.history, x->cursor.positions[0].number}};
+    count_blocked(x);
     ask_in(x, WAIT_US);
     x->wait = (struct wait_call){
         .db = db, .client = x->call->client_id, .limit_us = WAIT_US, .done = on_waited};
@@ -353,7 +431,7 @@ static void rest(struct reading *x)
     if (x->cursor.count == 1 && x->states[0] == HISTORY_AT_HEAD && !x->passed)
         wait_for_head(x);
     else
-        ask_in(x, us < PAUSE_US_MIN ? PAUSE_US_MIN : us > PAUSE_US_MAX ? PAUSE_US_MAX : us);
+        poll_in(x, us < PAUSE_US_MIN ? PAUSE_US_MIN : us > PAUSE_US_MAX ? PAUSE_US_MAX : us);
 }
 
 /* --- answers --- */
@@ -420,6 +498,7 @@ static void begun(struct reading *x)
         if (i == 0 || x->incarnations[i] > x->cursor.incarnation)
             x->cursor.incarnation = x->incarnations[i];
     }
+    x->cursor.skips = !same || has_more(x);
     if (silent > 0)
         reply_error(x->call,
                     "TRYAGAIN %u of %u partitions did not answer, or have not started "
@@ -439,6 +518,7 @@ static bool take_flush(struct reading *x)
     if (reached < (PLANTED(history_flush_early) ? 1 : x->cursor.count))
         return false;
     x->cursor.incarnation = UINT32_MAX;
+    x->cursor.skips = PLANTED(history_flush_early);
     for (unsigned i = 0; i < x->cursor.count; i++)
         if (x->states[i] == HISTORY_FLUSHED && x->incarnations[i] < x->cursor.incarnation)
             x->cursor.incarnation = x->incarnations[i];
@@ -482,11 +562,16 @@ static void on_round(struct changes_round *round)
     take_answers(x);
     if (!check_history(x))
         return;
-    if (count_in(x, HISTORY_GONE, HISTORY_GONE) > 0)
+    if (count_in(x, HISTORY_FOREIGN, HISTORY_FOREIGN) > 0)
+        finish_gone(x, "the keyspace went back to an earlier state, as after a restore or a power "
+                       "cut" GONE_ADVICE);
+    else if (count_in(x, HISTORY_BROKEN, HISTORY_BROKEN) > 0)
+        finish_gone(x, "one command wrote too many keys for a standalone node to keep its "
+                       "events" GONE_ADVICE);
+    else if (count_in(x, HISTORY_GONE, HISTORY_GONE) > 0)
         finish_gone(x, x->mode != HISTORY_EVENTS
                            ? "the history does not reach back to that time: use FROM OLDEST"
-                           : "the cursor's next events have expired, or the keyspace went back to "
-                             "an earlier state" GONE_ADVICE);
+                           : "the cursor's next events are older than the retention" GONE_ADVICE);
     else if (x->mode != HISTORY_EVENTS)
         begun(x);
     else
@@ -519,7 +604,7 @@ static void reading_run(struct reading *x, bool sound)
         x->incarnations = mem_zalloc(x->cursor.count * sizeof(*x->incarnations));
         /* Else a reader that keeps up would ask all leaders as fast as they answer. */
         if (x->until_us != 0 && x->cursor.rests && x->cursor.count > 1)
-            ask_in(x, PAUSE_US_MIN);
+            poll_in(x, PAUSE_US_MIN);
         else
             ask(x);
     }
@@ -543,7 +628,10 @@ static bool parse_from(struct call *c, int i, struct reading *x)
                  call_arg_range(c, i, 0, INT64_MAX,
                                 "ERR FROM is NOW, OLDEST, or a Unix time in milliseconds", &ms);
     x->from_ms = (uint64_t)ms;
-    return sound;
+    if (!sound || x->from_ms <= front_wall_ms(c->front) + FROM_AHEAD_MS)
+        return sound;
+    reply_error(c, "ERR FROM is in the future: it is a Unix time in milliseconds");
+    return false;
 }
 
 static bool parse_filter(struct call *c, int i, struct changes_cursor *cursor)
@@ -642,10 +730,27 @@ static bool parse_read(struct call *c, struct reading *x)
     return false;
 }
 
+/* false: an error has been replied. */
+static bool admit_poller(struct reading *x)
+{
+    if (x->until_us == 0 || x->cursor.count == 1)
+        return true;
+    if (x->front->changes_pollers == POLLERS_MAX) {
+        reply_error(x->call,
+                    "TRYAGAIN %u readers of several partitions are blocked on this shard already: "
+                    "use a cursor with KEY, a keyspace with PARTITIONS 1, or another node",
+                    POLLERS_MAX);
+        return false;
+    }
+    x->front->changes_pollers++;
+    x->polls = true;
+    return true;
+}
+
 void cmd_changes_read(struct call *c)
 {
     struct reading *x = reading_create(c);
-    reading_run(x, parse_read(c, x));
+    reading_run(x, parse_read(c, x) && admit_poller(x));
 }
 
 void cmd_changes_help(struct call *c)

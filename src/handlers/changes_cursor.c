@@ -18,7 +18,7 @@ void changes_cursor_encode(struct buffer *out, const struct changes_cursor *curs
     buffer_append_u16(&bytes, cursor->first);
     buffer_append_u16(&bytes, cursor->count);
     buffer_append_u16(&bytes, cursor->turn);
-    buffer_append_u8(&bytes, cursor->rests);
+    buffer_append_u8(&bytes, (uint8_t)(cursor->rests | cursor->skips << 1));
     buffer_append_u8(&bytes, (uint8_t)cursor->filter);
     buffer_append_sized(&bytes, buffer_slice(&cursor->text));
     for (unsigned i = 0; i < cursor->count; i++) {
@@ -42,7 +42,9 @@ bool changes_cursor_decode(struct slice text, unsigned partitions, struct change
     cursor->first = reader_u16(&r);
     cursor->count = reader_u16(&r);
     cursor->turn = reader_u16(&r);
-    cursor->rests = reader_u8(&r) != 0;
+    uint8_t flags = reader_u8(&r);
+    cursor->rests = (flags & 1) != 0;
+    cursor->skips = (flags & 2) != 0;
     cursor->filter = reader_u8(&r);
     struct slice filter = reader_bytes(&r);
     bool key = cursor->filter == HISTORY_KEY;

@@ -2,7 +2,7 @@
  * Clients get these bytes in base64url:
  *
  *   u8 format 1 | u32 history | u32 incarnation | u16 first partition | u16 partitions | u16 turn
- *   | u8 rests | u8 enum history_filter | u32 length | key or prefix
+ *   | u8 rests + 2 * skips | u8 enum history_filter | u32 length | key or prefix
  *   | partitions x (varint number | u32 crc) | u32 crc of all that
  *
  * It is no secret and gives no rights. A forged one meets the CRCs of the history. */
@@ -18,6 +18,7 @@ struct changes_cursor {
     uint16_t first, count;
     uint16_t turn; /* which of its partitions is served first */
     bool rests;    /* the last call has read all there was */
+    bool skips;    /* it may still meet events of earlier incarnations */
     enum history_filter filter;
     struct buffer text;
     struct history_position *positions;

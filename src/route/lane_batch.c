@@ -128,7 +128,7 @@ static const struct overlay_below group_below = {
 static void gate_look(struct run *run)
 {
     struct lane_batch *b = run->batch;
-    struct machine_gate opened;
+    struct machine_gate opened = {0};
     uint8_t name[2];
     struct key gate = machine_gate_key(b->group, name);
     enum machine_outcome outcome = machine_open(b->group, b->keyspace, b->incarnation);
@@ -141,6 +141,10 @@ static void gate_look(struct run *run)
         stop(run, outcome == MACHINE_STALE ? LANE_STALE : LANE_NEW);
     else if (machine_gate_look(b->group, &opened) == 0)
         b->history = machine_history_find(&opened, b->keyspace).id != 0;
+    if (outcome == MACHINE_LOCKED && group_settled(b->group) && b->history && opened.drains) {
+        b->holder = (struct machine_txn){0};
+        stop(run, LANE_LOCKED);
+    }
 }
 
 /* --- numbered requests --- */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/planted.h"
 #include "command/history_read.h"
 #include "command/machine_history.h"
 #include "route/serve_private.h"
@@ -58,6 +59,7 @@ void serve_changes(struct serve_item *i, struct group *g)
                  .place = i->request.partition,
                  .history = machine_history_find(&gate, o.spaces.keyspace[db]),
                  .incarnation = o.spaces.incarnation[db],
+                 .drains = gate.drains && !PLANTED(history_flush_undrained),
                  .now_ms = group_now_ms(g),
                  .ask = ask,
                  .done = on_read},

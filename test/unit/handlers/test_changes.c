@@ -5,7 +5,7 @@
 #include "handlers/changes_cursor.h"
 #include "handlers/fake_fixture.h"
 
-static char cursor[256];
+static char cursor[4096];
 
 /* The first bulk string of the reply is the new cursor. */
 static struct slice keep_cursor(struct slice reply)
@@ -26,7 +26,7 @@ static void begin(void)
 
 static struct slice read_events(void)
 {
-    char line[300];
+    char line[sizeof(cursor) + 50];
     snprintf(line, sizeof(line), "CHANGES READ %s", cursor);
     return ask(client, line);
 }
@@ -98,6 +98,37 @@ static void test_retention(void **state)
     assert_true(contains(read_events(), "-HISTORYGONE "));
 }
 
+static unsigned answered(struct fake_client **readers, size_t count)
+{
+    unsigned n = 0;
+    for (size_t i = 0; i < count; i++) {
+        fake_settle(readers[i]);
+        n += contains(buffer_slice(&readers[i]->out), "set");
+    }
+    return n;
+}
+
+/* Readers whose pauses end together poll one after the other. */
+static void test_polls_are_spaced(void **state)
+{
+    struct fake_client *readers[3];
+    char line[sizeof(cursor) + 50];
+    begin();
+    keep_cursor(ask(client, "CHANGES BEGIN"));
+    snprintf(line, sizeof(line), "CHANGES READ %s BLOCK 0", cursor);
+    for (size_t i = 0; i < ARRAY_SIZE(readers); i++) {
+        readers[i] = fake_connect(node, 0);
+        assert_int_equal(ask(readers[i], line).len, 0);
+    }
+    fake_expect(client, "SET k 1\r\n", "+OK\r\n");
+    fake_sleep(client, 20000);
+    assert_int_equal(answered(readers, ARRAY_SIZE(readers)), 1);
+    fake_sleep(client, 10000);
+    assert_int_equal(answered(readers, ARRAY_SIZE(readers)), 3);
+    for (size_t i = 0; i < ARRAY_SIZE(readers); i++)
+        fake_disconnect(readers[i]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -105,6 +136,7 @@ int main(void)
         cmocka_unit_test(test_ask_bytes),
         cmocka_unit_test_setup_teardown(test_cold_rows, setup, teardown),
         cmocka_unit_test_setup_teardown(test_large_value, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_polls_are_spaced, setup, teardown),
         cmocka_unit_test_setup_teardown(test_retention, setup_sharded, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
