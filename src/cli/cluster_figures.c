@@ -43,6 +43,8 @@ void cluster_figures_read(struct slice info, struct cluster_figures *ret_figures
         f.requests_per_s = strtoll(text, NULL, 10);
     if (look_up(info, "used_memory_rss", text))
         f.memory_bytes = strtoull(text, NULL, 10);
+    if (look_up(info, "history_bytes", text))
+        f.history_bytes = strtoull(text, NULL, 10);
     bool any = (look_up(info, "cache_hits", text) && strtoull(text, NULL, 10) > 0) ||
                (look_up(info, "cache_misses", text) && strtoull(text, NULL, 10) > 0);
     if (any && look_up(info, "cache_hit_rate", text))

@@ -18,7 +18,7 @@ struct cluster_figures {
     int64_t requests;       /* since its start */
     int64_t requests_per_s; /* since somebody last asked */
     int64_t hit_permille;   /* reads answered from memory; -1: none were made */
-    uint64_t memory_bytes;
+    uint64_t memory_bytes, history_bytes;
     int64_t read_us, write_us; /* 99 % of those of the last minute took no longer; -1: none */
 };
 

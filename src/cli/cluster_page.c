@@ -273,6 +273,16 @@ static void append_says(const struct resp_reply *of, const char *head, const cha
     buffer_append_str(out, "\n");
 }
 
+static void append_history(const struct cluster_figures *figures, size_t count, struct buffer *out)
+{
+    uint64_t most = 0;
+    for (size_t i = 0; figures != NULL && i < count; i++)
+        most = figures[i].history_bytes > most ? figures[i].history_bytes : most;
+    if (most > 0)
+        buffer_printf(out, "history     up to %.1f MiB of changes on a node\n",
+                      (double)most / (1 << 20));
+}
+
 void cluster_page_status(const struct resp_reply *status, const struct cluster_figures *figures,
                          const char *torc, unsigned width, struct buffer *out)
 {
@@ -296,6 +306,7 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
     append_may_fail(status, out);
     append_log(status, out);
     append_partitions(status, out);
+    append_history(figures, fields_count(status, "members"), out);
     append_says(status, "homes       ", "homes_say", out);
     append_says(status, "conflicts   ", "conflicts_say", out);
     append_says(status, "builds      ", "builds_say", out);

@@ -12,6 +12,8 @@
 #include "command/cluster_call.h"
 #include "command/front_state.h"
 #include "command/handlers.h"
+#include "command/history.h"
+#include "command/history_upkeep.h"
 #include "command/permit.h"
 #include "handlers/figures.h"
 
@@ -58,6 +60,24 @@ static void append_keys(struct buffer *out, const struct node *node, const struc
         any = true;
     }
     buffer_append_str(out, any ? "\n" : "none\n");
+}
+
+static void append_histories(struct call *c, struct buffer *out)
+{
+    const char *label = "history";
+    for (unsigned db = 0; db < NODE_SPACES; db++) {
+        const struct history h = history_of(c->shard, db);
+        char number[4], size[FIGURES_SIZE_BYTES];
+        uint64_t bytes = 0;
+        if (h.id == 0)
+            continue;
+        for (unsigned i = 0; i < c->node->shards; i++)
+            bytes += call_front(c, i) != NULL ? history_upkeep_bytes(call_front(c, i), db) : 0;
+        buffer_printf(out, "%-12s%s %s keeps %u s, about %s on this node\n", label,
+                      db < NODE_DBS ? "database" : "keyspace", node_space_name(c->node, db, number),
+                      h.seconds, figures_size(bytes, size));
+        label = "";
+    }
 }
 
 static void append_warnings(struct call *c, const struct cluster_health *h, struct buffer *out)
@@ -211,6 +231,8 @@ void cmd_status(struct call *c)
         buffer_append_str(out, "not known yet\n");
     else
         append_keys(out, c->node, &f);
+    if (!node_loading(c->node))
+        append_histories(c, out);
     buffer_printf(out, "clients     %llu connected, %llu waiting, %llu refused\n",
                   (ull)f.metrics.connected_clients, (ull)f.metrics.blocked_clients,
                   (ull)f.metrics.connections_rejected);
