@@ -28,6 +28,7 @@ struct watch {
     struct slice prefix;
     struct buffer cursor;
     bool reached, warned; /* a server has answered once; the current trouble has been told */
+    bool warned_down;     /* ... and that no server can be reached */
     struct failure failure;
 };
 
@@ -131,20 +132,29 @@ static void warn(struct watch *w, const char *text)
     poll(NULL, 0, RETRY_MS);
 }
 
+static bool is_passing(const struct resp_reply *reply)
+{
+    return client_error_is(reply, "TRYAGAIN") || client_error_is(reply, "LOADING") ||
+           client_error_is(reply, "CLUSTERDOWN");
+}
+
 /* Repeats the command until it has a reply that is no passing error. ST_DENIED: that reply is an
  * error, and the failure has its text. Else the caller frees the reply. */
 static int call(struct watch *w, size_t argc, const struct slice *argv, struct resp_reply *reply)
 {
     for (;;) {
-        int st = client_call(w->client, argc, argv, &w->failure, reply);
+        int st = client_connect(w->client, &w->failure);
+        w->warned &= st == 0 || w->warned_down;
+        w->warned_down = st < 0;
+        if (st == 0)
+            st = client_call(w->client, argc, argv, &w->failure, reply);
         if (st < 0 && (!w->reached || st == ST_DENIED))
             return st == ST_DENIED ? ST_INVALID : st;
         w->reached = true;
         if (st == 0 && reply->type != RESP_REPLY_ERROR)
             return 0;
         if (st == 0) {
-            bool passes = client_error_is(reply, "TRYAGAIN") || client_error_is(reply, "LOADING") ||
-                          client_error_is(reply, "CLUSTERDOWN");
+            bool passes = is_passing(reply);
             failure_set(&w->failure, ST_DENIED, "%.*s", (int)reply->len, (const char *)reply->data);
             resp_reply_free(reply);
             if (!passes)
@@ -171,7 +181,7 @@ static int begin(struct watch *w)
         if (st < 0)
             return failure_set(&w->failure, ST_INVALID,
                                "--from takes oldest, a Unix time, or a time with its zone, such as "
-                               "2027-01-31T10:00:00Z.");
+                               "2026-01-31T10:00:00Z.");
         snprintf(number, sizeof(number), "%" PRId64, ms);
         from = number;
     }
@@ -187,12 +197,42 @@ static int begin(struct watch *w)
     return 0;
 }
 
+/* Asks in one pipeline. A key without an expiry gets nil, as all do if the user may not ask. false:
+ * it is to be tried again, and the failure says why. */
+static bool ask_expiries(struct watch *w, const struct resp_reply *keys,
+                         struct resp_reply *expiries)
+{
+    if (client_connect(w->client, &w->failure) < 0)
+        return false;
+    for (size_t i = 0; i < keys->count; i++)
+        connection_queue(w->client->connection, 2,
+                         (struct slice[]){slice_str("PEXPIRETIME"), text_of(&keys->items[i])});
+    for (size_t i = 0; i < keys->count; i++) {
+        struct resp_reply reply;
+        if (connection_receive(w->client->connection, &w->failure, &reply) < 0)
+            return false;
+        bool again = is_passing(&reply);
+        if (again)
+            failure_set(&w->failure, ST_AGAIN, "%.*s", (int)reply.len, (const char *)reply.data);
+        expiries[i] = (struct resp_reply){.type = RESP_REPLY_NIL};
+        if (reply.type == RESP_REPLY_INTEGER && reply.integer > 0)
+            expiries[i] = (struct resp_reply){.type = RESP_REPLY_INTEGER, .integer = reply.integer};
+        resp_reply_free(&reply);
+        if (again)
+            return false;
+    }
+    return true;
+}
+
 /* A key without a string is a collection, or has just gone: both are `changed`. */
 static int show_keys(struct watch *w, const struct resp_reply *keys)
 {
     BUFFER_AUTO struct buffer out = {0};
     MEM_AUTO struct slice *argv = mem_alloc((keys->count + 1) * sizeof(*argv));
+    MEM_AUTO struct resp_reply *expiries = mem_zalloc(keys->count * sizeof(*expiries));
     struct resp_reply values;
+    while (w->mode == FORMAT_JSON && !ask_expiries(w, keys, expiries))
+        warn(w, w->failure.text);
     argv[0] = slice_str("MGET");
     for (size_t i = 0; i < keys->count; i++)
         argv[i + 1] = text_of(&keys->items[i]);
@@ -203,9 +243,9 @@ static int show_keys(struct watch *w, const struct resp_reply *keys)
         return unexpected(w, &values);
     for (size_t i = 0; i < keys->count; i++) {
         const char *kind = values.items[i].type == RESP_REPLY_STRING ? "set" : "changed";
-        append_event(
-            &out, w->mode,
-            (struct resp_reply[EVENT_FIELDS]){string_of(kind), keys->items[i], values.items[i]});
+        append_event(&out, w->mode,
+                     (struct resp_reply[EVENT_FIELDS]){string_of(kind), keys->items[i],
+                                                       values.items[i], expiries[i]});
     }
     resp_reply_free(&values);
     return print(w, &out);
@@ -268,11 +308,16 @@ static int show_next(struct watch *w)
 
 /* --- the verb --- */
 
+static bool has_code(const struct failure *failure, const char *code)
+{
+    return strncmp(failure->text, code, strlen(code)) == 0;
+}
+
 static bool has_no_feed(const struct failure *failure)
 {
     static const char *const codes[] = {"NOHISTORY ", "NEEDSTRONG ", "NOPERM ", "ERR "};
     for (size_t i = 0; i < ARRAY_SIZE(codes); i++)
-        if (strncmp(failure->text, codes[i], strlen(codes[i])) == 0)
+        if (has_code(failure, codes[i]))
             return true;
     return false;
 }
@@ -313,5 +358,8 @@ int watch_run(const struct args *args, struct client *client)
         st = show_next(&w);
     buffer_free(&w.cursor);
     failure_print(&w.failure);
+    if (args->cursor_file != NULL && has_code(&w.failure, "HISTORYGONE ") &&
+        access(args->cursor_file, F_OK) == 0)
+        fprintf(stderr, "torc: to begin again, delete %s and use --initial.\n", args->cursor_file);
     return CLI_ERROR;
 }
