@@ -87,7 +87,7 @@ static void writer_ask(struct queue_client *a)
         queue_send(a, NULL, 0, "DEL k%u", key);
     } else if (kind < 85) {
         queue_send(a, NULL, 0, "INCR k%u", counter);
-    } else if (kind < 99 || !f->terms.flushes) {
+    } else if (kind < 93 || !f->terms.flushes) {
         for (unsigned i = 0; i < 3; i++)
             queue_send(a, NULL, 0, "EVAL " INCR_SCRIPT " 1 k%u", counter);
     } else {
@@ -240,6 +240,7 @@ static void reader_ask(struct queue_client *a)
         queue_send(a, on_scanned, 0, "MGET " ALL_KEYS);
         queue_send(a, on_read, 1, "CHANGES READ %s COUNT 100000", cursor);
     } else if (scene->phase == QUEUE_AUDIT) {
+        a->think_us = 20000; /* each flush takes a call, so the slow reader may be far behind */
         queue_send(a, on_read, 0, "CHANGES READ %s", cursor);
         queue_send(a, on_compared, 0, "MGET " ALL_KEYS);
     } else {

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "base/planted.h"
 #include "command/history_read.h"
 #include "command/machine_history.h"
 #include "route/serve_private.h"
@@ -59,7 +58,7 @@ void serve_changes(struct serve_item *i, struct group *g)
                  .place = i->request.partition,
                  .history = machine_history_find(&gate, o.spaces.keyspace[db]),
                  .incarnation = o.spaces.incarnation[db],
-                 .drains = gate.drains && !PLANTED(history_flush_undrained),
+                 .drains = gate.drains,
                  .now_ms = group_now_ms(g),
                  .ask = ask,
                  .done = on_read},

@@ -88,6 +88,18 @@ static void test_large_value(void **state)
     assert_true(contains(read_events(), "$7\r\nchanged\r\n$1\r\nk\r\n$-1\r\n"));
 }
 
+static void test_too_many_keys(void **state)
+{
+    BUFFER_AUTO struct buffer mset = {0};
+    begin();
+    buffer_append_str(&mset, "*1003\r\n$4\r\nMSET\r\n$1\r\nk\r\n$1\r\nv\r\n");
+    for (unsigned i = 0; i < 500; i++) /* long keys reach the limit sooner */
+        buffer_printf(&mset, "$60000\r\n%060000u\r\n$1\r\nv\r\n", i);
+    fake_send(client, (const char *)mset.data, mset.len);
+    fake_settle(client);
+    assert_true(contains(read_events(), "-HISTORYGONE one command wrote too many keys"));
+}
+
 static void test_retention(void **state)
 {
     begin();
@@ -137,6 +149,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_cold_rows, setup, teardown),
         cmocka_unit_test_setup_teardown(test_large_value, setup, teardown),
         cmocka_unit_test_setup_teardown(test_polls_are_spaced, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_too_many_keys, setup, teardown),
         cmocka_unit_test_setup_teardown(test_retention, setup_sharded, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
