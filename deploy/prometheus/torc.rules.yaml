@@ -69,7 +69,7 @@ groups:
           manual: /usr/share/doc/torc/trouble.md#alerts
 
       - alert: TorcHistoryLarge
-        expr: sum without (keyspace) (torc_history_bytes) > torc_disk_free_bytes
+        expr: sum without (keyspace) (torc_history_bytes) / torc_disk_free_bytes > 1
         for: 5m
         labels: {severity: warning}
         annotations:
