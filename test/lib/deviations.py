@@ -21,6 +21,8 @@ Some output varies by nature and may also differ: the order of `KEYS`, `SCAN`, s
 `CLIENT LIST` that no tool reads, `DUMP` payloads, sizes in `MEMORY`, process ids, times, and error messages that name
 the product.
 
+The differences from etcd are in [etcd's API](etcd.md#limits). Above all, one delete or transaction can't cover any number of keys.
+
 ## Replies
 
 | Command | Redis | Torc | Reason |
