@@ -42,7 +42,7 @@ static inline struct slice ask(struct fake_client *c, const char *line)
 
 static inline bool contains(struct slice text, const char *part)
 {
-    return memmem(text.data, text.len, part, strlen(part)) != NULL;
+    return text.len > 0 && memmem(text.data, text.len, part, strlen(part)) != NULL;
 }
 
 static inline struct engine *engine(void)
