@@ -102,6 +102,38 @@ static bool add_voter(const struct cluster_state *s, struct cluster_nodes *voter
     return true;
 }
 
+/* Whether the loss of one zone would leave them without a majority. Not known, so false, while a
+ * founder is no member yet. */
+static bool depend_on_a_zone(const struct cluster_state *s, const struct cluster_nodes *voters)
+{
+    bool depend = false;
+    for (unsigned i = 0; i < voters->count; i++) {
+        const struct ring_member *m = ring_map_member(s->map, voters->list[i]);
+        if (m == NULL)
+            return false;
+        depend |= 2 * voters_in_zone(s, voters, m->zone) >= voters->count;
+    }
+    return depend;
+}
+
+/* Replaces voters that depend on a zone by five that do not, or else by three, if there are such.
+ * The first voters of each zone stay. */
+static void spread_voters(const struct cluster_state *s, struct cluster_nodes *voters)
+{
+    for (unsigned size = CLUSTER_VOTERS_MAX; size >= 3 && depend_on_a_zone(s, voters); size -= 2) {
+        struct cluster_nodes spread = {0};
+        for (unsigned i = 0; i < voters->count && spread.count < size; i++) {
+            const struct ring_member *m = ring_map_member(s->map, voters->list[i]);
+            if (voters_in_zone(s, &spread, m->zone) < size / 2)
+                spread.list[spread.count++] = m->id;
+        }
+        while (spread.count < size && add_voter(s, &spread))
+            continue;
+        if (spread.count == size && !depend_on_a_zone(s, &spread))
+            *voters = spread;
+    }
+}
+
 static bool has_rows(const struct cluster_state *s, uint64_t node)
 {
     for (unsigned layer = 0; layer < ring_map_layers(s->map); layer++) {
@@ -135,8 +167,8 @@ static bool voters_same(const struct cluster_state *s, const struct cluster_node
     return voters->count == s->voters.count;
 }
 
-/* Who stays keeps his vote, even one too many where that makes their number even: a change of
- * voters is worth more than that. Founders not yet added are still to come. */
+/* A node that stays keeps its vote unless its zone has too many. That holds also if the number of
+ * voters is even then. Founders not yet added are still to come. */
 static bool next_voters(const struct cluster_state *s, struct cluster_command *c)
 {
     struct cluster_nodes voters = {0};
@@ -151,6 +183,7 @@ static bool next_voters(const struct cluster_state *s, struct cluster_command *c
     /* Four survive no more failures than three. */
     if (more && voters.count == 4)
         voters.count = 3;
+    spread_voters(s, &voters);
     keep_leaving(s, &voters);
     if (voters_same(s, &voters) || voters.count == 0)
         return false;

@@ -683,6 +683,36 @@ static void test_a_voter_leaves_while_another_joins(void **state)
     cluster_state_free(s);
 }
 
+/* Nodes join one by one, in every order of three zones. */
+static void test_no_zone_keeps_a_majority_of_voters(void **state)
+{
+    for (unsigned order = 0; order < 3 * 3 * 3 * 3 * 3; order++) {
+        struct cluster_state *s = make_state(3, 1);
+        unsigned zone_of[7] = {[1] = 1}, nodes[3] = {[1] = 1};
+        for (unsigned id = 2, left = order; id <= 6; id++, left /= 3) {
+            struct cluster_command c = make_add(id);
+            unsigned votes[3] = {0}, possible = 0;
+            uint64_t epoch;
+            zone_of[id] = left % 3;
+            nodes[zone_of[id]]++;
+            c.add.zone = slice_make(&"abc"[zone_of[id]], 1);
+            assert_int_equal(apply(s, &c).st, 0);
+            settle(s);
+            const struct ring_set *voters = cluster_state_voters(s, &epoch);
+            for (unsigned i = 0; i < voters->count; i++)
+                votes[zone_of[voters->list[i].node]]++;
+            for (unsigned z = 0; z < 3; z++)
+                possible += nodes[z] < 2 ? nodes[z] : 2;
+            bool all_zones = nodes[0] > 0 && nodes[2] > 0;
+            for (unsigned z = 0; z < 3 && all_zones; z++)
+                assert_true(2 * votes[z] < voters->count);
+            if (id >= 5)
+                assert_int_equal(voters->count, all_zones && possible < 5 ? 3 : 5);
+        }
+        cluster_state_free(s);
+    }
+}
+
 /* Who is to get something dies on the way: back, and elsewhere. */
 static void test_a_target_dies(void **state)
 {
@@ -857,6 +887,7 @@ int main(void)
         cmocka_unit_test(test_settings),
         cmocka_unit_test(test_growing_and_shrinking),
         cmocka_unit_test(test_a_voter_leaves_while_another_joins),
+        cmocka_unit_test(test_no_zone_keeps_a_majority_of_voters),
         cmocka_unit_test(test_a_target_dies),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
