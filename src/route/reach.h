@@ -61,6 +61,8 @@ struct reach_peer { /* another node */
 
 struct reach_part {            /* of a partition that is led here, as to transactions */
     uint64_t term, steps;      /* of transactions, proposed here */
+    uint64_t swept;            /* the applied index at which the sweep last looked */
+    struct buffer young;       /* txn_push.c's: transactions that have just taken their locks */
     unsigned locking;          /* LOCKs proposed, not yet applied */
     unsigned unlocking;        /* the same of the other steps */
     unsigned scans;            /* that wait until nothing is locked */

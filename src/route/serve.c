@@ -255,6 +255,8 @@ static void on_applied(struct group_proposal *p, int st, struct slice result)
     bool unblocks = i->locks || i->frees, frees = i->frees;
     if (i->locks)
         serve_part(i)->locking--;
+    if (unblocks && st == 0)
+        txn_sweep_note(f, i->request.partition, i->request.command, result);
     i->locks = i->frees = false;
     if (st == 0 && result.len > 0 && result.data[0] == MACHINE_LOCKED && !i->tries_locks) {
         item_met(i, result);

@@ -91,4 +91,6 @@ void txn_push_tick(struct reach *r, uint64_t now_us);
 /* Looks, now and then, for locks and decisions that nobody looks after in the partitions led here.
  */
 void txn_sweep(struct front *f, uint64_t now_us);
+/* A step that was proposed here is applied. The sweep does not look for young transactions. */
+void txn_sweep_note(struct front *f, uint16_t partition, struct slice step, struct slice result);
 void txn_push_free_all(struct reach *r);

@@ -6,7 +6,10 @@
  * transaction's home that it is aborted, unless it is decided; the outcome is then carried out
  * where the locks were met. Decisions older than a transaction's life are told to all its
  * partitions once more, and forgotten. How old a row is counts from when it was first seen here:
- * stamps may be ahead of the clock, after a restart by the whole reservation. */
+ * stamps may be ahead of the clock, after a restart by the whole reservation.
+ *
+ * A scan needs the table's ordered index, which every write then pays for. So the leader notes the
+ * young transactions of a partition, and scans only if the gate counts more rows than those. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -28,6 +31,8 @@
 #define SWEEP_ROWS        1024    /* of a kind, looked at together */
 #define SWEEP_BYTES       (1u << 20)
 #define SWEEP_SEEN_MAX    65536
+#define SWEEP_YOUNG_MAX   256 /* in a partition; further ones cause a scan */
+#define SWEEP_YOUNG_US    500000
 #define SWEEP_AGE_US      1500000
 #define SWEEP_AGAIN_US    1000000 /* a row is pushed again no sooner */
 #define SWEEP_DECISION_US (2 * MACHINE_TXN_COORDINATED_US)
@@ -198,6 +203,46 @@ void txn_push(struct front *f, const struct machine_txn *txn, uint16_t partition
         push_go(p);
 }
 
+/* --- young transactions --- */
+
+struct young { /* It has one row here: T, which a COMMIT turns into D. */
+    struct machine_txn id;
+    uint64_t locked_us;
+};
+
+/* Forgets those that are no longer young, and `ended`, which may be NULL. Returns how many stay. */
+static size_t young_prune(struct reach_part *part, uint64_t now_us, const struct machine_txn *ended)
+{
+    struct young *list = (struct young *)(void *)part->young.data;
+    size_t kept = 0;
+    for (size_t i = 0; i < part->young.len / sizeof(*list); i++)
+        if (now_us < list[i].locked_us + SWEEP_YOUNG_US &&
+            (ended == NULL || !machine_txn_same(&list[i].id, ended)))
+            list[kept++] = list[i];
+    part->young.len = kept * sizeof(*list);
+    if (kept == 0)
+        buffer_free(&part->young);
+    return kept;
+}
+
+void txn_sweep_note(struct front *f, uint16_t partition, struct slice step, struct slice result)
+{
+    struct reach_part *part = &f->reach->parts[partition];
+    struct young young = {.locked_us = f->shard->now_us};
+    enum machine_outcome outcome;
+    enum machine_op op;
+    uint8_t flags;
+    uint64_t time;
+    if (!machine_txn_open(step, &op, &young.id, &flags, &time) ||
+        machine_result(&result, &outcome) != 0)
+        return;
+    if (op == MACHINE_RESOLVE || op == MACHINE_FORGET || op == MACHINE_PUSH)
+        young_prune(part, f->shard->now_us, &young.id);
+    else if (op == MACHINE_LOCK && (outcome == MACHINE_DONE || outcome == MACHINE_BROKEN) &&
+             part->young.len < SWEEP_YOUNG_MAX * sizeof(young))
+        buffer_append(&part->young, &young, sizeof(young));
+}
+
 /* --- the sweep --- */
 
 struct sweep {
@@ -340,21 +385,22 @@ static bool is_due(struct front *f, unsigned partition)
     }
     struct raft_status status;
     raft_status(group_raft(g), &status);
-    if (status.term != part->term)
+    /* An entry may bring a lock although no request waits for it any more. */
+    if (status.term != part->term || group_applied(g) != part->swept)
         part->clean = false;
+    part->swept = group_applied(g);
     part->term = status.term;
     return !part->clean;
 }
 
-/* The gate counts what a sweep looks for: without any there are no rows to be gone through, nor an
- * ordered index to be made for that. */
-static bool none_there(struct front *f, unsigned partition)
+/* How many rows a scan would find, by the gate; UINT64_MAX: that is not in memory. */
+static uint64_t rows_there(struct front *f, unsigned partition)
 {
     const struct shard *s = f->shard;
     struct machine_gate gate;
-    return f->reach->parts[partition].locking == 0 &&
-           machine_gate_look(groups_find(s->node->groups[s->id], partition), &gate) == 0 &&
-           gate.txns == 0 && gate.decisions == 0;
+    if (machine_gate_look(groups_find(s->node->groups[s->id], partition), &gate) != 0)
+        return UINT64_MAX;
+    return (uint64_t)gate.txns + gate.decisions;
 }
 
 static void sweep_on(struct sweep *w)
@@ -367,13 +413,15 @@ static void sweep_on(struct sweep *w)
         w->next = (w->next + 1) % all;
         if (p == f->node->partitions || !is_due(f, p))
             continue;
-        if (none_there(f, p)) {
-            f->reach->parts[p].clean = true;
+        struct reach_part *part = &f->reach->parts[p];
+        uint64_t rows = rows_there(f, p);
+        if (rows <= young_prune(part, f->shard->now_us, NULL)) {
+            part->clean = rows == 0 && part->locking == 0;
             continue;
         }
         w->partition = p;
         w->clean = true;
-        w->steps = f->reach->parts[p].steps;
+        w->steps = part->steps;
         w->starting = true;
         w->done = false;
         scan_rows(w, MACHINE_ROW_TXN);
@@ -405,6 +453,8 @@ void txn_push_free_all(struct reach *r)
 {
     for (struct list_node *node; (node = list_first(&r->pushes)) != NULL;)
         push_free(list_entry(node, struct txn_push, link));
+    for (unsigned p = 0; p < r->front->node->places; p++)
+        buffer_free(&r->parts[p].young);
     if (r->sweep == NULL)
         return;
     if (r->sweep->partition != r->front->node->partitions)

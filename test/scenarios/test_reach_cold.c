@@ -28,7 +28,7 @@ static void follow(struct call *c)
 static void push_out(struct client *c)
 {
     static char line[60100];
-    for (unsigned k = 0; k < 60; k++) {
+    for (unsigned k = 0; k < 120; k++) { /* well above the smallest cache, 4 MiB */
         snprintf(line, sizeof(line), "SET {t}other%u %060000u", k, k);
         client_expect(c, line, "+OK\r\n");
     }

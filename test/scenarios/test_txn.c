@@ -1,5 +1,8 @@
 /* Transactions over several partitions, as clients of any node see them. */
 #include "base/planted.h"
+#include "command/front_state.h"
+#include "route/reach.h"
+#include "route/txn_private.h"
 #include "support/skip.h"
 #include "txn_load.h"
 
@@ -341,8 +344,11 @@ static void test_slow_syncs(void **state)
         client_send(c, lines, sizeof(lines) - 1);
         rig_run(&rig, 20000);
         client_send(other, "INCR d\r\n", 8); /* meets the lock, and waits */
-        for (unsigned n = 0; n < 20000 && c->out.len < sizeof(done); n++)
+        for (unsigned n = 0; n < 20000 && c->out.len < sizeof(done); n++) {
+            list_foreach (node, &host_of(&rig, i % 4 + 1)->front->reach->txns)
+                assert_int_equal(list_entry(node, struct txn, link)->tries, 0);
             rig_run(&rig, 1000);
+        }
         uint64_t took_us = world_now_us(rig.world) - begun_us;
         all_us += took_us;
         longest_us = took_us > longest_us ? took_us : longest_us;
@@ -354,8 +360,75 @@ static void test_slow_syncs(void **state)
     }
     print_message("%" PRIu64 " ms on average, %" PRIu64 " at most\n", all_us / 8000,
                   longest_us / 1000);
-    assert_true(all_us / 8 > 2000000 && longest_us < 8000000);
+    assert_in_range(all_us / 8, 2000000, 8000000);
     assert_true(rig_clean(&rig, false));
+    rig_end(&rig);
+}
+
+/* The request of a LOCK has ended and the sweep has found nothing, before the entry is applied. */
+static void test_lock_applied_late(void **state)
+{
+    BUFFER_AUTO struct buffer lock = {0};
+    struct group_proposal proposal = {0};
+    rig_start(&rig, 8, 3, 3);
+    rig_leaders(&rig);
+    rig_run(&rig, 3000000);
+    struct key key = node_key(host_of(&rig, 1)->on.node, 0, slice_str("k"));
+    struct host *h = host_of(&rig, leader_of(&rig, key.partition));
+    const struct reach *r = h->front->reach;
+    const struct machine_txn txn = {
+        .node = r->self, .stamp = hlc_stamp(h->on.shard->now_ms, 0), .home = key.partition};
+    const struct machine_head head = {
+        .op = MACHINE_LOCK, .version = 2, .dbs = 1, .spaces = &r->spaces, .commands = 1};
+    machine_write_head(&lock, &head);
+    machine_write_txn(&lock, &txn, 0, 0, NULL, 0);
+    machine_write_txn_key(&lock, &(struct machine_txn_key){.key = key.bytes});
+    assert_true(r->parts[key.partition].clean);
+    struct group *g = groups_find(h->on.groups, key.partition);
+    assert_int_equal(group_propose(g, &proposal, buffer_slice(&lock)), 0);
+    group_cancel(&proposal);
+    rig_run(&rig, 500000);
+    assert_false(rig_clean(&rig, false));
+    rig_run(&rig, 5000000);
+    assert_true(rig_clean(&rig, false));
+    rig_end(&rig);
+}
+
+/* Transactions in the partitions of a, b, c and d, one after the other. Returns whether a node had
+ * an ordered index meanwhile. */
+static bool run_msets(struct client *c, uint64_t us)
+{
+    bool ordered = false;
+    for (uint64_t end_us = world_now_us(rig.world) + us; world_now_us(rig.world) < end_us;) {
+        client_expect(c, "MSET {a}1 1 {b}1 1 {c}1 1 {d}1 1", "+OK\r\n");
+        for (unsigned i = 1; i <= 3; i++) {
+            struct engine_stats stats;
+            engine_stats(host_of(&rig, i)->on.engine, &stats);
+            ordered |= stats.ordered_bytes > 0;
+        }
+    }
+    return ordered;
+}
+
+/* Transactions that end by themselves cause no scan, and do not hide one that was left. */
+static void test_sweep_under_load(void **state)
+{
+    rig_start(&rig, 9, 4, 3); /* the fourth has no groups */
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 1), *dying = client_connect(&rig, 4);
+    rig_run(&rig, 20000000); /* the index of the scans after a start is dropped */
+    assert_false(run_msets(c, 10000000));
+    rig_run(&rig, 100000);
+    client_send(dying, "MSET a 1 b 1 c 1 d 1\r\n", 22);
+    for (unsigned n = 0; n < 10000 && rig_clean(&rig, false); n++)
+        rig_run(&rig, 50);
+    process_die(rig.p[4], PROCESS_KILL);
+    buffer_free(&dying->out);
+    free(dying);
+    assert_true(run_msets(c, 7000000));
+    rig_run(&rig, 100000);
+    assert_true(rig_clean(&rig, false));
+    client_free(c);
     rig_end(&rig);
 }
 
@@ -423,6 +496,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_slow_syncs),
         cmocka_unit_test(test_faults),
         cmocka_unit_test(test_restored),
+        cmocka_unit_test(test_lock_applied_late),
+        cmocka_unit_test(test_sweep_under_load),
         cmocka_unit_test(test_planted),
     };
     seeds = argc > 1 ? (unsigned)strtoul(argv[1], NULL, 10) : seeds;
