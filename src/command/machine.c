@@ -54,7 +54,7 @@ static void prepare(struct group_machine *base, struct group_apply *apply, struc
     struct machine *m = machine_of(base);
     struct machine_opened *o = &m->opened;
     m->prepared = NULL;
-    if (!machine_bytes_open(command, o) || o->op == MACHINE_TICK)
+    if (!machine_bytes_reopen(command, o) || o->op == MACHINE_TICK)
         return;
     bool runs = o->op == MACHINE_RUN || o->op == MACHINE_EXEC;
     int st = runs ? machine_gate_look(apply->group, &m->gate) : ST_COLD;
@@ -73,6 +73,29 @@ static void prepare(struct group_machine *base, struct group_apply *apply, struc
     bool sound = runs && machine_each_need(m, apply->group, o, need_with_lock, &needs);
     if (sound && st == 0) /* else the gate may have come since it was looked at */
         m->prepared = command.data;
+}
+
+/* The gate, and the first argument of the first command, which is nearly always its key. */
+static unsigned guess(struct group_machine *base, const struct group *g, struct slice command,
+                      uint64_t ret_hashes[GROUP_GUESSES_MAX])
+{
+    struct machine *m = machine_of(base);
+    struct machine_opened *o = &m->opened;
+    uint8_t bytes[2];
+    m->prepared = NULL;
+    if (!machine_bytes_reopen(command, o))
+        return 0;
+    ret_hashes[0] = machine_gate_key(g, bytes).hash;
+    if (machine_lock_is(o->op))
+        return 1 + machine_lock_guess(g, o, ret_hashes + 1);
+    unsigned db = reader_u8(&o->rest);
+    reader_u32(&o->rest);
+    reader_bytes(&o->rest);
+    struct slice key = reader_bytes(&o->rest);
+    if (o->op != MACHINE_RUN || o->rest.failed || db >= NODE_SPACES)
+        return 1;
+    ret_hashes[1] = group_key(g, o->spaces.incarnation[db], key).hash;
+    return 2;
 }
 
 bool machine_conditions_hold(struct machine *m, struct group_apply *apply,
@@ -219,7 +242,7 @@ static void apply_bytes(struct group_machine *base, struct group_apply *apply, s
     struct machine_opened *o = &m->opened;
     bool prepared = m->prepared == command.data;
     m->prepared = NULL;
-    if (!prepared && !machine_bytes_open(command, o)) {
+    if (!prepared && !machine_bytes_reopen(command, o)) {
         machine_result_bad(out);
         return;
     }
@@ -271,8 +294,8 @@ static bool is_newer(struct slice command)
 int machine_create(struct shard *shard, struct machine **ret_machine)
 {
     struct machine *m = mem_zalloc(sizeof(*m));
-    m->base =
-        (struct group_machine){.prepare = prepare, .apply = apply_bytes, .is_newer = is_newer};
+    m->base = (struct group_machine){
+        .prepare = prepare, .apply = apply_bytes, .is_newer = is_newer, .guess = guess};
     m->shard = shard;
     reply_init(&m->reply);
     *ret_machine = m;

@@ -28,11 +28,12 @@ static bool take_request(struct reader *r, struct machine_request *q)
     return !r->failed && q->number > 0 && q->number <= MACHINE_REQUEST_NUMBER_MAX;
 }
 
-bool machine_bytes_open(struct slice bytes, struct machine_opened *o)
+/* *o is zero. */
+static bool take_head(struct slice bytes, struct machine_opened *o)
 {
     struct reader r = {.left = bytes};
-    *o = (struct machine_opened){.value_bytes_max = MACHINE_VALUE_BYTES,
-                                 .bulk_bytes_max = MACHINE_BULK_BYTES};
+    o->value_bytes_max = MACHINE_VALUE_BYTES;
+    o->bulk_bytes_max = MACHINE_BULK_BYTES;
     if (reader_u8(&r) != MACHINE_FORMAT)
         return false;
     o->op = reader_u8(&r);
@@ -48,6 +49,7 @@ bool machine_bytes_open(struct slice bytes, struct machine_opened *o)
         unsigned db = reader_u8(&r);
         if (db >= NODE_SPACES)
             return false;
+        o->dbs |= UINT64_C(1) << db;
         o->spaces.keyspace[db] = reader_u32(&r);
         o->spaces.incarnation[db] = reader_u32(&r);
         if (o->spaces.incarnation[db] >= ROW_KEYSPACE_OWN_FIRST)
@@ -56,7 +58,6 @@ bool machine_bytes_open(struct slice bytes, struct machine_opened *o)
             o->spaces.ttl_ms[db] = reader_u64(&r);
         if (flags & MACHINE_HOMES)
             o->spaces.home[db] = reader_u16(&r);
-        o->dbs |= UINT64_C(1) << db;
     }
     o->conditions = reader_u16(&r);
     o->commands = reader_u32(&r);
@@ -72,6 +73,25 @@ bool machine_bytes_open(struct slice bytes, struct machine_opened *o)
            o->value_bytes_max <= VALUE_BYTES_MAX &&
            ((o->op >= MACHINE_RUN && o->op <= MACHINE_NODES) || o->op == MACHINE_WAIT ||
             (o->op >= MACHINE_SWEEP && o->op <= MACHINE_CHANGES));
+}
+
+bool machine_bytes_open(struct slice bytes, struct machine_opened *o)
+{
+    *o = (struct machine_opened){0};
+    return take_head(bytes, o);
+}
+
+bool machine_bytes_reopen(struct slice bytes, struct machine_opened *o)
+{
+    static const struct machine_opened zero;
+    for (uint64_t left = o->dbs; left != 0; left &= left - 1) {
+        unsigned db = (unsigned)__builtin_ctzll(left);
+        o->spaces.keyspace[db] = o->spaces.incarnation[db] = 0;
+        o->spaces.ttl_ms[db] = 0;
+        o->spaces.home[db] = 0;
+    }
+    memcpy(o, &zero, offsetof(struct machine_opened, spaces));
+    return take_head(bytes, o);
 }
 
 bool machine_next_condition(struct reader *r, struct machine_condition *ret_condition)

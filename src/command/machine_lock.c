@@ -287,7 +287,8 @@ void machine_lock_prepare(struct machine *m, struct group_apply *apply,
     struct step s;
     if (!step_open(o, &s))
         return;
-    need_txn(apply, MACHINE_ROW_DECISION, &s.txn);
+    if (o->op != MACHINE_RESOLVE) /* it brings the decision */
+        need_txn(apply, MACHINE_ROW_DECISION, &s.txn);
     need_txn(apply, MACHINE_ROW_TXN, &s.txn);
     if (unlikely(events) && step_sound(m, apply->group, o, &s))
         need_written(m, apply, o, &s);
@@ -313,6 +314,25 @@ void machine_lock_prepare(struct machine *m, struct group_apply *apply,
             group_need(apply, &lock);
         }
     }
+}
+
+unsigned machine_lock_guess(const struct group *g, const struct machine_opened *o,
+                            uint64_t ret_hashes[GROUP_GUESSES_MAX - 1])
+{
+    uint8_t bytes[MACHINE_LOCK_NAME_BYTES];
+    struct lock_key k;
+    struct step s;
+    unsigned count = 0;
+    if (!step_open(o, &s))
+        return 0;
+    ret_hashes[count++] = txn_key(g, MACHINE_ROW_TXN, &s.txn, bytes).hash;
+    if (o->op != MACHINE_RESOLVE)
+        ret_hashes[count++] = txn_key(g, MACHINE_ROW_DECISION, &s.txn, bytes).hash;
+    if (machine_op_locks(o->op) && o->conditions == 0 && step_next_key(&s.rest, o, &k)) {
+        const struct key key = {.bytes = k.key, .keyspace = k.incarnation};
+        ret_hashes[count++] = machine_lock_key(g, &key, bytes).hash;
+    }
+    return count;
 }
 
 static bool too_late(const struct group_apply *apply, const struct machine_txn *t)

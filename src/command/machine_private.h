@@ -25,16 +25,18 @@
 struct machine_opened { /* a head that was read, and what follows */
     uint8_t op, version;
     uint64_t value_bytes_max, bulk_bytes_max;
-    struct machine_spaces spaces;
     struct machine_request request; /* number 0: none */
     uint64_t dbs;
     unsigned conditions;
     uint32_t commands;
     bool lane, spread, first_try;
     struct slice caller;
-    struct reader rest; /* [what a transaction is], conditions, then commands */
+    struct reader rest;           /* [what a transaction is], conditions, then commands */
+    struct machine_spaces spaces; /* last: it is large, and zero but for `dbs` */
 };
 bool machine_bytes_open(struct slice bytes, struct machine_opened *ret_opened);
+/* The same, but faster, into what is zero or was last filled by this function. */
+bool machine_bytes_reopen(struct slice bytes, struct machine_opened *inout_opened);
 bool machine_next_condition(struct reader *r, struct machine_condition *ret_condition);
 
 /* --- machine.c --- */
@@ -165,6 +167,9 @@ bool machine_lock_is(unsigned op); /* an operation of transactions */
 /* events: writes may have some, so their keys are read. */
 void machine_lock_prepare(struct machine *m, struct group_apply *apply,
                           const struct machine_opened *o, bool events);
+/* For group_machine.guess: the transaction's rows, and the lock of its first key. */
+unsigned machine_lock_guess(const struct group *g, const struct machine_opened *o,
+                            uint64_t ret_hashes[GROUP_GUESSES_MAX - 1]);
 void machine_lock_apply(struct machine *m, struct group_apply *apply,
                         const struct machine_opened *o, struct buffer *out);
 /* Whether the step names a head or a node. */

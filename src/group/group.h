@@ -43,6 +43,8 @@ struct group_apply {
     bool marked;  /* the machine's, from one prepare() to the later ones of the entry */
 };
 
+#define GROUP_GUESSES_MAX 4
+
 /* What commands mean. Both functions depend on nothing but the command and the rows. */
 struct group_machine {
     /* Calls group_need() for each row that apply() will look at or write. */
@@ -55,6 +57,10 @@ struct group_machine {
     void (*loaded)(struct group_machine *machine, struct group *group);
     /* May be NULL. Whether an entry with this command gets the format that older builds refuse. */
     bool (*is_newer)(struct slice command);
+    /* May be NULL. Hashes of rows that the command probably needs, to prefetch. Returns how many.
+     */
+    unsigned (*guess)(struct group_machine *machine, const struct group *g, struct slice command,
+                      uint64_t ret_hashes[GROUP_GUESSES_MAX]);
 };
 
 void group_need(struct group_apply *apply, const struct key *key);

@@ -6,6 +6,7 @@
  *   group_durable.c   which part of the log is durable
  *   group_compact.c   log compaction
  *   group_apply.c     entries: made of commands, applied
+ *   group_prefetch.c  memory of several groups, asked for ahead
  *   group_hold.c      leaders that stand still for a moment
  *   group_read.c      linearizable reads
  *   group_snapshot.c  rows sent to a replica that is behind, and installed

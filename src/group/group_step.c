@@ -158,7 +158,7 @@ int group_step(struct group *g, struct raft_event *event)
     uint64_t due_us = raft_due_us(g->raft);
     if (g->due.position == 0 || due_us < g->due.key) /* later ones are seen when this one comes */
         heap_update(&g->of->due, &g->due, due_us);
-    if (actions->count > 0)
+    if (actions->count > 0 && event->type != RAFT_PERSISTED) /* that one begins a pass */
         groups_busy(g->of, g);
     return st;
 }

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "group/group_prefetch.h"
 #include "group/group_private.h"
 #include "node/node.h"
 #include "node/timing.h"
@@ -381,15 +382,31 @@ static void deliver(struct groups *gs)
     }
 }
 
-/* Once each group that has something to do. */
-static void pass(struct groups *gs)
+/* For the first groups of the list. */
+static void prefetch(struct list_head *todo)
+{
+    struct group *groups[GROUP_PREFETCH_MAX];
+    unsigned count = 0;
+    list_foreach (node, todo) {
+        groups[count++] = list_entry(node, struct group, link);
+        if (count == GROUP_PREFETCH_MAX)
+            break;
+    }
+    group_prefetch_state(groups, count);
+    group_prefetch_rows(groups, count);
+}
+
+/* Once each group that has something to do. Those of a turn's later passes are in the cache. */
+static void pass(struct groups *gs, bool first)
 {
     struct list_head todo;
     list_init(&todo);
     list_splice_back(&todo, &gs->busy);
     gs->step_us = gs->shard->env->ops->now_mono_us(gs->shard->env);
-    for (struct list_node *node; (node = list_pop_front(&todo)) != NULL;) {
-        struct group *g = list_entry(node, struct group, link);
+    for (unsigned n = 0; !list_empty(&todo); n++) {
+        if (first && n % GROUP_PREFETCH_MAX == 0)
+            prefetch(&todo);
+        struct group *g = list_entry(list_pop_front(&todo), struct group, link);
         group_pass(g);
         group_reads_serve(g); /* the group stays: it is freed in groups_turn() only */
     }
@@ -463,7 +480,7 @@ void groups_turn(struct groups *gs)
     unsigned passes = 0;
     do {
         groups_rewrite_next(gs);
-        pass(gs);
+        pass(gs, passes == 0);
         shard_settle(s);
     } while (++passes < PASSES_MAX && !list_empty(&gs->busy));
     groups_scrub_freeze(gs);

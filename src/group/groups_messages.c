@@ -6,6 +6,7 @@
 #include "base/hlc.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "group/group_prefetch.h"
 #include "group/group_private.h"
 
 #define SKEW_MS_MAX     500  /* a peer's clock further ahead does not move ours */
@@ -222,8 +223,11 @@ static void prefetch(struct groups *gs, const struct raft_message *messages,
                      unsigned messages_count)
 {
     uint64_t hashes[AHEAD_MESSAGES];
-    unsigned count = 0;
+    struct group *groups[AHEAD_MESSAGES];
+    unsigned count = 0, group_count = 0;
     for (unsigned i = 0; i < messages_count; i++) {
+        groups[group_count] = groups_find(gs, messages[i].group);
+        group_count += messages[i].code < MESSAGE_NODE_FIRST && groups[group_count] != NULL;
         if (messages[i].code != MESSAGE_Q_WRITE)
             continue;
         struct slice ops = messages[i].q_write.op;
@@ -231,6 +235,7 @@ static void prefetch(struct groups *gs, const struct raft_message *messages,
         if (record_op_decode(&ops, &op) == 0)
             hashes[count++] = key_hash(gs->shard->node->hash_seed, op.key.keyspace, op.key.bytes);
     }
+    group_prefetch_state(groups, group_count);
     for (unsigned i = 0; i < count; i++)
         engine_prefetch(gs->shard->engine, hashes[i]);
     for (unsigned i = 0; i < count; i++)

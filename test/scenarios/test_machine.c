@@ -1,6 +1,7 @@
 /* Commands of one partition that are applied together, or alone: each has its own words, whatever
  * was read just before it. */
 #include "base/prng.h"
+#include "command/machine_private.h"
 #include "reach_rig.h"
 
 #define KEYS     4
@@ -59,9 +60,30 @@ static void test_together(void **state)
     rig_end(&rig);
 }
 
+/* Replicas have opened different heads before, also malformed ones. */
+static void test_reopened_head_keeps_nothing(void **state)
+{
+    BUFFER_AUTO struct buffer before = {0}, next = {0};
+    const struct machine_spaces spaces = {
+        .keyspace = {1, 2, 3}, .incarnation = {1, 2, UINT32_MAX}, .ttl_ms = {0, 5}, .home = {0, 1}};
+    struct machine_head head = {.op = MACHINE_RUN, .version = 2, .dbs = 1, .spaces = &spaces};
+    struct machine_opened fresh, reused = {0};
+    machine_write_head(&next, &head);
+    head.dbs = 6;
+    head.request.number = 1;
+    machine_write_head(&before, &head);
+    assert_true(machine_bytes_open(buffer_slice(&next), &fresh));
+    assert_false(machine_bytes_reopen(buffer_slice(&before), &reused));
+    assert_true(machine_bytes_reopen(buffer_slice(&next), &reused));
+    assert_memory_equal(&reused.spaces, &fresh.spaces, sizeof(fresh.spaces));
+    assert_int_equal(reused.dbs, 1);
+    assert_int_equal(reused.request.number, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_reopened_head_keeps_nothing),
         cmocka_unit_test(test_together),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
