@@ -74,7 +74,8 @@ static uint64_t real_synced_lsn(struct env *env)
 
 static void real_sync(struct env *env)
 {
-    committer_sync_soon(of_env(env)->shared->committer);
+    struct shard_thread *t = of_env(env);
+    sync_gather_ask(&t->sync, t->shard->now_us);
 }
 
 static int real_log_read(struct env *env, uint64_t lsn, struct buffer *scratch,
@@ -242,6 +243,7 @@ static void take_frames(struct shard_thread *t, bool use)
     for (struct peers_frame *frame = mailbox_take(&t->frames); frame != NULL; frame = next) {
         next = frame->next;
         if (use && t->live && t->shared->frame != NULL) {
+            sync_gather_frame(&t->sync);
             t->shared->frame(t, slice_make(frame->bytes, frame->len));
             shard_thread_yield(t);
         }
@@ -282,7 +284,7 @@ static bool nothing_to_do(void *ctx)
 static uint64_t sleep_us(const struct shard_thread *t)
 {
     if (t->pending != NULL || conn_any_runnable(&t->conns) || grpc_conns_busy(t->grpc) ||
-        (t->live && t->engine_busy))
+        (t->live && (t->engine_busy || sync_gather_pending(&t->sync))))
         return 0;
     return t->live ? ENGINE_TURN_US : UINT64_MAX;
 }
@@ -323,6 +325,8 @@ static void sync_turn(struct shard_thread *t)
 {
     if (t->shared->committer == NULL)
         return;
+    if (sync_gather_pending(&t->sync) && sync_gather_over(&t->sync, os_mono_us()))
+        committer_sync_soon(t->shared->committer);
     /* Replies that do not need this sync do not wait for it; but who publishes is not answered
      * before the message is on its way. */
     if (committer_turn_syncs(t->shared->committer) && !front_hands_out(t->front)) {

@@ -24,6 +24,7 @@
 #include "run/grpc_conns.h"
 #include "run/shard_groups.h"
 #include "run/shard_memory.h"
+#include "run/sync_gather.h"
 
 #define LISTENERS_MAX 16
 
@@ -80,9 +81,10 @@ struct shard_thread {
     atomic_bool stop;
     _Atomic uint64_t flushed_lsn;     /* of the engine, published at each turn's end */
     _Atomic uint64_t unflushed_bytes; /* likewise */
-    uint64_t synced_lsn;              /* told to the shard */
-    _Atomic int flush_error;          /* likewise, and as logged */
-    _Atomic uint64_t flush_failures;  /* likewise */
+    struct sync_gather sync;
+    uint64_t synced_lsn;             /* told to the shard */
+    _Atomic int flush_error;         /* likewise, and as logged */
+    _Atomic uint64_t flush_failures; /* likewise */
     struct env_timer tick;
     /* Each hold by another shard ends with one unhold; it may have ended before this thread came to
      * look, so they are counted. */
