@@ -101,10 +101,47 @@ uint32_t crc32c_portable(uint32_t seed, const void *data, size_t len)
 }
 
 #ifdef __SSE4_2__
+/* The instruction takes three cycles, and one can start in each. So long input is summed in three
+ * independent lanes, which are then combined: a CRC is linear. */
+#define LANE_BYTES ((size_t)1024)
+
+/* [k][b]: what byte k of the register, if it is b, becomes after a lane of zeros. */
+static uint32_t lane_table[4][256];
+
+__attribute__((constructor)) static void lane_fill_table(void)
+{
+    for (unsigned bit = 0; bit < 32; bit++) {
+        uint64_t crc = UINT64_C(1) << bit;
+        for (size_t i = 0; i < LANE_BYTES; i += 8)
+            crc = _mm_crc32_u64(crc, 0);
+        for (unsigned b = 0, top = 1u << bit % 8; b < top; b++)
+            lane_table[bit / 8][top | b] = lane_table[bit / 8][b] ^ (uint32_t)crc;
+    }
+}
+
+static uint32_t lane_skip(uint64_t crc)
+{
+    return lane_table[0][crc & 0xff] ^ lane_table[1][crc >> 8 & 0xff] ^
+           lane_table[2][crc >> 16 & 0xff] ^ lane_table[3][crc >> 24];
+}
+
+static uint64_t three_lanes(uint64_t first, const uint8_t *p)
+{
+    uint64_t second = 0, third = 0;
+    for (size_t i = 0; i < LANE_BYTES; i += 8) {
+        first = _mm_crc32_u64(first, bytes_get_u64(p + i));
+        second = _mm_crc32_u64(second, bytes_get_u64(p + LANE_BYTES + i));
+        third = _mm_crc32_u64(third, bytes_get_u64(p + 2 * LANE_BYTES + i));
+    }
+    return lane_skip(lane_skip(first) ^ second) ^ third;
+}
+
 uint32_t crc32c(uint32_t seed, const void *data, size_t len)
 {
     const uint8_t *p = data;
     uint64_t crc = ~seed;
+    for (; unlikely(len >= 3 * LANE_BYTES); p += 3 * LANE_BYTES, len -= 3 * LANE_BYTES)
+        crc = three_lanes(crc, p);
     for (; len >= 8; p += 8, len -= 8)
         crc = _mm_crc32_u64(crc, bytes_get_u64(p));
     if (len >= 4) {

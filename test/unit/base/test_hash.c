@@ -88,12 +88,25 @@ static void test_hash_bytes(void **state)
     }
 }
 
+static void test_crc32c_of_long_input(void **state)
+{
+    static uint8_t bytes[10000];
+    struct prng prng = prng_make(3);
+    for (size_t i = 0; i < sizeof(bytes); i++)
+        bytes[i] = (uint8_t)prng_u64(&prng);
+    for (size_t len = 0; len <= sizeof(bytes); len++) {
+        const uint8_t *p = bytes + sizeof(bytes) - len;
+        uint32_t seed = (uint32_t)prng_u64(&prng);
+        assert_int_equal(crc32c(seed, p, len), crc32c_portable(seed, p, len));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_crc16_known_answers),  cmocka_unit_test(test_crc32c_known_answers),
         cmocka_unit_test(test_crcs_at_every_length), cmocka_unit_test(test_murmur3_known_answers),
-        cmocka_unit_test(test_hash_bytes),
+        cmocka_unit_test(test_hash_bytes),           cmocka_unit_test(test_crc32c_of_long_input),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
