@@ -43,17 +43,6 @@ void gather_home_done(struct gather *g, const struct call *c)
 
 /* --- replies --- */
 
-static void take_home(struct gather *g, const struct gather_command *command)
-{
-    while (g->home.sent < command->home_end) {
-        struct iovec iov;
-        if (reply_iovec(&g->home, command->home_end, &iov, 1) == 0)
-            return;
-        reply_raw(&g->session->reply, iov.iov_base, iov.iov_len);
-        reply_sent(&g->home, iov.iov_len);
-    }
-}
-
 /* Those that are there, in order. false: one is missing. */
 static bool take_replies(struct gather *g)
 {
@@ -67,7 +56,7 @@ static bool take_replies(struct gather *g)
         const struct gather_command *command = &commands[g->taken];
         s->reply.muted = command->muted;
         if (command->at_home)
-            take_home(g, command);
+            reply_move(&s->reply, &g->home, command->home_end);
         else if (!g->ops->reply(g, command))
             break;
     }

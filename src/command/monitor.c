@@ -28,14 +28,14 @@ struct monitor_inbox {
 /* --- inboxes --- */
 
 /* Empties the inbox. Returns its lines, oldest first. */
-static struct reply_block *inbox_take(struct monitor_inbox *inbox)
+static struct shared_bytes *inbox_take(struct monitor_inbox *inbox)
 {
     struct parcel *latest = __atomic_exchange_n(&inbox->latest, NULL, __ATOMIC_ACQ_REL);
     size_t len = 0;
     for (const struct parcel *p = latest; p != NULL; p = p->earlier)
         len += p->len;
     __atomic_sub_fetch(&inbox->bytes, len, __ATOMIC_RELAXED);
-    struct reply_block *block = reply_block_make(len);
+    struct shared_bytes *block = shared_make(len);
     for (struct parcel *earlier; latest != NULL; latest = earlier) {
         earlier = latest->earlier;
         len -= latest->len;
@@ -45,7 +45,7 @@ static struct reply_block *inbox_take(struct monitor_inbox *inbox)
     return block;
 }
 
-static void deliver_to(struct session *s, struct reply_block *block, bool overflowed)
+static void deliver_to(struct session *s, struct shared_bytes *block, bool overflowed)
 {
     const struct settings *settings = __atomic_load_n(&s->front->node->settings, __ATOMIC_ACQUIRE);
     uint64_t hard_bytes = (uint64_t)settings->output_limits.of[session_class(s)].hard_bytes;
@@ -63,11 +63,11 @@ static void deliver_to(struct session *s, struct reply_block *block, bool overfl
 static void on_lines(struct env_task *task, struct shard *on)
 {
     struct monitor_inbox *inbox = container_of(task, struct monitor_inbox, task);
-    struct reply_block *block = inbox_take(inbox);
+    struct shared_bytes *block = inbox_take(inbox);
     bool overflowed = __atomic_exchange_n(&inbox->overflowed, false, __ATOMIC_ACQ_REL);
     list_foreach (node, &inbox->sessions)
         deliver_to(list_entry(node, struct session, monitor_link), block, overflowed);
-    reply_block_unref(block);
+    shared_unref(block);
 }
 
 static void inbox_add(struct front *f, unsigned shard, struct slice lines)
@@ -111,7 +111,7 @@ void monitor_inboxes_free(struct monitor_inbox *inboxes)
 {
     for (unsigned i = 0; i < NODE_SHARDS_MAX; i++) {
         CHECK(list_empty(&inboxes[i].sessions));
-        reply_block_unref(inbox_take(&inboxes[i]));
+        shared_unref(inbox_take(&inboxes[i]));
     }
     free(inboxes);
 }

@@ -21,7 +21,7 @@ struct publish {
     struct patterns_look look;
     struct list_node link; /* pubsub->outbox */
     struct front *front;
-    struct reply_block *block;       /* the channel and the message, as subscribers get them */
+    struct shared_bytes *block;      /* the channel and the message, as subscribers get them */
     struct pubsub_client *publisher; /* its later messages come behind this one; NULL: it is gone */
     uint64_t hash, turn, own, end_us;
     int64_t receivers;
@@ -124,11 +124,11 @@ static size_t bulk_put(uint8_t *to, struct slice value)
     return len + value.len + 2;
 }
 
-static struct reply_block *encode(struct slice channel, struct slice message,
-                                  struct slice *ret_channel, struct slice *ret_message)
+static struct shared_bytes *encode(struct slice channel, struct slice message,
+                                   struct slice *ret_channel, struct slice *ret_message)
 {
     size_t most = channel.len + message.len + 2 * (NUMBER_TEXT_MAX + 5);
-    struct reply_block *block = reply_block_make(most);
+    struct shared_bytes *block = shared_make(most);
     block->len = bulk_put(block->data, channel);
     *ret_channel = slice_make(block->data + block->len - 2 - channel.len, channel.len);
     block->len += bulk_put(block->data + block->len, message);
@@ -159,7 +159,7 @@ static void publish_free(struct publish *p)
     if (p->publisher != NULL && p->publisher->publish == p)
         p->publisher->publish = NULL;
     list_remove(&p->link);
-    reply_block_unref(p->block);
+    shared_unref(p->block);
     free(p);
 }
 
@@ -197,7 +197,7 @@ static void hand_out(struct publish *p)
         d->block = p->block;
         d->channel = p->look.name;
         d->message = p->message;
-        __atomic_add_fetch(&d->block->refs, 1, __ATOMIC_RELAXED);
+        shared_ref(d->block);
         if (i == b->front->shard->id)
             delivery_put(&b->inbox, &b->inbox_last, d);
         else

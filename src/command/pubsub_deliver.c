@@ -37,7 +37,7 @@ void delivery_free(struct delivery *d)
         return;
     for (uint32_t i = 0; i < d->count; i++)
         topic_unpin(d->topics[i]);
-    reply_block_unref(d->block);
+    shared_unref(d->block);
     free(d);
 }
 
@@ -67,7 +67,7 @@ void pubsub_head(struct pubsub *b, enum topic_kind kind, const struct topic *t)
 }
 
 /* Also to those who want no replies: it is none. */
-void pubsub_write(struct reply *r, struct slice head, struct reply_block *block)
+void pubsub_write(struct reply *r, struct slice head, struct shared_bytes *block)
 {
     bool share = block->len >= SHARE_BYTES_MIN;
     size_t len = head.len + (share ? 0 : block->len);

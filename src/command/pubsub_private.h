@@ -8,7 +8,7 @@
 /* A message on its way to the subscribers of one shard. */
 struct delivery {
     struct delivery *next;
-    struct reply_block *block;
+    struct shared_bytes *block;
     struct slice channel, message; /* in the block */
     uint64_t serial;               /* subscriptions made since then don't get it */
     uint64_t own;                  /* the session that has it already; 0: none */
@@ -41,4 +41,4 @@ void pubsub_soon(struct pubsub *b, uint64_t us);
 
 /* b->head: what stands before the block of a message for this topic. */
 void pubsub_head(struct pubsub *b, enum topic_kind kind, const struct topic *t);
-void pubsub_write(struct reply *r, struct slice head, struct reply_block *block);
+void pubsub_write(struct reply *r, struct slice head, struct shared_bytes *block);

@@ -9,6 +9,7 @@
 #include "command/machine.h"
 #include "handlers/expiry.h"
 #include "node/config.h"
+#include "store/table.h"
 
 /* --- GET, SET --- */
 
@@ -76,6 +77,22 @@ bool expiry_parse_options(struct call *c, int from, uint64_t *ret_expire_ms)
     return true;
 }
 
+/* Replies with a value that was read from the key. A large one is sent from the table's memory. */
+static inline void reply_stored(struct call *c, const struct key *key, struct slice value)
+{
+    struct shared_bytes *block = NULL;
+    if (unlikely(value.len >= TABLE_SHARED_BYTES)) {
+        struct shard *owner = c->place != NULL
+                                  ? c->shard
+                                  : node_shard(c->node, node_shard_index(c->node, key->partition));
+        block = engine_value_block(owner->engine, key, value);
+    }
+    if (block != NULL)
+        reply_write_bulk_shared(c->reply, value, block);
+    else
+        reply_bulk(c, value);
+}
+
 void cmd_get(struct call *c)
 {
     struct record old;
@@ -85,7 +102,7 @@ void cmd_get(struct call *c)
     if (st < 0)
         reply_null(c);
     else
-        reply_bulk(c, old.value);
+        reply_stored(c, call_key(c, 1), old.value);
 }
 
 /* SET and its older spellings, once their arguments are understood. */
@@ -226,7 +243,7 @@ void cmd_mget(struct call *c)
         if (call_read(c, call_key(c, i), &r) < 0 || record_typed(&r))
             reply_null(c);
         else
-            reply_bulk(c, r.value);
+            reply_stored(c, call_key(c, i), r.value);
     }
 }
 

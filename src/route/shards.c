@@ -510,13 +510,7 @@ static bool shards_reply(struct gather *g, const struct gather_command *command)
     if (part->taken == part->ran)
         return false;
     const struct item *item = (const struct item *)part->items.data + part->taken++;
-    while (part->reply.sent < item->reply_end) {
-        struct iovec iov;
-        if (reply_iovec(&part->reply, item->reply_end, &iov, 1) == 0)
-            break;
-        reply_raw(&g->session->reply, iov.iov_base, iov.iov_len);
-        reply_sent(&part->reply, iov.iov_len);
-    }
+    reply_move(&g->session->reply, &part->reply, item->reply_end);
     return true;
 }
 

@@ -122,6 +122,11 @@ int engine_get(struct engine *e, const struct key *key, struct record *ret_recor
     return get_cold(e, key) == ST_COLD ? ST_COLD : table_read(e->table, key, ret_record);
 }
 
+struct shared_bytes *engine_value_block(struct engine *e, const struct key *key, struct slice value)
+{
+    return table_value_block(e->table, key, value);
+}
+
 int engine_look(struct engine *e, const struct key *key, struct record *ret_record)
 {
     int st = engine_peek(e, key, ret_record);

@@ -104,6 +104,9 @@ int engine_look_bounded(struct engine *e, const struct key *key, unsigned *tier_
 
 /* The key's record if it was put since the table was last frozen; else ST_NOTFOUND. */
 int engine_peek_active(struct engine *e, const struct key *key, struct record *ret_record);
+/* As table_value_block(). */
+struct shared_bytes *engine_value_block(struct engine *e, const struct key *key,
+                                        struct slice value);
 /* As engine_look(), but it waits for the disk instead of answering ST_COLD: only for a replay. The
  * record is valid until the next read. */
 int engine_load(struct engine *e, const struct key *key, struct record *ret_record);

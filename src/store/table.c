@@ -163,12 +163,21 @@ static bool slice_within(struct slice s, const struct row *r, size_t bytes)
     return s.len > 0 && (uintptr_t)s.data - (uintptr_t)r < bytes;
 }
 
+struct shared_bytes *table_value_block(struct table *t, const struct key *key, struct slice value)
+{
+    const struct row *r = index_find(&t->index, key).row;
+    bool has = r != NULL && chunk_of(r)->big && slice_within(value, r, row_bytes(r));
+    return has ? chunk_block(chunk_of(r)) : NULL;
+}
+
 /* Whether the record can be written over the row: its memory is the active generation's, nobody
  * holds on to it, and it is neither too small nor much too big. */
 static bool row_overwritable(const struct table *t, const struct row *r,
                              const struct record *record, size_t need)
 {
     size_t bytes = row_bytes(r);
+    if (unlikely(bytes > ROW_SMALL_MAX) && !shared_is_exclusive(chunk_block(chunk_of(r))))
+        return false;
     return t->pins == 0 && chunk_of(r)->generation == t->active && need <= bytes &&
            bytes - need <= bytes / SHRINK_PART + SHRINK_BYTES &&
            !slice_within(record->value, r, bytes) && !slice_within(record->versions, r, bytes);

@@ -26,10 +26,12 @@
 #include <stdint.h>
 
 #include "base/buffer.h"
+#include "base/shared.h"
 #include "store/key.h"
 #include "store/record.h"
 
-#define TABLE_CHUNK_BYTES (1u << 20)
+#define TABLE_CHUNK_BYTES  (1u << 20)
+#define TABLE_SHARED_BYTES (64u << 10) /* a value of this size has a block of its own */
 
 struct table;
 struct table_frozen;
@@ -128,6 +130,9 @@ void *table_memory_coming(struct table *t, size_t *ret_bytes);
  * found keep their bytes. Costs memory while it lasts. */
 void table_pin(struct table *t);
 void table_unpin(struct table *t);
+/* The block of the key's record, if it has one and `value` lies in it; else NULL. With a reference
+ * to it, the value keeps its bytes whatever happens to the key or the table. */
+struct shared_bytes *table_value_block(struct table *t, const struct key *key, struct slice value);
 
 enum table_verdict {
     TABLE_KEEP,

@@ -39,11 +39,11 @@ void chunks_done(struct table *t)
 {
     for (uint32_t i = 0; i < t->chunk_count; i++)
         if (t->chunks[i]->big)
-            free(t->chunks[i]);
+            shared_unref(chunk_block(t->chunks[i]));
     for (struct list_node *node; (node = list_pop_front(&t->limbo)) != NULL;) {
         struct chunk *c = list_entry(node, struct chunk, link);
         if (c->big)
-            free(c);
+            shared_unref(chunk_block(c));
     }
     for (struct list_node *node; (node = list_pop_front(&t->dying)) != NULL;) {
         struct dying *d = list_entry(node, struct dying, link);
@@ -167,7 +167,7 @@ static struct chunk *chunk_new(struct table *t, struct generation *g, enum queue
 {
     struct chunk *c;
     if (big_bytes > 0) {
-        c = mem_alloc(CHUNK_COLOUR_BYTES + big_bytes);
+        c = (struct chunk *)shared_make(CHUNK_COLOUR_BYTES + big_bytes)->data;
         t->big_bytes += CHUNK_COLOUR_BYTES + big_bytes;
     } else {
         c = chunk_take(t);
@@ -222,7 +222,7 @@ static void chunk_recycle(struct table *t, struct chunk *c)
 {
     if (c->big) {
         t->big_bytes -= chunk_memory(c);
-        free(c);
+        shared_unref(chunk_block(c));
         return;
     }
     if (t->spare_count < SPARE_CHUNKS_MIN || t->spare_count < t->chunk_count / SPARE_PART) {

@@ -23,9 +23,9 @@
 #define CHUNK_BYTES        TABLE_CHUNK_BYTES
 #define CHUNK_COLOURS      32u
 #define CHUNK_COLOUR_BYTES 128u
-#define ROW_SMALL_MAX      (64u << 10) /* bigger rows get a chunk of their own */
-#define SLAB_BYTES         (32u << 20) /* chunks are mapped so many at once */
-#define SPARE_CHUNKS_MIN   32u         /* free chunks kept in memory, at least */
+#define ROW_SMALL_MAX      TABLE_SHARED_BYTES /* bigger rows get a chunk of their own */
+#define SLAB_BYTES         (32u << 20)        /* chunks are mapped so many at once */
+#define SPARE_CHUNKS_MIN   32u                /* free chunks kept in memory, at least */
 #define EXPIRE_NEVER       UINT64_MAX
 
 /* Of table_evict.c. Over a tier all chunks are in the first. */
@@ -206,6 +206,13 @@ static inline struct chunk *chunk_of(const struct row *r)
         return (struct chunk *)((uint8_t *)r - CHUNK_COLOUR_BYTES);
     uintptr_t base = (uintptr_t)r & ~(uintptr_t)(CHUNK_BYTES - 1);
     return (struct chunk *)(base + ((base / CHUNK_BYTES) % CHUNK_COLOURS) * CHUNK_COLOUR_BYTES);
+}
+
+/* The memory of a big chunk. Replies may refer to the value in it. */
+static inline struct shared_bytes *chunk_block(struct chunk *c)
+{
+    CHECK(c->big);
+    return (struct shared_bytes *)((uint8_t *)c - offsetof(struct shared_bytes, data));
 }
 
 static inline uint32_t row_bytes(const struct row *r)

@@ -9,36 +9,17 @@
 #include "base/number.h"
 
 #define HEADER_BYTES_MAX (NUMBER_TEXT_MAX + 3)
+#define BETWEEN_BYTES    256 /* of the chunk behind a shared value: often another one follows */
 
 void reply_init(struct reply *r)
 {
     *r = (struct reply){.version = 2};
 }
 
-struct reply_block *reply_block_make(size_t len)
-{
-    struct reply_block *block = mem_alloc(sizeof(*block) + len);
-    block->refs = 1;
-    block->len = len;
-    return block;
-}
-
-void reply_block_unref(struct reply_block *block)
-{
-    if (block != NULL && __atomic_sub_fetch(&block->refs, 1, __ATOMIC_ACQ_REL) == 0)
-        free(block);
-}
-
-/* Blocks are not counted: they are others' as well. */
-static size_t chunk_bytes(const struct reply_chunk *chunk)
-{
-    return sizeof(*chunk) + (chunk->block == NULL ? chunk->cap : 0);
-}
-
 static void chunk_free(struct reply *r, struct reply_chunk *chunk)
 {
-    r->memory_bytes -= chunk_bytes(chunk);
-    reply_block_unref(chunk->block);
+    r->memory_bytes -= chunk->memory_bytes;
+    shared_unref(chunk->block);
     free(chunk);
 }
 
@@ -63,7 +44,7 @@ void reply_trim(struct reply *r)
 static void chunk_append(struct reply *r, struct reply_chunk *chunk)
 {
     chunk->next = NULL;
-    r->memory_bytes += chunk_bytes(chunk);
+    r->memory_bytes += chunk->memory_bytes;
     if (r->tail != NULL)
         r->tail->next = chunk;
     else
@@ -71,30 +52,49 @@ static void chunk_append(struct reply *r, struct reply_chunk *chunk)
     r->tail = chunk;
 }
 
-static void chunk_add(struct reply *r, size_t len)
+static void chunk_add(struct reply *r, size_t cap)
 {
-    size_t cap = len > REPLY_CHUNK_BYTES ? len : REPLY_CHUNK_BYTES;
     struct reply_chunk *chunk = mem_alloc(sizeof(*chunk) + cap);
-    chunk->block = NULL;
-    chunk->len = 0;
-    chunk->cap = cap;
+    *chunk = (struct reply_chunk){
+        .bytes = chunk->data, .cap = cap, .memory_bytes = sizeof(*chunk) + cap};
     chunk_append(r, chunk);
 }
 
-void reply_share(struct reply *r, struct reply_block *block)
+static void chunk_refer(struct reply *r, struct shared_bytes *block, struct slice part,
+                        size_t counted_bytes)
 {
+    CHECK(part.data >= block->data);
+    CHECK(part.data + part.len <= block->data + block->len);
     struct reply_chunk *chunk = mem_alloc(sizeof(*chunk));
-    __atomic_add_fetch(&block->refs, 1, __ATOMIC_RELAXED);
-    chunk->block = block;
-    chunk->len = chunk->cap = block->len;
+    shared_ref(block);
+    *chunk = (struct reply_chunk){
+        .block = block,
+        .bytes = part.data,
+        .len = part.len,
+        .cap = part.len,
+        .memory_bytes = sizeof(*chunk) + counted_bytes,
+    };
     chunk_append(r, chunk);
-    r->written += block->len;
+    r->written += part.len;
+}
+
+/* The block is not counted: many queues hold it. */
+void reply_share(struct reply *r, struct shared_bytes *block)
+{
+    chunk_refer(r, block, slice_make(block->data, block->len), 0);
+}
+
+/* A value is counted: once its key is overwritten, the queue alone keeps it in memory. */
+static void share_value(struct reply *r, struct shared_bytes *block, struct slice value)
+{
+    chunk_refer(r, block, value, value.len);
+    chunk_add(r, BETWEEN_BYTES);
 }
 
 uint8_t *reply_room(struct reply *r, size_t len)
 {
     if (unlikely(r->tail == NULL || r->tail->cap - r->tail->len < len))
-        chunk_add(r, len);
+        chunk_add(r, len > REPLY_CHUNK_BYTES ? len : REPLY_CHUNK_BYTES);
     return r->tail->data + r->tail->len;
 }
 
@@ -108,7 +108,7 @@ void reply_copy_since(const struct reply *r, struct reply_mark mark, size_t max,
     const struct reply_chunk *chunk = mark.tail != NULL ? mark.tail : r->head;
     for (size_t at = mark.tail != NULL ? mark.len : 0; chunk != NULL && max > 0; at = 0) {
         size_t len = chunk->len - at < max ? chunk->len - at : max;
-        buffer_append(out, (chunk->block != NULL ? chunk->block->data : chunk->data) + at, len);
+        buffer_append(out, chunk->bytes + at, len);
         max -= len;
         chunk = chunk->next;
     }
@@ -142,9 +142,8 @@ int reply_iovec(const struct reply *r, uint64_t limit, struct iovec *iov, int ma
     int count = 0;
     for (struct reply_chunk *c = r->head; c != NULL && left > 0 && count < max; c = c->next) {
         size_t len = c->len - skip < left ? c->len - skip : left;
-        uint8_t *data = c->block == NULL ? c->data : c->block->data;
         if (len > 0)
-            iov[count++] = (struct iovec){.iov_base = data + skip, .iov_len = len};
+            iov[count++] = (struct iovec){.iov_base = (void *)(c->bytes + skip), .iov_len = len};
         left -= len;
         skip = 0;
     }
@@ -169,6 +168,18 @@ void reply_sent(struct reply *r, size_t len)
         chunk_free(r, done);
     }
     r->head_sent += len;
+}
+
+void reply_move(struct reply *to, struct reply *from, uint64_t limit)
+{
+    struct iovec iov;
+    while (from->sent < limit && reply_iovec(from, limit, &iov, 1) > 0) {
+        if (unlikely(from->head->block != NULL) && !to->muted)
+            share_value(to, from->head->block, slice_make(iov.iov_base, iov.iov_len));
+        else
+            reply_raw(to, iov.iov_base, iov.iov_len);
+        reply_sent(from, iov.iov_len);
+    }
 }
 
 void reply_raw(struct reply *r, const void *data, size_t len)
@@ -242,14 +253,30 @@ void reply_write_int(struct reply *r, int64_t value)
     write_header(r, ':', value);
 }
 
-void reply_write_bulk(struct reply *r, struct slice value)
+static inline bool admit_value(struct reply *r, size_t len)
 {
     if (unlikely(r->muted))
-        return;
-    if (unlikely(r->pending_max > 0 && reply_pending(r) + value.len > r->pending_max)) {
+        return false;
+    if (unlikely(r->pending_max > 0 && reply_pending(r) + len > r->pending_max)) {
         r->exceeded = true;
-        return;
+        return false;
     }
+    return true;
+}
+
+void reply_write_bulk_shared(struct reply *r, struct slice value, struct shared_bytes *block)
+{
+    if (!admit_value(r, value.len))
+        return;
+    write_header(r, '$', (int64_t)value.len);
+    share_value(r, block, value);
+    reply_raw(r, "\r\n", 2);
+}
+
+void reply_write_bulk(struct reply *r, struct slice value)
+{
+    if (!admit_value(r, value.len))
+        return;
     uint8_t *to = reply_room(r, HEADER_BYTES_MAX + value.len + 2);
     size_t len = header(to, '$', (int64_t)value.len);
     if (value.len > 0)

@@ -3,7 +3,8 @@
  * Bytes are appended to chunks that never move; a value larger than a chunk gets one of its own
  * size. So a reply is copied once, into the queue, and leaves from there by writev. A mark taken
  * before a command lets what it wrote be taken back. Bytes that many queues hold at once, such as a
- * message to many subscribers, are not copied: a chunk refers to their block.
+ * message to many subscribers, are not copied: a chunk refers to their block. Nor is a large value
+ * that the table shares.
  *
  * Positions count bytes since the queue was made; `written` of them were appended, `sent` have
  * left. */
@@ -15,19 +16,16 @@
 #include <sys/uio.h>
 
 #include "base/buffer.h"
+#include "base/shared.h"
 
 #define REPLY_CHUNK_BYTES (16u << 10)
 
-struct reply_block { /* immutable; whoever refers to it counts, on any thread */
-    uint32_t refs;   /* atomic */
-    size_t len;
-    uint8_t data[];
-};
-
 struct reply_chunk {
     struct reply_chunk *next;
-    struct reply_block *block; /* the bytes stand there, and cap is len; NULL: in data */
+    struct shared_bytes *block; /* the bytes stand there, and cap is len; NULL: in data */
+    const uint8_t *bytes;       /* in the block, or data */
     size_t len, cap;
+    size_t memory_bytes; /* its part of the queue's */
     uint8_t data[];
 };
 
@@ -67,6 +65,9 @@ static inline bool reply_begins(struct slice reply, const char *text)
 /* Up to max pieces of the bytes below position `limit`; returns how many. */
 int reply_iovec(const struct reply *r, uint64_t limit, struct iovec *iov, int max);
 void reply_sent(struct reply *r, size_t len);
+/* Moves the bytes of `from` below position `limit` to the end of `to`, unless that is muted. Those
+ * in blocks are not copied. */
+void reply_move(struct reply *to, struct reply *from, uint64_t limit);
 
 /* Frees what an empty queue keeps for the next replies. */
 void reply_trim(struct reply *r);
@@ -76,11 +77,8 @@ static inline uint64_t reply_pending(const struct reply *r)
     return r->written - r->sent;
 }
 
-/* With one reference, the caller's, who fills it. */
-struct reply_block *reply_block_make(size_t len);
-void reply_block_unref(struct reply_block *block); /* NULL is allowed */
 /* Appends all of its bytes; muted or not. */
-void reply_share(struct reply *r, struct reply_block *block);
+void reply_share(struct reply *r, struct shared_bytes *block);
 
 /* Room for len contiguous bytes; reply_added() says how many were written there. */
 uint8_t *reply_room(struct reply *r, size_t len);
@@ -97,6 +95,8 @@ void reply_write_ok(struct reply *r); /* the status OK */
 void reply_write_error(struct reply *r, struct slice text);
 void reply_write_int(struct reply *r, int64_t value);
 void reply_write_bulk(struct reply *r, struct slice value);
+/* The same without a copy, of a value that lies in `block`. It counts for limits as a copy does. */
+void reply_write_bulk_shared(struct reply *r, struct slice value, struct shared_bytes *block);
 void reply_write_null(struct reply *r);       /* $-1 or _ */
 void reply_write_null_array(struct reply *r); /* *-1 or _ */
 void reply_write_array(struct reply *r, size_t count);

@@ -308,6 +308,11 @@ void engine_expiry_watch(struct engine *e, struct engine_expiry *x)
 }
 
 /* It has no generations, so nothing is logged as a splice. */
+struct shared_bytes *engine_value_block(struct engine *e, const struct key *key, struct slice value)
+{
+    return NULL;
+}
+
 int engine_peek_active(struct engine *e, const struct key *key, struct record *ret_record)
 {
     return ST_NOTFOUND;

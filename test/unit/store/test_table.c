@@ -410,12 +410,40 @@ static void test_remove_frozen(void **state)
     table_free(t);
 }
 
+static void test_shared_value_keeps_its_bytes(void **state)
+{
+    static uint8_t old[TABLE_SHARED_BYTES] = {1}, next[TABLE_SHARED_BYTES] = {2};
+    struct table *t = table_create(&(struct table_options){.hash_seed = HASH_SEED});
+    char text[KEY_TEXT];
+    struct key key = key_of(1, text);
+    struct table_before before;
+    struct record held, found, record = {.value = slice_make(old, sizeof(old))};
+    assert_null(table_value_block(t, &key, record.value));
+    table_put(t, &key, &record, &before);
+    assert_null(table_value_block(t, &key, record.value));
+    assert_int_equal(table_find(t, &key, &held), 0);
+    struct shared_bytes *block = table_value_block(t, &key, held.value);
+    shared_ref(block);
+
+    record.value = slice_make(next, sizeof(next));
+    table_put(t, &key, &record, &before);
+    while (table_step(t, 10))
+        continue;
+    assert_int_equal(table_find(t, &key, &found), 0);
+    assert_true(slice_equal(found.value, record.value));
+    table_free(t);
+    assert_true(slice_equal(held.value, slice_make(old, sizeof(old))));
+    assert_true(shared_is_exclusive(block));
+    shared_unref(block);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_model),
         cmocka_unit_test(test_model_no_cache),
         cmocka_unit_test(test_remove_frozen),
+        cmocka_unit_test(test_shared_value_keeps_its_bytes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

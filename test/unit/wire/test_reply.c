@@ -169,12 +169,46 @@ static void test_against_a_model(void **state)
     }
 }
 
+static void test_shared_value(void **state)
+{
+    BUFFER_AUTO struct buffer out = {0};
+    struct shared_bytes *block = shared_make(100000);
+    memcpy(block->data, "a value", 8);
+    struct reply r, moved;
+    reply_init(&r);
+    reply_init(&moved);
+
+    struct reply_mark mark = reply_mark(&r);
+    r.pending_max = block->len * 3 / 2;
+    for (int i = 0; i < 2; i++) {
+        reply_write_bulk_shared(&r, slice_make(block->data, block->len), block);
+        assert_int_equal(r.exceeded, i == 1);
+        assert_in_range(r.memory_bytes, block->len, r.pending_max);
+    }
+    reply_truncate(&r, mark);
+    assert_true(shared_is_exclusive(block));
+
+    reply_write_bulk_shared(&r, slice_make(block->data + 2, 5), block);
+    reply_write_ok(&r);
+    reply_move(&moved, &r, 6);
+    assert_int_equal(moved.written, 6);
+    reply_move(&moved, &r, r.written);
+    reply_free(&r);
+    assert_false(shared_is_exclusive(block));
+    take(&moved, UINT64_MAX, &out);
+    assert_true(slice_equal(buffer_slice(&out), slice_str("$5\r\nvalue\r\n+OK\r\n")));
+    assert_true(shared_is_exclusive(block));
+    reply_free(&moved);
+    shared_unref(block);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_resp2),           cmocka_unit_test(test_resp3),
         cmocka_unit_test(test_muted),           cmocka_unit_test(test_limit),
         cmocka_unit_test(test_against_a_model), cmocka_unit_test(test_too_much_pending),
+        cmocka_unit_test(test_shared_value),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
