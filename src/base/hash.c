@@ -129,6 +129,8 @@ static uint64_t three_lanes(uint64_t first, const uint8_t *p)
 {
     uint64_t second = 0, third = 0;
     for (size_t i = 0; i < LANE_BYTES; i += 8) {
+        /* The next round: the hardware does not prefetch for three streams in one page. */
+        __builtin_prefetch(p + 3 * (LANE_BYTES + i));
         first = _mm_crc32_u64(first, bytes_get_u64(p + i));
         second = _mm_crc32_u64(second, bytes_get_u64(p + LANE_BYTES + i));
         third = _mm_crc32_u64(third, bytes_get_u64(p + 2 * LANE_BYTES + i));
