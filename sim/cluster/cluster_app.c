@@ -17,6 +17,7 @@
 #include "sim/cluster/cluster_conn.h"
 #include "sim/cluster/cluster_parts.h"
 #include "sim/cluster/cluster_watch.h"
+#include "store/engine_limit.h"
 #include "store/tier.h"
 #include "wire/version.h"
 
@@ -187,6 +188,8 @@ static int make_engine(struct cluster_host *h, unsigned i)
     struct cluster_part *part = &h->parts[i];
     struct env *env = i == 0 ? process_env(h->p) : &part->env;
     int st = engine_create(&engine, &part->engine);
+    if (st == 0 && process_id(h->p) % 3 != 0)
+        engine_saturate(part->engine);
     return st != 0 ? st : shard_create(h->node, env, i, part->engine, &part->shard);
 }
 

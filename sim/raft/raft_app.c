@@ -11,6 +11,7 @@
 #include "sim/raft/raft_app_private.h"
 #include "sim/raft/raft_drill.h"
 #include "sim/raft/raft_operator.h"
+#include "store/engine_limit.h"
 
 #define ORDERED_IDLE_MS 10000
 
@@ -92,7 +93,10 @@ static int make_engine(struct raft_app *a)
         .ordered_idle_ms = ORDERED_IDLE_MS,
         .hash_seed = a->node->hash_seed,
     };
-    return engine_create(&options, &a->engine);
+    int st = engine_create(&options, &a->engine);
+    if (st == 0 && options.hash_seed % 2 == 0)
+        engine_saturate(a->engine);
+    return st;
 }
 
 static int make_groups(struct raft_app *a)

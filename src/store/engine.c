@@ -62,6 +62,24 @@ void engine_filled(struct engine *e, const struct key *key, const struct record 
         e->filled_uncounted = true;
 }
 
+static bool is_unread(const struct engine *e, const struct engine_part *part, uint32_t keyspace)
+{
+    if (keyspace >= ROW_KEYSPACE_OWN_FIRST)
+        return part->unread;
+    return (part->unread || (part->unread_events && row_keyspace_is_nodes(keyspace))) &&
+           keyspace <= e->halves[engine_half_of(keyspace)].highest;
+}
+
+/* For a key that the table does not know. false: it is absent, see engine.cold_keys. */
+static inline bool tier_may_have(struct engine *e, const struct key *key)
+{
+    const struct engine_part *part = engine_part(e, key->partition);
+    if (!engine_tiered(e, part, key->keyspace))
+        return false;
+    return is_unread(e, part, key->keyspace) ||
+           (hash_filter_has(&e->cold_keys, key->hash) && !(e->flaws & ENGINE_FLAW_EVICTED_ABSENT));
+}
+
 /* Reads the row into e->value. */
 static int tier_get(struct engine *e, const struct key *key, bool cached_only)
 {
@@ -105,7 +123,7 @@ static int get_cold(struct engine *e, const struct key *key)
 int engine_peek(struct engine *e, const struct key *key, struct record *ret_record)
 {
     int st = table_find(e->table, key, ret_record);
-    if (st == ST_COLD && !engine_tiered(e, engine_part(e, key->partition), key->keyspace))
+    if (st == ST_COLD && !tier_may_have(e, key))
         return ST_NOTFOUND;
     return st;
 }
@@ -115,7 +133,7 @@ int engine_get(struct engine *e, const struct key *key, struct record *ret_recor
     int st = table_read(e->table, key, ret_record);
     if (likely(st != ST_COLD))
         return st;
-    if (!engine_tiered(e, engine_part(e, key->partition), key->keyspace)) {
+    if (!tier_may_have(e, key)) {
         e->counted.hits++; /* nothing is missing from memory */
         return ST_NOTFOUND;
     }
@@ -185,7 +203,7 @@ void engine_put(struct engine *e, const struct key *key, const struct record *re
     part->dirty = true;
     e->wrote = true;
     if (before.known == TABLE_UNKNOWN &&
-        (!engine_tiered(e, part, key->keyspace) || unlikely(e->flaws & ENGINE_FLAW_COUNT_BLIND)))
+        (!tier_may_have(e, key) || unlikely(e->flaws & ENGINE_FLAW_COUNT_BLIND)))
         before.known = TABLE_DEAD;
     struct engine_keyspace *k = e->keyspace_last;
     if (unlikely(k == NULL || k->id != key->keyspace))

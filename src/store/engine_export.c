@@ -19,7 +19,8 @@ struct engine_export {
     int st;
     uint32_t want;
     uint64_t index, offset, rows;
-    uint64_t total; /* about */
+    uint64_t estimate; /* of the stream's bytes; the worker's */
+    uint64_t total;    /* the owner's: it may be asked for during a read */
     uint32_t crc;
     size_t given;       /* of `out`, by the last read */
     struct buffer out;  /* of the stream, from what was given last on */
@@ -67,8 +68,8 @@ static int begin(struct engine_export *x)
     if (st != 0)
         return st;
     const struct tier_range all = {buffer_slice(&start), buffer_slice(&end)};
-    x->e->tier->ops->sizes(x->e->tier, &all, 1, &x->total);
-    x->total += EXPORT_HEAD_BYTES + EXPORT_TAIL_BYTES;
+    x->e->tier->ops->sizes(x->e->tier, &all, 1, &x->estimate);
+    x->estimate += EXPORT_HEAD_BYTES + EXPORT_TAIL_BYTES;
     x->index = w.index;
     buffer_append_u8(&head, x->options.upgraded ? EXPORT_FORMAT_UPGRADED : EXPORT_FORMAT);
     buffer_append_u64(&head, w.index);
@@ -148,6 +149,8 @@ static void export_done(struct work *work)
     if (x->st == 0) {
         x->given = x->out.len < x->want ? x->out.len : x->want;
         x->offset += x->given;
+        uint64_t read = x->offset + x->out.len - x->given;
+        x->total = x->ended || x->offset > x->estimate ? read : x->estimate;
     }
     x->options.done(x, x->st, slice_make(x->out.data, x->given),
                     x->st == 0 && x->ended && x->given == x->out.len);
@@ -193,7 +196,7 @@ uint64_t engine_export_offset(const struct engine_export *x)
 
 uint64_t engine_export_total(const struct engine_export *x)
 {
-    return x->ended || x->offset > x->total ? x->offset + x->out.len - x->given : x->total;
+    return x->total;
 }
 
 void *engine_export_ctx(const struct engine_export *x)

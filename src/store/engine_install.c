@@ -30,7 +30,8 @@ struct engine_install {
     bool busy, working; /* asked for something; on a worker */
     int st;
     struct tier_bulk *bulk;
-    struct buffer bytes; /* of the stream, not yet taken */
+    struct buffer bytes;  /* of the stream, not yet taken */
+    struct buffer hashes; /* u64 of each key taken, until e->cold_keys has it */
     struct buffer row, last_row, value, meta;
     struct flush_watermark *parts; /* ascending; of a stream there is one */
     size_t count;
@@ -76,6 +77,7 @@ static int add_row(struct engine_install *x, uint32_t keyspace, struct slice key
     buffer_append_slice(&x->last_row, buffer_slice(&x->row));
     if (keyspace < ROW_KEYSPACE_OWN_FIRST)
         x->highest[engine_half_of(keyspace)] = keyspace;
+    buffer_append_u64(&x->hashes, key_hash(x->e->options.hash_seed, keyspace, key));
     x->rows++;
     return x->e->tier->ops->bulk_add(x->bulk, buffer_slice(&x->row), record);
 }
@@ -143,6 +145,9 @@ static void feed_done(struct work *work)
     struct engine_install *x = container_of(work, struct engine_install, work);
     x->e->works--;
     x->working = false;
+    for (size_t at = 0; at < x->hashes.len; at += sizeof(uint64_t))
+        hash_filter_add(&x->e->cold_keys, bytes_get_u64(x->hashes.data + at));
+    buffer_clear(&x->hashes);
     answer(x);
 }
 
@@ -258,6 +263,7 @@ static void switch_partition(struct engine *e, const struct flush_watermark *w)
     part->dirty = false;
     part->forgetting = true;
     part->tier_rows = true;
+    part->unread = part->unread_events = false;
     engine_fetches_cancel_partition(e, w->partition);
 }
 
@@ -398,6 +404,7 @@ void engine_install_free(struct engine_install *x)
     if (x->bulk != NULL)
         x->e->tier->ops->bulk_abort(x->bulk);
     buffer_free(&x->bytes);
+    buffer_free(&x->hashes);
     buffer_free(&x->row);
     buffer_free(&x->last_row);
     buffer_free(&x->value);

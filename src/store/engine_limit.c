@@ -4,6 +4,7 @@
 
 #define EVICT_STEP_ROWS 4096 /* a turn */
 #define SLACK_PART      32
+#define COLD_KEYS_PART  32 /* of the cache, at most */
 
 static uint64_t less(uint64_t a, uint64_t b)
 {
@@ -29,9 +30,15 @@ void engine_resize(struct engine *e, uint64_t table_bytes, uint64_t cache_bytes,
     e->options.table_bytes = table_bytes;
     e->options.cache_bytes = cache_bytes;
     e->limit.strict = strict;
+    hash_filter_limit(&e->cold_keys, cache_bytes / COLD_KEYS_PART);
     table_cache_resize(e->table, e->tier != NULL ? cache_bytes : 0);
     table_spare_limit(e->table, UINT64_MAX);
     limit_reset(e);
+}
+
+void engine_saturate(struct engine *e)
+{
+    hash_filter_done(&e->cold_keys);
 }
 
 void engine_evict(struct engine *e, struct evict_policy policy, struct engine_evictions *x)
@@ -60,7 +67,7 @@ static void cache_yield(struct engine *e)
     struct table_stats table;
     table_stats(e->table, &table);
     uint64_t indexes = table.index_bytes + table.ordered_bytes + table.ghost_bytes + e->sort_bytes +
-                       e->changed_bytes + e->filters_bytes;
+                       e->changed_bytes + e->filters_bytes + e->cold_keys.bytes;
     uint64_t cache_bytes = less(e->options.cache_bytes, indexes);
     table_cache_limit(e->table, cache_bytes > 0 ? cache_bytes : 1); /* 0 would keep nothing */
     table_spare_limit(e->table, e->options.table_bytes + cache_bytes);

@@ -8,6 +8,9 @@
 /* As in engine_options. `strict`: the cache is smaller by what the indexes take, and free memory
  * beyond the two sizes goes back to the system. */
 void engine_resize(struct engine *e, uint64_t table_bytes, uint64_t cache_bytes, bool strict);
+/* Gives up the filter of cold keys, as when it is full: the tier is asked for absent keys too.
+ * Simulations have too few keys to evict any, and reach the code for cold reads this way. */
+void engine_saturate(struct engine *e);
 
 /* Told of each key that is evicted, before it goes. Must not call the engine. */
 struct engine_evictions {

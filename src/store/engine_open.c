@@ -59,7 +59,7 @@ static int load_watermarks(struct engine *e)
         part->pub.counter = w.counter;
         part->pub.stamp = w.stamp;
         part->frozen_index = w.index;
-        part->tier_rows = true;
+        part->tier_rows = part->unread = true;
     }
     return 0;
 }
@@ -107,7 +107,8 @@ int engine_create(const struct engine_options *options, struct engine **ret_engi
     e->options = *options;
     e->tier = options->tier;
     struct table_options table = {.cache_bytes = e->tier != NULL ? options->cache_bytes : 0,
-                                  .hash_seed = options->hash_seed};
+                                  .hash_seed = options->hash_seed,
+                                  .evicted = &e->cold_keys};
     e->table = table_create(&table);
     engine_resize(e, options->table_bytes, options->cache_bytes, false);
     e->parts = mem_zalloc(options->partitions * sizeof(*e->parts));
@@ -156,6 +157,7 @@ void engine_free(struct engine *e)
     engine_counts_done(e);
     engine_warm_done(e);
     table_free(e->table);
+    hash_filter_done(&e->cold_keys);
     buffer_free(&e->scratch);
     buffer_free(&e->value);
     free(e->parts);

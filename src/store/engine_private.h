@@ -28,6 +28,7 @@
 #include "base/map.h"
 #include "store/engine.h"
 #include "store/flush.h"
+#include "store/hash_filter.h"
 #include "store/table.h"
 
 #define ENGINE_FROZEN_MAX        2
@@ -55,18 +56,22 @@
 
 /* Flaws that tests plant to see that they would notice them. */
 enum engine_flaw {
-    ENGINE_FLAW_FILL_UNCHECKED = 1, /* a fetch fills although the key was written meanwhile */
-    ENGINE_FLAW_LATE_WATERMARK = 2, /* watermarks are taken when the flush begins */
-    ENGINE_FLAW_EARLY_LSN = 4,      /* the log is given free before the bulk is visible */
-    ENGINE_FLAW_LATE_SNAPSHOT = 8,  /* a scan reads the tier as it is when the worker gets there */
-    ENGINE_FLAW_COUNT_BLIND = 16,   /* overwriting an unknown record counts as a new key */
-    ENGINE_FLAW_WARM_OUTDATED = 32, /* after a start, rows fill that were read before a flush */
+    ENGINE_FLAW_FILL_UNCHECKED = 1,  /* a fetch fills although the key was written meanwhile */
+    ENGINE_FLAW_LATE_WATERMARK = 2,  /* watermarks are taken when the flush begins */
+    ENGINE_FLAW_EARLY_LSN = 4,       /* the log is given free before the bulk is visible */
+    ENGINE_FLAW_LATE_SNAPSHOT = 8,   /* a scan reads the tier as it is when the worker gets there */
+    ENGINE_FLAW_COUNT_BLIND = 16,    /* overwriting an unknown record counts as a new key */
+    ENGINE_FLAW_WARM_OUTDATED = 32,  /* after a start, rows fill that were read before a flush */
+    ENGINE_FLAW_EVICTED_ABSENT = 64, /* a key that left memory is taken to be absent */
+    ENGINE_FLAW_WARM_EARLY = 128, /* a partition counts as read before its last rows have filled */
 };
 
 struct engine_part {
     struct engine_partition pub;
     uint64_t frozen_index; /* covered by the newest frozen generation */
     bool tier_rows;        /* the tier may have rows of it */
+    bool unread;           /* ... from before the start, which the warm-up has not all seen */
+    bool unread_events;    /* the warm-up passed over some in the keyspaces of nodes */
     bool dirty;            /* puts since the last freeze */
     bool forgetting;       /* rows in memory are of its past, and go step by step */
 };
@@ -202,6 +207,11 @@ struct engine {
     struct list_head filters;
     unsigned filters_count;
     uint64_t filters_bytes, filtered_after; /* later generations have one, if they need it */
+
+    /* A key that the tier has is in the table, in this filter, or among the unread rows of its
+     * partition. Any other key is absent. Dropped keyspaces aside, a key is added here when it is
+     * evicted, installed, or left out by the warm-up. */
+    struct hash_filter cold_keys;
 
     /* fetches */
     struct map *fetches; /* by keyspace and key: those that may fill */

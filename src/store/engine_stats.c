@@ -46,7 +46,7 @@ void engine_stats(const struct engine *e, struct engine_stats *ret_stats)
     stats.table_bytes = table.active_bytes;
     stats.frozen_bytes = table.frozen_bytes;
     stats.cache_bytes = table.clean_bytes;
-    stats.index_bytes = table.index_bytes + e->sort_bytes;
+    stats.index_bytes = table.index_bytes + e->sort_bytes + e->cold_keys.bytes;
     stats.ordered_bytes = table.ordered_bytes;
     stats.evictions = table.evictions;
     stats.limited_bytes = e->tier == NULL ? table_usage(e->table).bytes : 0;

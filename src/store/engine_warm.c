@@ -52,6 +52,7 @@ struct engine_warm {
     unsigned partition;              /* where to read on */
     struct buffer from;              /* ... at this row key; empty: at the partition's first */
     uint32_t generation;             /* that `from` is of */
+    unsigned seen_end;               /* all rows of the partitions below it were seen */
     uint64_t begin_ms;               /* the first turn's */
     bool exact;                      /* all that is live in memory was counted */
     bool over;                       /* but for a batch that is still being read */
@@ -210,8 +211,9 @@ void engine_warm_outdated(struct engine *e)
     if (w == NULL || w->over || e->flaws & ENGINE_FLAW_WARM_OUTDATED)
         return;
     if (w->back->reading) {
+        if (!w->back->outdated) /* else reading may go on at an earlier row already */
+            read_on(w, w->back, buffer_slice(&w->back->start));
         w->back->outdated = true;
-        read_on(w, w->back, buffer_slice(&w->back->start));
     } else if (w->back->count > 0) {
         read_again(w, w->back);
     }
@@ -231,18 +233,23 @@ static void row_fill(struct engine *e, const struct warm_batch *b, const struct 
     struct record record;
     if (record_decode(slice_make(at + r->key_len, r->record_len), &record) != 0) {
         engine_warm_inexact(e); /* what is wrong is for a fetch to tell */
+        hash_filter_add(&e->cold_keys, key.hash);
         return;
     }
-    if (unlikely(is_event(r, &record)))
-        engine_warm_inexact(e); /* rows behind it were passed over */
+    if (unlikely(is_event(r, &record))) { /* rows behind it were passed over */
+        engine_warm_inexact(e);
+        engine_part(e, b->partition)->unread_events = true;
+    }
     if (unlikely(!list_empty(&e->drops)) && engine_drops_has(e, r->keyspace))
         return;
     uint64_t judge_ms = engine_part(e, b->partition)->pub.judge_ms;
     bool expired = record.flags & RECORD_EXPIRES && record.expire_ms <= e->now_ms;
     /* Where expired ones stay for long, each would leave the count unknown. */
-    if (expired &&
-        (judge_ms == 0 || (record.expire_ms <= judge_ms && engine_keeps_deleted(e, b->partition))))
+    if (expired && (judge_ms == 0 ||
+                    (record.expire_ms <= judge_ms && engine_keeps_deleted(e, b->partition)))) {
+        hash_filter_add(&e->cold_keys, key.hash);
         return;
+    }
     if (table_fill(e->table, &key, &record))
         engine_filled(e, &key, &record);
     e->counted.warmed_records++;
@@ -267,6 +274,16 @@ static void batch_fill(struct engine *e, struct warm_batch *b)
     }
     for (; b->filled < end; b->filled++)
         row_fill(e, b, &b->rows[b->filled]);
+}
+
+/* The front batch has filled, and with it all rows before the back one. */
+static void mark_seen(struct engine *e)
+{
+    struct engine_warm *w = e->warm;
+    bool waits = w->back->count > 0 && !(e->flaws & ENGINE_FLAW_WARM_EARLY);
+    unsigned end = waits ? w->back->partition : w->partition;
+    for (; w->seen_end < end && w->seen_end < e->used; w->seen_end++)
+        engine_part(e, (uint16_t)w->seen_end)->unread = false;
 }
 
 static void warm_end(struct engine *e, bool whole)
@@ -301,6 +318,7 @@ bool engine_warm_turn(struct engine *e)
         warm_end(e, false);
         return false;
     }
+    mark_seen(e);
     struct warm_batch *read = w->back;
     w->back = w->front;
     w->front = read;

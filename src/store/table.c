@@ -29,6 +29,7 @@ struct table *table_create(const struct table_options *options)
     generation_init(t, &t->small, GENERATION_CACHE);
     generation_init(t, &t->main, GENERATION_CACHE);
     t->cache_bytes = options->cache_bytes;
+    t->evicted = options->evicted;
     t->expire_wait_max_ms = TABLE_EXPIRE_WITHIN_MS;
     cache_init(t);
     return t;

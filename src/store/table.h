@@ -33,12 +33,14 @@
 #define TABLE_CHUNK_BYTES  (1u << 20)
 #define TABLE_SHARED_BYTES (64u << 10) /* a value of this size has a block of its own */
 
+struct hash_filter;
 struct table;
 struct table_frozen;
 
 struct table_options {
-    uint64_t cache_bytes; /* memory for clean records; 0 keeps none */
-    uint64_t hash_seed;   /* that of key_hash() for the keys passed in */
+    uint64_t cache_bytes;        /* memory for clean records; 0 keeps none */
+    uint64_t hash_seed;          /* that of key_hash() for the keys passed in */
+    struct hash_filter *evicted; /* gets each record that leaves the cache; may be NULL */
 };
 
 struct table *table_create(const struct table_options *options);

@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "base/pages.h"
+#include "store/hash_filter.h"
 #include "store/table_private.h"
 
 #define SMALL_PART          10 /* of the cache is for `small` */
@@ -112,6 +113,8 @@ static void row_evict(struct table *t, struct row *r)
     struct place place = index_find_row(&t->index, key.hash, r);
     CHECK(place.row == r);
     ghost_add(t, key.hash);
+    if (t->evicted != NULL && !(r->flags & ROW_ABSENT))
+        hash_filter_add(t->evicted, key.hash);
     table_forget(t, key.hash, &place);
     t->counted.evictions++;
 }

@@ -179,6 +179,7 @@ struct table {
     struct chunk *evicting, *compacting;
     uint32_t evict_offset, compact_offset;
     uint64_t debt_rows; /* rows appended since the last step */
+    struct hash_filter *evicted;
     struct ghost *ghosts;
     uint64_t ghost_mask;
     uint32_t ghost_time;

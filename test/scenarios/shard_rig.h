@@ -9,6 +9,7 @@
 #include "node/node.h"
 #include "sim/world/process.h"
 #include "sim/world/tier.h"
+#include "store/engine_limit.h"
 
 #define SHARD_RIG_SEED 5
 
@@ -54,6 +55,8 @@ static inline int shard_rig_start(struct shard_rig *on, struct process *p, unsig
         .hash_seed = SHARD_RIG_SEED,
     };
     st = engine_create(&engine, &on->engine);
+    if (st == 0 && cache_bytes == 1) /* the test wants cold reads */
+        engine_saturate(on->engine);
     return st != 0 ? st : shard_create(on->node, process_env(p), 0, on->engine, &on->shard);
 }
 

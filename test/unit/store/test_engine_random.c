@@ -127,6 +127,8 @@ static void test_planted_flaws_are_found(void **state)
         {"late snapshot", ENGINE_FLAW_LATE_SNAPSHOT},
         {"blind count", ENGINE_FLAW_COUNT_BLIND},
         {"outdated warm-up", ENGINE_FLAW_WARM_OUTDATED},
+        {"evicted is absent", ENGINE_FLAW_EVICTED_ABSENT},
+        {"read too early", ENGINE_FLAW_WARM_EARLY},
     };
     for (size_t i = 0; i < ARRAY_SIZE(FLAWS); i++) {
         struct engine_world_result r = {0};

@@ -228,6 +228,87 @@ static void test_goes_on_between_flushes(void **state)
     finish(&f);
 }
 
+/* One batch waits to fill and the next one is being read, during both flushes. */
+static void test_two_flushes_overtake(void **state)
+{
+    struct fixture f;
+    start_cold(&f, slice_str("1"));
+    engine_warm(f.e);
+    turn(&f);
+    work_later_all(&f.later);
+    turn(&f);
+    work_later_run(&f.later, 0);
+    for (int i = 0; i < 2; i++) {
+        put(&f, "a0", "2");
+        engine_flush(f.e, f.lsn);
+        work_later_run(&f.later, 0);
+        work_later_finish(&f.later, 1);
+        assert_true(engine_flushed(f.e));
+    }
+    warm_up(&f);
+    expect_count(&f, KEYS);
+    expect(&f, "d3", "1");
+    finish(&f);
+}
+
+static int peek(struct fixture *f, uint32_t space, const char *name)
+{
+    struct record r;
+    const struct key key = key_in(space, name);
+    return engine_peek(f->e, &key, &r);
+}
+
+static void test_absent_without_the_tier(void **state)
+{
+    struct fixture f;
+    start_cold(&f, slice_str("1"));
+    put_value(&f, "expires", slice_str("1"), f.now_ms + 10);
+    flush(&f);
+    f.now_ms += 10;
+    restart(&f);
+    assert_int_equal(peek(&f, SPACE, "none"), ST_COLD);
+    engine_warm(f.e);
+    warm_up(&f);
+    assert_int_equal(peek(&f, SPACE, "none"), ST_NOTFOUND);
+    assert_int_equal(peek(&f, SPACE, "expires"), ST_COLD);
+    put(&f, "new", "1");
+    expect_count(&f, KEYS + 1);
+    flush(&f);
+    evict_all(&f);
+    assert_int_equal(peek(&f, SPACE, "none"), ST_NOTFOUND);
+    assert_int_equal(peek(&f, SPACE, "new"), ST_COLD);
+    assert_int_equal(peek(&f, SPACE, "a0"), ST_COLD);
+    finish(&f);
+}
+
+static void feed(struct engine_export *x, int st, struct slice data, bool last)
+{
+    assert_true(last);
+    engine_install_feed(engine_export_ctx(x), data);
+}
+
+static void test_absent_after_installation(void **state)
+{
+    struct fixture f;
+    bool done = false;
+    start_cold(&f, slice_str("1"));
+    struct engine_install *in = engine_install_create(
+        f.e, &(struct engine_install_options){.done = on_installed, .ctx = &done});
+    struct engine_export *out =
+        engine_export_create(f.e, &(struct engine_export_options){.done = feed, .ctx = in});
+    engine_export_read(out, 1 << 20);
+    work_later_run(&f.later, 0);
+    assert_int_equal(engine_export_total(out), 0); /* nothing of the worker's is read */
+    turns_and_work(&f);
+    engine_install_finish(in, engine_export_index(out), slice_str(""));
+    turns_and_work(&f);
+    assert_int_equal(peek(&f, SPACE, "d3"), ST_COLD);
+    assert_int_equal(peek(&f, SPACE, "d4"), ST_NOTFOUND);
+    engine_export_free(out);
+    engine_install_free(in);
+    finish(&f);
+}
+
 static void test_full_cache_ends_it(void **state)
 {
     struct fixture f;
@@ -241,6 +322,12 @@ static void test_full_cache_ends_it(void **state)
     assert_int_equal(stats.evictions, 0);
     assert_in_range(stats.cache_bytes, 15 << 20, 16 << 20);
     assert_int_equal(engine_count_known(f.e, SPACE, &keys, &expiring), ST_AGAIN);
+    for (int i = 0; i < KEYS; i++) {
+        char name[16];
+        name_of(name, i);
+        assert_int_not_equal(peek(&f, SPACE, name), ST_NOTFOUND);
+    }
+    assert_int_equal(peek(&f, SPACE, "d4"), ST_NOTFOUND); /* the first partition fitted */
     finish(&f);
 }
 
@@ -265,6 +352,7 @@ static void test_events_are_passed_over(void **state)
     engine_warm(f.e);
     warm_up(&f);
     expect_warming(&f, 0, KEYS + 1);
+    assert_int_equal(peek(&f, SPACE + 1 + ROW_KEYSPACE_NODES, "D7"), ST_COLD);
     finish(&f);
 }
 
@@ -291,6 +379,9 @@ int main(void)
         cmocka_unit_test(test_drop_overtakes),
         cmocka_unit_test(test_installation_overtakes),
         cmocka_unit_test(test_goes_on_between_flushes),
+        cmocka_unit_test(test_two_flushes_overtake),
+        cmocka_unit_test(test_absent_without_the_tier),
+        cmocka_unit_test(test_absent_after_installation),
         cmocka_unit_test(test_full_cache_ends_it),
         cmocka_unit_test(test_events_are_passed_over),
         cmocka_unit_test(test_ends_with_the_tier),

@@ -22,6 +22,7 @@
 #define COUNTS_MAX   4
 #define VALUE_MAX    300
 #define VALUE_BIG    20000
+#define PEEK_STEPS   8
 #define HASH_SEED    77
 #define PURGE_LAG_MS 10000
 
@@ -290,6 +291,18 @@ static void get_key(struct world *w, unsigned space, unsigned k)
         w->result->fetches++;
         engine_fetch(w->e, &c->key, &c->wait);
         return;
+    }
+}
+
+/* Brings nothing into memory, so it does not hide a key that is wrongly taken to be absent. */
+static void peek_all(struct world *w, unsigned space)
+{
+    for (unsigned k = 0; k < KEYS; k++) {
+        struct key key = key_of(w, w->ids[space], k);
+        struct record record;
+        int st = engine_peek(w->e, &key, &record);
+        if (st == ST_NOTFOUND || (st == 0 && record.stamp != w->newest[space][k].version))
+            check_get(w, space, k, st, &record, "peek");
     }
 }
 
@@ -878,6 +891,10 @@ void engine_world_run(const struct engine_world_options *options,
     begin(w);
     for (unsigned i = 0; i < options->steps && !ret_result->failed; i++) {
         step(w);
+        if (w->e->warm != NULL && w->o->seed % 2 == 0 && below(w, 32) == 0)
+            evict(w);
+        if (i % PEEK_STEPS == 0)
+            peek_all(w, i % SPACES);
         if (must_crash(w))
             crash(w);
     }
