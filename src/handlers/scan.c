@@ -4,7 +4,10 @@
  * one call looks at few rows of one place; its cursor says where it has got to. Where a partition
  * has few keys, several are asked at once. KEYS and LIST see every key that is there all the time
  * exactly once, SCAN at least once (scan_cursors.h says when twice); keys that come or go
- * meanwhile, perhaps. In scripts both answer all keys of one moment (eval_keys.c). */
+ * meanwhile, perhaps. In scripts both answer all keys of one moment (eval_keys.c).
+ *
+ * SCAN ... VALUES bytes spares an export a disk read for each key: a string may come as an array of
+ * key, value and expiry time. It is a hint, and the client reads what came as a bare key. */
 #include "handlers/scan.h"
 
 #include <ctype.h>
@@ -19,6 +22,7 @@
 #include "command/front_state.h"
 #include "command/handlers.h"
 #include "command/scan_cursors.h"
+#include "command/session_state.h"
 #include "types/head.h"
 
 #define KEYS_BATCH_ROWS      4096
@@ -43,6 +47,7 @@ struct gather {
     bool scan;          /* SCAN's, else all partitions merged */
     uint64_t rows_left; /* to look at */
     uint64_t batch_rows;
+    uint64_t values_bytes; /* left for values in the reply; 0: the batch has only keys */
     uint64_t seek; /* rows up to the key with this hash were seen in an earlier call; 0: none */
     unsigned partition;
     unsigned span; /* partitions asked at once */
@@ -83,21 +88,46 @@ static struct gather *gather_reserve(struct call *c, size_t bytes)
     return g;
 }
 
-static void gather_add(struct call *c, struct slice key)
+static void gather_text(struct call *c, struct slice text)
 {
-    struct gather *g = gather_reserve(c, key.len + BULK_HEADER_MAX);
+    struct gather *g = gather_reserve(c, text.len);
+    memcpy(g->bytes + g->len, text.data, text.len);
+    g->len += text.len;
+}
+
+static void gather_bulk(struct call *c, struct slice bulk)
+{
+    struct gather *g = gather_reserve(c, bulk.len + BULK_HEADER_MAX);
     uint8_t *to = g->bytes + g->len;
     *to++ = '$';
-    to += number_format_u64((char *)to, key.len);
+    to += number_format_u64((char *)to, bulk.len);
     *to++ = '\r';
     *to++ = '\n';
-    if (key.len > 0)
-        memcpy(to, key.data, key.len);
-    to += key.len;
+    if (bulk.len > 0)
+        memcpy(to, bulk.data, bulk.len);
+    to += bulk.len;
     *to++ = '\r';
     *to++ = '\n';
     g->len = (size_t)(to - g->bytes);
+}
+
+static void gather_add(struct call *c, const struct engine_row *row)
+{
+    struct gather *g = gather_of(c);
     g->count++;
+    if (row->type != 0 || row->value.len >= g->values_bytes) {
+        gather_bulk(c, row->key);
+        return;
+    }
+    char number[NUMBER_TEXT_MAX];
+    int64_t expiry = row->expire_ms != 0 ? (int64_t)row->expire_ms : -1;
+    g->values_bytes -= row->value.len;
+    gather_text(c, slice_str("*3\r\n"));
+    gather_bulk(c, row->key);
+    gather_bulk(c, row->value);
+    gather_text(c, slice_str(":"));
+    gather_text(c, slice_make(number, number_format_i64(number, expiry)));
+    gather_text(c, slice_str("\r\n"));
 }
 
 static void gather_go_on_behind(struct call *c, struct slice key)
@@ -128,9 +158,9 @@ static struct call_scan next_batch(const struct gather *g, unsigned partitions)
         .start = slice_make(g->bytes + g->len, g->has_key ? g->key_len : 0),
         .has_start = g->has_key,
         .start_exclusive = g->has_key,
-        .keys_only = true,
+        .keys_only = g->values_bytes == 0,
         .limit_rows = g->batch_rows < rows ? g->batch_rows : rows,
-        .limit_bytes = BATCH_BYTES_MAX,
+        .limit_bytes = g->values_bytes != 0 ? g->values_bytes : BATCH_BYTES_MAX,
         .partition = -1,
     };
     if (g->scan) {
@@ -149,6 +179,8 @@ static void drive(struct call *c)
     do {
         struct gather *g = gather_of(c);
         g->arrived = false;
+        if (c->front->clustered) /* rows that other nodes send lack the expiry time */
+            g->values_bytes = 0;
         struct call_scan scan = next_batch(g, c->node->partitions);
         call_scan(c, &scan, on_rows);
     } while (gather_of(c)->arrived && !gather_of(c)->finished);
@@ -179,13 +211,14 @@ static bool advance(struct call *c, const struct call_rows *rows)
         gather_go_on_behind(c, rows->rows[rows->count - 1].key);
         return true;
     }
+    bool rest = g->has_key; /* of a partition: it says nothing about the size of the next ones */
     g->has_key = false;
     if (g->scan && g->seek != 0) { /* the key is gone: the partition once more */
         g->seek = 0;
         return true;
     }
     g->partition = rows->partition + 1;
-    g->span = next_span(g, rows->count);
+    g->span = rest ? 1 : next_span(g, rows->count);
     return g->scan && g->partition < c->node->partitions;
 }
 
@@ -211,7 +244,7 @@ static void take_rows(struct call *c, struct call_rows *rows)
         const struct engine_row *row = &rows->rows[i];
         if ((type == ANY_TYPE || type == row->type) &&
             (!match || glob_match(pattern, row->key, false)))
-            gather_add(c, row->key);
+            gather_add(c, row);
         gather_of(c)->rows_left--;
     }
     rows->more |= i < rows->count;
@@ -224,6 +257,8 @@ static void on_rows(struct call *c, int st, const struct call_rows *rows)
     g->arrived = true;
     if (st == ST_LIMIT && g->span > 1) {
         g->span = 1;
+    } else if (st == ST_LIMIT && g->values_bytes != 0) {
+        g->values_bytes = 0;
     } else if (st == ST_LIMIT && g->batch_rows > 1) {
         g->batch_rows /= 2; /* long keys: fewer at a time */
     } else if (st < 0) {
@@ -334,7 +369,7 @@ bool call_arg_cursor(struct call *c, int i, uint64_t *ret_cursor)
 }
 
 struct scan_options {
-    uint64_t rows;
+    uint64_t rows, values_bytes;
     struct slice pattern;
     bool match;
     int type;
@@ -364,6 +399,11 @@ static bool parse_scan_options(struct call *c, struct scan_options *o)
         } else if (value && call_arg_is(c, i, "match")) {
             o->pattern = call_arg(c, i + 1);
             o->match = !glob_is_all(o->pattern);
+        } else if (value && call_arg_is(c, i, "values")) {
+            if (!call_arg_range(c, i + 1, 0, BATCH_BYTES_MAX,
+                                "ERR VALUES takes a number of bytes, up to 64 MiB", &count))
+                return false;
+            o->values_bytes = (uint64_t)count;
         } else if (value && call_arg_is(c, i, "type")) {
             o->type = type_named(call_arg(c, i + 1));
         } else {
@@ -412,6 +452,8 @@ void cmd_scan(struct call *c)
     g->match = options.match;
     g->type = options.type;
     g->rows_left = options.rows;
+    if (c->session->unrestricted) /* else each read is checked, or goes to the audit log */
+        g->values_bytes = options.values_bytes;
     g->partition = position.partition;
     g->seek = position.key_hash;
     struct buffer *key = call_scratch(c);

@@ -173,6 +173,7 @@ static struct scan_from scan_from_server(const struct export *ex, struct client 
     return (struct scan_from){.client = client,
                               .name = "the server",
                               .advice = client_advice,
+                              .is_torc = true,
                               .only_strings = args_format_is_table(ex->format)};
 }
 

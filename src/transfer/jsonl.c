@@ -18,7 +18,9 @@
 static void append_field(struct buffer *out, const char *name, struct slice bytes)
 {
     bool text = json_text_is_utf8(bytes);
-    buffer_printf(out, "\"%s%s\":", name, text ? "" : "_b64");
+    buffer_append_u8(out, '"');
+    buffer_append_str(out, name);
+    buffer_append_str(out, text ? "\":" : "_b64\":");
     if (text) {
         json_text_append(out, bytes);
     } else {

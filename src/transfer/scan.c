@@ -9,7 +9,8 @@
 #include "client/now.h"
 #include "transfer/scan_collections.h"
 
-#define COUNT "1000"
+#define COUNT             "1000"
+#define SCAN_VALUES_BYTES "8388608"
 #define VALUES_BYTES_MAX                                                                      \
     ((int64_t)16 << 20)                   /* asked for at once, unless a single one is longer \
                                            */
@@ -31,6 +32,7 @@ struct scan {
     struct scan_counts *counts;
     struct failure *failure;
     bool absolute; /* the server knows PEXPIRETIME */
+    bool with_values, ended;
     struct scan_collections collections;
 };
 
@@ -243,24 +245,73 @@ static int learn_expiry(struct scan *s)
     return 0;
 }
 
-/* One SCAN; *cursor is replaced. */
-static int next_portion(struct scan *s, struct buffer *cursor)
+static void ask_portion(struct scan *s, struct slice cursor)
 {
-    struct slice argv[] = {slice_str("SCAN"),  buffer_slice(cursor),
-                           slice_str("COUNT"), slice_str(COUNT),
-                           slice_str("MATCH"), slice_str(s->match ? s->match : "*")};
+    struct slice argv[8] = {slice_str("SCAN"), cursor, slice_str("COUNT"), slice_str(COUNT)};
+    size_t argc = 4;
+    if (s->match != NULL) {
+        argv[argc++] = slice_str("MATCH");
+        argv[argc++] = slice_str(s->match);
+    }
+    if (s->with_values) {
+        argv[argc++] = slice_str("VALUES");
+        argv[argc++] = slice_str(SCAN_VALUES_BYTES);
+    }
+    connection_queue(s->source->connection, argc, argv);
+}
+
+/* Key, value and expiry time. */
+static bool has_value(const struct resp_reply *item)
+{
+    return item->type == RESP_REPLY_ARRAY && item->count == 3 &&
+           item->items[0].type == RESP_REPLY_STRING && item->items[1].type == RESP_REPLY_STRING &&
+           item->items[2].type == RESP_REPLY_INTEGER;
+}
+
+static int take_bare_keys(struct scan *s, const struct resp_reply *portion)
+{
+    MEM_AUTO struct resp_reply *items = mem_alloc(portion->count * sizeof(items[0]));
+    struct resp_reply keys = {.type = RESP_REPLY_ARRAY, .items = items};
+    for (size_t i = 0; i < portion->count; i++)
+        if (!has_value(&portion->items[i]))
+            items[keys.count++] = portion->items[i];
+    return take_keys(s, &keys);
+}
+
+/* The server reads the next portion while the values of this one are delivered. */
+static int take_portion(struct scan *s, struct slice cursor, const struct resp_reply *portion)
+{
+    int st = take_bare_keys(s, portion);
+    s->ended = slice_equal(cursor, slice_str("0"));
+    if (st == 0 && !s->ended) {
+        ask_portion(s, cursor);
+        st = connection_send(s->source->connection, s->failure);
+    }
+    for (size_t i = 0; st == 0 && i < portion->count; i++) {
+        if (!has_value(&portion->items[i]))
+            continue;
+        const struct resp_reply *row = portion->items[i].items;
+        s->counts->keys++;
+        st = deliver(s, resp_reply_text(&row[0]), resp_reply_text(&row[1]), row[2].integer, false);
+    }
+    return st;
+}
+
+static int next_portion(struct scan *s, bool first)
+{
     struct resp_reply reply;
-    connection_queue(s->source->connection, s->match ? 6 : 4, argv);
-    int st = receive(s, "SCAN", RESP_REPLY_ARRAY, &reply);
+    int st = connection_receive(s->source->connection, s->failure, &reply);
     if (st < 0)
         return st;
-    if (reply.count != 2 || reply.items[0].type != RESP_REPLY_STRING ||
-        reply.items[1].type != RESP_REPLY_ARRAY) {
+    if (first && s->with_values && client_error_is(&reply, "ERR")) { /* an older server */
+        s->with_values = false;
+        ask_portion(s, slice_str("0"));
+    } else if (reply.type != RESP_REPLY_ARRAY || reply.count != 2 ||
+               reply.items[0].type != RESP_REPLY_STRING ||
+               reply.items[1].type != RESP_REPLY_ARRAY) {
         st = unexpected(s, "SCAN", &reply);
     } else {
-        buffer_clear(cursor);
-        buffer_append_slice(cursor, resp_reply_text(&reply.items[0]));
-        st = take_keys(s, &reply.items[1]);
+        st = take_portion(s, resp_reply_text(&reply.items[0]), &reply.items[1]);
     }
     resp_reply_free(&reply);
     return st;
@@ -278,15 +329,14 @@ int scan_run(const struct scan_from *from, const char *match, entry_visit visit,
         .counts = counts,
         .failure = failure,
         .collections = {from, counts, {.visit = visit, .ctx = ctx, .failure = failure}}};
-    BUFFER_AUTO struct buffer cursor = {0};
-    buffer_append_str(&cursor, "0");
     int st = learn_expiry(&s);
-    while (st == 0) {
-        st = next_portion(&s, &cursor);
+    s.with_values = from->is_torc && s.absolute;
+    if (st == 0)
+        ask_portion(&s, slice_str("0"));
+    for (bool first = true; st == 0 && !s.ended; first = false) {
+        st = next_portion(&s, first);
         if (st == 0 && interrupt_pending())
             st = failure_set(failure, ST_AGAIN, "interrupted.");
-        if (slice_equal(buffer_slice(&cursor), slice_str("0")))
-            break;
     }
     part_maker_free(&s.collections.maker);
     if (st < 0)

@@ -25,6 +25,7 @@ struct scan_from {
     const char *name;
     const char *(*advice)(const struct resp_reply *error);
     bool only_strings; /* collections are counted and left, too */
+    bool is_torc;      /* it may know SCAN ... VALUES, which spares most questions */
 };
 
 /* match NULL: all keys. Ends at the first failure, of the server or of `visit`. */

@@ -144,6 +144,21 @@ static void test_scan_behind_a_key_that_is_gone(void **state)
         assert_true(seen[i]);
 }
 
+static void test_scan_with_values(void **state)
+{
+#define ONE_KEY "*2\r\n$1\r\n0\r\n*1\r\n"
+    fake_expect(client, "SET a xy\r\nSCAN 0 VALUES 1000000\r\n",
+                "+OK\r\n" ONE_KEY "*3\r\n$1\r\na\r\n$2\r\nxy\r\n:-1\r\n");
+    fake_expect(client, "SCAN 0 VALUES 1\r\n", ONE_KEY "$1\r\na\r\n");
+    fake_expect(client, "SCAN 0 VALUES -1\r\n",
+                "-ERR VALUES takes a number of bytes, up to 64 MiB\r\n");
+    fake_expect(client, "SADD s m\r\nSCAN 0 MATCH s VALUES 1000000\r\n",
+                ":1\r\n" ONE_KEY "$1\r\ns\r\n");
+    fake_expect(client, "ACL SETUSER u on >p ~* +scan\r\n", "+OK\r\n");
+    fake_expect(client, "AUTH u p\r\nSCAN 0 MATCH a VALUES 1000000\r\n",
+                "+OK\r\n" ONE_KEY "$1\r\na\r\n");
+}
+
 static void test_scan_of_another_database(void **state)
 {
     fake_expect(client, "MSET a 1 b 2 c 3\r\n", "+OK\r\n");
@@ -510,6 +525,7 @@ int main(void)
         BOTH(test_range),
         BOTH(test_keys_in_batches),
         BOTH(test_scan),
+        BOTH(test_scan_with_values),
         BOTH(test_scan_of_another_database),
         BOTH(test_scan_goes_on_elsewhere),
         BOTH(test_scan_behind_a_key_that_is_gone),
