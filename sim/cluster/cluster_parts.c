@@ -3,6 +3,8 @@
 #include "base/check.h"
 #include "wire/frame.h"
 
+#define BUSY_ONE_IN 2 /* of the tries to borrow a shard */
+
 /* --- environments: but for the mailboxes all is the process' --- */
 
 static struct env *whole(struct env *env)
@@ -123,6 +125,47 @@ static void first_unhold(struct env *env, unsigned shard)
     h->parts[shard].unheld = true;
 }
 
+/* --- latches: sessions run one by one, so a loan ends with its session's run --- */
+
+static bool latch(struct cluster_host *h, unsigned own, unsigned shard)
+{
+    struct shard *lender = h->parts[shard].shard;
+    if (shard == own)
+        return true;
+    CHECK(lender->loans == 0);
+    if (shard_held(lender) || cluster_view_clustered(lender->view) ||
+        prng_below(&h->sim->prng, BUSY_ONE_IN) == 0)
+        return false;
+    shard_settle(lender); /* as shard_lend_begin() */
+    return true;
+}
+
+static bool part_latch(struct env *env, unsigned shard, uint64_t until_us)
+{
+    struct cluster_part *part = container_of(env, struct cluster_part, env);
+    return latch(part->host, part->shard->id, shard);
+}
+
+static bool first_latch(struct env *env, unsigned shard, uint64_t until_us)
+{
+    return latch(process_user(process_of_env(env)), 0, shard);
+}
+
+static void unlatch(struct env *env, unsigned shard, bool wake)
+{
+    /* Each turn of the process is one of all its shards. */
+}
+
+static bool part_wanted(struct env *env, uint64_t shards)
+{
+    return shards != UINT64_C(1) << container_of(env, struct cluster_part, env)->shard->id;
+}
+
+static bool first_wanted(struct env *env, uint64_t shards)
+{
+    return shards != 1;
+}
+
 static const struct env_ops part_ops = {
     .now_mono_us = part_mono_us,
     .now_wall_ms = part_wall_ms,
@@ -140,6 +183,9 @@ static const struct env_ops part_ops = {
     .log_end_lsn = part_log_end_lsn,
     .post = part_post,
     .unhold = part_unhold,
+    .latch = part_latch,
+    .unlatch = unlatch,
+    .wanted = part_wanted,
     .shutdown = part_shutdown,
 };
 
@@ -147,6 +193,9 @@ void cluster_parts_tap(struct cluster_host *h)
 {
     h->tapped.post = first_post;
     h->tapped.unhold = first_unhold;
+    h->tapped.latch = first_latch;
+    h->tapped.unlatch = unlatch;
+    h->tapped.wanted = first_wanted;
     for (unsigned i = 1; i < h->shards; i++)
         h->parts[i].env.ops = &part_ops;
 }

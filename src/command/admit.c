@@ -262,12 +262,7 @@ bool admit_lengths(struct session *s, const struct request *q, struct call *c)
     return false;
 }
 
-/* --- what is written to the shards that the session holds, else to the call's own --- */
-
-static bool is_held(const struct call *c, unsigned shard)
-{
-    return call_holds(c, shard);
-}
+/* --- what is written to the call's own shard, and to those in c->held --- */
 
 /* Nothing but deletes: what is kept of a short disk is for them. */
 static bool only_frees(const struct call *c)
@@ -288,8 +283,8 @@ static int may_write(const struct call *c, uint64_t bytes)
         __atomic_store_n(&c->node->freed, true, __ATOMIC_RELAXED);
     if (st == 0)
         st = shard_may_write(c->shard, bytes);
-    for (unsigned i = 0; st == 0 && i < c->node->shards; i++)
-        if (is_held(c, i)) /* what is written to it goes to the log from here */
+    shard_foreach (i, c->held)
+        if (st == 0) /* what is written to it goes to the log from here */
             st = shard_pressure_status(node_shard(c->node, i));
     return st;
 }
@@ -310,8 +305,8 @@ static bool delete_waits(const struct call *c)
 static unsigned pressure_of(const struct call *c)
 {
     unsigned pressure = engine_pressure(c->shard->engine);
-    for (unsigned i = 0; i < c->node->shards; i++) {
-        unsigned other = is_held(c, i) ? engine_pressure(node_shard(c->node, i)->engine) : 0;
+    shard_foreach (i, c->held) {
+        unsigned other = engine_pressure(node_shard(c->node, i)->engine);
         pressure = other > pressure ? other : pressure;
     }
     return pressure;

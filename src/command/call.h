@@ -80,7 +80,7 @@ struct call {
     struct cold_keys *cold; /* keys that were cold, those of earlier runs too; NULL: nobody asks */
 
     /* All from here on is 0 in most calls, and cleared in one go. */
-    uint64_t held; /* other shards that it may use as its own, where it has no session */
+    uint64_t held;                /* other shards that are held or borrowed for it; a bit each */
     struct call_pending *pending; /* of a command that may end later, else NULL */
     struct call_place *place;    /* in a replicated partition (machine.h); NULL: this node's rows */
     const struct caller *caller; /* of a script; NULL: its calls are neither checked nor audited */

@@ -11,8 +11,8 @@
 #include "cluster/cluster_numbers.h"
 #include "command/admit.h"
 #include "command/blocking.h"
-#include "command/db_number.h"
 #include "command/dispatch.h"
+#include "command/dispatch_shards.h"
 #include "command/fetch.h"
 #include "command/gather.h"
 #include "command/handlers.h"
@@ -23,6 +23,7 @@
 #include "command/pending.h"
 #include "command/pubsub.h"
 #include "command/relay_ops.h"
+#include "node/shard_loan.h"
 
 #define KEYS_KEEP 4096 /* front->keys grown beyond this is given back */
 
@@ -95,6 +96,10 @@ static __attribute__((flatten)) void batch_keys(struct session *s)
     }
     if (f->key_count < 2 || node_loading(f->node))
         return;
+    if (f->node->shards > 1) {
+        dispatch_prefetch_shards(s);
+        return;
+    }
     struct engine *engine = f->shard->engine;
     for (int i = 0; i < f->key_count; i++)
         engine_prefetch(engine, f->keys[i].key.hash);
@@ -107,80 +112,6 @@ static bool batch_keys_valid(const struct session *s)
     const struct front *f = s->front;
     return f->keys_of == s && f->keys_db == s->db &&
            f->keys_version == node_keyspaces_version(f->node);
-}
-
-/* --- which shards --- */
-
-/* COPY and MOVE: the key may have another shard in the other database, if either has a home. */
-static uint64_t other_db_shards(const struct call *c)
-{
-    uint64_t mask = 0;
-    for (uint64_t dbs = db_targets(c->shard, c->command, c->argv, c->argc); dbs != 0;
-         dbs &= dbs - 1) {
-        struct key key =
-            node_key(c->node, (unsigned)__builtin_ctzll(dbs), db_target_key(c->command, c->argv));
-        mask |= UINT64_C(1) << node_shard_index(c->node, key.partition);
-    }
-    return mask;
-}
-
-uint64_t dispatch_key_shards(const struct call *c)
-{
-    uint64_t mask = unlikely(c->command->flags & CMD_OTHER_DB) ? other_db_shards(c) : 0;
-    for (int i = 0; i < c->key_count; i++)
-        mask |= UINT64_C(1) << node_shard_index(c->node, c->keys[i].key.partition);
-    return mask;
-}
-
-/* The shards other than home that the command needs; 0: none. */
-static inline uint64_t shards_needed(const struct session *s, const struct call *c, bool all)
-{
-    const struct node *node = s->front->node;
-    if (likely(node->shards == 1) || node_loading(node))
-        return 0;
-    uint64_t mask = dispatch_key_shards(c);
-    if (all)
-        mask = node->shards == 64 ? UINT64_MAX : (UINT64_C(1) << node->shards) - 1;
-    return mask & ~(UINT64_C(1) << s->shard->id);
-}
-
-static void on_hold(struct shard_hold *hold)
-{
-    struct session *s = container_of(hold, struct session, hold);
-    if (s->dead) {
-        shard_release(hold);
-        session_destroy(s);
-        return;
-    }
-    s->holding = true;
-    if (s->acquiring)
-        return; /* at once: the caller goes on */
-    s->wait = WAIT_NONE;
-    dispatch_held(s);
-}
-
-/* false: parked until the shards are there. */
-static bool hold_shards(struct session *s, uint64_t others)
-{
-    s->hold = (struct shard_hold){.ready = on_hold};
-    list_node_init(&s->hold.link);
-    metrics_add(&metrics_of(s)->shard_holds, 1);
-    session_park(s, WAIT_HOLD);
-    s->acquiring = true;
-    shard_acquire(s->shard, &s->hold, others | UINT64_C(1) << s->shard->id);
-    s->acquiring = false;
-    if (!s->holding)
-        return false;
-    s->wait = WAIT_NONE;
-    return true;
-}
-
-static void hold_end(struct session *s)
-{
-    if (!s->holding)
-        return;
-    s->holding = false;
-    shard_release(&s->hold);
 }
 
 /* --- execution --- */
@@ -218,6 +149,19 @@ void dispatch_muted(struct session *s)
     s->reply.muted = s->reply_mode == REPLIES_OFF || s->reply_mode == REPLIES_SKIP;
 }
 
+inline void dispatch_forget_tries(struct session *s)
+{
+    s->write_slowed = false;
+    s->shards_wanted = s->shards_busy = 0;
+    call_script_end(&s->script);
+    s->script_sought = false;
+    s->pings = 0;
+    s->fetch_error = 0;
+    s->fetch_rounds = 0;
+    if (unlikely(s->cold.count > 0))
+        cold_keys_clear(&s->cold);
+}
+
 /* The command is over: gate, statistics, reply mode. */
 static void call_finish(struct session *s, struct call *c, uint64_t output_start)
 {
@@ -231,14 +175,7 @@ static void call_finish(struct session *s, struct call *c, uint64_t output_start
         stats->failed += c->errors > 0;
         s->last_command = c->command;
     }
-    s->write_slowed = false;
-    s->shards_wanted = 0;
-    call_script_end(&s->script);
-    s->script_sought = false;
-    s->fetch_error = 0;
-    s->fetch_rounds = 0;
-    if (unlikely(s->cold.count > 0))
-        cold_keys_clear(&s->cold);
+    dispatch_forget_tries(s);
     metrics_add(&metrics_of(s)->commands_processed, 1);
     dispatch_muted(s);
 }
@@ -382,6 +319,10 @@ static inline __attribute__((always_inline)) bool run(struct session *s, struct 
     }
     if (unlikely(c->status == ST_COLD)) {
         reply_truncate(c->reply, mark);
+        if (c->held != 0 && c->key_count == 1 && !s->holding && !s->forwards) {
+            s->forwards = true; /* shards read the cold keys of a pipeline side by side */
+            return false;
+        }
         if (c->found_more)
             s->fetch_rounds = 0;
         if (++s->fetch_rounds > FETCH_ROUNDS_MAX) {
@@ -473,15 +414,12 @@ static inline __attribute__((always_inline)) bool perform(struct session *s, str
         if (cmd->does == DO_exec)
             multi_keys(s, c, &all);
     }
+    if (c->node->shards > 1 && !node_loading(c->node) && !dispatch_shards_gain(s, c, all))
+        return false;
     if ((cmd->flags & CMD_WRITE) || (cmd->does == DO_exec && multi_writes(s))) {
         if (!may_run(s, c, output_start, admit_write(s, c), &over))
             return over;
     }
-    uint64_t others = shards_needed(s, c, all) | s->shards_wanted;
-    if (unlikely(others != 0) && !s->holding && !hold_shards(s, others))
-        return false;
-    if (unlikely(s->holding) && (others & ~s->hold.mask) != 0)
-        return false; /* its keyspace got another home while it waited: it asks for shards again */
     return run(s, c);
 }
 
@@ -523,9 +461,10 @@ static bool execute(struct session *s, struct request *q)
             return blocking_execute(s, &c);
     }
     bool done = perform(s, &c, output_start);
-    if (s->holding)
+    if (unlikely(s->holding)) {
         timing_end(s->front);
-    hold_end(s); /* last: the home shard may be another's from here on */
+        dispatch_hold_end(s);
+    }
     return done;
 }
 
@@ -545,7 +484,8 @@ void dispatch_held(struct session *s)
         s->batch_at++;
     s->running = false;
     s->front->keys_of = NULL;
-    hold_end(s); /* when it was not executed */
+    if (s->holding) /* it was not executed */
+        dispatch_hold_end(s);
     if (s->wait == WAIT_NONE)
         s->ops->wake(s->host);
 }
@@ -682,6 +622,10 @@ enum session_state dispatch_run(struct session *s)
     enum session_state state = run_commands(s);
     if (s->front->timing.count > 0)
         timing_end(s->front);
+    if (s->front->node->shards > 1 && !s->front->clustered && !node_loading(s->front->node)) {
+        s->forwards &= s->batch_at < s->batch_len;
+        shard_share(s->shard);
+    }
     if (likely(s->gather == NULL) || state == SESSION_BLOCKED || s->killed)
         return state;
     if (!gather_send(s))

@@ -11,12 +11,12 @@
 #define OUTPUT_STEP_BYTES (2 * REPLY_CHUNK_BYTES)
 
 enum session_state dispatch_run(struct session *s);
-/* The shards that have the keys of a command on a standalone node, a bit each. */
-uint64_t dispatch_key_shards(const struct call *c);
 /* Executes the command at hand, with the shards held. */
 void dispatch_held(struct session *s);
 /* Runs an admitted call, here or elsewhere. false: parked, to be executed again. */
 bool dispatch_try(struct session *s, struct call *c);
+/* Drops what the session has kept of earlier runs of the command at hand. */
+void dispatch_forget_tries(struct session *s);
 /* What follows is muted or not, once a command is answered or on its way. */
 void dispatch_muted(struct session *s);
 /* Runs the handler of a call whose keys and shards are at hand. */

@@ -82,6 +82,8 @@ struct session {
     unsigned fetch_rounds;     /* of the command at hand: its keys push one another out of memory */
     struct cold_keys cold;     /* of the command at hand: what it met on disk only */
     uint64_t shards_wanted;    /* ... of the shards that are not its keys' */
+    uint64_t shards_busy;      /* ... those that it could not borrow */
+    unsigned pings;            /* ... how often it has waited for one of these */
     struct call_script script; /* ... */
     bool keys_counted;         /* KEYSPACE ALTER runs again, after its keys were counted */
     bool script_sought;        /* ... the text that it names, at other nodes */
@@ -91,14 +93,14 @@ struct session {
     uint64_t script_txn_reply_end; /* in `reply`: of the last script that was a transaction here */
     struct shard_hold hold;
     struct call_pending *pending;
-    struct block *block;              /* the command at hand may block; NULL: it does not */
-    bool running;                     /* in session_run() */
-    bool holding;                     /* the command at hand has the shards it needs */
-    bool acquiring;                   /* in shard_acquire() */
-    bool closing;                     /* after what is queued was sent */
-    bool dead;                        /* freed; only the hold is waited for */
-    bool killed;                      /* the host was told to close */
-    bool ended;                       /* no more input comes */
+    struct block *block; /* the command at hand may block; NULL: it does not */
+    bool running;        /* in session_run() */
+    bool holding;        /* the command at hand has the shards it needs */
+    bool forwards; /* it met a cold key of a borrowed shard: its next commands go to their shards */
+    bool closing;  /* after what is queued was sent */
+    bool dead;     /* freed; only the hold is waited for */
+    bool killed;   /* the host was told to close */
+    bool ended;    /* no more input comes */
     bool abandoned, abandoned_logged; /* abandoned.h: its commands are refused */
     unsigned stalls_seen;             /* ... front->stalls at the last look */
     bool protocol_error;
@@ -142,15 +144,10 @@ struct session {
     struct caller caller; /* `user` and `peer`, for its scripts */
 };
 
-/* Whether the command at hand may use another shard as its own. */
-static inline bool session_holds(const struct session *s, unsigned shard)
-{
-    return unlikely(s->holding) && (s->hold.mask >> shard & 1);
-}
-
+/* Whether the command may use the keys of another shard as its own. */
 static inline bool call_holds(const struct call *c, unsigned shard)
 {
-    return c->session != NULL ? session_holds(c->session, shard) : (c->held >> shard & 1) != 0;
+    return (c->held >> shard & 1) != 0;
 }
 
 /* Whether a session that has OUTPUT_STEP_BYTES queued may queue more. */

@@ -84,6 +84,12 @@ struct env_ops {
     bool (*post)(struct env *env, unsigned shard, struct env_task *task, bool control);
     /* Wakes the thread of a shard that was held and is not any more. */
     void (*unhold)(struct env *env, unsigned shard);
+    /* The latch of a shard's keys (shard_loan.h); all three NULL: no shard lends them. `latch`
+     * waits until the monotonic clock shows until_us at most; 0: not at all. With `wake` the shard
+     * gets a turn soon. `wanted`: whether a thread waits for one of these latches, a bit each. */
+    bool (*latch)(struct env *env, unsigned shard, uint64_t until_us);
+    void (*unlatch)(struct env *env, unsigned shard, bool wake);
+    bool (*wanted)(struct env *env, uint64_t shards);
     /* Ends the process as SHUTDOWN does (finish, flush, exit 0), or at once when broken. */
     void (*shutdown)(struct env *env, bool now);
 };

@@ -28,6 +28,7 @@
     X(writes_slowed, "times a writer was parked by back-pressure")                    \
     X(cold_waits, "commands that waited for a read from disk")                        \
     X(commands_forwarded, "commands sent on to another shard")                        \
+    X(shard_loans, "times that a shard borrowed the keys of another one")             \
     X(shard_holds, "commands that held several shards")                               \
     X(transactions, "EXECs executed")                                                 \
     X(script_timeouts, "scripts ended for the time that they took")                   \

@@ -9,10 +9,13 @@
 #include "node/config.h"
 #include "node/latency.h"
 #include "node/log_splice.h"
-#include "node/node.h"
+#include "node/shard_loan.h"
+#include "node/shard_private.h"
 
 /* What any command may write beyond what it said. */
 #define SLACK_BYTES (2 * SHARD_SMALL_BYTES)
+/* What a row counts for in shard_state.used_bytes, beside its value. */
+#define ROW_USE_BYTES 256
 /* More than one command can write. */
 #define STAMPS_MIN (UINT64_C(1) << 22)
 /* A wall clock behind by more than this was set back. Then time goes on at this rate. */
@@ -21,27 +24,6 @@
 /* The node is told of the clock in such steps: far less than what is reserved ahead of it. */
 #define CLOCK_TOLD_MS    100
 #define FIRST_STAMP_MASK 0xffffff /* 256 ms: less than a start reserves at least */
-/* Turns written but not yet synced, while an fdatasync is under way; beyond, they share an entry.
- */
-#define PENDING_TURNS_MAX 1024
-
-/* The module's own part of a shard. */
-struct shard_state {
-    struct shard_pending pending[PENDING_TURNS_MAX]; /* a ring, oldest at first */
-    unsigned pending_first, pending_count;
-    struct list_head claims;   /* struct shard_hold that wait for this shard */
-    struct shard_hold *holder; /* who has it, possibly this shard itself */
-    unsigned claims_made;      /* from here, not yet released; atomic */
-    struct buffer *atomic_out; /* payload of the record that atomic operations go to */
-    struct buffer splice;      /* of the record that is being logged */
-    uint64_t await_lsn;        /* this turn showed another shard's writes up to here */
-    bool room_kept;            /* more than the batch always has was asked for in this turn */
-};
-
-static struct shard_state *state_of(struct shard *s)
-{
-    return s->impl;
-}
 
 /* Stamps name transactions and requests, also where a disk was replaced by an old copy, and its
  * former life began at the same floor: so each life begins somewhere else above it. */
@@ -179,8 +161,7 @@ static void pending_add(struct shard *s, uint64_t lsn)
     state->pending_count = used + 1;
 }
 
-/* Writes what the turn has gathered so far; nothing when it is empty. */
-static void batch_write(struct shard *s)
+void shard_batch_write(struct shard *s)
 {
     CHECK(s->atomic_depth == 0);
     if (log_batch_bytes(&s->batch) == 0)
@@ -213,8 +194,11 @@ uint64_t shard_flush(struct shard *s)
 
 bool shard_turn_end(struct shard *s)
 {
-    batch_write(s);
+    shard_batch_write(s);
+    if (s->loans != 0)
+        shard_return(s);
     struct shard_state *state = state_of(s);
+    state->used_bytes = 0;
     if (unlikely(state->room_kept)) {
         state->room_kept = false;
         s->env->ops->log_room(s->env, 0);
@@ -241,8 +225,10 @@ void shard_synced(struct shard *s, uint64_t lsn)
 {
     struct shard_state *state = state_of(s);
     while (state->pending_count > 0 && state->pending[state->pending_first].lsn <= lsn) {
-        s->committed_turn = state->pending[state->pending_first].turn;
-        latency_note(s, LATENCY_LOG_SYNC, s->now_us - state->pending[state->pending_first].at_us);
+        const struct shard_pending *first = &state->pending[state->pending_first];
+        s->committed_turn = first->turn;
+        if (first->at_us != 0)
+            latency_note(s, LATENCY_LOG_SYNC, s->now_us - first->at_us);
         state->pending_first = (state->pending_first + 1) % PENDING_TURNS_MAX;
         state->pending_count--;
     }
@@ -257,18 +243,21 @@ void shard_turn_settle(struct shard *s, uint64_t lsn)
 
 /* --- reads and writes --- */
 
-/* The shard whose engine has the partition: this one, or one that it holds. */
+/* The shard whose engine has the partition: this one, or one that it holds or has borrowed. */
 static struct shard *owner_of(struct shard *s, uint16_t partition)
 {
     struct shard *owner = node_shard(s->node, node_shard_index(s->node, partition));
-    CHECK(owner == s || state_of(owner)->holder != NULL);
+    CHECK(owner == s || (s->loans >> owner->id & 1) || state_of(owner)->holder != NULL);
     return owner;
 }
 
 int shard_read(struct shard *s, const struct key *key, struct record *ret_record)
 {
     struct record record;
-    int st = engine_get(owner_of(s, key->partition)->engine, key, &record);
+    struct shard *owner = owner_of(s, key->partition);
+    int st = engine_get(owner->engine, key, &record);
+    if (owner != s)
+        state_of(owner)->used_bytes += ROW_USE_BYTES + (st == 0 ? record.value.len : 0);
     if (st < 0)
         return st;
     if (!record_live(&record, s->now_ms))
@@ -348,7 +337,7 @@ static void batch_add(struct shard *s, const struct record_op *op)
     }
     CHECK(log_batch_end(&s->batch) == 0); /* key and value are bounded far below the log's limit */
     if (value.len >= LOG_REF_BYTES_MIN || log_batch_bytes(&s->batch) >= SHARD_BATCH_BYTES_MAX)
-        batch_write(s);
+        shard_batch_write(s);
 }
 
 void shard_upgrade_directory(struct shard *s)
@@ -372,6 +361,10 @@ static void put_record(struct shard *s, struct shard *owner, struct engine_parti
         shard_upgrade_directory(s);
     p->index++;
     p->last_write_turn = owner->turn;
+    if (owner != s) {
+        state_of(s)->wrote_to |= UINT64_C(1) << owner->id;
+        state_of(owner)->used_bytes += ROW_USE_BYTES + key->bytes.len + record->value.len;
+    }
     if (s->node->durable) {
         struct record_op op = {.key = *key, .index = p->index, .record = *record};
         if (unlikely(record_typed(record) || key->keyspace >= ROW_KEYSPACE_NODES))
@@ -446,7 +439,7 @@ void shard_atomic_end(struct shard *s)
     state->atomic_out = NULL;
     CHECK(log_batch_end(&s->batch) == 0); /* transactions are bounded before they run */
     if (log_batch_bytes(&s->batch) >= SHARD_BATCH_BYTES_MAX)
-        batch_write(s);
+        shard_batch_write(s);
 }
 
 void shard_log_meta(struct shard *s, struct slice payload)
@@ -468,7 +461,7 @@ void shard_await(struct shard *s, uint64_t lsn)
 uint64_t shard_settle(struct shard *s)
 {
     if (s->node->durable)
-        batch_write(s);
+        shard_batch_write(s);
     return s->lsn;
 }
 
@@ -484,112 +477,27 @@ uint64_t shard_gate(struct shard *s, uint16_t partition)
     return s->turn;
 }
 
-/* --- shards together --- */
+/* --- with other shards --- */
 
-/* The shard `on` is the hold's from here on. Another shard's batch goes to the log first, and its
- * thread stops until the release. */
-static void hold_take(struct shard_hold *hold, struct shard *on)
+void shard_follow_clocks(struct shard *s, const struct shard *other)
 {
-    state_of(on)->holder = hold;
-    if (on != hold->home) {
-        batch_write(on);
-        on->held = true;
+    if (other->now_ms > s->now_ms) {
+        s->now_ms = other->now_ms;
+        s->wall_ms = other->wall_ms; /* so clock_update() goes on as it would there */
+        s->slew_base_us = other->slew_base_us;
     }
-    hold->next++;
-}
-
-/* The home shard may have begun its turn before a held shard's last one. By that earlier time, a
- * row whose value its owner has dropped as expired would be live, and empty. */
-static void hold_align_clock(const struct shard_hold *hold)
-{
-    struct shard *home = hold->home;
-    for (unsigned i = 0; i < home->node->shards; i++) {
-        const struct shard *held = node_shard(home->node, i);
-        if (!(hold->mask >> i & 1) || held->now_ms <= home->now_ms)
-            continue;
-        home->now_ms = held->now_ms;
-        home->wall_ms = held->wall_ms; /* so clock_update() goes on as it would there */
-        home->slew_base_us = held->slew_base_us;
+    if (other->hlc.last > s->hlc.last) {
+        hlc_reserved(&s->hlc, __atomic_load_n(&s->node->hlc_reserved, __ATOMIC_RELAXED));
+        s->hlc.last = other->hlc.last;
     }
 }
 
-/* Runs on one shard after the other, in ascending order, and ends on the home shard. A shard that
- * is taken queues the claim; who gives it back goes on from there. */
-static void hold_visit(struct env_task *task, struct shard *on)
+void shard_follow_log(struct shard *s, const struct shard *writer)
 {
-    struct shard_hold *hold = container_of(task, struct shard_hold, task);
-    for (;;) {
-        while (hold->next < on->node->shards && !(hold->mask >> hold->next & 1))
-            hold->next++;
-        bool all = hold->next == on->node->shards;
-        unsigned to = all ? hold->home->id : hold->next;
-        if (to != on->id) {
-            CHECK(on->env->ops->post(on->env, to, &hold->task, true));
-            return;
-        }
-        if (all) {
-            hold_align_clock(hold);
-            hold->ready(hold);
-            return;
-        }
-        if (state_of(on)->holder != NULL) {
-            list_push_back(&state_of(on)->claims, &hold->link);
-            return;
-        }
-        hold_take(hold, on); /* if it is another's, only a message may still leave from here */
-    }
-}
-
-void shard_acquire(struct shard *s, struct shard_hold *hold, uint64_t mask)
-{
-    hold->home = s;
-    hold->mask = mask;
-    hold->next = 0;
-    hold->task.run = hold_visit;
-    __atomic_add_fetch(&state_of(s)->claims_made, 1, __ATOMIC_RELAXED);
-    hold_visit(&hold->task, s);
-}
-
-static void hold_next(struct shard *s)
-{
-    struct shard_state *state = state_of(s);
-    struct list_node *node = state->holder == NULL ? list_pop_front(&state->claims) : NULL;
-    if (node != NULL)
-        hold_visit(&list_entry(node, struct shard_hold, link)->task, s);
-}
-
-void shard_release(struct shard_hold *hold)
-{
-    struct shard *home = hold->home;
-    batch_write(home);
-    uint64_t mask = hold->mask;
-    for (unsigned i = 0; i < home->node->shards; i++) {
-        struct shard *s = node_shard(home->node, i);
-        if (!(mask >> i & 1))
-            continue;
-        state_of(s)->holder = NULL;
-        if (s == home)
-            continue;
-        if (home->lsn > s->lsn)
-            s->lsn = home->lsn;
-        if (home->node->commit_on_sync)
-            pending_add(s, home->lsn);
-        home->env->ops->unhold(home->env, i); /* not touched from here on */
-    }
-    __atomic_sub_fetch(&state_of(home)->claims_made, 1, __ATOMIC_RELEASE);
-    if (mask >> home->id & 1)
-        hold_next(home);
-}
-
-unsigned shard_claims(const struct shard *s)
-{
-    const struct shard_state *state = s->impl;
-    return __atomic_load_n(&state->claims_made, __ATOMIC_ACQUIRE);
-}
-
-void shard_unheld(struct shard *s)
-{
-    CHECK(s->held);
-    s->held = false;
-    hold_next(s);
+    if (writer->lsn > s->lsn)
+        s->lsn = writer->lsn;
+    if (!s->node->commit_on_sync)
+        return;
+    pending_add(s, writer->lsn);
+    last_pending(state_of(s))->at_us = 0; /* the writer measures that wait */
 }

@@ -5,10 +5,11 @@
  * turn's writes go to the log as one batch. A reply may leave when the turn it depends on is
  * committed: written to the log (fsync everysec, never) or synced (always); see shard_gate().
  *
- * A shard can be held by another one for a command that spans shards: while held its own commands
- * wait, and the holder, on its own thread, uses it as if it were its own. Shards are acquired in
- * ascending order, so holders never deadlock; before it is given away, and before it is given back,
- * the batch at hand is written to the log, so log order is execution order. */
+ * A command that needs only the keys of other shards borrows these (shard_loan.h). For anything
+ * else a shard can be held by another one: while held its own commands wait, and the holder, on its
+ * own thread, uses it as if it were its own. Shards are acquired in ascending order, so holders
+ * never deadlock; before it is given away, and before it is given back, the batch at hand is
+ * written to the log, so log order is execution order. */
 #pragma once
 
 #include <stdbool.h>
@@ -56,7 +57,7 @@ struct shard_notes {
 
 struct shard_pending { /* a turn written to the log but not yet committed */
     uint64_t turn, lsn;
-    uint64_t at_us; /* when it began */
+    uint64_t at_us; /* when it began; 0: another shard wrote it */
 };
 
 struct shard {
@@ -88,6 +89,7 @@ struct shard {
 
     struct latency *latency; /* node/latency.h */
 
+    uint64_t loans;        /* shards that it has borrowed (shard_loan.h); a bit each */
     unsigned atomic_depth; /* in shard_atomic_begin() .. end() */
     bool held;             /* by another shard: this thread must run nothing of the shard */
     void *impl;            /* the module's: pending turns, hold queue */
@@ -179,6 +181,12 @@ uint64_t shard_flush(struct shard *s);
 
 /* --- shards together --- */
 
+/* Over the numbers of the shards in a mask, in ascending order. */
+#define shard_foreach(i, mask)                                             \
+    for (uint64_t i##_rest = (mask), i;                                    \
+         i##_rest != 0 && (i = (uint64_t)__builtin_ctzll(i##_rest), true); \
+         i##_rest &= i##_rest - 1)
+
 /* A claim on several shards. They are acquired in ascending order; then hold->ready runs on the
  * home shard's thread, may use node_shard(node, i) of each as its own, and ends with
  * shard_release() (at once or later on the same thread). While a shard is held by another one
@@ -194,6 +202,8 @@ struct shard_hold {
     struct list_node link; /* in a shard's queue */
 };
 void shard_acquire(struct shard *s, struct shard_hold *hold, uint64_t mask);
+/* A claim on nothing, which is ready once that other shard has taken a turn. */
+void shard_ping(struct shard *s, struct shard_hold *hold, unsigned shard);
 /* Writes the home shard's batch to the log, then gives all back. */
 void shard_release(struct shard_hold *hold);
 /* Claims of this home shard that were made and not yet released; from any thread. */

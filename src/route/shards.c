@@ -1,6 +1,7 @@
-/* Commands of a session whose keys are all on one other shard of a node that stands alone: they run
- * there, on that shard's thread (command/gather.h). A script that asks for keys of further shards
- * runs there again, with these held.
+/* Commands of a session whose keys are all on one other shard of a node that stands alone. Unless
+ * that shard can be borrowed (command/dispatch_shards.h), they run there, on that shard's thread
+ * (command/gather.h). A script that asks for keys of further shards runs there again, with these
+ * held.
  *
  * Those for the same shard travel together: one task there and back for each shard. Any other
  * command (transactions, commands of several shards or of the connection's state) waits for them
@@ -22,6 +23,7 @@
 #include "base/planted.h"
 #include "command/admit.h"
 #include "command/dispatch.h"
+#include "command/dispatch_shards.h"
 #include "command/fetch.h"
 #include "command/gather.h"
 #include "command/handlers.h"
@@ -204,6 +206,10 @@ static enum verdict shards_take(struct session *s, struct call *c)
         return VERDICT_PARKED;
     if (shard == s->shard->id)
         return VERDICT_RUN;
+    bool follows = s->gather != NULL && shards_of(s, c)->parts[shard] != NULL;
+    if ((!follows || PLANTED(single_loan_overtakes)) && dispatch_borrows(s, c->command, shard))
+        return VERDICT_RUN;
+    dispatch_forget_tries(s);
     struct shards *w = shards_of(s, c);
     struct part *part = part_get(w, shard);
     struct item item = {

@@ -387,6 +387,7 @@ int server_start(struct settings *settings, const char *no_io_uring, struct serv
     server->shared.shutdown = request_stop;
     server->shared.upgrade = directory_upgrade;
     server->shared.ctx = server;
+    server->shared.core_each = machine.cores > server->sizes.shards;
     if (server->sizes.table_raised)
         log_event(LOG_NOTICE, "table_memory_raised", "from=%" PRId64 " to=%" PRIu64 " shards=%u",
                   settings->table_memory, server->sizes.table_bytes, server->sizes.shards);

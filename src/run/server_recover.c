@@ -108,7 +108,8 @@ static void on_synced(void *ctx)
 {
     struct server *server = ctx;
     for (unsigned i = 0; i < server->shared.count; i++)
-        loop_wake(server->shared.threads[i]->loop);
+        if (!atomic_load(&server->shared.threads[i]->committed))
+            loop_wake(server->shared.threads[i]->loop);
 }
 
 /* Writes that grow data wait for server_room_tick(), which looks why. */

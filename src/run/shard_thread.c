@@ -16,10 +16,12 @@
 #include "net/os.h"
 #include "net/peers.h"
 #include "net/thread.h"
+#include "node/shard_loan.h"
 
 #define TASKS_MAX           65536  /* in a mailbox; beyond, the sender parks its client */
 #define FRAMES_MAX          65536  /* from peers, beside their limit in bytes; beyond, lost */
 #define ENGINE_TURN_US      100000 /* an idle shard's engine gets a turn so often */
+#define LATCH_SPIN_US       20     /* about what sleeping and being woken takes */
 #define FINISH_WORK_WAIT_US 1000
 #define SETTLE_POLL_US      1000
 
@@ -144,12 +146,35 @@ static void real_timer_cancel(struct env *env, struct env_timer *timer)
 static bool real_post(struct env *env, unsigned shard, struct env_task *task, bool control)
 {
     struct shard_thread *to = of_env(env)->shared->threads[shard];
-    if (control)
-        mailbox_put_always(&to->tasks, task);
-    else if (!mailbox_put(&to->tasks, task))
-        return false;
-    loop_wake(to->loop);
-    return true;
+    if (control) {
+        shard_thread_post(to, task);
+        return true;
+    }
+    of_env(env)->to_wake |= UINT64_C(1) << shard;
+    return mailbox_put(&to->tasks, task);
+}
+
+static bool real_latch(struct env *env, unsigned shard, uint64_t until_us)
+{
+    return latch_take(&of_env(env)->shared->threads[shard]->latch, until_us);
+}
+
+static void real_unlatch(struct env *env, unsigned shard, bool wake)
+{
+    struct shard_thread *lender = of_env(env)->shared->threads[shard];
+    latch_give(&lender->latch);
+    if (wake) {
+        atomic_store(&lender->turn_asked, true);
+        of_env(env)->to_wake |= UINT64_C(1) << shard;
+    }
+}
+
+static bool real_wanted(struct env *env, uint64_t shards)
+{
+    shard_foreach (i, shards)
+        if (latch_wanted(&of_env(env)->shared->threads[i]->latch))
+            return true;
+    return false;
 }
 
 static void real_unhold(struct env *env, unsigned shard)
@@ -190,6 +215,9 @@ static const struct env_ops real_ops = {
     .log_end_lsn = real_log_end_lsn,
     .post = real_post,
     .unhold = real_unhold,
+    .latch = real_latch,
+    .unlatch = real_unlatch,
+    .wanted = real_wanted,
     .shutdown = real_shutdown,
 };
 
@@ -212,7 +240,7 @@ static void tls_wake(struct executor_owner *owner)
 
 void shard_thread_yield(struct shard_thread *t)
 {
-    while (t->live && unlikely(shard_held(t->shard))) {
+    while (unlikely(shard_held(t->shard))) {
         pthread_mutex_lock(&t->hold_lock);
         while (atomic_load_explicit(&t->unholds, memory_order_relaxed) == t->unholds_seen)
             pthread_cond_wait(&t->hold_ended, &t->hold_lock);
@@ -220,6 +248,41 @@ void shard_thread_yield(struct shard_thread *t)
         t->unholds_seen++;
         shard_unheld(t->shard); /* the next claim may take it at once */
     }
+}
+
+/* Once for all that the turn has posted so far. */
+static void wake_others(struct shard_thread *t)
+{
+    shard_foreach (i, t->to_wake)
+        loop_wake(t->shared->threads[i]->loop);
+    t->to_wake = 0;
+}
+
+/* Before system calls: other shards may use this one's keys meanwhile. */
+static void lend_begin(struct shard_thread *t)
+{
+    if (t->shared->count == 1)
+        return;
+    shard_thread_yield(t);
+    t->lends = t->live && !cluster_view_clustered(t->shard->view);
+    if (t->lends) {
+        if (t->shard->committed_turn == t->shard->turn)
+            atomic_store_explicit(&t->committed, true, memory_order_relaxed);
+        shard_lend_begin(t->shard);
+    }
+    wake_others(t);
+}
+
+static void lend_end(struct shard_thread *t)
+{
+    if (!t->lends)
+        return;
+    atomic_store(&t->committed, false);
+    if (!latch_take(&t->latch, 0)) {
+        shard_lend_end(t->shard);
+        loop_clock_update(t->loop);
+    }
+    t->lends = false;
 }
 
 static void send_all(struct shard_thread *t)
@@ -274,7 +337,7 @@ static bool sync_moved(const struct shard_thread *t)
 static bool nothing_to_do(void *ctx)
 {
     const struct shard_thread *t = ctx;
-    return mailbox_empty(&t->tasks) && mailbox_empty(&t->frames) &&
+    return mailbox_empty(&t->tasks) && mailbox_empty(&t->frames) && !atomic_load(&t->turn_asked) &&
            mailbox_empty(&t->tls.owner.finished) &&
            (!t->live || mailbox_empty(&t->owner.finished)) && !sync_moved(t) &&
            !(t->live && (shard_held(t->shard) || shard_groups_waiting(t))) &&
@@ -283,8 +346,8 @@ static bool nothing_to_do(void *ctx)
 
 static uint64_t sleep_us(const struct shard_thread *t)
 {
-    if (t->pending != NULL || conn_any_runnable(&t->conns) || grpc_conns_busy(t->grpc) ||
-        (t->live && (t->engine_busy || sync_gather_pending(&t->sync))))
+    if (t->pending != NULL || t->to_wake != 0 || conn_any_runnable(&t->conns) ||
+        grpc_conns_busy(t->grpc) || (t->live && (t->engine_busy || sync_gather_pending(&t->sync))))
         return 0;
     return t->live ? ENGINE_TURN_US : UINT64_MAX;
 }
@@ -329,12 +392,18 @@ static void sync_turn(struct shard_thread *t)
         committer_sync_soon(t->shared->committer);
     /* Replies that do not need this sync do not wait for it; but who publishes is not answered
      * before the message is on its way. */
-    if (committer_turn_syncs(t->shared->committer) && !front_hands_out(t->front)) {
-        conn_flush_all(t);
-        grpc_conns_flush(t->grpc);
-        loop_submit(t->loop);
+    if (committer_turn_syncs(t->shared->committer)) {
+        bool replies = !front_hands_out(t->front);
+        if (replies) {
+            conn_flush_all(t);
+            grpc_conns_flush(t->grpc);
+        }
+        lend_begin(t);
+        if (replies)
+            loop_submit(t->loop);
+        committer_turn_ended(t->shared->committer);
+        lend_end(t);
     }
-    committer_turn_ended(t->shared->committer);
     t->synced_lsn = committer_synced_lsn(t->shared->committer);
     shard_turn_settle(t->shard, t->synced_lsn);
 }
@@ -371,6 +440,8 @@ static void turn(struct shard_thread *t)
     loop_wait(t->loop, sleep_us(t), nothing_to_do, t);
     if (loop_guest_called(t->loop))
         peers_visit(t->shared->peers);
+    lend_end(t);
+    atomic_store_explicit(&t->turn_asked, false, memory_order_relaxed);
     turn_begin(t);
     run_tasks(t);
     take_frames(t, true);
@@ -380,11 +451,14 @@ static void turn(struct shard_thread *t)
     loop_dispatch(t->loop);
     conn_run_all(t);
     grpc_conns_run(t->grpc);
+    if (t->shard->loans != 0)
+        shard_return(t->shard); /* timers may take long */
     loop_fire_timers(t->loop);
     turn_end(t);
     send_all(t);
     conn_flush_all(t);
     grpc_conns_flush(t->grpc);
+    lend_begin(t);
     loop_submit(t->loop);
 }
 
@@ -408,6 +482,7 @@ static void *body(void *argument)
     loop_timer(t->loop, &t->tick, loop_now(t->loop).mono_us + CONN_TICK_US);
     while (!atomic_load_explicit(&t->stop, memory_order_relaxed))
         turn(t);
+    lend_end(t);
     loop_leave_ring(t->loop);
     return NULL;
 }
@@ -443,6 +518,7 @@ int shard_thread_create(struct shard_thread_shared *shared, unsigned id,
     executor_owner_init(&t->owner, shared->executor, owner_wake);
     conn_tls_init(&t->tls, loop, shared->executor, t->metrics, tls_wake);
     conn_set_init(&t->conns);
+    latch_init(&t->latch, shared->core_each ? LATCH_SPIN_US : 0);
     pthread_mutex_init(&t->hold_lock, NULL);
     pthread_cond_init(&t->hold_ended, NULL);
     shared->threads[id] = t;
@@ -584,6 +660,7 @@ void shard_thread_free(struct shard_thread *t)
         return;
     shard_thread_close(t);
     loop_free(t->loop);
+    latch_done(&t->latch);
     pthread_mutex_destroy(&t->hold_lock);
     pthread_cond_destroy(&t->hold_ended);
     free(t);

@@ -6,7 +6,8 @@
  *
  * While the node loads, turns leave the shard alone (the main thread replays into it), and sessions
  * answer LOADING; shard_thread_go_live() ends that. While another shard holds this one, the thread
- * stops in shard_thread_yield(). */
+ * stops in shard_thread_yield(). While it sends, syncs or sleeps it lends its keys
+ * (node/shard_loan.h). */
 #pragma once
 
 #include <pthread.h>
@@ -15,6 +16,7 @@
 #include <stdint.h>
 
 #include "host/executor.h"
+#include "net/latch.h"
 #include "net/loop.h"
 #include "net/mailbox.h"
 #include "node/env.h"
@@ -45,6 +47,7 @@ struct shard_thread_shared {
     atomic_uint clients;                   /* connected, all threads */
     atomic_uint clients_max;               /* what descriptors allow, beside max-clients */
     uint64_t client_output_bytes;          /* what client-output-memory 0 means; 0: no limit */
+    bool core_each;                        /* there are more cores than shards */
     bool io_uring;                         /* for clients' connections, if a thread can have it */
     void (*shutdown)(void *ctx, bool now); /* from any thread */
     void (*upgrade)(void *ctx);            /* as that of struct env_ops; from any thread */
@@ -92,6 +95,11 @@ struct shard_thread {
     pthread_cond_t hold_ended;
     _Atomic uint64_t unholds; /* changed with the lock */
     uint64_t unholds_seen;    /* told to the shard */
+    struct latch latch;       /* of the shard's keys */
+    bool lends;               /* this thread does not have it */
+    atomic_bool committed;    /* nothing here waits for a sync of the log */
+    atomic_bool turn_asked;   /* by a borrower */
+    uint64_t to_wake;         /* other shards, a bit each */
     pthread_t thread;
     atomic_int tid;             /* as the system numbers it; 0: it has not begun */
     _Atomic uint64_t ticked_us; /* its loop turned then, monotonic; each CONN_TICK_US */
