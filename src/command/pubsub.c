@@ -173,6 +173,40 @@ void pubsub_forget_publisher(struct pubsub_client *client)
     client->publish = NULL;
 }
 
+/* --- between shards --- */
+
+static void on_bell(struct env_task *task, struct shard *on)
+{
+    __atomic_store_n(&container_of(task, struct pubsub, bell)->rung, false, __ATOMIC_SEQ_CST);
+}
+
+static void arrivals_add(const struct front *from, unsigned shard, struct delivery *d)
+{
+    struct pubsub *to = from->group->fronts[shard]->pubsub;
+    struct env *env = from->shard->env;
+    d->next = __atomic_load_n(&to->arrivals, __ATOMIC_RELAXED);
+    while (!__atomic_compare_exchange_n(&to->arrivals, &d->next, d, true, __ATOMIC_SEQ_CST,
+                                        __ATOMIC_RELAXED))
+        continue;
+    if (!__atomic_exchange_n(&to->rung, true, __ATOMIC_SEQ_CST))
+        env->ops->post(env, shard, &to->bell, true);
+}
+
+static void arrivals_take(struct pubsub *b)
+{
+    struct delivery *d = __atomic_exchange_n(&b->arrivals, NULL, __ATOMIC_SEQ_CST), *oldest = NULL,
+                    *next;
+    for (; d != NULL; d = next) {
+        next = d->next;
+        d->next = oldest;
+        oldest = d;
+    }
+    for (d = oldest; d != NULL; d = next) {
+        next = d->next;
+        delivery_put(&b->inbox, &b->inbox_last, d);
+    }
+}
+
 /* --- the outbox --- */
 
 static uint64_t serial_next(struct front *f)
@@ -201,7 +235,7 @@ static void hand_out(struct publish *p)
         if (i == b->front->shard->id)
             delivery_put(&b->inbox, &b->inbox_last, d);
         else
-            delivery_put(&b->pipes[i].first, &b->pipes[i].last, d);
+            arrivals_add(f, i, d);
     }
     publish_free(p);
 }
@@ -263,42 +297,6 @@ static void outbox_run(struct pubsub *b)
             return; /* the publisher's reply waits for the same, so a turn comes */
         b->outbox_bytes -= p->block->len + MESSAGE_EXTRA;
         hand_out(p);
-    }
-}
-
-/* --- pipes --- */
-
-static void pipe_back(struct env_task *task, struct shard *on)
-{
-    container_of(task, struct pubsub_pipe, task)->busy = false;
-}
-
-static void pipe_arrived(struct env_task *task, struct shard *on)
-{
-    struct pubsub_pipe *pipe = container_of(task, struct pubsub_pipe, task);
-    const struct front *from = pipe->from->front;
-    struct pubsub *b = from->group->fronts[on->id]->pubsub;
-    for (struct delivery *d = pipe->sent, *next; d != NULL; d = next) {
-        next = d->next;
-        delivery_put(&b->inbox, &b->inbox_last, d);
-    }
-    pipe->sent = NULL;
-    task->run = pipe_back;
-    on->env->ops->post(on->env, from->shard->id, task, true);
-}
-
-static void pipes_run(struct pubsub *b)
-{
-    struct env *env = b->front->shard->env;
-    for (unsigned i = 0; b->pipes != NULL && i < b->front->node->shards; i++) {
-        struct pubsub_pipe *pipe = &b->pipes[i];
-        if (pipe->busy || pipe->first == NULL)
-            continue;
-        pipe->sent = pipe->first;
-        pipe->first = pipe->last = NULL;
-        pipe->busy = true;
-        pipe->task.run = pipe_arrived;
-        env->ops->post(env, i, &pipe->task, true); /* one task a pair of shards */
     }
 }
 
@@ -542,6 +540,7 @@ void pubsub_create(struct front *f)
     unsigned shards = f->node->shards;
     b->front = f;
     b->timer.fire = on_timer;
+    b->bell.run = on_bell;
     channels_init(&b->channels, f->node->hash_seed, shards > 1);
     list_init(&b->outbox);
     list_init(&b->matching);
@@ -549,10 +548,6 @@ void pubsub_create(struct front *f)
     list_init(&b->waiting);
     list_init(&b->leaving);
     list_node_init(&b->mark.topic_link);
-    if (shards > 1)
-        b->pipes = mem_zalloc(shards * sizeof(*b->pipes));
-    for (unsigned i = 0; b->pipes != NULL && i < shards; i++)
-        b->pipes[i].from = b;
     f->pubsub = b;
 }
 
@@ -571,16 +566,12 @@ void pubsub_free(struct front *f)
         }
         publish_free(p);
     }
-    for (unsigned i = 0; b->pipes != NULL && i < f->node->shards; i++) {
-        deliveries_drop(b->pipes[i].first);
-        deliveries_drop(b->pipes[i].sent);
-    }
+    deliveries_drop(b->arrivals);
     deliveries_drop(b->inbox);
     list_remove(&b->mark.topic_link);
     pubsub_leaving_run(b, UINT64_MAX);
     channels_done(&b->channels);
     buffer_free(&b->head);
-    free(b->pipes);
     free(b);
     f->pubsub = NULL;
 }
@@ -594,9 +585,10 @@ void pubsub_turn_end(struct front *f, bool loading)
     if (unlikely(!list_empty(&b->matching)))
         matching_run(b);
     b->slice_begin_us = b->work = 0; /* of the next turn's commands */
+    if (unlikely(__atomic_load_n(&b->arrivals, __ATOMIC_SEQ_CST) != NULL))
+        arrivals_take(b); /* first: their publishers may have been answered before this turn */
     if (unlikely(!list_empty(&b->outbox)))
         outbox_run(b);
-    pipes_run(b);
     if (unlikely(b->inbox != NULL))
         pubsub_deliver(b);
     waiting_wake(b);

@@ -5,7 +5,7 @@
  *
  *   PUBLISH       finds the topics on all shards (channels.h), and so how many get it
  *   outbox        the message waits until what its publisher wrote before is committed
- *   pipes         one batch a turn to each other shard that has subscribers
+ *   arrivals      of each other shard that has subscribers, before the publisher is answered
  *   inbox         of a shard: its subscribers get the messages one after the other
  *
  * Guarantees: a subscription gets what is published after the reply to it, and nothing that was
@@ -54,15 +54,6 @@ struct pubsub_rest {
     void (*cancel)(struct call *c); /* the client is gone; NULL: nothing is to be freed */
 };
 
-struct pubsub_pipe { /* to another shard */
-    struct env_task task;
-    struct pubsub *from;
-    struct delivery *first, *last; /* for the next batch */
-    struct delivery *sent;         /* the batch under way; the other shard takes it */
-    unsigned to;
-    bool busy; /* until the task is back */
-};
-
 struct pubsub { /* of one shard */
     struct front *front;
     struct channels channels;
@@ -77,7 +68,9 @@ struct pubsub { /* of one shard */
     struct list_head leaving;  /* struct pubsub_client */
     struct subscription mark;  /* where the first of the inbox is in its topic */
     struct buffer head;        /* of the messages for that topic */
-    struct pubsub_pipe *pipes; /* by shard */
+    struct delivery *arrivals; /* from other shards, the newest first; atomic */
+    struct env_task bell;      /* gives the shard a turn for them */
+    bool rung;                 /* `bell` is in its mailbox; atomic */
     struct env_timer timer;    /* the next turn comes at once */
     struct shard_hold hold;    /* no shard looks for topics: their waste is freed */
     bool holding;

@@ -200,15 +200,36 @@ static void test_cold_keys_are_read_side_by_side(void **state)
     expect(client, ":3\r\n");
 }
 
+static void test_answered_messages_are_not_overtaken(void **state)
+{
+    struct fake_client *subscriber = fake_connect(node, 0), *later = fake_connect(node, 0);
+    ask(subscriber, "SUBSCRIBE c");
+    buffer_clear(&subscriber->out);
+    send_at_home(client, "PUBLISH c 1\r\n");
+    send_at_home(client, "PUBLISH c 2\r\n");
+    expect(client, ":1\r\n:1\r\n");
+    send_at_home(later, "PUBLISH c 3\r\n");
+#define MESSAGE(text) "*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\n" text "\r\n"
+    expect_in_the_end(subscriber, MESSAGE("1") MESSAGE("2") MESSAGE("3"));
+    fake_disconnect(later);
+    fake_disconnect(subscriber);
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup_loans, teardown)
     const struct CMUnitTest tests[] = {
-        T(test_other_threads_take_no_part),        T(test_a_loan_does_not_overtake_what_was_sent),
-        T(test_a_busy_shard_stops_no_other),       T(test_shards_that_never_lend_are_held),
-        T(test_a_client_leaves_while_it_waits),    T(test_no_shard_shows_a_write_before_its_sync),
-        T(test_clocks_go_with_the_latch),          T(test_the_lender_is_woken_for_its_work),
-        T(test_writes_wait_for_the_lenders_flush), T(test_cold_keys_are_read_side_by_side),
+        T(test_other_threads_take_no_part),
+        T(test_a_loan_does_not_overtake_what_was_sent),
+        T(test_a_busy_shard_stops_no_other),
+        T(test_shards_that_never_lend_are_held),
+        T(test_a_client_leaves_while_it_waits),
+        T(test_no_shard_shows_a_write_before_its_sync),
+        T(test_clocks_go_with_the_latch),
+        T(test_the_lender_is_woken_for_its_work),
+        T(test_writes_wait_for_the_lenders_flush),
+        T(test_cold_keys_are_read_side_by_side),
+        T(test_answered_messages_are_not_overtaken),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
