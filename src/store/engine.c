@@ -230,6 +230,7 @@ bool engine_turn(struct engine *e, uint64_t lsn, uint64_t now_ms)
     e->lsn = lsn;
     if (now_ms > e->now_ms)
         e->now_ms = now_ms;
+    engine_memory_turn(e);
     bool more = table_step(e->table, ENGINE_STEP_ROWS);
     engine_memory_ahead(e);
     engine_expire_turn(e);

@@ -11,7 +11,7 @@
  *   engine_reclaim.c  disk space after many deletes
  *   engine_count.c  how many keys are live
  *   engine_limit.c  limits of memory, and eviction
- *   engine_memory.c the table's next memory
+ *   engine_memory.c the table's next memory, and what it gives back
  *   engine_warm.c   rows of the tier come back into memory after a start
  *   engine_scan.c   rows in order: collecting the table's, handing over, results
  *   engine_cold.c   the part of a scan that reads the tier, on another thread
@@ -158,6 +158,7 @@ struct engine_memory { /* of the table, being made ready */
     struct engine *engine;
     void *at; /* NULL: none */
     size_t bytes;
+    uint64_t period_ms, period_load; /* when the current period began, and the load until then */
 };
 
 struct engine_limit {
@@ -302,6 +303,7 @@ void engine_expire_turn(struct engine *e);
 table_judge engine_expired; /* ctx: the engine */
 
 /* Limits. */
+void engine_memory_turn(struct engine *e);
 bool engine_limit_turn(struct engine *e); /* true: again soon */
 
 /* Fetches. */

@@ -124,6 +124,10 @@ void table_frozen_release(struct table *t, struct table_frozen *f);
  * at, more when the last calls made more work than that. True when there is more to do. */
 bool table_step(struct table *t, unsigned rows);
 
+/* For quiet times: the next steps also compact some chunks that have little garbage, and then give
+ * free chunks back to the system. */
+void table_shrink(struct table *t);
+
 /* A piece of the memory that records fill next, shown once; NULL: none yet. pages_ready() on
  * another thread spares the owner the wait for it. */
 void *table_memory_coming(struct table *t, size_t *ret_bytes);

@@ -253,6 +253,7 @@ bool table_step(struct table *t, unsigned rows)
     table_compact(t, &compact);
     table_reclaim(t);
     bool trims = unlikely(t->spare_limit_bytes != UINT64_MAX) && chunks_trim(t);
+    trims |= unlikely(t->shrinking) && chunks_shrink(t);
     if (!cache_over(t) && list_empty(&t->garbage))
         t->debt_rows = 0;
     return trims || cache_over(t) || t->evicting != NULL || !list_empty(&t->releasing) ||

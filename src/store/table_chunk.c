@@ -9,6 +9,10 @@
 #define TRIM_CHUNKS       4 /* a step */
 #define GARBAGE_NUM       2 /* a chunk with less than 2/3 of its room alive is compacted */
 #define GARBAGE_DEN       3
+#define SHRINK_DEAD_BYTES (CHUNK_BYTES / 16) /* table_shrink() compacts a chunk that has more, */
+#define SHRINK_CHUNKS     128                /* at most so many, */
+#define SHRINK_LOOKS      1024               /* looks at no more than these, */
+#define SHRINK_SPARE      2                  /* and leaves so many free ones */
 #define ACTOR_MAP_SLOTS   (2 * ROW_ACTORS_MAX)
 #define ACTORS_BYTES      (ROW_ACTORS_MAX * sizeof(uint64_t))
 #define ACTOR_MAP_BYTES   (ACTOR_MAP_SLOTS * sizeof(uint32_t))
@@ -200,6 +204,12 @@ static void chunk_forget(struct table *t, struct chunk *c)
     list_push_back(&t->spare_cold, &c->link);
 }
 
+static void spare_forget(struct table *t)
+{
+    t->spare_count--;
+    chunk_forget(t, list_entry(list_pop_front(&t->spare), struct chunk, link));
+}
+
 void table_spare_limit(struct table *t, uint64_t bytes)
 {
     t->spare_limit_bytes = bytes;
@@ -212,8 +222,7 @@ bool chunks_trim(struct table *t)
         if (t->spare_count <= 1 ||
             used + (uint64_t)t->spare_count * CHUNK_BYTES <= t->spare_limit_bytes)
             return false;
-        t->spare_count--;
-        chunk_forget(t, list_entry(list_pop_front(&t->spare), struct chunk, link));
+        spare_forget(t);
     }
     return true;
 }
@@ -281,15 +290,45 @@ void chunk_move(struct table *t, struct chunk *c, struct generation *to)
     chunk_judge_garbage(t, c);
 }
 
-void chunk_judge_garbage(struct table *t, struct chunk *c)
+static bool chunk_compactable(const struct table *t, const struct chunk *c)
 {
     enum generation_state state = c->generation->state;
-    if ((state != GENERATION_ACTIVE && state != GENERATION_CACHE) || chunk_busy(t, c) ||
-        list_linked(&c->garbage))
+    return (state == GENERATION_ACTIVE || state == GENERATION_CACHE) && !chunk_busy(t, c) &&
+           !list_linked(&c->garbage);
+}
+
+void chunk_judge_garbage(struct table *t, struct chunk *c)
+{
+    if (!chunk_compactable(t, c))
         return;
     uint64_t worth = c->big ? 0 : (uint64_t)c->room * GARBAGE_NUM / GARBAGE_DEN;
     if (c->live == 0 || c->live < worth)
         list_push_back(&t->garbage, &c->garbage);
+}
+
+void table_shrink(struct table *t)
+{
+    if (t->pins > 0 || t->shrinking) /* while pinned, compaction only takes more memory */
+        return;
+    t->shrinking = true;
+    for (unsigned i = 0, found = 0; i < t->chunk_count && i < SHRINK_LOOKS && found < SHRINK_CHUNKS;
+         i++) {
+        struct chunk *c = t->chunks[t->shrink_number++ % t->chunk_count];
+        if (c->used - c->live <= SHRINK_DEAD_BYTES || !chunk_compactable(t, c))
+            continue;
+        list_push_back(&t->garbage, &c->garbage);
+        found++;
+    }
+}
+
+bool chunks_shrink(struct table *t)
+{
+    if (!list_empty(&t->garbage))
+        return true;
+    t->shrinking = t->spare_count > SHRINK_SPARE;
+    if (t->shrinking)
+        spare_forget(t);
+    return t->shrinking;
 }
 
 void chunk_close(struct table *t, struct generation *g, enum queue queue)

@@ -197,6 +197,8 @@ struct table {
     } queues[QUEUES];
     struct evict evict;
     uint64_t chunk_serial, spare_limit_bytes;
+    uint32_t shrink_number; /* table_shrink() goes on at this chunk */
+    bool shrinking;
 };
 
 /* --- chunks and rows (table_chunk.c) --- */
@@ -244,7 +246,8 @@ void chunks_unpin(struct table *t);
 void chunk_move(struct table *t, struct chunk *c, struct generation *to);
 void chunk_requeue(struct table *t, struct chunk *c, enum queue to);
 void chunk_close(struct table *t, struct generation *g, enum queue queue); /* its open one */
-bool chunks_trim(struct table *t); /* a step of table_spare_limit(); true: there is more to do */
+bool chunks_trim(struct table *t);   /* a step of table_spare_limit(); true: there is more to do */
+bool chunks_shrink(struct table *t); /* the same for table_shrink() */
 void chunk_judge_garbage(struct table *t, struct chunk *c);
 
 void generation_init(struct table *t, struct generation *g, enum generation_state state);

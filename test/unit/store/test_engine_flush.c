@@ -312,6 +312,39 @@ static void test_freezes_are_counted(void **state)
     finish(&f);
 }
 
+static uint64_t clean_mib_after_a_second(struct fixture *f)
+{
+    struct table_stats stats;
+    f->now_ms += 1000;
+    while (engine_turn(f->e, f->lsn, f->now_ms))
+        continue;
+    table_stats(f->e->table, &stats);
+    return (stats.clean_bytes + stats.spare_bytes) >> 20;
+}
+
+/* A quarter of each flushed chunk is garbage: too little to compact it under load. */
+static void test_memory_shrinks_when_quiet(void **state)
+{
+    struct fixture f;
+    char name[16];
+    static uint8_t value[10000];
+    start(&f, false);
+    table_cache_resize(f.e->table, 64 << 20);
+    for (int i = 0; i < 4000; i++) {
+        snprintf(name, sizeof(name), "%d", i);
+        put_value(&f, name, slice_make(value, sizeof(value)), 0);
+    }
+    flush(&f);
+    for (int i = 0; i < 4000; i += 4) {
+        snprintf(name, sizeof(name), "%d", i);
+        erase(&f, name);
+    }
+    f.lsn += 1 << 20;
+    assert_in_range(clean_mib_after_a_second(&f), 39, 40);
+    assert_in_range(clean_mib_after_a_second(&f), 29, 32);
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -326,6 +359,7 @@ int main(void)
         cmocka_unit_test(test_what_passes_is_retried),
         cmocka_unit_test(test_other_errors_stick),
         cmocka_unit_test(test_memory_only_limit),
+        cmocka_unit_test(test_memory_shrinks_when_quiet),
         cmocka_unit_test(test_unused_partitions),
         cmocka_unit_test(test_freezes_are_counted),
     };
