@@ -71,6 +71,8 @@ void dispatch_hold_end(struct session *s)
 /* Whether it takes about as long as reading its arguments and writing its reply. */
 static bool is_quick(const struct command *cmd)
 {
+    if (cmd->group == GROUP_STRING)
+        return cmd->does != DO_lcs;
     return (cmd->flags & (CMD_FAST | CMD_BLIND | CMD_FREES)) != 0 && !(cmd->flags & CMD_BLOCKING);
 }
 

@@ -130,6 +130,7 @@ struct front *front_create(struct front_group *group, struct shard *shard)
     list_init(&f->doomed);
     list_init(&f->forwarded);
     list_init(&f->outbox);
+    list_init(&f->spare_parts);
     list_init(&f->auth_waiting);
     list_init(&f->blocking.all);
     list_init(&f->blocking.unblocked);
@@ -164,6 +165,8 @@ void front_free(struct front *f)
     if (f->group->relay != NULL)
         f->group->relay->free(f);
     blocking_front_free(f);
+    if (f->group->shards != NULL)
+        f->group->shards->free(f);
     pubsub_free(f);
     notices_expiry_watch(f, false);
     notices_free(&f->notices);

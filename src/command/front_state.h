@@ -73,12 +73,14 @@ struct front {
     struct node *node;
     const struct settings *settings; /* of the node, looked up at each session_run() */
 
-    struct list_head sessions;  /* by id */
-    struct list_head delayed;   /* sessions that wait for their due_us */
-    struct list_head paused;    /* ... for the end of CLIENT PAUSE */
-    struct list_head doomed;    /* ... to be closed at the turn's end */
-    struct list_head forwarded; /* parts of other shards' sessions that wait here for room */
-    struct list_head outbox;    /* parts that wait to be sent to another shard */
+    struct list_head sessions;    /* by id */
+    struct list_head delayed;     /* sessions that wait for their due_us */
+    struct list_head paused;      /* ... for the end of CLIENT PAUSE */
+    struct list_head doomed;      /* ... to be closed at the turn's end */
+    struct list_head forwarded;   /* parts of other shards' sessions that wait here for room */
+    struct list_head outbox;      /* parts that wait to be sent to another shard */
+    struct list_head spare_parts; /* of route/shards.c */
+    unsigned spare_part_count;
     struct env_timer timer;
     uint64_t pause_until_us; /* monotonic; 0: no pause */
     bool pause_all;

@@ -56,6 +56,7 @@ struct gather_ops {
     /* Of the shard; NULL: nothing is to be done then. */
     void (*turn_end)(struct front *f);
     void (*tick)(struct front *f, uint64_t now_us); /* of front.timer */
+    void (*free)(struct front *f);
 };
 
 /* For transports: makes it the session's. Memory of g->commands is used again. */

@@ -32,15 +32,20 @@
 #include "route/scatter_shards.h"
 #include "route/wait_shards.h"
 
+#define SPARE_PARTS_MAX  64                      /* that a shard keeps for reuse, */
+#define SPARE_PART_BYTES (2 * REPLY_CHUNK_BYTES) /* each with so much memory at most */
+#define PREFETCH_ITEMS   32
+
 struct item {
     const struct command *command;
     int arg_first, argc;
+    uint64_t hash;      /* of its first key */
     uint64_t reply_end; /* position in the part's replies */
 };
 
 struct part { /* commands for one shard */
     struct env_task task;
-    struct list_node link; /* front->forwarded, front->outbox */
+    struct list_node link; /* front->forwarded, outbox, spare_parts */
     struct shards *of;
     unsigned shard;
     struct buffer items; /* struct item */
@@ -122,16 +127,58 @@ static struct shards *shards_of(struct session *s, const struct call *c)
     return w;
 }
 
+static void part_free(struct part *part)
+{
+    buffer_free(&part->items);
+    buffer_free(&part->args);
+    buffer_free(&part->bytes);
+    reply_free(&part->reply);
+    free(part);
+}
+
+static struct part *part_new(struct front *f)
+{
+    struct list_node *spare = list_pop_front(&f->spare_parts);
+    if (spare == NULL)
+        return mem_zalloc(sizeof(struct part));
+    f->spare_part_count--;
+    return list_entry(spare, struct part, link);
+}
+
+static void part_end(struct part *part, struct front *f)
+{
+    cold_keys_clear(&part->cold);
+    uint64_t bytes = part->items.cap + part->args.cap + part->bytes.cap + part->reply.memory_bytes;
+    if (f->spare_part_count == SPARE_PARTS_MAX || bytes > SPARE_PART_BYTES ||
+        reply_pending(&part->reply) > 0 || part->reply.exceeded) {
+        part_free(part);
+        return;
+    }
+    *part = (struct part){
+        .items = part->items, .args = part->args, .bytes = part->bytes, .reply = part->reply};
+    buffer_clear(&part->items);
+    buffer_clear(&part->args);
+    buffer_clear(&part->bytes);
+    list_node_init(&part->link);
+    list_push_front(&f->spare_parts, &part->link);
+    f->spare_part_count++;
+}
+
+static void shards_free(struct front *f)
+{
+    list_foreach_safe (node, spare, &f->spare_parts)
+        part_free(list_entry(node, struct part, link));
+}
+
 static struct part *part_get(struct shards *w, unsigned shard)
 {
     struct part *part = w->parts[shard];
     if (part == NULL) {
-        part = w->parts[shard] = mem_zalloc(sizeof(*part));
+        part = w->parts[shard] = part_new(w->gather.front);
         part->of = w;
         part->shard = shard;
         part->reply_bytes_max = w->gather.front->part_bytes;
         list_node_init(&part->link);
-        reply_init(&part->reply);
         part->reply.version = w->gather.home.version;
         part->reply.pending_max = w->gather.home.pending_max;
     }
@@ -216,6 +263,7 @@ static enum verdict shards_take(struct session *s, struct call *c)
         .command = c->command,
         .arg_first = (int)(part->args.len / sizeof(struct slice)),
         .argc = c->argc,
+        .hash = c->keys[0].key.hash,
     };
     for (int i = 0; i < c->argc; i++) {
         struct slice arg = {(const uint8_t *)part->bytes.len, c->argv[i].len};
@@ -439,6 +487,12 @@ static void part_fetched(void *owner, int error)
 static void part_arrived(struct env_task *task, struct shard *on)
 {
     struct part *part = container_of(task, struct part, task);
+    unsigned end = item_count(part) < part->ran + PREFETCH_ITEMS ? item_count(part)
+                                                                 : part->ran + PREFETCH_ITEMS;
+    for (unsigned i = part->ran; i < end; i++)
+        engine_prefetch(on->engine, item_at(part, i)->hash);
+    for (unsigned i = part->ran; i < end; i++)
+        engine_prefetch_record(on->engine, item_at(part, i)->hash);
     part_run(part, front_of(part->of, on));
 }
 
@@ -464,7 +518,8 @@ static void shards_turn_end(struct front *f)
         if (!part_post(part, f))
             list_insert_after(spare->prev, node);
     }
-    front_timer_by(f, front_now_us(f) + WRITE_RETRY_US);
+    if (!list_empty(&f->outbox))
+        front_timer_by(f, front_now_us(f) + WRITE_RETRY_US);
 }
 
 static void shards_tick(struct front *f, uint64_t now_us)
@@ -537,17 +592,9 @@ static void shards_end(struct gather *g)
     struct shards *w = container_of(g, struct shards, gather);
     if (w->left > 0)
         return; /* part_back() has it freed */
-    for (unsigned i = 0; i < w->home->node->shards; i++) {
-        struct part *part = w->parts[i];
-        if (part == NULL)
-            continue;
-        buffer_free(&part->items);
-        buffer_free(&part->args);
-        buffer_free(&part->bytes);
-        reply_free(&part->reply);
-        cold_keys_clear(&part->cold);
-        free(part);
-    }
+    for (unsigned i = 0; i < w->home->node->shards; i++)
+        if (w->parts[i] != NULL)
+            part_end(w->parts[i], g->front);
     buffer_free(&g->commands);
     caller_free(w->caller);
     free(w);
@@ -583,6 +630,7 @@ static const struct gather_ops shards_ops = {
     .end = shards_end,
     .turn_end = shards_turn_end,
     .tick = shards_tick,
+    .free = shards_free,
 };
 
 void shards_install(struct front_group *group)
