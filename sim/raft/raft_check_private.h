@@ -79,9 +79,10 @@ struct check_replica {
     uint64_t promise_us, promise_term;
     /* Of the HEARTBEAT_PROMISE that ends last: from when its round came. */
     uint64_t long_us, long_end_us, long_term;
-    uint64_t installed; /* as the last turn's end told */
-    bool jumps;         /* a snapshot may be about to move it */
-    uint64_t *touched;  /* entries with commands, applied since then */
+    uint64_t bound_epoch, bound_term; /* of its last BOUND */
+    uint64_t installed;               /* as the last turn's end told */
+    bool jumps;                       /* a snapshot may be about to move it */
+    uint64_t *touched;                /* entries with commands, applied since then */
     size_t touched_count, touched_cap;
     uint64_t fold_index, fold, count; /* of the entry being applied, in fold_life */
     unsigned fold_life;
@@ -125,4 +126,5 @@ void check_received(struct raft_check *c, const struct raft_message *m,
 void check_vote_given(struct raft_check *c, struct check_replica *r, const struct raft_message *m);
 void check_round_answered(struct check_replica *r, uint64_t term, uint64_t round);
 void check_promise_given(struct check_replica *r, const struct raft_message *m);
+void check_pulse_sent(struct raft_check *c, const struct raft_message *m);
 struct check_leader *check_leader(struct raft_check *c, uint32_t group, uint64_t term, uint64_t id);

@@ -4,7 +4,8 @@
  * the moment at which the round came (6.4.1), whatever happens to it meanwhile. A
  * HEARTBEAT_PROMISE is one for the time that it names. Judged by the
  * world's time, in which its clock may run as fast as clocks do. A transfer's votes are exempt
- * (3.10). */
+ * (3.10). A pulse is such a round, and such an answer, for each replica that is bound under its
+ * epoch. */
 #include "sim/raft/raft_check_private.h"
 #include "sim/world/clock.h"
 #include "wire/frame.h"
@@ -75,6 +76,39 @@ void check_received(struct raft_check *c, const struct raft_message *m, const st
     }
 }
 
+/* The next replica that is bound under that epoch; NULL at the end. */
+static struct check_replica *next_bound(struct raft_check *c, uint64_t epoch, size_t *at)
+{
+    uint64_t id;
+    void *found;
+    while (epoch != 0 && map64_next(c->replicas, at, &id, &found))
+        if (((struct check_replica *)found)->bound_epoch == epoch)
+            return found;
+    return NULL;
+}
+
+static void pulse_received(struct raft_check *c, const struct raft_message *m)
+{
+    size_t at = 0;
+    for (struct check_replica *r; (r = next_bound(c, m->to, &at)) != NULL;)
+        note_round(r, r->bound_term, m->term, world_now_us(c->world));
+}
+
+void check_pulse_sent(struct raft_check *c, const struct raft_message *m)
+{
+    size_t at = 0;
+    for (struct check_replica *r; (r = next_bound(c, m->from, &at)) != NULL;) {
+        if (r->term > r->bound_term)
+            world_fail(c->world, "vote_in_lease",
+                       "group %" PRIu32 " replica %016" PRIx64 " is in term %" PRIu64
+                       ", and pulses still support its leader of term %" PRIu64,
+                       r->group, r->id, r->term, r->bound_term);
+        struct raft_message answer = {
+            .term = r->bound_term, .heartbeat_promise = {m->pulse.answered, m->pulse.promise_ms}};
+        check_promise_given(r, &answer);
+    }
+}
+
 void raft_check_received(struct raft_check *c, unsigned node, struct groups *groups,
                          struct slice bytes)
 {
@@ -83,6 +117,10 @@ void raft_check_received(struct raft_check *c, unsigned node, struct groups *gro
     if (frame_parse(bytes, RAFT_PLAN_CLUSTER, node, NULL, &frame) < 0)
         return;
     while (frame_next(&frame, NULL, &m) == 0) {
+        if (m.code == MESSAGE_PULSE) {
+            pulse_received(c, &m);
+            continue;
+        }
         struct group *g = m.group < c->plan->groups ? groups_find(groups, m.group) : NULL;
         struct group_status status;
         if (g == NULL)

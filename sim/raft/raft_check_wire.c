@@ -83,6 +83,10 @@ static void note_said(struct raft_check_said *said, const struct raft_message *m
 static void check_message(struct raft_check *c, const struct raft_message *m,
                           struct raft_check_said *said)
 {
+    if (m->code == MESSAGE_PULSE) {
+        check_pulse_sent(c, m);
+        return;
+    }
     if (m->group >= c->plan->groups)
         return;
     bool pre = (m->code == MESSAGE_VOTE_REQUEST && m->vote_request.flags & VOTE_PRE) ||
@@ -121,6 +125,10 @@ static void check_message(struct raft_check *c, const struct raft_message *m,
         break;
     case MESSAGE_HEARTBEAT_PROMISE:
         check_promise_given(r, m);
+        break;
+    case MESSAGE_BOUND:
+        r->bound_epoch = m->bound.from_epoch;
+        r->bound_term = m->term;
         break;
     case MESSAGE_SNAPSHOT_RESULT:
         if (m->snapshot_result.state == SNAPSHOT_INSTALLED)

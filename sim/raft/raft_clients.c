@@ -13,7 +13,9 @@
 #define BACKOFF_DOUBLED   7
 #define PATIENCE_ATTEMPTS 8 /* after so many the time-out is doubled, when all is healed */
 #define PATIENCE_DOUBLED  3
-#define ATTEMPTS_MAX      40      /* then a client dies, unless all is healed */
+#define ATTEMPTS_MAX      40 /* then a client dies, unless all is healed */
+#define LULL_TIMEOUTS     4
+#define LULL_EVERY        4       /* times its length */
 #define BEHIND_MAX_US     1000000 /* what was missed longer ago is not made up for */
 #define LARGE_BYTES_MAX   KV_PAD_BYTES_MAX
 #define UNKNOWN_MAX       8   /* outcomes of one key */
@@ -166,12 +168,21 @@ static void lane_backoff(struct lane *l)
 
 /* --- operations --- */
 
+/* With odd seeds all clients pause now and then, so that groups become idle (raft/bond.h). */
+static uint64_t after_lull_us(struct raft_clients *c, uint64_t at_us)
+{
+    uint64_t lull_us = plan_of(c)->limits.election_ms * UINT64_C(1000) * LULL_TIMEOUTS;
+    bool lull = world_seed(world_of(c)) % 2 == 1 && !c->healed && at_us / lull_us % LULL_EVERY == 1;
+    return lull ? at_us + lull_us : at_us;
+}
+
 static void lane_rest(struct lane *l)
 {
     struct raft_clients *c = l->of;
     l->next_us += net_exponential(&c->random, c->pace_us) + 1;
     if (l->next_us + BEHIND_MAX_US < now_us(c))
         l->next_us = now_us(c);
+    l->next_us = after_lull_us(c, l->next_us);
     l->state = c->quiet ? LANE_STOPPED : LANE_IDLE;
     if (c->quiet)
         world_cancel(world_of(c), &l->event);

@@ -9,6 +9,7 @@
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_private.h"
 #include "cluster/cluster_setting.h"
+#include "node/timing.h"
 
 #define SEEK_MAX 16 /* addresses of members to look for at a start */
 #define VERSION_TOLD_US \
@@ -380,7 +381,9 @@ void cluster_turn(struct cluster *c)
     cluster_sizes_turn(c);
     publish_turn(c);
     struct env *env = c->shard->env;
-    uint64_t due_us = c->shard->now_us + CLUSTER_TURN_US;
+    const struct cluster_shard *cs = c->shards[c->shard->id];
+    uint64_t every_us = cs != NULL && cs->calm ? 2 * CLUSTER_TURN_US : CLUSTER_TURN_US;
+    uint64_t due_us = timing_next_us(c->shard->now_us, every_us);
     if (!c->timer.armed || c->timer.due_us > due_us)
         env->ops->timer(env, &c->timer, due_us);
 }

@@ -117,6 +117,11 @@ static bool knows_auto(const struct shard *s, uint64_t node)
     return knows(s, node, WIRE_FEATURE_AUTO_TRANSFER);
 }
 
+static bool pulses(const struct shard *s, uint64_t node)
+{
+    return knows(s, node, WIRE_FEATURE_PULSE);
+}
+
 const struct groups_cluster cluster_of_groups = {
     .members = members,
     .draining = draining,
@@ -132,4 +137,5 @@ const struct groups_cluster cluster_of_groups = {
     .conflicts = conflicts,
     .compares = compares,
     .knows_auto = knows_auto,
+    .pulses = pulses,
 };

@@ -27,7 +27,7 @@
 #include "store/engine_size.h"
 #include "wire/member_message.h"
 
-#define CLUSTER_TURN_US     50000    /* it looks around so often, at least */
+#define CLUSTER_TURN_US     50000    /* it looks around so often; half as often when calm */
 #define CLUSTER_APART_US    15000000 /* what keeps nodes apart is said again at least so often */
 #define CLUSTER_PUBLISH_US  250000   /* pictures of peers alone are not newer than that */
 #define CLUSTER_ASK_US      5000000  /* a command that is not in the log by then is given up */
@@ -194,6 +194,9 @@ struct cluster {
 };
 
 struct cluster_shard {
+    uint64_t active_us; /* the cluster's state changed then, or a group was not idle */
+    uint64_t looked_us;
+    bool calm; /* for a while since active_us: partitions are checked less often */
     struct cluster *of;
     struct shard *shard;
     struct env_timer timer;

@@ -31,11 +31,14 @@
 #include "cluster/cluster_numbers.h"
 #include "cluster/cluster_setting.h"
 #include "group/quorums.h"
+#include "node/timing.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 
 #define LOOK_US      100000
-#define LOOK_SOON_US 5000    /* while something is under way that nobody tells the end of */
+#define LOOK_SOON_US 5000 /* while something is under way that nobody tells the end of */
+#define LOOK_CALM_US 1000000
+#define CALM_US      3000000 /* without activity, until a shard is calm */
 #define LEAD_US      100000  /* leaderships are handed on so often, */
 #define LEAD_MAX     2       /* so many at a time */
 #define SLOTS        16      /* proposals under way */
@@ -140,6 +143,8 @@ void cluster_shard_view(struct cluster_shard *cs, struct cluster_view *view)
     struct cluster_view *old = s->view;
     s->view = view;
     cs->changed = true;
+    if (old == NULL || cluster_state_epoch(old->state) != cluster_state_epoch(view->state))
+        cs->active_us = s->now_us;
     if (cluster_state_id(view->state) != 0)
         obey_settings(s, view->state);
     if (s->id == 0 && old != NULL && cluster_state_id(old->state) != 0)
@@ -459,14 +464,9 @@ static void look_at(struct cluster_shard *cs, unsigned partition, unsigned *inou
         ++*inout_handed;
 }
 
-void cluster_shard_turn(struct cluster_shard *cs)
+static void look_at_all(struct cluster_shard *cs)
 {
     struct shard *s = cs->shard;
-    if (likely(!cluster_view_clustered(s->view)) || cluster_state_id(s->view->state) == 0 ||
-        cluster_state_id(s->view->state) != s->view->cluster) /* it founds anew */
-        return;
-    if (!cs->changed && s->now_us < cs->next_us)
-        return;
     unsigned handed = 0;
     cs->changed = cs->soon = false;
     cs->seen = 0;
@@ -480,8 +480,25 @@ void cluster_shard_turn(struct cluster_shard *cs)
     cluster_sizes_measure(cs);
     cluster_lags_look(cs);
     if (handed > 0)
-        cs->lead_us = s->now_us + LEAD_US;
-    cs->next_us = s->now_us + (cs->soon ? LOOK_SOON_US : LOOK_US);
+        cs->lead_us = timing_next_us(s->now_us, LEAD_US);
+    cs->looked_us = s->now_us;
+}
+
+void cluster_shard_turn(struct cluster_shard *cs)
+{
+    struct shard *s = cs->shard;
+    if (likely(!cluster_view_clustered(s->view)) || cluster_state_id(s->view->state) == 0 ||
+        cluster_state_id(s->view->state) != s->view->cluster) /* it founds anew */
+        return;
+    if (!cs->changed && s->now_us < cs->next_us)
+        return;
+    if (cs->soon || !groups_idle(s->node->groups[s->id]) || node_disk_failed(s->node) ||
+        node_disk_short(s->node))
+        cs->active_us = s->now_us;
+    cs->calm = s->now_us >= cs->active_us + CALM_US;
+    if (cs->changed || !cs->calm || s->now_us >= cs->looked_us + LOOK_CALM_US)
+        look_at_all(cs);
+    cs->next_us = cs->soon ? s->now_us + LOOK_SOON_US : timing_next_us(s->now_us, LOOK_US);
     s->env->ops->timer(s->env, &cs->timer, cs->next_us);
 }
 

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "group/group_private.h"
+#include "raft/bond.h"
 
 void group_log_loaded(struct group_log *log, int st)
 {
@@ -122,6 +123,8 @@ void group_free(struct group *g)
 
 void group_end(struct group *g)
 {
+    if (g->raft != NULL)
+        raft_bond_release(g->raft, NULL);
     heap_remove(&g->of->due, &g->due);
     g->leads = false;
     group_proposals_end(g, ST_CLOSED, ST_UNCERTAIN);
@@ -193,8 +196,7 @@ void group_upkeep(struct group *g)
     }
     group_snapshot_upkeep(g);
     rest(g);
-    if (g->resting || g->work->rewrite_lsn != 0 || (g->leads && g->clock_index == 0))
-        groups_busy(g->of, g);
+    groups_busy(g->of, g); /* retries what could not be done; an idle group gets no other pass */
     g->resting = false;
 }
 

@@ -14,6 +14,7 @@
  *   groups.c          all groups of a shard: replicas come and go, turns, ticks
  *   groups_log.c      what the log is kept for, and written anew
  *   groups_messages.c messages from and to other nodes
+ *   groups_pulse.c    pulses, which replace the heartbeats of idle groups
  *   groups_clock.c    the time by which rows live, and who may lead with its clock
  *   quorums.c         the replicas of quorum keyspaces, which share turns and frames with the
  * groups
@@ -186,6 +187,9 @@ struct groups {
     struct list_head finished; /* struct group_proposal with their results */
     struct list_head reads_finished; /* struct group_read that failed */
     struct map64 *peers;
+    struct groups_pair **pairs; /* ascending by node and shard */
+    unsigned pair_count;
+    uint64_t pulse_us; /* next */
     struct wall_judge clock;
     uint64_t clock_us; /* judged then */
     bool clock_told;   /* a log line said that it is off */
@@ -289,6 +293,17 @@ void groups_clears_free(struct groups *gs);
 void groups_flush(struct groups *gs);       /* all outboxes */
 void groups_peer_forget(struct groups *gs); /* one that nothing was sent to for long */
 void groups_peers_free(struct groups *gs);
+
+/* --- groups_pulse.c --- */
+
+void groups_pulse_turn(struct groups *gs); /* before the ticks */
+uint64_t groups_pulse_due_us(const struct groups *gs);
+void groups_pulse_message(struct groups *gs, uint64_t node, const struct raft_message *m);
+void groups_pairs_break(struct groups *gs);
+void groups_pairs_free(struct groups *gs); /* after the groups */
+void group_bind_offer(struct group *g, uint64_t node, const struct raft_message *heartbeat);
+void group_bind_message(struct group *g, uint64_t node, const struct raft_message *m);
+void group_bound_message(struct group *g, uint64_t node, const struct raft_message *m);
 
 /* --- groups_clock.c --- */
 

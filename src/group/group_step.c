@@ -87,6 +87,8 @@ static void act_send(struct group *g, const struct raft_action *a)
     uint64_t node = a->send.node != 0 ? a->send.node : heard_node(g, m->to);
     if (m->code != MESSAGE_TIMEOUT_NOW || !is_auto_transfer(g, node)) {
         groups_send(g->of, node, m);
+        if (m->code == MESSAGE_HEARTBEAT)
+            group_bind_offer(g, node, m);
         return;
     }
     struct raft_message unpinned = *m;

@@ -76,6 +76,7 @@ void groups_free(struct groups *gs)
     quorums_free(gs);
     groups_clears_free(gs);
     groups_peers_free(gs);
+    groups_pairs_free(gs);
     groups_ends_free(gs);
     free(gs->by_id);
     free(gs->sorted);
@@ -308,6 +309,7 @@ void groups_set_timeout(struct groups *gs, uint32_t election_ms, bool promises)
     l->leader_timeout_ms = timeout_ms;
     l->promise_ms = (uint16_t)promise_ms;
     gs->retime = true;
+    groups_pairs_break(gs); /* bound followers have stored the former promise */
 }
 
 static void retime(struct groups *gs)
@@ -366,7 +368,7 @@ static void upkeep(struct groups *gs)
         return;
     groups_peer_forget(gs);
     groups_catchup_look(gs);
-    gs->upkeep_us = gs->shard->now_us + UPKEEP_US;
+    gs->upkeep_us = timing_next_us(gs->shard->now_us, UPKEEP_US);
     for (unsigned i = 0; i < gs->count; i++)
         if (groups_room(gs, 0))
             group_upkeep(gs->sorted[i]);
@@ -428,6 +430,11 @@ static uint64_t tick_due_us(struct groups *gs)
     return UINT64_MAX;
 }
 
+bool groups_idle(struct groups *gs)
+{
+    return tick_due_us(gs) == UINT64_MAX;
+}
+
 /* What is still due after its turn found no room; it delays nothing else. */
 static uint64_t later_us(uint64_t due_us, uint64_t now_us)
 {
@@ -437,8 +444,8 @@ static uint64_t later_us(uint64_t due_us, uint64_t now_us)
 static void arm(struct groups *gs, bool more)
 {
     uint64_t now_us = gs->shard->now_us, next_us = more ? now_us : UINT64_MAX;
-    const uint64_t dues_us[] = {gs->upkeep_us, groups_paced_us(gs), groups_scrub_due_us(gs),
-                                quorums_due_us(gs), tick_due_us(gs)};
+    const uint64_t dues_us[] = {gs->upkeep_us,      groups_paced_us(gs), groups_scrub_due_us(gs),
+                                quorums_due_us(gs), tick_due_us(gs),     groups_pulse_due_us(gs)};
     for (unsigned i = 0; i < ARRAY_SIZE(dues_us) && !more; i++) {
         uint64_t due_us = later_us(dues_us[i], now_us);
         next_us = due_us < next_us ? due_us : next_us;
@@ -455,7 +462,7 @@ static bool rests(const struct groups *gs)
     return gs->timer.armed && gs->shard->now_us < gs->timer.due_us && !groups_any(gs) &&
            list_empty(&gs->peers_full) && list_empty(&gs->finished) &&
            list_empty(&gs->reads_finished) && list_empty(&gs->holds) && gs->clears.count == 0 &&
-           !gs->sync_wanted && !gs->flush_wanted;
+           gs->pair_count == 0 && !gs->sync_wanted && !gs->flush_wanted;
 }
 
 void groups_turn(struct groups *gs)
@@ -473,6 +480,7 @@ void groups_turn(struct groups *gs)
     synced(gs);
     unpress(gs);
     groups_paced(gs);
+    groups_pulse_turn(gs);
     ticks(gs);
     groups_clock_turn(gs);
     upkeep(gs);

@@ -37,6 +37,7 @@ struct groups_cluster {
     bool (*compares)(const struct shard *s, uint64_t node);
     /* Its build knows the message timeout_auto (WIRE_FEATURE_AUTO_TRANSFER). */
     bool (*knows_auto)(const struct shard *s, uint64_t node);
+    bool (*pulses)(const struct shard *s, uint64_t node); /* it knows WIRE_FEATURE_PULSE */
 };
 
 struct groups_options {
@@ -108,6 +109,9 @@ void groups_set_cluster(struct groups *gs, uint64_t cluster);
 /* In each turn, last before shard_turn_end(): what is due, durable or proposed goes on; messages
  * leave; callbacks run. Asks env for another turn itself when it has more to do. */
 void groups_turn(struct groups *gs);
+
+/* All groups rely on pulses: none has had a write or an election lately (raft/bond.h). */
+bool groups_idle(struct groups *gs);
 
 /* There are replicas here, or ends of such that the log has to keep: the next two are of use. */
 bool groups_any(const struct groups *gs);

@@ -176,10 +176,14 @@ static void message_in(struct groups *gs, uint64_t from, const struct raft_messa
     }
     if (message->code == MESSAGE_SCRUB || message->code == MESSAGE_SCRUB_RESULT) {
         group_scrub_message(g, from, message);
-        return;
+    } else if (message->code == MESSAGE_BIND) {
+        group_bind_message(g, from, message);
+    } else if (message->code == MESSAGE_BOUND) {
+        group_bound_message(g, from, message);
+    } else {
+        group_heard(g, message->from, from);
+        group_step(g, &(struct raft_event){.type = RAFT_MESSAGE, .message = message});
     }
-    group_heard(g, message->from, from);
-    group_step(g, &(struct raft_event){.type = RAFT_MESSAGE, .message = message});
 }
 
 static void node_message_in(struct groups *gs, uint64_t from, const struct raft_message *message)
@@ -195,6 +199,8 @@ static void take(struct groups *gs, uint64_t from, const struct raft_message *me
 {
     if (message->code >= MESSAGE_QUORUM_FIRST)
         quorums_message(gs, from, message);
+    else if (message->code == MESSAGE_PULSE)
+        groups_pulse_message(gs, from, message);
     else if (message->code >= MESSAGE_NODE_FIRST)
         node_message_in(gs, from, message);
     else

@@ -85,8 +85,8 @@ bool peer_out_long(const struct peer_out *out)
 static bool urgent(uint16_t code)
 {
     return code == MESSAGE_HEARTBEAT || code == MESSAGE_HEARTBEAT_RESULT ||
-           code == MESSAGE_HEARTBEAT_PROMISE || code == MESSAGE_VOTE_REQUEST ||
-           code == MESSAGE_VOTE;
+           code == MESSAGE_HEARTBEAT_PROMISE || code == MESSAGE_PULSE || code == MESSAGE_BIND ||
+           code == MESSAGE_BOUND || code == MESSAGE_VOTE_REQUEST || code == MESSAGE_VOTE;
 }
 
 struct peer_out *peer_out_urgent(const struct peer_out *out, uint64_t cluster)

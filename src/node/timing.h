@@ -22,6 +22,12 @@
 #define TIMING_HEARTBEAT_MS_MAX 100u
 #define TIMING_PROMISE_MS_MAX   1000u
 
+/* The next multiple of a period. Periodic work that is due then shares one wake-up. */
+static inline uint64_t timing_next_us(uint64_t now_us, uint64_t every_us)
+{
+    return (now_us / every_us + 1) * every_us;
+}
+
 static inline void timing_set(struct node *node, uint32_t election_ms)
 {
     __atomic_store_n(&node->election_extra_ms, election_ms - TIMING_ELECTION_MS, __ATOMIC_RELAXED);

@@ -73,6 +73,8 @@ void raft_commit_to(struct raft *r, uint64_t index)
         return;
     CHECK(index <= r->log.last_index);
     r->commit = index;
+    for (unsigned i = 0; i < r->peer_count; i++)
+        r->peers[i].level = false;
     raft_act(r, RAFT_ACTION_COMMIT)->index = index;
 }
 

@@ -47,10 +47,15 @@ static uint64_t timeout_ms(const struct raft *r)
 
 void raft_election_reset(struct raft *r)
 {
+    raft_election_reset_at(r, r->now_us);
+}
+
+void raft_election_reset_at(struct raft *r, uint64_t since_us)
+{
     struct prng p = prng_make(r->random);
     r->random = prng_u64(&p);
     uint64_t timeout = raft_ms(timeout_ms(r));
-    uint64_t from_us = r->now_us + timeout;
+    uint64_t from_us = since_us + timeout;
     if (from_us < r->voting_from_us)
         from_us = r->voting_from_us;                        /* standing is a vote for itself */
     r->election_us = from_us + prng_below(&p, timeout + 1); /* randomized (3.4) */
@@ -102,6 +107,7 @@ static void leadership_end(struct raft *r)
     raft_reads_fail(r);
     raft_peers_free(r);
     free(r->transfer);
+    r->bond = NULL;
     r->matched = r->leader_round = r->snapshot_index = r->commit_hint = 0;
     r->leader = 0;
     raft_election_reset(r);
@@ -196,6 +202,7 @@ static void term_begin(struct raft *r)
 
 static void lead(struct raft *r)
 {
+    CHECK(r->bond == NULL);
     r->role = RAFT_LEADER;
     r->leader = r->id;
     r->vote_took = r->campaigns = 0;

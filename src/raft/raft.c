@@ -86,6 +86,7 @@ void raft_free(struct raft *r)
         free(r->reads);
         free(r->transfer);
     }
+    raft_follower_release(r);
     raft_log_free(r);
     free(r->unsynced);
     free(r->held);
@@ -217,7 +218,10 @@ int raft_step(struct raft *r, const struct raft_event *event, struct raft_action
         r->now_us = event->now_us;
     if (!r->started)
         start(r);
+    raft_bonds_read(r);
     int st = dispatch(r, event);
+    if (r->role_dirty || r->config_dirty || event->type == RAFT_FENCE)
+        raft_follower_release(r);
     raft_state_flush(r);
     if (r->config_dirty)
         raft_act(r, RAFT_ACTION_CONFIG);
@@ -246,8 +250,8 @@ static uint64_t leader_due_us(const struct raft *r)
 uint64_t raft_due_us(const struct raft *r)
 {
     if (r->role == RAFT_LEADER)
-        return leader_due_us(r);
-    if (!raft_stands(r))
+        return raft_leader_idle(r) ? UINT64_MAX : leader_due_us(r);
+    if (r->bond != NULL || !raft_stands(r))
         return UINT64_MAX;
     if (!raft_quorum_alone(r))
         return r->election_us;
@@ -296,7 +300,9 @@ const struct raft_config *raft_config(const struct raft *r)
 
 uint64_t raft_heard_us(const struct raft *r)
 {
-    return r->heard_us;
+    /* A pulse brings no commit index, so it says nothing about entries that wait for one. */
+    bool pulsed = raft_follower_bound(r) && r->commit == r->log.last_index;
+    return pulsed && r->bond->heard_us > r->heard_us ? r->bond->heard_us : r->heard_us;
 }
 
 int raft_progress(const struct raft *r, uint64_t id, uint64_t *ret_match, uint64_t *ret_heard_us)
@@ -306,13 +312,16 @@ int raft_progress(const struct raft *r, uint64_t id, uint64_t *ret_match, uint64
     if (id == r->id) {
         *ret_match = r->durable;
         *ret_heard_us = r->now_us;
+        for (unsigned i = 0; i < r->peer_count; i++) /* an idle leader's last step is long ago */
+            if (raft_peer_heard_us(&r->peers[i]) > *ret_heard_us)
+                *ret_heard_us = raft_peer_heard_us(&r->peers[i]);
         return ST_OK;
     }
     const struct raft_peer *p = raft_peer_find(r, id);
     if (p == NULL)
         return ST_NOTFOUND;
     *ret_match = p->match;
-    *ret_heard_us = p->heard_us;
+    *ret_heard_us = raft_peer_heard_us(p);
     return ST_OK;
 }
 

@@ -7,7 +7,7 @@
  *   commit.c     majorities, the commit index
  *   log.c        the log itself: tail in memory, terms of what is behind, configurations in it
  *   persist.c    what is durable, and what is held back until it is
- *   read.c change.c transfer.c snapshot.c rebuild.c    as they are called
+ *   read.c change.c transfer.c snapshot.c rebuild.c bond.c    as they are called
  *   actions.c    the answers of one step
  *
  * Invariants: base <= applied <= commit <= last; durable <= last; only a leader has peers; what is
@@ -16,6 +16,7 @@
 
 #include "base/check.h"
 #include "base/status.h"
+#include "raft/bond.h"
 #include "raft/raft.h"
 
 #define RAFT_UNSYNCED_MAX 4096 /* writes under way; appends beyond are dropped as if lost */
@@ -103,10 +104,17 @@ struct raft_peer {
     uint64_t next;  /* sent next; above match */
     uint64_t round; /* last one answered */
     uint64_t heard_us;
+    union {
+        struct raft_bond *bond; /* if offered */
+        uint64_t pulsed_us;     /* else: the end of the lease that the last bond supports */
+    };
     uint32_t moved_ms; /* match rose, or it was asked where it stands; modulo 2^32 */
     uint8_t state;
     bool paused : 1;   /* PROBE: unanswered */
     bool loading : 1;  /* the reader said ST_AGAIN */
+    bool offered : 1;  /* it was asked to join a bond */
+    bool bound : 1;    /* it has joined the bond */
+    bool level : 1;    /* ... and knows the commit index */
     uint16_t lease_ms; /* from `round` on: the lease that its HEARTBEAT_PROMISEs support */
     union {
         struct raft_inflights *inflights; /* NULL: none */
@@ -122,16 +130,16 @@ struct raft {
     uint32_t dropped;
     uint8_t role, peer_count; /* peers: a leader's */
     bool state_dirty : 1, role_dirty : 1, config_dirty : 1;
-    bool ack_owed;       /* the leader waits for what is not durable */
-    bool room_owed;      /* ... for entries that found no room */
-    bool storing;        /* a snapshot's chunk is with the caller */
-    bool installing;     /* the last one: the log is not touched */
-    bool started;        /* stepped once */
-    bool transfer_asked; /* TIMEOUT_NOW was sent in this term: no more leases in it */
-    bool handed;         /* stood last because a leader asked it to */
-    bool pinned;         /* ... by TIMEOUT_NOW, not by TIMEOUT_AUTO */
-    uint8_t vote_took;   /* until the own vote was durable then, in 32 ms; 0: there is a leader */
-    uint8_t campaigns;   /* since a leader was last known; saturates */
+    bool ack_owed : 1;       /* the leader waits for what is not durable */
+    bool room_owed : 1;      /* ... for entries that found no room */
+    bool storing : 1;        /* a snapshot's chunk is with the caller */
+    bool installing : 1;     /* the last one: the log is not touched */
+    bool started : 1;        /* stepped once */
+    bool transfer_asked : 1; /* TIMEOUT_NOW was sent in this term: no more leases in it */
+    bool handed : 1;         /* stood last because a leader asked it to */
+    bool pinned : 1;         /* ... by TIMEOUT_NOW, not by TIMEOUT_AUTO */
+    uint8_t vote_took; /* until the own vote was durable then, in 32 ms; 0: there is a leader */
+    uint8_t campaigns; /* since a leader was last known; saturates */
     uint16_t
         promise_ms; /* as stored: no promise that is still running ends later than this from now */
     uint16_t past_count, past_cap;
@@ -169,6 +177,7 @@ struct raft {
             uint64_t leader_round;   /* the leader's last */
             uint64_t snapshot_index; /* of the newest stream from it */
             uint64_t commit_hint;    /* until started */
+            struct raft_bond *bond;  /* with the leader; or NULL */
         };
         struct {                      /* a leader */
             uint64_t heartbeat_us;    /* next */
@@ -249,6 +258,7 @@ void raft_config_push(struct raft *r, uint64_t index, const struct raft_config *
 /* --- election.c --- */
 void raft_follow(struct raft *r, uint64_t term, uint64_t leader); /* steps down, if it must */
 void raft_election_reset(struct raft *r);
+void raft_election_reset_at(struct raft *r, uint64_t since_us);
 bool raft_in_touch(const struct raft *r); /* a leader was heard within its timeout */
 bool raft_stands(const struct raft *r);   /* may become leader */
 void raft_campaign(struct raft *r, bool transfer);
@@ -312,6 +322,20 @@ void raft_peer_answered(const struct raft *r, struct raft_peer *p, uint64_t roun
 uint64_t raft_peer_lease_us(const struct raft *r, const struct raft_peer *p);
 /* A follower's answer to a heartbeat, with the promise that its limits ask for. */
 void raft_promise_answer(struct raft *r, const struct raft_message *heartbeat);
+
+/* --- bond.c --- */
+void raft_bonds_read(struct raft *r); /* before each step */
+bool raft_leader_idle(const struct raft *r);
+void raft_peer_release(struct raft_peer *p);
+void raft_follower_release(struct raft *r);
+static inline bool raft_follower_bound(const struct raft *r)
+{
+    return r->role != RAFT_LEADER && r->bond != NULL;
+}
+static inline uint64_t raft_peer_heard_us(const struct raft_peer *p)
+{
+    return p->bound && p->bond->heard_us > p->heard_us ? p->bond->heard_us : p->heard_us;
+}
 
 /* --- change.c --- */
 int raft_on_change(struct raft *r, const struct raft_config *to);

@@ -35,9 +35,15 @@ static bool leased_at(const struct raft *r, uint64_t now_us)
     return now_us < raft_quorum(r, QUORUM_LEASE);
 }
 
+uint64_t raft_lease_us(const struct raft_limits *limits, uint32_t promise_ms)
+{
+    uint64_t promise_us = raft_ms(promise_ms != 0 ? promise_ms : limits->election_ms);
+    return promise_us / 100 * (100 - limits->clock_drift_percent);
+}
+
 static uint64_t lease_us(const struct raft *r, uint32_t promise_ms)
 {
-    return raft_ms(promise_ms) / 100 * (100 - r->limits->clock_drift_percent);
+    return promise_ms != 0 ? raft_lease_us(r->limits, promise_ms) : 0;
 }
 
 void raft_peer_answered(const struct raft *r, struct raft_peer *p, uint64_t round,
@@ -58,7 +64,9 @@ uint64_t raft_peer_lease_us(const struct raft *r, const struct raft_peer *p)
         least_us *= 3;
     if (PLANTED(lease_by_own_timeout))
         long_us = lease_us(r, r->limits->promise_ms);
-    return p->round == 0 ? 0 : p->round + (long_us > least_us ? long_us : least_us);
+    uint64_t end_us = p->round == 0 ? 0 : p->round + (long_us > least_us ? long_us : least_us);
+    uint64_t pulsed_us = p->bound ? p->bond->lease_us : p->offered ? 0 : p->pulsed_us;
+    return pulsed_us > end_us ? pulsed_us : end_us;
 }
 
 void raft_promise_answer(struct raft *r, const struct raft_message *heartbeat)

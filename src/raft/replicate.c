@@ -29,6 +29,7 @@ static uint32_t now_ms(const struct raft *r)
 
 static void peer_done(struct raft_peer *p)
 {
+    raft_peer_release(p);
     if (p->state == PEER_SNAPSHOT)
         raft_snapshot_end(p);
     else

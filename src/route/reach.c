@@ -94,7 +94,7 @@ static void on_sweep(struct env_timer *timer)
         if (f->shard->id == 0)
             sentinel_announce(f, &r->sentinel_last);
     }
-    env->ops->timer(env, &r->sweep_timer, now_us + REACH_TXN_SWEEP_US);
+    env->ops->timer(env, &r->sweep_timer, timing_next_us(now_us, REACH_TXN_SWEEP_US));
 }
 
 void reach_busy(struct reach *r)

@@ -17,6 +17,7 @@
 #include "net/peers.h"
 #include "net/thread.h"
 #include "node/shard_loan.h"
+#include "node/timing.h"
 
 #define TASKS_MAX           65536  /* in a mailbox; beyond, the sender parks its client */
 #define FRAMES_MAX          65536  /* from peers, beside their limit in bytes; beyond, lost */
@@ -493,7 +494,7 @@ static void on_tick(struct env_timer *timer)
     conn_tick_some(t);
     conn_tls_tick(&t->tls, t->shared->tls);
     atomic_store_explicit(&t->ticked_us, loop_now(t->loop).mono_us, memory_order_relaxed);
-    loop_timer(t->loop, timer, loop_now(t->loop).mono_us + CONN_TICK_US);
+    loop_timer(t->loop, timer, timing_next_us(loop_now(t->loop).mono_us, CONN_TICK_US));
 }
 
 /* --- life --- */

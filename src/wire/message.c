@@ -234,6 +234,21 @@ static enum wire_refusal check_heartbeat_promise(const struct raft_message *m)
     return m->heartbeat_promise.promise_ms == 0 ? WIRE_REFUSED_VALUE : FINE;
 }
 
+static enum wire_refusal check_bind(const struct raft_message *m)
+{
+    return m->bind.commit > RAFT_INDEX_MAX ? WIRE_REFUSED_INDEX : FINE;
+}
+
+static enum wire_refusal check_bound(const struct raft_message *m)
+{
+    return m->bound.commit > RAFT_INDEX_MAX ? WIRE_REFUSED_INDEX : FINE;
+}
+
+static enum wire_refusal check_pulse(const struct raft_message *m)
+{
+    return m->pulse.shard >= m->pulse.shards || m->pulse.wanted > 1 ? WIRE_REFUSED_VALUE : FINE;
+}
+
 static enum wire_refusal check_snapshot(const struct raft_message *m)
 {
     const struct message_snapshot *s = &m->snapshot;

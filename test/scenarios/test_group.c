@@ -492,6 +492,17 @@ static void test_full_table(void **state)
     rig_end(&rig);
 }
 
+static bool leaders_compacted(void)
+{
+    for (unsigned g = 0; g < GROUPS; g++) {
+        struct group_status s;
+        group_status(group_of(&rig, leader_of(&rig, g), g), &s);
+        if (s.log_bytes > rig.keep_bytes || s.flushed_index < s.raft.last_index)
+            return false;
+    }
+    return true;
+}
+
 /* A disk that takes far longer than an election's timeout for each chunk: one stream is enough, and
  * nothing is kept for it when it has arrived. */
 static void test_slow_snapshot(void **state)
@@ -502,11 +513,15 @@ static void test_slow_snapshot(void **state)
     rig_work_us = 0;
     rig.often_flush = true;
     rig.keep_bytes = 500;
+    for (unsigned i = 1; i <= 3; i++) /* they have started with the default */
+        host_of(&rig, i)->on.groups->options.log_keep_bytes = rig.keep_bytes;
     rig_run(&rig, 3000000);
     process_die(rig.p[3], PROCESS_KILL);
     rig_run(&rig, 20000000);
     rig.loading = false;
-    rig_run(&rig, 80000000); /* all is flushed */
+    for (unsigned i = 0; i < 1000 && !leaders_compacted(); i++)
+        rig_run(&rig, 1000000);
+    assert_true(leaders_compacted());
     assert_int_equal(process_start(rig.p[3]), 0);
     for (unsigned i = 0; i < 300 && installed < GROUPS; i++) {
         struct groups_counters c;

@@ -73,7 +73,10 @@ static void test_names(void **state)
     assert_null(message_name(15));
     assert_string_equal(message_name(27), "timeout_auto");
     assert_string_equal(message_name(28), "heartbeat_promise");
-    assert_null(message_name(29));
+    assert_string_equal(message_name(29), "bind");
+    assert_string_equal(message_name(30), "bound");
+    assert_string_equal(message_name(48), "pulse");
+    assert_null(message_name(31));
     assert_string_equal(wire_refusal_name(WIRE_REFUSED_DATA), "data");
 }
 
@@ -105,6 +108,19 @@ static void test_round_trip(void **state)
     }
     assert_int_equal(left.len, 0);
     assert_int_equal(message_decode(&left, &got), ST_NOTFOUND);
+}
+
+/* The receiver divides by `shards`. */
+static void test_pulse_names_one_of_its_shards(void **state)
+{
+    for (uint16_t shards = 0; shards <= 3; shards++) {
+        BUFFER_AUTO struct buffer out = {0};
+        struct raft_message m = {.code = MESSAGE_PULSE, .pulse = {.shard = 2, .shards = shards}};
+        message_encode(&out, &m);
+        assert_int_equal(out.len, 51);
+        struct slice left = buffer_slice(&out);
+        assert_int_equal(message_decode(&left, &m), shards == 3 ? 0 : ST_PROTOCOL);
+    }
 }
 
 static void test_entries(void **state)
@@ -350,11 +366,12 @@ static void test_damaged(void **state)
 }
 
 static const struct CMUnitTest tests[] = {
-    cmocka_unit_test(test_golden),       cmocka_unit_test(test_names),
-    cmocka_unit_test(test_round_trip),   cmocka_unit_test(test_entries),
-    cmocka_unit_test(test_truncated),    cmocka_unit_test(test_heads),
-    cmocka_unit_test(test_fields),       cmocka_unit_test(test_bad_entries),
-    cmocka_unit_test(test_unknown_code), cmocka_unit_test(test_damaged),
+    cmocka_unit_test(test_golden),      cmocka_unit_test(test_names),
+    cmocka_unit_test(test_round_trip),  cmocka_unit_test(test_pulse_names_one_of_its_shards),
+    cmocka_unit_test(test_entries),     cmocka_unit_test(test_truncated),
+    cmocka_unit_test(test_heads),       cmocka_unit_test(test_fields),
+    cmocka_unit_test(test_bad_entries), cmocka_unit_test(test_unknown_code),
+    cmocka_unit_test(test_damaged),
 };
 
 int main(void)
