@@ -320,15 +320,16 @@ static int next_portion(struct scan *s, bool first)
 int scan_run(const struct scan_from *from, const char *match, entry_visit visit, void *ctx,
              struct scan_counts *counts, struct failure *failure)
 {
-    struct scan s = {
-        .from = from,
-        .source = from->client,
-        .match = match,
-        .visit = visit,
-        .ctx = ctx,
-        .counts = counts,
-        .failure = failure,
-        .collections = {from, counts, {.visit = visit, .ctx = ctx, .failure = failure}}};
+    struct scan s = {.from = from,
+                     .source = from->client,
+                     .match = match,
+                     .visit = visit,
+                     .ctx = ctx,
+                     .counts = counts,
+                     .failure = failure,
+                     .collections = {.from = from,
+                                     .counts = counts,
+                                     .maker = {.visit = visit, .ctx = ctx, .failure = failure}}};
     int st = learn_expiry(&s);
     s.with_values = from->is_torc && s.absolute;
     if (st == 0)

@@ -10,6 +10,7 @@
 #define DBS         2
 #define NAMES       5
 #define ELECTION_MS 4000
+#define SKEW_MS     500 /* a partition's time may be so far ahead of its leader's clock */
 
 /* --- the model --- */
 
@@ -69,7 +70,7 @@ static void write_one(void)
         *k = (struct model_key){0};
     } else if (pick < 9) {
         say("PEXPIRE %s 20", names[i]);
-        rig_run(&rig, 50);
+        rig_run(&rig, t.nodes == 1 ? 50 : 50 + SKEW_MS);
         *k = (struct model_key){0};
     } else if (pick < 13) { /* a replay may find the base of the next head expired */
         say("PEXPIRE %s 1500", names[i]);
