@@ -195,8 +195,11 @@ void group_upkeep(struct group *g)
         group_scrub_upkeep(g);
     }
     group_snapshot_upkeep(g);
+    /* Retries what could not be done: an idle group gets no other pass. */
+    if (g->resting || g->work != &group_resting || g->rare != NULL || g->log.window != NULL ||
+        g->applied < g->commit || (g->leads && (g->clock_index == 0 || g->clock_wanted)))
+        groups_busy(g->of, g);
     rest(g);
-    groups_busy(g->of, g); /* retries what could not be done; an idle group gets no other pass */
     g->resting = false;
 }
 

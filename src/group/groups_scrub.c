@@ -48,10 +48,13 @@ struct choice {
     unsigned count;
 };
 
-static void consider(const struct groups *gs, struct choice *c, uint32_t place, bool asked)
+static bool is_asked(const struct groups *gs, uint32_t place)
 {
-    if (asked && metrics_read(&part_of(gs, place)->scrub_wanted) == 0)
-        return;
+    return metrics_read(&part_of(gs, place)->scrub_wanted) != 0;
+}
+
+static void consider(const struct groups *gs, struct choice *c, uint32_t place)
+{
     c->count++;
     c->first = place < c->first ? place : c->first;
     c->next = place > gs->scrub_group && place < c->next ? place : c->next;
@@ -63,11 +66,12 @@ static bool choose(const struct groups *gs, bool asked, struct choice *c)
     uint32_t at = 0;
     *c = (struct choice){.first = UINT32_MAX, .next = UINT32_MAX};
     for (unsigned i = 0; i < gs->count; i++)
-        if (group_scrub_fits(gs->sorted[i]))
-            consider(gs, c, gs->sorted[i]->id, asked);
+        if (gs->sorted[i]->leads && (!asked || is_asked(gs, gs->sorted[i]->id)) &&
+            group_scrub_fits(gs->sorted[i]))
+            consider(gs, c, gs->sorted[i]->id);
     for (struct quorum *q; (q = quorums_next(gs, &at)) != NULL;)
-        if (quorum_scrub_fits(q))
-            consider(gs, c, q->place, asked);
+        if ((!asked || is_asked(gs, q->place)) && quorum_scrub_fits(q))
+            consider(gs, c, q->place);
     c->next = c->next != UINT32_MAX ? c->next : c->first;
     return c->count > 0;
 }

@@ -14,7 +14,7 @@
 
 #define TASKS_MAX     65536 /* frames in the mailbox, beside their limit in bytes */
 #define BACKLOG       128
-#define TICK_US       50000
+#define TICK_US       100000
 #define FREE_PORTS    8 /* tried when any will do: what TCP has free may be taken for UDP */
 #define LOOPBACK      "127.0.0.1 -::1"
 #define EVERYWHERE    "*"

@@ -383,13 +383,12 @@ static bool is_due(struct front *f, unsigned partition)
         part->clean = false;
         return false;
     }
-    struct raft_status status;
-    raft_status(group_raft(g), &status);
+    uint64_t term = raft_term(group_raft(g));
     /* An entry may bring a lock although no request waits for it any more. */
-    if (status.term != part->term || group_applied(g) != part->swept)
+    if (term != part->term || group_applied(g) != part->swept)
         part->clean = false;
     part->swept = group_applied(g);
-    part->term = status.term;
+    part->term = term;
     return !part->clean;
 }
 
@@ -410,7 +409,7 @@ static void sweep_on(struct sweep *w)
     while (w->left > 0) {
         unsigned p = w->next;
         w->left--;
-        w->next = (w->next + 1) % all;
+        w->next = p + 1 < all ? p + 1 : 0;
         if (p == f->node->partitions || !is_due(f, p))
             continue;
         struct reach_part *part = &f->reach->parts[p];
