@@ -32,7 +32,7 @@ static inline bool leaf_take(struct slice *in, struct leaf_entry *ret_entry)
 {
     struct slice rest = *in;
     struct leaf_entry entry;
-    uint64_t key_len, value_len;
+    uint64_t key_len = 0, value_len = 0;
     if (!take_varint(&rest, &key_len) || !take_varint(&rest, &value_len) ||
         !take_bytes(&rest, key_len, &entry.key) || !take_bytes(&rest, value_len, &entry.value))
         return false;
