@@ -15,6 +15,15 @@
 #define BUFFER_BYTES 8192
 #define GROUP        0
 
+/* From Linux 6.13 on, a call finishes only 20 waiting operations, and not each makes a completion.
+ * After a call that brought so many, more may wait. */
+#define CALL_COMPLETIONS 16
+
+#ifndef IORING_FEAT_NO_IOWAIT /* Linux 6.15 */
+#define IORING_FEAT_NO_IOWAIT  (1U << 17)
+#define IORING_ENTER_NO_IOWAIT (1U << 7)
+#endif
+
 /* In the lowest bits of what a completion says; sockets are aligned. */
 enum tag { TAG_WATCH, TAG_RECEIVE, TAG_SEND, TAG_CANCEL, TAG_BITS = 7 };
 
@@ -151,15 +160,28 @@ void loop_ring_cancel(struct loop_ring *r, void *socket)
     mark(sqe, NULL, TAG_CANCEL);
 }
 
-int loop_ring_wait(struct loop_ring *r, int ms)
+/* Unless it is told otherwise, the kernel counts this sleep as waiting for a disk. */
+static int submit_and_sleep(struct io_uring *uring, int ms)
 {
     struct __kernel_timespec time = {.tv_sec = ms / 1000, .tv_nsec = (ms % 1000) * 1000000LL};
+    struct io_uring_getevents_arg arg = {.ts = (uintptr_t)&time};
     struct io_uring_cqe *cqe;
-    int st;
-    if (ms == 0)
-        st = io_uring_submit_and_get_events(&r->uring);
-    else
-        st = io_uring_submit_and_wait_timeout(&r->uring, &cqe, 1, &time, NULL);
+    if (!(uring->features & IORING_FEAT_NO_IOWAIT))
+        return io_uring_submit_and_wait_timeout(uring, &cqe, 1, &time, NULL);
+    int st = io_uring_sq_ready(uring) > 0 ? io_uring_submit(uring) : 0;
+    if (st < 0 || io_uring_sq_ready(uring) > 0)
+        return st;
+    unsigned flags = IORING_ENTER_GETEVENTS | IORING_ENTER_EXT_ARG | IORING_ENTER_NO_IOWAIT;
+    return io_uring_enter2((unsigned)uring->ring_fd, 0, 1, flags, (void *)&arg, sizeof(arg));
+}
+
+int loop_ring_wait(struct loop_ring *r, int ms)
+{
+    int st = ms == 0 ? io_uring_submit_and_get_events(&r->uring) : submit_and_sleep(&r->uring, ms);
+    for (unsigned had = 0; st >= 0 && io_uring_cq_ready(&r->uring) >= had + CALL_COMPLETIONS;) {
+        had = io_uring_cq_ready(&r->uring);
+        st = io_uring_get_events(&r->uring);
+    }
     if (st >= 0 || st == -ETIME || st == -EINTR || st == -EBUSY || st == -EAGAIN)
         return 0;
     errno = -st;

@@ -1,5 +1,4 @@
-/* io_uring under a loop (net/loop.c): one or two system calls a turn, however many sockets it
- * serves.
+/* io_uring under a loop (net/loop.c): a few system calls a turn for all its sockets.
  *
  * Receives and sends are queued; loop_ring_wait() hands all of them to the kernel. A send never
  * waits for room, so its end is there with the next loop_ring_events(). Everything else stays on
