@@ -138,9 +138,9 @@ cluster-faults: all ## clusters of real processes under faults, for half an hour
 
 ## Measure and ship
 .PHONY: bench
-bench: build ## measure beside Redis, Valkey and etcd, and write docs/BENCHMARKS.md
+bench: build ## measure beside Redis, Valkey and etcd, and write docs/BENCHMARKS.md (ARGS=--short: five minutes)
 	tools/deps bench
-	TORC_BUILD=$(BUILD) bench/run
+	TORC_BUILD=$(BUILD) bench/run $(ARGS)
 
 .PHONY: install
 install: build ## PREFIX=/usr/local DESTDIR=

@@ -22,7 +22,7 @@ def svg(cases: list[Result]) -> str:
     """Two cases side by side in each row. The bars of a row share one scale, which starts at zero."""
     row_height = PANEL_SPACE + ROW_HEIGHT * len(cases[0]["rounds"])
     rows = [cases[first:first + 2] for first in range(0, len(cases), 2)]
-    shapes = ['<text x="8" y="20" font-size="15">Requests a second on one node, log synced once a second. Each row has its own scale.</text>']
+    shapes = ['<text x="8" y="20" font-size="15">Requests a second on one shard, log synced once a second. Each row has its own scale.</text>']
     for row, pair in enumerate(rows):
         longest = max(median(rounds) for case in pair for rounds in case["rounds"].values())
         for column, case in enumerate(pair):

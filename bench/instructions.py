@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""Counts the instructions that a standalone node spends on SET, GET and INCR. With two builds, compares the first to the second.
+"""Counts the instructions that a standalone node spends on SET, GET, INCR and MSET. With two builds, compares the first to the second.
 
-callgrind counts the shard's thread, which runs all of a request; other threads and the kernel are left out. The node is so slow
-under callgrind that clients are never late for a turn. Runs therefore differ by less than 1 %, even on a busy machine.
+callgrind counts the shards' threads, which run all of a request; other threads and the kernel are left out. The node is so slow
+under callgrind that clients are never late for a turn. Runs with one shard therefore differ by less than 1 %, even on a busy machine.
 """
 import argparse
 import contextlib
@@ -18,12 +18,12 @@ CASES = [(1, 1), (50, 1), (1, 16), (50, 16)]  # clients, depth
 class Counted(Torc):
     """One node under callgrind."""
 
-    def __init__(self, torcd: str) -> None:
+    def __init__(self, torcd: str, shards: int) -> None:
         # valgrind 3.19 runs no other thread while one waits in io_uring. The first release has only epoll, and no such flag.
         backend = ["--io-backend", "epoll"] if "io-backend" in output(torcd, "--help") else []
-        super().__init__(Programs(torcd, torc=""), "--shards", "1", *backend, name=torcd)
+        super().__init__(Programs(torcd, torc=""), "--shards", str(shards), *backend, name=torcd)
         self.commands[0][:0] = ["valgrind", "--tool=callgrind", "--separate-threads=yes", "--callgrind-out-file=counts"]
-        self.dumps = 0
+        self.dumps, self.shards = 0, shards
 
     def load(self, command: str, clients: int, depth: int, requests: int) -> None:
         output("redis-benchmark", "-p", str(self.ports[0]), "-c", str(clients), "-P", str(depth), "-r", "1000", "-d", "100",
@@ -36,7 +36,7 @@ class Counted(Torc):
         self.load(command, clients, depth, requests)
         output("callgrind_control", "--dump", str(self.processes[0].pid))
         self.dumps += 1
-        return max(map(thread_total, glob.glob(f"{self.dir}/counts.{self.dumps}-*"))) / requests
+        return sum(sorted(map(thread_total, glob.glob(f"{self.dir}/counts.{self.dumps}-*")))[-self.shards:]) / requests
 
 
 def thread_total(path: str) -> int:
@@ -49,13 +49,14 @@ def main() -> None:
     parser.add_argument("torcd")
     parser.add_argument("other_torcd", nargs="?")
     parser.add_argument("--requests", type=int, default=10_000, help="in each case (default: %(default)s)")
+    parser.add_argument("--shards", type=int, default=1, help="of the first build; the other one has one")
     args = parser.parse_args()
     with contextlib.ExitStack() as stack:
-        nodes = [Counted(os.path.abspath(torcd)) for torcd in (args.torcd, args.other_torcd) if torcd]
+        nodes = [Counted(os.path.abspath(torcd), shards) for torcd, shards in ((args.torcd, args.shards), (args.other_torcd, 1)) if torcd]
         for node in nodes:
             stack.enter_context(node)
             node.load("set", 1, 16, 20_000)  # writes all keys
-        for command in "set", "get", "incr":
+        for command in "set", "get", "incr", "mset":
             for clients, depth in CASES:
                 first, *other = (node.count(command, clients, depth, args.requests) for node in nodes)
                 compared = f"  other {other[0]:7,.0f}  ratio {first / other[0]:.3f}" if other else ""

@@ -32,15 +32,16 @@ class Plan:
     say: typing.Callable[[str], None]
     quick: bool
     scale: float
+    short: bool
 
     def size(self, full: int) -> int:
         return max(1, round(full * self.scale) // (50 if self.quick else 1))
 
     def rounds(self, full: int = 3) -> int:
-        return 1 if self.quick else full
+        return 1 if self.quick else min(full, 3) if self.short else full
 
     def time(self, full: str = "1500ms") -> str:
-        return "300ms" if self.quick else full
+        return "300ms" if self.quick else "1s" if self.short else full
 
     def others(self, *flags: str, tls: bool = False) -> typing.Iterator[Server]:
         for name, program in ("Redis", self.programs.redis), ("Valkey", self.programs.valkey):
@@ -88,10 +89,11 @@ def alternate(plan: Plan, title: str, command: str, loads: dict[str, tuple[Serve
         first = number % len(names)
         for name in names[first:] + names[:first]:
             server, load = loads[name]
-            before_s = server.cpu_s()
+            before_s, wakeups = server.cpu_s(), server.wakeups()
             figures = load()
             server.settle()
-            found[name].append({**figures, "cpu_us": (server.cpu_s() - before_s) / figures["requests"] * 1e6})
+            found[name].append({**figures, "cpu_us": (server.cpu_s() - before_s) / figures["requests"] * 1e6,
+                                "wakeups": (server.wakeups() - wakeups) / figures["requests"]})
     plan.say(f"{title}: " + "; ".join(name + "".join(f" {one['per_s']:,.0f}" for one in found[name]) for name in names))
     return {"title": title, "command": command, "rounds": found}
 
@@ -110,7 +112,7 @@ def running(first: Server, others: typing.Iterable[Server]) -> typing.Iterator[l
 def standalone(plan: Plan) -> Result:
     keys = plan.size(1_000_000)
     common = f"-c 50 --keys {keys} --value-bytes 100 --for {plan.time()}"
-    with running(Torc(plan.programs), plan.others(*NO_REWRITE)) as servers:
+    with running(Torc(plan.programs, "--shards", "1"), plan.others(*NO_REWRITE)) as servers:
         for server in servers:
             fill(plan, server, keys)
             server.settle()
@@ -296,11 +298,6 @@ def operations(plan: Plan) -> Result:
 
     with tempfile.TemporaryDirectory() as folder:
         with TorcCluster(plan.programs) as cluster:
-            cluster.settle(window_s=0.5)
-            before_s, idle_s = cluster.cpu_s(), 0.5 if plan.quick else 5
-            time.sleep(idle_s)
-            found["idle_cores"] = (cluster.cpu_s() - before_s) / idle_s / 3
-            found["idle_bytes"] = cluster.resident_bytes() / 3
             fill(plan, cluster, keys)
             cluster.settle()
             found["backup_s"] = timed(cluster, "backup", "create", f"{folder}/backup")

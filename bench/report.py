@@ -46,10 +46,72 @@ def comparison(part: Result, program: str | None = "torc bench") -> Blocks:
 
 def standalone(part: Result) -> Blocks:
     return ["![Requests a second of GET and SET, as in the table below](images/speed.svg)",
-            text("""All servers log every write and sync the log once a second. Torc has its default settings. The others run with
+            text("""All servers log every write and sync the log once a second. Torc has one shard. The others run with
                  `--appendonly yes --save ""` and, in their favor, without automatic AOF rewrites. [Tail latency](#tail-latency)
                  shows what rewrites and Torc's flushes cost."""),
             *comparison(part)]
+
+
+def costs(part: Result, ratios: list[tuple[str, str]]) -> Blocks:
+    """A row for each case: each server's CPU time and wake-ups a request, and these ratios of CPU time."""
+    names, rows, spread = list(part["cases"][0]["rounds"]), [], 0.0
+    for case in part["cases"]:
+        rounds = case["rounds"]
+        cpu = {name: median(rounds[name], "cpu_us") for name in names}
+        spread = max(spread, *(abs(one["cpu_us"] / cpu[name] - 1) for name in names for one in rounds[name]))
+        rows.append([case["title"], *(f"{cpu[name]:,.2f}" for name in names), *(f"**{cpu[a] / cpu[b]:.2f}**" for a, b in ratios),
+                     "/".join(f"{median(rounds[name], 'wakeups'):.3f}" for name in names)])
+    return [table(["CPU µs a request", *names, *map("÷".join, ratios), "Wake-ups a request"], rows),
+            text(f"""Lower is better. The load is `redis-benchmark` with 50 clients (`bench/costs.py`). Rounds: {len(rounds[names[0]])};
+                 the largest deviation from a median is {spread:.0%}.""")]
+
+
+def first_to_others(part: Result) -> list[tuple[str, str]]:
+    first, *others = part["cases"][0]["rounds"]
+    return [(first, name) for name in others]
+
+
+def shards(part: Result) -> Blocks:
+    return [text(f"""Standalone servers with 1, 4 and 16 shards have {part['keys']:,} values of 100 bytes.
+                 [Cores and shards](operations/install.md#cores-and-shards) says what follows for larger machines.
+                 `bench/instructions.py --shards 4` counts instructions instead of time."""),
+            *costs(part, [(name, first) for first, name in first_to_others(part)])]
+
+
+def values(part: Result) -> Blocks:
+    resident = ", ".join(f"{name} {size / MIB:,.0f} MiB" for name, size in part["resident_bytes"].items())
+    return [text(f"""The servers are set up as under [Standalone](#standalone), and get {part['keys']:,} small keys. Torc is then
+                 restarted, so that its cold tier has them too. `INCR` goes to as many other keys. Large values overwrite 100 MB of each size."""),
+            *costs(part, first_to_others(part)),
+            text(f"Resident memory {part['rest_s']} s after these loads: {resident}.")]
+
+
+def disk_writes(part: Result) -> Blocks:
+    return [text(f"""A server with `{part['flags']}` gets {part['keys']:,} random values of {part['value_bytes']:,} bytes. Until it is
+                 idle again it writes **{part['written_bytes'] / part['keys'] / part['value_bytes']:.1f}** bytes to disk for each byte
+                 stored: log, flushes and compactions, as `write_bytes` of `/proc/PID/io` counts them.""")]
+
+
+def export(part: Result) -> Blocks:
+    rows = ([f"{one['keys']:,}", f"{one['export_s']:.2f}", f"{one['backup_s']:.2f}", f"**{one['export_s'] / one['backup_s']:.1f}**"]
+            for one in part["rows"])
+    return [text(f"A standalone server with `{part['flags']}` has values of 100 bytes. Its files are in the page cache."),
+            table(["Keys", "`torc export` s", "`torc backup create` s", "export÷backup"], rows, labels=0)]
+
+
+def replication(part: Result) -> Blocks:
+    other = f"The other build is `{part['other']}`." if part["other"] else "`--other-torcd` adds another build."
+    return [text(f"""All clients connect to one of three nodes with default settings, and write 100 bytes to {part['keys']:,} keys. An
+                 `MSET` is a transaction over the partitions of its keys. The figures are the sums of all nodes. {other}"""),
+            *costs(part, first_to_others(part))]
+
+
+def idle(part: Result) -> Blocks:
+    rows = ([f"{one['nodes']}", f"{one['partitions']:,}", f"{one['bytes'] / 1000:,.0f}", f"{one['cores']:.1%}", f"{one['wakeups']:,.0f}",
+             f"{one['resident_bytes'] / MIB:.0f}"] for one in part["rows"])
+    return [text(f"""Empty clusters with one shard a node are watched for {part['seconds']} s. Traffic is all that crosses the loopback
+                 interface, headers included. All but memory are sums over the nodes."""),
+            table(["Nodes", "Partitions", "kB/s", "Share of a core", "Wake-ups/s", "Resident MiB a node"], rows, labels=0)]
 
 
 def other_loads(part: Result) -> Blocks:
@@ -103,11 +165,9 @@ def tail_latency(part: Result) -> Blocks:
 
 def operations(part: Result) -> Blocks:
     keys = part["keys"]
-    return [text(f"""Three nodes with default settings are measured while empty and idle, then filled with {keys:,} keys. A restore
+    return [text(f"""Three nodes with default settings are filled with {keys:,} keys. A restore
                  replays keys as ordinary replicated writes."""),
             table(["Measurement", "Result"], [
-                ["idle node, share of a core", f"{part['idle_cores']:.1%}"],
-                ["idle node, resident memory", f"{part['idle_bytes'] / MIB:.0f} MiB"],
                 ["`torc backup create` to a local directory", f"{keys / part['backup_s']:,.0f} keys/s"],
                 ["`torc backup restore` into a new cluster", f"{keys / part['restore_s']:,.0f} keys/s"]])]
 
@@ -217,14 +277,18 @@ def huge_etcd(part: Result) -> Blocks:
 
 
 SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
-    "standalone": ("Standalone", standalone), "loads": ("Durability, TLS and scripts", other_loads), "cluster": ("Three nodes", three_nodes),
+    "standalone": ("Standalone", standalone), "shards": ("Several shards", shards), "values": ("Absent keys and large values", values),
+    "disk-writes": ("Bytes written to disk", disk_writes), "export": ("Export", export),
+    "loads": ("Durability, TLS and scripts", other_loads), "cluster": ("Three nodes", three_nodes),
+    "replication": ("The cost of replication", replication), "idle": ("Idle clusters", idle),
     "failover": ("Failover", failover), "memory": ("Memory and restart", memory), "disk": ("Data larger than memory", larger_than_memory),
-    "latency": ("Tail latency", tail_latency), "operations": ("Idle cost and backups", operations),
+    "latency": ("Tail latency", tail_latency), "operations": ("Backups", operations),
     "types": ("Collections", types), "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues), "siblings": ("Siblings", siblings),
     "feed": ("The change feed", feed),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
+SHORT = "standalone", "shards", "values", "disk-writes", "export", "replication", "idle"
 ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for every run
 
 
@@ -235,9 +299,10 @@ def introduction(results: Result) -> Blocks:
     return ["# Benchmarks",
             "<!-- Written by bench/run. The text is in bench/report.py. -->",
             *(["**This is a trial with `--quick` or `--scale`. Its figures mean nothing.**"] if results["quick"] else []),
-            text("`make bench` wrote this page. Each section is one run. To measure your own deployment, use [`torc bench`](bench.md)."),
+            text("`make bench` wrote this page. Each section is one run, with the versions that it names. To measure your own "
+                 "deployment, use [`torc bench`](bench.md)."),
             text(f"""Machine: {machine['cores']} cores ({machine['processor']}), {machine['memory_bytes'] / MIB / 1024:.0f} GiB, Linux
-                 {machine['linux']}, {machine['file_system']}. Servers: {', '.join(map(' '.join, versions.items()))}.{absent}"""),
+                 {machine['linux']}, {machine['file_system']}.{absent}"""),
             text("""Servers and the load generator share these cores and talk over loopback. The generator can be the limit, and the
                  nodes of a cluster compete for the cores and the disk. Ratios and CPU time therefore carry over to other machines
                  better than absolute rates. Redis and Valkey run without extra I/O threads."""),
@@ -247,14 +312,21 @@ def introduction(results: Result) -> Blocks:
                  that are not shown have the defaults of `torc bench`.""")]
 
 
-def page(results: Result) -> str:
+def page(results: Result, earlier: str = "") -> str:
+    """Sections that were not measured are those of the earlier page."""
     blocks = introduction(results)
+    kept = dict(section.strip().split("\n\n", 1) for section in earlier.split("\n## ")[1:])
     for name, (heading, section) in SECTIONS.items():
-        part = results["parts"].get(name)
-        if part or name not in ON_REQUEST:
-            blocks += [f"## {heading}", *(section(part) if part else ["This run did not measure it."])]
+        if part := results["parts"].get(name):
+            body = section(part)
+            versions = (" ".join(one) for one in results["machine"]["versions"].items() if one[0] in "Torc" + "".join(body))
+            blocks += [f"## {heading}", *body, f"Versions: {', '.join(versions)}."]
+        elif heading in kept or name not in ON_REQUEST:
+            blocks += [f"## {heading}", kept.get(heading, "This run did not measure it.")]
     blocks += ["## Repeat a measurement",
-               text(f"""`bench/run --only PART` repeats one section and leaves this page alone. The parts, in the order of the sections:
+               text(f"""`make bench ARGS=--short` takes five minutes, for {', '.join(f'`{name}`' for name in SHORT)}.
+                    `--only PART` repeats one section. Both leave this page alone, unless `--update` is given. The parts, in the order of the sections:
                     {', '.join(f'`{name}`' for name in SECTIONS)}. The last three run only when they are named: they put 20 GiB
-                    into 2 GiB of memory, and 100,000,000 elements into 1 GiB. Valkey is measured if `valkey-server` is on `PATH`.""")]
+                    into 2 GiB of memory, and 100,000,000 elements into 1 GiB. The newest Redis on `PATH` is measured, and Valkey
+                    if it is there; conda-forge has both, as `redis-server` and `valkey-server`.""")]
     return "\n\n".join(blocks) + "\n"

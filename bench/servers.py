@@ -1,6 +1,7 @@
 """The servers that are measured. Each runs on loopback in a temporary directory; leaving its `with` block removes both."""
 import contextlib
 import dataclasses
+import glob
 import itertools
 import json
 import os
@@ -32,6 +33,7 @@ class Programs:
     redis: str = "redis-server"
     valkey: str | None = None
     etcd_load: str | None = None
+    other_torcd: str | None = None
 
 
 def output(*command: str, codes: tuple[int, ...] = (0,)) -> str:
@@ -137,11 +139,27 @@ class Server:
 
     def cpu_s(self) -> float:
         """User and system time of all threads, and of children that have ended."""
-        ticks = 0
+        seconds = 0.0
         for process in self.processes.values():
+            seconds += time.clock_gettime(~process.pid << 3 | 2)  # the clock that clock_getcpuclockid() names
             with open(f"/proc/{process.pid}/stat", encoding="utf-8") as file:
-                ticks += sum(map(int, file.read().rsplit(")", 1)[1].split()[11:15]))
-        return ticks / TICKS_PER_S
+                seconds += sum(map(int, file.read().rsplit(")", 1)[1].split()[13:15])) / TICKS_PER_S
+        return seconds
+
+    def total(self, files: str, field: str) -> int:
+        """The sum of a field in these files of /proc/PID."""
+        found = 0
+        for process in self.processes.values():
+            for path in glob.glob(f"/proc/{process.pid}/{files}"):
+                with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(path, encoding="utf-8") as file:  # threads end
+                    found += int(re.findall(rf"^{field}:\s*(\d+)", file.read(), re.MULTILINE)[0])
+        return found
+
+    def wakeups(self) -> int:
+        return self.total("task/*/status", "voluntary_ctxt_switches")
+
+    def written_bytes(self) -> int:
+        return self.total("io", "write_bytes")
 
     def resident_bytes(self) -> int:
         pages = 0
@@ -188,19 +206,18 @@ class Redis(Server):
 
 
 class TorcCluster(Server):
-    def __init__(self, programs: Programs, *flags: str) -> None:
-        super().__init__("Torc")
-        ports = free_ports(6)
-        self.torc, self.ports, peers = programs.torc, ports[:3], ports[3:]
-        join = ",".join(f"127.0.0.1:{peer}" for peer in peers)
-        self.commands = [[programs.torcd, "--port", str(port), "--peer-port", str(peer), "--data-dir", f"data{port}", "--expect", "3",
+    def __init__(self, programs: Programs, *flags: str, name: str = "Torc", nodes: int = 3) -> None:
+        super().__init__(name)
+        self.torc, self.ports, peers = programs.torc, free_ports(nodes), free_ports(nodes)
+        join = ",".join(f"127.0.0.1:{peer}" for peer in peers[:3])
+        self.commands = [[programs.torcd, "--port", str(port), "--peer-port", str(peer), "--data-dir", f"data{port}", "--expect", str(nodes),
                           "--join", join, *flags] for port, peer in zip(self.ports, peers)]
 
     def serves(self) -> bool:
         """Every node calls the cluster healthy, and every node leads partitions."""
         for port in self.ports:
             info = ask(port, "CLUSTER INFO")[0].split()
-            if "cluster_state:ok" not in info or "cluster_size:3" not in info:
+            if "cluster_state:ok" not in info or f"cluster_size:{len(self.ports)}" not in info:
                 return False
         return all(output(self.torc, "-p", str(port), "status") for port in self.ports)
 

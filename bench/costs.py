@@ -1,0 +1,121 @@
+"""What requests and idle nodes cost where shards, nodes or the disk come in. Like parts.py, it returns raw figures."""
+import dataclasses
+import functools
+import tempfile
+import time
+
+from parts import NO_REWRITE, SMALL_MEMORY, Plan, Result, alternate, check_keys, fill, redis_benchmark, running
+from servers import Failed, Server, Torc, TorcCluster, ask, output, wait_until
+
+KEY = "key:__rand_int__"
+PAIR = f" {KEY} VALUE"
+SMALL_DISK_TABLES = "--table-memory", "128mb", "--cache-memory", "64mb", "--shards", "1"
+
+
+def load(server: Server, requests: int, arguments: str) -> dict[str, float]:
+    return redis_benchmark(server, requests, *arguments.replace("VALUE", "x" * 100).split())
+
+
+def case(plan: Plan, servers: list[Server], title: str, requests: int, arguments: str) -> Result:
+    requests = max(plan.size(requests), 800 if "-P" in arguments else 100)
+    return alternate(plan, title, arguments, {one.name: (one, functools.partial(load, one, requests, arguments)) for one in servers},
+                     plan.rounds(5))
+
+
+def shards(plan: Plan) -> Result:
+    keys = plan.size(100_000)
+    first, *others = (Torc(plan.programs, "--shards", count, name=count) for count in ("1", "4", "16"))
+    loads = [("SET", "SET" + PAIR, 400_000), ("GET", f"GET {KEY}", 500_000),
+             ("MGET of 5", "MGET" + f" {KEY}" * 5, 150_000), ("MSET of 10", "MSET" + PAIR * 10, 60_000)]
+    with running(first, others) as servers:
+        for server in servers:
+            load(server, 6 * keys, f"-P 16 -r {keys} SET" + PAIR)
+        return {"keys": keys, "cases": [case(plan, servers, f"{title}, depth {depth}", requests if depth > 1 else 35_000,
+                                             f"-P {depth} -r {keys} {command}") for depth in (16, 1) for title, command, requests in loads]}
+
+
+def flush(torc: Server) -> None:
+    """A clean stop flushes the table. The start reads the keys back."""
+    torc.processes[0].terminate()
+    torc.processes.pop(0).wait()
+    torc.start()
+    torc.settle(limit_s=30)
+
+
+def values(plan: Plan) -> Result:
+    keys = plan.size(1_000_000)
+    with running(Torc(plan.programs, "--shards", "1"), plan.others(*NO_REWRITE)) as servers:
+        for server in servers:
+            fill(plan, server, keys)
+        flush(servers[0])
+        cases = [case(plan, servers, "GET of absent keys, depth 16", 600_000, "-P 16 -r 1000000000 GET absent:__rand_int__"),
+                 case(plan, servers, "INCR, depth 16", 400_000, f"-P 16 -r {keys} INCR n:__rand_int__")]
+        for db, (title, size, requests) in enumerate([("10 kB", 10_000, 20_000), ("100 kB", 100_000, 3_000), ("1 MB", 1_000_000, 300)], start=1):
+            some = f"--dbnum {db} -r {plan.size(100_000_000 // size)} -d {size}"
+            cases += [case(plan, servers, f"SET of {title}", requests, f"{some} -t set"),
+                      case(plan, servers, f"GET of {title}", 2 * requests, f"{some} -t get")]
+        rest_s = 1 if plan.quick else 12
+        time.sleep(rest_s)
+        return {"keys": keys, "cases": cases, "rest_s": rest_s, "resident_bytes": {one.name: one.resident_bytes() for one in servers}}
+
+
+def disk_writes(plan: Plan) -> Result:
+    """Keys are hashed into partitions, so each flush overlaps all earlier ones."""
+    keys, size = plan.size(20_000), 100_000
+    with Torc(plan.programs, *SMALL_DISK_TABLES) as torc:
+        before = torc.written_bytes()
+        fill(plan, torc, keys, f"--value-bytes {size}")
+        torc.settle(limit_s=60, window_s=0.2 if plan.quick else 2)
+        return {"keys": keys, "value_bytes": size, "flags": " ".join(SMALL_DISK_TABLES), "written_bytes": torc.written_bytes() - before}
+
+
+def export(plan: Plan) -> Result:
+    def timed(server: Server, *words: str) -> float:
+        began = time.monotonic()
+        output(plan.programs.torc, "-p", str(server.ports[0]), "--timeout", "60s", *words)
+        return time.monotonic() - began
+
+    rows = []
+    for keys in plan.size(300_000), plan.size(3_000_000):
+        with Torc(plan.programs, *SMALL_MEMORY) as torc, tempfile.TemporaryDirectory() as folder:
+            fill(plan, torc, keys)
+            check_keys(torc, keys)
+            torc.settle(limit_s=20)
+            rows.append({"keys": keys, "export_s": timed(torc, "export", f"{folder}/keys.jsonl"),
+                         "backup_s": timed(torc, "backup", "create", f"{folder}/backup")})
+            with open(f"{folder}/keys.jsonl", "rb") as file:
+                if (found := sum(1 for _ in file)) != keys:
+                    raise Failed(f"the export has {found} of {keys} keys")
+    return {"flags": " ".join(SMALL_MEMORY), "rows": rows}
+
+
+def replication(plan: Plan) -> Result:
+    keys, other = plan.size(100_000), plan.programs.other_torcd
+    others = [TorcCluster(dataclasses.replace(plan.programs, torcd=other), name="other build")] if other else []
+    loads = [("SET, depth 1", 15_000, "SET" + PAIR), ("SET, depth 16", 80_000, "-P 16 SET" + PAIR),
+             ("MSET of 2", 5_000, "MSET" + PAIR * 2), ("MSET of 10", 2_000, "MSET" + PAIR * 10)]
+    with running(TorcCluster(plan.programs), others) as clusters:
+        for cluster in clusters:
+            wait_until("transactions", functools.partial(ask, cluster.ports[0], "MSET a 1 b 1"))
+            cluster.settle(window_s=0.5)
+        return {"keys": keys, "other": other and output(other, "--version").strip(),
+                "cases": [case(plan, clusters, title, requests, f"-r {keys} {command}") for title, requests, command in loads]}
+
+
+def loopback_bytes() -> int:
+    with open("/sys/class/net/lo/statistics/tx_bytes", encoding="utf-8") as file:
+        return int(file.read())
+
+
+def idle(plan: Plan) -> Result:
+    rows, seconds = [], 0.5 if plan.quick else 5
+    for nodes, partitions in [(3, 256), (4, 64)] if plan.quick else [(3, 256), (3, 4096), (24, 256)]:
+        with TorcCluster(plan.programs, "--partitions", str(partitions), "--shards", "1", nodes=nodes) as cluster:
+            time.sleep(2 * seconds)
+            cpu_s, wakeups, sent = cluster.cpu_s(), cluster.wakeups(), loopback_bytes()
+            time.sleep(seconds)
+            rows.append({"nodes": nodes, "partitions": partitions, "cores": (cluster.cpu_s() - cpu_s) / seconds,
+                         "wakeups": (cluster.wakeups() - wakeups) / seconds, "bytes": (loopback_bytes() - sent) / seconds,
+                         "resident_bytes": cluster.resident_bytes() / nodes})
+        plan.say(f"{nodes} nodes, {partitions} partitions: {rows[-1]['cores']:.1%} of a core, {rows[-1]['bytes']:,.0f} B/s")
+    return {"seconds": seconds, "rows": rows}
