@@ -151,7 +151,7 @@ class Cluster:
         self.nodes = []
         self.waits = Waits(self.nodes) if failover else None
         for _ in range(nodes):
-            self._make()
+            self.make()
         if alone:
             self.nodes[0].start()
             return
@@ -192,7 +192,7 @@ class Cluster:
             print("  data and logs are in " + kept)
         remove_dir(self.dir)
 
-    def _make(self, extra=()):
+    def make(self, extra=()):
         index = len(self.nodes)
         data_dir = os.path.join(self.dir, "n%d" % (index + 1))
         os.mkdir(data_dir)
@@ -213,7 +213,7 @@ class Cluster:
     def add(self, through=None, extra=(), wait=True):
         """One more node, which joins; its index. `through`: the node that it is told of."""
         known = self.nodes[through] if through is not None else next(node for node in self.nodes if node.alive())
-        node = self._make(["--join", known.peer] + list(extra))
+        node = self.make(["--join", known.peer] + list(extra))
         node.spawn()
         if wait:
             node.wait_ready()

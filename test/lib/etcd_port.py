@@ -46,7 +46,7 @@ class EtcdCluster(Cluster):
         if init:
             self.until("the store", lambda: init_store(self.nodes[0]).code == 0)
 
-    def _make(self, extra=()):
+    def make(self, extra=()):
         port = free_port()
         node = super()._make([*port_flags(port), *extra])
         node.etcd_port = port
