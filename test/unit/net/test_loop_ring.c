@@ -132,6 +132,21 @@ static int teardown(void **state)
     return 0;
 }
 
+/* So one sync of the log covers all clients that were waiting. */
+static void test_one_turn_takes_all_that_came(void **state)
+{
+    const unsigned count = 300;
+    for (unsigned i = 0; i < count; i++)
+        peer_open(&peers[i], got + i, 1);
+    for (unsigned i = 0; i < count; i++)
+        assert_int_equal(write(peers[i].other, "x", 1), 1);
+    turn();
+    for (unsigned i = 0; i < count; i++)
+        assert_int_equal(peers[i].received, 1);
+    for (unsigned i = 0; i < count; i++)
+        peer_close(&peers[i]);
+}
+
 static void test_requests(void **state)
 {
     struct peer *p = &peers[0];
@@ -375,6 +390,7 @@ int main(void)
     char why[LOOP_PROBE_BYTES];
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_requests, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_one_turn_takes_all_that_came, setup, teardown),
         cmocka_unit_test_setup_teardown(test_much, setup, teardown),
         cmocka_unit_test_setup_teardown(test_nothing_is_taken_unasked, setup, teardown),
         cmocka_unit_test_setup_teardown(test_buffers_run_out, setup, teardown),
