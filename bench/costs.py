@@ -107,11 +107,21 @@ def loopback_bytes() -> int:
         return int(file.read())
 
 
+def leaders_stay(cluster: Server, seconds: float) -> bool:
+    """A new cluster hands leaderships over until they are evenly spread."""
+    def leaders() -> str:
+        return output("redis-cli", "-p", str(cluster.ports[0]), "CLUSTER", "SLOTS")
+
+    before = leaders()
+    time.sleep(seconds)
+    return leaders() == before
+
+
 def idle(plan: Plan) -> Result:
     rows, seconds = [], 0.5 if plan.quick else 5
     for nodes, partitions in [(3, 256), (4, 64)] if plan.quick else [(3, 256), (3, 4096), (24, 256)]:
         with TorcCluster(plan.programs, "--partitions", str(partitions), "--shards", "1", nodes=nodes) as cluster:
-            time.sleep(2 * seconds)
+            wait_until("settled leaders", functools.partial(leaders_stay, cluster, seconds))
             cpu_s, wakeups, sent = cluster.cpu_s(), cluster.wakeups(), loopback_bytes()
             time.sleep(seconds)
             rows.append({"nodes": nodes, "partitions": partitions, "cores": (cluster.cpu_s() - cpu_s) / seconds,

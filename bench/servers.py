@@ -210,11 +210,16 @@ class TorcCluster(Server):
         super().__init__(name)
         self.torc, self.ports, peers = programs.torc, free_ports(nodes), free_ports(nodes)
         join = ",".join(f"127.0.0.1:{peer}" for peer in peers[:3])
-        self.commands = [[programs.torcd, "--port", str(port), "--peer-port", str(peer), "--data-dir", f"data{port}", "--expect", str(nodes),
+        self.commands = [[programs.torcd, "--port", str(port), "--peer-port", str(peer), "--data-dir", f"data{port}",
                           "--join", join, *flags] for port, peer in zip(self.ports, peers)]
+        for command in self.commands[:3]:
+            command += ["--expect", "3"]
 
     def serves(self) -> bool:
         """Every node calls the cluster healthy, and every node leads partitions."""
+        if len(self.ports) > 3:
+            ask(self.ports[0], "CLUSTER SET moves-per-node 32", "CLUSTER SET moves 1024")
+            output(self.torc, "-p", str(self.ports[0]), "cluster", "moves", "--watch")
         for port in self.ports:
             info = ask(port, "CLUSTER INFO")[0].split()
             if "cluster_state:ok" not in info or f"cluster_size:{len(self.ports)}" not in info:
