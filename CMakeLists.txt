@@ -65,8 +65,10 @@ if(TORC_ROCKSDB)
 else()
   find_library(ROCKSDB_STATIC NAMES librocksdb.a REQUIRED)
 endif()
-# src/store/rocks_errors.cc has the wrappers.
+# src/store/rocks_errors.cc and src/store/rocks_blobs.cc have the wrappers.
 set(ROCKSDB_WRAPS -Wl,--wrap=_ZN7rocksdb12BlockFetcher17ReadBlockContentsEv
+  -Wl,--wrap=_ZN7rocksdb15BlobFileBuilder3AddERKNS_5SliceES3_PNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEE
+  -Wl,--wrap=_ZN7rocksdb10BlobSource7GetBlobERKNS_11ReadOptionsERKNS_5SliceEmmmmNS_15CompressionTypeEPNS_18FilePrefetchBufferEPNS_13PinnableSliceEPm
   -Wl,--wrap=_ZN7rocksdb24NewErrorInternalIteratorINS_5SliceEEEPNS_20InternalIteratorBaseIT_EERKNS_6StatusEPNS_5ArenaE)
 set(ROCKSDB_LIBS ${ROCKSDB_WRAPS} ${ROCKSDB_STATIC} snappy z bz2 lz4 zstd Threads::Threads dl ${ROCKSDB_STDCXX})
 

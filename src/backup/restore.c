@@ -26,6 +26,8 @@
 /* The last eight bytes of each table file: RocksDB's magic number of block based tables. */
 #define TABLE_MAGIC             UINT64_C(0x88e241b785f4cff7)
 #define TABLE_MAGIC_BYTES       8
+#define BLOB_MAGIC              0x00248f37u /* begins the footer of a blob file */
+#define BLOB_FOOTER_BYTES       32
 #define IDENTITY_LINE_BYTES_MAX 256
 
 static int join(char path[PATH_MAX], const char *dir, const char *name, struct failure *failure)
@@ -177,15 +179,19 @@ static int copy_file(const char *from, const char *to, mode_t mode, struct resto
     return result;
 }
 
-/* Table files of RocksDB are never written again, so that both directories may share them. */
-static bool is_immutable(const char *dir, const char *name)
+static bool ends_with(const char *text, const char *end)
 {
-    size_t len = strlen(name), dir_len = strlen(dir);
-    return len > 4 && strcmp(name + len - 4, ".sst") == 0 && dir_len >= 6 &&
-           strcmp(dir + dir_len - 6, "/rocks") == 0;
+    size_t len = strlen(text), end_len = strlen(end);
+    return len >= end_len && strcmp(text + len - end_len, end) == 0;
 }
 
-/* A table file that was cut off, or whose end is something else. */
+/* RocksDB never writes table and blob files again, so that both directories may share them. */
+static bool is_immutable(const char *dir, const char *name)
+{
+    return (ends_with(name, ".sst") || ends_with(name, ".blob")) && ends_with(dir, "/rocks");
+}
+
+/* A table or blob file that was cut off, or whose end is something else. */
 static int check_table(const char *path, struct failure *failure)
 {
     uint8_t end[TABLE_MAGIC_BYTES] = {0};
@@ -197,9 +203,10 @@ static int check_table(const char *path, struct failure *failure)
             close(fd);
         return failure_errno(failure, err, "can't read", path);
     }
-    bool whole = st.st_size >= TABLE_MAGIC_BYTES &&
-                 pread(fd, end, sizeof(end), st.st_size - TABLE_MAGIC_BYTES) == sizeof(end) &&
-                 bytes_get_u64(end) == TABLE_MAGIC;
+    bool blob = ends_with(path, ".blob");
+    off_t at = st.st_size - (blob ? BLOB_FOOTER_BYTES : TABLE_MAGIC_BYTES);
+    bool whole = at >= 0 && pread(fd, end, sizeof(end), at) == sizeof(end) &&
+                 (blob ? bytes_get_u32(end) == BLOB_MAGIC : bytes_get_u64(end) == TABLE_MAGIC);
     close(fd);
     if (!whole)
         return failure_set(failure, ST_CORRUPT,

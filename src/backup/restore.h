@@ -4,6 +4,7 @@
  *   snapshot/torc.identity   marks the directory as complete; copied
  *   snapshot/log/...         copied: the server goes on writing in them
  *   snapshot/rocks/N.sst     never written again: linked where the file system can, else copied
+ *   snapshot/rocks/N.blob    the same
  *   snapshot/rocks/...       all others are copied
  *
  * Everything is made in DATA_DIR.tmp and synced, then renamed: DATA_DIR is complete or not there.

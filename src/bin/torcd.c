@@ -44,7 +44,7 @@ static int show(void (*print)(struct buffer *out), const char *heading)
 static const char usage[] =
     "Usage: torcd [PORT | FILE] [--config FILE] [--SETTING VALUE ...]\n"
     "       torcd --hash-password      (reads it from standard input, prints its hash)\n"
-    "       torcd --verify-table FILE  (checks a file rocks/*.sst; exits with 65 if damaged)\n"
+    "       torcd --verify-table FILE  (checks a .sst or .blob file; exits with 65 if damaged)\n"
     "The Torc key-value server. Settings come from flags, else from the environment\n"
     "(TORC_DATA_DIR=...), else from the file, else they have the value in brackets.\n"
     "The file may be a redis.conf or valkey.conf.\n\n";

@@ -18,6 +18,7 @@
 #include "cluster/cluster_tolerance.h"
 #include "group/groups.h"
 #include "group/quorums.h"
+#include "node/cold_file.h"
 #include "ring/slot.h"
 
 #define CLOCK_FAR_MS    10000
@@ -586,13 +587,13 @@ static void judge_node(const struct cluster_facts *f, bool alone, struct cluster
 
 static void judge_damage(const struct cluster_facts *f, struct cluster_health *h)
 {
-    char name[40] = "in rocks/", others[40] = "";
+    char name[COLD_FILE_PATH_BYTES] = "in rocks/", others[40] = "";
     unsigned long long count = __atomic_load_n(&f->node->damaged_files, __ATOMIC_RELAXED);
     unsigned long long number = __atomic_load_n(&f->node->damaged_file, __ATOMIC_RELAXED);
     if (count == 0)
         return;
     if (number != 0)
-        snprintf(name, sizeof(name), "rocks/%06llu.sst", number);
+        cold_file_path(number, name);
     if (count > 1)
         snprintf(others, sizeof(others), " (and %llu more)", count - 1);
     h->stands |= h->reason_count == 0;

@@ -11,6 +11,7 @@
 #include "base/logger.h"
 #include "base/status.h"
 #include "net/os.h"
+#include "node/cold_file.h"
 
 #define ALARM_EVERY_MS  1000
 #define REMIND_EVERY_MS 60000 /* once the tier is unwritable, all its writes fail alike */
@@ -29,16 +30,17 @@ void tier_alarm_free(struct tier_alarm *a)
     pthread_mutex_destroy(&a->lock);
 }
 
-/* The name of the table file in RocksDB's words, without its directory; "" when there is none. */
+/* The name of the file in RocksDB's words, without its directory; "" when there is none. */
 static void file_named(const char *why, char name[FILE_NAME_BYTES])
 {
-    const char *end = strstr(why, ".sst"), *start = end;
+    const char *suffix = strstr(why, ".sst") != NULL ? ".sst" : ".blob";
+    const char *end = strstr(why, suffix), *start = end;
     name[0] = '\0';
     if (end == NULL)
         return;
     while (start > why && start[-1] >= '0' && start[-1] <= '9')
         start--;
-    snprintf(name, FILE_NAME_BYTES, "%.*s", (int)(end + 4 - start), start);
+    snprintf(name, FILE_NAME_BYTES, "%.*s", (int)(end + strlen(suffix) - start), start);
 }
 
 /* With the lock held. */
@@ -57,7 +59,8 @@ void tier_alarm_failed(struct tier_alarm *a, int st, const char *why)
     file_named(why, file);
     pthread_mutex_lock(&a->lock);
     if (st == ST_CORRUPT)
-        note_damaged(a, strtoull(file, NULL, 10));
+        note_damaged(a, strtoull(file, NULL, 10) |
+                            (strstr(file, ".blob") != NULL ? COLD_FILE_BLOB : 0));
     uint64_t now_ms = os_mono_ms(), unsaid = a->unsaid;
     if (a->st == 0) {
         a->st = st;
@@ -119,8 +122,8 @@ bool tier_alarm_look(struct tier_alarm *a, struct tier *tier, bool flush_damaged
 
 static bool is_gone(const char *data_dir, uint64_t number)
 {
-    char path[PATH_MAX];
-    snprintf(path, sizeof(path), "%s/rocks/%06" PRIu64 ".sst", data_dir, number);
+    char path[PATH_MAX], file[COLD_FILE_PATH_BYTES];
+    snprintf(path, sizeof(path), "%s/%s", data_dir, cold_file_path(number, file));
     return number != 0 && access(path, F_OK) < 0 && errno == ENOENT;
 }
 

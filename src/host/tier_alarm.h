@@ -25,7 +25,7 @@ struct tier_alarm {
     int st; /* the first failure's, 0: none yet */
     char first[ALARM_WORDS_BYTES_MAX];
     uint64_t said_ms, unsaid;          /* when the last line was written; failures since then */
-    uint64_t damaged[ALARM_FILES_MAX]; /* numbers of table files; 0: RocksDB named no file */
+    uint64_t damaged[ALARM_FILES_MAX]; /* as in node/cold_file.h; 0: RocksDB named no file */
     unsigned damaged_count;
     uint64_t background_errors, looked_ms, advised_ms;
     bool damage_met; /* since the last look */

@@ -11,6 +11,8 @@
  * sooner, compacts sooner, and keeps no spare segments of the log. And on a node alone writers
  * wait, for some seconds at most, while a compaction is under way, which gives back what it read.
  *
+ * Room for emptying some blob files is kept, too (store/rocks_room.h).
+ *
  * On file systems that take new blocks for what is overwritten, the log's files are overwritten in
  * place where that can be asked for (btrfs). Elsewhere two more segments are kept, and so they are
  * while a snapshot of the file system has the blocks of the ballast, and thus the log's, too.

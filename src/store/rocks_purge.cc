@@ -8,6 +8,8 @@
 #include <rocksdb/db.h>
 #include <rocksdb/table_properties.h>
 
+#include "base/bytes.h"
+#include "store/blob_format.h"
 #include "store/tier_sample.h"
 
 /* As RocksDB's db/c.cc has it. */
@@ -35,6 +37,8 @@ class sampler : public rocksdb::TablePropertiesCollector
         }
         /* An older version of a row is there for a snapshot, and no filter is asked about it. */
         bool stays = type != rocksdb::kEntryPut || key == previous_;
+        if (type == rocksdb::kEntryBlobIndex && key != previous_)
+            add_blob(key, blob_format_referred_bytes(value.data(), value.size()));
         previous_.assign(key.data(), key.size());
         tier_sample_add(&sample_, key.data(), key.size(), value.data(), value.size(), stays);
         return rocksdb::Status::OK();
@@ -43,6 +47,9 @@ class sampler : public rocksdb::TablePropertiesCollector
     {
         char bytes[TIER_SAMPLE_BYTES_MAX];
         (*properties)[TIER_SAMPLE_NAME].assign(bytes, tier_sample_encode(&sample_, bytes));
+        if (!runs_.empty())
+            (*properties)[ROCKS_RUNS_NAME].assign(reinterpret_cast<const char *>(runs_.data()),
+                                                  runs_.size() * sizeof(rocks_run));
         return rocksdb::Status::OK();
     }
     bool NeedCompact() const override
@@ -59,7 +66,18 @@ class sampler : public rocksdb::TablePropertiesCollector
     }
 
   private:
+    void add_blob(const rocksdb::Slice &key, uint64_t bytes)
+    {
+        constexpr size_t len = sizeof(rocks_run::prefix);
+        if (key.size() < len)
+            return;
+        if (runs_.empty() || memcmp(runs_.back().prefix, key.data(), len) != 0)
+            memcpy(runs_.emplace_back().prefix, key.data(), len);
+        bytes_put_u64(runs_.back().bytes, bytes_get_u64(runs_.back().bytes) + bytes);
+    }
+
     tier_sample sample_ = {};
+    std::vector<rocks_run> runs_;
     std::string previous_;
     bool drops_generation_ = false;
 };
@@ -104,7 +122,7 @@ void rocks_purge_list(rocksdb_t *db, void (*each)(void *ctx, const struct rocks_
         if (table == tables.end())
             continue; /* compacted meanwhile */
         const rocksdb::UserCollectedProperties &own = table->second->user_collected_properties;
-        auto sample = own.find(TIER_SAMPLE_NAME);
+        auto sample = own.find(TIER_SAMPLE_NAME), runs = own.find(ROCKS_RUNS_NAME);
         const rocks_file file = {
             table->first.c_str(),
             f.level,
@@ -115,6 +133,9 @@ void rocks_purge_list(rocksdb_t *db, void (*each)(void *ctx, const struct rocks_
             f.smallestkey.size(),
             f.largestkey.size(),
             sample != own.end() ? sample->second.size() : 0,
+            f.oldest_blob_file_number,
+            runs != own.end() ? reinterpret_cast<const rocks_run *>(runs->second.data()) : nullptr,
+            runs != own.end() ? runs->second.size() / sizeof(rocks_run) : 0,
         };
         each(ctx, &file);
     }

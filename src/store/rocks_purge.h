@@ -16,12 +16,23 @@ extern "C" {
  * is compacted into the next level, until the range has met all rows that it hides. */
 void rocks_purge_options(rocksdb_options_t *options);
 
+/* What one keyspace of a partition has in blob files. A table stores its runs as ROCKS_RUNS_NAME,
+ * whose number is that of the format. */
+#define ROCKS_RUNS_NAME "torc.blobs.1"
+struct rocks_run {
+    char prefix[10];  /* of the row keys */
+    uint8_t bytes[8]; /* u64, little endian */
+};
+
 struct rocks_file {
     const char *path;
     int level;
     uint64_t bytes;
     const char *first, *last, *sample; /* first and last key; sample NULL: written without one */
     size_t first_len, last_len, sample_len;
+    uint64_t oldest_blob; /* the number of the oldest blob file that it refers to; 0: none */
+    const struct rocks_run *runs;
+    size_t runs_count;
 };
 
 /* The file is borrowed for the call of `each`. Reads the end of every file that is not open. */

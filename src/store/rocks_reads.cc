@@ -75,6 +75,8 @@ class random_file : public rocksdb::FSRandomAccessFile
     {
         static const int advice[] = {POSIX_FADV_NORMAL, POSIX_FADV_RANDOM, POSIX_FADV_SEQUENTIAL,
                                      POSIX_FADV_WILLNEED, POSIX_FADV_DONTNEED};
+        if (rocksdb::Slice(name_).ends_with(".blob"))
+            return; /* RocksDB's iterators don't read ahead in these, so the system has to */
         posix_fadvise(fd_, 0, 0, advice[pattern]);
     }
 
@@ -144,6 +146,18 @@ class file_system : public rocksdb::FileSystemWrapper
             return rocksdb::IOStatus::IOError(name, strerror(errno));
         result->reset(new random_file(name, fd));
         return rocksdb::IOStatus::OK();
+    }
+    /* Asked before a blob file is opened. */
+    rocksdb::IOStatus GetFileSize(const std::string &name, const rocksdb::IOOptions &options,
+                                  uint64_t *bytes, rocksdb::IODebugContext *debug) override
+    {
+        if (nowait) {
+            int fd = open_cached(name.c_str());
+            if (fd < 0)
+                return rocksdb::IOStatus::TimedOut();
+            close(fd);
+        }
+        return target()->GetFileSize(name, options, bytes, debug);
     }
 };
 

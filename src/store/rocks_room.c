@@ -8,6 +8,8 @@
 
 /* Below level 0 a compaction is of some files and of those they overlap in the next level. */
 #define COMPACT_BYTES_MAX (UINT64_C(1) << 30)
+#define VICTIM_BYTES_MIN  (UINT64_C(512) << 20)
+#define VICTIM_ROUNDS_MAX 16
 #define STAT_BLOCK_BYTES  512
 
 static uint64_t property(rocksdb_t *db, const char *name)
@@ -16,8 +18,13 @@ static uint64_t property(rocksdb_t *db, const char *name)
     return rocksdb_property_int(db, name, &value) == 0 ? value : 0;
 }
 
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
 /* Of lines "level files mebibytes" behind a head. */
-uint64_t rocks_room_compact_bytes(rocksdb_t *db)
+static uint64_t table_bytes(rocksdb_t *db, uint64_t below_level0_max)
 {
     char *text = rocksdb_property_value(db, "rocksdb.levelstats");
     uint64_t first = 0, others = 0;
@@ -30,20 +37,46 @@ uint64_t rocks_room_compact_bytes(rocksdb_t *db)
         at += at != NULL;
     }
     rocksdb_free(text);
-    return first + (others < COMPACT_BYTES_MAX ? others : COMPACT_BYTES_MAX);
+    return first + least(others, below_level0_max);
+}
+
+uint64_t rocks_room_level0_bytes(rocksdb_t *db)
+{
+    return table_bytes(db, 0);
+}
+
+uint64_t rocks_room_blob_bytes(rocksdb_t *db)
+{
+    uint64_t bytes = property(db, "rocksdb.live-blob-file-size");
+    return bytes - least(bytes, property(db, "rocksdb.live-blob-file-garbage-size"));
+}
+
+/* Each round of victims may rewrite all tables. So it is as large as they are, or there are few. */
+uint64_t rocks_room_victim_bytes(rocksdb_t *db)
+{
+    uint64_t bytes = least(property(db, "rocksdb.live-sst-files-size"),
+                           rocks_room_blob_bytes(db) / VICTIM_ROUNDS_MAX);
+    return bytes > VICTIM_BYTES_MIN ? bytes : VICTIM_BYTES_MIN;
+}
+
+uint64_t rocks_room_compact_bytes(rocksdb_t *db)
+{
+    return table_bytes(db, COMPACT_BYTES_MAX) +
+           least(rocks_room_blob_bytes(db), rocks_room_victim_bytes(db));
 }
 
 /* What is in the directory beyond the files of the newest version. One that is being taken over has
  * two names for a moment. */
 uint64_t rocks_room_passing_bytes(rocksdb_t *db, const char *path)
 {
-    uint64_t all = 0, live = property(db, "rocksdb.live-sst-files-size");
+    uint64_t all = 0, live = property(db, "rocksdb.live-sst-files-size") +
+                             property(db, "rocksdb.live-blob-file-size");
     struct stat info;
     DIR *d = opendir(path);
     if (d == NULL)
         return 0;
     for (struct dirent *entry; (entry = readdir(d)) != NULL;)
-        if (strstr(entry->d_name, ".sst") != NULL &&
+        if ((strstr(entry->d_name, ".sst") != NULL || strstr(entry->d_name, ".blob") != NULL) &&
             fstatat(dirfd(d), entry->d_name, &info, 0) == 0)
             all += (uint64_t)info.st_blocks * STAT_BLOCK_BYTES;
     closedir(d);

@@ -12,3 +12,8 @@ uint64_t rocks_room_compact_bytes(rocksdb_t *db);
 uint64_t rocks_room_passing_bytes(rocksdb_t *db, const char *path);
 bool rocks_room_compacts(rocksdb_t *db); /* right now */
 void rocks_room_reclaim(rocksdb_t *db);
+
+uint64_t rocks_room_level0_bytes(rocksdb_t *db);
+uint64_t rocks_room_blob_bytes(rocksdb_t *db); /* without garbage */
+/* Room is kept for emptying blob files of so many bytes at a time. */
+uint64_t rocks_room_victim_bytes(rocksdb_t *db);

@@ -7,6 +7,7 @@
 #include <rocksdb/sst_file_reader.h>
 #include <rocksdb/table.h>
 
+#include "store/blob_format.h"
 #include "store/rocks_errors.h"
 
 extern "C" {
@@ -19,6 +20,8 @@ constexpr double ANY_BITS_PER_KEY = 10; /* a reader takes the number from the fi
  * policy, but drops their errors: rocks_errors.h catches these. */
 int rocks_verify_table(const char *path, char *why, size_t why_bytes)
 {
+    if (rocksdb::Slice(path).ends_with(".blob"))
+        return blob_format_verify(path, why, why_bytes);
     rocksdb::BlockBasedTableOptions table;
     table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(ANY_BITS_PER_KEY));
     rocksdb::Options options;

@@ -1,4 +1,4 @@
-/* Checks one table file of the cold tier, without a database around it. */
+/* Checks one table or blob file of the cold tier, without a database around it. */
 #pragma once
 
 #include <stddef.h>

@@ -282,6 +282,7 @@ int tier_rocks_rewrite(struct tier *t, uint64_t older_than_s)
     struct tier_rocks *r = rocks_of(t);
     char text[24];
     snprintf(text, sizeof(text), "%llu", (unsigned long long)older_than_s);
+    atomic_store(&r->blobs.rewrite_after_s, older_than_s);
     int st = rocks_set_option(r, "ttl", text); /* despite its name, it only moves rows down */
     if (st != 0 || !atomic_load(&r->expiring))
         return st;
@@ -394,7 +395,8 @@ static void rocks_stats(struct tier *t, struct tier_stats *ret_stats)
 {
     struct tier_rocks *r = rocks_of(t);
     *ret_stats = (struct tier_stats){
-        .disk_bytes = rocks_property(r, "rocksdb.total-sst-files-size"),
+        .disk_bytes = rocks_property(r, "rocksdb.total-sst-files-size") +
+                      rocks_property(r, "rocksdb.total-blob-file-size"),
         .cache_bytes = rocksdb_cache_get_usage(r->cache),
         .rows_estimate = rows_estimate(r),
         .level0_files = rocks_level0_files(r),
@@ -442,6 +444,7 @@ static void rocks_sizes(struct tier *t, const struct tier_range *ranges, size_t 
         rocks_status(r, error);
         ret_bytes[i] = ret_bytes[i] / 1000 * permille + ret_bytes[i] % 1000 * permille / 1000;
     }
+    rocks_blobs_add_sizes(r, ranges, count, ret_bytes);
 }
 
 const struct tier_ops rocks_ops = {

@@ -9,7 +9,6 @@
 
 #include "base/mem.h"
 #include "base/status.h"
-#include "store/pace.h"
 #include "store/rocks_files.h"
 #include "store/rocks_logger.h"
 #include "store/rocks_options.h"
@@ -42,24 +41,6 @@ bool rocks_may_forget(void *rocks, const char *key, size_t key_len, const char *
     return !is_meta(key, key_len) && /* its value is no record */
            tier_may_forget(&r->base.keep, &r->policy, slice_make(key, key_len),
                            slice_make(value, value_len));
-}
-
-static unsigned char filter_row(void *ctx, int level, const char *key, size_t key_len,
-                                const char *value, size_t value_len, char **ret_value,
-                                size_t *ret_len, unsigned char *ret_changed)
-{
-    *ret_changed = 0;
-    pace_row(key_len + value_len);
-    return rocks_may_forget(ctx, key, key_len, value, value_len);
-}
-
-static const char *filter_name(void *ctx)
-{
-    return "torc.policy";
-}
-
-static void filter_destroy(void *ctx)
-{
 }
 
 /* --- opening --- */
@@ -102,8 +83,7 @@ static void options_compaction(struct tier_rocks *r, rocksdb_options_t *options,
     rocksdb_options_set_soft_pending_compaction_bytes_limit(options, 0);
     rocksdb_options_set_hard_pending_compaction_bytes_limit(options, 0);
     rocksdb_options_set_bytes_per_sync(options, 1u << 20);
-    r->filter = rocksdb_compactionfilter_create(r, filter_destroy, filter_row, filter_name);
-    rocksdb_options_set_compaction_filter(options, r->filter);
+    rocks_blobs_configure(r, options);
 }
 
 /* By itself RocksDB compacts files when they are 30 days old, all of them where there is a filter:
@@ -206,11 +186,14 @@ static int rocks_open_db(struct tier_rocks *r, const struct tier_rocks_options *
         rocksdb_free(text);
         return ST_NOTFOUND;
     }
+    int st = rocks_blobs_open(r, error, error_bytes);
+    if (st != 0)
+        return st;
     BUFFER_AUTO struct buffer dir = {0};
     buffer_printf(&dir, "%s/bulk", o->path);
     buffer_append_u8(&dir, 0);
     r->bulk_dir = mem_strdup((const char *)dir.data);
-    int st = bulk_dir_prepare(r->bulk_dir);
+    st = bulk_dir_prepare(r->bulk_dir);
     if (st == 0)
         st = rocks_sequence_begin(r);
     if (st == 0)
@@ -235,6 +218,8 @@ int tier_rocks_open(const struct tier_rocks_options *options, char *error, size_
         options->cache_bytes > CACHE_BYTES_MIN ? options->cache_bytes : CACHE_BYTES_MIN;
     r->base.ops = &rocks_ops;
     pthread_mutex_init(&r->turn, NULL);
+    pthread_mutex_init(&r->blobs.lock, NULL);
+    r->purge.percent = TIER_ROCKS_PURGE_NONE;
     r->base.keep.unread = true;
     r->policy = options->policy;
     r->path = mem_strdup(options->path);
@@ -294,8 +279,6 @@ void rocks_close(struct tier *t)
         rocksdb_options_destroy(r->sst_options);
     if (r->options != NULL)
         rocksdb_options_destroy(r->options);
-    if (r->filter != NULL)
-        rocksdb_compactionfilter_destroy(r->filter);
     if (r->cache != NULL)
         rocksdb_cache_destroy(r->cache);
     if (r->logger != NULL)
@@ -304,6 +287,8 @@ void rocks_close(struct tier *t)
         rocksdb_env_destroy(r->env);
     tier_keep_done(&r->base.keep);
     pthread_mutex_destroy(&r->turn);
+    pthread_mutex_destroy(&r->blobs.lock);
+    buffer_free(&r->blobs.runs);
     free(r->path);
     free(r->bulk_dir);
     free(r);

@@ -1,6 +1,7 @@
 /* Inside the tier on RocksDB; included by tier_rocks*.c only.
  *
  *   tier_rocks.c        points, iterators, checkpoints, room, figures
+ *   tier_rocks_blobs.c  large values in blob files
  *   tier_rocks_bulk.c   files of rows and of deleted ranges, written and ingested
  *   tier_rocks_open.c   options, what compactions let go, opening and closing
  *   tier_rocks_purge.c  rewrites files of which much may be forgotten
@@ -14,6 +15,7 @@
 #include <rocksdb/c.h>
 
 #include "base/check.h"
+#include "store/rocks_blobs.h"
 #include "store/tier.h"
 
 #define LEVEL0_COMPACT_FILES 8
@@ -28,6 +30,28 @@ struct rocks_purge {
     pthread_t thread;
     uint64_t files; /* that the last pass looked at */
     uint64_t next_ms;
+    bool ages;        /* the pass also empties blob files that are due by their age */
+    uint64_t aged_ms; /* when such a pass began last */
+    uint64_t held_by; /* the oldest snapshot when a victim could not be emptied; 0: none */
+};
+
+struct rocks_blobs {
+    _Atomic bool opened;              /* `db` is set: compactions begin before that */
+    _Atomic uint64_t rewrite_after_s; /* as tier_rocks_rewrite() was told last */
+    pthread_mutex_t lock;             /* of the rest, which is a cache for sizes() */
+    struct buffer runs;               /* struct rocks_run of all tables, sorted */
+    uint64_t permille, of_bytes;
+    time_t read_s;
+};
+
+/* The blob files that a compaction would move values out of now, the best one first. */
+struct rocks_victims {
+    struct rocks_blob_file *files; /* for free() */
+    size_t count;
+    uint64_t newest; /* the highest number */
+    /* These also count files that wait for their turn: */
+    uint64_t bytes, garbage_bytes; /* of those that no checkpoint shares */
+    bool aged;                     /* one is due by tier_rocks_rewrite() */
 };
 
 struct tier_rocks {
@@ -43,7 +67,6 @@ struct tier_rocks {
     rocksdb_writeoptions_t *write_synced, *write_unlogged;
     rocksdb_ingestexternalfileoptions_t *ingest;
     struct tier_policy policy;
-    rocksdb_compactionfilter_t *filter;
     char *path, *bulk_dir;
     pthread_mutex_t turn; /* tier_rocks_write.c */
     _Atomic uint64_t keep_free_bytes;
@@ -58,6 +81,7 @@ struct tier_rocks {
     _Atomic bool expiring;        /* EXPIRING_NAME is there */
     atomic_flag keep_storing;     /* a thread stores TIER_KEEP_NAME */
     struct rocks_purge purge;
+    struct rocks_blobs blobs;
     _Atomic uint64_t permille, permille_bytes; /* raw_permille(), of so many bytes in files */
 };
 
@@ -80,6 +104,16 @@ void rocks_meta_key(struct buffer *out, struct slice name);
 bool rocks_may_forget(void *rocks, const char *key, size_t key_len, const char *value,
                       size_t value_len);
 void rocks_purge_wait(struct tier_rocks *r); /* for the end of a pass */
+
+/* Turns on blob files and the compaction filter. */
+void rocks_blobs_configure(struct tier_rocks *r, rocksdb_options_t *options);
+/* ST_CORRUPT: a blob file is missing or cut off. RocksDB checks that for tables only. */
+int rocks_blobs_open(struct tier_rocks *r, char *error, size_t error_bytes);
+bool rocks_blobs_has(struct tier_rocks *r, uint64_t number);
+/* A keyspace of a partition counts for the range that has its start. */
+void rocks_blobs_add_sizes(struct tier_rocks *r, const struct tier_range *ranges, size_t count,
+                           uint64_t *bytes);
+struct rocks_victims rocks_victims_pick(struct tier_rocks *r);
 
 /* These and rocks_put_meta() fail with ST_NOSPACE or ST_SCARCE while RocksDB recovers from that. */
 int rocks_ingest(struct tier_rocks *r, const char *const *files, size_t count);

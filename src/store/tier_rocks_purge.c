@@ -3,11 +3,13 @@
  * A pass judges the sample of each file (tier_sample.h) as the compaction filter judges rows. It
  * has the files of the last level rewritten that are worth it, the best one first. Files of the
  * levels above span many of those, so they are judged together, against the size of the whole tier.
+ * It also has the tables rewritten that refer to victims among the blob files (tier_rocks_blobs.c).
  *
  * A pass has a thread of its own, which waits while RocksDB's threads compact. */
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/bytes.h"
 #include "base/mem.h"
 #include "base/status.h"
 #include "store/rocks_purge.h"
@@ -17,6 +19,7 @@
 
 #define PAUSE_MS      5000 /* between passes; below FULL_TRY_MS, so that one falls into each try */
 #define PAUSE_FILE_MS 10   /* and so much more for each file that the last one looked at */
+#define AGE_PASSES    2    /* in the time after which blob files are due by their age */
 
 /* Behind all rows, and before the meta rows: compacting these would flush the memtable. */
 static const uint8_t ROWS_END[] = {0xff, 0xfe};
@@ -24,7 +27,7 @@ static const uint8_t ROWS_END[] = {0xff, 0xfe};
 struct file {
     char *path;
     struct buffer first, last;
-    uint64_t bytes;
+    uint64_t bytes, oldest_blob;
     int level;
     unsigned percent; /* of it may go */
 };
@@ -35,6 +38,16 @@ struct pass {
     size_t count, cap;
     int last_level;
 };
+
+/* Rewriting a table makes garbage of the blobs of its dropped keyspaces, and moves no others. */
+static unsigned dropped_blobs_percent(const struct pass *p, const struct rocks_file *f)
+{
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < f->runs_count; i++)
+        if (rocks_may_forget(p->rocks, f->runs[i].prefix, sizeof(f->runs[i].prefix), NULL, 0))
+            bytes += bytes_get_u64(f->runs[i].bytes);
+    return (unsigned)(bytes * 100 / (bytes + f->bytes));
+}
 
 static void file_add(void *ctx, const struct rocks_file *from)
 {
@@ -58,6 +71,8 @@ static void file_add(void *ctx, const struct rocks_file *from)
             tier_sample_percent(from->sample, from->sample_len, rocks_may_forget, p->rocks);
     else if (atomic_load(&p->rocks->expiring))
         f->percent = TIER_ROCKS_PURGE_ANY; /* an older build wrote it: worth a try on a full disk */
+    f->percent += (100 - f->percent) * dropped_blobs_percent(p, from) / 100;
+    f->oldest_blob = from->oldest_blob;
 }
 
 static int best_first(const void *a, const void *b)
@@ -92,12 +107,69 @@ static void purge_upper_levels(const struct pass *p)
         rocks_room_reclaim(p->rocks->db);
 }
 
+static void rewrite(const struct pass *p, const struct file *f, char **error)
+{
+    rocks_purge_range(p->rocks->db, (const char *)f->first.data, f->first.len,
+                      (const char *)f->last.data, f->last.len, error);
+}
+
 static void purge_last_level(const struct pass *p, char **error)
 {
     for (const struct file *f = p->files; f < p->files + p->count && *error == NULL; f++)
         if (f->level == p->last_level && is_worth(p, f->percent) && gives_space(f))
-            rocks_purge_range(p->rocks->db, (const char *)f->first.data, f->first.len,
-                              (const char *)f->last.data, f->last.len, error);
+            rewrite(p, f, error);
+}
+
+static void pass_done(struct pass *p)
+{
+    for (size_t i = 0; i < p->count; i++) {
+        free(p->files[i].path);
+        buffer_free(&p->files[i].first);
+        buffer_free(&p->files[i].last);
+    }
+    free(p->files);
+}
+
+static bool may_refer(const struct file *f, const struct rocks_victims *v)
+{
+    return f->oldest_blob != 0 && f->oldest_blob <= v->newest;
+}
+
+/* Returns whether it was worth it to the end. */
+static bool rewrite_referrers(const struct pass *p, const struct rocks_victims *v, char **error)
+{
+    uint64_t bytes = v->bytes + 1;
+    bool due = v->aged && p->rocks->purge.ages;
+    for (size_t i = 0; i < p->count; i++)
+        bytes += may_refer(&p->files[i], v) ? p->files[i].bytes : 0;
+    for (size_t i = 0; i < p->count && *error == NULL; i++) {
+        if (!due && !is_worth(p, v->garbage_bytes * 100 / bytes))
+            return false;
+        if (may_refer(&p->files[i], v))
+            rewrite(p, &p->files[i], error);
+    }
+    return *error == NULL;
+}
+
+/* One round of victims. Returns whether the best one is gone. A value that only a snapshot sees is
+ * not moved, so the next try waits for the end of that snapshot. */
+static bool purge_blobs(struct tier_rocks *r, char **error)
+{
+    uint64_t snapshot = rocks_property(r, "rocksdb.oldest-snapshot-sequence");
+    if (snapshot != 0 && snapshot == r->purge.held_by)
+        return false;
+    struct rocks_victims v = rocks_victims_pick(r);
+    struct pass p = {.rocks = r};
+    bool gone = false;
+    if (v.count > 0)
+        rocks_purge_list(r->db, file_add, &p, error);
+    if (v.count > 0 && rewrite_referrers(&p, &v, error)) {
+        gone = !rocks_blobs_has(r, v.files[0].number);
+        r->purge.held_by = gone ? 0 : snapshot;
+    }
+    pass_done(&p);
+    free(v.files);
+    return gone;
 }
 
 static void *pass_run(void *argument)
@@ -112,16 +184,13 @@ static void *pass_run(void *argument)
         purge_last_level(&p, &error);
         purge_upper_levels(&p);
     }
+    for (bool more = error == NULL; more;)
+        more = purge_blobs(r, &error);
     if (atomic_load(&r->purge.percent) == TIER_ROCKS_PURGE_NONE)
         rocksdb_free(error); /* the tier may be closing */
     else
         rocks_status(r, error); /* tells of it; the next pass tries again */
-    for (size_t i = 0; i < p.count; i++) {
-        free(p.files[i].path);
-        buffer_free(&p.files[i].first);
-        buffer_free(&p.files[i].last);
-    }
-    free(p.files);
+    pass_done(&p);
     r->purge.files = p.count;
     atomic_store(&r->purge.ended, true);
     return NULL;
@@ -144,6 +213,13 @@ void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms)
         rocks_purge_wait(r);
         purge->next_ms = now_ms + PAUSE_MS + purge->files * PAUSE_FILE_MS;
     }
-    if (!purge->runs && percent != TIER_ROCKS_PURGE_NONE && now_ms >= purge->next_ms)
+    if (purge->runs || now_ms < purge->next_ms)
+        return;
+    uint64_t every_ms = atomic_load(&r->blobs.rewrite_after_s) * 1000 / AGE_PASSES;
+    purge->ages = every_ms != 0 && (purge->aged_ms == 0 || now_ms - purge->aged_ms >= every_ms);
+    if (purge->ages)
+        purge->aged_ms = now_ms;
+    if (percent != TIER_ROCKS_PURGE_NONE ||
+        (purge->ages && rocks_property(r, "rocksdb.live-blob-file-garbage-size") > 0))
         purge->runs = pthread_create(&purge->thread, NULL, pass_run, r) == 0; /* else next time */
 }

@@ -145,6 +145,9 @@ static void test_refuses_snapshot(void **state)
         refuse("snap", "data", ST_CORRUPT, "000007.sst is damaged");
     }
     unlink(at("snap/rocks/000007.sst"));
+    write_file("snap/rocks/000008.blob", "a blob file that has lost its footer");
+    refuse("snap", "data", ST_CORRUPT, "000008.blob is damaged");
+    unlink(at("snap/rocks/000008.blob"));
     unlink(at("snap/rocks/CURRENT"));
     rmdir(at("snap/rocks"));
     refuse("snap", "data", ST_INVALID, "no directory rocks");

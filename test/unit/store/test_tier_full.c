@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "store/record.h"
+#include "store/rocks_blobs.h"
 #include "store/tier.h"
 #include "support/temp_dir.h"
 
@@ -125,14 +126,15 @@ static bool done(int st)
     return st == 0;
 }
 
-/* All bulks overlap, so that a compaction has to write them anew. */
+/* All bulks overlap, so that a compaction has to write them anew, and a blob file. */
 static bool put_bulk(struct tier *tier, unsigned number)
 {
+    static const uint8_t large[ROCKS_BLOB_BYTES_MIN];
     BUFFER_AUTO struct buffer row = {0};
     struct tier_bulk *bulk;
     CHECK(tier->ops->bulk(tier, &bulk) == 0);
     if (done(tier->ops->bulk_add(bulk, row_of(&row, number), slice_str("v"))) &&
-        done(tier->ops->bulk_add(bulk, row_of(&row, ROUNDS + 1), slice_str("w"))))
+        done(tier->ops->bulk_add(bulk, row_of(&row, ROUNDS + 1), slice_make(large, sizeof(large)))))
         return done(tier->ops->bulk_finish(bulk));
     tier->ops->bulk_abort(bulk);
     return false;
@@ -235,6 +237,7 @@ static void start_again(struct run *run)
         CHECK(!run->rows[i] || tier->ops->get(tier, row_of(&row, i), false, &out) == 0);
         CHECK(!run->meta[i] || tier->ops->get_meta(tier, name_of(i), &out) == 0);
     }
+    CHECK(!run->rows[0] || tier->ops->get(tier, row_of(&row, ROUNDS + 1), false, &out) == 0);
     CHECK(put_bulk(tier, ROUNDS) && put_meta(tier, ROUNDS));
     tier->ops->close(tier);
 }
