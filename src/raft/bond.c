@@ -29,13 +29,14 @@ bool raft_leader_idle(const struct raft *r)
 /* What a heartbeat at that time would have done. */
 static void follower_heard(struct raft *r, uint64_t heard_us)
 {
-    if (heard_us <= r->heard_us)
+    uint64_t promised_us = r->promise_ms != 0 ? heard_us + raft_ms(r->promise_ms) : 0;
+    /* An append in the pulse's frame has set r->heard_us already, but made no long promise. */
+    if (heard_us <= r->heard_us && promised_us <= r->voting_from_us)
         return;
-    r->heard_us = heard_us;
+    advance(&r->heard_us, heard_us);
     advance(&r->now_us, heard_us);
-    if (r->promise_ms != 0)
-        advance(&r->voting_from_us, heard_us + raft_ms(r->promise_ms));
-    raft_election_reset_at(r, heard_us);
+    advance(&r->voting_from_us, promised_us);
+    raft_election_reset_at(r, r->heard_us);
 }
 
 static void peer_heard(struct raft *r, struct raft_peer *p)

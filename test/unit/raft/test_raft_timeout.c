@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "raft/bond.h"
 #include "raft/cluster.h"
 
 #define VOTERS  3
@@ -105,6 +106,35 @@ static void test_lowering_keeps_promises(void **state)
     cluster_free(c);
 }
 
+/* The messages of one frame arrive at the same time. An append makes no long promise. */
+static void test_pulse_beside_an_append_promises(void **state)
+{
+    struct cluster *c = make_led(true);
+    struct node *n = &c->nodes[2];
+    struct raft_bond bond = {0};
+    apply(c, 2);
+    run_ms(c, ROUND);
+    struct raft_status was = status(c, 2);
+    struct raft_message m = {
+        .code = MESSAGE_BIND, .group = 1, .to = 2, .from = 1, .term = was.term};
+    m.bind.commit = was.commit;
+    assert_true(raft_bond_accept(n->r, &m, &bond, node_now(n)));
+    c->nodes[1].cut = true;
+    run_ms(c, PROMISE / 2);
+
+    m.code = MESSAGE_APPEND;
+    m.append = (struct message_append){.prev_index = was.last_index, .prev_term = was.last_term};
+    step(c, 2, (struct raft_event){.type = RAFT_MESSAGE, .message = &m});
+    assert_int_equal(raft_heard_us(n->r), node_now(n));
+    bond.heard_us = node_now(n);
+
+    assert_true(raft_bond_release(n->r, &bond));
+    set_long(c, 2, false);
+    set_long(c, 3, false);
+    assert_in_range(replaced_ms(c), PROMISE, PROMISE + 2 * ROUND);
+    cluster_free(c);
+}
+
 static void test_restart_keeps_promises(void **state)
 {
     struct cluster *c = make_led(true);
@@ -150,6 +180,7 @@ int main(void)
         cmocka_unit_test(test_long_timeout_keeps_a_silent_leader),
         cmocka_unit_test(test_raised_at_the_leader_only),
         cmocka_unit_test(test_lowering_keeps_promises),
+        cmocka_unit_test(test_pulse_beside_an_append_promises),
         cmocka_unit_test(test_restart_keeps_promises),
         cmocka_unit_test(test_promise_waits_for_the_disk),
         cmocka_unit_test(test_restarted_leader_is_not_waited_for),
