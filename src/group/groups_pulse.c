@@ -208,8 +208,10 @@ void groups_pulse_message(struct groups *gs, uint64_t node, const struct raft_me
     if (m->to != pair->epoch || p->answered == 0 || p->answered > now_us)
         return;
     uint64_t lease_us = p->answered + raft_lease_us(&gs->options.limits, p->promise_ms);
-    if (lease_us > pair->bond.lease_us)
-        pair->bond.lease_us = lease_us;
+    if (lease_us <= pair->bond.lease_us)
+        return;
+    pair->bond.lease_us = lease_us;
+    pair->bond.answered_us = now_us;
 }
 
 /* --- binding --- */

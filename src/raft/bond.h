@@ -18,9 +18,10 @@
 #include "raft/raft.h"
 
 struct raft_bond {
-    uint64_t heard_us; /* when the last pulse arrived */
-    uint64_t lease_us; /* until when the acknowledged pulses support a lease */
-    bool used;         /* a replica has joined it */
+    uint64_t heard_us;    /* when the last pulse arrived */
+    uint64_t answered_us; /* ... the last that acknowledged a new one: check-quorum counts these */
+    uint64_t lease_us;    /* until when the acknowledged pulses support a lease */
+    bool used;            /* a replica has joined it */
     bool broken;
 };
 

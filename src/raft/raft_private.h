@@ -334,7 +334,7 @@ static inline bool raft_follower_bound(const struct raft *r)
 }
 static inline uint64_t raft_peer_heard_us(const struct raft_peer *p)
 {
-    return p->bound && p->bond->heard_us > p->heard_us ? p->bond->heard_us : p->heard_us;
+    return p->bound && p->bond->answered_us > p->heard_us ? p->bond->answered_us : p->heard_us;
 }
 
 /* --- change.c --- */

@@ -139,6 +139,31 @@ static void test_failover(void **state)
     check_failover(deafen, ELECTION_US * 7 / 2); /* it steps down after two timeouts */
 }
 
+/* The followers can't reach each other, so no later term ends the leadership. */
+static void check_step_down(void (*fault)(unsigned node))
+{
+    uint64_t sum_us = 0;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        start_idle(seed);
+        unsigned leader = leader_of(&rig, 0), follower = leader % NODES + 1;
+        net_block(rig.net, follower, follower % NODES + 1);
+        fault(leader);
+        uint64_t us = 0;
+        for (; us < 2 * SECOND_US && group_leads(group_of(&rig, leader, 0)); us += STEP_US)
+            rig_run(&rig, STEP_US);
+        assert_in_range(us, ELECTION_US * 3 / 2, ELECTION_US * 5 / 2);
+        sum_us += us;
+        rig_end(&rig);
+    }
+    assert_in_range(sum_us / SEEDS, 1, ELECTION_US * 7 / 3);
+}
+
+static void test_unanswered_leader_steps_down(void **state)
+{
+    check_step_down(deafen);
+    check_step_down(mute); /* pulses still arrive, but acknowledge nothing new */
+}
+
 static void test_stopped_followers_support_no_lease(void **state)
 {
     start_idle(3);
@@ -179,6 +204,7 @@ int main(void)
         cmocka_unit_test(test_only_pulses_keep_the_lease),
         cmocka_unit_test(test_followers_apply_later_writes),
         cmocka_unit_test(test_failover),
+        cmocka_unit_test(test_unanswered_leader_steps_down),
         cmocka_unit_test(test_stopped_followers_support_no_lease),
         cmocka_unit_test(test_long_promise_outlasts_lowering),
     };
