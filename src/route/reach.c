@@ -36,8 +36,6 @@
 #include "store/engine_keyspaces.h"
 #include "wire/version.h"
 
-#define IDLE_SWEEP_US 1000000 /* replaces REACH_SWEEP_US while no leader changes */
-
 /* Who answers pings is there: what it owes was lost, or takes long. Whether any is to be pinged on.
  */
 static bool ping_silent(struct reach *r, uint64_t now_us)
@@ -522,7 +520,7 @@ void reach_turn_end(struct front *f)
     struct groups *gs = f->node->groups[f->shard->id];
     if (gs == NULL || f->shard->now_us - r->swept_us < REACH_SWEEP_US)
         return;
-    if (f->shard->now_us - r->swept_us < IDLE_SWEEP_US && groups_idle(gs))
+    if (f->shard->now_us - r->swept_us < REACH_IDLE_US && groups_idle(gs))
         return;
     r->swept_us = f->shard->now_us;
     uint32_t at = 0;

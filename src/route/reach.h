@@ -30,6 +30,7 @@
 #define REACH_HEARD_US     2000000 /* it may still be about to answer */
 #define REACH_PING_US      100000  /* and is pinged so often, from half of that on */
 #define REACH_SWEEP_US     20000   /* leaders are told to other shards so often */
+#define REACH_IDLE_US      1000000 /* the period of both sweeps while all groups are idle */
 #define REACH_LAG_US       100000  /* before its time is over, what waits for a replica says so */
 #define REACH_INCOMING_MAX 65536   /* messages of other nodes at a time; beyond: SERVE_BUSY */
 #define REACH_SPARES_MAX   256     /* routes and relays kept for the next ones, each */

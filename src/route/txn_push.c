@@ -253,6 +253,7 @@ struct sweep {
     uint64_t steps; /* reach_part.steps when it began */
     enum machine_row_kind kind;
     bool clean, starting, done;
+    bool idle;        /* in the last round all groups were idle, and no partition was due */
     struct map *seen; /* struct seen, by the row's key */
     uint64_t round_us;
 };
@@ -412,6 +413,7 @@ static void sweep_on(struct sweep *w)
         w->next = p + 1 < all ? p + 1 : 0;
         if (p == f->node->partitions || !is_due(f, p))
             continue;
+        w->idle = false;
         struct reach_part *part = &f->reach->parts[p];
         uint64_t rows = rows_there(f, p);
         if (rows <= young_prune(part, f->shard->now_us, NULL)) {
@@ -442,6 +444,11 @@ void txn_sweep(struct front *f, uint64_t now_us)
     }
     if (w->partition != f->node->partitions)
         return;
+    struct groups *gs = f->node->groups[f->shard->id];
+    bool idle = gs != NULL && groups_idle(gs);
+    if (idle && w->idle && now_us - w->round_us < REACH_IDLE_US)
+        return;
+    w->idle = idle;
     seen_forget(w, w->round_us);
     w->round_us = now_us;
     w->left = f->node->places;
