@@ -360,7 +360,7 @@ static void test_slow_syncs(void **state)
     }
     print_message("%" PRIu64 " ms on average, %" PRIu64 " at most\n", all_us / 8000,
                   longest_us / 1000);
-    assert_in_range(all_us / 8, 2000000, 8000000);
+    assert_true(all_us / 8 > 2000000 && longest_us < 8000000);
     assert_true(rig_clean(&rig, false));
     rig_end(&rig);
 }
