@@ -156,6 +156,7 @@ inline void dispatch_forget_tries(struct session *s)
     call_script_end(&s->script);
     s->script_sought = false;
     s->pings = 0;
+    s->wants_node = false;
     s->fetch_error = 0;
     s->fetch_rounds = 0;
     if (unlikely(s->cold.count > 0))

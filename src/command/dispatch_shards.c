@@ -73,7 +73,8 @@ static bool is_quick(const struct command *cmd)
 {
     if (cmd->group == GROUP_STRING)
         return cmd->does != DO_lcs;
-    return (cmd->flags & (CMD_FAST | CMD_BLIND | CMD_FREES)) != 0 && !(cmd->flags & CMD_BLOCKING);
+    return (cmd->flags & (CMD_FAST | CMD_BLOCKING)) == CMD_FAST || (cmd->flags & CMD_BLIND) ||
+           cmd->does == DO_del;
 }
 
 bool dispatch_borrows(const struct session *s, const struct command *cmd, unsigned shard)
@@ -121,6 +122,7 @@ static bool borrow_shards(struct session *s, uint64_t lenders)
 bool dispatch_shards_gain(struct session *s, struct call *c, bool all)
 {
     struct shard *home = s->shard;
+    all |= s->wants_node;
     uint64_t needed = all ? UINT64_MAX >> (64 - c->node->shards) : dispatch_key_shards(c);
     needed = (needed | s->shards_wanted) & ~(UINT64_C(1) << home->id);
     if (all || (!is_quick(c->command) && (home->loans & ~needed) != 0))

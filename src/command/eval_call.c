@@ -177,7 +177,7 @@ bool eval_call_command(struct eval_run *run, struct call *sub, const char **ret_
         return true;
     }
     if ((cmd->flags & CMD_ALL) || lists_keys(cmd)) {
-        overlay_rows_reach_all(run->rows);
+        overlay_rows_reach_all(run->rows, (cmd->flags & CMD_ALL) != 0);
         if (run->rows->missed)
             return false;
         sub->place = lists_keys(cmd) ? &run->rows->place : NULL;

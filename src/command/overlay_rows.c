@@ -170,8 +170,13 @@ void overlay_rows_init(struct overlay_rows *rows, struct call *outer, struct ove
     };
 }
 
-void overlay_rows_reach_all(struct overlay_rows *rows)
+void overlay_rows_reach_all(struct overlay_rows *rows, bool sessions)
 {
+    struct session *s = rows->outer->session;
+    if (sessions && s != NULL) {
+        s->wants_node = true;
+        rows->outer->held &= ~s->shard->loans; /* a lender's thread goes on with its sessions */
+    }
     for (unsigned i = 0; i < rows->outer->node->shards; i++)
         shard_reach(rows, i);
 }

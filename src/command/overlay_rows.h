@@ -48,7 +48,8 @@ extern const struct call_place_ops overlay_place_ops;
 void overlay_rows_init(struct overlay_rows *rows, struct call *outer, struct overlay *overlay,
                        const uint32_t *ids, struct buffer *scratch);
 /* All shards have to be at hand. */
-void overlay_rows_reach_all(struct overlay_rows *rows);
+void overlay_rows_reach_all(struct overlay_rows *rows,
+                            bool sessions); /* these too, not only keys */
 /* The status that has the outer command run again. */
 int overlay_rows_again(struct overlay_rows *rows);
 /* Bytes that the log needs for what overlay_rows_settle() writes. */

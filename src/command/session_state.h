@@ -84,6 +84,7 @@ struct session {
     uint64_t shards_wanted;    /* ... of the shards that are not its keys' */
     uint64_t shards_busy;      /* ... those that it could not borrow */
     unsigned pings;            /* ... how often it has waited for one of these */
+    bool wants_node;           /* ... a script has called a command with CMD_ALL */
     struct call_script script; /* ... */
     bool keys_counted;         /* KEYSPACE ALTER runs again, after its keys were counted */
     bool script_sought;        /* ... the text that it names, at other nodes */

@@ -199,6 +199,7 @@ bool shard_turn_end(struct shard *s)
         shard_return(s);
     struct shard_state *state = state_of(s);
     state->used_bytes = 0;
+    state->ended_turn = s->turn;
     if (unlikely(state->room_kept)) {
         state->room_kept = false;
         s->env->ops->log_room(s->env, 0);
@@ -362,6 +363,7 @@ static void put_record(struct shard *s, struct shard *owner, struct engine_parti
     p->index++;
     p->last_write_turn = owner->turn;
     if (owner != s) {
+        shard_follow_clocks(owner, s); /* it judges whether the old row has expired */
         state_of(s)->wrote_to |= UINT64_C(1) << owner->id;
         state_of(owner)->used_bytes += ROW_USE_BYTES + key->bytes.len + record->value.len;
     }

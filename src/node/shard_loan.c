@@ -12,10 +12,10 @@ static void loan_begin(struct shard *s, unsigned id)
     struct shard *lender = node_shard(s->node, id);
     CHECK(lender != s);
     s->loans |= UINT64_C(1) << id;
-    if (lender->committed_turn == lender->turn)
-        lender->turn++; /* writes belong to a turn that is not committed yet */
+    /* Writes belong to a turn that is not committed yet, and delay none that has ended. */
+    if (lender->committed_turn == lender->turn || state_of(lender)->ended_turn == lender->turn)
+        lender->turn++;
     shard_follow_clocks(s, lender);
-    shard_follow_clocks(lender, s);
     metrics_add(&s->node->metrics[s->id].shard_loans, 1);
 }
 

@@ -17,6 +17,7 @@ struct shard_state {
     unsigned claims_made;      /* from here, not yet released; atomic */
     struct buffer *atomic_out; /* payload of the record that atomic operations go to */
     struct buffer splice;      /* of the record that is being logged */
+    uint64_t ended_turn;       /* at the last shard_turn_end() */
     uint64_t await_lsn;        /* this turn showed another shard's writes up to here */
     bool room_kept;            /* more than the batch always has was asked for in this turn */
     uint64_t wrote_to;         /* other shards that the batch may have writes of; a bit each */

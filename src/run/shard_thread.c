@@ -166,7 +166,7 @@ static void real_unlatch(struct env *env, unsigned shard, bool wake)
     latch_give(&lender->latch);
     if (wake) {
         atomic_store(&lender->turn_asked, true);
-        of_env(env)->to_wake |= UINT64_C(1) << shard;
+        loop_wake(lender->loop);
     }
 }
 

@@ -154,6 +154,33 @@ static void test_no_shard_shows_a_write_before_its_sync(void **state)
     }
 }
 
+static void test_a_borrowed_write_delays_no_earlier_reply(void **state)
+{
+    struct fake_client *earlier = fake_connect(node, 0);
+    node->node->commit_on_sync = true;
+    send_at_home(earlier, "SET @0 1\r\n");
+    uint64_t lsn = node->lsn;
+    send_at_home(client, "SET @0 2\r\n");
+    node->synced_lsn = lsn;
+    expect_in_the_end(earlier, "+OK\r\n");
+    expect_in_the_end(client, "");
+    fake_disconnect(earlier);
+}
+
+static void test_long_commands_run_at_their_shard(void **state)
+{
+    send_at_home(client, "LREM @0 0 x\r\n");
+    expect_in_the_end(client, ":0\r\n");
+    assert_int_equal(node->node->metrics[1].shard_loans, 0);
+}
+
+static void test_a_script_that_reads_sessions_holds_all(void **state)
+{
+    send_at_home(client, "EVAL \"redis.call('info', 'clients') return 1\" 3 @0 @1 @2\r\n");
+    expect_in_the_end(client, ":1\r\n");
+    assert_int_equal(node->node->metrics[1].shard_holds, 1);
+}
+
 static void test_clocks_go_with_the_latch(void **state)
 {
     struct shard *lender = node->shards[0].shard;
@@ -225,6 +252,9 @@ int main(void)
         T(test_shards_that_never_lend_are_held),
         T(test_a_client_leaves_while_it_waits),
         T(test_no_shard_shows_a_write_before_its_sync),
+        T(test_a_borrowed_write_delays_no_earlier_reply),
+        T(test_long_commands_run_at_their_shard),
+        T(test_a_script_that_reads_sessions_holds_all),
         T(test_clocks_go_with_the_latch),
         T(test_the_lender_is_woken_for_its_work),
         T(test_writes_wait_for_the_lenders_flush),
