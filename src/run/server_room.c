@@ -170,7 +170,7 @@ static void purge(struct server *server, const struct room *r, uint64_t now_ms)
                        : worth     ? PURGE_PERCENT
                                    : TIER_ROCKS_PURGE_NONE;
     /* Under a snapshot of the file system a rewrite only takes room. */
-    tier_rocks_purge(server->dir.tier, room->shared ? TIER_ROCKS_PURGE_NONE : percent, now_ms);
+    tier_rocks_purge(server->dir.tier, room->shared ? TIER_ROCKS_PURGE_STOP : percent, now_ms);
 }
 
 static void tell(struct server *server, const struct room *r)

@@ -122,7 +122,8 @@ struct tier_rocks_options {
 int tier_rocks_rewrite(struct tier *t, uint64_t older_than_s);
 
 #define TIER_ROCKS_PURGE_ANY  1
-#define TIER_ROCKS_PURGE_NONE 101
+#define TIER_ROCKS_PURGE_NONE 101 /* but for blob files that are due by their age */
+#define TIER_ROCKS_PURGE_STOP 102 /* not even those */
 /* In the background, files are rewritten of which policy lets at least `percent` go, by an
  * estimate. Files that a checkpoint shares are left alone. To be called often, from one thread,
  * with the percentage that holds from now on; it does not block. now_ms never goes back. */

@@ -77,8 +77,10 @@ static bool is_candidate(struct tier_rocks *r, uint64_t percent, struct candidat
     if (c->file.garbage_bytes == 0 || stat(path_of(r, c->file.number, path), &info) != 0)
         return false;
     uint64_t after_s = atomic_load(&r->blobs.rewrite_after_s);
-    c->aged = after_s != 0 && time(NULL) - info.st_mtime >= (time_t)after_s;
     c->shared = info.st_nlink > 1;
+    bool stopped = atomic_load(&r->purge.percent) == TIER_ROCKS_PURGE_STOP;
+    c->aged =
+        !c->shared && !stopped && after_s != 0 && time(NULL) - info.st_mtime >= (time_t)after_s;
     return c->aged ||
            c->file.garbage_bytes * 100 >= c->file.bytes * (c->shared ? GARBAGE_PERCENT : percent);
 }
@@ -115,6 +117,7 @@ struct rocks_victims rocks_victims_pick(struct tier_rocks *r)
         all[count].file = v.files[i];
         count += is_candidate(r, percent, &all[count]);
     }
+    v.candidates = count;
     qsort(all, count, sizeof(*all), best_first);
     for (const struct candidate *c = all; c < all + count; c++) {
         uint64_t live_bytes = c->file.bytes - c->file.garbage_bytes;
@@ -135,9 +138,16 @@ struct rocks_victims rocks_victims_pick(struct tier_rocks *r)
     return v;
 }
 
+/* None after a compaction has failed: without them the next one may fit on the disk. */
 static struct rocks_blob_file *victims(void *rocks, size_t *ret_count)
 {
-    struct rocks_victims v = rocks_victims_pick(rocks);
+    struct tier_rocks *r = rocks;
+    struct rocks_victims v = rocks_victims_pick(r);
+    if (v.count > 0) {
+        uint64_t failures = rocks_property(r, "rocksdb.background-errors");
+        if (atomic_exchange(&r->blobs.failures, failures) != failures)
+            v.count = 0;
+    }
     *ret_count = v.count;
     return v.files;
 }

@@ -38,6 +38,7 @@ struct rocks_purge {
 struct rocks_blobs {
     _Atomic bool opened;              /* `db` is set: compactions begin before that */
     _Atomic uint64_t rewrite_after_s; /* as tier_rocks_rewrite() was told last */
+    _Atomic uint64_t failures;        /* of background work, when a compaction began last */
     pthread_mutex_t lock;             /* of the rest, which is a cache for sizes() */
     struct buffer runs;               /* struct rocks_run of all tables, sorted */
     uint64_t permille, of_bytes;
@@ -46,6 +47,7 @@ struct rocks_blobs {
 
 /* The blob files that a compaction would move values out of now, the best one first. */
 struct rocks_victims {
+    size_t candidates;             /* also those that have to wait for a later round */
     struct rocks_blob_file *files; /* for free() */
     size_t count;
     uint64_t newest; /* the highest number */

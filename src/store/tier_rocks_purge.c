@@ -184,9 +184,12 @@ static void *pass_run(void *argument)
         purge_last_level(&p, &error);
         purge_upper_levels(&p);
     }
-    for (bool more = error == NULL; more;)
-        more = purge_blobs(r, &error);
-    if (atomic_load(&r->purge.percent) == TIER_ROCKS_PURGE_NONE)
+    /* Each round removes a file. Files that become due meanwhile must not keep the pass going. */
+    struct rocks_victims first = rocks_victims_pick(r);
+    free(first.files);
+    for (size_t left = first.candidates; left > 0 && error == NULL && purge_blobs(r, &error);)
+        left--;
+    if (atomic_load(&r->purge.percent) == TIER_ROCKS_PURGE_STOP)
         rocksdb_free(error); /* the tier may be closing */
     else
         rocks_status(r, error); /* tells of it; the next pass tries again */
@@ -213,7 +216,7 @@ void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms)
         rocks_purge_wait(r);
         purge->next_ms = now_ms + PAUSE_MS + purge->files * PAUSE_FILE_MS;
     }
-    if (purge->runs || now_ms < purge->next_ms)
+    if (purge->runs || now_ms < purge->next_ms || percent == TIER_ROCKS_PURGE_STOP)
         return;
     uint64_t every_ms = atomic_load(&r->blobs.rewrite_after_s) * 1000 / AGE_PASSES;
     purge->ages = every_ms != 0 && (purge->aged_ms == 0 || now_ms - purge->aged_ms >= every_ms);

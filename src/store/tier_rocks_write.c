@@ -142,7 +142,7 @@ bool tier_rocks_recovers(struct tier *t)
 void rocks_close_db(struct tier_rocks *r)
 {
     const struct timespec step = {.tv_nsec = CLOSE_STEP_MS * 1000000L};
-    atomic_store(&r->purge.percent, TIER_ROCKS_PURGE_NONE);
+    atomic_store(&r->purge.percent, TIER_ROCKS_PURGE_STOP);
     rocksdb_cancel_all_background_work(r->db, 1);
     rocks_purge_wait(r);
     rocks_files_freeze(rocks_recovers(r->db));

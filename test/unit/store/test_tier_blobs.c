@@ -250,6 +250,10 @@ static void test_aged(void **state)
     assert_false(purge(TIER_ROCKS_PURGE_NONE));
     oldest_blob(path);
     assert_int_equal(utimensat(AT_FDCWD, path, (struct timespec[2]){0}, 0), 0);
+    assert_false(purge(TIER_ROCKS_PURGE_STOP));
+    assert_int_equal(link(path, at("link")), 0); /* as a checkpoint's, which keeps the space */
+    assert_false(purge(TIER_ROCKS_PURGE_NONE));
+    assert_int_equal(unlink(at("link")), 0);
     assert_true(purge(TIER_ROCKS_PURGE_NONE));
     expect_blobs(95);
 }
