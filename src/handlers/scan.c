@@ -29,6 +29,7 @@
 #define KEYS_REPLY_BYTES_MAX (UINT64_C(256) << 20)
 #define SCAN_ROWS_DEFAULT    10
 #define SCAN_ROWS_MAX        65536 /* of one call, whatever COUNT says */
+#define VALUES_SPAN_MAX      4 /* partitions at once: each gives its first value, however large */
 #define BATCH_BYTES_MAX      (UINT64_C(64) << 20)
 #define CURSOR_TEXT_MAX      32
 #define BULK_HEADER_MAX      32 /* $, a length and two line ends */
@@ -198,7 +199,8 @@ static void finish(struct call *c)
 static unsigned next_span(const struct gather *g, uint64_t found)
 {
     uint64_t span = found == 0 ? UINT16_MAX : 1 + g->rows_left * g->span / found;
-    return span < UINT16_MAX ? (unsigned)span : UINT16_MAX;
+    unsigned most = g->values_bytes != 0 ? VALUES_SPAN_MAX : UINT16_MAX;
+    return span < most ? (unsigned)span : most;
 }
 
 /* Where the next batch begins; false: nowhere. */
