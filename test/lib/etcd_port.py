@@ -48,7 +48,7 @@ class EtcdCluster(Cluster):
 
     def make(self, extra=()):
         port = free_port()
-        node = super()._make([*port_flags(port), *extra])
+        node = super().make([*port_flags(port), *extra])
         node.etcd_port = port
         return node
 
