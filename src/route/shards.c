@@ -241,6 +241,14 @@ static bool push_waits(struct shards *w, unsigned shard)
 
 /* --- what is done with a command --- */
 
+/* Then the borrowed shard judges a write itself: by its own memory, and after its own upkeep. */
+static bool meets_pressure(const struct call *c, unsigned shard)
+{
+    return (c->command->flags & CMD_WRITE) &&
+           (engine_pressure(c->shard->engine) > 0 ||
+            engine_pressure(node_shard(c->node, shard)->engine) > 0);
+}
+
 static enum verdict shards_take(struct session *s, struct call *c)
 {
     if (s->holding || node_loading(s->front->node))
@@ -254,7 +262,8 @@ static enum verdict shards_take(struct session *s, struct call *c)
     if (shard == s->shard->id)
         return VERDICT_RUN;
     bool follows = s->gather != NULL && shards_of(s, c)->parts[shard] != NULL;
-    if ((!follows || PLANTED(single_loan_overtakes)) && dispatch_borrows(s, c->command, shard))
+    if ((!follows || PLANTED(single_loan_overtakes)) && dispatch_borrows(s, c->command, shard) &&
+        !meets_pressure(c, shard))
         return VERDICT_RUN;
     dispatch_forget_tries(s);
     struct shards *w = shards_of(s, c);

@@ -211,6 +211,9 @@ static void test_writes_wait_for_the_lenders_flush(void **state)
     node->shards[0].engine->pressure = 0;
     fake_sleep(client, 50000);
     expect(client, "+OK\r\n");
+    node->shards[1].engine->pressure = 1000; /* not for that of the client's shard */
+    send_at_home(client, "SET @0 1\r\n");
+    expect_in_the_end(client, "+OK\r\n");
 }
 
 static void test_cold_keys_are_read_side_by_side(void **state)
