@@ -58,10 +58,13 @@ void figures_add(const struct front *front, struct figures *f)
 {
     struct engine *e = front->shard->engine;
     struct engine_stats stats;
+    if (node_loading(front->node)) { /* another thread replays into it meanwhile */
+        f->flushed_lsn = 0;
+        return;
+    }
     engine_stats(e, &stats);
     add_engine(&f->engine, &stats);
-    if (!node_loading(front->node)) /* another thread replays into it meanwhile */
-        add_keys(front->node, e, f);
+    add_keys(front->node, e, f);
     if (engine_pressure(e) > f->pressure)
         f->pressure = engine_pressure(e);
     if (engine_flush_error(e) < 0)

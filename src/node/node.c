@@ -658,7 +658,7 @@ int node_replay(struct node *node, uint64_t lsn, const struct log_record *record
         if (st < 0 || PLANTED(single_replay_first_write))
             return st;
     }
-    if (++node->replayed % REPLAY_TURN_RECORDS == 0)
+    if (__atomic_add_fetch(&node->replayed, 1, __ATOMIC_RELAXED) % REPLAY_TURN_RECORDS == 0)
         for (unsigned i = 0; i < node->shards; i++)
             engine_turn(node->shard[i]->engine, lsn, node->shard[i]->now_ms);
     return 0;

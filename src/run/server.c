@@ -454,8 +454,8 @@ int server_start(struct settings *settings, const char *no_io_uring, struct serv
     if (server->shared.peers != NULL)
         peers_accept(server->shared.peers);
     server_cluster_tick(server);
-    server->shared.node->saved_writes =
-        node_writes(server->shared.node); /* none but replayed ones */
+    __atomic_store_n(&server->shared.node->saved_writes, node_writes(server->shared.node),
+                     __ATOMIC_RELAXED); /* none but replayed ones */
     __atomic_store_n(&server->shared.node->loading, false, __ATOMIC_RELEASE);
     banner(server);
     notify_manager("READY=1");

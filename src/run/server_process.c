@@ -134,7 +134,7 @@ void server_process(void *ctx, struct node_process *process)
                  name.machine);
     ssize_t len = readlink("/proc/self/exe", process->executable, sizeof(process->executable) - 1);
     process->executable[len > 0 ? len : 0] = '\0';
-    if (server->shared.committer != NULL) {
+    if (!node_loading(server->shared.node) && server->shared.committer != NULL) {
         struct committer_stats stats;
         committer_stats(server->shared.committer, &stats);
         process->log_synced_lsn = stats.synced_lsn;
