@@ -43,7 +43,9 @@ void shard_return(struct shard *s)
     state_of(s)->wrote_to = 0;
     if (written != 0 && !PLANTED(single_loan_ends_unlogged))
         shard_batch_write(s);
-    shard_foreach (i, s->loans) {
+    while (s->loans != 0) { /* downwards: a waiter that gets one finds the next ones free */
+        unsigned i = 63 - (unsigned)__builtin_clzll(s->loans);
+        s->loans &= ~(UINT64_C(1) << i);
         struct shard *lender = node_shard(s->node, i);
         bool wrote = written >> i & 1;
         shard_follow_clocks(lender, s);
@@ -53,7 +55,6 @@ void shard_return(struct shard *s)
             state_of(lender)->used_bytes >= UPKEEP_BYTES || (wrote && acts_on_writes(lender));
         s->env->ops->unlatch(s->env, i, wake);
     }
-    s->loans = 0;
 }
 
 void shard_lend_begin(struct shard *s)

@@ -23,6 +23,7 @@
 #define FRAMES_MAX          65536  /* from peers, beside their limit in bytes; beyond, lost */
 #define ENGINE_TURN_US      100000 /* an idle shard's engine gets a turn so often */
 #define LATCH_SPIN_US       20     /* about what sleeping and being woken takes */
+#define LATCH_KEEP_US       200 /* a thread goes on so long with a latch that another waits for */
 #define FINISH_WORK_WAIT_US 1000
 #define SETTLE_POLL_US      1000
 
@@ -163,6 +164,7 @@ static bool real_latch(struct env *env, unsigned shard, uint64_t until_us)
 static void real_unlatch(struct env *env, unsigned shard, bool wake)
 {
     struct shard_thread *lender = of_env(env)->shared->threads[shard];
+    of_env(env)->wanted_us = 0;
     latch_give(&lender->latch);
     if (wake) {
         atomic_store(&lender->turn_asked, true);
@@ -170,11 +172,18 @@ static void real_unlatch(struct env *env, unsigned shard, bool wake)
     }
 }
 
+/* A hand-over costs a write to the log and a switch of threads, and the turn may end by itself. */
 static bool real_wanted(struct env *env, uint64_t shards)
 {
-    shard_foreach (i, shards)
-        if (latch_wanted(&of_env(env)->shared->threads[i]->latch))
-            return true;
+    struct shard_thread *t = of_env(env);
+    shard_foreach (i, shards) {
+        if (!latch_wanted(&t->shared->threads[i]->latch))
+            continue;
+        uint64_t now_us = os_mono_us();
+        if (t->wanted_us == 0)
+            t->wanted_us = now_us;
+        return now_us - t->wanted_us >= LATCH_KEEP_US;
+    }
     return false;
 }
 

@@ -98,8 +98,9 @@ struct shard_thread {
     struct latch latch;       /* of the shard's keys */
     bool lends;               /* this thread does not have it */
     atomic_bool committed;    /* nothing here waits for a sync of the log */
-    atomic_bool turn_asked;   /* by a borrower */
-    uint64_t to_wake;         /* other shards, a bit each */
+    uint64_t wanted_us;     /* since when it knows of a waiter for one of its latches; 0: of none */
+    atomic_bool turn_asked; /* by a borrower */
+    uint64_t to_wake;       /* other shards, a bit each */
     pthread_t thread;
     atomic_int tid;             /* as the system numbers it; 0: it has not begun */
     _Atomic uint64_t ticked_us; /* its loop turned then, monotonic; each CONN_TICK_US */
