@@ -31,6 +31,9 @@ static void rebuild_stalled(uint64_t seed, bool removed)
     settle(&rig, 3, 20000);
     for (unsigned i = 1; i <= 3; i++) /* nodes tell each other which partitions have no leader */
         cluster_sim_host(&rig.sim, i)->cluster->options.sizes_us = 1000000;
+    struct net_rates rates = *net_rates(rig.net);
+    rates.loss_permille = 0; /* a command whose frame is lost ends as uncertain */
+    net_set_rates(rig.net, &rates);
     assert_int_equal(command(&rig, 1, &feature).st, 0);
     rig.loading = true;
     rig_run(&rig, 1000);
