@@ -17,7 +17,7 @@ def load(server: Server, requests: int, arguments: str) -> dict[str, float]:
 
 
 def case(plan: Plan, servers: list[Server], title: str, requests: int, arguments: str) -> Result:
-    requests = max(plan.size(requests), 800 if "-P" in arguments else 100)
+    requests = max(plan.size(requests * 3 // 5 if plan.short else requests), 800 if "-P" in arguments else 100)
     return alternate(plan, title, arguments, {one.name: (one, functools.partial(load, one, requests, arguments)) for one in servers},
                      plan.rounds(5))
 
@@ -119,7 +119,8 @@ def leaders_stay(cluster: Server, seconds: float) -> bool:
 
 def idle(plan: Plan) -> Result:
     rows, seconds = [], 0.5 if plan.quick else 5
-    for nodes, partitions in [(3, 256), (4, 64)] if plan.quick else [(3, 256), (3, 4096), (24, 256)]:
+    clusters = [(3, 256), (24, 256)] + ([] if plan.short else [(3, 4096)])  # the last one settles for a minute
+    for nodes, partitions in [(3, 256), (4, 64)] if plan.quick else clusters:
         with TorcCluster(plan.programs, "--partitions", str(partitions), "--shards", "1", nodes=nodes) as cluster:
             wait_until("settled leaders", functools.partial(leaders_stay, cluster, seconds))
             cpu_s, wakeups, sent = cluster.cpu_s(), cluster.wakeups(), loopback_bytes()
