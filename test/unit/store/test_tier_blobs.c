@@ -165,7 +165,9 @@ static bool purge(unsigned percent)
     uint64_t version = rocks_property(r, "rocksdb.current-super-version-number");
     tier_rocks_purge(f.tier, percent, f.now_ms += 3600000);
     rocks_purge_wait(r);
-    tier_rocks_purge(f.tier, TIER_ROCKS_PURGE_NONE, f.now_ms);
+    if (percent != TIER_ROCKS_PURGE_STOP) /* then no pass has run, and this would begin one */
+        tier_rocks_purge(f.tier, TIER_ROCKS_PURGE_NONE, f.now_ms);
+    assert_false(r->purge.runs);
     return rocks_property(r, "rocksdb.current-super-version-number") != version;
 }
 
