@@ -104,7 +104,10 @@ static void replica_turn(struct cluster *c)
     bool released =
         status.state != GROUP_RUNNING || c->view->removed ||
         (raft_config_find(group_config(g), status.id) == NULL && status.raft.config_committed);
-    bool waited = c->shard->now_us - c->unnamed_us >= UNNAMED_US;
+    /* A leader that still talks to it still counts on it. */
+    if (!released && raft_heard_us(group_raft(g)) > c->unnamed_us)
+        c->unnamed_us = raft_heard_us(group_raft(g));
+    bool waited = c->shard->now_us >= c->unnamed_us + UNNAMED_US;
     if (!group_leads(g) && (released || waited || own != 0))
         groups_destroy(gs, c->group);
 }
@@ -116,6 +119,13 @@ static bool caught_up(const struct group *g, const struct group_status *status, 
            match >= status->raft.config_index && match >= status->raft.commit;
 }
 
+static bool answers(const struct cluster *c, const struct group *g, uint64_t id)
+{
+    uint64_t match, heard_us;
+    return raft_progress(group_raft(g), id, &match, &heard_us) == 0 &&
+           heard_us + VOTER_HEARD_US > c->shard->now_us;
+}
+
 /* A majority of its voters is known to hold the log and answers: else the log would stand still as
  * soon as it is theirs, and could not even be told to replace who is lost. */
 static bool majority_stands(const struct cluster *c, const struct group *g,
@@ -123,12 +133,9 @@ static bool majority_stands(const struct cluster *c, const struct group *g,
 {
     unsigned stand = 0;
     for (unsigned i = 0; i < config->count; i++) {
-        uint64_t match, heard_us, id = config->members[i].id;
+        uint64_t id = config->members[i].id;
         if (config->members[i].role == RAFT_VOTER)
-            stand +=
-                id == status->id || (caught_up(g, status, id) &&
-                                     raft_progress(group_raft(g), id, &match, &heard_us) == 0 &&
-                                     heard_us + VOTER_HEARD_US > c->shard->now_us);
+            stand += id == status->id || (caught_up(g, status, id) && answers(c, g, id));
     }
     return stand > raft_config_voters(config) / 2;
 }
@@ -458,6 +465,22 @@ static bool forgets(struct slice command)
     return cluster_command_decode(command, &c) == 0 && c.code == CLUSTER_FORGET;
 }
 
+/* Whether all voters answer, and no member would move the votes back as leader. Builds from before
+ * WIRE_FEATURE_PULSE would. */
+static bool votes_may_move(const struct cluster *c, const struct group *g)
+{
+    const struct raft_config *config = group_config(g);
+    for (unsigned i = 0; i < config->count; i++)
+        if (!answers(c, g, config->members[i].id))
+            return false;
+    unsigned count;
+    const struct cluster_member *members = cluster_state_members(cluster_newest(c), &count);
+    for (unsigned i = 0; i < count; i++)
+        if (!(members[i].features >> WIRE_FEATURE_PULSE & 1))
+            return false;
+    return true;
+}
+
 static void drive(struct cluster *c, struct group *g, bool voters_in_force)
 {
     BUFFER_AUTO struct buffer command = {0};
@@ -477,13 +500,17 @@ static void drive(struct cluster *c, struct group *g, bool voters_in_force)
     const struct cluster_limits limits = {
         .moves_per_node = (unsigned)cluster_setting(s, CLUSTER_SETTING_MOVES_PER_NODE),
         .moves = (unsigned)cluster_setting(s, CLUSTER_SETTING_MOVES),
+        .keep_votes = !voters_in_force || !votes_may_move(c, g),
     };
     node = members_next(c, &command);
     if (node == 0)
         node = dead_next(c, &command);
-    bool again = c->idle_epoch != c->newest_epoch;
-    if (node == 0 && again && !cluster_next_move(s, &limits, &command))
-        c->idle_epoch = c->newest_epoch;
+    bool again = c->idle_epoch != c->newest_epoch || (c->idle_kept_votes && !limits.keep_votes);
+    if (node == 0 && again) {
+        bool idle = !cluster_next_move(s, &limits, &command);
+        c->idle_epoch = idle ? c->newest_epoch : 0;
+        c->idle_kept_votes = idle && limits.keep_votes;
+    }
     if (command.len > 0 && (voters_in_force || !forgets(buffer_slice(&command))))
         propose(c, g, buffer_slice(&command), node);
 }

@@ -186,6 +186,7 @@ struct cluster {
     uint64_t drive_us, led_us; /* led: the log since; 0: does not */
     uint64_t hand_us;          /* the log's leadership is handed on again then */
     uint64_t idle_epoch;       /* nothing was to be done in it, or what was to be was refused */
+    bool idle_kept_votes;      /* ... but votes could not move then */
     struct cluster_refused refused[CLUSTER_REFUSED_MAX];
     unsigned refused_next;
     uint64_t tell_us, told_sizes_us; /* moves and sizes: told next; sizes were told then */

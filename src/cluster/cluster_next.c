@@ -134,6 +134,22 @@ static void spread_voters(const struct cluster_state *s, struct cluster_nodes *v
     }
 }
 
+/* One step from `voters` to `wanted`: at most one loses its vote, and free places are filled. A
+ * newcomer may be down, so a longer step could leave the log without a majority. */
+static void step_voters(struct cluster_nodes *voters, const struct cluster_nodes *wanted,
+                        bool may_drop)
+{
+    for (unsigned i = voters->count; may_drop && i-- > 0;) {
+        if (!cluster_nodes_has(wanted, voters->list[i])) {
+            voters->list[i] = voters->list[--voters->count];
+            break;
+        }
+    }
+    for (unsigned i = 0; i < wanted->count && voters->count < CLUSTER_VOTERS_MAX; i++)
+        if (!cluster_nodes_has(voters, wanted->list[i]))
+            voters->list[voters->count++] = wanted->list[i];
+}
+
 static bool has_rows(const struct cluster_state *s, uint64_t node)
 {
     for (unsigned layer = 0; layer < ring_map_layers(s->map); layer++) {
@@ -169,7 +185,8 @@ static bool voters_same(const struct cluster_state *s, const struct cluster_node
 
 /* A node that stays keeps its vote unless its zone has too many. That holds also if the number of
  * voters is even then. Founders not yet added are still to come. */
-static bool next_voters(const struct cluster_state *s, struct cluster_command *c)
+static bool next_voters(const struct cluster_state *s, const struct cluster_limits *limits,
+                        struct cluster_command *c)
 {
     struct cluster_nodes voters = {0};
     for (unsigned i = 0; i < s->voters.count; i++) {
@@ -177,13 +194,14 @@ static bool next_voters(const struct cluster_state *s, struct cluster_command *c
         if (m == NULL || m->state <= RING_ACTIVE)
             voters.list[voters.count++] = s->voters.list[i].node;
     }
-    bool more = false;
-    while (voters.count < CLUSTER_VOTERS_MAX && add_voter(s, &voters))
-        more = true;
+    struct cluster_nodes wanted = voters;
+    while (wanted.count < CLUSTER_VOTERS_MAX && add_voter(s, &wanted))
+        continue;
     /* Four survive no more failures than three. */
-    if (more && voters.count == 4)
-        voters.count = 3;
-    spread_voters(s, &voters);
+    if (voters.count < 4 && wanted.count == 4)
+        wanted.count = 3;
+    spread_voters(s, &wanted);
+    step_voters(&voters, &wanted, !limits->keep_votes && voters.count == s->voters.count);
     keep_leaving(s, &voters);
     if (voters_same(s, &voters) || voters.count == 0)
         return false;
@@ -439,7 +457,7 @@ bool cluster_next_move(const struct cluster_state *s, const struct cluster_limit
     BUFFER_AUTO struct buffer places = {0};
     if (s->map == NULL)
         return false;
-    bool found = next_back(s, &c) || next_voters(s, &c) || next_forget(s, &c);
+    bool found = next_back(s, &c) || next_voters(s, limits, &c) || next_forget(s, &c);
     if (!found) {
         struct next n = {.s = s, .limits = limits};
         n.busy = mem_zalloc(s->member_count * sizeof(*n.busy));

@@ -3,7 +3,8 @@
  * 1. moves back whose new owners have died, are leaving, or could not do without a disk that was
  *    lost, as long as nothing depends on them;
  * 2. voters of the cluster log: up to five of the active, those who vote stay, the next is from the
- *    zone with the fewest; with three zones or more, votes move until no zone has half of them;
+ *    zone with the fewest; with three zones or more, votes move one at a time until no zone has
+ *    half of them;
  * 3. the end of members who have given everything away;
  * 4. first owners for partitions that have none, once all founders are members;
  * 5. members active who have what is theirs;
@@ -22,6 +23,7 @@
 struct cluster_limits {
     unsigned moves_per_node; /* in which it gives or takes, at a time; 0: no moves begin */
     unsigned moves;          /* at a time, of all */
+    bool keep_votes;         /* no member loses its vote for the sake of zones */
 };
 
 /* Appends a command; false: there is nothing to do for now. */

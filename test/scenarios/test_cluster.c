@@ -316,6 +316,62 @@ static void test_voter_that_never_comes(void **state)
     rig_end(&rig);
 }
 
+static void set_zone(uint64_t node, const char *zone)
+{
+    const struct cluster_command c = {.code = CLUSTER_ZONE,
+                                      .zone = {.node = node, .zone = slice_str(zone)}};
+    assert_int_equal(command(&rig, 1, &c).st, 0);
+}
+
+/* Nodes 1 to 5 vote, and the others don't. */
+static void start_beyond_voters(unsigned nodes)
+{
+    rig_start(&rig, 5);
+    for (unsigned i = 1; i <= 5; i++)
+        node_start(&rig, i, 5, true);
+    settle(&rig, 5, 20000);
+    for (unsigned i = 6; i <= nodes; i++)
+        node_start(&rig, i, 0, true);
+    settle(&rig, nodes, 60000);
+}
+
+static void test_votes_move_to_a_zone_that_is_down(void **state)
+{
+    for (unsigned down = 6; down <= 7; down++) {
+        start_beyond_voters(7);
+        process_die(rig.sim.p[down], PROCESS_KILL);
+        set_zone(6, "b");
+        set_zone(7, "c");
+        rig_run(&rig, 60000);
+        assert_int_equal(log_voters(&rig), 5);
+        set_zone(7, "d"); /* the log still commits */
+        node_start(&rig, down, 0, true);
+        rig_run(&rig, 20000);
+        settle(&rig, 7, 60000);
+        assert_int_equal(log_voters(&rig), 3);
+        rig_end(&rig);
+    }
+}
+
+static void test_leaving_voters_wait_for_successors_that_are_down(void **state)
+{
+    start_beyond_voters(8);
+    for (unsigned i = 6; i <= 8; i++)
+        process_die(rig.sim.p[i], PROCESS_KILL);
+    for (unsigned i = 1, left = 3; left > 0; i++) {
+        if (cluster_sim_host(&rig.sim, i) == cluster_sim_leader(&rig.sim, partitions))
+            continue;
+        assert_int_equal(mark(&rig, 1, i, RING_LEAVING).st, 0);
+        left--;
+    }
+    rig_run(&rig, 60000);
+    assert_int_equal(log_voters(&rig), 5);
+    for (unsigned i = 6; i <= 8; i++)
+        node_start(&rig, i, 0, true);
+    settle(&rig, 5, 120000);
+    rig_end(&rig);
+}
+
 /* The node with data lets the other one join, whoever was told to look for whom. */
 static void test_join_command(void **state)
 {
@@ -539,6 +595,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_link_back_comes_later),
         cmocka_unit_test(test_grow),
         cmocka_unit_test(test_voter_that_never_comes),
+        cmocka_unit_test(test_votes_move_to_a_zone_that_is_down),
+        cmocka_unit_test(test_leaving_voters_wait_for_successors_that_are_down),
         cmocka_unit_test(test_leaders),
         cmocka_unit_test(test_leads_once_applied),
         cmocka_unit_test(test_silent_of_itself),

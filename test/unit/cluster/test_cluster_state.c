@@ -683,6 +683,18 @@ static void test_a_voter_leaves_while_another_joins(void **state)
     cluster_state_free(s);
 }
 
+/* Zones have two, two and one. Any four of these depend on a zone. */
+static void test_five_voters_stay_while_one_drains(void **state)
+{
+    static const struct cluster_limits no_moves;
+    BUFFER_AUTO struct buffer bytes = {0};
+    struct cluster_state *s = make_state(3, 5);
+    settle(s);
+    assert_int_equal(mark(s, 1, RING_LEAVING).st, 0);
+    assert_false(cluster_next_move(s, &no_moves, &bytes));
+    cluster_state_free(s);
+}
+
 /* Nodes join one by one, in every order of three zones. */
 static void test_no_zone_keeps_a_majority_of_voters(void **state)
 {
@@ -887,6 +899,7 @@ int main(void)
         cmocka_unit_test(test_settings),
         cmocka_unit_test(test_growing_and_shrinking),
         cmocka_unit_test(test_a_voter_leaves_while_another_joins),
+        cmocka_unit_test(test_five_voters_stay_while_one_drains),
         cmocka_unit_test(test_no_zone_keeps_a_majority_of_voters),
         cmocka_unit_test(test_a_target_dies),
     };
