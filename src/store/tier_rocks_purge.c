@@ -143,7 +143,7 @@ static bool rewrite_referrers(const struct pass *p, const struct rocks_victims *
     for (size_t i = 0; i < p->count; i++)
         bytes += may_refer(&p->files[i], v) ? p->files[i].bytes : 0;
     for (size_t i = 0; i < p->count && *error == NULL; i++) {
-        if (!due && !is_worth(p, v->garbage_bytes * 100 / bytes))
+        if (!is_worth(p, due ? TIER_ROCKS_PURGE_NONE : v->garbage_bytes * 100 / bytes))
             return false;
         if (may_refer(&p->files[i], v))
             rewrite(p, &p->files[i], error);
