@@ -2,7 +2,9 @@
  *
  * Rows are dealt out to groups while the memory is read in order; a first pass finds how many rows
  * a group has and how many bytes all its keys have in common. The 8 bytes behind those are a row's
- * head, by which each group is sorted; only ties look at the keys again.
+ * head, by which each group is sorted; only ties look at the keys again. Keys of several keyspaces
+ * or prefixes tie in long runs, so each run gets new heads, from behind what its own keys have in
+ * common.
  *
  * A group is a partition. Up to TABLE_SORT_FEW rows are one group instead: the counters of all
  * possible partitions take 2 MB, and clearing them would take longer than sorting. */
@@ -15,6 +17,9 @@
 #define PARTITION_NUMBERS 65536u
 #define INSERTION_MAX     16
 #define PREFETCH_BYTES    512
+#define PREFETCH_ROWS     8
+
+enum order { BY_HEAD, BY_KEY };
 
 struct group { /* rows that are sorted together */
     uint64_t count, start;
@@ -44,9 +49,9 @@ static size_t rows_common(const struct row *a, const struct row *b, size_t at_mo
     return ROW_ORDER_PREFIX + (n < max ? n : max);
 }
 
-static bool ref_before(const struct row_ref *a, const struct row_ref *b)
+static inline bool ref_before(enum order by, const struct row_ref *a, const struct row_ref *b)
 {
-    if (likely(a->head != b->head))
+    if (likely(a->head != b->head) || by == BY_HEAD)
         return a->head < b->head;
     return row_compare(a->row, b->row) < 0;
 }
@@ -58,60 +63,60 @@ static void refs_swap(struct row_ref *a, struct row_ref *b)
     *b = c;
 }
 
-static void refs_insertion(struct row_ref *r, size_t n)
+static void refs_insertion(enum order by, struct row_ref *r, size_t n)
 {
     for (size_t i = 1; i < n; i++) {
         struct row_ref moved = r[i];
         size_t j = i;
-        for (; j > 0 && ref_before(&moved, &r[j - 1]); j--)
+        for (; j > 0 && ref_before(by, &moved, &r[j - 1]); j--)
             r[j] = r[j - 1];
         r[j] = moved;
     }
 }
 
-static void refs_sift(struct row_ref *r, size_t n, size_t i)
+static void refs_sift(enum order by, struct row_ref *r, size_t n, size_t i)
 {
     for (size_t child; (child = 2 * i + 1) < n; i = child) {
-        if (child + 1 < n && ref_before(&r[child], &r[child + 1]))
+        if (child + 1 < n && ref_before(by, &r[child], &r[child + 1]))
             child++;
-        if (!ref_before(&r[i], &r[child]))
+        if (!ref_before(by, &r[i], &r[child]))
             return;
         refs_swap(&r[i], &r[child]);
     }
 }
 
-static void refs_heapsort(struct row_ref *r, size_t n)
+static void refs_heapsort(enum order by, struct row_ref *r, size_t n)
 {
     for (size_t i = n / 2; i-- > 0;)
-        refs_sift(r, n, i);
+        refs_sift(by, r, n, i);
     for (size_t end = n; end-- > 1;) {
         refs_swap(&r[0], &r[end]);
-        refs_sift(r, end, 0);
+        refs_sift(by, r, end, 0);
     }
 }
 
 /* Quicksort with the median of three; heapsort when it goes too deep. */
-static void refs_sort(struct row_ref *r, size_t n, unsigned depth)
+static void refs_sort(enum order by, struct row_ref *r, size_t n, unsigned depth)
 {
     while (n > INSERTION_MAX) {
         if (depth-- == 0) {
-            refs_heapsort(r, n);
+            refs_heapsort(by, r, n);
             return;
         }
         struct row_ref *middle = &r[n / 2], *last = &r[n - 1];
-        if (ref_before(middle, r))
+        if (ref_before(by, middle, r))
             refs_swap(middle, r);
-        if (ref_before(last, middle)) {
+        if (ref_before(by, last, middle)) {
             refs_swap(last, middle);
-            if (ref_before(middle, r))
+            if (ref_before(by, middle, r))
                 refs_swap(middle, r);
         }
         struct row_ref pivot = *middle;
         size_t i = 0, j = n - 1;
         for (;;) {
-            while (ref_before(&r[i], &pivot))
+            while (ref_before(by, &r[i], &pivot))
                 i++;
-            while (ref_before(&pivot, &r[j]))
+            while (ref_before(by, &pivot, &r[j]))
                 j--;
             if (i >= j)
                 break;
@@ -119,15 +124,15 @@ static void refs_sort(struct row_ref *r, size_t n, unsigned depth)
         }
         size_t left = j + 1;
         if (left < n - left) {
-            refs_sort(r, left, depth);
+            refs_sort(by, r, left, depth);
             r += left;
             n -= left;
         } else {
-            refs_sort(r + left, n - left, depth);
+            refs_sort(by, r + left, n - left, depth);
             n = left;
         }
     }
-    refs_insertion(r, n);
+    refs_insertion(by, r, n);
 }
 
 static void group_count(struct group *group, const struct row *r)
@@ -137,6 +142,32 @@ static void group_count(struct group *group, const struct row *r)
         group->common = ROW_ORDER_PREFIX + row_key(r).len;
     } else if (group->common > 0) {
         group->common = rows_common(group->first, r, group->common);
+    }
+}
+
+static void ties_sort(struct row_ref *r, size_t n, unsigned depth)
+{
+    struct group ties = {0};
+    for (size_t i = 0; i < n; i++) {
+        if (i + PREFETCH_ROWS < n)
+            __builtin_prefetch(r[i + PREFETCH_ROWS].row);
+        group_count(&ties, r[i].row);
+    }
+    for (size_t i = 0; i < n; i++)
+        r[i].head =
+            row_head(r[i].row->partition, r[i].row->keyspace, row_key(r[i].row), ties.common);
+    refs_sort(BY_KEY, r, n, depth);
+}
+
+static void group_sort(struct row_ref *r, size_t n)
+{
+    unsigned depth = 2 * (64 - (unsigned)__builtin_clzll(n));
+    refs_sort(BY_HEAD, r, n, depth);
+    for (size_t start = 0, end = 0; start < n; start = end) {
+        while (end < n && r[end].head == r[start].head)
+            end++;
+        if (end - start > 1)
+            ties_sort(r + start, end - start, depth);
     }
 }
 
@@ -208,8 +239,7 @@ static void generation_sort(struct generation *g, struct groups *groups)
     for (uint32_t i = 0; i < groups->count; i++) {
         const struct group *group = &groups->group[i];
         if (group->count > 1)
-            refs_sort(g->sorted + group->start, group->count,
-                      2 * (64 - (unsigned)__builtin_clzll(group->count)));
+            group_sort(g->sorted + group->start, group->count);
     }
 }
 
@@ -245,8 +275,8 @@ void table_frozen_row(const struct table_frozen *f, uint64_t i, struct key *ret_
     const struct generation *g = &f->generation;
     CHECK(i < g->sorted_count);
     const struct row *r = g->sorted[i].row;
-    if (i + 8 < g->sorted_count)
-        __builtin_prefetch(g->sorted[i + 8].row);
+    if (i + PREFETCH_ROWS < g->sorted_count)
+        __builtin_prefetch(g->sorted[i + PREFETCH_ROWS].row);
     *ret_key = (struct key){
         .bytes = row_key(r),
         .keyspace = r->keyspace,
