@@ -48,12 +48,13 @@ def values(plan: Plan) -> Result:
         for server in servers:
             fill(plan, server, keys)
         flush(servers[0])
-        cases = [case(plan, servers, "GET of absent keys, depth 16", 600_000, "-P 16 -r 1000000000 GET absent:__rand_int__"),
+        cases = [case(plan, servers, "PING", 30_000, "PING"), case(plan, servers, "PING, depth 16", 400_000, "-P 16 PING"),
+                 case(plan, servers, "GET of absent keys, depth 16", 600_000, "-P 16 -r 1000000000 GET absent:__rand_int__"),
                  case(plan, servers, "INCR, depth 16", 400_000, f"-P 16 -r {keys} INCR n:__rand_int__")]
-        for db, (title, size, requests) in enumerate([("10 kB", 10_000, 20_000), ("100 kB", 100_000, 3_000), ("1 MB", 1_000_000, 300)], start=1):
+        for db, (title, size, requests) in enumerate([("10 kB", 10_000, 60_000), ("100 kB", 100_000, 6_000), ("1 MB", 1_000_000, 600)], start=1):
             some = f"--dbnum {db} -r {plan.size(100_000_000 // size)} -d {size}"
             cases += [case(plan, servers, f"SET of {title}", requests, f"{some} -t set"),
-                      case(plan, servers, f"GET of {title}", 2 * requests, f"{some} -t get")]
+                      case(plan, servers, f"GET of {title}", requests, f"{some} -t get")]
         rest_s = 1 if plan.quick else 12
         time.sleep(rest_s)
         return {"keys": keys, "cases": cases, "rest_s": rest_s, "resident_bytes": {one.name: one.resident_bytes() for one in servers}}

@@ -57,13 +57,13 @@ def costs(part: Result, ratios: list[tuple[str, str]]) -> Blocks:
     names, rows, spread = list(part["cases"][0]["rounds"]), [], 0.0
     for case in part["cases"]:
         rounds = case["rounds"]
-        cpu = {name: median(rounds[name], "cpu_us") for name in names}
+        cpu = {name: statistics.mean(one["cpu_us"] for one in rounds[name]) for name in names}
         spread = max(spread, *(abs(one["cpu_us"] / cpu[name] - 1) for name in names for one in rounds[name]))
         rows.append([case["title"], *(f"{cpu[name]:,.2f}" for name in names), *(f"**{cpu[a] / cpu[b]:.2f}**" for a, b in ratios),
                      "/".join(f"{median(rounds[name], 'wakeups'):.3f}" for name in names)])
     return [table(["CPU µs a request", *names, *map("÷".join, ratios), "Wake-ups a request"], rows),
-            text(f"""Lower is better. The load is `redis-benchmark` with 50 clients (`bench/costs.py`). Rounds: {len(rounds[names[0]])};
-                 the largest deviation from a median is {spread:.0%}.""")]
+            text(f"""Lower is better. The load is `redis-benchmark` with 50 clients (`bench/costs.py`). CPU time is the mean of
+                 {len(rounds[names[0]])} rounds, so that a flush in one of them counts. The largest deviation from a mean is {spread:.0%}.""")]
 
 
 def first_to_others(part: Result) -> list[tuple[str, str]]:
@@ -81,14 +81,15 @@ def shards(part: Result) -> Blocks:
 def values(part: Result) -> Blocks:
     resident = ", ".join(f"{name} {size / MIB:,.0f} MiB" for name, size in part["resident_bytes"].items())
     return [text(f"""The servers are set up as under [Standalone](#standalone), and get {part['keys']:,} small keys. Torc is then
-                 restarted, so that its cold tier has them too. `INCR` goes to as many other keys. Large values overwrite 100 MB of each size."""),
+                 restarted, so that its cold tier has them too. `INCR` goes to as many other keys. Large values overwrite 100 MB of each size
+                 with over 1 GiB, which causes a flush. `PING` shows what any request costs."""),
             *costs(part, first_to_others(part)),
             text(f"Resident memory {part['rest_s']} s after these loads: {resident}.")]
 
 
 def disk_writes(part: Result) -> Blocks:
-    return [text(f"""A server with `{part['flags']}` gets {part['keys']:,} random values of {part['value_bytes']:,} bytes. Until it is
-                 idle again it writes **{part['written_bytes'] / part['keys'] / part['value_bytes']:.1f}** bytes to disk for each byte
+    return [text(f"""A server with `{part['flags']}` gets {part['keys']:,} random values of {part['value_bytes']:,} bytes, without overwrites.
+                 Until it is idle again it writes **{part['written_bytes'] / part['keys'] / part['value_bytes']:.1f}** bytes to disk for each byte
                  stored: log, flushes and compactions, as `write_bytes` of `/proc/PID/io` counts them.""")]
 
 
@@ -292,6 +293,11 @@ SHORT = "standalone", "shards", "values", "disk-writes", "export", "replication"
 ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for every run
 
 
+def machine_line(machine: Result) -> str:
+    return (f"Machine: {machine['cores']} cores ({machine['processor']}), {machine['memory_bytes'] / MIB / 1024:.0f} GiB, "
+            f"Linux {machine['linux']}, {machine['file_system']}.")
+
+
 def introduction(results: Result) -> Blocks:
     machine = results["machine"]
     versions = machine["versions"]
@@ -301,8 +307,7 @@ def introduction(results: Result) -> Blocks:
             *(["**This is a trial with `--quick` or `--scale`. Its figures mean nothing.**"] if results["quick"] else []),
             text("`make bench` wrote this page. Each section is one run, with the versions that it names. To measure your own "
                  "deployment, use [`torc bench`](bench.md)."),
-            text(f"""Machine: {machine['cores']} cores ({machine['processor']}), {machine['memory_bytes'] / MIB / 1024:.0f} GiB, Linux
-                 {machine['linux']}, {machine['file_system']}.{absent}"""),
+            text(machine_line(machine) + absent),
             text("""Servers and the load generator share these cores and talk over loopback. The generator can be the limit, and the
                  nodes of a cluster compete for the cores and the disk. Ratios and CPU time therefore carry over to other machines
                  better than absolute rates. Redis and Valkey run without extra I/O threads."""),
