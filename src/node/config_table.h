@@ -84,7 +84,7 @@
       "commas or spaces; with expect: of the cluster to bootstrap; also spelled seeds, peers")     \
     X(INT, expect, "expect", NULL, "0", 0, 64, NULL, START,                                        \
       "for new nodes: bootstrap a cluster when exactly this many nodes with this setting have "    \
-      "found one another; 0: join an existing cluster, or run standalone")                         \
+      "found one another (at most 5); 0: join an existing cluster, or run standalone")             \
     X(ENUM, mode, "mode", NULL, "strong", 0, 0, "strong|quorum", START,                            \
       "for new nodes that bootstrap a cluster (expect): the mode of keyspaces 0 to 15. quorum: "   \
       "without leaders, and writes go on while nodes are down")                                    \

@@ -220,7 +220,7 @@ struct node {
     uint8_t audit;   /* enum node_audit; relaxed atomic */
     uint8_t door;    /* not 0: rules say whom `default` is; relaxed atomic, as is: */
     bool users_told; /* there are rules for users: who may log in is known to the shards alone */
-    /* Table files of the cold tier that are known to be damaged, and the number in the name of one
+    /* Files of the cold tier that are known to be damaged, and the number in the name of one
      * of them (0: not known). Relaxed atomics. */
     uint64_t damaged_files, damaged_file;
     /* The keyspace whose transactions wait for one another in a lane here, and until when that is

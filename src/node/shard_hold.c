@@ -16,7 +16,7 @@ static void hold_take(struct shard_hold *hold, struct shard *on)
 }
 
 /* Runs on one shard after the other, in ascending order, and ends on the home shard. A shard that
- * is taken queues the claim; who gives it back goes on from there. */
+ * is taken queues the claim; the holder that gives it back goes on from there. */
 static void hold_visit(struct env_task *task, struct shard *on)
 {
     struct shard_hold *hold = container_of(task, struct shard_hold, task);

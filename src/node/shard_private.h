@@ -13,7 +13,7 @@ struct shard_state {
     struct shard_pending pending[PENDING_TURNS_MAX]; /* a ring, oldest at first */
     unsigned pending_first, pending_count;
     struct list_head claims;   /* struct shard_hold that wait for this shard */
-    struct shard_hold *holder; /* who has it, possibly this shard itself */
+    struct shard_hold *holder; /* possibly this shard's own */
     unsigned claims_made;      /* from here, not yet released; atomic */
     struct buffer *atomic_out; /* payload of the record that atomic operations go to */
     struct buffer splice;      /* of the record that is being logged */

@@ -126,7 +126,7 @@ static bool done(int st)
     return st == 0;
 }
 
-/* All bulks overlap, so that a compaction has to write them anew, and a blob file. */
+/* All bulks overlap, so that a compaction has to rewrite them, and a blob file. */
 static bool put_bulk(struct tier *tier, unsigned number)
 {
     static const uint8_t large[ROCKS_BLOB_BYTES_MIN];
