@@ -108,7 +108,7 @@ static void replica_turn(struct cluster *c)
     if (!released && raft_heard_us(group_raft(g)) > c->unnamed_us)
         c->unnamed_us = raft_heard_us(group_raft(g));
     bool waited = c->shard->now_us >= c->unnamed_us + UNNAMED_US;
-    if (!group_leads(g) && (released || waited || own != 0))
+    if (!group_leads(g) && (released || waited))
         groups_destroy(gs, c->group);
 }
 
@@ -143,7 +143,7 @@ static bool majority_stands(const struct cluster *c, const struct group *g,
 /* The next configuration on the way to the voters of the state: who is new learns first, and gets
  * his vote when he has caught up, whatever the others do; until all have theirs, who is to lose
  * his keeps it. So one newcomer who is down does not leave the log with fewer voters than it could
- * have. */
+ * have. A node that is named under a new id loses its old vote first, since it has one replica. */
 static struct raft_config voters_next(const struct group *g, const struct group_status *status,
                                       const struct ring_set *voters, uint64_t epoch, bool *ret_last)
 {
@@ -159,7 +159,7 @@ static struct raft_config voters_next(const struct group *g, const struct group_
     }
     for (unsigned i = 0; !*ret_last && i < now->count; i++) {
         const struct raft_member *m = &now->members[i];
-        if ((m->role & RAFT_VOTER) && raft_config_find(&next, m->id) == NULL)
+        if ((m->role & RAFT_VOTER) && !ring_set_has_node(voters, m->node))
             raft_config_set(&next, m->id, m->node, RAFT_VOTER);
     }
     return next;
@@ -465,10 +465,16 @@ static bool forgets(struct slice command)
     return cluster_command_decode(command, &c) == 0 && c.code == CLUSTER_FORGET;
 }
 
-/* Whether all voters answer, and no member would move the votes back as leader. Builds from before
- * WIRE_FEATURE_PULSE would. */
+/* Whether all voters answer, and no member is dead or would move the votes back as leader. Builds
+ * from before WIRE_FEATURE_PULSE would. */
 static bool votes_may_move(const struct cluster *c, const struct group *g)
 {
+    if (c->shard->now_us < c->led_us + VOTER_HEARD_US) /* a new leader takes all for heard */
+        return false;
+    for (unsigned i = 0; i < c->known_count; i++)
+        if (c->known[i].dead_us != 0 &&
+            cluster_state_member(cluster_newest(c), c->known[i].peer.node) != NULL)
+            return false;
     const struct raft_config *config = group_config(g);
     for (unsigned i = 0; i < config->count; i++)
         if (!answers(c, g, config->members[i].id))

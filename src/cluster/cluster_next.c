@@ -200,8 +200,9 @@ static bool next_voters(const struct cluster_state *s, const struct cluster_limi
     /* Four survive no more failures than three. */
     if (voters.count < 4 && wanted.count == 4)
         wanted.count = 3;
-    spread_voters(s, &wanted);
-    step_voters(&voters, &wanted, !limits->keep_votes && voters.count == s->voters.count);
+    if (voters.count == s->voters.count) /* a voter that goes is replaced first */
+        spread_voters(s, &wanted);
+    step_voters(&voters, &wanted, !limits->keep_votes);
     keep_leaving(s, &voters);
     if (voters_same(s, &voters) || voters.count == 0)
         return false;

@@ -353,6 +353,39 @@ static void test_votes_move_to_a_zone_that_is_down(void **state)
     }
 }
 
+/* The vote of node 3 is to go to a node that dies and is removed. So node 3 is named again, under a
+ * new id, while its old replica leads or is needed for the majority. */
+static void test_a_vote_comes_back(void **state)
+{
+    for (unsigned leader = 2; leader <= 3; leader++) {
+        uint64_t epoch;
+        start_beyond_voters(6);
+        const struct ring_set *voters = cluster_state_voters(cluster_sim_newest(&rig.sim), &epoch);
+        struct cluster_host *h = cluster_sim_leader(&rig.sim, partitions);
+        group_transfer(groups_find(h->groups, partitions), ring_set_replica(voters, leader));
+        set_zone(4, "b");
+        set_zone(5, "b");
+        rig_run(&rig, 10000);
+        assert_ptr_equal(cluster_sim_leader(&rig.sim, partitions),
+                         cluster_sim_host(&rig.sim, leader));
+        process_die(rig.sim.p[6], PROCESS_KILL);
+        set_zone(6, "c");
+        rig_run(&rig, 5000);
+        assert_false(
+            ring_set_has_node(cluster_state_voters(cluster_sim_newest(&rig.sim), &epoch), 3));
+        for (unsigned i = 4; i <= 5; i++)
+            process_die(rig.sim.p[i], PROCESS_KILL);
+        rig_run(&rig, 5000);
+        assert_int_equal(mark(&rig, 1, 6, RING_REMOVING).st, 0);
+        rig_run(&rig, 60000);
+        assert_int_equal(log_voters(&rig), 5);
+        for (unsigned i = 4; i <= 5; i++)
+            node_start(&rig, i, 5, true);
+        settle(&rig, 5, 120000);
+        rig_end(&rig);
+    }
+}
+
 static void test_leaving_voters_wait_for_successors_that_are_down(void **state)
 {
     start_beyond_voters(8);
@@ -596,6 +629,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_grow),
         cmocka_unit_test(test_voter_that_never_comes),
         cmocka_unit_test(test_votes_move_to_a_zone_that_is_down),
+        cmocka_unit_test(test_a_vote_comes_back),
         cmocka_unit_test(test_leaving_voters_wait_for_successors_that_are_down),
         cmocka_unit_test(test_leaders),
         cmocka_unit_test(test_leads_once_applied),
