@@ -432,7 +432,8 @@ static const char *at_rest(struct run *r)
 
 static bool clocks_in_turn(struct run *r)
 {
-    cluster_clocks_end(&r->clocks);
+    if (!r->rests)
+        cluster_clocks_end(&r->clocks);
     return quorum_turns_begins(&r->turns);
 }
 
@@ -457,6 +458,7 @@ static bool finished(void *run)
         return false;
     if (why == NULL && !r->rests) {
         r->rests = true;
+        cluster_clocks_begin(&r->clocks, &r->sim); /* else they drift beyond the allowed skew */
         r->deadline_us = world_now_us(r->sim.world) + LIVELY_US;
         cluster_values_rest(r->values);
         cluster_callers_quiet(r->callers);
