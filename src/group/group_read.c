@@ -62,11 +62,11 @@ int group_staleness(const struct group *g, uint64_t now_us, uint64_t *ret_us)
         *ret_us = 0;
         return 0;
     }
-    uint64_t heard_us = g->raft != NULL ? raft_heard_us(g->raft) : 0;
-    if (g->state != GROUP_RUNNING || group_snapshot_installing(g) || heard_us == 0 ||
+    uint64_t fresh_us = g->raft != NULL ? raft_fresh_us(g->raft) : 0;
+    if (g->state != GROUP_RUNNING || group_snapshot_installing(g) || fresh_us == 0 ||
         g->applied < g->commit)
         return ST_NOTFOUND;
-    *ret_us = now_us - heard_us;
+    *ret_us = now_us - fresh_us;
     return 0;
 }
 

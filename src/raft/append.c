@@ -23,11 +23,21 @@ bool raft_leader_heard(struct raft *r, const struct raft_message *m, bool *ret_c
     if (m->term == r->term && (r->role == RAFT_LEADER || (r->leader != 0 && r->leader != m->from)))
         return false; /* two leaders in a term */
     raft_follow(r, m->term, m->from);
+    r->fresh_us = raft_fresh_us(r);
     r->heard_us = r->now_us ? r->now_us : 1;
     r->vote_took = r->campaigns = 0;
     raft_election_reset(r);
     *ret_current = true;
     return true;
+}
+
+/* After a message that named this commit index. A new leader knows what is committed only once an
+ * entry of its own term is. A message that was overtaken says nothing. */
+static void judge_fresh(struct raft *r, uint64_t round, uint64_t commit)
+{
+    if (round >= r->leader_round)
+        r->fresh = commit != 0 && !r->installing && r->commit >= r->leader_commit &&
+                   raft_log_term(r, r->commit) == r->term;
 }
 
 static bool entry_possible(const struct raft_entry *entry, uint64_t term_low, uint64_t term_high)
@@ -189,6 +199,7 @@ bool raft_recv_append(struct raft *r, const struct raft_message *m)
         r->leader_commit = a->commit;
     if (a->prev_index > r->log.last_index ||
         (a->prev_index >= r->commit && raft_log_term(r, a->prev_index) != a->prev_term)) {
+        judge_fresh(r, a->round, a->commit);
         refuse(r, m);
         return true;
     }
@@ -203,6 +214,7 @@ bool raft_recv_append(struct raft *r, const struct raft_message *m)
         return false;
     /* min(leaderCommit, index of last new entry) (3.5): what lies behind may differ */
     raft_commit_to(r, min_u64(a->commit, r->matched));
+    judge_fresh(r, a->round, a->commit);
     if (!room) {
         r->room_owed = true;
         return true; /* as if it were lost: an answer would call forth the next one at once */
@@ -228,6 +240,7 @@ bool raft_recv_heartbeat(struct raft *r, const struct raft_message *m)
     }
     if (m->heartbeat.round > r->leader_round)
         r->leader_round = m->heartbeat.round;
+    judge_fresh(r, m->heartbeat.round, m->heartbeat.commit);
     raft_promise_answer(r, m);
     raft_log_rest(r);
     return true;

@@ -103,6 +103,7 @@ bool raft_bond_accept(struct raft *r, const struct raft_message *bind, struct ra
         raft_quorum_alone(r) || (r->bond != NULL && r->bond != bond))
         return false;
     follower_heard(r, now_us); /* covers the pulses that were acknowledged before */
+    r->fresh = true;
     r->bond = bond;
     bond->used = true;
     return true;

@@ -108,7 +108,7 @@ static void leadership_end(struct raft *r)
     raft_peers_free(r);
     free(r->transfer);
     r->bond = NULL;
-    r->matched = r->leader_round = r->snapshot_index = r->commit_hint = 0;
+    r->matched = r->leader_round = r->snapshot_index = r->fresh_us = 0;
     r->leader = 0;
     raft_election_reset(r);
 }

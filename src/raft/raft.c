@@ -204,7 +204,7 @@ static int dispatch(struct raft *r, const struct raft_event *event)
 static void start(struct raft *r)
 {
     r->started = true;
-    r->commit_hint = 0;
+    r->fresh_us = 0;
     CHECK(r->applied <= r->log.last_index); /* what is applied is in the log */
     if (r->commit > r->applied)
         raft_act(r, RAFT_ACTION_COMMIT)->index = r->commit;
@@ -303,6 +303,13 @@ uint64_t raft_heard_us(const struct raft *r)
     /* A pulse brings no commit index, so it says nothing about entries that wait for one. */
     bool pulsed = raft_follower_bound(r) && r->commit == r->log.last_index;
     return pulsed && r->bond->heard_us > r->heard_us ? r->bond->heard_us : r->heard_us;
+}
+
+uint64_t raft_fresh_us(const struct raft *r)
+{
+    if (r->fresh)
+        return raft_heard_us(r);
+    return r->started && r->role != RAFT_LEADER ? r->fresh_us : 0;
 }
 
 int raft_progress(const struct raft *r, uint64_t id, uint64_t *ret_match, uint64_t *ret_heard_us)

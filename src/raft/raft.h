@@ -277,6 +277,8 @@ int raft_entry(const struct raft *r, uint64_t index, struct raft_entry *ret_entr
 /* How far a follower is, as its leader knows: the last index known durable there. ST_CLOSED. */
 int raft_progress(const struct raft *r, uint64_t id, uint64_t *ret_match, uint64_t *ret_heard_us);
 uint64_t raft_heard_us(const struct raft *r); /* from a leader, last; 0: never */
+/* When a leader last confirmed that all its committed entries are committed here; 0: not known. */
+uint64_t raft_fresh_us(const struct raft *r);
 /* Of the compacted entry, or one behind it. */
 uint64_t raft_term_at(const struct raft *r, uint64_t index);
 uint64_t raft_bytes(const struct raft *r); /* memory that it takes */

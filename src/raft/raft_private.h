@@ -138,6 +138,7 @@ struct raft {
     bool transfer_asked : 1; /* TIMEOUT_NOW was sent in this term: no more leases in it */
     bool handed : 1;         /* stood last because a leader asked it to */
     bool pinned : 1;         /* ... by TIMEOUT_NOW, not by TIMEOUT_AUTO */
+    bool fresh : 1;          /* it had all that was committed when its leader was last heard */
     uint8_t vote_took; /* until the own vote was durable then, in 32 ms; 0: there is a leader */
     uint8_t campaigns; /* since a leader was last known; saturates */
     uint16_t
@@ -176,8 +177,11 @@ struct raft {
             uint64_t matched;        /* equal to the leader's log up to here */
             uint64_t leader_round;   /* the leader's last */
             uint64_t snapshot_index; /* of the newest stream from it */
-            uint64_t commit_hint;    /* until started */
-            struct raft_bond *bond;  /* with the leader; or NULL */
+            union {
+                uint64_t commit_hint; /* until started */
+                uint64_t fresh_us;    /* from then on: when `fresh` last held; 0: not known */
+            };
+            struct raft_bond *bond; /* with the leader; or NULL */
         };
         struct {                      /* a leader */
             uint64_t heartbeat_us;    /* next */

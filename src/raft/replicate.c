@@ -214,8 +214,9 @@ void raft_heartbeats(struct raft *r)
     for (unsigned i = 0; i < r->peer_count; i++) {
         struct raft_peer *p = &r->peers[i];
         struct raft_message m = raft_message_to(r, p->id, MESSAGE_HEARTBEAT);
-        /* A heartbeat checks no logs: only what is known equal may be called committed. */
-        m.heartbeat.commit = r->commit < p->match ? r->commit : p->match;
+        /* A heartbeat checks no logs: only what is known equal may be called committed. A lower
+         * index would let the follower take itself for fresh. */
+        m.heartbeat.commit = r->commit <= p->match ? r->commit : 0;
         if (PLANTED(heartbeat_commit_uncapped))
             m.heartbeat.commit = r->commit;
         m.heartbeat.round = r->round;

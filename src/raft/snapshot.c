@@ -194,6 +194,7 @@ bool raft_recv_snapshot(struct raft *r, const struct raft_message *m)
         raft_append_answer(r);
         return true;
     }
+    r->fresh = false;
     r->storing = true;
     r->installing = s->done;
     struct raft_action *action = raft_act(r, RAFT_ACTION_SNAPSHOT_STORE);

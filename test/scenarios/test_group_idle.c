@@ -90,6 +90,33 @@ static void test_followers_apply_later_writes(void **state)
     rig_end(&rig);
 }
 
+/* It hears heartbeats, but gets no entries, since its answers are lost. */
+static void test_a_follower_that_missed_writes_is_stale(void **state)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        start_idle(seed);
+        unsigned leader = leader_of(&rig, 0), follower = leader % NODES + 1;
+        uint64_t stale_us = UINT64_MAX;
+        net_block(rig.net, follower, leader);
+        net_block(rig.net, leader, follower);
+        world_after(rig.world, &rig.load, 1);
+        rig.loading = true;
+        rig_run(&rig, 2 * SECOND_US);
+        rig.loading = false;
+        rig_run(&rig, SECOND_US);
+        net_unblock(rig.net, leader, follower);
+        rig_run(&rig, SECOND_US);
+        const struct group *g = group_of(&rig, follower, 0);
+        assert_int_equal(group_staleness(g, process_mono_us(rig.p[follower]), &stale_us), 0);
+        assert_true(stale_us > 3 * SECOND_US);
+        net_heal(rig.net);
+        rig_run(&rig, 3 * SECOND_US);
+        assert_int_equal(group_staleness(g, process_mono_us(rig.p[follower]), &stale_us), 0);
+        assert_in_range(stale_us, 0, ELECTION_US / 2);
+        rig_end(&rig);
+    }
+}
+
 static void kill_node(unsigned node)
 {
     process_die(rig.p[node], PROCESS_KILL);
@@ -203,6 +230,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_pulses_keep_the_lease),
         cmocka_unit_test(test_followers_apply_later_writes),
+        cmocka_unit_test(test_a_follower_that_missed_writes_is_stale),
         cmocka_unit_test(test_failover),
         cmocka_unit_test(test_unanswered_leader_steps_down),
         cmocka_unit_test(test_stopped_followers_support_no_lease),

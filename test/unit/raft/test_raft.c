@@ -260,7 +260,7 @@ static void test_appends_are_heartbeats(void **state)
     sleep_ms(c, 1);
     tick(c, 1);
     trace_is(c, "1>2 heartbeat 1 commit=3\n"
-                "1>3 heartbeat 1 commit=2\n");
+                "1>3 heartbeat 1 commit=0\n");
     cluster_free(c);
 }
 

@@ -593,7 +593,7 @@ static void test_snapshot(void **state)
                 ;
     }
     trace_is(c, "1>2 heartbeat 1 commit=7\n"
-                "1>3 heartbeat 1 commit=1\n"
+                "1>3 heartbeat 1 commit=0\n"
                 "3>1 heartbeat_result 1\n" /* what was lost is compacted by now */
                 "1>3 snapshot 1 index=6,1 offset=0 n=16\n"
                 "3>1 snapshot_result 1 wanted index=6 offset=16\n"
