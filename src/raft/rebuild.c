@@ -20,6 +20,7 @@ int raft_on_fence(struct raft *r, uint64_t id)
     CHECK(id != r->id);
     raft_follow(r, r->term + 1, 0);
     r->id = id;
+    r->leader_commit = 0; /* the rebuilt log may be shorter */
     /* A lost leader may only be cut off, and hold a lease that rests on this replica (6.4.1). */
     uint64_t promised_us = r->now_us + raft_ms(raft_promise_ms(r, r->promise_ms));
     if (promised_us > r->voting_from_us)
