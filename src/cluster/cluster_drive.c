@@ -140,11 +140,23 @@ static bool majority_stands(const struct cluster *c, const struct group *g,
     return stand > raft_config_voters(config) / 2;
 }
 
+static bool names_one_again(const struct ring_set *voters, const struct raft_config *config)
+{
+    for (unsigned i = 0; i < config->count; i++) {
+        uint64_t id = ring_set_replica(voters, config->members[i].node);
+        if (id != 0 && id != config->members[i].id)
+            return true;
+    }
+    return false;
+}
+
 /* The next configuration on the way to the voters of the state: who is new learns first, and gets
  * his vote when he has caught up, whatever the others do; until all have theirs, who is to lose
  * his keeps it. So one newcomer who is down does not leave the log with fewer voters than it could
- * have. A node that is named under a new id loses its old vote first, since it has one replica. */
-static struct raft_config voters_next(const struct group *g, const struct group_status *status,
+ * have. A node that is named under a new id loses its old vote first, since it has one replica.
+ * Silent voters that are to go then go with it, or the rest might be no majority. */
+static struct raft_config voters_next(const struct cluster *c, const struct group *g,
+                                      const struct group_status *status,
                                       const struct ring_set *voters, uint64_t epoch, bool *ret_last)
 {
     const struct raft_config *now = group_config(g);
@@ -159,7 +171,8 @@ static struct raft_config voters_next(const struct group *g, const struct group_
     }
     for (unsigned i = 0; !*ret_last && i < now->count; i++) {
         const struct raft_member *m = &now->members[i];
-        if ((m->role & RAFT_VOTER) && !ring_set_has_node(voters, m->node))
+        if ((m->role & RAFT_VOTER) && !ring_set_has_node(voters, m->node) &&
+            (answers(c, g, m->id) || !names_one_again(voters, now)))
             raft_config_set(&next, m->id, m->node, RAFT_VOTER);
     }
     return next;
@@ -177,7 +190,7 @@ static bool voters_turn(struct cluster *c, struct group *g)
     if (voters->count == 0 || !status.raft.config_committed || raft_config_joint(now) ||
         now->epoch > epoch)
         return false;
-    struct raft_config next = voters_next(g, &status, voters, epoch, &last);
+    struct raft_config next = voters_next(c, g, &status, voters, epoch, &last);
     if (raft_config_equal(now, &next))
         return last;
     if (raft_config_same_voters(now, &next) || majority_stands(c, g, &status, &next))

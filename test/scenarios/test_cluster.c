@@ -357,9 +357,16 @@ static void test_votes_move_to_a_zone_that_is_down(void **state)
  * new id, while its old replica leads or is needed for the majority. */
 static void test_a_vote_comes_back(void **state)
 {
-    for (unsigned leader = 2; leader <= 3; leader++) {
+    for (unsigned round = 0; round < 4; round++) {
+        unsigned leader = 2 + round % 2;
+        bool for_good = round >= 2; /* nodes 4 and 5 are removed, too */
         uint64_t epoch;
         start_beyond_voters(6);
+        for (unsigned i = 4; i <= 6; i++) { /* no partition needs them */
+            const struct cluster_command c = {.code = CLUSTER_WEIGHT, .weight = {.node = i}};
+            assert_int_equal(command(&rig, 1, &c).st, 0);
+        }
+        rig_run(&rig, 30000);
         const struct ring_set *voters = cluster_state_voters(cluster_sim_newest(&rig.sim), &epoch);
         struct cluster_host *h = cluster_sim_leader(&rig.sim, partitions);
         group_transfer(groups_find(h->groups, partitions), ring_set_replica(voters, leader));
@@ -379,9 +386,14 @@ static void test_a_vote_comes_back(void **state)
         assert_int_equal(mark(&rig, 1, 6, RING_REMOVING).st, 0);
         rig_run(&rig, 60000);
         assert_int_equal(log_voters(&rig), 5);
-        for (unsigned i = 4; i <= 5; i++)
-            node_start(&rig, i, 5, true);
-        settle(&rig, 5, 120000);
+        for (unsigned i = 4; i <= 5; i++) {
+            if (for_good)
+                assert_string_equal(mark(&rig, 1, i, RING_REMOVING).why, "");
+            else
+                node_start(&rig, i, 5, true);
+            rig_run(&rig, 5000); /* a leader that loses its vote steps down */
+        }
+        settle(&rig, for_good ? 3 : 5, 120000);
         rig_end(&rig);
     }
 }
