@@ -79,12 +79,6 @@ uint16_t crc16(const void *data, size_t len)
               crc16_table[5][p[2]] ^ crc16_table[4][p[3]] ^ crc16_table[3][p[4]] ^
               crc16_table[2][p[5]] ^ crc16_table[1][p[6]] ^ crc16_table[0][p[7]];
     }
-    if (len >= 4) {
-        crc = crc16_table[3][p[0] ^ crc >> 8] ^ crc16_table[2][p[1] ^ (crc & 0xff)] ^
-              crc16_table[1][p[2]] ^ crc16_table[0][p[3]];
-        p += 4;
-        len -= 4;
-    }
     for (; len > 0; p++, len--)
         crc = (uint16_t)(crc << 8 ^ crc16_table[0][crc >> 8 ^ *p]);
     return crc;
