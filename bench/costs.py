@@ -16,8 +16,8 @@ def load(server: Server, requests: int, arguments: str) -> dict[str, float]:
     return redis_benchmark(server, requests, *arguments.replace("VALUE", "x" * 100).split())
 
 
-def case(plan: Plan, servers: list[Server], title: str, requests: int, arguments: str) -> Result:
-    requests = max(plan.size(requests * 3 // 5 if plan.short else requests), 800 if "-P" in arguments else 100)
+def case(plan: Plan, servers: list[Server], title: str, requests: int, arguments: str, shorten: bool = True) -> Result:
+    requests = max(plan.size(requests // 2 if plan.short and shorten else requests), 800 if "-P" in arguments else 100)
     return alternate(plan, title, arguments, {one.name: (one, functools.partial(load, one, requests, arguments)) for one in servers},
                      plan.rounds(5))
 
@@ -53,7 +53,7 @@ def values(plan: Plan) -> Result:
                  case(plan, servers, "INCR, depth 16", 400_000, f"-P 16 -r {keys} INCR n:__rand_int__")]
         for db, (title, size, requests) in enumerate([("10 kB", 10_000, 60_000), ("100 kB", 100_000, 6_000), ("1 MB", 1_000_000, 600)], start=1):
             some = f"--dbnum {db} -r {plan.size(100_000_000 // size)} -d {size}"
-            cases += [case(plan, servers, f"SET of {title}", requests, f"{some} -t set"),
+            cases += [case(plan, servers, f"SET of {title}", requests, f"{some} -t set", shorten=False),  # over 1 GiB, to include flushes
                       case(plan, servers, f"GET of {title}", requests, f"{some} -t get")]
         rest_s = 1 if plan.quick else 12
         time.sleep(rest_s)
@@ -62,7 +62,7 @@ def values(plan: Plan) -> Result:
 
 def disk_writes(plan: Plan) -> Result:
     """Keys are hashed into partitions, so each flush overlaps all earlier ones."""
-    keys, size = plan.size(20_000), 100_000
+    keys, size = plan.size(10_000 if plan.short else 20_000), 100_000
     with Torc(plan.programs, *SMALL_DISK_TABLES) as torc:
         before = torc.written_bytes()
         fill(plan, torc, keys, f"--value-bytes {size}")

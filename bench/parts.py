@@ -38,7 +38,7 @@ class Plan:
         return max(1, round(full * self.scale) // (50 if self.quick else 1))
 
     def rounds(self, full: int = 3) -> int:
-        return 1 if self.quick else min(full, 3) if self.short else full
+        return 1 if self.quick else min(full, 2) if self.short else full
 
     def time(self, full: str = "1500ms") -> str:
         return "300ms" if self.quick else "1s" if self.short else full
