@@ -7,7 +7,11 @@
  * second time. Frames may also come twice: who gets one remembers the last ids.
  *
  * Who lacks a state asks one member after the other, at once when a frame or an answer names an
- * epoch that it does not have, else now and then. */
+ * epoch that it does not have, else now and then.
+ *
+ * Each answer is the whole state, which grows with the members, and while partitions move all of
+ * them ask for each epoch. So the pause between two requests grows with the members. It doubles
+ * while no newer state comes: slow or distant nodes would otherwise send many copies of it. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -17,9 +21,11 @@
 #include "cluster/cluster_inner.h"
 #include "node/timing.h"
 
-#define PULL_US      1000000
-#define PULL_SOON_US 20000 /* when a newer epoch is known to be there */
-#define RETRY_US     50000
+#define PULL_US            1000000
+#define PULL_SOON_US       20000 /* when a newer epoch is known to be there */
+#define PULL_MEMBER_US     2000  /* or this for each known node, if that is longer */
+#define PULL_DOUBLINGS_MAX 3
+#define RETRY_US           50000
 
 enum outcome { OUTCOME_RESULT = 0, OUTCOME_NOT_LEADER = 1, OUTCOME_UNCERTAIN = 2 };
 
@@ -58,13 +64,24 @@ static uint64_t pull_from(struct cluster *c)
     return 0;
 }
 
+/* Between two requests, while a newer epoch is known. */
+static uint64_t pull_pause_us(const struct cluster *c)
+{
+    uint64_t us = (uint64_t)c->known_count * PULL_MEMBER_US;
+    us = us > PULL_SOON_US ? us : PULL_SOON_US;
+    us <<= c->pulls_unanswered > 0 ? c->pulls_unanswered - 1 : 0;
+    return us < PULL_US ? us : PULL_US;
+}
+
 void cluster_pull_turn(struct cluster *c)
 {
     uint64_t now_us = c->shard->now_us;
-    if (sm_state(&c->phase) != CLUSTER_MEMBER || now_us < c->pull_us)
+    bool behind = c->heard_epoch > c->newest_epoch;
+    if (sm_state(&c->phase) != CLUSTER_MEMBER ||
+        (c->pulled_us != 0 && now_us < c->pulled_us + (behind ? pull_pause_us(c) : PULL_US)))
         return;
     c->pulled_us = now_us;
-    c->pull_us = now_us + (c->heard_epoch > c->newest_epoch ? PULL_SOON_US : PULL_US);
+    c->pulls_unanswered += behind && c->pulls_unanswered <= PULL_DOUBLINGS_MAX;
     uint64_t from = pull_from(c);
     struct raft_message m = {.code = MESSAGE_CLUSTER_PULL,
                              .cluster_pull = {.epoch = c->newest_epoch}};
@@ -80,8 +97,6 @@ void cluster_heard_epoch(struct cluster *c, uint64_t from, uint64_t epoch)
         c->heard_from = from;
     if (epoch > c->heard_epoch)
         c->heard_epoch = epoch;
-    if (c->pull_us > c->pulled_us + PULL_SOON_US)
-        c->pull_us = c->pulled_us + PULL_SOON_US;
     cluster_wake(c);
 }
 

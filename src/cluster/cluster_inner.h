@@ -164,8 +164,8 @@ struct cluster {
     struct cluster_hostnames hostnames;
 
     /* states from others */
-    uint64_t pull_us, pulled_us, heard_epoch, heard_from;
-    unsigned pull_next;
+    uint64_t pulled_us, heard_epoch, heard_from;
+    unsigned pull_next, pulls_unanswered;
 
     /* commands for the log */
     struct list_head waiting; /* struct cluster_proposal */

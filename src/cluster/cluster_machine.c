@@ -43,6 +43,7 @@ void cluster_newest_take(struct cluster *c, struct slice bytes, uint64_t epoch)
     buffer_clear(&c->newest);
     buffer_append_slice(&c->newest, bytes);
     c->newest_epoch = epoch;
+    c->pulls_unanswered = 0;
     c->state_news = true;
     cluster_wake(c);
 }

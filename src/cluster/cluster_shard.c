@@ -436,11 +436,11 @@ static void look_at(struct cluster_shard *cs, unsigned partition, unsigned *inou
     }
     if (row->stage == RING_REBUILD && cluster_survivor_look(cs, partition, row, g))
         return;
-    if (row->stage != RING_SETTLED && (g == NULL || group_leads(g)))
+    uint64_t own = own_replica(row, view->self);
+    if (row->stage != RING_SETTLED && (g != NULL ? group_leads(g) : own != 0))
         cs->soon = true;
     if (row->stage == RING_LEARN || row->stage == RING_JOINT)
         cs->seen += ring_set_has_node(&row->other, view->self);
-    uint64_t own = own_replica(row, view->self);
     if (g == NULL) {
         if (own != 0)
             begin(cs, partition, row, own);

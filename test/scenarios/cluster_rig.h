@@ -343,6 +343,21 @@ static inline uint32_t create_strong(struct rig *r, unsigned at, const char *nam
     return (uint32_t)made.value;
 }
 
+/* Runs for a time, and counts the node's requests for the cluster's state. The node takes a turn
+ * each millisecond, as a busy one does. */
+static inline unsigned count_pulls(struct rig *r, unsigned node, unsigned ms)
+{
+    const struct cluster *c = cluster_sim_host(&r->sim, node)->cluster;
+    unsigned count = 0;
+    for (unsigned i = 0; i < ms; i++) {
+        uint64_t before_us = c->pulled_us;
+        process_ready(r->sim.p[node]);
+        rig_run(r, 1);
+        count += c->pulled_us != before_us;
+    }
+    return count;
+}
+
 /* Partitions that the node leads. */
 static inline unsigned leads(unsigned node)
 {

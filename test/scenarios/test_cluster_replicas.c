@@ -294,7 +294,7 @@ static void test_quorum_removed(void **state)
         struct cluster_host *h = cluster_sim_host(&rig.sim, 2);
         assert_true(h->shard->view->removed);
         /* It does not ask again and again for the state that it does not take. */
-        assert_in_range(h->cluster->pull_us - h->cluster->pulled_us, 500000, UINT64_MAX);
+        assert_in_range(count_pulls(&rig, 2, 2000), 0, 3);
         for (unsigned p = 0; p < partitions; p++)
             assert_non_null(quorums_find(h->groups, slot_place(1, p, partitions)));
         process_die(rig.sim.p[2], PROCESS_KILL);
