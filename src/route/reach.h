@@ -122,6 +122,7 @@ struct reach {
     struct list_head incoming;     /* struct incoming: of other nodes */
     struct map64 *rpcs;            /* struct rpc, by id: of this front, not yet answered */
     struct map64 *peers;           /* struct reach_peer, by node */
+    unsigned refresh_next; /* rpc_deadline.c's: the place among the view's peers to go on from */
     uint64_t rpc_last;
     uint64_t rpc_twice;       /* ids up to this one may be another life's too; 0: none */
     unsigned unsent;          /* of them, answered, but there is no link for that */

@@ -89,14 +89,16 @@ void rpc_deadline_refresh(struct reach *r)
     uint64_t now_us = front_now_us(r->front);
     uint64_t old_us = timing_command_us(r->front->node) / REFRESH_PART;
     for (unsigned i = 0; i < r->view->peer_count; i++) {
-        const struct cluster_peer *peer = &r->view->peers[i];
+        const struct cluster_peer *peer = &r->view->peers[r->refresh_next++ % r->view->peer_count];
         if (peer->node == r->self || peer->reach != CLUSTER_ALIVE ||
             cluster_state_member(r->view->state, peer->node) == NULL ||
             reach_link(r, peer->node) == 0)
             continue;
         const struct reach_peer *p = reach_peer(r, peer->node);
-        if (p->clock_heard_us == 0 || now_us - p->clock_heard_us >= old_us)
+        if (p->clock_heard_us == 0 || now_us - p->clock_heard_us >= old_us) {
             rpc_ping(r->front, peer->node);
+            return;
+        }
     }
 }
 

@@ -31,7 +31,9 @@ void rpc_deadline_init(struct reach *r);
 void rpc_deadline_put(struct reach *r, uint64_t node, uint64_t due_us, struct raft_message *ask);
 /* An ANSWER of that node has come. clock 0: it is of an older build. */
 void rpc_deadline_heard(struct reach *r, uint64_t node, uint64_t clock);
-/* Several times a second: pings the members whose readings are old. */
+/* Several times a second: pings the next member whose reading is old. Each shard of each node does
+ * this, so the rate must not grow with the cluster, or when answers are slow. An older reading only
+ * makes a deadline earlier. */
 void rpc_deadline_refresh(struct reach *r);
 
 /* --- the receiver --- */

@@ -143,6 +143,20 @@ static void test_idle_asker(void **state)
     rig_end(&rig);
 }
 
+/* Slow answers must not cause more pings, which would slow them further. */
+static void test_refresh_is_paced(void **state)
+{
+    start_with_outsider(38);
+    for (unsigned node = 1; node <= 3; node++)
+        net_clog(rig.net, node, 4, world_now_us(rig.world) + 10000000);
+    rig_run(&rig, 3000000); /* all readings are old */
+    const struct reach *asker = host_of(&rig, 4)->front->reach;
+    uint64_t before = asker->rpc_last;
+    rig_run(&rig, UINT64_C(20) * REACH_TXN_SWEEP_US);
+    assert_in_range(asker->rpc_last - before, 19, 21);
+    rig_end(&rig);
+}
+
 /* Older builds send and read only the deadline by the asker's wall clock. */
 static void test_older_builds(void **state)
 {
@@ -217,6 +231,7 @@ int main(void)
         cmocka_unit_test(test_late_through_third_node),
         cmocka_unit_test(test_reading_of_earlier_boot),
         cmocka_unit_test(test_idle_asker),
+        cmocka_unit_test(test_refresh_is_paced),
         cmocka_unit_test(test_older_builds),
         cmocka_unit_test(test_goodbye),
     };
