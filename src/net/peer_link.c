@@ -291,7 +291,21 @@ static bool dead(const struct peer_link *link)
     return overdue(link, link->heard_us, 2 * (uint64_t)limits->idle_ms_max);
 }
 
-void peer_link_tick(struct peer_link *link)
+static bool ping_due(const struct peer_link *link, const struct peer_link *back)
+{
+    const struct peer_link_limits *limits = &link->set->limits;
+    const struct handshake *h = &link->handshake;
+    if (!overdue(link, link->pinged_us, limits->ping_ms))
+        return false;
+    if (back == NULL || back->handshake.peer.process != h->peer.process ||
+        overdue(link, link->pinged_us, limits->idle_ms_max / 2))
+        return true;
+    /* One of two quiet nodes waits longer, or both would ping at the same moment. */
+    uint32_t extra_ms = h->self.node > h->peer.node ? limits->ping_ms / 2 : 0;
+    return overdue(link, back->heard_us, limits->ping_ms + extra_ms);
+}
+
+void peer_link_tick(struct peer_link *link, const struct peer_link *back)
 {
     if (link->socket.closing)
         return;
@@ -299,8 +313,7 @@ void peer_link_tick(struct peer_link *link)
         peer_link_close(link, PEER_LINK_TIMEOUT);
         return;
     }
-    if (link->up && link->dialed && link->output_ends_us == 0 &&
-        overdue(link, link->pinged_us, link->set->limits.ping_ms)) {
+    if (link->up && link->dialed && link->output_ends_us == 0 && ping_due(link, back)) {
         link->pinged_us = peer_link_now_us(link);
         if (link->waits_us == 0 && link->head == NULL)
             peer_link_send_empty(link, SEALED_PING);

@@ -17,6 +17,8 @@
  *   frame of it is ever before what comes then.
  * - The dialer pings; a link on which a ping stays unanswered, or output stays untaken, is dead. So
  *   is an accepted one on which nothing comes, for the dialer's pings should.
+ * - Pings grow with the square of the nodes. So while a node is heard over the link that it dialed,
+ *   it is pinged only twice in `idle_ms_max`. Both still hear of each other about every `ping_ms`.
  * - `ended` is the last callback, never from inside a call; the link is freed behind it. */
 #pragma once
 
@@ -137,7 +139,7 @@ void peer_link_close(struct peer_link *link, enum peer_link_end end);
 void peer_link_refuse(struct peer_link *link, enum handshake_refusal why); /* tells, then closes */
 bool peer_link_ending(const struct peer_link *link);
 
-/* Now and then: pings, and ends what is dead. */
-void peer_link_tick(struct peer_link *link);
+/* Now and then: pings, and ends what is dead. back: the link from the same node, or NULL. */
+void peer_link_tick(struct peer_link *link, const struct peer_link *back);
 /* At a turn's end: submits what may leave, of all links. */
 void peer_links_flush(struct peer_link_set *set);

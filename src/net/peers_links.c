@@ -546,10 +546,11 @@ void peers_tick(struct peers *p)
 {
     list_foreach_safe (node, spare, &p->links.all) {
         struct peer_link *link = list_entry(node, struct peer_link, all_link);
+        const struct peer *peer = link->owner;
         if (peers_call_unused(p, link))
             peer_link_close(link, PEER_LINK_STOPPED);
         else
-            peer_link_tick(link);
+            peer_link_tick(link, peer != NULL && peer->out == link ? peer->in : NULL);
     }
     size_t at = 0;
     uint64_t id, plain = 0;

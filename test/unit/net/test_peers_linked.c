@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include <stdatomic.h>
 
+#include "host/os.h"
 #include "net/peers_fixture.h"
 
 #define OVERDUE_US 2500000 /* both sides have sent a ping by then */
@@ -55,8 +56,47 @@ static void test_both_directions(void **state)
     endpoint_stop(&a);
 }
 
+/* Answers and counts the pings on `out` for five seconds. `in`, unless NULL, is never silent. */
+static unsigned count_pings(struct hand *out, struct hand *in)
+{
+    unsigned pings = 0;
+    for (uint64_t until_ms = os_mono_ms() + 5000; os_mono_ms() < until_ms;) {
+        if (in != NULL)
+            hand_send(in, SEALED_PONG, slice_str(""));
+        if (poll(&(struct pollfd){.fd = out->fd, .events = POLLIN}, 1, 20) != 1)
+            continue;
+        assert_int_equal(hand_receive(out), SEALED_PING);
+        hand_send(out, SEALED_PONG, slice_str(""));
+        pings++;
+    }
+    return pings;
+}
+
+static void test_heard_nodes_are_pinged_rarely(void **state)
+{
+    const struct handshake_id id = {WIRE_VERSION, CLUSTER, 2, 5, 77};
+    struct endpoint a;
+    struct hand out, in;
+    unsigned port;
+    struct peers_options o = endpoint_options(&a, 1);
+    o.limits.ping_ms = 400;
+    o.limits.idle_ms_max = 4000;
+    endpoint_start(&a, &o);
+    int listener = hand_listen(&port, 0);
+    assert_true(hand_dial(&in, peers_port(a.peers), &id, 1, SECRET));
+    endpoint_knows(&a, 2, port);
+    assert_true(hand_accept(&out, listener, &id));
+    hand_send(&out, SEALED_PONG, slice_str(""));
+    assert_in_range(count_pings(&out, &in), 1, 4);
+    assert_in_range(count_pings(&out, NULL), 6, 13);
+    close(out.fd);
+    close(in.fd);
+    close(listener);
+    endpoint_stop(&a);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_both_directions)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_both_directions), cmocka_unit_test(test_heard_nodes_are_pinged_rarely),};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
