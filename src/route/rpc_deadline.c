@@ -12,6 +12,7 @@
 #define PASSED       1                    /* a deadline: below every clock */
 #define AHEAD_US_MAX UINT64_C(3600000000) /* of a deadline: longer than any cluster-timeout */
 #define REFRESH_PART 4                    /* of cluster-timeout: a reading is old after that */
+#define AGE_TIMEOUTS 2                    /* and useless after so many */
 #define QUEUE_US     (ROUTE_QUEUE_US - ASK_WORD_US) /* a script may wait so much longer */
 
 static uint64_t queue_us(const struct raft_message *ask)
@@ -73,7 +74,9 @@ void rpc_deadline_put(struct reach *r, uint64_t node, uint64_t due_us, struct ra
     ask->ask.until |= wall_until_ms(r, due_us + queue_us(ask));
     if (PLANTED(route_deadline_by_wall_clock))
         return;
-    bool known = p->clock != 0 && due_us > p->clock_heard_us;
+    uint64_t age_us = front_now_us(r->front) - p->clock_heard_us;
+    bool known = p->clock != 0 && due_us > p->clock_heard_us &&
+                 age_us < AGE_TIMEOUTS * timing_command_us(r->front->node);
     ask->term = known ? p->clock + at_least_us(r, due_us - p->clock_heard_us) : PASSED;
 }
 

@@ -10,7 +10,9 @@
  *      meant for an earlier process with another offset, and counts as passed.
  *
  * An asker without a reading sends a deadline that has passed. Its writes come back as SERVE_BUSY
- * with a reading, and are sent again. That is rare, because idle members are pinged.
+ * with a reading, and are sent again. So does an asker whose reading is so old that the allowance
+ * for drift would take much of the write's time. Idle members are pinged in turn, which avoids this
+ * round trip in clusters of up to about 50 nodes.
  *
  * Older builds know only a deadline by the asker's wall clock, which every ASK still carries
  * (rpc_format.h). With them there is no deadline for a minute after a wall clock was stepped. */
@@ -32,8 +34,7 @@ void rpc_deadline_put(struct reach *r, uint64_t node, uint64_t due_us, struct ra
 /* An ANSWER of that node has come. clock 0: it is of an older build. */
 void rpc_deadline_heard(struct reach *r, uint64_t node, uint64_t clock);
 /* Several times a second: pings the next member whose reading is old. Each shard of each node does
- * this, so the rate must not grow with the cluster, or when answers are slow. An older reading only
- * makes a deadline earlier. */
+ * this, so the rate must not grow with the cluster, or when answers are slow. */
 void rpc_deadline_refresh(struct reach *r);
 
 /* --- the receiver --- */

@@ -145,6 +145,10 @@ static bool is_whole_here(struct serve_item *i, struct quorum *q, uint32_t keysp
     if (likely(hope == REPLICA_NOW && replica_was_level(r) && !replica_lacks(r)) ||
         PLANTED(level_scan_lacking))
         return true;
+    if (hope != REPLICA_WAITS && front_now_us(i->batch->front) >= i->batch->due_us) {
+        serve_end(i, SERVE_BUSY); /* the asker may have time, but no reading (rpc_deadline.h) */
+        return false;
+    }
     if (hope == REPLICA_WAITS || !is_early(i)) {
         serve_lacking(i, q);
         return false;

@@ -2,6 +2,9 @@
  * for good. */
 #include "flush_rig.h"
 
+#include "command/front_state.h"
+#include "route/rpc_deadline.h"
+
 /* --- scans --- */
 
 static bool begins(struct slice text, const char *with)
@@ -78,6 +81,32 @@ static void test_scans_elsewhere(void **state)
         missing += slice_equal(client_ask(d, get, 5), slice_str("$-1\r\n"));
     }
     assert_true(missing > 0);
+    client_free(c);
+    client_free(d);
+    rig_end(&rig);
+}
+
+/* The same for a node without a replica, which has no reading of that owner's deadline clock. */
+static void test_scans_elsewhere_without_reading(void **state)
+{
+    rig_start_quorum(&rig, 35, 4);
+    struct client *c = client_in_quorum(&rig, 2), *d = client_in_quorum(&rig, 4);
+    client_expect(c, "SET a 1", "+OK\r\n");
+    rig_run(&rig, 3000000);
+    process_die(rig.p[1], PROCESS_POWERCUT); /* node 4 asks it first */
+    for (unsigned i = 0; i < 99; i++) {      /* some in each partition */
+        char line[32];
+        snprintf(line, sizeof(line), "SET k%u v", i);
+        client_expect(c, line, "+OK\r\n");
+    }
+    for (unsigned i = 2; i <= 3; i++)
+        pace_set(&host_of(&rig, i)->on.node->moves, 1, world_now_us(rig.world));
+    assert_int_equal(process_start(rig.p[1]), 0);
+    rig_run(&rig, 5000000);
+    for (unsigned i = 0; i < 6; i++) {
+        rpc_deadline_heard(host_of(&rig, 4)->front->reach, 1, 0);
+        client_expect(d, "AT QUORUM DBSIZE", ":100\r\n");
+    }
     client_free(c);
     client_free(d);
     rig_end(&rig);
@@ -309,6 +338,7 @@ int main(void)
         cmocka_unit_test(test_scans),
         cmocka_unit_test(test_scans_with_one),
         cmocka_unit_test(test_scans_elsewhere),
+        cmocka_unit_test(test_scans_elsewhere_without_reading),
         cmocka_unit_test(test_staleness),
         cmocka_unit_test(test_staleness_after_boot),
         cmocka_unit_test(test_flush),

@@ -157,6 +157,37 @@ static void test_refresh_is_paced(void **state)
     rig_end(&rig);
 }
 
+/* At some ages of a reading, the allowance for drift would leave time to begin a write, but not to
+ * commit it. */
+static void test_old_readings(void **state)
+{
+    start_with_outsider(39);
+    struct client *c = client_connect(&rig, 4);
+    struct reach_peer *leader = reach_peer(host_of(&rig, 4)->front->reach, leader_of_k());
+    rig_run(&rig, 100000000);
+    for (uint64_t age_us = 0; age_us < 100000000; age_us += 1000000) {
+        client_expect(c, "SET k v", "+OK\r\n");
+        leader->clock -= age_us;
+        leader->clock_heard_us -= age_us;
+        net_clog(rig.net, leader_of_k(), leader_of_k() % 3 + 1, world_now_us(rig.world) + 120000);
+        net_clog(rig.net, leader_of_k(), (leader_of_k() + 1) % 3 + 1,
+                 world_now_us(rig.world) + 120000);
+        client_expect(c, "SET k w", "+OK\r\n");
+    }
+    client_free(c);
+    rig_end(&rig);
+}
+
+static void test_refresh_passes_a_silent_node(void **state)
+{
+    start_with_outsider(40);
+    net_clog(rig.net, 1, 4, world_now_us(rig.world) + 10000000);
+    rig_run(&rig, 8000000);
+    const struct reach_peer *last = reach_peer(host_of(&rig, 4)->front->reach, 3);
+    assert_in_range(process_mono_us(rig.p[4]) - last->clock_heard_us, 0, 2000000);
+    rig_end(&rig);
+}
+
 /* Older builds send and read only the deadline by the asker's wall clock. */
 static void test_older_builds(void **state)
 {
@@ -232,6 +263,8 @@ int main(void)
         cmocka_unit_test(test_reading_of_earlier_boot),
         cmocka_unit_test(test_idle_asker),
         cmocka_unit_test(test_refresh_is_paced),
+        cmocka_unit_test(test_old_readings),
+        cmocka_unit_test(test_refresh_passes_a_silent_node),
         cmocka_unit_test(test_older_builds),
         cmocka_unit_test(test_goodbye),
     };
