@@ -16,6 +16,7 @@
 #define RECEIVE_BYTES    (64u << 10)  /* asked for at a time, at least */
 #define RECEIVE_MAX      (1u << 20)   /* and at most: of a long record */
 #define KEEP_BYTES       (256u << 10) /* an empty input buffer that is larger is given back */
+#define QUIET_PINGS      4 /* periods; the lowest peer-timeout ends an accepted link after 6 */
 #define KEEPALIVE_PROBES 3
 #define UNSENT_BYTES     (512 << 10) /* that the socket takes: nothing passes what waits there */
 
@@ -298,7 +299,8 @@ static bool ping_due(const struct peer_link *link, const struct peer_link *back)
     if (!overdue(link, link->pinged_us, limits->ping_ms))
         return false;
     if (back == NULL || back->handshake.peer.process != h->peer.process ||
-        overdue(link, link->pinged_us, limits->idle_ms_max / 2))
+        overdue(link, link->pinged_us, limits->idle_ms_max / 2) ||
+        overdue(link, link->pinged_us, (uint64_t)QUIET_PINGS * limits->ping_ms))
         return true;
     /* One of two quiet nodes waits longer, or both would ping at the same moment. */
     uint32_t extra_ms = h->self.node > h->peer.node ? limits->ping_ms / 2 : 0;

@@ -18,7 +18,7 @@
  * - The dialer pings; a link on which a ping stays unanswered, or output stays untaken, is dead. So
  *   is an accepted one on which nothing comes, for the dialer's pings should.
  * - Pings grow with the square of the nodes. So while a node is heard over the link that it dialed,
- *   it is pinged only twice in `idle_ms_max`. Both still hear of each other about every `ping_ms`.
+ *   most pings to it are left out. Both still hear of each other about every `ping_ms`.
  * - `ended` is the last callback, never from inside a call; the link is freed behind it. */
 #pragma once
 

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 #include <stdatomic.h>
 
-#include "host/os.h"
+#include "net/os.h"
 #include "net/peers_fixture.h"
 
 #define OVERDUE_US 2500000 /* both sides have sent a ping by then */
@@ -97,6 +97,9 @@ static void test_heard_nodes_are_pinged_rarely(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_both_directions), cmocka_unit_test(test_heard_nodes_are_pinged_rarely),};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_both_directions),
+        cmocka_unit_test(test_heard_nodes_are_pinged_rarely),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
