@@ -83,7 +83,8 @@ static void look_for_level(const struct cluster_shard *cs, struct node_part *par
     if (!group_leads(g) && now_us - part->level_us < LEVEL_US)
         return;
     group_status(g, &status);
-    if (part->level_index == 0)
+    /* A rebuild may shorten the log. */
+    if (part->level_index == 0 || status.raft.leader_commit < part->level_index)
         part->level_index = status.raft.leader_commit;
     if (group_leads(g) || (!status.installing && status.raft.applied >= part->level_index))
         set(&part->level, 1);
