@@ -144,7 +144,7 @@ static bool names_one_again(const struct ring_set *voters, const struct raft_con
 {
     for (unsigned i = 0; i < config->count; i++) {
         uint64_t id = ring_set_replica(voters, config->members[i].node);
-        if (id != 0 && id != config->members[i].id)
+        if ((config->members[i].role & RAFT_VOTER) && id != 0 && id != config->members[i].id)
             return true;
     }
     return false;
