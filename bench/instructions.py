@@ -36,7 +36,10 @@ class Counted(Torc):
         self.load(command, clients, depth, requests)
         output("callgrind_control", "--dump", str(self.processes[0].pid))
         self.dumps += 1
-        return sum(sorted(map(thread_total, glob.glob(f"{self.dir}/counts.{self.dumps}-*")))[-self.shards:]) / requests
+        totals = sorted(map(thread_total, glob.glob(f"{self.dir}/counts.{self.dumps}-*")))
+        if not totals:
+            raise Failed(f"callgrind counted nothing for {self.name}; does another server use port {self.ports[0]}?")
+        return sum(totals[-self.shards:]) / requests
 
 
 def thread_total(path: str) -> int:
