@@ -96,13 +96,14 @@ static inline void reply_stored(struct call *c, const struct key *key, struct sl
 void cmd_get(struct call *c)
 {
     struct record old;
-    int st = call_read_string(c, call_key(c, 1), &old);
+    const struct key *key = call_key(c, 1);
+    int st = call_read_string(c, key, &old);
     if (call_ends(st))
         return;
     if (st < 0)
         reply_null(c);
     else
-        reply_stored(c, call_key(c, 1), old.value);
+        reply_stored(c, key, old.value);
 }
 
 /* SET and its older spellings, once their arguments are understood. */

@@ -191,10 +191,20 @@ void reply_raw(struct reply *r, const void *data, size_t len)
 }
 
 /* "<kind><number>\r\n" at `to`; returns its length. */
-static size_t header(uint8_t *to, char kind, int64_t number)
+static inline size_t header(uint8_t *to, char kind, int64_t number)
 {
     to[0] = (uint8_t)kind;
-    size_t len = 1 + number_format_i64((char *)to + 1, number);
+    size_t len = 1;
+    if (likely((uint64_t)number < 1000)) { /* most lengths, without a call */
+        unsigned small = (unsigned)number;
+        if (small >= 100)
+            to[len++] = (uint8_t)('0' + small / 100);
+        if (small >= 10)
+            to[len++] = (uint8_t)('0' + small / 10 % 10);
+        to[len++] = (uint8_t)('0' + small % 10);
+    } else {
+        len += number_format_i64((char *)to + 1, number);
+    }
     to[len++] = '\r';
     to[len++] = '\n';
     return len;
