@@ -177,6 +177,7 @@ static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
     switch (outcome) {
     case LANE_LOCKED:
         i->lane.met_lock = true;
+        i->lane.went_first &= machine_txn_same(&b->holder, &i->holder);
         serve_block(i, &b->holder);
         break;
     case LANE_COLD:
@@ -523,6 +524,7 @@ void lane_enter(struct serve_item *i)
     struct lane_request q;
     int holder = i->lane.met_lock ? machine_txn_look(g, &i->holder) : ST_NOTFOUND;
     if (holder == 0) {
+        i->lane.went_first = false;
         serve_block(i, &i->holder);
         return;
     }
@@ -544,9 +546,13 @@ void lane_enter(struct serve_item *i)
     }
     struct lane *busy = map64_get(f->reach->lanes, name);
     struct lane *l = busy != NULL ? busy : lane_create(f, i->request.partition, name);
-    /* Only after a sure release: else first_end() would bring the item back at once, for ever. */
-    if (busy != NULL && i->lane.met_lock && holder == ST_NOTFOUND && sm_state(&l->sm) != LANE_RESTS)
+    /* Only after a sure release, and once: else first_end() would bring the item back at once, for
+     * ever. A gate that drains names no holder, so it always looks released. */
+    if (busy != NULL && i->lane.met_lock && holder == ST_NOTFOUND && !i->lane.went_first &&
+        sm_state(&l->sm) != LANE_RESTS) {
+        i->lane.went_first = true;
         first_begin(l);
+    }
     i->lane.met_lock = false;
     i->state = ITEM_QUEUED;
     list_push_back(&l->queue, &i->lane.link);

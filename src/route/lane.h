@@ -50,6 +50,7 @@ struct lane_item {         /* in a serve_item */
     bool as_entry;     /* its bytes ask for the lane, but it is proposed as a plain write */
     bool script;       /* it has one */
     bool met_lock;     /* of serve_item.holder */
+    bool went_first;   /* since that holder was last seen to hold locks */
     bool sought;       /* its text */
     bool alone;        /* it shares no transaction */
 };
