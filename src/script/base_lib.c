@@ -107,9 +107,11 @@ static int base_collectgarbage(lua_State *L)
 
 /* --- texts of functions --- */
 
+#define PIECE_BYTES 16384 /* parsed between two checks of the time limit */
+
 struct piece {
     struct slice text;
-    bool started;
+    bool started, timed;
 };
 
 /* A space before what begins like bytecode makes it a text, with the error of one. */
@@ -122,17 +124,21 @@ static const char *read_piece(lua_State *L, void *context, size_t *ret_len)
         return " ";
     }
     const char *text = (const char *)p->text.data;
-    *ret_len = p->text.len;
+    *ret_len = p->text.len < PIECE_BYTES ? p->text.len : PIECE_BYTES;
+    if (*ret_len == 0)
+        return NULL;
+    if (p->timed)
+        script_step(L, script_of(L), (unsigned)*ret_len);
     p->started = true;
-    p->text.len = 0;
+    p->text = slice_make(text + *ret_len, p->text.len - *ret_len);
     return text;
 }
 
-int load_text(lua_State *L, struct slice text, const char *name)
+int load_text(lua_State *L, struct slice text, const char *name, bool timed)
 {
     /* The parser of 5.1 keeps names that the collector does not see. */
     lua_gc(L, LUA_GCSTOP, 0);
-    struct piece piece = {.text = text};
+    struct piece piece = {.text = text, .timed = timed};
     int st = lua_load(L, read_piece, &piece, name);
     lua_gc(L, LUA_GCRESTART, 0);
     return st;
@@ -140,7 +146,7 @@ int load_text(lua_State *L, struct slice text, const char *name)
 
 static int load_or_nil(lua_State *L, struct slice text, const char *name)
 {
-    if (load_text(L, text, name) == 0)
+    if (load_text(L, text, name, true) == 0)
         return 1;
     protect_pass(L);
     lua_pushnil(L);

@@ -188,7 +188,7 @@ void script_free(struct script *s)
 static int load(struct script *s, struct slice text)
 {
     s->blocks->limited = true;
-    int st = load_text(s->lua, text, CHUNK);
+    int st = load_text(s->lua, text, CHUNK, false);
     s->blocks->limited = false;
     return st;
 }

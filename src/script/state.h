@@ -138,8 +138,9 @@ int shebang_read(struct slice *text, unsigned *ret_flags, struct buffer *reply);
 /* script.c: makes of an error what script_run() replies, {err=, source=, line=}. */
 int handle_error(lua_State *L);
 
-/* lua_load() of a text: bytecode is a text with an error. */
-int load_text(lua_State *L, struct slice text, const char *name);
+/* lua_load() of a text: bytecode is a text with an error. timed: within the time limit of the
+ * script that runs. */
+int load_text(lua_State *L, struct slice text, const char *name, bool timed);
 
 /* redis_api.c: pushes the table `redis`. */
 void redis_api_open(lua_State *L);

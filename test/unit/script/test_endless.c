@@ -105,6 +105,7 @@ static const char *const endless[] = {
     "local t = {} for i = 1, 100000 do t[i] = {} end while true do collectgarbage() end",
     "collectgarbage('stop') while true do local t = {} end",
     "local s = 'return ' .. ('1+'):rep(1000000) .. '1' while true do loadstring(s) end",
+    "local s = 'return ' .. ('1+'):rep(10000000) .. '1' while true do loadstring(s) end",
     "local s = ('x=1 '):rep(1000000) while true do loadstring(s) end",
     "local s = ('-'):rep(10000000) while true do loadstring(s) end",
     "while true do loadstring('return ' .. ('('):rep(300)) end",
