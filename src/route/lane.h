@@ -20,7 +20,8 @@
  *   those of other connections go on.
  * - A batch takes effect on the rows that it saw, or not at all. If another write got in between,
  *   the batch is broken and runs again, before the keyspace's next plain writes and locks.
- * - A request that waited for a lock runs before the leader proposes a new lock in the keyspace.
+ * - A request that waited for a lock runs before the leader proposes a new lock in the keyspace,
+ *   once for each holder.
  * - A request that had to run again LANE_TRIES_MAX times leaves the lane and locks its keys.
  * - A request on strings that older builds would log is logged as it is, if it writes much.
  * - No request is run once it is due (serve.h). */
