@@ -66,7 +66,7 @@ struct committer {
     uint64_t truncate_lsn;         /* asked for, while held or not yet done */
     uint64_t oversize_bytes;       /* a record so large wants a segment of its own */
     struct committer_stats stats;
-    _Atomic uint64_t end_lsn, synced_lsn;
+    _Atomic uint64_t end_lsn, data_lsn, synced_lsn;
     atomic_bool small_fits; /* there is room for all shares and promises */
     atomic_bool disk_full;
     atomic_bool no_room;    /* it is full; else it failed, and the next write finds that out */
@@ -126,6 +126,7 @@ static bool shares_fit(const struct committer *c)
 static void publish(struct committer *c)
 {
     atomic_store_explicit(&c->end_lsn, log_end_lsn(c->log), memory_order_release);
+    atomic_store_explicit(&c->data_lsn, log_data_lsn(c->log), memory_order_relaxed);
     atomic_store_explicit(&c->synced_lsn, log_synced_lsn(c->log), memory_order_release);
     atomic_store_explicit(&c->small_fits, shares_fit(c), memory_order_relaxed);
     if (log_needs_spare(c->log) || c->oversize_bytes != 0)
@@ -625,6 +626,11 @@ bool committer_disk_full(const struct committer *c)
 uint64_t committer_end_lsn(const struct committer *c)
 {
     return atomic_load_explicit(&((struct committer *)(uintptr_t)c)->end_lsn, memory_order_acquire);
+}
+
+uint64_t committer_data_lsn(struct committer *c)
+{
+    return atomic_load_explicit(&c->data_lsn, memory_order_relaxed);
 }
 
 uint64_t committer_synced_lsn(const struct committer *c)

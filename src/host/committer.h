@@ -67,6 +67,7 @@ bool committer_disk_full(const struct committer *c); /* the log has no next segm
 bool committer_no_room(const struct committer *c);   /* as there is no room for one */
 
 uint64_t committer_end_lsn(const struct committer *c);    /* any thread, no lock */
+uint64_t committer_data_lsn(struct committer *c);         /* any thread, no lock */
 uint64_t committer_synced_lsn(const struct committer *c); /* any thread, no lock */
 
 /* Syncs what was appended until now, whatever the policy, and waits for it. */

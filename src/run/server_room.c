@@ -78,7 +78,7 @@ static struct room look(struct server *server)
 static bool deleted_since_short(struct server *server, const struct room *r)
 {
     struct node *node = server->shared.node;
-    uint64_t lsn = committer_end_lsn(server->shared.committer);
+    uint64_t lsn = committer_data_lsn(server->shared.committer);
     if (!r->is_short)
         __atomic_store_n(&node->freed, false, __ATOMIC_RELAXED);
     if (!r->is_short || (!server->room.told && datadir_cluster(&server->dir) == 0))

@@ -39,6 +39,11 @@ uint64_t log_end_lsn(const struct log *log)
     return log_current(log)->end;
 }
 
+uint64_t log_data_lsn(const struct log *log)
+{
+    return log->data_end;
+}
+
 uint64_t log_synced_lsn(const struct log *log)
 {
     return log->synced;

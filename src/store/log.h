@@ -88,6 +88,7 @@ uint64_t log_room(const struct log *log, uint64_t record_bytes_max);
 int log_status(const struct log *log); /* 0, or why it is broken */
 uint64_t log_start_lsn(const struct log *log);
 uint64_t log_end_lsn(const struct log *log);
+uint64_t log_data_lsn(const struct log *log); /* the end, without the marks that follow the data */
 uint64_t log_synced_lsn(const struct log *log);
 
 /* One sync at a time: begin (false: nothing to do), run without any lock, end. */
