@@ -344,6 +344,7 @@ static void begin_watch(struct client *a)
     send_watch(a, ETCD__WATCH__KIND_CREATE, &a->create.base);
 }
 
+/* No watcher stops reading while the cluster settles: it would find an error of that time later. */
 static void stir_watch(struct client *a)
 {
     struct queue_scene *scene = a->all->scene;
@@ -352,7 +353,7 @@ static void stir_watch(struct client *a)
         disconnect(a);
     else if (kind < 14)
         send_watch(a, ETCD__WATCH__KIND_PROGRESS, NULL);
-    else if (kind < 16 && !is_logger(a))
+    else if (kind < 16 && !is_logger(a) && scene->phase != QUEUE_DRAIN)
         a->deaf_until_us = queue_now_us(scene) + queue_draw(scene, 4 * SECOND_US);
     if (a->host != NULL)
         process_ready(a->host->p);
