@@ -126,11 +126,10 @@ static void item_overdue(struct route *r, struct route_item *i)
     struct route_part *part = i->part;
     if (part->rpc == NULL)
         return;
-    bool known, broken = rpc_broken(part->rpc);
+    bool broken = rpc_broken(part->rpc);
     if (!broken && !reach_unheard(r->reach, part->node))
         return;
-    uint64_t leader = route_leader_here(r->reach, i->request.partition, &known);
-    bool other = known && leader != part->node && !part->pass;
+    bool other = !part->pass && route_other_leads(r->reach, i->request.partition, part->node);
     if (!i->request.write || r->repeats || broken || other)
         item_unknown(r, i, 0);
 }

@@ -11,7 +11,8 @@
 
 #define OWNERS_TEXT 512
 
-uint64_t route_leader_here(const struct reach *reach, uint16_t partition, bool *ret_known)
+/* The leader as the replica of this shard knows it, if there is one; else 0, and not known. */
+static uint64_t leader_here(const struct reach *reach, uint16_t partition, bool *ret_known)
 {
     const struct shard *s = reach->front->shard;
     struct groups *gs = s->node->groups[s->id];
@@ -35,6 +36,19 @@ static uint64_t leader_hint(const struct reach *reach, uint16_t partition)
 {
     const struct node *node = reach->front->node;
     return __atomic_load_n(&node->leader_hints[partition], __ATOMIC_RELAXED);
+}
+
+bool route_other_leads(struct reach *reach, uint16_t partition, uint64_t node)
+{
+    bool known;
+    uint64_t leader = leader_here(reach, partition, &known);
+    if (known)
+        return leader != node;
+    if (route_is_quorum(reach, partition))
+        return false;
+    /* A hint may still name the leader that `node` has replaced. */
+    leader = leader_hint(reach, partition);
+    return leader != 0 && leader != node && (leader == reach->self || !reach_silent(reach, leader));
 }
 
 static unsigned owners_of(const struct ring_row *row, uint64_t nodes[2 * RING_REPLICAS_MAX])
@@ -139,7 +153,7 @@ uint64_t route_target(struct reach *reach, uint16_t partition, unsigned tries, u
     *ret_pass = false;
     if (unlikely(route_is_quorum(reach, partition)))
         return any_owner(reach, partition, tries);
-    uint64_t here = route_leader_here(reach, partition, &known);
+    uint64_t here = leader_here(reach, partition, &known);
     bool leads = here == reach->self && here != 0;
     if (leads)
         return here;

@@ -5,8 +5,8 @@
 
 #define ROUTE_AT_ONCE 3 /* tries without waiting, where somebody else is said to lead */
 
-/* Who leads as the replica of this shard knows, if there is one; else 0, and not known. */
-uint64_t route_leader_here(const struct reach *reach, uint16_t partition, bool *ret_known);
+/* Whether the partition has a leader other than `node`, as far as any shard of this node knows. */
+bool route_other_leads(struct reach *reach, uint16_t partition, uint64_t node);
 /* Whom to ask; 0: nobody, for now. told: who was named by the one asked last, 0: nobody.
  * *ret_pass: somebody else seems to lead, whom this node does not reach: that one is to pass it on.
  */
