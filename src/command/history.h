@@ -18,8 +18,9 @@
  *   'D' | be16 place | be64 expire_ms | u64 hash of the key     a key is due to expire
  *       u32 incarnation | key
  *
- * The CRC runs over all event rows, from a seed that depends on when the history began. So a
- * position is a number and a CRC, and a number that was given twice is noticed.
+ * A position is a number and a CRC, so a number that was given twice is noticed. The CRC depends on
+ * the last event alone, with its time, since the row's first field cancels the seed. Before the
+ * first event it depends on when the history began.
  *
  * Invariants
  * - An event is in the same entry or log record as its write.

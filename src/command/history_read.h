@@ -43,7 +43,7 @@ enum history_state {
 
 struct history_position {
     uint64_t number; /* of the next event */
-    uint32_t crc;    /* of all before it */
+    uint32_t crc;    /* of the one before it */
 };
 
 struct history_ask {
