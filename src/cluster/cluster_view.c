@@ -135,6 +135,7 @@ bool cluster_view_keyspaces(const struct cluster_view *view, const struct node *
     struct node_keyspaces *k = ret_keyspaces;
     bool other = false;
     *k = *now;
+    k->next_id = cluster_state_keyspace_last(view->state) + 1;
     for (unsigned db = 0; db < NODE_SPACES; db++) {
         const struct cluster_keyspace *keyspace = cluster_view_db(view, db);
         bool named = keyspace != NULL && db >= NODE_DBS;

@@ -355,12 +355,15 @@ void node_keyspaces_turn(struct node *node, uint64_t lsn, uint64_t synced_lsn)
         keyspaces_install(durable, pending);
 }
 
-/* No command's result depends on the rows of a history, so in a cluster too they go at once. */
-static void histories_drop_old(struct node *node, const struct node_keyspaces *before)
+/* No command's result depends on the rows of a history, so in a cluster too they go at once.
+ * Ids from `next_id` on are newer than the map, which therefore says nothing about them. */
+static void histories_drop_old(struct node *node, const struct node_keyspaces *before,
+                               uint32_t next_id)
 {
     for (unsigned db = 0; db < NODE_SPACES; db++) {
         uint32_t id = before->history[db];
-        for (unsigned i = 0; id != 0 && id != node->keyspaces.history[db] && i < node->shards; i++)
+        bool ended = id != 0 && id < next_id && id != node->keyspaces.history[db];
+        for (unsigned i = 0; ended && i < node->shards; i++)
             engine_drop_keyspace(node->shard[i]->engine, id + ROW_KEYSPACE_NODES);
     }
 }
@@ -368,7 +371,7 @@ static void histories_drop_old(struct node *node, const struct node_keyspaces *b
 /* Engines forget the incarnations that `before` had and the map has no more. */
 static void keyspaces_drop_old(struct node *node, const struct node_keyspaces *before)
 {
-    histories_drop_old(node, before);
+    histories_drop_old(node, before, node->keyspaces.next_id);
     for (unsigned db = 0; db < NODE_SPACES; db++) {
         if (before->id[db] == NODE_SPACE_NONE || !node_keyspace_dropped(node, before->id[db]))
             continue;
@@ -513,7 +516,7 @@ void node_keyspaces_follow(struct node *node, const struct node_keyspaces *to)
             k.next_id = k.history[db] + 1;
     }
     keyspaces_install(&node->keyspaces, &k);
-    histories_drop_old(node, &before);
+    histories_drop_old(node, &before, to->next_id);
 }
 
 /* --- recovery --- */

@@ -424,7 +424,8 @@ void node_swap_db(struct node *node, struct shard *s, unsigned a, unsigned b);
 
 /* In a cluster its log says what keyspaces there are; not written to this node's log. Rows of those
  * that are gone stay in the engines until route/retire.h lets them go. With all shards held, or
- * none live. Version and next_id of `to` are not looked at. */
+ * none live. The version of `to` is not looked at. After a restart `to` may be older than the
+ * stored map: its next_id says which ids it can't know yet. */
 void node_keyspaces_follow(struct node *node, const struct node_keyspaces *to);
 
 /* The keyspace map as stored; ST_CORRUPT, ST_VERSION. */

@@ -657,6 +657,44 @@ static void test_replicas_keep_flushed(void **state)
     sim_disk_free(w.disk);
 }
 
+/* The result of reading `row` once the node has followed `map`. */
+static int follow_and_load(struct world *w, const struct node_keyspaces *map, const struct key *row)
+{
+    struct record record;
+    node_keyspaces_follow(w->node, map);
+    for (unsigned i = 0; i < STEPS; i++) {
+        engine_turn(w->engine, log_end_lsn(w->log), w->wall_ms);
+        background(w);
+    }
+    return engine_load(w->engine, row, &record);
+}
+
+/* After a restart the cluster's state may be from before the history began. */
+static void test_an_older_state_drops_no_history(void **state)
+{
+    struct world w = {
+        .prng = prng_make(9), .wall_ms = 1700000000000, .dropped = node_keyspace_gone};
+    w.disk = sim_disk_new();
+    w.tier = tier_model_create(NULL);
+    world_start(&w, true);
+    struct node_keyspaces older = w.node->keyspaces, on = older, off = older;
+    on.history[0] = on.next_id++;
+    on.history_seconds[0] = 60;
+    off.next_id = on.next_id;
+    struct key row =
+        key_make(slice_str("H"), on.history[0] + ROW_KEYSPACE_NODES, PARTITIONS, HASH_SEED);
+    const struct record head = record_make(slice_str("head"), 0, false);
+    engine_put(w.engine, &row, &head);
+
+    assert_int_equal(follow_and_load(&w, &on, &row), 0);
+    assert_int_equal(follow_and_load(&w, &older, &row), 0);
+    assert_int_equal(follow_and_load(&w, &on, &row), 0);
+    assert_int_equal(follow_and_load(&w, &off, &row), ST_NOTFOUND);
+    world_stop(&w);
+    tier_model_free(w.tier);
+    sim_disk_free(w.disk);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -670,6 +708,7 @@ int main(void)
         cmocka_unit_test(test_named_are_kept),
         cmocka_unit_test(test_replicas_keep_deletes),
         cmocka_unit_test(test_replicas_keep_flushed),
+        cmocka_unit_test(test_an_older_state_drops_no_history),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
