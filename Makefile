@@ -45,6 +45,8 @@ test: TIERS = $(if $(SUITES),$(tiers_of_suites),quick)
 test-faults: TIERS = faults
 test-ecosystem: TIERS = ecosystem
 test-all soak: TIERS = $(if $(SUITES),$(tiers_of_suites),quick faults ecosystem)
+# Released builds are run in the faults tier, and only by some suites.
+suites_with_releases = $(shell grep -lsE '^import releases|OLD_TORC' $(addprefix test/suites/,$(or $(SUITES),*)))
 
 # Without the packages of the other two tiers, their tests are skipped and say why.
 define prepare_tiers
@@ -52,6 +54,7 @@ define prepare_tiers
 	@tools/deps test
 	@tools/deps test $(TIERS) || echo "make $@: tests that need what is missing will be skipped"
 	$(if $(filter ecosystem,$(TIERS)),-test/fetch)
+	$(if $(and $(filter faults,$(TIERS)),$(suites_with_releases)),test/build-releases)
 	@$(MAKE) --no-print-directory all
 endef
 
@@ -62,7 +65,7 @@ all: configure
 
 .PHONY: test test-faults test-ecosystem test-all
 test: ## unit tests, the simulator, real servers and clusters; minutes, no root (SUITES="unit cli" picks some)
-test-faults: ## real processes under faults, and what is timed; much of it needs root
+test-faults: ## real processes under faults, what is timed, and upgrades from releases; much of it needs root
 test-ecosystem: ## other projects' libraries and tools, the browser, packages, pods; installs 2 GB
 test-all: ## the three tiers
 test test-faults test-ecosystem test-all:
