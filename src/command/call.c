@@ -262,7 +262,7 @@ bool call_has_room(struct call *c, uint64_t bytes)
 {
     if (likely(call_finds_room(c, bytes)))
         return true;
-    reply_error(c, "%s", DISKFULL_TEXT);
+    call_refuse(c, REFUSAL_DISK, "%s", DISKFULL_TEXT);
     return false;
 }
 

@@ -23,17 +23,6 @@
 #define NODE_ROW_BYTES      (NODES_KEY_BYTES + SHARD_WRITE_BYTES) /* in a log, beside its value */
 #define KEY_SHOWN_BYTES     64
 
-enum limit {
-    LIMIT_NONE,
-    LIMIT_TIME,
-    LIMIT_REPLY,
-    LIMIT_HELD,
-    LIMIT_KEYS,
-    LIMIT_WRITES,
-    LIMIT_IDS,
-    LIMIT_DISK
-};
-
 struct shown_key {
     char text[KEY_SHOWN_BYTES + 1];
 };
@@ -46,7 +35,7 @@ struct run {
     uint64_t begin_ns, took_ns; /* from the first check on: short runs read no clock */
     uint64_t begin_clock_us;
     unsigned tier_reads, cold_nodes, reached_keys, rounds;
-    enum limit limit; /* of ST_LIMIT */
+    enum refusal_kind limit; /* of ST_LIMIT */
     bool timed, opened, wrote;
     bool lacks_shards;           /* they are in call->shards_wanted */
     struct shown_key failed_key; /* a copy: the key may be a variable of the handler */
@@ -222,7 +211,7 @@ static bool reply_is_too_long(const struct run *run)
     return left_out || c->reply->written - run->reply_start > (uint64_t)REPLY_MEBIBYTES_MAX << 20;
 }
 
-static int exceed(struct run *run, enum limit limit)
+static int exceed(struct run *run, enum refusal_kind limit)
 {
     run->limit = limit;
     return ST_LIMIT;
@@ -231,8 +220,8 @@ static int exceed(struct run *run, enum limit limit)
 static int check_sizes(struct run *run)
 {
     if (reply_is_too_long(run))
-        return exceed(run, LIMIT_REPLY);
-    return unsaved_bytes(run) > write_bytes_max(run->call) ? exceed(run, LIMIT_WRITES) : 0;
+        return exceed(run, REFUSAL_REPLY_BYTES);
+    return unsaved_bytes(run) > write_bytes_max(run->call) ? exceed(run, REFUSAL_WRITE_BYTES) : 0;
 }
 
 static int rows_check(struct tree_rows *rows)
@@ -240,7 +229,7 @@ static int rows_check(struct tree_rows *rows)
     struct run *run = run_of(rows);
     if (run->cold_nodes >= COLD_NODES_MAX)
         return ST_COLD;
-    return time_is_over(run) ? exceed(run, LIMIT_TIME) : check_sizes(run);
+    return time_is_over(run) ? exceed(run, REFUSAL_TIME) : check_sizes(run);
 }
 
 bool call_going(struct call *c)
@@ -273,7 +262,7 @@ bool call_may_hold(struct call *c, uint64_t bytes)
 {
     struct run *run = run_of(c->trees);
     if (bytes > (uint64_t)HELD_MEBIBYTES_MAX << 20)
-        fail(run, exceed(run, LIMIT_HELD));
+        fail(run, exceed(run, REFUSAL_SORT_BYTES));
     return !run->rows.stopped;
 }
 
@@ -283,9 +272,10 @@ static bool may_write_bytes(struct run *run, uint64_t bytes)
     struct call *c = run->call;
     if (run->wrote || run->rows.status != 0)
         return run->rows.status == 0;
-    int st = in_cluster(c) || node_ids_fit(c->node) ? check_sizes(run) : exceed(run, LIMIT_IDS);
+    int st = in_cluster(c) || node_ids_fit(c->node) ? check_sizes(run)
+                                                    : exceed(run, REFUSAL_KEYSPACE_IDS);
     if (st == 0 && !call_finds_room(c, unsaved_bytes(run) + bytes))
-        st = exceed(run, LIMIT_DISK);
+        st = exceed(run, REFUSAL_DISK);
     if (st != 0)
         fail(run, st);
     run->wrote = st == 0;
@@ -322,13 +312,15 @@ static struct shown_key show_key(const struct key *key)
 static void reply_unreadable(struct call *c, int st, const struct shown_key *key, uint64_t node)
 {
     if (st == ST_VERSION) {
-        reply_error(c, "ERR The key '%s' was written by a newer version of Torc. Upgrade this node",
+        call_refuse(c, REFUSAL_UNREADABLE,
+                    "ERR The key '%s' was written by a newer version of Torc. Upgrade this node",
                     key->text);
         return;
     }
     log_event(LOG_ERROR, "collection_damaged", "db=%u key=%s node=%" PRIu64, c->db, key->text,
               node);
-    reply_error(c, "ERR The collection '%s' is damaged. Restore it from a backup, or DEL it",
+    call_refuse(c, REFUSAL_UNREADABLE,
+                "ERR The collection '%s' is damaged. Restore it from a backup, or DEL it",
                 key->text);
 }
 
@@ -429,7 +421,7 @@ bool call_reach(struct call *c, struct slice bytes, struct key *ret_key)
     struct record record;
     CHECK(bytes.len <= KEY_BYTES_MAX);
     if (in_cluster(c) && ++run->reached_keys > REACHED_KEYS_MAX) {
-        fail(run, exceed(run, LIMIT_KEYS));
+        fail(run, exceed(run, REFUSAL_SORT_KEYS));
         return false;
     }
     *ret_key = call_key_in(c, c->db, bytes);
@@ -492,7 +484,7 @@ bool call_copy(struct call *c, const struct key *from, const struct record *sour
         return true;
     }
     if (head_node_bytes(&head) > write_bytes_max(c)) /* known without reading a node */
-        fail(run, exceed(run, LIMIT_WRITES));
+        fail(run, exceed(run, REFUSAL_WRITE_BYTES));
     if (!call_open_anew(c, to, head.type, &copy))
         return false;
     collection_copy(&copy.collection, &old.collection);
@@ -555,45 +547,49 @@ static const char *way_out(const struct call *c)
     }
 }
 
-static void reply_limit(struct call *c, enum limit limit)
+static void reply_limit(struct call *c, enum refusal_kind limit)
 {
     bool own_time = time_ns_max(c) == eval_time_ns_max(c, false);
     switch (limit) {
-    case LIMIT_TIME:
-        reply_error(c,
+    case REFUSAL_TIME:
+        call_refuse(c, limit,
                     "ERR The command ran for longer than %" PRIu64
                     " ms (%s), and has changed nothing. %s",
                     time_ns_max(c) / 1000000,
                     own_time ? "script-time-max" : "a third of election-timeout", way_out(c));
         break;
-    case LIMIT_REPLY:
-        reply_error(
-            c, "ERR The reply would be longer than %u MiB, so the command has changed nothing. %s",
+    case REFUSAL_REPLY_BYTES:
+        call_refuse(
+            c, limit,
+            "ERR The reply would be longer than %u MiB, so the command has changed nothing. %s",
             REPLY_MEBIBYTES_MAX, way_out(c));
         break;
-    case LIMIT_HELD:
-        reply_error(c, "ERR The command would sort more than %u MiB, and has changed nothing. %s",
+    case REFUSAL_SORT_BYTES:
+        call_refuse(c, limit,
+                    "ERR The command would sort more than %u MiB, and has changed nothing. %s",
                     HELD_MEBIBYTES_MAX, way_out(c));
         break;
-    case LIMIT_KEYS:
-        reply_error(
-            c, "ERR The patterns name more than %u keys, so the command has changed nothing. %s",
+    case REFUSAL_SORT_KEYS:
+        call_refuse(
+            c, limit,
+            "ERR The patterns name more than %u keys, so the command has changed nothing. %s",
             REACHED_KEYS_MAX, way_out(c));
         break;
-    case LIMIT_WRITES:
-        reply_error(c,
+    case REFUSAL_WRITE_BYTES:
+        call_refuse(c, limit,
                     "ERR The command would write more than %" PRIu64
                     " MiB%s, and has changed nothing. %s",
                     write_bytes_max(c) >> 20, in_cluster(c) ? " (cluster-command-bytes-max)" : "",
                     way_out(c));
         break;
-    case LIMIT_IDS:
-        reply_error(c, "ERR Flushes have used up the keyspace ids that collections need. Restore a "
-                       "backup into a new node");
+    case REFUSAL_KEYSPACE_IDS:
+        call_refuse(c, limit,
+                    "ERR Flushes have used up the keyspace ids that collections need. Restore a "
+                    "backup into a new node");
         break;
     default:
-        CHECK(limit == LIMIT_DISK);
-        reply_error(c, "%s", DISKFULL_TEXT);
+        CHECK(limit == REFUSAL_DISK);
+        call_refuse(c, limit, "%s", DISKFULL_TEXT);
     }
 }
 
@@ -603,8 +599,9 @@ static void reply_failure(struct call *c, const struct run *run)
     if (st == ST_LIMIT) {
         reply_limit(c, run->limit);
     } else if (st == ST_RANGE) {
-        reply_error(
-            c, "ERR An element of a collection can be at most %u MiB long. Store it as a string",
+        call_refuse(
+            c, REFUSAL_ELEMENT_BYTES,
+            "ERR An element of a collection can be at most %u MiB long. Store it as a string",
             (unsigned)(ELEMENT_BYTES_MAX >> 20));
     } else {
         reply_unreadable(c, st, &run->failed_key, run->rows.failed_node);
@@ -625,7 +622,7 @@ static void run_handler(struct call *c)
     c->trees = NULL;
 
     if (run.opened && !run.wrote && reply_is_too_long(&run))
-        fail(&run, exceed(&run, LIMIT_REPLY));
+        fail(&run, exceed(&run, REFUSAL_REPLY_BYTES));
     if (run.timed && spent_ns(c) != NULL)
         *spent_ns(c) += run.took_ns;
     if (likely(run.rows.status == 0))
@@ -635,10 +632,8 @@ static void run_handler(struct call *c)
     c->reply->exceeded = exceeded;
     c->errors = errors;
     notices_cut(c->notices, noted);
-    if (run.limit == LIMIT_TIME) /* also after a cold node: else reruns might never end */
+    if (run.limit == REFUSAL_TIME) /* also after a cold node: else reruns might never end */
         run.rows.status = ST_LIMIT;
-    if (run.limit == LIMIT_TIME && c->place != NULL)
-        c->place->timeouts++;
     if (run.rows.status != ST_COLD && c->status == 0) {
         reply_failure(c, &run);
         return;
@@ -647,8 +642,8 @@ static void run_handler(struct call *c)
     call_counts_undo(c, counts);
 }
 
-/* A command of a rehearsed EXEC has no limit of time, and room only for what the rehearsal wrote.
- * So it has to reach the limit of a reply where the rehearsal did, also if its client's queue is
+/* A command of a rehearsed EXEC has no limit of time, and a script before it may have written other
+ * rows than in the rehearsal. So the limit of a reply has to hold also if the client's queue is
  * muted or would leave values out. */
 static void run_rehearsed(struct call *c)
 {

@@ -296,13 +296,21 @@ static void on_fetched(void *owner, int error)
     session_wake(s);
 }
 
+/* The error is replied. An EXEC that stayed open would run with the client's next one. */
+static void fetch_failed(struct session *s, struct call *c, uint64_t output_start)
+{
+    if (c->command->does == DO_exec)
+        multi_discard(s);
+    call_finish(s, c, output_start);
+}
+
 /* Runs the handler with the shards at hand. false: parked. */
 static inline __attribute__((always_inline)) bool run(struct session *s, struct call *c)
 {
     uint64_t output_start = s->reply.written;
     if (unlikely(s->fetch_error < 0)) {
         reply_error(c, "ERR reading from disk failed: %s", status_text(s->fetch_error));
-        call_finish(s, c, output_start);
+        fetch_failed(s, c, output_start);
         return true;
     }
     bool nodes = unlikely(s->front->clustered) && c->command->group == GROUP_SCRIPTING;
@@ -328,7 +336,7 @@ static inline __attribute__((always_inline)) bool run(struct session *s, struct 
             s->fetch_rounds = 0;
         if (++s->fetch_rounds > FETCH_ROUNDS_MAX) {
             reply_error(c, FETCH_ROUNDS_TEXT);
-            call_finish(s, c, output_start);
+            fetch_failed(s, c, output_start);
             return true;
         }
         if (gather_first(s))

@@ -15,6 +15,7 @@
 /* What is missing reads as absent in one run, and in another one as 0: each of both ends some
  * scripts early. */
 #define GUESSES_MAX 4096
+#define WRITES_TEXT "ERR the script writes more than " TEXT_OF(ATOMIC_MEBIBYTES_MAX) " MiB at once"
 
 /* --- life --- */
 
@@ -40,6 +41,7 @@ void eval_free(struct eval *e)
     buffer_free(&e->scratch);
     buffer_free(&e->keys);
     buffer_free(&e->reply);
+    buffer_free(&e->unavailable);
     buffer_free(&e->log);
     buffer_free(&e->audited.texts);
     monitor_calls_clear(&e->monitored);
@@ -122,7 +124,61 @@ static bool key_count(struct call *c, int *ret_keys)
     return true;
 }
 
-/* Runs the script that c is on the rows; its reply is in e->reply. What script_run() says. */
+/* The error in e->reply is a refusal. Returns what run_script() does then. */
+static int refused(struct eval *e, struct overlay_rows *rows, enum refusal_kind kind)
+{
+    CHECK(e->reply.len >= 3);
+    overlay_rows_refuse(rows, kind, slice_make(e->reply.data + 1, e->reply.len - 3));
+    return ST_CLOSED;
+}
+
+static int refuse(struct eval *e, struct overlay_rows *rows, enum refusal_kind kind,
+                  const char *text)
+{
+    buffer_clear(&e->reply);
+    buffer_printf(&e->reply, "-%s\r\n", text);
+    return refused(e, rows, kind);
+}
+
+static int refuse_time(const struct call *c, struct eval *e, struct overlay_rows *rows)
+{
+    uint64_t ns = eval_time_ns_max(c, c->script == NULL);
+    buffer_clear(&e->reply);
+    buffer_append_str(&e->reply, "-ERR The script was stopped, as it ran for longer than ");
+    if (ns < eval_time_ns_max(c, false))
+        buffer_printf(&e->reply, "%u ms, which is the most in a cluster", (unsigned)(ns / 1000000));
+    else
+        buffer_append_str(&e->reply, "script-time-max");
+    buffer_append_str(&e->reply, ". It has changed nothing.\r\n");
+    if (!rows->missed)
+        metrics_add(&c->node->metrics[c->shard->id].script_timeouts, 1);
+    return refused(e, rows, REFUSAL_SCRIPT_TIME);
+}
+
+/* st: of script_compile() or script_run(). Returns what run_script() does. */
+static int judge_end(const struct call *c, struct eval *e, struct overlay_rows *rows, int st)
+{
+    switch (st) {
+    case 0:
+        if (likely(e->unavailable.len == 0) || e->reply.len < e->unavailable.len ||
+            memcmp(e->reply.data, e->unavailable.data, e->unavailable.len) != 0)
+            return 0;
+        return refused(e, rows, REFUSAL_UNAVAILABLE);
+    case ST_TIMEOUT:
+        return refuse_time(c, e, rows);
+    case ST_NOMEM:
+        return refused(e, rows, REFUSAL_SCRIPT_MEMORY);
+    case ST_LIMIT:
+        return refused(e, rows, REFUSAL_SCRIPT_REPLY_BYTES);
+    case ST_NOSPACE:
+        return refuse(e, rows, REFUSAL_SCRIPT_WRITE_BYTES, WRITES_TEXT);
+    default:
+        return st;
+    }
+}
+
+/* Runs the script that c is on the rows; its reply is in e->reply. Unless it returns 0, the writes
+ * are to be undone. ST_DENIED: it has not run, and c has the reply or is to run again. */
 static int run_script(struct call *c, struct eval *e, unsigned kind, struct overlay_rows *rows)
 {
     struct eval_run context = {.eval = e,
@@ -163,7 +219,7 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     unsigned flags;
     int st = script_compile(e->script, &run, &flags, &e->reply);
     if (st != 0)
-        return st;
+        return judge_end(c, e, rows, st);
     context.read_only |= (flags & SCRIPT_NO_WRITES) != 0;
     uint64_t begin_ns = eval_host.now_ns(&context);
     context.begin_ns = begin_ns - *spent_ns;
@@ -171,22 +227,16 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     audit_calls_clear(&e->audited);
     notices_clear(&e->notices);
     e->notices.classes = c->notices != NULL ? c->notices->classes : 0;
-    st = script_run(e->script, &run, &e->reply);
+    buffer_clear(&e->unavailable);
+    st = judge_end(c, e, rows, script_run(e->script, &run, &e->reply));
     uint64_t took_ns = eval_host.now_ns(&context) - begin_ns;
     *spent_ns += took_ns;
-    if (unlikely(st == ST_TIMEOUT) && e->reply.len == 0) /* in a command that it called */
-        buffer_printf(&e->reply, "-ERR The script was stopped, as it ran for longer than "
-                                 "script-time-max. It has changed nothing.\r\n");
-    if (unlikely(st == ST_TIMEOUT) && !rows->missed && rows->ids == NULL) /* EXEC's rehearsal */
-        metrics_add(&c->node->metrics[c->shard->id].script_timeouts, 1);
     eval_count_ns(c->front, took_ns);
     if (text == NULL)
         script_texts_add(&e->texts, sha1, run.text, false, eval_texts_max(c->front));
     bool counts = !rows->missed && rows->ids == NULL; /* else it runs again */
-    if (unlikely(c->caller != NULL) && counts && !audit_calls_write(c, &e->audited)) {
-        reply_error(c, AUDIT_REFUSED_TEXT);
-        return ST_DENIED;
-    }
+    if (unlikely(c->caller != NULL) && counts && !audit_calls_write(c, &e->audited))
+        return refuse(e, rows, REFUSAL_AUDIT, AUDIT_REFUSED_TEXT);
     return st;
 }
 
@@ -197,13 +247,13 @@ static bool has_room(struct call *c, const struct overlay *o)
     if (bytes == 0 || c->in_exec) /* EXEC asked for all in it */
         return true;
     if (bytes > ATOMIC_BYTES_MAX) {
-        reply_error(c, "ERR the script writes more than %u MiB at once", ATOMIC_MEBIBYTES_MAX);
+        call_refuse(c, REFUSAL_SCRIPT_WRITE_BYTES, WRITES_TEXT);
         return false;
     }
     if (shard_has_room(c->shard, bytes))
         return true;
     metrics_add(&c->node->metrics[c->shard->id].writes_refused_diskfull, 1);
-    reply_error(c, "%s", DISKFULL_TEXT);
+    call_refuse(c, REFUSAL_DISK, "%s", DISKFULL_TEXT);
     return false;
 }
 
@@ -220,14 +270,35 @@ static void count_error(struct call *c, struct slice reply)
     if (reply.len == 0 || reply.data[0] != '-')
         return;
     c->errors++;
-    if (c->place != NULL && !c->place->counts_errors)
-        return;
     metrics_add(&c->node->metrics[c->shard->id].error_replies, 1);
     errors_count(&c->front->errors, slice_make(reply.data + 1, reply.len - 1));
 }
 
+/* An EVALSHA of an EXEC may need other shards for its text. */
+static void pass_misses(const struct call *c, struct overlay_rows *rows)
+{
+    rows->missed |= c->status != 0;
+    rows->found |= c->found_more;
+    rows->outer->shards_wanted |= c->shards_wanted;
+}
+
+static void run_in_exec(struct call *c)
+{
+    struct overlay_rows *rows = container_of(c->place, struct overlay_rows, place);
+    rows->place.counts_errors = false; /* its calls reply to the script */
+    if (!rows->missed)
+        c->place = NULL; /* but its own errors count */
+    if (eval_on_rows(c, rows, c->notices) && !overlay_rows_refused(rows))
+        count_error(c, buffer_slice(&c->front->eval->reply));
+    pass_misses(c, rows);
+}
+
 void eval_run(struct call *c)
 {
+    if (c->place != NULL) {
+        run_in_exec(c);
+        return;
+    }
     if (unlikely(pubsub_waits(c))) /* it may publish */
         return;
     struct eval *e = eval_of(c->front);
@@ -239,8 +310,6 @@ void eval_run(struct call *c)
         monitor_send(c->front, monitor_calls_end(&e->monitored, c));
     if (rows.missed) {
         overlay_rows_again(&rows);
-    } else if (st == ST_NOSPACE) {
-        reply_error(c, "ERR the script writes more than %u MiB at once", ATOMIC_MEBIBYTES_MAX);
     } else if (st != ST_DENIED && (st != 0 || has_room(c, e->overlay))) {
         if (st == 0) {
             overlay_rows_settle(&rows);
@@ -283,19 +352,11 @@ bool eval_on_rows(struct call *c, struct overlay_rows *rows, struct notices *sai
         overlay_pop(rows->overlay);
         return false;
     }
-    if (st == 0 && said->bytes.len + e->notices.bytes.len > ATOMIC_BYTES_MAX) {
-        reply_error(c, "ERR the transaction publishes more than %u MiB", ATOMIC_MEBIBYTES_MAX);
-        st = ST_DENIED;
-    }
-    if (st == ST_NOSPACE)
-        reply_error(c, "ERR the script writes more than %u MiB at once", ATOMIC_MEBIBYTES_MAX);
-    else if (st == ST_TIMEOUT &&
-             (uint64_t)call_settings(c)->script_time_max * 1000000 > cluster_time_ns(c))
-        reply_error(c,
-                    "ERR The script was stopped, as it ran for longer than %u ms, which is the "
-                    "most in a cluster. It has changed nothing.",
-                    (unsigned)(cluster_time_ns(c) / 1000000));
-    else if (st != ST_DENIED)
+    if (st == 0 && said->bytes.len + e->notices.bytes.len > ATOMIC_BYTES_MAX)
+        st =
+            refuse(e, rows, REFUSAL_SCRIPT_PUBLISH_BYTES,
+                   "ERR the transaction publishes more than " TEXT_OF(ATOMIC_MEBIBYTES_MAX) " MiB");
+    if (st != ST_DENIED)
         reply_raw(c->reply, e->reply.data, e->reply.len);
     if (st != 0)
         overlay_undo(rows->overlay);
@@ -344,34 +405,28 @@ void eval_rehearse(struct eval_rehearsal *r, const struct command *command,
     e->called.version = r->call->reply->version;
     eval_called_clear(e);
     if (command->flags & CMD_SCRIPT) {
-        overlay_save(r->overlay);
-        int st = run_script(&sub, e, kind_of(command), &r->rows);
-        if (st != 0)
-            overlay_undo(r->overlay);
-        r->rows.missed |= sub.status != 0;
-        r->rows.found |= sub.found_more;
-        r->call->shards_wanted |= sub.shards_wanted;
+        run_script(&sub, e, kind_of(command), &r->rows);
+        pass_misses(&sub, &r->rows);
     } else if (command->first > 0 && !(command->flags & CMD_SESSION)) {
         struct eval_run run = {
             .eval = e, .rows = &r->rows, .now_ms = sub.now_ms, .db = db, .admitted = true};
-        const char *why;
         sub.pending = NULL;
-        eval_call_command(&run, &sub, &why);
+        eval_call_command(&run, &sub);
     }
 }
 
-bool eval_rehearse_timed_out(const struct eval_rehearsal *r)
+const struct refusal *eval_rehearse_refusal(const struct eval_rehearsal *r)
 {
-    return r->rows.place.timeouts > 0 && !r->rows.missed;
+    return overlay_rows_refused(&r->rows) ? &r->rows.refusal : NULL;
 }
 
 bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes)
 {
-    bool all = !r->rows.missed;
+    bool aborted = overlay_rows_refused(&r->rows), all = !r->rows.missed && !aborted;
     if (all)
         *ret_bytes =
             overlay_put_bytes(r->overlay) + (overlay_puts(r->overlay) + 1) * SHARD_WRITE_BYTES;
-    else
+    else if (!aborted)
         overlay_rows_again(&r->rows);
     if (all) {
         r->call->script->ns = 0;

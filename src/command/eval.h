@@ -3,13 +3,14 @@
  *
  * A script runs at the shard of its declared keys (route/shards.c); if they are of several shards,
  * at its client's, with these held as for EXEC. It runs on a write buffer above the rows
- * (overlay_rows.h). What it wrote is put when it has ended, as one log record; a limit of time or
- * memory leaves nothing. Its own errors keep what it wrote before, as in Redis. When it asks for a
- * row that is on disk only, or for one of a shard that is not held, it runs again from its start
- * once that is at hand: nobody sees that it ran before. */
+ * (overlay_rows.h). What it wrote is put when it has ended, as one log record; a refusal
+ * (refusal.h) leaves nothing. Its own errors keep what it wrote before, as in Redis. When it asks
+ * for a row that is on disk only, or for one of a shard that is not held, it runs again from its
+ * start once that is at hand: nobody sees that it ran before. */
 #pragma once
 
 #include "command/call.h"
+#include "command/refusal.h"
 
 #define EVAL_SHA1_BYTES 40
 #define NOSCRIPT_TEXT   "NOSCRIPT No matching script. Please use EVAL."
@@ -21,7 +22,9 @@ struct eval_group *eval_group_create(void); /* what the shards of a node share *
 void eval_group_free(struct eval_group *group);
 void eval_free(struct eval *e); /* NULL is allowed */
 
-void eval_run(struct call *c); /* EVAL, EVALSHA, and those that only read */
+/* EVAL, EVALSHA, and those that only read. If the call has a place, that is its EXEC's write
+ * buffer, and c->notices takes what the script publishes. */
+void eval_run(struct call *c);
 /* Whether the call's reply goes to a script, a rehearsal or a cluster's coordinator, and so not
  * straight to a client. */
 bool eval_reply_is_indirect(const struct call *c);
@@ -57,8 +60,9 @@ uint64_t eval_wait_us(const struct front *f);
 void eval_count_ns(struct front *f, uint64_t took_ns);
 /* The SHA-1 of its text; also SCRIPT LOAD's. */
 void eval_sha1(const struct call *c, char ret_sha1[EVAL_SHA1_BYTES]);
-/* Runs the script that c is; c->session is NULL. false: rows are missing, nothing was replied. What
- * it published, and its events, are added to *said. A limit takes back what the script wrote. */
+/* Runs the script that c is. false: rows are missing, nothing was replied. What
+ * it published, and its events, are added to *said. A refusal takes back what the script wrote, and
+ * stays in the rows. */
 bool eval_on_rows(struct call *c, struct overlay_rows *rows, struct notices *said);
 
 /* PUBLISH of a running script: it leaves once what the script wrote stands, as the script may run
@@ -80,7 +84,7 @@ struct eval_rehearsal *eval_rehearse_begin(struct call *c, const uint32_t *ids,
                                            const uint16_t *homes);
 void eval_rehearse(struct eval_rehearsal *r, const struct command *command,
                    const struct slice *argv, int argc, unsigned db);
-bool eval_rehearse_timed_out(const struct eval_rehearsal *r); /* in a command on collections */
-/* Frees it. false: EXEC has to run again, c->status says why. *ret_bytes: no more than this is
- * written to the log. */
+const struct refusal *eval_rehearse_refusal(const struct eval_rehearsal *r); /* NULL: none */
+/* Frees it. false: EXEC is refused, or c->status says why it has to run again. *ret_bytes: no more
+ * than this is written to the log. */
 bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes);

@@ -26,19 +26,26 @@ static uint64_t ran_ns(void *context)
     return env->ops->ran_us != NULL ? env->ops->ran_us(env) * 1000 : now_ns(context);
 }
 
-static struct slice refuse(struct eval *e, const char *text)
+static struct slice error_reply(struct eval *e, const char *text)
 {
     buffer_clear(&e->contiguous);
     buffer_printf(&e->contiguous, "-%s\r\n", text);
     return buffer_slice(&e->contiguous);
 }
 
+/* Replaces what the command has replied. Returns true, as eval_call_command() does then. */
+static bool refuse(struct eval_run *run, enum refusal_kind kind, const char *text)
+{
+    eval_called_clear(run->eval);
+    reply_write_error(&run->eval->called, slice_str(text));
+    overlay_rows_refuse(run->rows, kind, slice_str(text));
+    return true;
+}
+
 static struct slice called_bytes(struct eval *e)
 {
     struct iovec iov[2];
     int pieces = reply_iovec(&e->called, e->called.written, iov, 2);
-    if (e->called.exceeded)
-        return refuse(e, "ERR the command's reply is longer than a script can take");
     if (pieces == 1)
         return slice_make(iov[0].iov_base, iov[0].iov_len);
     buffer_clear(&e->contiguous);
@@ -84,14 +91,17 @@ static const char *not_there(const struct command *cmd, const struct call *outer
     return NULL;
 }
 
-static const char *refusal(const struct eval_run *run, const struct command *cmd,
-                           const struct script_call *call)
+/* NULL: a script may make the call. *ret_own: it could in Redis. */
+static const char *call_error(const struct eval_run *run, const struct command *cmd,
+                              const struct script_call *call, bool *ret_own)
 {
     const uint32_t writes = CMD_WRITE | CMD_KEYSPACES | CMD_MAY_REPLICATE;
     int argc = call->argc;
+    *ret_own = false;
     if (cmd == NULL) {
         const struct command *container = command_find(call->argv[0]);
         const struct missing *missing = missing_find(container, call->argv[container != NULL]);
+        *ret_own = missing != NULL && !missing->noscript;
         return missing != NULL && missing->noscript
                    ? NOT_ALLOWED
                    : "ERR Unknown Redis command called from script";
@@ -102,7 +112,9 @@ static const char *refusal(const struct eval_run *run, const struct command *cmd
         return NOT_ALLOWED;
     if (run->read_only && (cmd->flags & writes))
         return "ERR Write commands are not allowed from read-only scripts.";
-    return not_there(cmd, run->rows->outer);
+    const char *why = not_there(cmd, run->rows->outer);
+    *ret_own = why != NULL;
+    return why;
 }
 
 /* The keys of the command, in e->keys; they are at hand, or will be in the next run. false: they
@@ -159,19 +171,20 @@ bool eval_publish(struct call *c, uint8_t kind, struct slice channel, struct sli
 {
     struct notices *n = &c->front->eval->notices;
     if (n->bytes.len + message.len > ATOMIC_BYTES_MAX) {
-        reply_error(c, "ERR the script publishes more than %u MiB", ATOMIC_MEBIBYTES_MAX);
+        call_refuse(c, REFUSAL_SCRIPT_PUBLISH_BYTES, "ERR the script publishes more than %u MiB",
+                    ATOMIC_MEBIBYTES_MAX);
         return false;
     }
     notices_message(n, kind, channel, message);
     return true;
 }
 
-bool eval_call_command(struct eval_run *run, struct call *sub, const char **ret_why)
+bool eval_call_command(struct eval_run *run, struct call *sub)
 {
     struct eval *e = run->eval;
     const struct command *cmd = sub->command;
     char text[ADMIT_TEXT_BYTES];
-    *ret_why = NULL;
+    const char *why;
     if (cmd->does == DO_select) {
         call_select(run, sub);
         return true;
@@ -180,27 +193,24 @@ bool eval_call_command(struct eval_run *run, struct call *sub, const char **ret_
         overlay_rows_reach_all(run->rows, (cmd->flags & CMD_ALL) != 0);
         if (run->rows->missed)
             return false;
-        sub->place = lists_keys(cmd) ? &run->rows->place : NULL;
     }
     if (cmd->first > 0) {
         bool fit;
-        if (!keys_make(run, sub, &fit, ret_why))
-            return false;
-        if (!admit_lengths_fit(e->front, cmd, sub->argv, sub->argc, fit, text)) {
-            reply_error(sub, "%s", text);
-            return true;
-        }
+        if (!keys_make(run, sub, &fit, &why))
+            return refuse(run, REFUSAL_UNAVAILABLE, why);
+        if (!admit_lengths_fit(e->front, cmd, sub->argv, sub->argc, fit, text))
+            return refuse(run, REFUSAL_ARGUMENT_BYTES, text);
         bool asks = (cmd->flags & CMD_WRITE) && !run->admitted;
-        if (asks && (*ret_why = write_refusal(run, sub)) != NULL)
-            return false;
-        sub->place = &run->rows->place;
+        if (asks && (why = write_refusal(run, sub)) != NULL)
+            return refuse(run, REFUSAL_ADMISSION, why);
     }
+    if (cmd->first > 0 || lists_keys(cmd) || cmd->does == DO_publish || cmd->does == DO_spublish)
+        sub->place = &run->rows->place;
     cmd->handler(sub);
     if (unlikely(run->rows->place.odd)) {
         run->rows->place.odd = false;
-        eval_called_clear(e);
-        *ret_why = "ERR the other database can't be used by this script";
-        return false;
+        return refuse(run, REFUSAL_UNAVAILABLE,
+                      "ERR the other database can't be used by this script");
     }
     if (e->scratch.cap > SHARD_BATCH_BYTES_MAX)
         buffer_free(&e->scratch);
@@ -231,15 +241,47 @@ static struct slice right_of(const struct call *outer, const struct command *cmd
     return slice_str(may ? ":1\r\n" : ":0\r\n");
 }
 
+static struct slice call_reply(struct eval_run *run, struct call *sub)
+{
+    struct eval *e = run->eval;
+    struct call_place *place = &run->rows->place;
+    uint64_t spent_ns = place->spent_ns;
+    if (monitor_is_on(e->front))
+        monitor_calls_add(&e->monitored, sub);
+    if (sub->command->flags & CMD_NODES) /* it has what is left of the script's time */
+        place->spent_ns = now_ns(run) - run->begin_ns;
+    bool replied = eval_call_command(run, sub);
+    place->spent_ns = spent_ns; /* a script counts its time itself */
+    if (unlikely(e->called.exceeded))
+        refuse(run, REFUSAL_SCRIPT_CALL_BYTES,
+               "ERR the command's reply is longer than a script can take");
+    return replied ? called_bytes(e) : slice_str("$-1\r\n");
+}
+
+/* What on_call() returns after a refusal. */
+static int call_refused(struct eval_run *run, struct slice *ret_reply)
+{
+    struct eval *e = run->eval;
+    struct refusal *refusal = &run->rows->refusal;
+    *ret_reply = error_reply(e, refusal->text);
+    if (refusal->kind != REFUSAL_UNAVAILABLE)
+        return refusal->kind == REFUSAL_TIME ? ST_TIMEOUT : ST_CLOSED;
+    buffer_clear(&e->unavailable);
+    buffer_printf(&e->unavailable, "-%s script: ", refusal->text);
+    refusal->kind = REFUSAL_NONE; /* the script's end decides */
+    return 0;
+}
+
 static int on_call(void *context, const struct script_call *call, struct slice *ret_reply)
 {
     struct eval_run *run = context;
     struct eval *e = run->eval;
     struct call *outer = run->rows->outer;
     const struct command *cmd = command_resolve(call->argv, call->argc);
-    const char *why = refusal(run, cmd, call);
+    bool own;
+    const char *why = call_error(run, cmd, call, &own);
     if (call->asks_right) {
-        *ret_reply = cmd == NULL ? refuse(e, why) : right_of(outer, cmd, call);
+        *ret_reply = cmd == NULL ? error_reply(e, why) : right_of(outer, cmd, call);
         return 0;
     }
     if (why == NULL)
@@ -265,20 +307,12 @@ static int on_call(void *context, const struct script_call *call, struct slice *
         .in_exec = true,
         .in_script = true,
     };
-    if (monitor_is_on(e->front) && why == NULL)
-        monitor_calls_add(&e->monitored, &sub);
     e->called.version = call->resp;
-    struct call_place *place = &run->rows->place;
-    uint64_t spent_ns = place->spent_ns;
-    unsigned timeouts = place->timeouts;
-    if (why == NULL && (cmd->flags & CMD_NODES)) /* it has what is left of the script's time */
-        place->spent_ns = now_ns(run) - run->begin_ns;
-    *ret_reply = why == NULL && eval_call_command(run, &sub, &why) ? called_bytes(e)
-                 : why != NULL                                     ? refuse(e, why)
-                                                                   : slice_str("$-1\r\n");
-    place->spent_ns = spent_ns; /* a script counts its time itself */
-    if (unlikely(place->timeouts != timeouts))
-        return ST_TIMEOUT;
+    if (unlikely(own))
+        refuse(run, REFUSAL_UNAVAILABLE, why);
+    *ret_reply = why == NULL ? call_reply(run, &sub) : error_reply(e, why);
+    if (overlay_rows_refused(run->rows))
+        return call_refused(run, ret_reply);
     if (run->guesses > 0 && run->rows->missed && is_null(*ret_reply)) {
         run->guesses--;
         *ret_reply = slice_str("$1\r\n0\r\n");

@@ -85,9 +85,11 @@ void eval_keys(struct call *c, struct slice pattern, int type, bool scan)
         rows->missed = rows->found = true; /* the script runs again when it is there */
         reply_head(c, scan, 0);
     } else if (st == ST_LIMIT) {
-        reply_error(c, "ERR too many keys for a script: use SCAN outside");
+        call_refuse(c, REFUSAL_SCRIPT_KEY_LISTS,
+                    "ERR too many keys for a script: use SCAN outside");
     } else if (st < 0) {
-        reply_error(c, "ERR the keys could not be read: %s", status_text(st));
+        call_refuse(c, REFUSAL_SCRIPT_KEY_LISTS, "ERR the keys could not be read: %s",
+                    status_text(st));
     } else {
         struct names n = {.out = call_scratch(c), .type = type};
         add_found(c, rows, list, &n);

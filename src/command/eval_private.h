@@ -21,8 +21,9 @@ struct eval {
     struct overlay *overlay;
     struct reply called; /* what the command replied that the script called */
     struct buffer contiguous, scratch, keys, reply;
-    uint64_t turn, turn_ns; /* what scripts took in that turn */
-    uint64_t rest_us;       /* none begins in a turn before it: eval_wait_us() */
+    struct buffer unavailable; /* how the reply begins if the last such error is not caught */
+    uint64_t turn, turn_ns;    /* what scripts took in that turn */
+    uint64_t rest_us;          /* none begins in a turn before it: eval_wait_us() */
     struct prng guesses;
     struct buffer log;      /* held back until the script has ended, as are: */
     struct notices notices; /* events, and what it publishes */
@@ -53,7 +54,7 @@ const struct script_text *eval_text_named(struct call *c, struct eval *e,
 /* --- eval_call.c: what a script calls --- */
 
 extern const struct script_host eval_host;
-/* Runs the command; false: it is not carried out, and *ret_why says why. */
-bool eval_call_command(struct eval_run *run, struct call *sub, const char **ret_why);
+/* Runs the command. false: a row or shard was missed, and nothing was replied. */
+bool eval_call_command(struct eval_run *run, struct call *sub);
 void eval_called_clear(struct eval *e); /* frees what the last command replied */
 void eval_log_write(struct eval *e);    /* what was held back while the script ran */

@@ -57,6 +57,7 @@
 
 #include "base/buffer.h"
 #include "command/call.h"
+#include "command/refusal.h"
 #include "group/group.h"
 
 enum machine_op {
@@ -279,6 +280,8 @@ struct call_place_ops {
     void (*put)(struct call *c, const struct key *key, const struct record *record);
     void (*delete)(struct call *c, const struct key *key);
     struct key (*key)(struct call *c, unsigned db, struct slice bytes);
+    /* Of call_refuse(). NULL: the place undoes nothing. */
+    void (*refuse)(struct call *c, enum refusal_kind kind, const char *text);
 };
 extern const struct call_place_ops machine_place_ops;
 
@@ -298,7 +301,6 @@ struct call_place {
     struct prng *random;
     unsigned tier_reads; /* for engine_look_bounded() */
     uint64_t spent_ns;   /* by long runs on collections so far; they share one limit */
-    unsigned timeouts;   /* how many of them have reached it */
     bool counts_errors;  /* in INFO: its replies go straight to a client */
     bool local;
     bool late; /* MACHINE_LATE */

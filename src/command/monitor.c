@@ -196,6 +196,13 @@ void monitor_command(const struct session *s, const struct command *cmd, const s
     monitor_send(s->front, buffer_slice(&line));
 }
 
+void monitor_note(struct notices *n, const struct call *c)
+{
+    BUFFER_AUTO struct buffer line = {0};
+    line_add(&line, c->front, c->db, c->session->peer, c->command, c->argv, c->argc);
+    notices_monitor(n, buffer_slice(&line));
+}
+
 /* The command inside AT, RECEIPT or REQ. NULL: it is unknown. */
 static const struct command *carried_by(const struct call *c)
 {

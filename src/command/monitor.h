@@ -37,6 +37,8 @@ void monitor_request(struct session *s, struct request *q, const struct call *c)
 /* Shows a command of the session now, if there is a monitor. */
 void monitor_command(const struct session *s, const struct command *cmd, const struct slice *argv,
                      int argc);
+/* The same, but the line waits among the notices. */
+void monitor_note(struct notices *n, const struct call *c);
 /* Shows whole lines. From any shard. */
 void monitor_send(struct front *f, struct slice lines);
 

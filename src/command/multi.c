@@ -9,6 +9,8 @@
 #include "command/multi.h"
 #include "command/multi_private.h"
 #include "command/permit.h"
+#include "command/pubsub.h"
+#include "command/refusal.h"
 #include "command/watch.h"
 
 #define QUEUED_COMMANDS_MAX (1u << 20)
@@ -36,6 +38,16 @@ bool multi_grows(const struct session *s)
 bool multi_has_scripts(const struct session *s)
 {
     return s->multi != NULL && s->multi->scripts;
+}
+
+bool multi_refusable(const struct session *s, uint64_t value_bytes_max)
+{
+    for (int i = 0; i < multi_count(s); i++) {
+        const struct queued *q = &s->multi->queue[i];
+        if (refusal_possible(q->command, q->argv, q->argc, value_bytes_max))
+            return true;
+    }
+    return false;
 }
 
 const struct command *multi_queued(const struct session *s, int i, const struct slice **ret_argv)
@@ -137,6 +149,11 @@ void multi_queue(struct session *s, struct call *c)
         reply_error(c, "ERR the transaction is larger than multi-bytes-max allows");
         return;
     }
+    bool publishes = c->command->does == DO_publish || c->command->does == DO_spublish;
+    if (publishes && !pubsub_message_fits(c)) { /* EXEC publishes when it can undo nothing */
+        m->spoiled = true;
+        return;
+    }
     if (m->count == m->cap) {
         m->cap = m->cap == 0 ? 8 : m->cap * 2;
         m->queue = mem_realloc(m->queue, (size_t)m->cap * sizeof(*m->queue));
@@ -147,7 +164,6 @@ void multi_queue(struct session *s, struct call *c)
     bool writes = (c->command->flags & (CMD_WRITE | CMD_KEYSPACES)) != 0 ||
                   (script && !(c->command->flags & CMD_READONLY));
     m->scripts |= script;
-    m->nodes |= (c->command->flags & CMD_NODES) != 0;
     m->unkeyed |= !multi_is_keyed(&m->queue[m->count - 1]);
     m->writes |= writes;
     m->grows |= writes && !(c->command->flags & CMD_FREES);

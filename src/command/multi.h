@@ -19,6 +19,7 @@ bool multi_writes(const struct session *s);
 bool multi_grows(const struct session *s);  /* and not by deletes alone */
 bool multi_spaces(const struct session *s); /* something in it changes what databases mean */
 bool multi_has_scripts(const struct session *s);
+bool multi_refusable(const struct session *s, uint64_t value_bytes_max); /* refusal_possible() */
 /* NULL: there is no such queued command, or no MULTI. */
 const struct command *multi_queued(const struct session *s, int i, const struct slice **ret_argv);
 uint64_t multi_hash(const struct session *s);

@@ -4,9 +4,10 @@
  * shards held, before the first is executed; then nothing can fail half way, and what they write is
  * one log record. A row that is on disk only is never taken for absent.
  *
- * Scripts and commands on collections learn only while they run which rows they need. If all
- * commands are plain ones on keys, they run once on a write buffer, and each row is put once.
- * Otherwise they are rehearsed on a write buffer, and then run on the rows.
+ * Some commands learn only while they run which rows they need, or that they are refused
+ * (refusal.h). With one of these, all commands run once on a write buffer, and each row is put
+ * once. Commands without keys, such as FLUSHDB, can't run there. Then the others are rehearsed on a
+ * write buffer, and all run on the rows afterwards.
  *
  * Inside a transaction SELECT, SWAPDB and FLUSHDB change what later keys mean, so the keys are
  * worked out with a copy of the keyspace map that follows them. A keyspace emptied by the
@@ -25,11 +26,8 @@
 #include "command/overlay_rows.h"
 #include "command/watch.h"
 #include "store/engine.h"
-#include "types/dump.h"
-#include "types/hyperloglog.h"
 
 #define COUNT_ROUNDS_MAX 16 /* how often keys are counted for one EXEC */
-#define TIMED_OUT_TEXT   "it ran for longer than script-time-max"
 
 static void multi_key_add(struct multi *m, const struct call *c, const struct spaces *at,
                           unsigned db, struct slice bytes)
@@ -177,7 +175,16 @@ static bool all_counted(struct call *c, struct multi *m)
 static void abort_because(struct call *c, const char *why)
 {
     multi_discard(c->session);
-    reply_error(c, "EXECABORT Transaction discarded because %s", why);
+    reply_error(c, REFUSAL_EXEC_TEXT "%s", why);
+}
+
+static void abort_refused(struct call *c, const struct refusal *refusal)
+{
+    char text[REFUSAL_EXEC_BYTES] = REFUSAL_EXEC_TEXT "it ran for longer than script-time-max";
+    if (refusal->kind != REFUSAL_TIME)
+        refusal_exec_text(refusal, text);
+    multi_discard(c->session);
+    reply_error(c, "%s", text);
 }
 
 /* Runs all on a write buffer, to find which rows they will need. false: EXEC runs again when these
@@ -189,7 +196,7 @@ static bool rehearse(struct call *c, const struct multi *m, uint64_t *ret_bytes)
     spaces_begin(&at, c->node);
     struct call_counts counts = call_counts(c);
     struct eval_rehearsal *r = eval_rehearse_begin(c, at.id, at.home);
-    for (int i = 0; i < m->count; i++) {
+    for (int i = 0; i < m->count && eval_rehearse_refusal(r) == NULL; i++) {
         const struct queued *q = &m->queue[i];
         eval_rehearse(r, q->command, q->argv, q->argc, at.db);
         multi_spaces_follow(&at, q);
@@ -200,48 +207,15 @@ static bool rehearse(struct call *c, const struct multi *m, uint64_t *ret_bytes)
         }
     }
     call_counts_undo(c, counts);
-    bool timed_out = eval_rehearse_timed_out(r), all = eval_rehearse_end(r, ret_bytes);
-    if (timed_out)
-        abort_because(c, TIMED_OUT_TEXT);
-    return all && !timed_out;
-}
-
-/* How far, in bytes, the offsets reach that a command names; those out of range do nothing. */
-static uint64_t offset_reach(const struct queued *q, uint64_t values_max)
-{
-    bool field = q->command->does == DO_bitfield;
-    bool bits = field || q->command->does == DO_setbit;
-    if (!bits && q->command->does != DO_setrange)
-        return 0;
-    uint64_t reach = 0;
-    for (int i = 2; i < q->argc && (field || i == 2); i++) {
-        struct slice text = q->argv[i];
-        bool counted = field && text.len > 0 && text.data[0] == '#'; /* fields of up to 64 bits */
-        int64_t offset;
-        if (number_parse_i64(slice_make(text.data + counted, text.len - counted), &offset) < 0 ||
-            offset < 0 || (uint64_t)offset >> (bits ? 3 : 0) > values_max)
-            continue;
-        uint64_t bytes = (uint64_t)offset * (counted ? 64 : 1) >> (bits ? 3 : 0);
-        reach = bytes > reach ? bytes : reach;
-    }
-    return reach < values_max ? reach : values_max;
+    if (eval_rehearse_refusal(r) != NULL)
+        abort_refused(c, eval_rehearse_refusal(r));
+    return eval_rehearse_end(r, ret_bytes);
 }
 
 static bool is_counter(const struct queued *q)
 {
     enum command_does does = q->command->does;
     return does == DO_incr || does == DO_decr || does == DO_incrby || does == DO_decrby;
-}
-
-/* No value longer than this comes out of a command's arguments alone. */
-static uint64_t made_bytes_max(const struct queued *q, uint64_t values_max)
-{
-    if (q->command->group == GROUP_HYPERLOGLOG)
-        return HYPERLOGLOG_BYTES_MAX;
-    if (q->command->does != DO_restore)
-        return offset_reach(q, values_max);
-    uint64_t bytes = dump_value_bytes_max(q->argv[3]);
-    return bytes < values_max ? bytes : values_max;
 }
 
 /* No more than this is written: what writes blindly writes its arguments, what reads may write the
@@ -259,7 +233,7 @@ static uint64_t written_bytes_bound(const struct call *c, const struct multi *m,
         total += arguments + ((uint64_t)q->argc + 1) * SHARD_WRITE_BYTES;
         if (is_counter(q)) /* an integer, whatever there was */
             continue;
-        uint64_t made = made_bytes_max(q, values_max);
+        uint64_t made = refusal_extended_bytes(q->command, q->argv, q->argc);
         longest = (made > longest ? made : longest) + arguments;
         if (longest > values_max)
             longest = values_max;
@@ -380,15 +354,20 @@ static const char *lack_of_room(struct call *c, const struct multi *m, uint64_t 
 }
 
 /* After a row was missed it goes on, to learn which others it needs. */
-static void run_buffered(struct call *c, const struct multi *m, struct overlay_rows *rows)
+static void run_buffered(struct call *c, const struct multi *m, struct overlay_rows *rows,
+                         struct notices *said)
 {
     struct front *f = c->front;
     reply_array(c, (uint64_t)m->count);
     for (int i = 0; i < m->count; i++) {
-        if (rows->place.timeouts > 0 || overlay_bytes(rows->overlay) > ATOMIC_BYTES_MAX)
+        if (overlay_rows_refused(rows) || overlay_bytes(rows->overlay) > ATOMIC_BYTES_MAX)
             break;
         struct call sub = call_of(c, &m->queue[i]);
         sub.place = &rows->place;
+        if (sub.notices != NULL || (sub.command->flags & CMD_SCRIPT))
+            sub.notices = said;
+        if (monitor_is_on(f))
+            monitor_note(said, &sub);
         rows->place.counts_errors = !rows->missed;
         timing_run(&sub);
         f->stats[sub.command->id].calls += !rows->missed;
@@ -403,29 +382,31 @@ static void exec_buffered(struct call *c, const struct multi *m)
     struct overlay_rows rows;
     struct reply_mark mark = reply_mark(c->reply);
     struct call_counts counts = call_counts(c);
-    size_t noted = notices_mark(c->notices);
+    struct notices said = {.classes = c->notices != NULL ? c->notices->classes : 0};
     bool exceeded = c->reply->exceeded;
     overlay_rows_init(&rows, c, overlay_create(), NULL, &c->front->scratch);
-    run_buffered(c, m, &rows);
-    const char *why = rows.place.timeouts > 0 ? TIMED_OUT_TEXT
-                      : rows.missed           ? NULL
-                                    : lack_of_room(c, m, overlay_rows_bytes(rows.overlay));
-    if (why == NULL && !rows.missed) {
+    run_buffered(c, m, &rows, &said);
+    bool complete = !rows.missed && !overlay_rows_refused(&rows);
+    const char *why = complete ? lack_of_room(c, m, overlay_rows_bytes(rows.overlay)) : NULL;
+    if (complete && why == NULL) {
         metrics_add(&c->node->metrics[c->shard->id].transactions, 1);
-        for (int i = 0; i < m->count; i++)
-            show(c->session, &m->queue[i]);
-        multi_discard(c->session);
+        watch_clear(c->session);
         overlay_rows_settle(&rows);
+        if (said.bytes.len > 0)
+            notices_send_by(c, &said);
+        multi_discard(c->session);
     } else {
         reply_truncate(c->reply, mark);
         c->reply->exceeded = exceeded;
-        notices_cut(c->notices, noted);
         call_counts_undo(c, counts);
         if (why != NULL)
             abort_because(c, why);
+        else if (overlay_rows_refused(&rows))
+            abort_refused(c, &rows.refusal);
         else
             overlay_rows_again(&rows);
     }
+    notices_free(&said);
     overlay_free(rows.overlay);
 }
 
@@ -450,12 +431,13 @@ void cmd_exec(struct call *c)
         reply_null_array(c);
         return;
     }
-    if (m->nodes && !m->scripts && !m->unkeyed && !m->all) {
+    bool refusable = multi_refusable(s, call_value_bytes_max(c));
+    if (refusable && !m->unkeyed && !m->all) {
         exec_buffered(c, m);
         return;
     }
     uint64_t written_max = 0;
-    if (!m->scripts && !m->nodes)
+    if (!refusable)
         written_max = written_bytes_bound(c, m, longest);
     else if (!rehearse(c, m, &written_max))
         return;

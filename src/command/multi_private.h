@@ -14,7 +14,6 @@ struct multi {
     int count, cap;
     uint64_t bytes;
     bool spoiled, writes, grows, all, scripts;
-    bool nodes;                    /* a command has CMD_NODES */
     bool unkeyed;                  /* a command is not multi_is_keyed() */
     struct call_key *keys;         /* of all, for EXEC */
     uint32_t counted[NODE_SPACES]; /* keyspaces that DBSIZE is asked about, for EXEC */

@@ -133,7 +133,7 @@ static void send(struct call *c, struct notices *n, uint64_t turn)
     struct front *f = c->front;
     int64_t receivers;
     bool clustered = f->group->relay != NULL && f->group->relay->look(f);
-    bool heard = clustered || pubsub_subscriptions(f) > 0;
+    bool heard = clustered || pubsub_subscriptions(f) > 0 || monitor_is_on(f);
     if (n->dropped > 0)
         pubsub_drop(f, n->dropped, PUBSUB_HERE);
     for (struct slice left = buffer_slice(&n->bytes); heard && left.len > 0;) {

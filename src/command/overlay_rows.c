@@ -1,5 +1,7 @@
 #include "command/overlay_rows.h"
 
+#include <stdio.h>
+
 #include "command/call_collection.h"
 #include "command/history_notes.h"
 #include "command/session_state.h"
@@ -73,12 +75,28 @@ static struct key place_key(struct call *c, unsigned db, struct slice bytes)
     return key;
 }
 
+void overlay_rows_refuse(struct overlay_rows *rows, enum refusal_kind kind, struct slice text)
+{
+    if (overlay_rows_refused(rows) || (rows->missed && kind != REFUSAL_TIME))
+        return;
+    rows->refusal.kind = kind;
+    snprintf(rows->refusal.text, sizeof(rows->refusal.text), "%.*s", (int)text.len,
+             (const char *)text.data);
+    rows->place.counts_errors = false; /* the client gets the error of the whole request */
+}
+
+static void place_refuse(struct call *c, enum refusal_kind kind, const char *text)
+{
+    overlay_rows_refuse(rows_of(c), kind, slice_str(text));
+}
+
 const struct call_place_ops overlay_place_ops = {
     .read = place_read,
     .read_node = place_read_node,
     .put = place_put,
     .delete = place_delete,
     .key = place_key,
+    .refuse = place_refuse,
 };
 
 /* --- of a node that stands alone --- */

@@ -31,15 +31,23 @@ struct overlay_rows {
     struct call *outer; /* the client's command */
     uint64_t seed;      /* of a script's random numbers */
     bool missed;
-    bool grows;            /* a command without CMD_FREES has put a row */
-    bool typed;            /* a head or node of a collection was put, even if that was undone */
-    bool etcd;             /* the same for a head of etcd's store */
-    bool found;            /* of what was missed something had not been asked for before */
-    const uint32_t *ids;   /* keyspaces by database, in a transaction that changes them; or NULL */
-    const uint16_t *homes; /* theirs, if there are ids */
+    bool grows;             /* a command without CMD_FREES has put a row */
+    bool typed;             /* a head or node of a collection was put, even if that was undone */
+    bool etcd;              /* the same for a head of etcd's store */
+    bool found;             /* of what was missed something had not been asked for before */
+    const uint32_t *ids;    /* keyspaces by database, in a transaction that changes them; or NULL */
+    const uint16_t *homes;  /* theirs, if there are ids */
+    struct refusal refusal; /* the first one: no further command runs, and the request is undone */
 };
 
 extern const struct call_place_ops overlay_place_ops;
+
+/* After a missed row the commands run on rows that are made up, so only REFUSAL_TIME is kept. */
+void overlay_rows_refuse(struct overlay_rows *rows, enum refusal_kind kind, struct slice text);
+static inline bool overlay_rows_refused(const struct overlay_rows *rows)
+{
+    return unlikely(rows->refusal.kind != REFUSAL_NONE);
+}
 
 /* --- of a node that stands alone --- */
 

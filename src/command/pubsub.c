@@ -7,6 +7,7 @@
 #include "base/number.h"
 #include "command/eval.h"
 #include "command/pubsub_private.h"
+#include "command/refusal.h"
 #include "command/relay_ops.h"
 
 #define FULL_RETRY_US 500
@@ -428,6 +429,21 @@ bool pubsub_waits(struct call *c)
     c->parked = true;
     pubsub_soon(b, FULL_RETRY_US);
     return true;
+}
+
+bool pubsub_message_fits(struct call *c)
+{
+    int64_t bytes_max = call_settings(c)->pubsub_peer_bytes;
+    if (c->front->clustered && c->argv[1].len + c->argv[2].len > (uint64_t)bytes_max)
+        call_refuse(c, REFUSAL_MESSAGE_BYTES,
+                    "ERR the message is longer than pubsub-peer-bytes (%lld bytes)",
+                    (long long)bytes_max);
+    else if (c->argv[1].len > CHANNEL_BYTES_MAX)
+        call_refuse(c, REFUSAL_CHANNEL_BYTES, "ERR the name of a channel has up to %d bytes",
+                    CHANNEL_BYTES_MAX);
+    else
+        return true;
+    return false;
 }
 
 bool pubsub_publish(struct call *c, enum topic_kind kind, struct slice channel,

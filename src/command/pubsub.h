@@ -92,6 +92,8 @@ bool pubsub_publish(struct call *c, enum topic_kind kind, struct slice channel,
 bool pubsub_full(const struct front *f);
 /* Whether a command has to wait before it makes messages: its session was parked. */
 bool pubsub_waits(struct call *c);
+/* Checks the lengths of PUBLISH and SPUBLISH. false: the call is refused. */
+bool pubsub_message_fits(struct call *c);
 /* A message that no client asked for: where there is no room it is dropped, and counted. It goes
  * once that turn of the shard is committed; 0: at once. */
 void pubsub_tell(struct front *f, enum topic_kind kind, struct slice channel, struct slice message,

@@ -31,16 +31,16 @@ bool run_clock_past(struct run_clock *clock, uint64_t us)
     return clock->counts && lasted_us > us && ran_us(clock->front) - clock->begin_ran_us > us;
 }
 
-static bool refuse(char refusal[RUN_REFUSAL_BYTES], const char *what, uint64_t limit,
+static bool refuse(char refusal[REFUSAL_EXEC_BYTES], const char *what, uint64_t limit,
                    const char *unit)
 {
-    snprintf(refusal, RUN_REFUSAL_BYTES,
-             "EXECABORT Transaction discarded because %s than %" PRIu64 " %s. Use smaller ones",
-             what, limit, unit);
+    snprintf(refusal, REFUSAL_EXEC_BYTES,
+             REFUSAL_EXEC_TEXT "%s than %" PRIu64 " %s. Use smaller ones", what, limit, unit);
     return true;
 }
 
-bool run_exec_exceeds(struct run_clock *clock, size_t reply_bytes, char refusal[RUN_REFUSAL_BYTES])
+static bool exec_exceeds(struct run_clock *clock, size_t reply_bytes,
+                         char refusal[REFUSAL_EXEC_BYTES])
 {
     if (reply_bytes > (size_t)EXEC_REPLY_MEBIBYTES_MAX << 20)
         return refuse(refusal, "its replies are longer", EXEC_REPLY_MEBIBYTES_MAX, "MiB");
@@ -51,4 +51,14 @@ bool run_exec_exceeds(struct run_clock *clock, size_t reply_bytes, char refusal[
     return (run_clock_past(clock, us_max) ||
             front_now_us(clock->front) - clock->begin_us > eval_stall_us_max(&c)) &&
            refuse(refusal, "it ran for longer", us_max / 1000, "ms");
+}
+
+bool run_exec_aborts(const struct refusal *refused, struct run_clock *clock, size_t reply_bytes,
+                     char error[REFUSAL_EXEC_BYTES])
+{
+    if (exec_exceeds(clock, reply_bytes, error))
+        return true;
+    if (refused->kind != REFUSAL_NONE)
+        refusal_exec_text(refused, error);
+    return refused->kind != REFUSAL_NONE;
 }

@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define RUN_REFUSAL_BYTES 192
+#include "command/refusal.h"
 
 struct front;
 
@@ -25,6 +25,7 @@ struct run_clock run_clock_make(const struct front *f, bool exact);
 /* Whether the run has taken more than that. */
 bool run_clock_past(struct run_clock *clock, uint64_t us);
 
-/* After a command of an EXEC. true: it is too large, and `refusal` has the text of an error reply.
- * clock NULL: its time has no limit. */
-bool run_exec_exceeds(struct run_clock *clock, size_t reply_bytes, char refusal[RUN_REFUSAL_BYTES]);
+/* After a command of an EXEC, which may have been `refused`. true: the EXEC is to be undone, and
+ * `error` has the text of its reply. clock NULL: its time has no limit. */
+bool run_exec_aborts(const struct refusal *refused, struct run_clock *clock, size_t reply_bytes,
+                     char error[REFUSAL_EXEC_BYTES]);

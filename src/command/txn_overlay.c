@@ -325,6 +325,7 @@ static void run_command(struct run *run, const struct caller *caller)
     struct call call;
     CHECK(machine_next_item(m, NULL, &run->overlay->opened, &run->commands, &item));
     run->rows.missed = false;
+    run->rows.refusal.kind = REFUSAL_NONE;
     run->rows.place.random = &random;
     if (item.command->flags & CMD_SCRIPT)
         run_script(run, &item, caller);
@@ -332,6 +333,8 @@ static void run_command(struct run *run, const struct caller *caller)
         machine_run_item(m, &run->rows.place, &item, run->now_ms, &call);
     run->rows.place.random = NULL;
     run->missed |= run->rows.missed;
+    if (run->missed && run->rows.refusal.kind != REFUSAL_TIME) /* as overlay_rows_refuse() */
+        run->rows.refusal.kind = REFUSAL_NONE;
     run->stopped = run->missed && !run->overlay->asks; /* it would learn nothing */
     if (run->rows.place.odd) { /* nothing was written: it reads before it writes */
         machine_reply_drop(m);
@@ -351,25 +354,29 @@ static void length_end(struct buffer *out, size_t begin)
     bytes_put_u32(out->data + begin - 4, (uint32_t)(out->len - begin));
 }
 
-static void run_commands(struct run *run, const struct txn_request *q, struct buffer *result)
+/* Returns how many have run. */
+static uint32_t run_commands(struct run *run, const struct txn_request *q, struct buffer *result)
 {
     struct txn_overlay *o = run->overlay;
     struct machine *m = o->machine;
     struct run_clock clock = run_clock_make(o->front, false);
     size_t first = result->len;
     m->reply.version = q->version;
-    for (uint32_t n = 0; n < q->commands && !run->stopped; n++) {
+    uint32_t n = 0;
+    for (; n < q->commands && !run->stopped; n++) {
         run_command(run, q->caller);
         size_t begin = q->op == MACHINE_EXEC ? length_begin(result) : 0;
         machine_reply_move(m, result);
-        if (q->op == MACHINE_EXEC)
-            length_end(result, begin);
-        if (q->op == MACHINE_EXEC && o->limited)
-            run->stopped |= run_exec_exceeds(n + 1 < q->commands ? &clock : NULL,
-                                             result->len - first, o->refusal);
+        if (q->op != MACHINE_EXEC)
+            continue;
+        length_end(result, begin);
+        run->stopped |=
+            run_exec_aborts(&run->rows.refusal, o->limited && n + 1 < q->commands ? &clock : NULL,
+                            o->limited ? result->len - first : 0, o->refusal);
     }
     eval_count_ns(run->overlay->front, run->rows.place.spent_ns);
     run->rows.place.spent_ns = 0; /* each request has the whole limit */
+    return n;
 }
 
 /* A key that an earlier request of the run has written has changed. */
@@ -399,9 +406,19 @@ static void run_shared_one(struct run *run, const struct txn_request *q, struct 
     size_t begin = length_begin(result);
     bool hold = conditions_hold(run, q);
     buffer_append_u8(result, hold ? MACHINE_DONE : MACHINE_BROKEN);
-    if (hold)
-        run_commands(run, q, result);
-    for (uint32_t n = 0; !hold && n < q->commands; n++)
+    size_t noted = notices_mark(&o->notices);
+    overlay_save(o->writes);
+    uint32_t ran = hold ? run_commands(run, q, result) : 0;
+    if (o->refusal[0] != '\0' && !run->missed) { /* the other requests go on */
+        overlay_undo(o->writes);
+        notices_cut(&o->notices, noted);
+        result->len = begin;
+        buffer_append_u8(result, MACHINE_BAD);
+        buffer_printf(result, "-%s\r\n", o->refusal);
+        o->refusal[0] = '\0';
+        run->stopped = false;
+    }
+    for (; ran < q->commands; ran++)
         CHECK(machine_next_item(o->machine, NULL, &o->opened, &run->commands, &item));
     length_end(result, begin);
 }

@@ -56,11 +56,11 @@ struct txn_overlay {
 
     /* Of the last run. */
     struct overlay *writes;
-    struct notices notices;          /* to be sent when the transaction has committed */
-    unsigned complete;               /* requests before the first one that missed a row */
-    bool typed;                      /* it writes a head or a node */
-    bool etcd;                       /* it writes a head of etcd's store */
-    char refusal[RUN_REFUSAL_BYTES]; /* empty, or why it was stopped: an error's text */
+    struct notices notices;           /* to be sent when the transaction has committed */
+    unsigned complete;                /* requests before the first one that missed a row */
+    bool typed;                       /* it writes a head or a node */
+    bool etcd;                        /* it writes a head of etcd's store */
+    char refusal[REFUSAL_EXEC_BYTES]; /* empty, or why it was stopped: an error's text */
 };
 
 /* Opens the bytes and notes their keys. The bytes stay until the end. spaces: they were made, or

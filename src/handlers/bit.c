@@ -4,6 +4,7 @@
 #include "base/status.h"
 #include "command/call.h"
 #include "command/handlers.h"
+#include "command/refusal.h"
 #include "handlers/bits.h"
 #include "node/config.h"
 
@@ -54,7 +55,7 @@ static bool parse_offset(struct call *c, int arg, unsigned field_bits, uint64_t 
     }
     uint64_t last = (uint64_t)offset + (field_bits > 0 ? field_bits - 1 : 0);
     if (last >> 3 >= bytes_max) {
-        reply_error(c, "ERR string exceeds maximum allowed size (value-bytes-max)");
+        call_refuse_string(c);
         return false;
     }
     *ret_offset = (uint64_t)offset;

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "command/handlers.h"
+#include "command/refusal.h"
 #include "handlers/zset.h"
 #include "types/type_set.h"
 #include "types/type_zset.h"
@@ -66,7 +67,8 @@ static bool parse_keys(struct call *c, struct combination *all)
     else if (count > rest)
         reply_syntax_error(c);
     else if (count > OPEN_KEYS_MAX)
-        reply_error(c, "ERR more than %d input keys: combine them in several steps", OPEN_KEYS_MAX);
+        call_refuse(c, REFUSAL_OPEN_KEYS,
+                    "ERR more than %d input keys: combine them in several steps", OPEN_KEYS_MAX);
     else
         all->count = (int)count;
     return all->count > 0;

@@ -6,6 +6,7 @@
 #include "base/glob.h"
 #include "base/number.h"
 #include "command/blocking.h"
+#include "command/refusal.h"
 #include "handlers/scan.h"
 #include "types/sample.h"
 
@@ -201,7 +202,8 @@ void elements_scan(struct call *c, enum head_type type)
     for (counting = walk; next_match(c, &counting, &options, &element);)
         matches++;
     if (options.steps < 0) {
-        reply_error(c, "ERR matching the pattern takes too long: use a shorter one");
+        call_refuse(c, REFUSAL_PATTERN_STEPS,
+                    "ERR matching the pattern takes too long: use a shorter one");
         return;
     }
     options.steps = MATCH_STEPS;

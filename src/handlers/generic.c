@@ -5,6 +5,7 @@
 #include "command/call_collection.h"
 #include "command/db_number.h"
 #include "command/handlers.h"
+#include "command/refusal.h"
 #include "node/config.h"
 #include "types/dump.h"
 
@@ -216,7 +217,8 @@ static void dump_collection(struct call *c, const struct record *record)
     if (dump_encode_collection(&out, &k.collection, (size_t)DUMP_MEBIBYTES_MAX << 20))
         reply_bulk(c, buffer_slice(&out));
     else
-        reply_error(c, "ERR The payload would be longer than %u MiB. Use torc export",
+        call_refuse(c, REFUSAL_DUMP_BYTES,
+                    "ERR The payload would be longer than %u MiB. Use torc export",
                     DUMP_MEBIBYTES_MAX);
 }
 
@@ -304,12 +306,15 @@ static bool restore_value(struct call *c, struct buffer *string, struct open_key
         if (to.as_before_types)
             reply_error(c, "ERR Bad data format: Torc stores strings");
         else
-            reply_error(c, "ERR Bad data format: Torc can't store %s", to.refusal);
+            call_refuse(c, REFUSAL_RESTORE_TYPE, "ERR Bad data format: Torc can't store %s",
+                        to.refusal);
         return false;
     case ST_LIMIT:
-        reply_error(c, "%s",
-                    type == 0 ? "ERR string exceeds maximum allowed size (value-bytes-max)"
-                              : "ERR The payload is too long once unpacked. Use torc import");
+        if (type == 0)
+            call_refuse_string(c);
+        else
+            call_refuse(c, REFUSAL_RESTORE_BYTES,
+                        "ERR The payload is too long once unpacked. Use torc import");
         return false;
     default:
         reply_error(c, "ERR Bad data format");

@@ -4,6 +4,7 @@
 
 #include "command/call.h"
 #include "command/handlers.h"
+#include "command/refusal.h"
 
 #define MERGED_MEBIBYTES_MAX 32 /* some tens of milliseconds; replicas must agree, so no clock */
 
@@ -40,8 +41,8 @@ static bool merge_keys(struct call *c, struct hyperloglog *h)
             call_missed(c, call_key(c, i));
         bytes += st == 0 ? record.value.len : 0;
         if (bytes > (uint64_t)MERGED_MEBIBYTES_MAX << 20) {
-            reply_error(
-                c,
+            call_refuse(
+                c, REFUSAL_MERGED_BYTES,
                 "ERR the HyperLogLogs have more than %d MiB together: merge them in several steps",
                 MERGED_MEBIBYTES_MAX);
             return false;
@@ -56,7 +57,8 @@ static bool store(struct call *c, const struct hyperloglog *h, uint64_t expire_m
     struct buffer *value = call_scratch(c);
     hyperloglog_encode(h, value);
     if (value->len > call_value_bytes_max(c)) {
-        reply_error(c, "ERR a HyperLogLog needs up to %d bytes: raise value-bytes-max",
+        call_refuse(c, REFUSAL_HYPERLOGLOG_BYTES,
+                    "ERR a HyperLogLog needs up to %d bytes: raise value-bytes-max",
                     HYPERLOGLOG_BYTES_MAX);
         return false;
     }

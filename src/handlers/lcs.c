@@ -9,6 +9,7 @@
 #include "base/status.h"
 #include "command/call.h"
 #include "command/handlers.h"
+#include "command/refusal.h"
 
 #define LCS_TABLE_BYTES_MAX (256u << 20)
 
@@ -153,7 +154,8 @@ void cmd_lcs(struct call *c)
         return;
     MEM_AUTO uint32_t *table = table_fill(ra.value, rb.value);
     if (table == NULL) {
-        reply_error(c, "ERR Insufficient memory, failed allocating transient memory for LCS");
+        call_refuse(c, REFUSAL_LCS_BYTES,
+                    "ERR Insufficient memory, failed allocating transient memory for LCS");
         return;
     }
     size_t len = table[(ra.value.len + 1) * (rb.value.len + 1) - 1];

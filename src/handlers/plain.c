@@ -2,6 +2,7 @@
 #include "command/admin.h"
 #include "command/front_state.h"
 #include "command/handlers.h"
+#include "command/refusal.h"
 #include "handlers/range_args.h"
 #include "route/reach.h"
 #include "store/engine.h"
@@ -97,7 +98,7 @@ void cmd_cas(struct call *c)
     const struct key *key = call_key(c, 1);
     struct slice fresh = call_arg(c, 3);
     if (fresh.len > call_value_bytes_max(c)) {
-        reply_error(c, "ERR string exceeds maximum allowed size (value-bytes-max)");
+        call_refuse_string(c);
         return;
     }
     struct record r;

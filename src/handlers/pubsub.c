@@ -185,13 +185,7 @@ void cmd_sunsubscribe(struct call *c)
 static void publish(struct call *c, enum topic_kind kind)
 {
     int64_t receivers;
-    uint64_t bytes = call_arg(c, 1).len + call_arg(c, 2).len;
-    if (c->front->clustered && bytes > (uint64_t)call_settings(c)->pubsub_peer_bytes) {
-        reply_error(c, "ERR the message is longer than pubsub-peer-bytes (%lld bytes)",
-                    (long long)call_settings(c)->pubsub_peer_bytes);
-        return;
-    }
-    if (!refused_in_cluster(c) && name_fits(c, kind, call_arg(c, 1)) &&
+    if (pubsub_message_fits(c) && !refused_in_cluster(c) &&
         pubsub_publish(c, kind, call_arg(c, 1), call_arg(c, 2), &receivers))
         reply_int(c, receivers);
 }

@@ -21,6 +21,7 @@
 #include "command/eval.h"
 #include "command/front_state.h"
 #include "command/handlers.h"
+#include "command/refusal.h"
 #include "command/scan_cursors.h"
 #include "command/session_state.h"
 #include "types/head.h"
@@ -424,7 +425,8 @@ void cmd_scan(struct call *c)
         return;
     struct scan_position position = {0};
     if (cursor != 0 && c->in_script) {
-        reply_error(c, "ERR SCAN in a script begins at 0, and answers all keys at once");
+        call_refuse(c, REFUSAL_UNAVAILABLE,
+                    "ERR SCAN in a script begins at 0, and answers all keys at once");
         return;
     }
     if (cursor != 0 && scan_cursor_read(c->node->partitions, cursor, &position) < 0) {

@@ -7,6 +7,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "command/handlers.h"
+#include "command/refusal.h"
 #include "command/stream_read.h"
 #include "handlers/stream.h"
 #include "handlers/stream_lag.h"
@@ -208,7 +209,8 @@ void cmd_xread(struct call *c)
         return;
     }
     if (x.args.keys > OPEN_KEYS_MAX) {
-        reply_error(c, "ERR more than %d streams: read them in several steps", OPEN_KEYS_MAX);
+        call_refuse(c, REFUSAL_OPEN_KEYS, "ERR more than %d streams: read them in several steps",
+                    OPEN_KEYS_MAX);
         return;
     }
     if (x.args.keys > 1 && !call_resident(c))

@@ -7,6 +7,7 @@
 #include "command/call.h"
 #include "command/handlers.h"
 #include "command/machine.h"
+#include "command/refusal.h"
 #include "handlers/expiry.h"
 #include "node/config.h"
 #include "store/table.h"
@@ -310,12 +311,13 @@ static bool length_allowed(struct call *c, uint64_t bytes)
 {
     if (bytes <= call_value_bytes_max(c))
         return true;
-    bool own = bytes <= call_bulk_bytes_max(c); /* Redis would take it */
-    reply_error(c, "ERR string exceeds maximum allowed size (%s)",
-                !own ? "proto-max-bulk-len"
-                : c->place == NULL || c->place->spaces == NULL
-                    ? "value-bytes-max"
-                    : "value-bytes-max, cluster-command-bytes-max");
+    if (bytes > call_bulk_bytes_max(c)) /* as in Redis */
+        reply_error(c, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+    else
+        call_refuse(c, REFUSAL_STRING_BYTES, "ERR string exceeds maximum allowed size (%s)",
+                    c->place == NULL || c->place->spaces == NULL
+                        ? "value-bytes-max"
+                        : "value-bytes-max, cluster-command-bytes-max");
     return false;
 }
 

@@ -41,8 +41,9 @@ struct lane {
     struct list_head queue;   /* ITEM_QUEUED: one item of each connection */
     struct list_head running; /* ITEM_RUNS: those of the batch, in their order */
     struct lane_batch batch;
-    bool broken; /* the last batch was, and the next one has not run yet */
-    bool first;  /* plain writes and LOCKs wait for the next batch */
+    bool broken;   /* the last batch was, and the next one has not run yet */
+    bool as_entry; /* the batch is one request, which the replicas run */
+    bool first;    /* plain writes and LOCKs wait for the next batch */
     struct group_proposal proposal;
     struct group_read read;
     struct env_timer timer;
@@ -208,10 +209,6 @@ static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
         serve_refuse(i, b->refusal);
         break;
     case LANE_AS_ENTRY:
-        i->lane.as_entry = i->lane.needed;
-        i->lane.needed = false;
-        leave(l, i, g);
-        break;
     case LANE_LEAVES:
         leave(l, i, g);
         break;
@@ -272,7 +269,8 @@ static void run_followers(struct lane *l, struct serve_item *i)
     }
 }
 
-static void run_connection(struct lane *l, struct serve_item *i, struct group *g)
+/* false: the item has to be a batch by itself: see batch_as_entry(). */
+static bool run_connection(struct lane *l, struct serve_item *i, struct group *g)
 {
     struct lane_request q;
     enum lane_outcome outcome;
@@ -281,10 +279,13 @@ static void run_connection(struct lane *l, struct serve_item *i, struct group *g
         serve_busy(i);
     else if (awaits_text(i, &q))
         serve_block(i, &nobody); /* the next tick checks again */
-    else if ((outcome = run_item(l, i, &q)) != LANE_RAN)
-        set_aside(l, i, g, outcome);
-    else
+    else if ((outcome = run_item(l, i, &q)) == LANE_RAN)
         run_followers(l, i);
+    else if (outcome == LANE_AS_ENTRY && i->lane.needed)
+        return false;
+    else
+        set_aside(l, i, g, outcome);
+    return true;
 }
 
 /* st: as of the proposal. A connection goes on when all its items in the list have ended. */
@@ -332,6 +333,12 @@ static void on_applied(struct group_proposal *p, int st, struct slice result)
 {
     struct lane *l = container_of(p, struct lane, proposal);
     sm_move(&l->sm, LANE_RUNS);
+    struct serve_item *i = item_of(list_first(&l->running));
+    if (st == 0 && l->as_entry && i != NULL) {
+        i->request.result_at = i->batch->results.len;
+        i->request.result_len = result.len;
+        buffer_append_slice(&i->batch->results, result);
+    }
     if (st == 0 && result.data[0] != MACHINE_DONE)
         batch_broken(l);
     else
@@ -347,16 +354,14 @@ static void on_confirmed(struct group_read *r, int st)
     go(l, false);
 }
 
-static void batch_propose(struct lane *l, struct group *g)
+static void batch_propose(struct lane *l, struct group *g, struct slice command)
 {
-    BUFFER_AUTO struct buffer command = {0};
-    lane_batch_command(&l->batch, &command);
     int st = serve_may_write(l->front, command.len);
     if (st == 0 && l->batch.grows && !serve_may_grow(l->front, g, command.len))
         st = ST_NOSPACE;
     l->proposal.done = on_applied;
     if (st == 0)
-        st = group_propose(g, &l->proposal, buffer_slice(&command));
+        st = group_propose(g, &l->proposal, command);
     if (st == 0) {
         sm_move(&l->sm, LANE_COMMITS);
         part_of(l)->lane_moved_us = front_now_us(l->front);
@@ -378,24 +383,49 @@ static void batch_confirm(struct lane *l, struct group *g)
         batch_end(l, ST_AGAIN);
 }
 
-static void batch_run(struct lane *l, struct group *g)
+/* The item has just run in the empty batch. drained: no other write is under way. */
+static void batch_as_entry(struct lane *l, struct serve_item *i, struct group *g, bool drained)
 {
+    BUFFER_AUTO struct buffer entry = {0};
+    struct lane_request q;
+    CHECK(lane_request_open(l->front, i->request.command, &q));
+    i->state = ITEM_RUNS;
+    list_push_back(&l->running, &i->lane.link);
+    l->as_entry = true;
+    if (lane_batch_entry(&l->batch, &q, &entry) || drained)
+        batch_propose(l, g, buffer_slice(&entry));
+    else
+        batch_broken(l); /* it runs again when the lane is drained */
+}
+
+static void batch_run(struct lane *l, struct group *g, bool drained)
+{
+    BUFFER_AUTO struct buffer command = {0};
     CHECK(list_empty(&l->running));
     lane_batch_begin(&l->batch, l->front, g, !serve_may_grow(l->front, g, 0));
-    l->broken = false;
+    l->broken = l->as_entry = false;
     do {
         struct serve_item *i = item_of(list_pop_front(&l->queue));
         struct serve_batch *b = i->batch;
-        run_connection(l, i, g);
+        if (!run_connection(l, i, g)) {
+            if (list_empty(&l->running)) {
+                batch_as_entry(l, i, g, drained);
+                return;
+            }
+            list_push_front(&l->queue, &i->lane.link);
+            break;
+        }
         if (i->state == ITEM_ENDED)
             serve_advance(b);
     } while (!list_empty(&l->queue) && !lane_batch_closed(&l->batch));
     if (list_empty(&l->running))
         return;
-    if (lane_batch_needs_entry(&l->batch))
-        batch_propose(l, g);
-    else
+    if (!lane_batch_needs_entry(&l->batch)) {
         batch_confirm(l, g);
+        return;
+    }
+    lane_batch_command(&l->batch, &command);
+    batch_propose(l, g, buffer_slice(&command));
 }
 
 /* --- the lane --- */
@@ -457,7 +487,7 @@ static void go(struct lane *l, bool drained)
         } else if (l->broken && !drained && drain(l, g)) {
             return;
         } else {
-            batch_run(l, g);
+            batch_run(l, g, drained);
         }
         first_end(l);
     }

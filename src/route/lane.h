@@ -23,7 +23,8 @@
  * - A request that waited for a lock runs before the leader proposes a new lock in the keyspace,
  *   once for each holder.
  * - A request that had to run again LANE_TRIES_MAX times leaves the lane and locks its keys.
- * - A request on strings that older builds would log is logged as it is, if it writes much.
+ * - A request on strings that older builds would log is logged as it is, if it writes much. If it
+ *   needs the lane it is a batch by itself, so the replicas meet no refusal that the lane did not.
  * - No request is run once it is due (serve.h). */
 #pragma once
 
@@ -48,7 +49,6 @@ struct lane_item {         /* in a serve_item */
     unsigned position; /* among the requests of its transaction */
     bool enters;       /* else it is served as if there were no lane */
     bool needed;       /* it can't be served without */
-    bool as_entry;     /* its bytes ask for the lane, but it is proposed as a plain write */
     bool script;       /* it has one */
     bool met_lock;     /* of serve_item.holder */
     bool went_first;   /* since that holder was last seen to hold locks */

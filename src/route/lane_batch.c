@@ -290,7 +290,8 @@ static void run_exec(struct run *run, struct buffer *result)
         run_command(run, &item, result);
         bytes_put_u32(result->data + at, (uint32_t)(result->len - at - 4));
         bool timed = q->way == MACHINE_BY_LANE && r.left.len > 0;
-        if (run_exec_exceeds(timed ? &clock : NULL, result->len - begin, run->batch->refusal))
+        if (run_exec_aborts(&run->rows.refusal, timed ? &clock : NULL, result->len - begin,
+                            run->batch->refusal))
             stop(run, LANE_REFUSED);
     }
 }
@@ -384,6 +385,8 @@ static void run_request(struct run *run, struct buffer *result)
                      (!run->request->opened.first_try || overlay_puts(b->writes) != puts);
     if (run->rows.etcd && !b->etcd)
         stop(run, LANE_NO_ETCD);
+    else if (run->remembers && !b->types && may_be_entry(run))
+        stop(run, LANE_AS_ENTRY); /* a number alone is no reason to switch a feature on */
     else if ((run->rows.typed || run->remembers || b->history) && !b->types)
         stop(run, LANE_NO_TYPES);
     if (!run->rows.missed)
@@ -571,4 +574,45 @@ void lane_batch_command(const struct lane_batch *b, struct buffer *out)
     }
     for (size_t at = 0; !b->types && overlay_next(b->writes, &at, &key, &record);)
         write_as_command(out, b->db, key.bytes, &record);
+}
+
+static void stamp_note(void *ctx, const struct key *key)
+{
+    struct lane_batch *b = ctx;
+    struct record record;
+    if (overlay_get(b->stamps, key, &record))
+        return;
+    int st = group_look(b->group, key, &record);
+    overlay_put(b->stamps, key, &(struct record){.stamp = machine_version_of(st, &record)});
+    b->rows++;
+}
+
+bool lane_batch_entry(struct lane_batch *b, const struct lane_request *q, struct buffer *out)
+{
+    struct machine *m = b->front->reach->machine;
+    const struct machine_opened *o = &q->opened;
+    struct record record;
+    struct key key;
+    machine_each_need(m, NULL, o, stamp_note, b);
+    /* Replicas would store a broken condition as the final result of a numbered request. */
+    bool guarded =
+        o->op == MACHINE_EXEC && o->request.number == 0 && b->rows + o->conditions <= UINT16_MAX;
+    const struct machine_head head = {
+        .op = o->op,
+        .version = o->version,
+        .value_bytes_max = o->value_bytes_max,
+        .bulk_bytes_max = o->bulk_bytes_max,
+        .dbs = o->dbs,
+        .spaces = &o->spaces,
+        .request = o->request,
+        .conditions = o->conditions + (guarded ? b->rows : 0),
+        .commands = o->commands,
+    };
+    machine_write_head(out, &head);
+    for (size_t at = 0; guarded && overlay_next(b->stamps, &at, &key, &record);)
+        machine_write_condition(
+            out, &(struct machine_condition){.db = b->db, .key = key.bytes, .stamp = record.stamp});
+    buffer_append_slice(out, q->command);
+    b->grows = !machine_frees(m, b->group, buffer_slice(out));
+    return guarded || o->op == MACHINE_RUN; /* one command has nothing to undo */
 }

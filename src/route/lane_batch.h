@@ -57,7 +57,7 @@ struct lane_batch {
     struct machine_txn holder;
     struct cold_keys cold;
     unsigned reached; /* keys and nodes that it had used before */
-    char refusal[RUN_REFUSAL_BYTES];
+    char refusal[REFUSAL_EXEC_BYTES];
 };
 
 /* The batch is zeroed, or was used before. */
@@ -69,3 +69,7 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
 bool lane_batch_closed(const struct lane_batch *b);
 bool lane_batch_needs_entry(const struct lane_batch *b);
 void lane_batch_command(const struct lane_batch *b, struct buffer *out);
+/* Instead of that, for a request that an empty batch has just answered with LANE_AS_ENTRY: its own
+ * commands, on condition that their keys are as it saw them. false: the entry lacks these
+ * conditions, so no other write may be under way. */
+bool lane_batch_entry(struct lane_batch *b, const struct lane_request *q, struct buffer *out);

@@ -4,6 +4,7 @@
 #include "route/relay_private.h"
 #include "route/types_switch.h"
 #include "types/dump.h"
+#include "wire/version.h"
 
 /* A command of older builds stays an entry while there can be no collection. If this node hears of
  * the first one late, the entry is answered MACHINE_TYPED. */
@@ -29,7 +30,9 @@ bool relay_exec_needs_lane(const struct session *s)
     for (int i = 0; (cmd = multi_queued(s, i, &argv)) != NULL; i++)
         if ((cmd->flags & CMD_SCRIPT) || is_no_entry(s->front->reach, cmd, argv))
             return true;
-    return false;
+    /* An entry can't undo its first commands when a later one is refused. */
+    return (s->front->reach->features >> WIRE_FEATURE_LANE & 1) &&
+           multi_refusable(s, reach_value_bytes_max(s->front));
 }
 
 static bool has_new_command(const struct session *s, const struct call *c)

@@ -43,6 +43,16 @@ static int first_failed(const struct relay *y, const struct relay_answer *answer
     return -1;
 }
 
+/* An entry has only the lower one of the two limits of a string: see call_refuse_string(). */
+static void reply_result(const struct relay *y, struct slice result, struct reply *reply)
+{
+    const struct front *f = y->gather.front;
+    if (unlikely(slice_equal(result, slice_str("-" REFUSAL_VALUE_TEXT "\r\n"))) &&
+        reach_value_bytes_max(f) < (uint64_t)f->settings->value_bytes_max)
+        result = slice_str("-" REFUSAL_CLUSTER_TEXT "\r\n");
+    reply_raw(reply, result.data, result.len);
+}
+
 static void reply_sum(const struct relay *y, const struct relay_answer *answer, struct reply *reply)
 {
     int64_t sum = 0, value;
@@ -157,7 +167,7 @@ static void take_receipt(struct relay *y, const struct relay_answer *answer, str
                          bytes_get_u16(tail + 18),
                          has};
     reply_write_array(reply, 2);
-    reply_raw(reply, result.data, result.len);
+    reply_result(y, result, reply);
     /* Elsewhere nothing is acknowledged before it is synced. */
     bool quorum = route_is_quorum(y->gather.front->reach, route_partition(y->route, answer->item));
     size_t count = ARRAY_SIZE(names) - !quorum;
@@ -219,8 +229,7 @@ static bool take_reply(struct relay *y, const struct relay_answer *answer, struc
     } else if (answer->merge == RELAY_RECEIPT) {
         take_receipt(y, answer, reply);
     } else if (failed >= 0 || answer->merge == RELAY_PLAIN) {
-        struct slice result = route_result(y->route, item);
-        reply_raw(reply, result.data, result.len);
+        reply_result(y, route_result(y->route, item), reply);
     } else if (answer->merge == RELAY_SUM) {
         reply_sum(y, answer, reply);
     } else if (answer->merge == RELAY_WATCH) {

@@ -292,15 +292,6 @@ static void item_propose(struct serve_item *i, struct group *g, struct slice com
         serve_failed(i, st);
 }
 
-static void propose_without_lane(struct serve_item *i, struct group *g)
-{
-    BUFFER_AUTO struct buffer entry = {0};
-    buffer_append_slice(&entry, i->request.command);
-    CHECK(entry.data != NULL && entry.len > 3); /* the lane has opened it */
-    entry.data[3] &= (uint8_t)~MACHINE_LANE;
-    item_propose(i, g, buffer_slice(&entry), ITEM_PROPOSED);
-}
-
 int serve_may_write(struct front *f, uint64_t bytes)
 {
     int st = shard_may_write(f->shard, bytes + SHARD_WRITE_BYTES);
@@ -366,9 +357,7 @@ static void item_write(struct serve_item *i, struct group *g)
         serve_part(i)->steps++;
         serve_part(i)->clean = false;
     }
-    if (st == 0 && unlikely(i->batch->lanes) && i->lane.as_entry)
-        propose_without_lane(i, g);
-    else if (st == 0)
+    if (st == 0)
         item_propose(i, g, i->request.command, ITEM_PROPOSED);
     if (st == 0 && i->state == ITEM_PROPOSED) {
         i->locks = i->tells = machine_op_locks(op);

@@ -18,6 +18,7 @@
 #include "route/route_target.h"
 #include "route/txn_tail.h"
 #include "route/types_switch.h"
+#include "store/overlay.h"
 
 #define PAUSE_US     2000 /* before another try, times how often; at most: */
 #define PAUSE_US_MAX 40000
@@ -29,6 +30,7 @@
 #define LATE_SPREAD_MASK     0xfffff /* 16 ms */
 
 static void start(struct txn *t);
+static uint64_t stamp_make(struct txn *t);
 
 /* --- life --- */
 
@@ -146,6 +148,8 @@ static void refuse(struct txn *t, const char *text)
     release(t);
 }
 
+static void refuse_limit(struct txn *t, const char *text);
+
 static void refuse_long(struct txn *t)
 {
     char text[256];
@@ -153,7 +157,7 @@ static void refuse_long(struct txn *t)
              "ERR the transaction's keys and values in one partition are longer than "
              "cluster-command-bytes-max (%" PRIu64 " bytes): write less at a time",
              txn_part_bytes_max(t->front));
-    refuse(t, text);
+    refuse_limit(t, text);
 }
 
 /* The partition's answer is not one to go on with: its reply. */
@@ -237,6 +241,35 @@ static void refused_again(struct txn *t, const struct txn_part *home, enum machi
         fail_part(t, home);
     }
     release(t);
+}
+
+static void number_back(struct txn *t)
+{
+    const struct txn_part *home = txn_part_of(t, t->home);
+    struct slice result;
+    enum machine_outcome outcome = txn_answer_of(t, home, &result);
+    if (outcome == MACHINE_GONE)
+        settle(t, TXN_FAILED);
+    else
+        refused_again(t, home, outcome, result);
+}
+
+/* A numbered request may reach a limit only because an earlier copy of it took effect. So its home
+ * gets a COMMIT under an id that holds no locks: that writes nothing, but judges the number. */
+static void refuse_limit(struct txn *t, const char *text)
+{
+    if (t->overlay.opened.request.number == 0 || !shard_has_stamps(t->front->shard)) {
+        refuse(t, text);
+        return;
+    }
+    release(t);
+    buffer_clear(&t->result);
+    buffer_printf(&t->result, "-%s\r\n", text);
+    overlay_clear(t->overlay.writes);
+    t->id.stamp = stamp_make(t);
+    txn_step_begin(t);
+    CHECK(txn_step_add(t, txn_part_of(t, t->home), MACHINE_COMMIT, 0));
+    go(t, number_back);
 }
 
 static void committed(struct txn *t)
@@ -427,7 +460,7 @@ static void locked_all(struct txn *t)
         buffer_clear(&t->result);
         if (!txn_overlay_run(&t->overlay, hlc_wall_ms(t->time), &t->result)) {
             if (t->overlay.refusal[0] != '\0')
-                refuse(t, t->overlay.refusal);
+                refuse_limit(t, t->overlay.refusal);
             else
                 more_rows(t);
             return;
@@ -525,7 +558,7 @@ static void read_nodes(struct txn *t)
                  "ERR the transaction reads more than %u MiB of collections: give its keys one "
                  "{hash tag}, or use a keyspace with PARTITIONS 1",
                  NODE_MEBIBYTES_MAX);
-        refuse(t, text);
+        refuse_limit(t, text);
         return;
     }
     txn_step_begin(t);
@@ -654,6 +687,10 @@ static void start(struct txn *t)
         return;
     if (t->blind && txn_overlay_count(&t->overlay) == 0) { /* a script that asks for nothing */
         settle_done(t);
+        return;
+    }
+    if (txn_overlay_count(&t->overlay) == 0) { /* an EXEC of such scripts */
+        fail_text(t, t->overlay.refusal);
         return;
     }
     if (!t->blind) {

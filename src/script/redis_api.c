@@ -84,6 +84,18 @@ static bool take_arguments(lua_State *L, struct script *s, int *ret_argc)
     return true;
 }
 
+/* The error reply's text, and the place of the call as handle_error() would name it. */
+static void keep_error(lua_State *L, struct script *s, struct slice reply)
+{
+    lua_Debug at;
+    CHECK(reply.len >= 3);
+    buffer_clear(&s->error);
+    buffer_append(&s->error, reply.data + 1, reply.len - 3);
+    if (lua_getstack(L, 1, &at) && lua_getinfo(L, "Sl", &at))
+        buffer_printf(&s->error, " script: %.*s, on %s:%d.", SCRIPT_SHA1_BYTES, s->run->sha1,
+                      at.source, at.currentline);
+}
+
 static struct slice ask_host(lua_State *L, struct script *s, int argc, bool asks_right)
 {
     struct script_call call = {.argv = (const void *)s->argv.data,
@@ -92,6 +104,8 @@ static struct slice ask_host(lua_State *L, struct script *s, int argc, bool asks
                                .asks_right = asks_right};
     struct slice reply = {0};
     int st = s->host->call(s->run->context, &call, &reply);
+    if (st == ST_CLOSED)
+        keep_error(L, s, reply);
     if (st != 0)
         script_end(L, st);
     return reply;

@@ -179,6 +179,7 @@ void script_free(struct script *s)
     buffer_free(&s->numbers);
     buffer_free(&s->body);
     buffer_free(&s->heads);
+    buffer_free(&s->error);
     free(s);
 }
 
@@ -274,6 +275,8 @@ static int end(struct script *s, int st, struct buffer *reply)
     else if (s->ended == ST_LIMIT)
         buffer_append_str(reply, "-ERR The script's reply is longer than 64 MiB. The script has "
                                  "changed nothing.\r\n");
+    else if (s->ended == ST_CLOSED)
+        reply_out_error(reply, buffer_slice(&s->error));
     return s->ended;
 }
 

@@ -55,7 +55,8 @@ struct script_host {
     uint64_t (*ran_ns)(void *context);
     /* Carries out a command and returns 0 and its reply in the protocol's bytes, errors as well;
      * they stay valid until the next call. What it returns instead, a negative status, ends the
-     * script: script_run() returns it. So ST_COLD says "run it again when the row is there". */
+     * script: script_run() returns it. So ST_COLD says "run it again when the row is there".
+     * ST_CLOSED comes with an error reply, which the script ends with. */
     int (*call)(void *context, const struct script_call *call, struct slice *ret_reply);
     void (*log)(void *context, enum script_level level, struct slice text); /* or NULL */
 };
@@ -98,6 +99,7 @@ int script_compile(struct script *s, const struct script_run *run, unsigned *ret
  *   ST_INVALID   it does not compile; the reply says why
  *   ST_TIMEOUT, ST_NOMEM, ST_LIMIT   its time, the memory or SCRIPT_REPLY_BYTES_MAX ended it; the
  *                reply says so, and what it called has to be undone
+ *   ST_CLOSED    of script_host.call; its error is appended as if the script had not caught it
  *   else         what script_host.call returned; nothing is appended */
 int script_run(struct script *s, const struct script_run *run, struct buffer *reply);
 

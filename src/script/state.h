@@ -38,6 +38,7 @@ struct script {
     int instructions;             /* between two hooks */
     lua_State *running;           /* the coroutine */
     int ended;                    /* 0, or the status that script_run() returns */
+    struct buffer error;          /* its text, with ST_CLOSED */
     uint8_t resp;                 /* in which the script gets replies */
     uint64_t random;
     unsigned steps; /* of C functions since the clock was looked at, see script_step() */

@@ -86,12 +86,6 @@ bool dump_needs_types(struct slice payload)
            (payload.data[0] != RDB_STRING || version > VERSION_MAX_BEFORE_TYPES);
 }
 
-uint64_t dump_value_bytes_max(struct slice payload)
-{
-    struct rdb_in in = open_payload(payload);
-    return rdb_read_fixed(&in, 1) == RDB_STRING ? rdb_read_string_bound(&in) : 0;
-}
-
 /* This and add_piece() return false for a duplicate. */
 static bool add_element(struct collection *c, const struct element *element)
 {

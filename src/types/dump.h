@@ -16,12 +16,10 @@ bool dump_encode_collection(struct buffer *out, struct collection *c, size_t byt
 /* Appends version and checksum to what stands in *out from `start` on. */
 void dump_seal(struct buffer *out, size_t start);
 
-/* These three check nothing. */
+/* These two check nothing. */
 enum head_type dump_type(struct slice payload); /* 0: it is no collection that Torc stores */
 /* Whether builds without collections refuse it for its type or version. */
 bool dump_needs_types(struct slice payload);
-/* The string that dump_decode() returns is no longer than this. */
-uint64_t dump_value_bytes_max(struct slice payload);
 
 struct dump_target {
     bool as_before_types; /* refuses what builds without collections refuse, with their status */

@@ -20,7 +20,7 @@ static int restore(struct slice payload, struct buffer *again)
     fake_open(&f, type != 0 ? type : TYPE_HASH, &c);
     int st = dump_decode(payload, &to);
     if (st == 0 && type == 0) {
-        CHECK(string.len <= dump_value_bytes_max(payload));
+        CHECK(string.len <= BYTES_MAX);
         dump_encode(again, buffer_slice(&string));
     } else if (st == 0) {
         CHECK(fake_commit(&f, &c) == 0);

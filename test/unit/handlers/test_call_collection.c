@@ -109,6 +109,20 @@ static void test_full_disk(void **state)
     expect_part("LREM {t}list 0 element-0", ":300\r\n");
 }
 
+/* test/suites/refusals has the other refusals. */
+static void test_refusal_keyspace_ids(void **state)
+{
+    static const char *const lines[] = {
+        "MULTI\r\nSET a 1\r\nHSET h f v\r\nEXEC", "MULTI\r\nPING\r\nSET a 1\r\nHSET h f v\r\nEXEC",
+        "EVAL \"redis.call('SET', 'a', 1) redis.call('HSET', 'h', 'f', 'v')\" 0",
+        "EVAL \"redis.call('SET', 'a', 1) redis.pcall('HSET', 'h', 'f', 'v')\" 0"};
+    uint64_t before = writes();
+    node->node->keyspaces.next_id = ROW_KEYSPACE_NODES + 1;
+    for (size_t i = 0; i < ARRAY_SIZE(lines); i++)
+        expect_part(lines[i], "used up the keyspace ids");
+    assert_int_equal(writes(), before);
+}
+
 static void test_missing_node(void **state)
 {
     unsigned count;
@@ -121,7 +135,8 @@ static void test_missing_node(void **state)
     fake_expect(client, "COPY {t}list copy\r\n", damaged);
     expect_part("EVAL \"return redis.call('LREM', '{t}list', 0, 'element-0')\" 0", "is damaged");
     assert_int_equal(writes(), before);
-    expect_part("MULTI\r\nLREM {t}list 0 element-0\r\nLLEN {t}list\r\nEXEC", "DEL it\r\n:3000\r\n");
+    expect_part("MULTI\r\nLREM {t}list 0 element-0\r\nLLEN {t}list\r\nEXEC",
+                "because of: The collection");
     fake_expect(client, "DEL {t}list\r\nRPUSH {t}list a\r\n", ":1\r\n:1\r\n");
 }
 
@@ -241,6 +256,7 @@ int main(void)
         TEST(test_time_limit_holds_after_a_cold_key),
         TEST(test_geo_search_reads_only_its_area),
         TEST(test_full_disk),
+        TEST(test_refusal_keyspace_ids),
         TEST(test_missing_node),
         TEST(test_damaged_head),
         TEST(test_exec_puts_each_row_once),

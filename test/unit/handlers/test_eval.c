@@ -177,13 +177,13 @@ static void test_keys_of_many_patterns(void **state)
     work();
     node->node->key_list_bytes = others;
     for (unsigned round = 0; round < 2; round++) {
+        send_eval("EVAL", "return #redis.call('KEYS','w*')", "0");
+        assert_true(slice_equal(buffer_slice(&client->out), slice_str(":80\r\n")));
         send_eval("EVAL",
-                  "local whole, refused = 0, 0 for i = 1,64 do "
-                  "local r = redis.pcall('KEYS','w'..string.rep('?',i)..'*') "
-                  "if r.err then refused = refused + 1 elseif #r == 80 then whole = whole + 1 end "
-                  "end return whole > 0 and refused > 0 and whole + refused",
+                  "for i = 1,64 do local r = redis.pcall('KEYS','w'..string.rep('?',i)..'*') "
+                  "if #r ~= 80 and #r ~= 0 then return #r end end",
                   "0");
-        if (!slice_equal(buffer_slice(&client->out), slice_str(":64\r\n")))
+        if (!contains(buffer_slice(&client->out), "-ERR too many keys for a script"))
             fail_msg("<%.*s>", (int)client->out.len, client->out.data);
         assert_int_equal(node->node->key_list_bytes, others);
     }

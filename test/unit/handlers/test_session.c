@@ -482,14 +482,14 @@ static void test_growing_writes_on_a_full_disk(void **state)
     }
 }
 
-/* Many small ones in one transaction. */
+/* Many small ones in one transaction, which has no write buffer and so logs each of them. */
 static void test_growing_transactions(void **state)
 {
     BUFFER_AUTO struct buffer sent = {0}, keys = {0};
     fake_expect(client, "MULTI\r\n", "+OK\r\n");
     for (int i = 0; i < 300; i++) {
         buffer_clear(&sent);
-        send_words(&sent, slice_str(""), i % 2 == 0 ? "INCRBYFLOAT f 1e4900" : "APPEND f2 0");
+        send_words(&sent, slice_str(""), i % 2 == 0 ? "INCRBYFLOAT f 1e4900" : "SETRANGE f2 0 0");
         fake_expect_bytes(client, buffer_slice(&sent), slice_str("+QUEUED\r\n"));
     }
     node->room_bytes = 100000;
