@@ -4,8 +4,10 @@
 
 #define MAGIC_BYTES           9
 #define VERSION_WITH_CHECKSUM 5
+#define END_MARK_BYTES        40
 
 enum opcode {
+    OP_KEY_METADATA = 243, /* in Valkey: an import of slots */
     OP_SLOT_INFO = 244,
     OP_FUNCTION = 245,
     OP_MODULE = 247,
@@ -50,17 +52,51 @@ static void read_magic(struct rdb_in *in)
         rdb_fail(in, ST_VERSION, "its version of RDB is newer than Torc knows");
 }
 
+/* A server ends a snapshot that it streams with random hex digits. `redis-cli --rdb -` can't cut
+ * them from its output. */
+static bool only_end_mark_follows(struct rdb_in *in)
+{
+    for (int i = 0; i < END_MARK_BYTES; i++) {
+        if (rdb_at_end(in))
+            return i == 0;
+        if (memchr("0123456789abcdef", (int)rdb_read_fixed(in, 1), 16) == NULL)
+            return false;
+    }
+    return rdb_at_end(in);
+}
+
 static void read_end(struct rdb_in *in)
 {
     uint64_t computed = in->crc;
     uint64_t stored = in->version >= VERSION_WITH_CHECKSUM ? rdb_read_fixed(in, 8) : 0;
     rdb_require(in, stored == 0 || stored == computed, "its checksum is wrong");
-    rdb_require(in, rdb_at_end(in), "more bytes follow its end");
+    rdb_require(in, only_end_mark_follows(in), "more bytes follow its end");
 }
 
 static void set_expiry(struct rdb_file *file, int64_t at_ms)
 {
     file->expires_at_ms = at_ms > 0 ? at_ms : 1;
+}
+
+/* Data that modules have attached to the next key. */
+static void skip_key_metadata(struct rdb_file *file)
+{
+    for (uint64_t left = rdb_read_length(file->in); left > 0 && file->in->status == 0; left--) {
+        rdb_read_fixed(file->in, 4); /* its class */
+        rdb_value_skip_module_fields(file->in);
+        file->module_records++;
+    }
+}
+
+/* The job's name, and its ranges of slots. */
+static void skip_slot_import(struct rdb_file *file)
+{
+    rdb_read_string(file->in, &file->key);
+    for (uint64_t left = rdb_read_length(file->in); left > 0 && file->in->status == 0; left--) {
+        rdb_read_length(file->in);
+        rdb_read_length(file->in);
+    }
+    file->slot_imports++;
 }
 
 /* false: it is no opcode. */
@@ -84,6 +120,9 @@ static bool read_operands(struct rdb_file *file, uint8_t opcode)
     case OP_MODULE:
         rdb_value_read(&(struct rdb_value){.in = in}, RDB_MODULE);
         file->module_records++;
+        return true;
+    case OP_KEY_METADATA:
+        (in->version == RDB_VERSION_VALKEY ? skip_slot_import : skip_key_metadata)(file);
         return true;
     case OP_AUX:
         rdb_read_string(in, &file->key);
@@ -116,7 +155,7 @@ bool rdb_file_next(struct rdb_file *file)
         read_end(in);
         return false;
     }
-    if (file->rdb_type > RDB_STREAM_5)
+    if (file->rdb_type > RDB_ARRAY)
         rdb_fail(in, ST_VERSION, "a record has a type that Torc does not know");
     rdb_read_string(in, &file->key);
     return in->status == 0;

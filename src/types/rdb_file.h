@@ -20,6 +20,7 @@ struct rdb_file {
 
     /* What was passed over so far: */
     uint64_t functions, module_records;
+    uint64_t slot_imports; /* migrations of slots to this Valkey that were under way */
 };
 
 bool rdb_file_is(struct slice beginning);

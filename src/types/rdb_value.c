@@ -15,11 +15,15 @@
 enum { NODE_PLAIN = 1, NODE_PACKED };                              /* in RDB_LIST_LISTPACKS */
 enum { SCORE_NAN = 253, SCORE_INFINITE, SCORE_NEGATIVE_INFINITE }; /* as a text's length */
 enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
+enum { ARRAY_STRING, ARRAY_INTEGER, ARRAY_DOUBLE, ARRAY_SHORT_STRING };
+
+static const char field_ttls[] = "a hash with field TTLs";
 
 static const struct encoding {
     enum head_type type;
     enum pack_kind pack; /* 0: a count, and so many elements */
     bool several;        /* a count, and so many packs */
+    bool expiries; /* each field has one, or 0. A hash keeps this encoding after its last TTL */
 } encodings[UINT8_MAX + 1] = {
     [RDB_LIST] = {.type = TYPE_LIST},
     [RDB_LIST_ZIPLIST] = {.type = TYPE_LIST, .pack = PACK_ZIPLIST},
@@ -31,6 +35,7 @@ static const struct encoding {
     [RDB_HASH] = {.type = TYPE_HASH},
     [RDB_HASH_ZIPLIST] = {.type = TYPE_HASH, .pack = PACK_ZIPLIST},
     [RDB_HASH_LISTPACK] = {.type = TYPE_HASH, .pack = PACK_LISTPACK},
+    [RDB_HASH_TTLS_LISTPACK] = {.type = TYPE_HASH, .pack = PACK_LISTPACK, .expiries = true},
     [RDB_ZSET] = {.type = TYPE_ZSET},
     [RDB_ZSET_TEXT] = {.type = TYPE_ZSET},
     [RDB_ZSET_ZIPLIST] = {.type = TYPE_ZSET, .pack = PACK_ZIPLIST},
@@ -119,6 +124,8 @@ static uint64_t read_pack(struct rdb_value *v, const struct encoding *encoding)
             element.value = pack_word(&pack, digits[1]);
         if (encoding->type == TYPE_ZSET)
             element.score = parse_score(pack_word(&pack, digits[1]));
+        if (encoding->expiries && pack_integer(&pack) != 0)
+            rdb_value_refuse(v, field_ttls);
         emit_element(v, element);
     }
     return count;
@@ -127,6 +134,8 @@ static uint64_t read_pack(struct rdb_value *v, const struct encoding *encoding)
 static void read_collection(struct rdb_value *v, uint8_t rdb_type)
 {
     const struct encoding *encoding = &encodings[rdb_type];
+    if (encoding->expiries)
+        rdb_read_fixed(v->in, 8); /* the earliest */
     uint64_t packs = encoding->several ? rdb_read_length(v->in) : encoding->pack != 0;
     uint64_t count = encoding->pack == 0 ? read_elements(v, rdb_type, rdb_read_length(v->in)) : 0;
     for (uint64_t i = 0; i < packs && v->in->status == 0; i++) {
@@ -145,10 +154,10 @@ static void skip_hash_with_ttls(struct rdb_value *v, uint8_t rdb_type)
     BUFFER_AUTO struct buffer ignored = {0};
     struct rdb_in *in = v->in;
     bool valkey = in->version == RDB_VERSION_VALKEY;
-    rdb_value_refuse(v, "a hash with field TTLs");
-    if (rdb_type >= RDB_HASH_TTLS)
+    rdb_value_refuse(v, field_ttls);
+    if (rdb_type == RDB_HASH_TTLS)
         rdb_read_fixed(in, 8); /* the earliest expiry */
-    if (rdb_type == RDB_HASH_TTLS_LISTPACK || rdb_type == RDB_HASH_TTLS_LISTPACK_EARLY) {
+    if (rdb_type == RDB_HASH_TTLS_LISTPACK_EARLY) {
         rdb_read_string(in, &ignored);
         return;
     }
@@ -162,24 +171,48 @@ static void skip_hash_with_ttls(struct rdb_value *v, uint8_t rdb_type)
     }
 }
 
-/* The id has the name in its upper 54 bits. Each field that follows begins with its kind. */
+static void skip_array(struct rdb_value *v)
+{
+    BUFFER_AUTO struct buffer ignored = {0};
+    struct rdb_in *in = v->in;
+    rdb_value_refuse(v, "an array");
+    uint64_t left = rdb_read_length(in);
+    if (rdb_read_length(in) != 0)
+        rdb_read_length(in); /* the position of ARINSERT */
+    for (; left > 0 && in->status == 0; left--) {
+        rdb_read_length(in); /* the index */
+        uint64_t kind = rdb_read_length(in);
+        if (kind == ARRAY_INTEGER || kind == ARRAY_DOUBLE)
+            rdb_read_fixed(in, 8);
+        else if (rdb_require(in, kind <= ARRAY_SHORT_STRING, "an array is malformed"))
+            rdb_read_string(in, &ignored);
+    }
+}
+
+/* Each field begins with its kind. */
+void rdb_value_skip_module_fields(struct rdb_in *in)
+{
+    BUFFER_AUTO struct buffer ignored = {0};
+    for (uint64_t kind; (kind = rdb_read_length(in)) != MODULE_END;) {
+        if (kind == MODULE_SIGNED || kind == MODULE_UNSIGNED)
+            rdb_read_length(in);
+        else if (kind == MODULE_FLOAT || kind == MODULE_DOUBLE)
+            rdb_read_fixed(in, kind == MODULE_FLOAT ? 4 : 8);
+        else if (rdb_require(in, kind == MODULE_STRING, "a module's data is malformed"))
+            rdb_read_string(in, &ignored);
+    }
+}
+
+/* The id has the name in its upper 54 bits. */
 static void skip_module(struct rdb_value *v)
 {
     static const char chars[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    BUFFER_AUTO struct buffer ignored = {0};
     char name[MODULE_NAME_CHARS + 1] = "";
-    uint64_t id = rdb_read_length(v->in), kind;
+    uint64_t id = rdb_read_length(v->in);
     for (unsigned i = 0; i < MODULE_NAME_CHARS; i++)
         name[i] = chars[id >> (58 - 6 * i) & 63];
     snprintf(v->refusal, sizeof(v->refusal), "data of the module type %s", name);
-    while ((kind = rdb_read_length(v->in)) != MODULE_END) {
-        if (kind == MODULE_SIGNED || kind == MODULE_UNSIGNED)
-            rdb_read_length(v->in);
-        else if (kind == MODULE_FLOAT || kind == MODULE_DOUBLE)
-            rdb_read_fixed(v->in, kind == MODULE_FLOAT ? 4 : 8);
-        else if (rdb_require(v->in, kind == MODULE_STRING, "a module's data is malformed"))
-            rdb_read_string(v->in, &ignored);
-    }
+    rdb_value_skip_module_fields(v->in);
 }
 
 void rdb_value_read(struct rdb_value *v, uint8_t rdb_type)
@@ -196,8 +229,10 @@ void rdb_value_read(struct rdb_value *v, uint8_t rdb_type)
         read_collection(v, rdb_type);
     else if (rdb_type == RDB_MODULE)
         skip_module(v);
-    else if (known && rdb_type >= RDB_HASH_TTLS_EARLY && rdb_type <= RDB_HASH_TTLS_LISTPACK)
+    else if (known && rdb_type >= RDB_HASH_TTLS_EARLY && rdb_type <= RDB_HASH_TTLS)
         skip_hash_with_ttls(v, rdb_type);
+    else if (known && rdb_type == RDB_ARRAY)
+        skip_array(v);
     else
         rdb_fail(v->in, ST_VERSION, "a value has a type that Torc does not know");
 }

@@ -36,6 +36,7 @@ enum rdb_type {
     RDB_HASH_TTLS_LISTPACK = 25,
     RDB_STREAM_4 = 26, /* adds idempotent producers */
     RDB_STREAM_5 = 27, /* adds pending entries without a consumer */
+    RDB_ARRAY = 28,
 };
 
 enum piece_kind {
@@ -79,7 +80,8 @@ enum head_type rdb_value_type(uint8_t rdb_type);
 /* An unknown type fails with ST_VERSION. */
 void rdb_value_read(struct rdb_value *v, uint8_t rdb_type);
 
-/* --- for rdb_stream.c --- */
+/* --- for rdb_stream.c and rdb_file.c --- */
 
+void rdb_value_skip_module_fields(struct rdb_in *in);
 void rdb_value_emit(struct rdb_value *v, struct piece piece);
 void rdb_value_refuse(struct rdb_value *v, const char *what);
