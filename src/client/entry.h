@@ -49,6 +49,7 @@ struct entry {
     struct buffer keyspace; /* a number or a name; "": not said */
     struct entry_part part;
     struct buffer unused_expiry; /* why a field that may be about expiry has set no TTL */
+    unsigned labels;             /* that were not obeyed: a set of enum label (transfer/label.h) */
 };
 
 static inline void entry_clear(struct entry *e)
@@ -59,6 +60,7 @@ static inline void entry_clear(struct entry *e)
     buffer_clear(&e->unused_expiry);
     e->ttl_ms = ENTRY_FOREVER;
     e->expires_at_ms = 0;
+    e->labels = 0;
     e->part = (struct entry_part){0};
 }
 

@@ -19,6 +19,17 @@ static void add(struct keyspaces *list, struct slice name, uint64_t keys)
     memcpy(row->name, name.data, name.len);
 }
 
+void keyspaces_add(struct keyspaces *list, const char *name, uint64_t keys)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        if (strcmp(list->rows[i].name, name) == 0) {
+            list->rows[i].keys += keys;
+            return;
+        }
+    }
+    add(list, slice_str(name), keys);
+}
+
 /* db0:keys=1,expires=0,avg_ttl=0 */
 static void add_info(struct keyspaces *list, struct slice text)
 {
@@ -44,8 +55,11 @@ static int list_databases(struct client *client, struct failure *failure, struct
         return st;
     if (reply.data != NULL && reply.type != RESP_REPLY_ERROR)
         add_info(list, resp_reply_text(&reply));
+    if (reply.type == RESP_REPLY_ERROR)
+        st = failure_set(failure, ST_UNSUPPORTED, "the databases can't be listed: %.*s",
+                         (int)reply.len, (const char *)reply.data);
     resp_reply_free(&reply);
-    return 0;
+    return st;
 }
 
 static int add_counted(struct client *client, struct slice name, struct failure *failure,

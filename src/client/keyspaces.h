@@ -15,9 +15,12 @@ struct keyspaces {
     } * rows;
 };
 
-/* Those that hold keys; without `count`, which takes long where there are many keys, others too. */
+/* Those that hold keys; without `count`, which takes long where there are many keys, others too.
+ * ST_UNSUPPORTED: a Redis refuses INFO. */
 int keyspaces_list(struct client *client, bool count, struct failure *failure,
                    struct keyspaces *ret_list);
+/* Adds to the keys of that name, which is appended if it is new. */
+void keyspaces_add(struct keyspaces *list, const char *name, uint64_t keys);
 void keyspaces_free(struct keyspaces *list);
 
 /* Whether it is one of the databases 0 to 15. */

@@ -26,6 +26,8 @@ struct sink {
     struct client *client;
     const struct sink_ops *ops;
     void *ctx;
+    sink_predict predict; /* NULL: commands are sent */
+    void *predict_ctx;
     struct request ring[SINK_REQUESTS_MAX];
     size_t first, count, bytes;
     /* The keyspace that was written last, named as in struct client: */
@@ -162,9 +164,38 @@ static int drain(struct sink *s, struct failure *failure)
     return st == ST_AGAIN ? 0 : st;
 }
 
+void sink_set_dry(struct sink *s, sink_predict predict, void *ctx)
+{
+    s->predict = predict;
+    s->predict_ctx = ctx;
+}
+
+static int take_prediction(struct sink *s, size_t argc, const struct slice *argv,
+                           struct request request, struct failure *failure)
+{
+    struct buffer error = {0};
+    struct resp_reply reply = {.type = RESP_REPLY_INTEGER};
+    int st = s->predict(s->predict_ctx, argc, argv, &error, failure);
+    if (st < 0 || error.len == 0) {
+        buffer_free(&error);
+    } else { /* the reply owns the bytes */
+        buffer_append_u8(&error, '\0');
+        reply =
+            (struct resp_reply){.type = RESP_REPLY_ERROR, .data = error.data, .len = error.len - 1};
+    }
+    if (st < 0)
+        return st;
+    CHECK(s->count == 0);
+    s->ring[s->first] = request;
+    s->count++;
+    return take(s, &reply, failure);
+}
+
 static int queue(struct sink *s, size_t argc, const struct slice *argv, struct request request,
                  struct failure *failure)
 {
+    if (s->predict != NULL)
+        return take_prediction(s, argc, argv, request, failure);
     for (size_t i = 1; i < argc; i++)
         request.bytes += argv[i].len;
     int st = client_connect(s->client, failure);
@@ -273,6 +304,7 @@ int sink_put_parts(struct sink *s, const struct sink_write *write, size_t part_b
 {
     char number[24];
     const struct slice value = write->value;
+    CHECK(s->predict == NULL);
     CHECK(part_bytes > 0 && part_bytes < value.len);
     const struct sink_write first = {
         .key = write->key, .value = slice_make(value.data, part_bytes), .for_good = true};

@@ -35,6 +35,12 @@ struct sink;
 struct sink *sink_create(struct client *client, const struct sink_ops *ops, void *ctx);
 void sink_free(struct sink *sink);
 
+/* From now on nothing is sent. predict() answers each command: with an error's text in *error, or
+ * with nothing for success. Not for sink_put_parts(). */
+typedef int (*sink_predict)(void *ctx, size_t argc, const struct slice *argv, struct buffer *error,
+                            struct failure *failure);
+void sink_set_dry(struct sink *sink, sink_predict predict, void *ctx);
+
 struct sink_write {
     struct slice key, value;
     int64_t ttl_ms;        /* 0: none */

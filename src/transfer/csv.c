@@ -11,6 +11,7 @@
 #include "base/plural.h"
 #include "base/unicode.h"
 #include "client/moment.h"
+#include "transfer/label.h"
 
 struct slice csv_field(const struct csv_row *row, size_t i)
 {
@@ -257,10 +258,20 @@ static bool gets_guard(struct slice text)
     return text.len > 0 && (text.data[0] == '\'' || is_formula(text));
 }
 
+/* Field `i` without the spaces after its separator, if the header has some there, too. */
+static struct slice unspaced(const struct csv_columns *columns, const struct csv_row *row, size_t i)
+{
+    struct slice text = csv_field(row, i), name = csv_field(&columns->names, i);
+    bool spaced = i > 0 && name.len > 0 && name.data[0] == ' ' && !columns->names.in_quotes[i];
+    while (spaced && !row->in_quotes[i] && text.len > 0 && text.data[0] == ' ')
+        text = slice_make(text.data + 1, text.len - 1);
+    return text;
+}
+
 /* Field `i` without its guard against formulas. */
 static struct slice cell(const struct csv_columns *columns, const struct csv_row *row, size_t i)
 {
-    struct slice text = csv_field(row, i);
+    struct slice text = unspaced(columns, row, i);
     int guard = columns->roles.field[ROLE_FORMULA_GUARD];
     bool guarded = guard >= 0 && (size_t)guard < row->count &&
                    slice_is_word(csv_field(row, (size_t)guard), "yes");
@@ -307,7 +318,7 @@ static void append_object(const struct csv_columns *columns, const struct csv_ro
 {
     bool any = false;
     for (size_t i = 0; i < columns->names.count && i < row->count; i++) {
-        struct slice name = csv_field(&columns->names, i), text = cell(columns, row, i);
+        struct slice name = unspaced(columns, &columns->names, i), text = cell(columns, row, i);
         if (name.len == 0 && text.len == 0)
             continue; /* a spreadsheet's line may end with separators */
         buffer_append_u8(out, any ? ',' : '{');
@@ -402,6 +413,8 @@ int csv_entry(const struct csv_columns *columns, const struct csv_row *row,
         st = take(columns, row, ROLE_VALUE, ROLE_VALUE_B64, &entry->value, failure);
     }
     buffer_append_slice(&entry->keyspace, role_field(columns, row, ROLE_KEYSPACE));
+    for (size_t i = 0; !columns->exported && i < columns->names.count && i < row->count; i++)
+        label_take(unspaced(columns, &columns->names, i), unspaced(columns, row, i), fields, entry);
     return st < 0 ? st : take_expiry(columns, row, fields, entry, failure);
 }
 

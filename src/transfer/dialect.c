@@ -134,9 +134,8 @@ static bool has_no_quotes(struct slice beginning, const struct dialect_options *
 
 /* ---- with a header ---- */
 
-/* Whether a space stands behind each separator. Where the whole record is the value, it is kept as
- * it is written. */
-static bool is_spaced(struct slice header, char separator, const struct entry_fields *fields)
+/* Whether a space stands behind each separator. */
+static bool is_spaced(struct slice header, char separator)
 {
     bool inside = false, any = false;
     for (size_t i = 0; i < header.len; i++) {
@@ -147,14 +146,14 @@ static bool is_spaced(struct slice header, char separator, const struct entry_fi
             return false;
         any = true;
     }
-    return any && !(fields->key && !fields->value);
+    return any;
 }
 
 static bool header_serves(struct slice record, char separator, const struct entry_fields *fields,
                           struct failure *failure)
 {
     struct csv_columns *columns = mem_zalloc(sizeof(*columns));
-    columns->names.spaced = is_spaced(record, separator, fields);
+    columns->names.spaced = is_spaced(record, separator);
     int st = csv_read_columns(record, separator, fields, columns, failure);
     csv_row_free(&columns->names);
     free(columns);
@@ -198,8 +197,8 @@ static int choose_by_header(struct slice beginning, bool whole, char wanted,
                 "the file is empty: a CSV file begins with the names of its columns.");
         struct failure why = {0};
         if (header_serves(header, *s, fields, &why)) {
-            *ret_dialect = (struct dialect){
-                .separator = *s, .spaced = is_spaced(header, *s, fields), .skip = skip};
+            *ret_dialect =
+                (struct dialect){.separator = *s, .spaced = is_spaced(header, *s), .skip = skip};
             return 0;
         }
         if (first_failure.status == 0 || why.status == ENTRY_UNCLEAR)

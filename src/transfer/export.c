@@ -33,6 +33,7 @@ struct export
     enum args_file_format format;
     struct csv_style style;
     bool has_records;
+    uint64_t failed;                /* keys; each lacks its last part, so an import refuses it */
     uint64_t formulas;              /* rows with a cell that a spreadsheet would run */
     struct sink_mark first_formula; /* has the key of the first */
     struct buffer out;
@@ -91,8 +92,10 @@ static int on_item(void *ctx, const struct entry_view *item, struct failure *fai
     if (entry.part.kind == PART_REFUSED) {
         struct sink_mark mark;
         sink_mark_key(&mark, entry.key);
-        return failure_set(failure, ST_UNSUPPORTED, "key %s: %.*s.", mark.key, (int)entry.value.len,
-                           (const char *)entry.value.data);
+        fprintf(stderr, "%skey %s: %.*s\n", ex->progress.drawn_ms ? "\r\x1b[K" : "", mark.key,
+                (int)entry.value.len, (const char *)entry.value.data);
+        ex->failed++;
+        return 0;
     }
     append_record(ex, &entry);
     progress_update(&ex->progress, ex->counts.keys, ex->estimate, exported(ex));
@@ -264,6 +267,9 @@ static void print_summary(const struct export *ex)
         buffer_printf(&text, " record%s in %.1f s\n", exported(ex) == 1 ? "" : "s", seconds);
     }
     append_left(ex, &text);
+    if (ex->failed > 0)
+        buffer_printf(&text, "torc: the export lacks %" PRIu64 " %s, named above.\n",
+                      COUNTED(ex->failed, "key", "keys"));
     if (ex->formulas > 0 && !ex->style.guard)
         buffer_printf(&text,
                       "torc: %" PRIu64
@@ -329,5 +335,5 @@ int export_run(const struct args *args, struct client *client)
     }
     print_summary(&ex);
     keyspaces_free(&ex.others);
-    return CLI_OK;
+    return ex.failed > 0 ? CLI_ERROR : CLI_OK;
 }

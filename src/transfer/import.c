@@ -14,6 +14,8 @@
 #include "client/progress.h"
 #include "client/quote.h"
 #include "client/sink.h"
+#include "transfer/dry_run.h"
+#include "transfer/label.h"
 #include "transfer/migrate_redis.h"
 #include "transfer/resume.h"
 #include "transfer/seen.h"
@@ -32,6 +34,7 @@ struct import {
     struct input *input;       /* the source's */
     struct snapshot *snapshot; /* the source's; NULL: a text */
     struct sink *sink;
+    struct dry_run dry_run;
     struct buffer key;                            /* with its prefix */
     char keyspace[CLIENT_KEYSPACE_BYTES_MAX + 1]; /* that is written to */
 
@@ -46,6 +49,7 @@ struct import {
     uint64_t seen_until; /* the place of the last key in it: after a reconnect keys come again */
     uint64_t overwritten;
     bool warned_of_expiry;
+    unsigned warned_of_labels;
     bool warned_of_siblings; /* in the current keyspace */
 
     struct resume_state state; /* place: everything before it is answered */
@@ -131,7 +135,7 @@ static int reject(struct import *im, const struct sink_mark *mark, const char *r
 {
     struct failure why = {0};
     snprintf(why.text, sizeof(why.text), "%s", reason);
-    int st = im->args->dry_run ? 0 : sink_finish(im->sink, failure);
+    int st = sink_finish(im->sink, failure);
     if (st < 0)
         return st;
     report(im, mark, slice_str(why.text));
@@ -150,9 +154,10 @@ static int follow_keyspace(struct import *im, struct slice name, struct failure 
                            CLIENT_KEYSPACE_BYTES_MAX);
     char text[CLIENT_KEYSPACE_BYTES_MAX + 1] = "";
     memcpy(text, name.data, name.len);
-    int st = im->args->dry_run ? 0 : sink_finish(im->sink, failure);
-    if (st == 0 && !im->args->dry_run)
-        st = keyspaces_use(im->client, text, true, failure, &created);
+    int st = sink_finish(im->sink, failure);
+    if (st == 0)
+        st = im->args->dry_run ? dry_run_use(&im->dry_run, text, failure)
+                               : keyspaces_use(im->client, text, true, failure, &created);
     if (st < 0)
         return st;
     if (created)
@@ -174,15 +179,8 @@ static int store(struct import *im, const struct entry_view *entry, struct failu
     im->next_part = entry->part.more ? entry->part.number + 1 : 0;
     if (im->has_expired)
         return 0;
-    if (!im->args->dry_run) {
-        im->has_parts |= entry->part.kind != PART_STRING;
-        return part_store(im->sink, buffer_slice(&im->key), entry, &im->mark, failure);
-    }
-    if (entry->part.kind == PART_REFUSED)
-        on_refused(im, &im->mark, entry->value);
-    else if (!entry->part.more)
-        on_stored(im, &im->mark);
-    return 0;
+    im->has_parts |= entry->part.kind != PART_STRING && !im->args->dry_run;
+    return part_store(im->sink, buffer_slice(&im->key), entry, &im->mark, failure);
 }
 
 /* The current key fails if it lacks parts. */
@@ -279,7 +277,7 @@ static int take_entry(struct import *im, const struct entry_view *entry, struct 
 static int finish_writes(struct import *im, struct failure *failure)
 {
     int st = close_key(im, failure);
-    return st < 0 || im->args->dry_run ? st : sink_finish(im->sink, failure);
+    return st < 0 ? st : sink_finish(im->sink, failure);
 }
 
 static int on_snapshot_entry(void *ctx, const struct entry_view *entry, struct failure *failure)
@@ -310,6 +308,21 @@ static void warn_of_expiry(struct import *im, const struct sink_mark *mark, stru
     tell(im, &text);
 }
 
+static void warn_of_labels(struct import *im, const struct sink_mark *mark, unsigned labels)
+{
+    if (im->args->keyspace_given)
+        labels &= ~(unsigned)LABEL_DATABASE;
+    for (unsigned label = 1; label <= labels; label <<= 1) {
+        if (!(labels & label & ~im->warned_of_labels))
+            continue;
+        BUFFER_AUTO struct buffer text = {0};
+        buffer_printf(&text, "line %" PRIu64 ", and any like it, %s", mark->line,
+                      label_warning(label));
+        tell(im, &text);
+    }
+    im->warned_of_labels |= labels;
+}
+
 static int take_record(struct import *im, const struct entry *entry, const struct sink_mark *mark,
                        struct failure *failure)
 {
@@ -319,6 +332,7 @@ static int take_record(struct import *im, const struct entry *entry, const struc
                                     .expires_at_ms = entry->expires_at_ms,
                                     .part = entry->part};
     warn_of_expiry(im, mark, buffer_slice(&entry->unused_expiry));
+    warn_of_labels(im, mark, entry->labels);
     return take_entry(im, &view, buffer_slice(&entry->keyspace), mark, failure);
 }
 
@@ -431,7 +445,10 @@ static int load_state(struct import *im, struct failure *failure)
     struct resume_state old;
     if (!im->args->resume)
         return 0;
-    bool is_file = im->state.file_changed_ms != 0 && !im->args->dry_run;
+    if (im->args->dry_run)
+        return failure_set(failure, ST_INVALID,
+                           "a dry run reads the whole file: leave out --resume.");
+    bool is_file = im->state.file_changed_ms != 0;
     if (is_file && im->state.file_bytes == 0)
         return 0; /* nothing in it, nothing left of it */
     if (!im->keeps_state)
@@ -486,10 +503,15 @@ static int begin(struct import *im, struct failure *failure)
     im->keeps_state = !im->args->dry_run && strcmp(im->path, "-") != 0 && im->state.file_bytes > 0;
     describe_options(im->args, im->state.options);
     st = load_state(im, failure);
-    if (st == 0 && !im->args->dry_run)
-        st = client_connect(im->client, failure);
-    if (st == 0 && !im->args->dry_run && may_hold_long_ones(im)) {
-        struct limits limits = limits_learn(im->client);
+    if (st == 0 && im->snapshot != NULL && im->args->all && im->args->keyspace_given)
+        fputs("torc: --keyspace has no effect: --all puts each database into the keyspace of its "
+              "number.\n",
+              stderr);
+    if (st == 0)
+        st = im->args->dry_run ? dry_run_begin(&im->dry_run, im->client, im->sink, failure)
+                               : client_connect(im->client, failure);
+    if (st == 0 && may_hold_long_ones(im)) {
+        struct limits limits = im->args->dry_run ? im->dry_run.limits : limits_learn(im->client);
         source_limit(im->source, limits.value_bytes_max, limits.key_bytes_max);
     }
     keyspaces_current(im->client, im->keyspace);
@@ -512,6 +534,9 @@ static void append_left_out(const struct import *im, struct buffer *text)
     if (im->snapshot != NULL && im->snapshot->module_records > 0)
         buffer_printf(text, "left out, because Torc has no modules: %" PRIu64 " %s of theirs\n",
                       COUNTED(im->snapshot->module_records, "record", "records"));
+    if (im->snapshot != NULL && im->snapshot->slot_imports > 0)
+        buffer_append_str(text, "slots were moving to this node, so their keys may be missing or "
+                                "old: import the snapshot of their owner after this one\n");
 }
 
 static void print_summary(struct import *im, int status)

@@ -7,7 +7,9 @@
 #include "base/base64.h"
 #include "base/json_text.h"
 #include "base/unicode.h"
+#include "transfer/json_rows.h"
 #include "transfer/json_scan.h"
+#include "transfer/label.h"
 #include "transfer/part.h"
 #include "transfer/records.h"
 #include "transfer/role.h"
@@ -78,7 +80,15 @@ struct line_fields {
     struct slice names[ROLE_COUNT], values[ROLE_COUNT], rivals[ROLE_COUNT];
     struct buffer name;                                /* the current one, without quotes */
     struct slice type, part, more, rows[PART_REFUSED]; /* of a collection */
+    struct slice foreign_rows; /* where other tools have them, if not in "value" */
+    struct entry *entry;
 };
+
+static struct slice unquoted(struct slice value)
+{
+    return value.len > 0 && value.data[0] == '"' ? slice_make(value.data + 1, value.len - 2)
+                                                 : value;
+}
 
 static void note_part_field(struct line_fields *line, struct slice name, struct slice value)
 {
@@ -88,6 +98,9 @@ static void note_part_field(struct line_fields *line, struct slice name, struct 
         line->part = value;
     else if (slice_is_word(name, "more"))
         line->more = value;
+    else if (slice_is_word(name, "hash") || slice_is_word(name, "values") ||
+             slice_is_word(name, "members") || slice_is_word(name, "entries"))
+        line->foreign_rows = value;
     for (int kind = PART_HASH; kind < PART_REFUSED && value.data[0] == '['; kind++)
         if (slice_is_word(name, part_forms[kind].field))
             line->rows[kind] = value;
@@ -99,6 +112,7 @@ static int on_field(void *ctx, struct slice name, struct slice value, struct fai
     buffer_clear(&line->name);
     json_append_string(&line->name, name);
     note_part_field(line, buffer_slice(&line->name), value);
+    label_take(buffer_slice(&line->name), unquoted(value), line->fields, line->entry);
     int i = line->count++;
     role_map_add(&line->map, line->fields, i, buffer_slice(&line->name), true);
     for (int role = ROLE_KEY; role < ROLE_COUNT; role++) {
@@ -223,45 +237,6 @@ static int take_value(const struct line_fields *line, struct buffer *out, struct
 
 /* ---- parts of collections ---- */
 
-static int on_base64(void *ctx, struct slice name, struct slice value, struct failure *failure)
-{
-    BUFFER_AUTO struct buffer text = {0};
-    if (!slice_is_word(name, "\"base64\"") || !is_string(value))
-        return ST_INVALID;
-    json_append_string(&text, value);
-    return base64_decode(buffer_slice(&text), ctx);
-}
-
-static bool add_word(struct buffer *row, struct slice item, struct buffer *scratch)
-{
-    struct failure ignored;
-    buffer_clear(scratch);
-    if (is_string(item) || item.data[0] == '-' || isdigit(item.data[0]))
-        append_value(scratch, item);
-    else if (json_scan(item, on_base64, scratch, &ignored) < 0 || scratch->len == 0)
-        return false;
-    leaf_append_word(row, buffer_slice(scratch));
-    return true;
-}
-
-/* false: one is malformed, or there is none. */
-static bool take_rows(struct slice rows, unsigned words, struct buffer *out)
-{
-    BUFFER_AUTO struct buffer row = {0}, scratch = {0};
-    for (struct slice item, word; json_take_item(&rows, &item); buffer_clear(&row)) {
-        size_t count = 0;
-        if (words == 1)
-            count = add_word(&row, item, &scratch);
-        for (; words != 1 && json_take_item(&item, &word); count++)
-            if (!add_word(&row, word, &scratch))
-                return false;
-        if (words != 0 ? count != words : count < 3 || count % 2 == 0)
-            return false;
-        leaf_append_word(out, buffer_slice(&row));
-    }
-    return out->len > 0;
-}
-
 /* PART_STRING: the line is no part of a collection. */
 static enum part_kind kind_of(const struct line_fields *line)
 {
@@ -289,11 +264,40 @@ static int take_part(const struct line_fields *line, enum part_kind kind, struct
         return failure_set(failure, ST_INVALID, "\"part\" is not a number from 1 on");
     if (line->more.len > 0 && !part.more && !slice_equal(line->more, slice_str("false")))
         return failure_set(failure, ST_INVALID, "\"more\" is neither true nor false");
-    if (!take_rows(line->rows[kind], form->words, &entry->value))
+    if (!json_rows_take(line->rows[kind], kind, &entry->value))
         return failure_set(failure, ST_INVALID, "\"%s\" is empty, or not what a %s has there",
                            form->field, head_type_name(form->type));
     entry->part = part;
     return 0;
+}
+
+/* A line that is no part of Torc's export: a string, or a whole collection of another tool. */
+static int take_typed_value(const struct line_fields *line, struct entry *entry,
+                            struct failure *failure)
+{
+    enum part_kind kind = label_kind(unquoted(line->type));
+    struct slice rows =
+        line->values[ROLE_VALUE].len > 0 ? line->values[ROLE_VALUE] : line->foreign_rows;
+    if (kind == PART_STRING || kind == PART_REFUSED || line->fields->value != NULL ||
+        is_filled(line->values[ROLE_VALUE_B64]))
+        return take_value(line, &entry->value, failure);
+    if (rows.len == 0 || (rows.data[0] != '[' && rows.data[0] != '{')) {
+        if (line->rows[kind].len >
+            0) /* "type" describes those rows, and a value goes before them */
+            entry->labels &= ~(unsigned)LABEL_TYPE;
+        return take_value(line, &entry->value, failure);
+    }
+    if (json_rows_take_foreign(rows, kind, &entry->value)) {
+        entry->part = (struct entry_part){.kind = kind, .number = 1};
+        return 0;
+    }
+    if (kind == PART_ENTRIES || line->values[ROLE_VALUE].len == 0)
+        return failure_set(failure, ST_INVALID,
+                           "\"type\" is %s, but its elements are in an unknown form: import a "
+                           "snapshot or from redis:// instead",
+                           head_type_name(part_forms[kind].type));
+    buffer_clear(&entry->value); /* no dump has such elements, so this is a document */
+    return take_value(line, &entry->value, failure);
 }
 
 /* ---- lines ---- */
@@ -326,11 +330,13 @@ static int take_all(const struct line_fields *line, struct slice text, struct en
         role_note_unused_expiry(&line->map, line->fields, entry);
     } else {
         enum part_kind kind = kind_of(line);
-        st = kind == PART_STRING ? take_value(line, &entry->value, failure)
+        st = kind == PART_STRING ? take_typed_value(line, entry, failure)
                                  : take_part(line, kind, entry, failure);
     }
-    if (line->values[ROLE_KEYSPACE].len > 0 && !is_null(line->values[ROLE_KEYSPACE]))
+    if (is_filled(line->values[ROLE_KEYSPACE])) {
+        buffer_clear(&entry->keyspace); /* it goes before "db" */
         append_value(&entry->keyspace, line->values[ROLE_KEYSPACE]);
+    }
     if (st == 0)
         st = role_check_expiry(&line->map, line->fields, failure);
     return st < 0 ? st : take_expiry(line, entry, failure);
@@ -348,7 +354,7 @@ static struct slice trim(struct slice line)
 int jsonl_parse(struct slice text, const struct entry_fields *fields, struct entry *entry,
                 struct failure *failure)
 {
-    struct line_fields line = {.fields = fields};
+    struct line_fields line = {.fields = fields, .entry = entry};
     entry_clear(entry);
     role_map_init(&line.map);
     text = trim(unicode_unmarked(text));
@@ -363,6 +369,21 @@ int jsonl_parse(struct slice text, const struct entry_fields *fields, struct ent
 
 /* ---- one object of keys and values ---- */
 
+struct nested {
+    bool has_type, has_value;
+};
+
+static int on_nested_field(void *ctx, struct slice name, struct slice value,
+                           struct failure *failure)
+{
+    struct nested *nested = ctx;
+    nested->has_value |= slice_is_word(name, "\"value\"");
+    if (slice_is_word(name, "\"type\""))
+        nested->has_type =
+            slice_is_word(value, "\"string\"") || label_kind(unquoted(value)) != PART_STRING;
+    return 0;
+}
+
 int jsonl_parse_member(struct slice text, struct entry *entry, struct failure *failure)
 {
     struct slice name, value;
@@ -375,6 +396,10 @@ int jsonl_parse_member(struct slice text, struct entry *entry, struct failure *f
                            name.len > 60 ? 60 : (int)name.len, (const char *)name.data);
     json_append_string(&entry->key, name);
     append_value(&entry->value, value);
+    struct nested nested = {0};
+    if (value.data[0] == '{' && json_scan(value, on_nested_field, &nested, failure) == 0 &&
+        nested.has_type && nested.has_value)
+        entry->labels |= LABEL_NESTED;
     return 0;
 }
 

@@ -5,7 +5,8 @@
  *   {"key":"h","type":"hash","elements":[["f","v"],["g",{"base64":"/w=="}]],"more":true}
  *   {"key":"h","type":"hash","elements":[["h","w"]],"part":2}                  transfer/part.h
  *
- * A line with a value is a string, whatever other fields it has.
+ * A line with a value is a string, unless "type" names a collection and the value is an array or an
+ * object (transfer/json_rows.h).
  * Reading, fields are known by their names (transfer/role.h); a value may also be a number or a
  * boolean (stored as its text), an object or an array (stored as compact JSON); a key may be a
  * number. With fields->key alone, the whole line is the value, exactly as it stands. */

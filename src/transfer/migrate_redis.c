@@ -6,10 +6,10 @@
 #include "base/buffer.h"
 #include "base/plural.h"
 #include "client/interrupt.h"
-#include "client/limits.h"
 #include "client/options.h"
 #include "client/progress.h"
 #include "client/sink.h"
+#include "transfer/dry_run.h"
 #include "transfer/redis_source.h"
 
 #define SHOWN_ERRORS_MAX 10
@@ -23,8 +23,9 @@ struct migration {
     struct buffer key; /* with its prefix */
     char database[16]; /* that the address names */
     uint64_t estimate, stored, failed;
-    bool has_parts;       /* a collection was begun */
-    struct limits limits; /* for a dry run, which need not find a target */
+    bool has_parts; /* a collection was begun */
+    struct dry_run dry_run;
+    struct failure unlisted; /* why the other databases are not known */
 };
 
 static void on_stored(void *ctx, const struct sink_mark *mark)
@@ -41,29 +42,6 @@ static void on_refused(void *ctx, const struct sink_mark *mark, struct slice err
                 (int)error.len, (const char *)error.data);
 }
 
-static int foresee(struct migration *m, const struct entry_view *entry,
-                   const struct sink_mark *mark)
-{
-    if (entry->part.kind == PART_REFUSED)
-        on_refused(m, mark, entry->value);
-    if (entry->part.kind == PART_REFUSED || entry->part.more)
-        return 0;
-    const char *what = NULL, *setting = NULL;
-    uint64_t limit = 0;
-    if (m->key.len > m->limits.key_bytes_max)
-        what = "key", setting = "key-bytes-max", limit = m->limits.key_bytes_max;
-    else if (entry->part.kind == PART_STRING && entry->value.len > m->limits.value_bytes_max)
-        what = "value", setting = "value-bytes-max", limit = m->limits.value_bytes_max;
-    if (what == NULL) {
-        m->stored++;
-        return 0;
-    }
-    BUFFER_AUTO struct buffer text = {0};
-    buffer_printf(&text, "ERR %s is longer than %s (%" PRIu64 " bytes)", what, setting, limit);
-    on_refused(m, mark, buffer_slice(&text));
-    return 0;
-}
-
 static int on_item(void *ctx, const struct entry_view *item, struct failure *failure)
 {
     struct migration *m = ctx;
@@ -74,15 +52,14 @@ static int on_item(void *ctx, const struct entry_view *item, struct failure *fai
     buffer_append_slice(&m->key, item->key);
     struct sink_mark mark = {0};
     sink_mark_key(&mark, buffer_slice(&m->key));
-    if (item->is_sibling && !m->args->dry_run && !sink_adds_siblings(m->sink)) {
+    if (item->is_sibling && !sink_adds_siblings(m->sink)) {
         on_refused(m, &mark,
                    slice_str("one of its concurrent values is left out: copy into a keyspace with "
                              "SIBLINGS"));
         return 0;
     }
     m->has_parts |= item->part.kind != PART_STRING;
-    return m->args->dry_run ? foresee(m, item, &mark)
-                            : part_store(m->sink, buffer_slice(&m->key), item, &mark, failure);
+    return part_store(m->sink, buffer_slice(&m->key), item, &mark, failure);
 }
 
 static void append_left(const struct scan_counts *counts, bool json, struct buffer *out)
@@ -121,7 +98,10 @@ static void print_summary(const struct migration *m, bool complete)
         append_left(&m->counts, true, &text);
         buffer_append_str(&text, "},\"other_databases\":{");
         append_others(m, true, &text);
-        buffer_printf(&text, "},\"pending_left_out\":%" PRIu64 "}\n", sink_empty_replies(m->sink));
+        buffer_printf(&text, "},\"pending_left_out\":%" PRIu64, sink_empty_replies(m->sink));
+        if (m->source && m->source->slots_missing > 0)
+            buffer_printf(&text, ",\"slots_missing\":%u", m->source->slots_missing);
+        buffer_append_str(&text, "}\n");
     } else {
         buffer_append_str(&text, m->args->dry_run ? "would copy " : "copied ");
         progress_append_number(&text, m->stored);
@@ -147,6 +127,9 @@ static void print_summary(const struct migration *m, bool complete)
                           COUNTED(m->source->slots_missing, "slot", "slots"));
     }
     fwrite(text.data, 1, text.len, stdout);
+    if (m->unlisted.status < 0)
+        fprintf(m->args->output == OUTPUT_JSON ? stderr : stdout,
+                "which other databases hold keys is not known: %s\n", m->unlisted.text);
 }
 
 /* One database, of all nodes. */
@@ -160,24 +143,40 @@ static int copy_database(struct migration *m, const char *name, struct failure *
         const struct scan_from from = redis_source_scan(m->source);
         m->estimate += m->args->match ? 0 : scan_estimate(&m->source->client);
         st = scan_run(&from, m->args->match, on_item, m, &m->counts, failure);
+        if (st == 0)
+            st = redis_source_check_slots(m->source, failure);
     }
-    return st;
+    return st < 0 ? st : sink_finish(m->sink, failure);
+}
+
+/* --all with --keyspace is clear only for a cluster with one database. */
+static int copy_all_into_one(struct migration *m, struct failure *failure)
+{
+    const struct keyspaces *list = &m->source->databases;
+    if (!m->source->is_cluster || list->count > 1)
+        return failure_set(failure, ST_INVALID,
+                           "--all copies each database into the keyspace of its number: leave out "
+                           "--keyspace.");
+    return list->count == 0 ? 0 : copy_database(m, list->rows[0].name, failure);
 }
 
 static int copy_all(struct migration *m, struct client *target, struct failure *failure)
 {
+    if (strcmp(m->database, "0") != 0)
+        fprintf(stderr, "torc: /%s in the address has no effect: --all copies every database.\n",
+                m->database);
     int st = redis_source_list(m->source, false, failure);
+    if (st == 0 && (m->args->given & OPTION_BIT(OPTION_KEYSPACE)))
+        return copy_all_into_one(m, failure);
     for (size_t i = 0; st == 0 && i < m->source->databases.count; i++) {
         const char *name = m->source->databases.rows[i].name;
         bool created = false;
-        if (!m->args->dry_run)
-            st = keyspaces_use(target, name, true, failure, &created);
+        st = m->args->dry_run ? dry_run_use(&m->dry_run, name, failure)
+                              : keyspaces_use(target, name, true, failure, &created);
         if (st == 0 && created)
             keyspaces_tell_created(target);
         if (st == 0)
             st = copy_database(m, name, failure);
-        if (st == 0 && !m->args->dry_run)
-            st = sink_finish(m->sink, failure);
     }
     return st;
 }
@@ -185,25 +184,20 @@ static int copy_all(struct migration *m, struct client *target, struct failure *
 static int copy(struct migration *m, const struct address_url *url, struct client *target,
                 struct failure *failure)
 {
-    int st = m->args->dry_run ? 0 : client_connect(target, failure);
-    if (m->args->dry_run)
-        m->limits = limits_learn(target);
+    int st = m->args->dry_run ? dry_run_begin(&m->dry_run, target, m->sink, failure)
+                              : client_connect(target, failure);
     if (st == 0)
         st = redis_source_open(url, &m->args->secure, m->args->timeout_ms, failure, &m->source);
     if (st < 0)
         return st;
-    if (m->args->all && !m->source->is_cluster && (m->args->given & OPTION_BIT(OPTION_KEYSPACE)))
-        return failure_set(failure, ST_INVALID,
-                           "--all copies each database into the keyspace of its number: leave out "
-                           "--keyspace.");
-    if (m->args->all && !m->source->is_cluster)
-        return copy_all(m, target, failure);
-    st = copy_database(m, m->database, failure);
-    if (st == 0 && !m->args->dry_run)
-        st = sink_finish(m->sink, failure);
+    st = m->args->all ? copy_all(m, target, failure) : copy_database(m, m->database, failure);
     struct failure why; /* the copy is complete without it */
-    if (st == 0 && redis_source_list(m->source, true, &why) < 0)
-        fprintf(stderr, "torc: which other databases hold keys is not known: %s\n", why.text);
+    if (st == 0 && !m->args->all && redis_source_list(m->source, true, &why) < 0)
+        m->unlisted = why;
+    if (st == 0 && m->source->slots_moved)
+        return failure_set(failure, ST_INVALID,
+                           "the cluster of Redis moved slots during the copy, so keys may be "
+                           "missing: copy again when that is done.");
     return st;
 }
 

@@ -12,6 +12,7 @@
 /* In a large collection each element changes nodes of its own, some KiB in all. So many stay far
  * below the limits of one command in a cluster. */
 #define SCATTERED_ROWS_MAX 100
+#define COMMAND_BYTES_MAX  ((size_t)256 << 10) /* of its rows, unless a single one is longer */
 
 const struct part_form part_forms[PART_REFUSED] = {
     [PART_HASH] = {TYPE_HASH, "elements", 2},     [PART_SET] = {TYPE_SET, "elements", 1},
@@ -119,7 +120,8 @@ struct store {
     struct slice key;
     struct failure *failure;
     int status;
-    struct buffer argv; /* struct slice */
+    struct buffer argv;  /* struct slice */
+    size_t row_commands; /* sent for this part */
 };
 
 static void add(struct store *s, struct slice word)
@@ -155,6 +157,16 @@ static void send_pattern(struct store *s, const char *pattern, struct slice row)
     send_added(s);
 }
 
+/* Whether a command with so many rows and bytes also takes the first of `rest`. */
+static bool takes_next(const struct store *s, struct entry_part part, size_t count, size_t bytes,
+                       struct slice rest)
+{
+    struct slice next;
+    bool scatters = part.kind != PART_LIST && (part.number > 1 || s->row_commands > 0);
+    return count < (scatters ? SCATTERED_ROWS_MAX : PART_ROWS_MAX) &&
+           leaf_take_word(&rest, &next) && bytes + next.len <= COMMAND_BYTES_MAX;
+}
+
 static void send_rows(struct store *s, const struct entry_view *entry)
 {
     static const struct {
@@ -178,16 +190,18 @@ static void send_rows(struct store *s, const struct entry_view *entry)
         send_pattern(s, "XGROUP CREATE K import 0 MKSTREAM", row);
         send_pattern(s, "XGROUP DESTROY K import", row);
     }
-    bool scatters = kind != PART_LIST && entry->part.number > 1;
-    size_t rows_max = commands[kind].head == NULL ? 1 : scatters ? SCATTERED_ROWS_MAX : SIZE_MAX;
-    for (size_t count = 0; leaf_take_word(&rows, &row);) {
-        if (count % rows_max == 0 && commands[kind].head != NULL)
+    for (size_t count = 0, bytes = 0; leaf_take_word(&rows, &row);) {
+        bytes += row.len;
+        if (count++ == 0 && commands[kind].head != NULL)
             add_pattern(s, commands[kind].head, row);
         add_pattern(s, commands[kind].row, row);
         while (kind == PART_ENTRIES && leaf_take_word(&row, &word))
             add(s, word);
-        if (++count % rows_max == 0 || rows.len == 0)
-            send_added(s);
+        if (commands[kind].head != NULL && takes_next(s, entry->part, count, bytes, rows))
+            continue;
+        send_added(s);
+        s->row_commands++;
+        count = bytes = 0;
     }
 }
 
@@ -200,7 +214,7 @@ static void finish_key(struct store *s, const struct entry_view *entry)
         add(s, slice_make(number, number_format_i64(number, expiry)));
         send_added(s);
     }
-    if (entry->part.number == 1 && entry->part.kind < PART_ENTRIES)
+    if (entry->part.number == 1 && entry->part.kind < PART_ENTRIES && s->row_commands == 1)
         return; /* one command has all elements, so no half is left if it fails */
     if (s->status == 0)
         s->status = sink_finish(s->sink, s->failure);

@@ -5,6 +5,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "client/fields.h"
+#include "types/rdb_bytes.h"
 
 static const char *advice(const struct resp_reply *error)
 {
@@ -116,16 +118,36 @@ static bool add_master(struct redis_source *s, const struct resp_reply *range, s
     return true;
 }
 
+static int ask_slots(struct redis_source *s, struct failure *failure, struct resp_reply *ret_reply)
+{
+    return ask(s, "does not show its cluster", 2, (const char *[]){"CLUSTER", "SLOTS"}, failure,
+               ret_reply);
+}
+
+/* The order of the ranges does not count: nodes differ in it. */
+static uint64_t layout_of(const struct resp_reply *slots)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < slots->count; i++) {
+        const struct resp_reply *range = slots->items[i].items;
+        if (slots->items[i].count > 2 && range[2].count > 2)
+            sum += rdb_crc((uint64_t)range[0].integer * REDIS_SOURCE_SLOTS +
+                               (uint64_t)range[1].integer,
+                           resp_reply_text(&range[2].items[2]));
+    }
+    return sum;
+}
+
 static int learn_nodes(struct redis_source *s, struct failure *failure)
 {
     struct resp_reply reply, own = {0};
-    int st = ask(s, "does not show its cluster", 2, (const char *[]){"CLUSTER", "SLOTS"}, failure,
-                 &reply);
+    int st = ask_slots(s, failure, &reply);
     if (st < 0)
         return st;
     struct failure ignored; /* then it is where it says */
     ask(s, "", 2, (const char *[]){"CLUSTER", "MYID"}, &ignored, &own);
     s->slots_missing = REDIS_SOURCE_SLOTS;
+    s->layout = layout_of(&reply);
     bool good = true;
     for (size_t i = 0; good && i < reply.count; i++)
         good = add_master(s, &reply.items[i], resp_reply_text(&own));
@@ -142,17 +164,52 @@ static bool has_line(const struct resp_reply *info, const char *line)
     return info->data != NULL && memmem(info->data, info->len, line, strlen(line)) != NULL;
 }
 
+int redis_source_check_slots(struct redis_source *s, struct failure *failure)
+{
+    struct resp_reply nodes = {0}, slots = {0};
+    if (!s->is_cluster)
+        return 0;
+    int st =
+        client_call_words(&s->client, failure, &nodes, 2, (const char *[]){"CLUSTER", "NODES"});
+    if (st == 0)
+        st = ask_slots(s, failure, &slots);
+    s->slots_moved |= st == 0 && (has_line(&nodes, "->-") || layout_of(&slots) != s->layout);
+    resp_reply_free(&nodes);
+    resp_reply_free(&slots);
+    return st;
+}
+
+/* ACL rules can't forbid HELLO. A Redis before 6 lacks it, and may have INFO renamed. */
+static int learn_mode_without_info(struct redis_source *s, struct failure *failure)
+{
+    struct resp_reply hello = {0}, slots = {0}, list = {0};
+    struct client *c = &s->client;
+    int st = client_call_words(c, failure, &hello, 2, (const char *[]){"HELLO", "2"});
+    if (st == 0 && hello.type == RESP_REPLY_ERROR)
+        st = client_call_words(c, failure, &slots, 2, (const char *[]){"CLUSTER", "SLOTS"});
+    if (st == 0 && (strcmp(fields_text(&hello, "mode"), "cluster") == 0 || slots.count > 0)) {
+        st = client_call_words(c, failure, &list, 2, (const char *[]){"KEYSPACE", "LIST"});
+        s->is_cluster = client_error_is(&list, "ERR"); /* only Torc knows the command */
+    }
+    resp_reply_free(&hello);
+    resp_reply_free(&slots);
+    resp_reply_free(&list);
+    return st;
+}
+
 static int learn(struct redis_source *s, struct failure *failure)
 {
     struct resp_reply server = {0}, cluster = {0};
-    struct failure ignored; /* a user who may not see it can still read keys */
-    bool torc = ask(s, "", 2, (const char *[]){"INFO", "server"}, &ignored, &server) == 0 &&
-                has_line(&server, "torc_version:");
-    s->is_cluster = !torc &&
-                    ask(s, "", 2, (const char *[]){"INFO", "cluster"}, &ignored, &cluster) == 0 &&
-                    has_line(&cluster, "cluster_enabled:1");
+    int st = ask(s, "", 2, (const char *[]){"INFO", "server"}, failure, &server);
+    if (st == 0 && !has_line(&server, "torc_version:"))
+        st = ask(s, "", 2, (const char *[]){"INFO", "cluster"}, failure, &cluster);
+    s->is_cluster = st == 0 && has_line(&cluster, "cluster_enabled:1");
     resp_reply_free(&server);
     resp_reply_free(&cluster);
+    if (st == ST_DENIED)
+        st = learn_mode_without_info(s, failure);
+    if (st < 0)
+        return st;
     if (s->is_cluster)
         return learn_nodes(s, failure);
     s->nodes[s->node_count++] = s->url.address;
@@ -206,10 +263,52 @@ int redis_source_use(struct redis_source *s, size_t i, const char *database,
     return st;
 }
 
+/* Without INFO: selects one database after the other, until the server has no more. */
+static int probe_databases(struct redis_source *s, struct failure *failure)
+{
+    for (int number = 0; number < KEYSPACES_MAX; number++) {
+        struct resp_reply reply;
+        char name[16];
+        snprintf(name, sizeof(name), "%d", number);
+        int st =
+            client_call_words(&s->client, failure, &reply, 2, (const char *[]){"SELECT", name});
+        if (st < 0)
+            return st;
+        bool refused = reply.type == RESP_REPLY_ERROR, absent = client_error_is(&reply, "ERR");
+        resp_reply_free(&reply);
+        if (absent && number > 0)
+            return 0;
+        if (refused)
+            break;
+        snprintf(s->database, sizeof(s->database), "%s", name);
+        st = ask(s, "refuses INFO and DBSIZE", 1, (const char *[]){"DBSIZE"}, failure, &reply);
+        if (st < 0)
+            return st;
+        if (reply.integer > 0)
+            keyspaces_add(&s->databases, name, (uint64_t)reply.integer);
+        resp_reply_free(&reply);
+    }
+    return failure_set(failure, ST_DENIED,
+                       "%s does not show its databases: allow its user INFO, or SELECT and DBSIZE.",
+                       s->name);
+}
+
 int redis_source_list(struct redis_source *s, bool count, struct failure *failure)
 {
+    int st = 0;
     keyspaces_free(&s->databases);
-    return s->is_cluster ? 0 : keyspaces_list(&s->client, count, failure, &s->databases);
+    for (size_t i = 0; st == 0 && i < s->node_count; i++) {
+        struct keyspaces list = {0};
+        st = s->is_cluster ? redis_source_use(s, i, "0", failure) : 0;
+        if (st == 0)
+            st = keyspaces_list(&s->client, count, failure, &list);
+        if (st == ST_UNSUPPORTED)
+            st = probe_databases(s, failure);
+        for (size_t k = 0; k < list.count; k++)
+            keyspaces_add(&s->databases, list.rows[k].name, list.rows[k].keys);
+        keyspaces_free(&list);
+    }
+    return st;
 }
 
 struct scan_from redis_source_scan(struct redis_source *s)

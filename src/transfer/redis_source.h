@@ -20,6 +20,8 @@ struct redis_source {
     struct address nodes[REDIS_SOURCE_NODES_MAX]; /* masters; of a server alone: itself */
     size_t node_count;
     unsigned slots_missing;     /* that no master has */
+    uint64_t layout;            /* a checksum of the slots and their masters, at the start */
+    bool slots_moved;           /* after redis_source_check_slots() */
     struct keyspaces databases; /* after redis_source_list() */
 };
 
@@ -32,6 +34,9 @@ void redis_source_close(struct redis_source *source); /* NULL is allowed */
 /* Connects to node i and uses a database there. */
 int redis_source_use(struct redis_source *source, size_t i, const char *database,
                      struct failure *failure);
-/* Which databases there are, as keyspaces_list() has it; a cluster has one. */
+/* To be called when a node has been read. A key that moves to a node that was read earlier is
+ * missed without any error, so this notes whether slots have moved or are moving. */
+int redis_source_check_slots(struct redis_source *source, struct failure *failure);
+/* The databases of all nodes, as keyspaces_list() has them. */
 int redis_source_list(struct redis_source *source, bool count, struct failure *failure);
 struct scan_from redis_source_scan(struct redis_source *source);

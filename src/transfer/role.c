@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "client/moment.h"
+#include "transfer/label.h"
 
 static const struct {
     const char *name;
@@ -270,6 +271,12 @@ static bool is_nothing(struct slice text)
            slice_equal(text, slice_str("-1")) || role_resembles(text, slice_str("null"));
 }
 
+static bool contradicts(enum entry_unit unit, int role)
+{
+    return unit == ENTRY_UNIT_IGNORED || (unit == ENTRY_UNIT_S && role == ROLE_TTL_MS) ||
+           (unit == ENTRY_UNIT_MS && role == ROLE_TTL_S);
+}
+
 int role_take_expiry(const struct slice texts[ROLE_COUNT],
                      const struct slice field_names[ROLE_COUNT], const struct entry_fields *fields,
                      struct entry *entry, struct failure *failure)
@@ -290,6 +297,8 @@ int role_take_expiry(const struct slice texts[ROLE_COUNT],
                                                         : fields->ttl_unit,
                                    &entry->ttl_ms, &why);
         buffer_clear(&entry->unused_expiry);
+        if (contradicts(fields->ttl_unit, role) && texts[ROLE_TTL].len == 0)
+            entry->labels |= LABEL_TTL_UNIT;
         if (st == 0)
             return 0;
         failure_set(failure, st, "\"%.*s\": %s",

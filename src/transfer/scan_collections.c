@@ -7,12 +7,16 @@
 #include "base/mem.h"
 #include "client/interrupt.h"
 #include "client/now.h"
+#include "types/rdb_bytes.h"
 
-#define WINDOW_KEYS     32 /* whose first pages are asked for together */
-#define FIRST_PAGE_ROWS 100
-#define PAGE_BYTES      ((uint64_t)4 << 20) /* that later pages aim at */
+#define WINDOW_KEYS      32 /* whose first pages are asked for together */
+#define FIRST_PAGE_ROWS  100
+#define PAGE_BYTES       ((uint64_t)4 << 20)  /* that later pages aim at */
+#define WHOLE_LIST_BYTES ((uint64_t)32 << 20) /* of memory, for a list that is read at once */
+#define REPLY_ITEM_BYTES 96                   /* of memory, beside the item's own */
+#define OVERLAP_ROWS     16                   /* of a list's pages */
 
-#define REPLY_AUTO      __attribute__((cleanup(resp_reply_free)))
+#define REPLY_AUTO       __attribute__((cleanup(resp_reply_free)))
 
 /* The pages of a key's elements or entries, or of a group's pending entries. */
 struct pages {
@@ -21,8 +25,16 @@ struct pages {
     char cursor[STREAM_ID_TEXT_MAX + 1]; /* of a scan, or the next id; lists use `rows` */
     uint64_t rows;                       /* so far */
     uint64_t count;                      /* of the next page */
-    bool done, refused;
+    bool done;
+    const char *refusal; /* NULL: none */
+
+    /* Of a list: */
+    uint64_t last[OVERLAP_ROWS]; /* checksums of the latest rows, by position modulo the size */
+    bool repetitive;             /* an overlap would also have matched after a shift */
 };
+
+static const char list_shifted[] = "the list changed while it was read, and is too large to be "
+                                   "read at once: stop its writers, or use a snapshot or a backup";
 
 static const char *const page_commands[PART_REFUSED] = {
     [PART_HASH] = "HSCAN", [PART_SET] = "SSCAN",      [PART_LIST] = "LRANGE",
@@ -86,7 +98,8 @@ static int look_for_field_ttls(struct scan_collections *s, struct pages *p,
     if (ttls.type == RESP_REPLY_ERROR && !client_error_is(&ttls, "ERR"))
         return scan_unexpected(s->from, "HPTTL", &ttls, s->maker.failure);
     for (size_t i = 0; i < ttls.count; i++)
-        p->refused |= ttls.items[i].integer >= 0;
+        if (ttls.items[i].integer >= 0)
+            p->refusal = "Torc can't store a hash with field TTLs";
     if (ttls.type == RESP_REPLY_ERROR) /* it has no such command */
         s->field_ttls = FIELD_TTLS_NONE;
     if (s->field_ttls != FIELD_TTLS_UNKNOWN)
@@ -96,6 +109,34 @@ static int look_for_field_ttls(struct scan_collections *s, struct pages *p,
                 counts_any(&info, "subexpiry=") || counts_any(&info, "keys_with_volatile_items=");
     s->field_ttls = some ? FIELD_TTLS_SOME : FIELD_TTLS_NONE;
     return st;
+}
+
+/* --- the overlap of a list's pages --- */
+
+/* How many rows the next page repeats. */
+static uint64_t overlap_of(const struct pages *p)
+{
+    uint64_t rows = p->rows < p->count ? p->rows : p->count;
+    return p->kind != PART_LIST ? 0 : rows < OVERLAP_ROWS ? rows : OVERLAP_ROWS;
+}
+
+static uint64_t checksum_of(const struct resp_reply *row)
+{
+    return rdb_crc(row->len, resp_reply_text(row));
+}
+
+static void check_overlap(struct pages *p, const struct resp_reply *page)
+{
+    uint64_t overlap = overlap_of(p), first = p->rows - overlap, sums[OVERLAP_ROWS];
+    for (size_t i = 0; i < overlap; i++) {
+        sums[i] = p->last[(first + i) % OVERLAP_ROWS];
+        if (i >= page->count || checksum_of(&page->items[i]) != sums[i])
+            p->refusal = list_shifted;
+    }
+    for (size_t shift = 1; shift <= overlap / 2; shift++)
+        p->repetitive |= memcmp(sums, sums + shift, (overlap - shift) * sizeof(sums[0])) == 0;
+    for (size_t i = page->count; !p->done && i > overlap && page->count - i < OVERLAP_ROWS; i--)
+        p->last[(first + i - 1) % OVERLAP_ROWS] = checksum_of(&page->items[i - 1]);
 }
 
 /* --- pages --- */
@@ -113,7 +154,7 @@ static void ask_page(struct scan_collections *s, const struct pages *p)
     struct slice count = slice_make(digits[0], number_format_u64(digits[0], p->count));
     struct slice word = slice_str("COUNT"), end = slice_str("+");
     if (p->kind == PART_LIST) {
-        cursor = slice_make(digits[0], number_format_u64(digits[0], p->rows));
+        cursor = slice_make(digits[0], number_format_u64(digits[0], p->rows - overlap_of(p)));
         end = slice_make(digits[1], number_format_u64(digits[1], p->rows + p->count - 1));
         connection_queue(connection, 4, (struct slice[]){command, p->key, cursor, end});
     } else if (p->kind == PART_ENTRIES) {
@@ -173,11 +214,13 @@ static int take_page(struct scan_collections *s, struct pages *p, const struct r
         return scan_unexpected(s->from, page_commands[p->kind], reply, m->failure);
     if (scans)
         set_cursor(p, resp_reply_text(&reply->items[0]));
-    p->done = scans ? strcmp(p->cursor, "0") == 0 : rows->count < p->count;
+    p->done = scans ? strcmp(p->cursor, "0") == 0 : rows->count < overlap_of(p) + p->count;
+    if (p->kind == PART_LIST)
+        check_overlap(p, rows);
     int st = p->kind == PART_HASH && rows->count > 0 && s->field_ttls != FIELD_TTLS_NONE
                  ? look_for_field_ttls(s, p, rows)
                  : 0;
-    for (size_t i = 0; st == 0 && i < rows->count; i += width, p->rows++) {
+    for (size_t i = overlap_of(p); st == 0 && i < rows->count; i += width, p->rows++) {
         if (of_stream && !add_stream_row(m, p, &rows->items[i]))
             return scan_unexpected(s->from, page_commands[p->kind], reply, m->failure);
         for (size_t k = 0; !of_stream && k < width; k++)
@@ -192,7 +235,7 @@ static int take_page(struct scan_collections *s, struct pages *p, const struct r
 static int read_pages(struct scan_collections *s, struct pages *p)
 {
     int st = 0;
-    while (st == 0 && !p->done && !p->refused) {
+    while (st == 0 && !p->done && p->refusal == NULL) {
         REPLY_AUTO struct resp_reply reply = {0};
         if (interrupt_pending())
             return failure_set(s->maker.failure, ST_AGAIN, "interrupted.");
@@ -201,6 +244,31 @@ static int read_pages(struct scan_collections *s, struct pages *p)
         if (st == 0)
             st = take_page(s, p, &reply);
     }
+    return st;
+}
+
+/* Reads a list that is longer than its first page, which serves only as a sample of its rows. */
+static int read_long_list(struct scan_collections *s, struct pages *p,
+                          const struct resp_reply *head)
+{
+    REPLY_AUTO struct resp_reply before = {0}, after = {0}, tail = {0};
+    const struct slice llen[] = {slice_str("LLEN"), p->key};
+    const struct slice lrange[] = {slice_str("LRANGE"), p->key, slice_str("-10"), slice_str("-1")};
+    int st = call(s, ARRAY_SIZE(llen), llen, &before);
+    if (st == 0 && before.integer > PART_ROWS_MAX)
+        st = call(s, ARRAY_SIZE(lrange), lrange, &tail);
+    uint64_t at_head = bytes_of(head) / head->count;
+    uint64_t at_tail = tail.count > 0 ? bytes_of(&tail) / tail.count : 0;
+    uint64_t fit = WHOLE_LIST_BYTES / (REPLY_ITEM_BYTES + (at_head > at_tail ? at_head : at_tail));
+    if ((uint64_t)before.integer < fit)
+        p->count = fit;
+    if (st == 0)
+        st = read_pages(s, p);
+    if (st < 0 || !p->repetitive)
+        return st;
+    st = call(s, ARRAY_SIZE(llen), llen, &after);
+    if (after.integer != before.integer)
+        p->refusal = list_shifted;
     return st;
 }
 
@@ -281,16 +349,17 @@ static int read_key(struct scan_collections *s, const struct scan_key *key, stru
 {
     struct part_maker *m = &s->maker;
     part_begin(m, key->entry);
-    int st = take_page(s, p, first_page);
+    bool is_long_list = p->kind == PART_LIST && first_page->count >= FIRST_PAGE_ROWS;
+    int st = (is_long_list ? read_long_list : take_page)(s, p, first_page);
     if (st == 0)
         st = read_pages(s, p);
     if (st == 0 && key->type == TYPE_STREAM)
         st = read_stream_rest(s, p->rows);
     if (st < 0)
         return st;
-    s->counts->collections += m->row_count > 0;
-    s->counts->vanished += m->row_count == 0;
-    return p->refused ? part_refuse(m, "Torc can't store a hash with field TTLs") : part_end(m);
+    s->counts->collections += m->row_count > 0 && p->refusal == NULL && !m->too_long;
+    s->counts->vanished += m->row_count == 0 && !m->too_long;
+    return p->refusal != NULL ? part_refuse(m, "%s", p->refusal) : part_end(m);
 }
 
 int scan_collections_read(struct scan_collections *s, const struct scan_key *keys, size_t count)

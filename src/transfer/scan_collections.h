@@ -1,5 +1,10 @@
 /* Reads collections from a running server by ordinary commands, page by page, and makes parts of
- * them. A collection that changes meanwhile is not of one moment. */
+ * them. A collection that changes meanwhile is not of one moment, but has each element that was
+ * there all the time.
+ *
+ * Cursors and ids guarantee that. A list has only positions, which a pop or push at its head
+ * shifts. So a list is read by one command. If it is too large for that, its pages overlap, and it
+ * is refused when they don't match. */
 #pragma once
 
 #include "transfer/scan.h"
@@ -18,5 +23,6 @@ struct scan_collections {
     enum field_ttls field_ttls; /* whether any hash of the server has them */
 };
 
-/* No reply is awaited before or after. A hash with field TTLs ends with PART_REFUSED. */
+/* No reply is awaited before or after. A hash with field TTLs, or a list that has shifted, ends
+ * with PART_REFUSED. */
 int scan_collections_read(struct scan_collections *s, const struct scan_key *keys, size_t count);

@@ -141,6 +141,7 @@ int snapshot_read(struct snapshot *s, uint64_t first, entry_visit visit, void *c
     }
     s->functions = file.functions;
     s->module_records = file.module_records;
+    s->slot_imports = file.slot_imports;
     buffer_free(&file.key);
     part_maker_free(&r.maker);
     return r.in.why != NULL ? explain(s, &r.in, failure) : r.in.status;

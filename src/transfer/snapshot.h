@@ -13,7 +13,7 @@ struct snapshot {
 
     /* While a key is visited: `line` counts keys from 1, and is that of the next one. */
     struct input_place behind;
-    uint64_t functions, module_records; /* that were passed over */
+    uint64_t functions, module_records, slot_imports; /* that were passed over */
 };
 
 /* Refuses the options of text files. A regular file is read once to its end, so that a damaged one

@@ -11,6 +11,7 @@
 #include "transfer/foreign.h"
 #include "transfer/json_scan.h"
 #include "transfer/jsonl.h"
+#include "transfer/label.h"
 
 #define SLACK_BYTES (1u << 20) /* of a record, beside its key and its value */
 
@@ -128,6 +129,8 @@ int source_next(struct source *s, struct failure *failure, const struct entry **
             st = parse(s, record, failure);
         if (st == ST_NOTFOUND)
             continue;
+        if (st == 0)
+            label_settle(&s->entry);
         *ret_entry = st == 0 ? &s->entry : NULL;
         return 0;
     }
