@@ -196,10 +196,28 @@ static enum rights whole_allowed(const struct user_part *part, const struct comm
 
 /* --- a command --- */
 
+static bool part_command(const struct user_part *part, const struct command *cmd)
+{
+    return part->commands[cmd->id / 64] >> cmd->id % 64 & 1;
+}
+
+/* Whether a rule with that sign names the command or its container. */
+static bool part_names(const struct user_part *part, char sign, const struct command *cmd)
+{
+    for (unsigned i = 0; i < part->rules.count; i++) {
+        const struct user_item *rule = &part->rules.at[i];
+        size_t len = rule->len - 1;
+        if (rule->text[0] == sign && strncmp(cmd->name, rule->text + 1, len) == 0 &&
+            (cmd->name[len] == '\0' || cmd->name[len] == '|'))
+            return true;
+    }
+    return false;
+}
+
 static bool command_allowed(const struct user_part *part, const struct command *cmd,
                             const struct slice *argv, int argc)
 {
-    if (part->commands[cmd->id / 64] >> cmd->id % 64 & 1)
+    if (part_command(part, cmd))
         return true;
     for (unsigned i = 0; argc > 1 && i < part->rules.count; i++) {
         const struct user_item *rule = &part->rules.at[i];
@@ -208,6 +226,16 @@ static bool command_allowed(const struct user_part *part, const struct command *
             return true;
     }
     return false;
+}
+
+/* In Redis, `+@all -select` confines a user to database 0. So -select also forbids KEYSPACE USE,
+ * unless a rule names that. */
+static bool use_allowed(const struct user_part *part, const struct command *use, struct slice name)
+{
+    const struct slice argv[] = {slice_str("select"), name};
+    const struct command *select = command_find(argv[0]);
+    return !part_names(part, '-', select) || part_names(part, '+', use) ||
+           command_allowed(part, select, argv, ARRAY_SIZE(argv));
 }
 
 static bool channels_allowed(const struct user_part *part, const struct command *cmd,
@@ -241,6 +269,8 @@ static enum rights part_check(const struct user_part *part, const struct command
 {
     if (!(cmd->flags & CMD_NO_AUTH) && !command_allowed(part, cmd, argv, argc))
         return RIGHTS_NO_COMMAND;
+    if (unlikely(cmd->does == DO_keyspace_use) && !use_allowed(part, cmd, argv[2]))
+        return RIGHTS_NO_COMMAND;
     if (!keys_allowed(part, cmd, argv, argc, ret_arg))
         return RIGHTS_NO_KEY;
     if (!channels_allowed(part, cmd, argv, argc, ret_arg))
@@ -271,10 +301,21 @@ enum rights rights_check(const struct user *u, const struct command *cmd, const 
     return result;
 }
 
-bool rights_key(const struct user *u, struct slice key, uint8_t access)
+bool rights_by_name(const struct user *u, const struct command *cmd, const struct slice *argv,
+                    int argc)
+{
+    int arg;
+    for (unsigned i = 0; i < u->part_count; i++)
+        if (part_names(&u->parts[i], '+', cmd) &&
+            part_check(&u->parts[i], cmd, argv, argc, &arg) == RIGHTS_YES)
+            return true;
+    return false;
+}
+
+bool rights_shows_key(const struct user *u, const struct command *cmd, struct slice key)
 {
     for (unsigned i = 0; i < u->part_count; i++)
-        if (part_key(&u->parts[i], key, access))
+        if (part_command(&u->parts[i], cmd) && part_key(&u->parts[i], key, COMMAND_READS))
             return true;
     return false;
 }
@@ -289,6 +330,26 @@ bool rights_channel(const struct user *u, struct slice name, bool pattern)
 
 /* --- messages --- */
 
+static bool part_allows(const struct user_part *part, const char *command)
+{
+    return part_command(part, command_find(slice_str(command)));
+}
+
+static bool event_allowed(const struct user *u, struct slice channel, struct slice key)
+{
+    for (const struct user_part *part = u->parts; part < u->parts + u->part_count; part++) {
+        if (!part_key(part, key, COMMAND_READS))
+            continue;
+        if (u->part_count == 1 ||
+            part_allows(part, "get")) /* a single set allowed the subscription */
+            return true;
+        if ((part_allows(part, "subscribe") || part_allows(part, "psubscribe")) &&
+            part_channel(part, channel, false))
+            return true;
+    }
+    return false;
+}
+
 /* `__keyspace@DB__:KEY`: a name of a keyspace may have `__:` in it, so each way to read the channel
  * has to be allowed. */
 static bool names_readable_key(const struct user *u, struct slice channel)
@@ -296,7 +357,7 @@ static bool names_readable_key(const struct user *u, struct slice channel)
     const uint8_t *end = channel.data + channel.len, *at = channel.data;
     while ((at = memmem(at, (size_t)(end - at), "__:", 3)) != NULL) {
         at += 3;
-        if (!rights_key(u, slice_make(at, (size_t)(end - at)), COMMAND_READS))
+        if (!event_allowed(u, channel, slice_make(at, (size_t)(end - at))))
             return false;
     }
     return true;
@@ -307,6 +368,6 @@ bool rights_message(const struct user *u, struct slice channel, struct slice mes
     if (begins_with(channel, slice_str("__keyspace@")))
         return names_readable_key(u, channel);
     if (begins_with(channel, slice_str("__keyevent@")))
-        return rights_key(u, message, COMMAND_READS);
+        return event_allowed(u, channel, message);
     return true;
 }

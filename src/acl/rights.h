@@ -28,9 +28,16 @@ enum rights {
 enum rights rights_check(const struct user *u, const struct command *cmd, const struct slice *argv,
                          int argc, int *ret_arg);
 
-bool rights_key(const struct user *u, struct slice key, uint8_t access);
+/* Whether a rule set allows it that names the command or its container, as +etcd does. A category
+ * is not enough. */
+bool rights_by_name(const struct user *u, const struct command *cmd, const struct slice *argv,
+                    int argc);
+
+/* For a command that filters its reply: whether one rule set allows it and may read the key. */
+bool rights_shows_key(const struct user *u, const struct command *cmd, struct slice key);
 /* What a subscription stands for: a channel, or a pattern, which has to be one of the user's. */
 bool rights_channel(const struct user *u, struct slice name, bool pattern);
 /* Whether a message may be shown to a subscriber: of events of keys (command/notices.h) only those
- * of keys that the user may read. Any other may: the subscription was allowed. */
+ * of keys that the user may read, by a rule set that allows GET or a subscription to the channel.
+ * Any other may: the subscription was allowed. */
 bool rights_message(const struct user *u, struct slice channel, struct slice message);

@@ -267,7 +267,7 @@ static bool is_permitted(const struct reading *x)
     if (!permit_command(c->session, c->command, argv, 2 + (x->mode == HISTORY_EVENTS), error))
         reply_error(c, "%s", error);
     else if (x->cursor.filter == HISTORY_KEY &&
-             !rights_key(c->session->user, buffer_slice(&x->cursor.text), COMMAND_READS))
+             !rights_shows_key(c->session->user, c->command, buffer_slice(&x->cursor.text)))
         reply_error(c, "NOPERM this user has no permissions to read the cursor's key");
     else
         return true;
@@ -450,7 +450,7 @@ static void take_events(struct reading *x, uint16_t partition, struct history_an
         struct slice row = reader_bytes(&a->events);
         struct history_event e;
         CHECK(history_event_decode(row, &e)); /* history_answer_decode() has seen it */
-        if (!s->unrestricted && !rights_key(s->user, e.key, COMMAND_READS))
+        if (!s->unrestricted && !rights_shows_key(s->user, x->call->command, e.key))
             continue;
         found.id = found.number - e.position;
         found.last = a->state != HISTORY_SPLIT;

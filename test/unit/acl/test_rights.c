@@ -216,6 +216,12 @@ static void rights_are_as_the_rules_say(void **state)
         {"+@all -config|set ~*", "config get x", '+'},
         {"+select|0", "select 0", '+'},
         {"+select|0", "select 1", 'y'},
+        {"+@all -select", "keyspace use 1", 'y'},
+        {"+@all -select +select|1", "keyspace use 1", '+'},
+        {"+@all -select +select|1", "keyspace use jobs", 'y'},
+        {"+@all -select +keyspace|use", "keyspace use jobs", '+'},
+        {"+@all -select +@connection", "keyspace use jobs", '+'},
+        {"+@torc", "keyspace use jobs", '+'},
         {"+@read ~a (+set ~b)", "set b 1", '+'},
         {"+@read ~a (+set ~b)", "set a 1", 'k'},
         {"+@read ~a (+set ~b)", "get b", 'k'},
@@ -396,6 +402,27 @@ static void events_are_of_keys_one_may_read(void **state)
     user_unref(u);
 }
 
+static void events_do_not_mix_rule_sets(void **state)
+{
+    static const struct {
+        const char *rules;
+        bool shown;
+    } cases[] = {
+        {"~a &* +@all (~* +exists)", false},
+        {"~a &* +@all (~* &* +exists)", false},
+        {"~a &* +@all (~* &news +subscribe)", false},
+        {"~a &* +@all (~b &__key* +psubscribe)", true},
+        {"&* +subscribe (~b +get)", true},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct user *u = user_of(cases[i].rules);
+        if (rights_message(u, slice_str("__keyspace@0__:b"), slice_str("set")) != cases[i].shown ||
+            rights_message(u, slice_str("__keyevent@0__:set"), slice_str("b")) != cases[i].shown)
+            fail_msg("%s", cases[i].rules);
+        user_unref(u);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -409,6 +436,7 @@ int main(void)
         cmocka_unit_test(released_rules_are_taken),
         cmocka_unit_test(passwords_are_compared),
         cmocka_unit_test(events_are_of_keys_one_may_read),
+        cmocka_unit_test(events_do_not_mix_rule_sets),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
