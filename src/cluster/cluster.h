@@ -102,6 +102,7 @@ struct cluster_options {
     uint16_t client_port, peer_port, weight;
     uint16_t etcd_port; /* 0: it serves none */
     bool clients_here;  /* it listens to clients of its own machine only */
+    struct cluster_token_key token_key;
     uint16_t version_min, version_max;
     uint64_t features;
     unsigned expect; /* found with so many; 0: don't */

@@ -5,8 +5,10 @@
  *   u8 format 1 | u8 flags | u8 expect | u64 cluster | u64 seen | u64 promised | u64 features
  *   | u64 birth | u16 client port | u16 weight | u16 partitions | u8 length | name
  *   | cluster 0: what it founds (cluster/cluster_founding.h); else u8 more flags | u16 etcd port
+ *   | with more flag 2: the key of its tokens (struct cluster_token_key)
  *
- * The last two are left out while both are 0, and the port while it is. Older builds ignore it.
+ * More flags and port are left out while both are 0, and the port while it is. Older builds ignore
+ * the port and the key.
  *
  * flags: 1 asks to be let in, 2 has data of its own, 4 takes no leaderships: it is about to stop,
  * or has just started and applies its log, 8 has looked for data, 16 has no room on its disk but
@@ -38,10 +40,15 @@
 #define META_DISK_HUNG    64
 #define META_CUT          128
 #define MORE_UNWRITABLE   1
+#define MORE_TOKEN_KEY    2
+#define MORE_BYTES        3 /* flags and port */
 
 _Static_assert(META_HEAD_BYTES + CLUSTER_NAME_BYTES_MAX + CLUSTER_FOUNDING_TIMED_BYTES <=
                    MEMBER_META_BYTES_MAX,
                "it fits");
+_Static_assert(META_HEAD_BYTES + CLUSTER_NAME_BYTES_MAX + MORE_BYTES + CLUSTER_TOKEN_KEY_BYTES <=
+                   MEMBER_META_BYTES_MAX,
+               "the key fits");
 
 /* A node was there so long after anything came over the links to and from it: they are broken.
  * While they work something comes each second. */
@@ -113,9 +120,12 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
     if (c->id == 0)
         cluster_founding_put(out, c->founding);
     else if (node_unwritable(c->shard->node) || o->etcd_port != 0)
-        buffer_append_u8(out, node_unwritable(c->shard->node) ? MORE_UNWRITABLE : 0);
+        buffer_append_u8(out, (node_unwritable(c->shard->node) ? MORE_UNWRITABLE : 0) |
+                                  (o->token_key.present ? MORE_TOKEN_KEY : 0));
     if (c->id != 0 && o->etcd_port != 0)
         buffer_append_u16(out, o->etcd_port);
+    if (c->id != 0 && o->token_key.present)
+        buffer_append(out, o->token_key.bytes, CLUSTER_TOKEN_KEY_BYTES);
 }
 
 void cluster_meta_set_hung(uint8_t *meta, size_t len, bool hung)
@@ -156,7 +166,11 @@ static bool meta_decode(struct slice bytes, struct cluster_meta *ret_meta)
     size_t rest = bytes.len - META_HEAD_BYTES - name;
     m.founding = cluster_founding_get(slice_make(at, rest));
     m.unwritable = m.cluster != 0 && rest > 0 && (at[0] & MORE_UNWRITABLE) != 0;
-    m.etcd_port = m.cluster != 0 && rest >= 3 ? bytes_get_u16(at + 1) : 0;
+    m.etcd_port = m.cluster != 0 && rest >= MORE_BYTES ? bytes_get_u16(at + 1) : 0;
+    m.token_key.present = m.etcd_port != 0 && (at[0] & MORE_TOKEN_KEY) != 0 &&
+                          rest >= MORE_BYTES + CLUSTER_TOKEN_KEY_BYTES;
+    if (m.token_key.present)
+        memcpy(m.token_key.bytes, at + MORE_BYTES, CLUSTER_TOKEN_KEY_BYTES);
     *ret_meta = m;
     return true;
 }
@@ -223,6 +237,7 @@ static struct cluster_known known_make(const struct cluster_gossip *g)
         k.peer.entering = k.meta.cluster == 0 || k.meta.promised != 0;
         k.peer.disk_short = k.meta.disk_short;
         k.peer.etcd_port = k.meta.etcd_port;
+        k.peer.token_key = k.meta.token_key;
         k.peer.clients_here = k.meta.clients_here;
         k.peer.disk_hung = k.meta.disk_hung;
         k.peer.unwritable = k.meta.unwritable;

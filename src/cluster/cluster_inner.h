@@ -51,6 +51,7 @@ struct cluster_meta {
     uint64_t seen, promised; /* hashes of sets of founders; 0: none */
     uint64_t features, birth;
     uint16_t client_port, etcd_port, weight, partitions;
+    struct cluster_token_key token_key;
     struct cluster_founding founding;
     char name[CLUSTER_NAME_BYTES_MAX + 1];
 };

@@ -42,6 +42,14 @@ static inline uint64_t cluster_sought_id(struct slice address)
     return hash_bytes(0, address.data, address.len) | 1; /* not 0 */
 }
 
+#define CLUSTER_TOKEN_KEY_BYTES 12 /* all that gossip has left beside the longest name */
+
+/* What a node without a cluster secret signs the etcd port's tokens with. No client may see it. */
+struct cluster_token_key {
+    bool present;
+    uint8_t bytes[CLUSTER_TOKEN_KEY_BYTES];
+};
+
 struct cluster_peer {
     uint64_t node;
     uint64_t boot;
@@ -61,6 +69,7 @@ struct cluster_peer {
     bool clients_here; /* it listens to clients of its own machine only, at 127.0.0.1 */
     uint8_t bar;       /* enum cluster_bar */
     uint64_t sought;   /* the JOIN that named its address; 0: none, or several */
+    struct cluster_token_key token_key;
 };
 
 #define CLUSTER_WAITS_BYTES 150

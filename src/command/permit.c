@@ -3,7 +3,9 @@
 #include <stdio.h>
 
 #include "acl/rights.h"
+#include "base/number.h"
 #include "command/audit.h"
+#include "command/db_number.h"
 #include "command/pubsub.h"
 #include "command/sentinel.h"
 #include "node/config.h"
@@ -59,6 +61,36 @@ static const char *first_pattern(const struct slice *argv, int argc)
     return i < argc && slice_is_word(argv[i], "by") ? "BY" : "GET";
 }
 
+static bool may_run(const struct user *u, const struct slice *argv, int argc)
+{
+    int arg;
+    return rights_check(u, command_resolve(argv, argc), argv, argc, &arg) == RIGHTS_YES;
+}
+
+/* Whether the user could get into that keyspace at the client port. */
+static bool may_choose(const struct front *f, const struct user *u, struct slice name)
+{
+    const struct slice use[] = {slice_str("keyspace"), slice_str("use"), name};
+    int db = db_by_name(f->shard, name);
+    if (db == 0 || may_run(u, use, ARRAY_SIZE(use)))
+        return true;
+    if (db < 0)
+        return false;
+    char text[NUMBER_TEXT_MAX];
+    unsigned number = db_number_shown(f->node, (unsigned)db);
+    const struct slice select[] = {slice_str("select"),
+                                   slice_make(text, number_format_i64(text, number))};
+    return db_by_number(f->shard, number) == db && may_run(u, select, ARRAY_SIZE(select));
+}
+
+bool permit_etcd_port(const struct front *f, const struct user *u, const struct command *cmd,
+                      const struct slice *argv, int argc)
+{
+    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
+    return cmd->group != GROUP_ETCD || rights_by_name(u, cmd, argv, argc) ||
+           may_choose(f, u, slice_str(settings->etcd_keyspace));
+}
+
 bool permit_command(struct session *s, const struct command *cmd, const struct slice *argv,
                     int argc, char error[PERMIT_TEXT_BYTES])
 {
@@ -68,6 +100,9 @@ bool permit_command(struct session *s, const struct command *cmd, const struct s
     if (unlikely(s->front->rights_since_us != 0) && is_stale(s->front, cmd, argv, argc, error))
         return false;
     enum rights rights = rights_check(s->user, cmd, argv, argc, &arg);
+    if (unlikely(s->of_etcd_port) && rights == RIGHTS_YES &&
+        !permit_etcd_port(s->front, s->user, cmd, argv, argc))
+        rights = RIGHTS_NO_COMMAND;
     switch (rights) {
     case RIGHTS_YES:
         return true;

@@ -115,6 +115,7 @@ struct session {
     bool authenticated;
     bool unrestricted; /* ... its user may do everything, and nobody wants to know what it does */
     bool internal;     /* permit_internal() */
+    bool of_etcd_port; /* the server chose its keyspace: permit_etcd_port() */
     bool peer_local, no_evict, no_touch;
     uint8_t level;   /* CONSISTENCY: enum cluster_level */
     bool counts_own; /* DBSIZE is of the slots that this node serves (cluster_client.h) */

@@ -30,6 +30,7 @@ struct grpc_port;
 
 struct grpc_port_options {
     struct slice secret; /* of the cluster, for tokens; not kept */
+    bool secret_is_own;  /* the cluster has none: `secret` is this node's cluster_token_key */
     /* After each run of a session, which may have let another shard hold this one. May be NULL. */
     void (*yield)(void *ctx);
     /* Whether client-output-memory has room for more. NULL: it always has. */

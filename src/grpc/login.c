@@ -4,8 +4,11 @@
  *   hexadecimal of: be64 expiry in ms | MAC | user's name
  *
  * The MAC is BLAKE2b, keyed by the cluster's secret, of the expiry, the name and the user's
- * passwords. So a changed password ends its tokens. A standalone node without a secret draws a key
- * at each start: otherwise the hashes that ACL LIST shows would be enough to make a token. */
+ * passwords. So a changed password ends its tokens.
+ *
+ * The hashes that ACL LIST shows must not be enough to make a token. So without a secret, a
+ * standalone node draws a key at each start. A member signs with its own random key, and accepts
+ * those that the other nodes announce in gossip, which never leaves the machine then. */
 #include <sodium/crypto_generichash.h>
 #include <sodium/utils.h>
 
@@ -25,21 +28,31 @@
     "torc: no password is set, so only this machine is served: set a password, or switch the " \
     "setting protected-mode off"
 
-void grpc_login_secret(struct grpc_port *port, struct slice secret)
+static void derive_key(struct slice secret, uint8_t ret_key[GRPC_SECRET_BYTES])
+{
+    crypto_generichash(ret_key, GRPC_SECRET_BYTES, secret.data, secret.len, NULL, 0);
+}
+
+void grpc_login_secret(struct grpc_port *port, struct slice secret, bool is_own)
 {
     struct env *env = port->front->shard->env;
-    crypto_generichash(port->cluster_secret, GRPC_SECRET_BYTES, secret.data, secret.len, NULL, 0);
+    port->secret_is_own = is_own;
+    derive_key(secret, port->cluster_secret);
     memcpy(port->standalone_secret, port->cluster_secret, GRPC_SECRET_BYTES);
-    for (size_t at = 0; secret.len == 0 && at < GRPC_SECRET_BYTES; at += 8)
+    for (size_t at = 0; is_own && at < GRPC_SECRET_BYTES; at += 8)
         bytes_put_be64(port->standalone_secret + at, env->ops->random(env));
 }
 
-static void make_mac(const struct grpc_port *port, const struct user *u, const uint8_t expiry[8],
-                     uint8_t ret_mac[MAC_BYTES])
+static const uint8_t *signing_key(const struct grpc_port *port)
+{
+    return cluster_view_clustered(port->front->shard->view) ? port->cluster_secret
+                                                            : port->standalone_secret;
+}
+
+static void make_mac(const struct grpc_port *port, const uint8_t key[GRPC_SECRET_BYTES],
+                     const struct user *u, const uint8_t expiry[8], uint8_t ret_mac[MAC_BYTES])
 {
     const char *setting = u == port->front->users->preset ? grpc_settings(port)->password : "";
-    const uint8_t *key = cluster_view_clustered(port->front->shard->view) ? port->cluster_secret
-                                                                          : port->standalone_secret;
     crypto_generichash_state state;
     crypto_generichash_init(&state, key, GRPC_SECRET_BYTES, MAC_BYTES);
     crypto_generichash_update(&state, expiry, 8);
@@ -63,10 +76,36 @@ static bool has_tokens(const struct grpc_port *port, const struct user *u)
            grpc_settings(port)->tls_auth_clients_user == TLS_USER_OFF;
 }
 
+static bool is_signed_with(const struct grpc_port *port, const uint8_t key[GRPC_SECRET_BYTES],
+                           const struct user *u, const uint8_t head[TOKEN_HEAD_BYTES])
+{
+    uint8_t mac[MAC_BYTES];
+    make_mac(port, key, u, head, mac);
+    return sodium_memcmp(mac, head + 8, MAC_BYTES) == 0;
+}
+
+static bool is_signed_by_peer(const struct grpc_port *port, const struct user *u,
+                              const uint8_t head[TOKEN_HEAD_BYTES])
+{
+    const struct cluster_view *view = port->front->shard->view;
+    if (!port->secret_is_own || !cluster_view_clustered(view))
+        return false;
+    for (unsigned i = 0; i < view->peer_count; i++) {
+        const struct cluster_token_key *announced = &view->peers[i].token_key;
+        uint8_t key[GRPC_SECRET_BYTES];
+        if (!announced->present)
+            continue;
+        derive_key(slice_make(announced->bytes, sizeof(announced->bytes)), key);
+        if (is_signed_with(port, key, u, head))
+            return true;
+    }
+    return false;
+}
+
 /* NULL: it is forged, expired or outdated. */
 static const struct user *user_of_token(const struct grpc_port *port, struct slice token)
 {
-    uint8_t bytes[TOKEN_BYTES_MAX], mac[MAC_BYTES];
+    uint8_t bytes[TOKEN_BYTES_MAX];
     size_t len;
     if (sodium_hex2bin(bytes, sizeof(bytes), (const char *)token.data, token.len, NULL, &len,
                        NULL) < 0 ||
@@ -76,8 +115,9 @@ static const struct user *user_of_token(const struct grpc_port *port, struct sli
                                       slice_make(bytes + TOKEN_HEAD_BYTES, len - TOKEN_HEAD_BYTES));
     if (!has_tokens(port, u))
         return NULL;
-    make_mac(port, u, bytes, mac);
-    return sodium_memcmp(mac, bytes + 8, MAC_BYTES) == 0 ? u : NULL;
+    if (is_signed_with(port, signing_key(port), u, bytes))
+        return u;
+    return is_signed_by_peer(port, u, bytes) ? u : NULL;
 }
 
 static void reply_token(struct grpc_call *call, const struct user *u)
@@ -86,7 +126,7 @@ static void reply_token(struct grpc_call *call, const struct user *u)
     char text[2 * TOKEN_BYTES_MAX + 1];
     size_t len = strlen(u->name);
     bytes_put_be64(bytes, front_wall_ms(call->port->front) + TOKEN_MS);
-    make_mac(call->port, u, bytes, bytes + 8);
+    make_mac(call->port, signing_key(call->port), u, bytes, bytes + 8);
     memcpy(bytes + TOKEN_HEAD_BYTES, u->name, len);
     sodium_bin2hex(text, sizeof(text), bytes, TOKEN_HEAD_BYTES + len);
     size_t begun = grpc_reply_begin(call, 0);
@@ -183,9 +223,10 @@ void grpc_login_call(struct grpc_call *call, struct slice token)
 bool grpc_login_may(const struct grpc_call *call, const struct slice *argv, int argc)
 {
     const struct user *u = users_find(call->port->front->users, slice_str(call->user->name));
+    const struct command *cmd = command_resolve(argv, argc);
     int arg;
-    return u != NULL && u->on &&
-           rights_check(u, command_resolve(argv, argc), argv, argc, &arg) == RIGHTS_YES;
+    return u != NULL && u->on && rights_check(u, cmd, argv, argc, &arg) == RIGHTS_YES &&
+           permit_etcd_port(call->port->front, u, cmd, argv, argc);
 }
 
 static bool may_go_on(const struct grpc_call *call)

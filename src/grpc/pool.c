@@ -164,6 +164,7 @@ static struct pool_session *session_open(struct pool *pool)
     ps->pool = pool;
     ps->session = session_create(pool->set->front, &options);
     ps->session->lib_name = mem_strdup("etcd-port");
+    ps->session->of_etcd_port = true;
     ps->reader = resp_reply_reader_create(&resp_reply_default_limits);
     ps->keyspace = o->logs_in ? KEYSPACE_SELECTED : KEYSPACE_NONE;
     list_init(&ps->sent);

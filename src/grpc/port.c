@@ -228,7 +228,7 @@ struct grpc_port *grpc_port_create(struct front *front, const struct grpc_port_o
     pool_init(&port->upkeep_pool, &port->pools,
               &(struct pool_options){1, 1, .peer = "etcd-upkeep:0", .local = "etcd-port:0"});
     pool_asker_init(&port->upkeep, upkeep_done);
-    grpc_login_secret(port, options->secret);
+    grpc_login_secret(port, options->secret, options->secret_is_own);
     port->watches = watches_create(port);
     timer_arm(port);
     return port;

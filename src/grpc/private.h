@@ -47,6 +47,7 @@ struct grpc_port {
     struct users *users; /* by which the rights of streaming calls were checked */
     /* The keys of tokens: */
     uint8_t cluster_secret[GRPC_SECRET_BYTES], standalone_secret[GRPC_SECRET_BYTES];
+    bool secret_is_own;
     bool draining;
 };
 
@@ -156,7 +157,7 @@ void grpc_put_status(const struct grpc_port *port, struct buffer *out, int64_t r
 
 /* --- login.c --- */
 
-void grpc_login_secret(struct grpc_port *port, struct slice secret);
+void grpc_login_secret(struct grpc_port *port, struct slice secret, bool is_own);
 void grpc_login_certificate(struct grpc_client *client, const char *name);
 void grpc_login_call(struct grpc_call *call, struct slice token); /* sets its user, or ends it */
 void grpc_login_take(struct grpc_call *call, struct slice message);

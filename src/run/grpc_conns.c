@@ -9,8 +9,10 @@
 #include "base/status.h"
 #include "net/http2.h"
 #include "net/listener.h"
+#include "net/os.h"
 #include "net/peers.h"
 #include "run/shard_thread.h"
+#include "store/disk.h"
 #include "tls/tls.h"
 
 #define INPUT_BYTES       (64u << 10)  /* of a connection in a turn */
@@ -18,6 +20,7 @@
 #define OUTPUT_KEEP_BYTES 4096
 #define WAIT_US           50000 /* of output that may wait for more */
 #define TICK_US           1000000
+#define TOKEN_KEY_FILE    "token-key"
 /* Only a call can be told why protected mode refuses it. So a few such connections stay a while. */
 #define DENIED_MAX 16
 #define DENIED_S   2
@@ -44,6 +47,7 @@ struct grpc_conns {
     struct env_timer tick;
     struct list_head conns, output;
     struct buffer secret; /* until the port is made */
+    struct cluster_token_key token_key;
     uint8_t input[INPUT_BYTES];
 };
 
@@ -284,14 +288,38 @@ static int read_secret(const struct settings *s, struct buffer *out, char error[
     return st;
 }
 
-int grpc_conns_open(struct shard_thread *t, const struct settings *s, struct grpc_conns **ret_conns,
-                    char error[CONFIG_ERROR_BYTES])
+/* The key has its own file, so that tokens outlast a restart and no snapshot holds it. If the file
+ * can't be read or written, clients only have to log in again. */
+static struct cluster_token_key load_token_key(struct disk *disk)
+{
+    struct cluster_token_key key = {.present = true};
+    MEM_AUTO uint8_t *stored = NULL;
+    size_t len;
+    if (disk != NULL &&
+        disk_read_file(disk, TOKEN_KEY_FILE, sizeof(key.bytes), &stored, &len) == 0 &&
+        len == sizeof(key.bytes)) {
+        memcpy(key.bytes, stored, len);
+        return key;
+    }
+    for (size_t i = 0; i < sizeof(key.bytes); i++)
+        key.bytes[i] = (uint8_t)os_random();
+    if (disk != NULL)
+        (void)disk_replace_file(disk, TOKEN_KEY_FILE, slice_make(key.bytes, sizeof(key.bytes)));
+    return key;
+}
+
+int grpc_conns_open(struct shard_thread *t, const struct settings *s, struct disk *disk,
+                    struct grpc_conns **ret_conns, char error[CONFIG_ERROR_BYTES])
 {
     struct grpc_conns *all = mem_zalloc(sizeof(*all));
     all->thread = t;
     list_init(&all->conns);
     list_init(&all->output);
     int st = read_secret(s, &all->secret, error);
+    if (st == 0 && all->secret.len == 0) {
+        all->token_key = load_token_key(disk);
+        buffer_append(&all->secret, all->token_key.bytes, sizeof(all->token_key.bytes));
+    }
     if (st == 0)
         st = listener_open(s->etcd_address, (unsigned)s->etcd_port, (int)s->tcp_backlog, 1,
                            "--etcd-port", &all->sockets, error);
@@ -312,6 +340,11 @@ unsigned grpc_conns_port(const struct grpc_conns *all)
     return all != NULL ? all->sockets.port : 0;
 }
 
+struct cluster_token_key grpc_conns_token_key(const struct grpc_conns *all)
+{
+    return all != NULL ? all->token_key : (struct cluster_token_key){0};
+}
+
 static void on_yield(void *ctx)
 {
     shard_thread_yield(ctx);
@@ -327,8 +360,11 @@ void grpc_conns_start(struct grpc_conns *all)
     if (all == NULL)
         return;
     struct shard_thread *t = all->thread;
-    const struct grpc_port_options options = {
-        .secret = buffer_slice(&all->secret), .yield = on_yield, .has_room = on_has_room, .ctx = t};
+    const struct grpc_port_options options = {.secret = buffer_slice(&all->secret),
+                                              .secret_is_own = all->token_key.present,
+                                              .yield = on_yield,
+                                              .has_room = on_has_room,
+                                              .ctx = t};
     all->port = grpc_port_create(t->front, &options);
     buffer_free(&all->secret);
     all->tick.fire = on_tick;

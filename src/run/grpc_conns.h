@@ -5,15 +5,20 @@
 
 #include <stdbool.h>
 
+#include "cluster/cluster_view.h"
 #include "node/config.h"
 
+struct disk;
 struct grpc_conns;
 struct shard_thread;
 
-/* Binds etcd-address, before the thread starts. `error` says why it can't. */
-int grpc_conns_open(struct shard_thread *t, const struct settings *s, struct grpc_conns **ret_conns,
-                    char error[CONFIG_ERROR_BYTES]);
+/* Binds etcd-address, before the thread starts. `error` says why it can't. `disk` is the data
+ * directory, or NULL without persistence. */
+int grpc_conns_open(struct shard_thread *t, const struct settings *s, struct disk *disk,
+                    struct grpc_conns **ret_conns, char error[CONFIG_ERROR_BYTES]);
 unsigned grpc_conns_port(const struct grpc_conns *all); /* 0 of NULL */
+/* For gossip, which is not encrypted: absent with a cluster secret, and of NULL. */
+struct cluster_token_key grpc_conns_token_key(const struct grpc_conns *all);
 
 /* The others are called on the thread, and do nothing with NULL. */
 void grpc_conns_start(struct grpc_conns *all); /* the node has loaded */

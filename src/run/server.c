@@ -271,7 +271,7 @@ static int listen_all(struct server *server, char error[CONFIG_ERROR_BYTES])
     }
     struct shard_thread *first = server->shared.threads[0];
     if (st == 0 && s->etcd_address[0] != '\0')
-        st = grpc_conns_open(first, s, &first->grpc, error);
+        st = grpc_conns_open(first, s, server->dir.disk, &first->grpc, error);
     return st;
 }
 

@@ -195,6 +195,7 @@ int server_cluster_driver_open(struct server_cluster *sc, char error[CONFIG_ERRO
         .zone = s->zone,
         .client_port = (uint16_t)server->listeners.port,
         .etcd_port = (uint16_t)grpc_conns_port(server->shared.threads[0]->grpc),
+        .token_key = grpc_conns_token_key(server->shared.threads[0]->grpc),
         .clients_here = clients_here(server_cluster_home(sc)),
         .peer_port = sc->peers != NULL ? (uint16_t)cluster_peers_port(sc->peers) : 0,
         .weight = (uint16_t)(s->virtual_nodes != 0 ? token_weight((unsigned)s->virtual_nodes)
