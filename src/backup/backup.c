@@ -609,6 +609,7 @@ static int run(const struct args *args, struct client *client, struct failure *f
                                                 .key = args->key_file != NULL ? &key : NULL,
                                                 .endpoint_url = args->endpoint_url,
                                                 .timeout_ms = args->timeout_ms,
+                                                .warn = failure_print,
                                                 .with_users = args->with_users},
                         failure, &a.store);
     if (st == 0)

@@ -48,7 +48,8 @@ struct s3 {
     unsigned idle_count;
 };
 
-int s3_open(const char *where, const char *endpoint, uint64_t still_ms_max, struct failure *failure,
+int s3_open(const char *where, const char *endpoint, uint64_t still_ms_max,
+            void (*warn)(const struct failure *warning), struct failure *failure,
             struct s3 **ret_s3)
 {
     struct s3 *s = mem_zalloc(sizeof(*s));
@@ -59,6 +60,9 @@ int s3_open(const char *where, const char *endpoint, uint64_t still_ms_max, stru
     int st = s3_settings_read(endpoint, failure, &s->settings);
     if (st == 0)
         st = s3_address_make(where, &s->settings, failure, &s->address);
+    struct failure warning;
+    if (st == 0 && warn != NULL && s3_settings_unused_role(&s->settings, &warning))
+        warn(&warning);
     if (st == 0 && s->settings.source == S3_KEYS_GIVEN)
         s->keys = s->settings.keys;
     if (st == 0 && sodium_init() < 0)

@@ -31,8 +31,9 @@ struct s3_ask {
 struct http_answer; /* objstore/http.h */
 
 /* `where`: s3://bucket/prefix; `endpoint`: NULL, or as --endpoint-url names it. Asks nothing yet.
- */
-int s3_open(const char *where, const char *endpoint, uint64_t still_ms_max, struct failure *failure,
+ * `warn` is told of a role that is not used; it may be NULL. */
+int s3_open(const char *where, const char *endpoint, uint64_t still_ms_max,
+            void (*warn)(const struct failure *warning), struct failure *failure,
             struct s3 **ret_s3);
 void s3_close(struct s3 *s); /* NULL is allowed */
 

@@ -32,6 +32,7 @@ static const struct field fields[] = {
     {"web_identity_token_file", {"AWS_WEB_IDENTITY_TOKEN_FILE"}, AT(identity_file), true},
     {"role_arn", {"AWS_ROLE_ARN"}, AT(role), true},
     {"role_session_name", {"AWS_ROLE_SESSION_NAME"}, AT(session), true},
+    {"sso_role_name", {NULL}, AT(sso_role), true},
     {"credential_process", {NULL}, AT(process), true},
     {"region", {"AWS_REGION", "AWS_DEFAULT_REGION"}, AT(region), false},
     {"s3.addressing_style", {"AWS_S3_ADDRESSING_STYLE"}, AT(style), false},
@@ -248,4 +249,23 @@ int s3_settings_read(const char *endpoint, struct failure *failure,
         *ret_settings = s;
     explicit_bzero(&s, sizeof(s));
     return st;
+}
+
+bool s3_settings_unused_role(const struct s3_settings *s, struct failure *warning)
+{
+    /* Tools for single sign-on write a credential_process that reads sso_role_name itself. */
+    const char *role = s->role[0] == '\0' && s->source == S3_KEYS_GIVEN ? s->sso_role : s->role;
+    if (s->source == S3_KEYS_OF_IDENTITY || role[0] == '\0')
+        return false;
+    failure_set(warning, ST_UNSUPPORTED,
+                "WARNING: the role %.200s is not assumed: requests are signed with the keys %s. To "
+                "use the role, %s.",
+                role,
+                s->source == S3_KEYS_GIVEN ? "from the environment or the profile"
+                                           : "from credential_process",
+                s->identity_file[0] != '\0'
+                    ? "remove those keys"
+                    : "choose a profile that has only `credential_process = aws configure "
+                      "export-credentials --profile OTHER`");
+    return true;
 }

@@ -34,6 +34,7 @@ struct s3_settings { /* "": not set */
     enum s3_source source;
     struct s3_keys keys;
     char identity_file[4096], role[2049], session[65];
+    char sso_role[256]; /* only for the warning */
     char process[4096];
     char region[64];
     char endpoint[512], sts_endpoint[512]; /* http[s]://... */
@@ -45,3 +46,5 @@ struct s3_settings { /* "": not set */
 /* `endpoint`: NULL, or what goes before the environment's for S3. */
 int s3_settings_read(const char *endpoint, struct failure *failure,
                      struct s3_settings *ret_settings);
+/* true: the settings name a role that the keys do not come from, and *warning says so. */
+bool s3_settings_unused_role(const struct s3_settings *s, struct failure *warning);

@@ -104,7 +104,8 @@ static int open_place(const char *where, const struct store_options *options,
                       struct failure *failure, struct store_place **ret_place)
 {
     if (strncmp(where, S3_SCHEME, strlen(S3_SCHEME)) == 0)
-        return store_s3_open(where, options->endpoint_url, options->timeout_ms, failure, ret_place);
+        return store_s3_open(where, options->endpoint_url, options->timeout_ms, options->warn,
+                             failure, ret_place);
     if (strstr(where, "://") != NULL)
         return failure_set(failure, ST_UNSUPPORTED,
                            "backups are kept in a directory or at s3://BUCKET/PREFIX, not at %s: "
@@ -139,6 +140,7 @@ int store_open(const char *where, const struct store_options *options, struct fa
     if (s->keyed)
         s->key = *options->key;
     s->options = *options;
+    s->options.warn = NULL; /* store_open_again() does not repeat it */
     s->options.key = s->keyed ? &s->key : NULL;
     st = store_get(s, STORE_MARK, failure, &mark);
     if (st == 0)

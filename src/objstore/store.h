@@ -39,6 +39,7 @@ struct store_options {
     const char *endpoint_url;    /* of S3; NULL: as the environment says */
     uint64_t timeout_ms;         /* S3: so long without a byte; 0: for ever */
     bool with_users;             /* backups made there have users even if they are not encrypted */
+    void (*warn)(const struct failure *warning); /* called by store_open(); may be NULL */
 };
 
 /* ST_NOTFOUND: there are no backups there. ST_DENIED: they are encrypted by another key, or one is

@@ -41,4 +41,5 @@ int store_dir_open(const char *path, bool create, struct failure *failure,
                    struct store_place **ret_place);
 /* s3://bucket/prefix, which has to exist; objstore/s3.h has the other arguments. */
 int store_s3_open(const char *where, const char *endpoint, uint64_t still_ms_max,
-                  struct failure *failure, struct store_place **ret_place);
+                  void (*warn)(const struct failure *warning), struct failure *failure,
+                  struct store_place **ret_place);

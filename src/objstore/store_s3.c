@@ -288,7 +288,8 @@ static void s3_place_close(struct store_place *p)
 }
 
 int store_s3_open(const char *where, const char *endpoint, uint64_t still_ms_max,
-                  struct failure *failure, struct store_place **ret_place)
+                  void (*warn)(const struct failure *warning), struct failure *failure,
+                  struct store_place **ret_place)
 {
     static const struct store_place_ops ops = {
         .put = s3_put,
@@ -300,7 +301,7 @@ int store_s3_open(const char *where, const char *endpoint, uint64_t still_ms_max
         .close = s3_place_close,
     };
     struct s3 *s3;
-    int st = s3_open(where, endpoint, still_ms_max, failure, &s3);
+    int st = s3_open(where, endpoint, still_ms_max, warn, failure, &s3);
     if (st < 0)
         return st;
     struct s3_place *p = mem_zalloc(sizeof(*p));
