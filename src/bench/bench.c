@@ -14,6 +14,7 @@
 #include "bench/bench_report.h"
 #include "bench/bench_servers.h"
 #include "client/interrupt.h"
+#include "client/options.h"
 #include "client/progress.h"
 
 #define LOOK_MS      50
@@ -344,6 +345,12 @@ int bench_run(const struct args *args, struct client *client)
         failure_print(&failure);
         return CLI_ERROR;
     }
+    if (!mix_reads(b.result.mix) && !mix_writes(b.result.mix))
+        options_warn_unused(args->given, OPTION_VALUE_BYTES, "on counters");
+    if (b.options.threads > b.options.clients ||
+        (b.options.rate > 0 && b.options.threads > b.options.rate))
+        options_warn_unused(args->given, OPTION_THREADS,
+                            "beyond the number of --clients or --rate");
     if (!b.options.spread_given)
         b.options.spread = b.result.mix->spread;
     interrupt_install();

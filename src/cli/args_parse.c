@@ -560,8 +560,9 @@ void args_print_help(FILE *to)
     options_print(to, OPTIONS_BACKUP);
     fputs(
         "\n"
-        "An option that a command would ignore is refused. Those that say how to reach the\n"
-        "server are accepted everywhere, though restore, backup list and backup prune need none.\n"
+        "An option that a command would ignore is refused, or gets a warning. Those that say\n"
+        "how to reach the server are accepted everywhere, though restore, backup list and\n"
+        "backup prune need none.\n"
         "\n"
         "FILE is JSON Lines, {\"key\":\"a\",\"value\":\"b\",\"ttl_ms\":1000}, or CSV with the "
         "columns\n"

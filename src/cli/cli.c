@@ -11,6 +11,24 @@
 #include "cli/repl.h"
 #include "cli/verbs.h"
 #include "client/client.h"
+#include "client/options.h"
+
+static void warn_of_unused(const struct args *args)
+{
+    if (args->action == ARGS_CLUSTER)
+        options_warn_unused(args->given, OPTION_KEYSPACE,
+                            "on this command, which covers all keyspaces");
+    if (args->action == ARGS_CLUSTER || args->action == ARGS_ETCD || args->action == ARGS_WATCH)
+        options_warn_unused(args->given, OPTION_CONSISTENCY,
+                            "on this command, which reads and writes no key of a quorum keyspace");
+    if (args->output == OUTPUT_JSON || args->output == OUTPUT_TTY)
+        options_warn_unused(args->given, OPTION_NO_NEWLINE, "on formatted replies: use --raw");
+    if (args->secure.cert_file == NULL)
+        options_warn_unused(args->given, OPTION_KEY, "without --cert");
+    if (args->secure.insecure)
+        options_warn_unused(args->given, OPTION_CACERT,
+                            "on which servers are trusted: --insecure trusts all");
+}
 
 static int run(const struct args *args)
 {
@@ -74,6 +92,7 @@ int cli_main(int argc, char **argv)
         failure_print(&failure);
         return CLI_ERROR;
     }
+    warn_of_unused(&args);
     int code = run(&args);
     args_free(&args);
     if (fflush(stdout) != 0 || ferror(stdout)) {

@@ -4,7 +4,9 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "base/number.h"
 #include "base/status.h"
+#include "client/fields.h"
 #include "client/keyspaces.h"
 #include "etcd/commands.h"
 
@@ -23,24 +25,59 @@ static int call(struct client *client, size_t argc, const char *const *argv,
     return st;
 }
 
-/* That of -n, else the one that the server's port serves. */
+/* The keyspace that the server's port serves. */
+static int ask_served(struct client *client, struct failure *failure,
+                      char name[CLIENT_KEYSPACE_BYTES_MAX + 1])
+{
+    struct resp_reply reply;
+    int st = call(client, 3, (const char *[]){"CONFIG", "GET", "etcd-keyspace"}, failure, &reply);
+    if (st < 0)
+        return st;
+    struct slice text =
+        reply.count == 2 ? resp_reply_text(&reply.items[1]) : slice_str(KEYSPACE_DEFAULT);
+    snprintf(name, CLIENT_KEYSPACE_BYTES_MAX + 1, "%.*s", (int)text.len, (const char *)text.data);
+    resp_reply_free(&reply);
+    return 0;
+}
+
 static int choose_keyspace(const struct args *args, struct client *client, struct failure *failure,
                            char name[CLIENT_KEYSPACE_BYTES_MAX + 1])
 {
     char number[CLIENT_KEYSPACE_BYTES_MAX + 1];
-    struct resp_reply reply;
-    snprintf(name, CLIENT_KEYSPACE_BYTES_MAX + 1, "%s",
-             args->keyspace_given ? keyspaces_current(client, number) : KEYSPACE_DEFAULT);
-    if (args->keyspace_given)
-        return 0;
-    int st = call(client, 3, (const char *[]){"CONFIG", "GET", "etcd-keyspace"}, failure, &reply);
-    if (st < 0)
-        return st;
-    if (reply.count == 2)
-        snprintf(name, CLIENT_KEYSPACE_BYTES_MAX + 1, "%.*s", (int)reply.items[1].len,
-                 reply.items[1].data);
-    resp_reply_free(&reply);
+    if (!args->keyspace_given)
+        return ask_served(client, failure, name);
+    snprintf(name, CLIENT_KEYSPACE_BYTES_MAX + 1, "%s", keyspaces_current(client, number));
     return 0;
+}
+
+/* Whether `text` is the database number of the keyspace `name`. */
+static bool is_number_of(struct client *client, const char *text, const char *name)
+{
+    struct failure ignored;
+    struct resp_reply reply;
+    int64_t number;
+    if (number_parse_i64(slice_str(text), &number) < 0 ||
+        call(client, 3, (const char *[]){"KEYSPACE", "INFO", name}, &ignored, &reply) < 0)
+        return false;
+    bool same = fields_int(&reply, "db", -1) == number;
+    resp_reply_free(&reply);
+    return same;
+}
+
+/* It is no error: another node may serve that keyspace, or this one after a restart. */
+static void warn_unless_served(struct client *client, const char *name)
+{
+    char served[CLIENT_KEYSPACE_BYTES_MAX + 1];
+    struct failure failure;
+    if (ask_served(client, &failure, served) < 0)
+        fprintf(stderr,
+                "torc: WARNING: can't check that the setting etcd-keyspace names keyspace %s: %s\n",
+                name, failure.text);
+    else if (strcmp(name, served) != 0 && !is_number_of(client, name, served))
+        fprintf(stderr,
+                "torc: WARNING: this node's etcd port serves keyspace %s, not %s. Change the "
+                "setting etcd-keyspace, or run `torc etcd init` without -n.\n",
+                served, name);
 }
 
 /* All of the store is in one partition anyway. With PARTITIONS 1 the cluster chooses a good one. */
@@ -72,6 +109,8 @@ static int init(const struct args *args, struct client *client, struct failure *
     else
         printf("The etcd store in keyspace %s is at revision %" PRId64 ".\n", name, reply.integer);
     resp_reply_free(&reply);
+    if (args->keyspace_given)
+        warn_unless_served(client, name);
     return 0;
 }
 

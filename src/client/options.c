@@ -146,6 +146,12 @@ int options_check(uint64_t given, const char *verb, struct failure *failure)
     return 0;
 }
 
+void options_warn_unused(uint64_t given, enum option_id id, const char *where)
+{
+    if (given & OPTION_BIT(id))
+        fprintf(stderr, "torc: WARNING: option --%s has no effect %s.\n", options[id].name, where);
+}
+
 int options_refuse_early(enum option_id id, struct failure *failure)
 {
     BUFFER_AUTO struct buffer verbs = {0};

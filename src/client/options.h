@@ -50,6 +50,10 @@ int options_find(const char *text, struct failure *failure, enum option_id *ret_
  * take. */
 int options_check(uint64_t given, const char *verb, struct failure *failure);
 
+/* Warns if the set `given` has the option. For the combinations without effect that releases have
+ * accepted, so that scripts keep working. `where` ends the sentence: "without --cert". */
+void options_warn_unused(uint64_t given, enum option_id id, const char *where);
+
 /* The failure for an option that stands before its verb. */
 int options_refuse_early(enum option_id id, struct failure *failure);
 
