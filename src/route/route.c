@@ -167,6 +167,11 @@ void route_named(struct route *r)
     r->named = true;
 }
 
+void route_impatient(struct route *r)
+{
+    r->impatient = true;
+}
+
 void route_repeats(struct route *r)
 {
     r->repeats = true;

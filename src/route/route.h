@@ -47,6 +47,8 @@ void route_raw(struct route *r);
 void route_named(struct route *r);
 /* Its writes may be applied twice: one whose outcome is unknown is sent again. */
 void route_repeats(struct route *r);
+/* Its owner recovers from ROUTE_UNCERTAIN, so a write ends that way once its node is silent. */
+void route_impatient(struct route *r);
 /* Its items wait in a lane at the leader (lane.h): as long as that moves they are waited for, up to
  * ROUTE_QUEUE_US. */
 void route_queues(struct route *r);

@@ -58,6 +58,12 @@ static void item_done(struct route *r, struct route_item *i, uint64_t asked, str
         route_item_end(r, i, ROUTE_UNCERTAIN); /* an earlier copy may have been carried out */
         return;
     }
+    if (unlikely(i->first != NULL) && reply_begins(result, "-REPLYGONE ")) {
+        i->part = i->first;
+        i->first = NULL;
+        i->needs_first = true;
+        return;
+    }
     if (r->raw) /* with its head */
         result = slice_make(result.data - 1, result.len + 1);
     i->request.result_at = r->results.len;
@@ -87,6 +93,14 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
                      enum serve_outcome outcome, uint64_t leader, struct slice result)
 {
     struct route_item *i = route_item_of(r, part->items[n]);
+    /* A partition keeps no long reply, so the repeat can't bring it. A short one is left to the
+     * repeat: a first try that found nothing is not remembered, and its repeat may pop. */
+    if (unlikely(i->first == part)) {
+        i->first = NULL;
+        if (i->state != ITEM_ENDED && outcome == SERVE_DONE &&
+            result.len > MACHINE_REQUEST_KEPT_BYTES)
+            i->part = part;
+    }
     if (i->part != part)
         return; /* given up meanwhile */
     uint64_t asked = part->rpc != NULL ? part->node : r->reach->self;
@@ -120,7 +134,10 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
 }
 
 /* An answer that is owed by who is silent: a read is asked elsewhere; a write is uncertain when
- * somebody else leads by now, or the link that it went over broke. */
+ * somebody else leads by now, or the link that it went over broke.
+ *
+ * A numbered write is sent again at once, through a third node if need be. That is not done for a
+ * pipeline, which may have more replies than a partition keeps. */
 static void item_overdue(struct route *r, struct route_item *i)
 {
     struct route_part *part = i->part;
@@ -130,8 +147,12 @@ static void item_overdue(struct route *r, struct route_item *i)
     if (!broken && !reach_unheard(r->reach, part->node))
         return;
     bool other = !part->pass && route_other_leads(r->reach, i->request.partition, part->node);
-    if (!i->request.write || r->repeats || broken || other)
+    if (!i->request.write || r->repeats || r->impatient || broken || other) {
         item_unknown(r, i, 0);
+    } else if (i->request.numbered && part->count == 1 && !i->needs_first) {
+        i->first = i->first != NULL ? i->first : part;
+        item_unknown(r, i, 0);
+    }
 }
 
 /* Whether who was asked is there: then it says what has become of the item. */

@@ -27,6 +27,7 @@ struct route_item {
     size_t at;                    /* where its command begins in route.bytes */
     uint64_t due_us;              /* not sent again before */
     struct route_part *part;
+    struct route_part *first;  /* to a silent node, which may still answer; it was sent again */
     const struct shown *after; /* what its session was shown elsewhere */
     uint16_t tries;
     uint8_t passed_by; /* owners that have passed it back (SHOWN_PASS), a bit each */
@@ -34,6 +35,7 @@ struct route_item {
     bool pass;         /* who is asked in this round does not lead, and passes it on */
     bool waited;       /* the leader had it wait for others' commands, and has not begun it */
     bool unsure;       /* it was sent, and may have been carried out */
+    bool needs_first;  /* only the answer to `first` has its reply */
     bool awaited;      /* a write that later pushes wait for (push_order.h) */
     bool follows;      /* a push that may have to wait for one */
     uint8_t state;
@@ -70,6 +72,7 @@ struct route {
     bool apart, raw, stepping, gone; /* gone: freed, but other shards still have parts */
     bool over;                       /* all have ended, and that was told */
     bool repeats;                    /* its writes may be applied twice */
+    bool impatient;                  /* route_impatient() */
     bool named;                      /* some items name the node that they are for */
     bool queues;                     /* its items wait in a lane at the leader */
     bool sleeps;                     /* route_sleeps() */

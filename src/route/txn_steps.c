@@ -83,6 +83,7 @@ void txn_step_begin(struct txn *t)
     t->route = route_create(t->front);
     route_apart(t->route);
     route_raw(t->route);
+    route_impatient(t->route);
     for (unsigned i = 0; i < txn_part_count(t); i++)
         txn_part_of(t, i)->asked = false;
 }

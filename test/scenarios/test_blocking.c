@@ -231,6 +231,53 @@ static const char *answer_to_move_is_lost(void)
     return answer_lost("BLMOVE a {a}taken LEFT LEFT 0", "$1\r\n1\r\n");
 }
 
+/* The link to the leader breaks at any moment of a try, and all nodes stay up. */
+static const char *link_breaks(const char *pop, const char *reply, uint64_t until_us)
+{
+    struct client *worker = at(follower), *other = at(third);
+    WANT(lead_at(leader, "b"));
+    for (uint64_t us = 0; us < until_us; us += until_us / 12) {
+        WANT(gets(say(other, "RPUSH a 1 2"), ":2\r\n", 1000));
+        say(worker, pop);
+        rig_run(&rig, us);
+        net_block(rig.net, leader, follower);
+        net_block(rig.net, follower, leader);
+        WANT(gets(worker, reply, 2000));
+        WANT(gets(say(other, "LPOP a 5"), "*1\r\n$1\r\n2\r\n", 2000));
+        net_heal(rig.net);
+        rig_run(&rig, 1000000);
+    }
+    return NULL;
+}
+
+static const char *link_breaks_under_pop(void)
+{
+    return link_breaks("BLPOP a 0", POPPED("1"), 3000);
+}
+
+static const char *link_breaks_under_transaction(void)
+{
+    return link_breaks("BLMOVE a b LEFT LEFT 0", "$1\r\n1\r\n", 12000);
+}
+
+/* The partition does not keep this reply. The first answer comes after the repeat's, or before. */
+static const char *long_answer_is_late(void)
+{
+    struct client *worker = at(follower), *other = at(third);
+    char push[5100];
+    snprintf(push, sizeof(push), "RPUSH a %05000d 2", 1);
+    for (uint64_t repeat_us = 0; repeat_us <= 1200000; repeat_us += 1200000) {
+        WANT(gets(say(other, push), ":2\r\n", 1000));
+        WANT(gets(say(worker, "LLEN a"), ":2\r\n", 1000));
+        net_clog(rig.net, leader, follower, world_now_us(rig.world) + 1000000);
+        net_clog(rig.net, third, follower, world_now_us(rig.world) + repeat_us);
+        WANT(gets(say(worker, "BLPOP a 0"), "*2\r\n$1\r\na\r\n$5000\r\n", 2000));
+        rig_run(&rig, 1000000);
+        WANT(gets(say(other, "LPOP a 5"), "*1\r\n$1\r\n2\r\n", 1000));
+    }
+    return NULL;
+}
+
 static void on_ended(struct group_proposal *p, int st, struct slice result)
 {
     assert_int_equal(st, 0);
@@ -388,6 +435,9 @@ int main(void)
         STORY(mover_leaves),
         STORY(answer_to_pop_is_lost),
         STORY(answer_to_move_is_lost),
+        STORY(link_breaks_under_pop),
+        STORY(link_breaks_under_transaction),
+        STORY(long_answer_is_late),
         STORY(session_ends_before_repeat),
         STORY(first_copy_is_late),
         STORY(push_waits_for_write),
