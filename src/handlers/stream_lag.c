@@ -28,10 +28,17 @@ static uint64_t added_up_to(const struct stream_shape *shape, struct stream_id i
     return counters->added - shape->length + stream_id_equal(id, shape->first);
 }
 
+/* Whether the group's own count holds: no entry after its last one was deleted or trimmed. */
+static bool count_holds(const struct stream_shape *shape, const struct stream_group *group)
+{
+    return group->read != STREAM_UNKNOWN && !stream_id_less(group->last, shape->first) &&
+           !has_gap_from(shape, group->last);
+}
+
 void stream_lag_advance(const struct stream_shape *shape, struct stream_group *group,
                         struct stream_id id)
 {
-    if (group->read != STREAM_UNKNOWN && !has_gap_from(shape, id))
+    if (count_holds(shape, group))
         group->read++;
     else if (shape->counters.added > 0)
         group->read = added_up_to(shape, id);
@@ -41,9 +48,11 @@ void stream_lag_advance(const struct stream_shape *shape, struct stream_group *g
 bool stream_lag(const struct stream_shape *shape, const struct stream_group *group,
                 int64_t *ret_lag)
 {
-    uint64_t read = group->read;
-    if (shape->counters.added == 0 || read == STREAM_UNKNOWN || has_gap_from(shape, group->last))
-        read = added_up_to(shape, group->last);
+    if (shape->length == 0 || shape->counters.added == 0) {
+        *ret_lag = 0;
+        return true;
+    }
+    uint64_t read = count_holds(shape, group) ? group->read : added_up_to(shape, group->last);
     if (read == STREAM_UNKNOWN)
         return false;
     *ret_lag = (int64_t)(shape->counters.added - read);

@@ -1,5 +1,6 @@
-/* A group's count of entries read, and its lag, by the rules of Redis 7.0. Both can be known only
- * while no deleted entry lies in the way. */
+/* A group's count of entries read, and its lag, by the rules of Redis 8. Both can be known only
+ * while no deleted entry lies in the way. Entries that were trimmed before the group read them
+ * count as read. */
 #pragma once
 
 #include "types/type_stream_groups.h"

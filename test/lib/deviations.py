@@ -9,6 +9,7 @@ import re
 import tomllib
 
 import names
+import normalise
 
 TABLE = os.path.join(names.ROOT, "test", "diff", "deviations.toml")
 DOC = os.path.join(names.ROOT, "docs", "deviations.md")
@@ -48,11 +49,14 @@ class Deviation:
         self.match_command = re.compile(entry["match_command"].encode("latin-1"), re.I | re.S)
         self.match_redis = re.compile(entry["match_redis"].encode("latin-1"), re.S)
         self.match_torc = re.compile(entry["match_torc"].encode("latin-1"), re.S)
+        self.only = re.compile(entry["only"].encode("latin-1")) if "only" in entry else None
         # A deviation that only some seeds meet can't be asked to appear in every run.
         self.rare = entry.get("rare", False)
         self.used = 0
 
     def allows(self, command, redis, torc):
+        if self.only and not normalise.equal(self.only.sub(rb"\1", redis), self.only.sub(rb"\1", torc)):
+            return False
         return bool(self.match_command.search(command) and self.match_redis.search(redis)
                     and self.match_torc.search(torc))
 
