@@ -72,7 +72,7 @@ static void writer_ask(struct queue_client *a)
     struct feed_clients *f = w->of;
     unsigned key = queue_draw(f->scene, VALUES), other = queue_draw(f->scene, VALUES);
     unsigned counter = VALUES + (unsigned)(w - f->writers), kind = queue_draw(f->scene, 100);
-    if (f->scene->phase != QUEUE_BUSY || f->write_count + 1 == WRITES_MAX)
+    if (f->scene->phase != QUEUE_BUSY || f->write_count + 2 >= WRITES_MAX)
         return;
     if (kind < 15) {
         uint32_t n = write_add(f, key, key);
@@ -85,6 +85,11 @@ static void writer_ask(struct queue_client *a)
         queue_send(a, on_written, n, "MSET k%u %u k%u %u", key, n, other, n);
     } else if (kind < 55) {
         queue_send(a, NULL, 0, "DEL k%u", key);
+    } else if (kind < 65) { /* a lock that times out, is taken again and is released */
+        uint32_t n = write_add(f, key, key), brief = write_add(f, other, other);
+        queue_send(a, on_written, n, "SET k%u %u", key, n);
+        queue_send(a, NULL, 0, "DEL k%u", key);
+        queue_send(a, on_written, brief, "SET k%u %u PX 5", other, brief);
     } else if (kind < 85) {
         queue_send(a, NULL, 0, "INCR k%u", counter);
     } else if (kind < 93 || !f->terms.flushes) {
@@ -183,6 +188,9 @@ static void take_event(struct reader *x, const struct resp_reply *e)
         world_fail(w, "event",
                    "partition %" PRId64 " has event %" PRId64 " where %" PRId64 " is due",
                    e[5].integer, e[6].integer, *next);
+    /* With a short retention the events that show a stale due row may be gone. */
+    if (expired && m->from_event && e[3].integer != m->expire_ms && !x->of->terms.brief)
+        world_fail(w, "event", "k%u expires by a time that its last event does not have", key);
     if (expired && e[3].integer == m->cancelled_ms)
         world_fail(w, "event", "k%u expires by a time that was replaced before it came", key);
     *next = e[6].integer + 1;

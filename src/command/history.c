@@ -385,7 +385,7 @@ void history_break(struct history_writer *w, const struct history *h, const stru
 }
 
 void history_expire(struct history_writer *w, const struct history *h,
-                    const struct history_due *due, bool flushed)
+                    const struct history_due *due, bool silent)
 {
     uint8_t name[HISTORY_NAME_BYTES];
     struct key key = history_due_key(w->shard, h->id, &due->key, due->expire_ms, name);
@@ -393,7 +393,7 @@ void history_expire(struct history_writer *w, const struct history *h,
     if (due->expire_ms > now_ms_of(w) || history_get(w, &key, &row) != 0)
         return;
     row_delete(w, &key);
-    if (flushed || history_get(w, &due->key, &row) != ST_NOTFOUND)
+    if (silent || history_get(w, &due->key, &row) != ST_NOTFOUND)
         return;
     event_put(w, h, &due->key,
               (struct history_event){.kind = HISTORY_EXPIRED, .expire_ms = due->expire_ms});

@@ -4,6 +4,7 @@
  *   history_notes.c    which keys a command has written
  *   machine_history.c  the switch in a partition's gate, and expiry, as commands of its log
  *   history_upkeep.c   proposes those commands, and measures the size
+ *   history_recent.c   which due rows are stale, as their key was written again
  *   history_read.c     one partition's part of CHANGES (handlers/changes.c)
  *
  * A history has an id from the counter of incarnations, and keeps it through flushes. Its rows are
@@ -135,6 +136,6 @@ void history_break(struct history_writer *w, const struct history *h, const stru
 
 bool history_due_decode(const struct shard *s, uint16_t place, struct slice name,
                         struct slice value, struct history_due *ret_due);
-/* If the due row is still there, it goes. The key gets its event unless it is live or flushed. */
+/* If the due row is still there, it goes. The key gets its event unless it is live, or `silent`. */
 void history_expire(struct history_writer *w, const struct history *h,
-                    const struct history_due *due, bool flushed);
+                    const struct history_due *due, bool silent);

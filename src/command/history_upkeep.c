@@ -9,7 +9,9 @@
 #include "base/mem.h"
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
+#include "command/history_recent.h"
 #include "command/machine_history.h"
+#include "group/group_barrier.h"
 #include "group/groups.h"
 #include "store/cold_rows.h"
 #include "wire/version.h"
@@ -22,14 +24,22 @@
 #define DUE_ROWS_MAX   512
 #define DUE_BYTES_MAX  (1u << 20)
 
+struct step { /* what a job waits for in its group */
+    struct group_proposal proposal;
+    struct job *job; /* NULL: it is not under way */
+};
+
+enum { STEP_COMMAND, STEP_STALE, STEP_BARRIER, STEPS };
+
 struct job {
     struct history_upkeep *of;
-    bool used, waits, proposed, measured;
+    bool used, waits, measured;
     uint16_t place;
     unsigned rounds;
     struct cold_rows rows;
     struct engine_scan scan;
-    struct group_proposal proposal;
+    struct step steps[STEPS];
+    struct history_recent recent;
     /* Expiry, for one database after the other: */
     uint64_t dbs;     /* those that are left, a bit each */
     uint64_t from_ms; /* nothing was due before it when this began, */
@@ -81,7 +91,7 @@ static bool has_other_job(const struct job *j)
 
 static void job_wake(struct job *j, int st)
 {
-    j->waits = j->proposed = false;
+    j->waits = false;
     j->st = st;
     tick_at(j->of, front_now_us(j->of->front));
 }
@@ -99,9 +109,29 @@ static void on_scanned(struct engine_scan *scan, int st)
     job_wake(j, st == ST_LIMIT ? 0 : st);
 }
 
-static void on_applied(struct group_proposal *p, int st, struct slice result)
+static void on_recent(struct history_recent *recent, int st)
 {
-    job_wake(container_of(p, struct job, proposal), st);
+    job_wake(container_of(recent, struct job, recent), st);
+}
+
+/* The job wakes after its last step, with the first error. */
+static void on_step_done(struct group_proposal *p, int st, struct slice result)
+{
+    struct step *step = container_of(p, struct step, proposal);
+    struct job *j = step->job;
+    step->job = NULL;
+    j->st = j->st != 0 ? j->st : st;
+    for (unsigned i = 0; i < STEPS; i++)
+        if (j->steps[i].job != NULL)
+            return;
+    job_wake(j, j->st);
+}
+
+static void step_begun(struct job *j, struct step *step, int st)
+{
+    j->st = st;
+    j->waits |= st == 0;
+    step->job = st == 0 ? j : NULL;
 }
 
 static void job_fetch(struct job *j, const struct key *key)
@@ -117,13 +147,17 @@ static struct slice job_look(struct job *j, const struct key *key)
     return engine_peek(j->of->shard->engine, key, &row) == 0 ? row.value : slice_make(NULL, 0);
 }
 
-static void job_propose(struct job *j, enum machine_op op, unsigned db, struct slice body)
+static void job_propose(struct job *j, unsigned which, enum machine_op op, unsigned db,
+                        struct slice body)
 {
+    struct step *step = &j->steps[which];
     BUFFER_AUTO struct buffer bytes = {0};
     const struct cluster_keyspace *k = cluster_view_db(j->of->shard->view, db);
     struct machine_spaces spaces = {0};
     spaces.keyspace[db] = k != NULL ? k->id : 0;
     spaces.incarnation[db] = k != NULL ? k->incarnation : 0;
+    if (which == STEP_STALE)
+        spaces.incarnation[db] = MACHINE_EXPIRED_SILENT;
     machine_write_head(&bytes, &(struct machine_head){.op = op,
                                                       .version = 2,
                                                       .value_bytes_max = MACHINE_VALUE_BYTES,
@@ -131,8 +165,9 @@ static void job_propose(struct job *j, enum machine_op op, unsigned db, struct s
                                                       .dbs = UINT64_C(1) << db,
                                                       .spaces = &spaces});
     buffer_append_slice(&bytes, body);
-    j->st = group_propose(group_of(j->of, j->place), &j->proposal, buffer_slice(&bytes));
-    j->waits = j->proposed = j->st == 0;
+    step->proposal.done = on_step_done;
+    step_begun(j, step,
+               group_propose(group_of(j->of, j->place), &step->proposal, buffer_slice(&bytes)));
 }
 
 /* --- size and switch --- */
@@ -229,7 +264,7 @@ static void job_switch(struct job *j, uint64_t dbs, uint64_t headless)
     } else if (db >= 0) {
         const struct history h = dbs >> db & 1 ? history_of(s, (unsigned)db) : (struct history){0};
         machine_history_write_switch(&body, &h, cluster_state_epoch(s->view->state));
-        job_propose(j, MACHINE_HISTORY, (unsigned)db, buffer_slice(&body));
+        job_propose(j, STEP_COMMAND, MACHINE_HISTORY, (unsigned)db, buffer_slice(&body));
     }
 }
 
@@ -289,25 +324,39 @@ static void expire_alone(struct job *j, unsigned db, uint64_t count)
     shard_atomic_begin(s);
     for (uint64_t i = 0; i < count; i++) {
         const struct history_due due = due_at(j, i);
-        history_expire(&w, &h, &due, due.key.keyspace != node_keyspace(s->node, db));
+        history_expire(&w, &h, &due,
+                       due.key.keyspace != node_keyspace(s->node, db) ||
+                           history_recent_is_stale(&j->recent, &due));
     }
     shard_atomic_end(s);
 }
 
-static void expire_in_group(struct job *j, unsigned db, uint64_t count)
+/* Proposes either the stale rows or the others. */
+static void due_propose(struct job *j, unsigned which, unsigned db, uint64_t count)
 {
     BUFFER_AUTO struct buffer body = {0};
     buffer_append_u32(&body, j->id);
     for (uint64_t i = 0; i < count; i++) {
+        const struct history_due due = due_at(j, i);
+        if (history_recent_is_stale(&j->recent, &due) != (which == STEP_STALE))
+            continue;
         buffer_append_sized(&body, j->scan.rows[i].key);
         buffer_append_sized(&body, j->scan.rows[i].value);
     }
-    job_propose(j, MACHINE_EXPIRED, db, buffer_slice(&body));
+    if (body.len > sizeof(j->id) && j->st == 0)
+        job_propose(j, which, MACHINE_EXPIRED, db, buffer_slice(&body));
 }
 
-/* The job's first database has been scanned. */
-static void due_take(struct job *j, unsigned db, uint64_t now_ms)
+static void expire_in_group(struct job *j, unsigned db, uint64_t count)
 {
+    due_propose(j, STEP_STALE, db, count);
+    due_propose(j, STEP_COMMAND, db, count);
+}
+
+/* The job's first database has been scanned, and if a row is due, its recent events were read. */
+static void due_take(struct job *j, uint64_t now_ms)
+{
+    unsigned db = (unsigned)__builtin_ctzll(j->dbs);
     uint64_t count = 0;
     while (count < j->scan.row_count && due_at(j, count).expire_ms <= now_ms)
         count++;
@@ -324,7 +373,32 @@ static void due_take(struct job *j, unsigned db, uint64_t now_ms)
     engine_scan_free(&j->scan);
 }
 
-static void job_expire(struct job *j, const struct group *g, uint64_t dbs)
+/* No write can come between this check for stale rows and the commands that rely on it. */
+static void on_barrier(struct group_proposal *p, int st, struct slice result)
+{
+    struct job *j = container_of(p, struct step, proposal)->job;
+    if (st == 0 && history_recent_read(&j->recent, j->id, due_at(j, 0).expire_ms) == 0)
+        due_take(j, group_now_ms(group_of(j->of, j->place)));
+    on_step_done(p, st, result);
+}
+
+/* Reads the events since the first scanned row fell due. false: the job goes on in a later tick. */
+static bool recent_read(struct job *j)
+{
+    uint64_t from_ms = due_at(j, 0).expire_ms;
+    int st = history_recent_read(&j->recent, j->id, from_ms);
+    if (st == 0)
+        return true;
+    j->rounds--; /* the next pass would have to read them all again */
+    j->waits = true;
+    if (st == ST_COLD)
+        history_recent_fetch(&j->recent, from_ms);
+    else
+        job_wake(j, 0);
+    return false;
+}
+
+static void job_expire(struct job *j, struct group *g, uint64_t dbs)
 {
     struct shard *s = j->of->shard;
     struct node_part *part = &s->node->parts[j->place];
@@ -343,12 +417,20 @@ static void job_expire(struct job *j, const struct group *g, uint64_t dbs)
         uint32_t id = history_of(s, db).id;
         if (id == 0 || (j->scanned && id != j->id)) {
             j->st = ST_AGAIN;
-        } else if (j->scanned) {
-            due_take(j, db, now_ms);
-        } else {
+            return;
+        }
+        if (!j->scanned) {
             due_scan(j, id);
             return;
         }
+        bool any_due = j->scan.row_count > 0 && due_at(j, 0).expire_ms <= now_ms;
+        if (any_due && !recent_read(j))
+            return;
+        struct step *barrier = &j->steps[STEP_BARRIER];
+        if (any_due && g != NULL)
+            step_begun(j, barrier, group_barrier(g, &barrier->proposal));
+        else
+            due_take(j, now_ms);
     }
 }
 
@@ -359,16 +441,24 @@ static void job_end(struct job *j, bool complete)
     if (!complete)
         due_lower(j, j->from_ms);
     engine_scan_free(&j->scan);
+    history_recent_free(&j->recent);
     j->used = false;
+}
+
+/* A job may take about as many due rows as it has read old events. Otherwise a backlog would cost
+ * quadratic time, since each job reads back to the oldest row. */
+static uint64_t rounds_max(const struct job *j)
+{
+    return JOB_WAITS_MAX + j->recent.read_back / (DUE_ROWS_MAX / 2);
 }
 
 static void job_move(struct job *j)
 {
     struct history_upkeep *x = j->of;
-    const struct group *g = group_of(x, j->place);
+    struct group *g = group_of(x, j->place);
     bool here = clustered(x) ? g != NULL && group_raft(g) != NULL
                              : g == NULL && j->place < x->shard->node->partitions;
-    if (!here || j->st != 0 || ++j->rounds > JOB_WAITS_MAX) {
+    if (!here || j->st != 0 || ++j->rounds > rounds_max(j)) {
         x->behind |= here && j->st == 0;
         job_end(j, false);
         return;
@@ -428,12 +518,14 @@ static void on_tick(struct env_timer *timer)
         if (j->used && !j->waits)
             job_move(j);
         for (; !j->used && x->passing && x->place < places && budget > 0; budget--) {
-            *j = (struct job){.of = x,
-                              .used = true,
-                              .place = (uint16_t)x->place,
-                              .from_ms = UINT64_MAX,
-                              .rows.done = on_fetched,
-                              .proposal.done = on_applied};
+            *j = (struct job){
+                .of = x,
+                .used = true,
+                .place = (uint16_t)x->place,
+                .from_ms = UINT64_MAX,
+                .rows.done = on_fetched,
+                .recent = {.shard = x->shard, .place = (uint16_t)x->place, .fetched = on_recent},
+                .steps[STEP_BARRIER].proposal.done = on_barrier};
             x->place += x->shard->node->shards;
             job_move(j);
         }
@@ -473,8 +565,10 @@ void history_upkeep_free(struct front *f)
     if (x->timer.armed)
         f->shard->env->ops->timer_cancel(f->shard->env, &x->timer);
     for (struct job *j = x->jobs; j < x->jobs + JOBS; j++) {
-        if (j->proposed)
-            group_cancel(&j->proposal);
+        for (unsigned i = 0; i < STEPS; i++)
+            if (j->steps[i].job != NULL)
+                group_cancel(&j->steps[i].proposal);
+        history_recent_free(&j->recent);
         cold_rows_cancel(&j->rows, f->shard->engine);
         engine_scan_free(&j->scan);
     }

@@ -38,6 +38,7 @@ const struct group_work group_resting = {
                   (struct list_node *)&group_resting.sync_link},
     .queued = NO_NODES(group_resting.queued),
     .waiting = NO_NODES(group_resting.waiting),
+    .barriers = NO_NODES(group_resting.barriers),
     .reads = NO_NODES(group_resting.reads),
     .reads_ready = NO_NODES(group_resting.reads_ready),
 };
@@ -79,7 +80,7 @@ static bool work_done(const struct group *g)
     struct env *env = g->shard->env;
     return w->marks_count == 0 && w->unwritten_seq == 0 && w->entry_count == 0 &&
            list_empty(&w->queued) && list_empty(&w->waiting) && w->rows.left == 0 && w->half == 0 &&
-           w->rewrite_lsn == 0 && w->reads_count == 0 &&
+           w->rewrite_lsn == 0 && w->reads_count == 0 && list_empty(&w->barriers) &&
            w->sync_first_lsn <= env->ops->synced_lsn(env) &&
            (w->clock_refused_us == 0 ||
             g->shard->now_us - w->clock_refused_us >= GROUP_CLOCK_REFUSED_US);
@@ -177,7 +178,8 @@ void group_pass(struct group *g)
     if (g->state == GROUP_RUNNING && !g->doomed) {
         if (!g->resting)
             group_apply_ready(g);
-        group_flush_entry(g);
+        if (likely(!group_barrier_waits(g)))
+            group_flush_entry(g);
     }
     if (g->work->rewrite_lsn != 0 && !g->doomed && !g->resting)
         rewrite(g);

@@ -26,6 +26,7 @@
 #include "base/hlc.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "group/group_barrier.h"
 #include "group/group_private.h"
 #include "node/node.h"
 
@@ -94,6 +95,7 @@ static void finish_all(struct group *g, struct list_head *list, int st)
 
 void group_proposals_end(struct group *g, int queued_st, int waiting_st)
 {
+    finish_all(g, &g->work->barriers, queued_st);
     finish_all(g, &g->work->queued, queued_st);
     finish_all(g, &g->work->waiting, waiting_st);
     if (g->work->entry_count > 0)
@@ -158,10 +160,54 @@ static int entry_propose(struct group *g)
     return group_step(g, &event);
 }
 
+int group_barrier(struct group *g, struct group_proposal *p)
+{
+    if (!group_settled(g))
+        return ST_CLOSED;
+    CHECK(list_empty(&g->work->barriers));
+    list_node_init(&p->link);
+    list_push_back(&group_awake(g)->barriers, &p->link);
+    groups_busy(g->of, g);
+    return 0;
+}
+
+bool group_barrier_waits(const struct group *g)
+{
+    struct raft_status status;
+    if (likely(list_empty(&g->work->barriers)) || !group_settled(g))
+        return false;
+    raft_status(g->raft, &status);
+    return g->applied < status.last_index;
+}
+
+/* Sets the queued proposals aside while the barrier's owner makes an entry of its own. */
+static void barrier_pass(struct group *g)
+{
+    struct group_work *w = g->work;
+    struct group_proposal *p =
+        list_entry(list_pop_front(&w->barriers), struct group_proposal, link);
+    const struct buffer entry = w->entry;
+    const unsigned count = w->entry_count;
+    struct list_head queued;
+    list_init(&queued);
+    list_splice_back(&queued, &w->queued);
+    w->entry = (struct buffer){0};
+    w->entry_count = 0;
+    p->done(p, group_settled(g) ? 0 : ST_CLOSED, slice_make(NULL, 0));
+    group_flush_entry(g);
+    CHECK(w->entry_count == 0);
+    buffer_free(&w->entry);
+    w->entry = entry;
+    w->entry_count = count;
+    list_splice_back(&w->queued, &queued);
+}
+
 void group_flush_entry(struct group *g)
 {
     if (unlikely(g->held) && g->leads)
         return;
+    if (unlikely(!list_empty(&g->work->barriers)))
+        barrier_pass(g);
     if (g->work->entry_count == 0) {
         bool wanted = g->clock_index == 0 || g->clock_wanted || group_scrub_wants_entry(g);
         if (!g->leads || !wanted)

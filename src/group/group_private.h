@@ -81,6 +81,7 @@ struct group_work {
     uint64_t stamp_min;        /* of entries: group_reach_time() */
     struct list_head queued;   /* struct group_proposal, of the entry in the making */
     struct list_head waiting;  /* ... with index and term; ascending, of each term */
+    struct list_head barriers; /* struct group_proposal: group_barrier.h */
     struct cold_rows rows;     /* that the next entry waits for */
     unsigned half;             /* planted entry_half_applied: commands applied in an earlier turn */
     uint64_t clock_refused_us; /* a time could not be proposed then */
@@ -340,6 +341,7 @@ static inline struct group_work *group_awake(struct group *g)
     w->group = g;
     list_node_init(&w->sync_link);
     list_init(&w->queued);
+    list_init(&w->barriers);
     list_init(&w->waiting);
     list_init(&w->reads);
     list_init(&w->reads_ready);
@@ -382,7 +384,8 @@ void group_forget_below(struct group *g, uint64_t lsn);
 
 /* --- group_apply.c --- */
 
-void group_flush_entry(struct group *g); /* what is queued becomes an entry */
+void group_flush_entry(struct group *g);         /* what is queued becomes an entry */
+bool group_barrier_waits(const struct group *g); /* for entries that are not applied yet */
 void group_proposed(struct group *g, uint64_t index);
 void group_apply_ready(struct group *g);
 void group_proposals_end(struct group *g, int queued_st, int waiting_st);
