@@ -17,6 +17,12 @@ static uint64_t part_mono_us(struct env *env)
     return whole(env)->ops->now_mono_us(whole(env));
 }
 
+static uint64_t part_ran_us(struct env *env)
+{
+    const struct env_ops *ops = whole(env)->ops;
+    return (ops->ran_us != NULL ? ops->ran_us : ops->now_mono_us)(whole(env));
+}
+
 static uint64_t part_wall_ms(struct env *env)
 {
     return whole(env)->ops->now_wall_ms(whole(env));
@@ -168,6 +174,7 @@ static bool first_wanted(struct env *env, uint64_t shards)
 
 static const struct env_ops part_ops = {
     .now_mono_us = part_mono_us,
+    .ran_us = part_ran_us,
     .now_wall_ms = part_wall_ms,
     .random = part_random,
     .persist = part_persist,

@@ -374,7 +374,7 @@ bool process_dying(const struct process *p)
 
 uint64_t process_mono_us(const struct process *p)
 {
-    return sim_clock_mono_us(&p->clock, world_now_us(p->options.world));
+    return sim_clock_mono_us(&p->clock, process_now_us(p));
 }
 
 unsigned process_boot(const struct process *p)
@@ -384,7 +384,7 @@ unsigned process_boot(const struct process *p)
 
 uint64_t process_wall_ms(const struct process *p)
 {
-    return sim_clock_wall_ms(&p->clock, world_now_us(p->options.world));
+    return sim_clock_wall_ms(&p->clock, process_now_us(p));
 }
 
 enum process_state process_state(const struct process *p)

@@ -10,6 +10,10 @@
  * (SIGSTOP) has no turns and its background work and syncs stand still; its clocks go on. A slow
  * one has them late.
  *
+ * The clocks stand still within a turn, unless `reading_mean_us` is set. Then each reading of env's
+ * now_mono_us or ran_us costs CPU time, by which both clocks advance. The process is busy until the
+ * world has caught up: it has no turn, and what it has sent by process_send() leaves only then.
+ *
  * Death: the application is left to run what background work it had under way, with every disk
  * operation failing and nothing leaving the process (process_dying() is true), then it is told to
  * stop; then the disk forgets what a power cut makes it forget, or nothing (kill). A process whose
@@ -66,6 +70,7 @@ struct process_options {
     uint64_t segment_bytes; /* of the log; 0: 512 KiB */
     uint64_t room_bytes;    /* kept free beside what log_room() is asked for; 0: none */
     uint64_t sync_mean_us, work_mean_us, turn_mean_us; /* latencies; 0: defaults */
+    uint64_t reading_mean_us; /* the usual cost; a few readings cost far more. 0: no CPU time */
 };
 
 struct process *process_new(const struct process_options *options); /* down, with empty disks */
@@ -93,7 +98,7 @@ uint64_t process_birth(const struct process *p); /* of the disks: another after 
 unsigned process_protocol(const struct process *p); /* what the build speaks: 1 or 2 */
 unsigned process_life(const struct process *p);     /* counts starts */
 
-/* Leaves in no particular turn order: at once, through the network. Dropped while dying. */
+/* Leaves in no particular turn order: at once unless it is busy. Dropped while dying. */
 void process_send(struct process *p, unsigned to, struct slice bytes);
 void process_ready(struct process *p); /* a turn soon */
 /* Where the application's clock is, which may be ahead of the wall, and the highest stamp that it

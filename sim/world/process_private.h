@@ -26,7 +26,7 @@ struct process {
     void *user;
     void (*died)(void *ctx, int st);
     void *died_ctx;
-    struct prng random, timing, stalls;
+    struct prng random, timing, stalls, costs;
     struct sim_clock clock;
     uint64_t app_clock_ms, wanted; /* process_clock_at() of this life */
     struct process_stats stats;
@@ -50,6 +50,12 @@ struct process {
     struct heap timers;
     struct list_head inbox, jobs, finished;
     unsigned inbox_count, jobs_count;
+
+    struct env_ops timed_ops;      /* with reading_mean_us */
+    uint64_t ran_us;               /* the cost of all readings */
+    uint64_t busy_mono_us;         /* the monotonic clock after the last of them */
+    struct world_event busy_event; /* armed until the world has caught up with that */
+    struct list_head outbox;       /* sent meanwhile */
 
     struct log *log;
     struct synced_file *synced_file;
@@ -76,6 +82,7 @@ void process_turn_init(struct process *p);
 void process_turn_begin(struct process *p);                     /* recovered: turns may come */
 void process_turn_end(struct process *p);                       /* forgets what waits to be taken */
 uint64_t process_delay_us(struct process *p, uint64_t mean_us); /* drawn; longer while slow */
+uint64_t process_now_us(const struct process *p); /* the world's time; later while it is busy */
 /* Paused: the event comes again when that is over. */
 bool process_asleep(struct process *p, struct world_event *event);
 /* The same, or its disk hangs: for what waits for the disk. */

@@ -10,13 +10,70 @@
 #define ASLEEP_STEP_US   50000
 #define WORK_MEAN_US     500
 #define FINISH_WORKS_MAX 1000000
+#define COSTLY_ONE_IN    200 /* readings, each of which costs as much as so many others */
 
 struct message {
     struct list_node link;
-    unsigned from;
+    unsigned peer; /* the sender; in the outbox, the receiver */
     size_t len;
     uint8_t bytes[];
 };
+
+static void message_add(struct list_head *box, unsigned peer, struct slice bytes)
+{
+    struct message *m = mem_alloc(sizeof(*m) + bytes.len);
+    m->peer = peer;
+    m->len = bytes.len;
+    if (bytes.len > 0)
+        memcpy(m->bytes, bytes.data, bytes.len);
+    list_push_back(box, &m->link);
+}
+
+/* --- CPU time --- */
+
+static bool is_busy(const struct process *p)
+{
+    return heap_contains(&p->busy_event.node);
+}
+
+uint64_t process_now_us(const struct process *p)
+{
+    uint64_t now_us = world_now_us(p->options.world);
+    return p->busy_mono_us == 0 ? now_us : sim_clock_when_us(&p->clock, now_us, p->busy_mono_us);
+}
+
+/* A reading stands for the work since the last one. Without its cost no script would time out. */
+static void pay_reading(struct process *p)
+{
+    uint64_t us = 1 + net_exponential(&p->costs, p->options.reading_mean_us);
+    if (prng_below(&p->costs, COSTLY_ONE_IN) == 0)
+        us *= COSTLY_ONE_IN;
+    p->ran_us += us;
+    p->busy_mono_us = process_mono_us(p) + us;
+    world_at(p->options.world, &p->busy_event, process_now_us(p));
+}
+
+static uint64_t timed_mono_us(struct env *env)
+{
+    pay_reading(process_of_env(env));
+    return process_of_env(env)->busy_mono_us;
+}
+
+static uint64_t timed_ran_us(struct env *env)
+{
+    pay_reading(process_of_env(env));
+    return process_of_env(env)->ran_us;
+}
+
+static void busy_fire(struct world_event *event)
+{
+    struct process *p = container_of(event, struct process, busy_event);
+    while (!list_empty(&p->outbox)) {
+        struct message *m = list_entry(list_pop_front(&p->outbox), struct message, link);
+        process_send(p, m->peer, slice_make(m->bytes, m->len));
+        free(m);
+    }
+}
 
 /* --- scheduling --- */
 
@@ -73,7 +130,11 @@ static void timer_fire(struct world_event *event)
 
 void process_send(struct process *p, unsigned to, struct slice bytes)
 {
-    if (!process_dying(p))
+    if (process_dying(p))
+        return;
+    if (is_busy(p))
+        message_add(&p->outbox, to, bytes);
+    else
         net_send(p->options.net, p->options.id, to, bytes);
 }
 
@@ -287,12 +348,7 @@ static void message_arrived(void *ctx, unsigned from, struct slice bytes)
         p->stats.messages_dropped++;
         return;
     }
-    struct message *m = mem_alloc(sizeof(*m) + bytes.len);
-    m->from = from;
-    m->len = bytes.len;
-    if (bytes.len > 0)
-        memcpy(m->bytes, bytes.data, bytes.len);
-    list_push_back(&p->inbox, &m->link);
+    message_add(&p->inbox, from, bytes);
     p->inbox_count++;
     process_ready(p);
 }
@@ -303,7 +359,7 @@ static void take_messages(struct process *p)
         struct message *m = list_entry(list_pop_front(&p->inbox), struct message, link);
         p->inbox_count--;
         p->stats.messages++;
-        p->options.app->message(p, m->from, slice_make(m->bytes, m->len));
+        p->options.app->message(p, m->peer, slice_make(m->bytes, m->len));
         free(m);
     }
 }
@@ -349,6 +405,10 @@ static void turn_fire(struct world_event *event)
     struct process *p = container_of(event, struct process, turn_event);
     if (p->waits ? process_disk_asleep(p, event) : process_asleep(p, event))
         return;
+    if (is_busy(p)) {
+        world_at(p->options.world, event, p->busy_event.node.key);
+        return;
+    }
     p->waits = false;
     const struct process_app *app = p->options.app;
     if (!p->in_turn) {
@@ -413,12 +473,18 @@ static void tick_fire(struct world_event *event)
 
 void process_turn_init(struct process *p)
 {
-    p->env.ops = &env_ops;
+    p->timed_ops = env_ops;
+    p->timed_ops.now_mono_us = timed_mono_us;
+    p->timed_ops.ran_us = timed_ran_us;
+    p->env.ops = p->options.reading_mean_us > 0 ? &p->timed_ops : &env_ops;
+    p->costs = world_prng(p->options.world, "costs", p->options.id);
+    p->busy_event.fire = busy_fire;
     p->queue.submit = queue_submit;
     p->turn_event.fire = turn_fire;
     p->timer_event.fire = timer_fire;
     p->tick_event.fire = tick_fire;
     list_init(&p->inbox);
+    list_init(&p->outbox);
     list_init(&p->jobs);
     list_init(&p->finished);
     net_attach(p->options.net, p->options.id, message_arrived, p);
@@ -438,4 +504,8 @@ void process_turn_end(struct process *p)
     while (!list_empty(&p->inbox))
         free(list_entry(list_pop_front(&p->inbox), struct message, link));
     p->inbox_count = 0;
+    while (!list_empty(&p->outbox))
+        free(list_entry(list_pop_front(&p->outbox), struct message, link));
+    world_cancel(p->options.world, &p->busy_event);
+    p->busy_mono_us = 0;
 }

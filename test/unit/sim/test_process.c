@@ -127,7 +127,8 @@ static void rig_died(void *ctx, int st)
     ((struct rig *)ctx)->deaths++;
 }
 
-static void rig_init_with(struct rig *rig, uint64_t seed, uint64_t segment_bytes)
+static void rig_init_with(struct rig *rig, uint64_t seed, uint64_t segment_bytes,
+                          uint64_t reading_mean_us)
 {
     *rig = (struct rig){.world = world_new(seed)};
     struct net_rates rates = {.delay_min_us = 100, .delay_mean_us = 100};
@@ -140,6 +141,7 @@ static void rig_init_with(struct rig *rig, uint64_t seed, uint64_t segment_bytes
         .ctx = rig,
         .sync_always = true,
         .segment_bytes = segment_bytes,
+        .reading_mean_us = reading_mean_us,
     };
     rig->p = process_new(&options);
     process_on_death(rig->p, rig_died, rig);
@@ -147,7 +149,7 @@ static void rig_init_with(struct rig *rig, uint64_t seed, uint64_t segment_bytes
 
 static void rig_init(struct rig *rig, uint64_t seed)
 {
-    rig_init_with(rig, seed, LOG_SEGMENT_BYTES_MIN);
+    rig_init_with(rig, seed, LOG_SEGMENT_BYTES_MIN, 0);
 }
 
 static uint64_t rig_done(struct rig *rig)
@@ -442,7 +444,7 @@ static void test_room_for_a_shard(void **state)
 {
     for (uint64_t bytes = LOG_SEGMENT_BYTES_MIN; bytes <= 8u << 20; bytes *= 2) {
         struct rig rig;
-        rig_init_with(&rig, 1, bytes);
+        rig_init_with(&rig, 1, bytes, 0);
         assert_int_equal(process_start(rig.p), 0);
         struct env *env = process_env(rig.p);
         for (int i = 0; i < 20; i++) {
@@ -453,6 +455,36 @@ static void test_room_for_a_shard(void **state)
         assert_false(env->ops->log_room(env, 100u << 20));
         rig_done(&rig);
     }
+}
+
+static void count_arrival(void *ctx, unsigned from, struct slice bytes)
+{
+    ++*(unsigned *)ctx;
+}
+
+static void test_cpu_time_delays_turns_and_messages(void **state)
+{
+    struct rig rig;
+    unsigned arrived = 0;
+    rig_init_with(&rig, 1, LOG_SEGMENT_BYTES_MIN, 20);
+    net_attach(rig.net, 2, count_arrival, &arrived);
+    assert_int_equal(process_start(rig.p), 0);
+    struct env *env = process_env(rig.p);
+    uint64_t mono_us = process_mono_us(rig.p), wall_ms = process_wall_ms(rig.p), ran_us = 0;
+    for (int i = 0; i < 1000; i++)
+        ran_us = env->ops->ran_us(env);
+    assert_in_range(ran_us, 10000, 200000);
+    assert_int_equal(process_mono_us(rig.p), mono_us + ran_us);
+    assert_in_range(process_wall_ms(rig.p) - wall_ms, ran_us / 1000, ran_us / 1000 + 1);
+    process_send(rig.p, 2, slice_str("x"));
+    world_run_until(rig.world, ran_us - 1);
+    assert_int_equal(process_stats(rig.p)->turns, 0);
+    assert_int_equal(arrived, 0);
+    world_run_until(rig.world, ran_us + 5000);
+    assert_true(process_stats(rig.p)->turns > 0);
+    assert_int_equal(arrived, 1);
+    assert_int_equal(process_mono_us(rig.p), mono_us + ran_us + 5000);
+    rig_done(&rig);
 }
 
 int main(void)
@@ -469,6 +501,7 @@ int main(void)
         cmocka_unit_test(test_rot_is_refused_again),
         cmocka_unit_test(test_work_and_timers),
         cmocka_unit_test(test_room_for_a_shard),
+        cmocka_unit_test(test_cpu_time_delays_turns_and_messages),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
