@@ -268,6 +268,12 @@ static int host_start(struct process *p)
     process_env(p)->ops = &h->tapped;
     h->settings = settings_new();
     h->settings->debug_tiny_nodes = h->sim->tiny_nodes;
+    if (h->sim->limits.value_bytes != 0) {
+        h->settings->value_bytes_max = h->sim->limits.value_bytes;
+        h->settings->cluster_command_bytes_max = h->sim->limits.command_bytes;
+        h->settings->script_time_max = h->sim->limits.script_ms;
+        h->settings->script_memory_max = h->sim->limits.script_bytes;
+    }
     if (h->sim->etcd_keyspace != NULL) {
         char error[CONFIG_ERROR_BYTES];
         CHECK(config_set(h->settings, (unsigned)config_find(slice_str("etcd-keyspace")),

@@ -64,6 +64,11 @@ struct cluster_host { /* one life of a process */
     struct cluster_holds holds;
 };
 
+struct cluster_sim_limits { /* of each node; they may be lower than torcd would accept */
+    unsigned value_bytes, command_bytes; /* value-bytes-max, cluster-command-bytes-max */
+    unsigned script_ms, script_bytes;    /* script-time-max, script-memory-max */
+};
+
 struct cluster_sim {
     /* set by the caller */
     struct world *world;
@@ -86,6 +91,7 @@ struct cluster_sim {
     void (*turned)(struct cluster_host *h);   /* its gRPC port may have output */
     void (*said)(struct cluster_sim *s, unsigned node, const char *name, const char *text);
     void *ctx;
+    struct cluster_sim_limits limits; /* all 0: the defaults */
 
     struct prng prng;
     struct process *p[CLUSTER_SIM_NODES + 1];

@@ -8,7 +8,7 @@
 #include "base/number.h"
 
 #define PATIENCE_US 15000000 /* longer than cluster-timeout and the timeout of a pop together */
-#define LINE_BYTES  2048
+#define LINE_BYTES  8192
 
 static void think(struct queue_client *a)
 {
@@ -23,7 +23,7 @@ static void answer(struct queue_client *a, enum queue_outcome outcome, const str
     const struct queue_request *q = &a->requests[a->answered++];
     a->scene->done += outcome == QUEUE_DONE;
     if (q->hear != NULL)
-        q->hear(a, q->arg, outcome, outcome == QUEUE_DONE ? r : NULL);
+        q->hear(a, q->arg, outcome, outcome == QUEUE_DONE || a->hears_all ? r : NULL);
 }
 
 static void on_lost(void *ctx)
@@ -64,7 +64,7 @@ static void on_reply(void *ctx, const struct resp_reply *r)
         return;
     world_note(w, 0, "client %u: reply %u: '%s' %" PRId64 ", %zu items", a->id, a->answered,
                r->data != NULL ? (const char *)r->data : "", r->integer, r->count);
-    for (size_t i = 0; i < r->count; i++)
+    for (size_t i = 0; i < r->count && !a->hears_all; i++)
         if (r->items[i].type == RESP_REPLY_ERROR)
             world_fail(w, "reply", "client %u got -%s in an array", a->id, r->items[i].data);
     if (world_failed(w) != NULL)

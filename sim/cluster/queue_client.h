@@ -29,7 +29,7 @@ struct queue_scene {
 enum queue_outcome { QUEUE_DONE, QUEUE_REFUSED, QUEUE_UNCERTAIN };
 
 struct queue_client;
-/* `r` is NULL unless the outcome is QUEUE_DONE. */
+/* `r` is NULL unless the outcome is QUEUE_DONE, or the client `hears_all` and got a reply. */
 typedef void queue_hear(struct queue_client *a, uint32_t arg, enum queue_outcome outcome,
                         const struct resp_reply *r);
 
@@ -41,6 +41,7 @@ struct queue_client { /* embedded in its role */
     struct cluster_conn conn;
     bool selected;     /* the connection is in the run's keyspace */
     bool hears_errors; /* one that is neither a refusal nor UNCERTAIN is QUEUE_DONE for its role */
+    bool hears_all;    /* its role gets the text of refusals, and judges errors in arrays */
     struct queue_request {
         queue_hear *hear;
         uint32_t arg;

@@ -2,6 +2,7 @@
  * (queue_serial.h), on a standalone node or on three. Trees have tiny nodes, and most runs have
  * tiny caches. Keys are spread, or in a keyspace with PARTITIONS 1.
  * The workload `etcd` is the same run with the clients of etcd_clients.h instead.
+ * So is `limits`, with those of limits_clients.h, and with nodes that use CPU time.
  *
  * After the faults the clients go through the phases of queue_client.h. Then the stored rows must
  * pass cluster_trees.h, or the run fails as `trees`.
@@ -17,6 +18,7 @@
 #include "sim/cluster/cluster_trees.h"
 #include "sim/cluster/etcd_clients.h"
 #include "sim/cluster/feed_clients.h"
+#include "sim/cluster/limits_clients.h"
 #include "sim/cluster/queue_bulk.h"
 #include "sim/cluster/queue_jobs.h"
 #include "sim/cluster/queue_serial.h"
@@ -38,9 +40,10 @@ struct run {
     struct queue_jobs *jobs;
     struct queue_bulk bulks[2];
     struct queue_serial *serial;
-    struct etcd_clients *etcd; /* NULL, or in place of those three */
-    struct feed_clients *feed; /* the same */
-    uint64_t phase_us;         /* when the phase began */
+    struct etcd_clients *etcd;     /* NULL, or in place of those three */
+    struct feed_clients *feed;     /* the same */
+    struct limits_clients *limits; /* the same */
+    uint64_t phase_us;             /* when the phase began */
 };
 
 static const struct net_rates lossless = {.delay_min_us = 100, .delay_mean_us = 1000};
@@ -73,6 +76,7 @@ static void start_nodes(struct run *r)
                                           .sync_always = r->sim.sync_always};
         options.sync_mean_us = 100 + queue_draw(&r->scene, 5000);
         options.work_mean_us = 50 + queue_draw(&r->scene, 5000);
+        options.reading_mean_us = r->limits != NULL ? 10 + queue_draw(&r->scene, 30) : 0;
         r->sim.expect[i + 1] = r->nodes > 1 ? r->nodes : 0;
         r->sim.in[i + 1] = r->sim.join[i + 1] = r->nodes > 1;
         r->sim.p[i + 1] = r->processes[i] = process_new(&options);
@@ -106,8 +110,17 @@ static void begin_feed(struct run *r)
     r->feed = feed_clients_new(scene, terms);
 }
 
+static void begin_limits(struct run *r)
+{
+    r->limits = limits_clients_new(&r->scene);
+}
+
 static void end_clients(struct run *r)
 {
+    if (r->limits != NULL) {
+        limits_clients_free(r->limits);
+        return;
+    }
     if (r->feed != NULL) {
         feed_clients_free(r->feed);
         return;
@@ -178,6 +191,12 @@ static void *create_feed(struct world *w, struct net **ret_net, struct process *
     return create(begin_feed, w, ret_net, ret_processes, ret_count);
 }
 
+static void *create_limits(struct world *w, struct net **ret_net, struct process ***ret_processes,
+                           unsigned *ret_count)
+{
+    return create(begin_limits, w, ret_net, ret_processes, ret_count);
+}
+
 static uint64_t faulty_us(void *run)
 {
     return FAULTY_US;
@@ -220,6 +239,8 @@ static const char *trees_fault(struct run *r)
 
 static bool phase_is_over(struct run *r, uint64_t lasts_us)
 {
+    if (r->limits != NULL && r->scene.phase != QUEUE_BUSY)
+        return limits_clients_ready(r->limits);
     if (r->etcd != NULL && r->scene.phase != QUEUE_BUSY)
         return (r->scene.phase != QUEUE_DRAIN || lasts_us > SETTLE_US) &&
                etcd_clients_ready(r->etcd);
@@ -252,6 +273,8 @@ static bool finished(void *run)
             world_fail(w, "liveness", "too long after healing: %s",
                        r->etcd != NULL && r->scene.phase != QUEUE_BUSY
                            ? "leases do not end, or a watch stalls"
+                       : r->limits != NULL && r->scene.phase == QUEUE_DRAIN
+                           ? "requests are not served"
                            : stuck[r->scene.phase]);
         }
         return false;
@@ -344,5 +367,19 @@ const struct workload workload_feed = {
     .refused = refused,
     .heal = heal,
     .finished = feed_finished,
+    .end = end,
+};
+
+const struct workload workload_limits = {
+    .name = "limits",
+    .about = "transactions and scripts that reach tiny limits, on one node or three",
+    .operations_min = 300,
+    .without = 1u << FAULT_rot,
+    .create = create_limits,
+    .faulty_us = faulty_us,
+    .may_damage = may_damage,
+    .refused = refused,
+    .heal = heal,
+    .finished = finished,
     .end = end,
 };

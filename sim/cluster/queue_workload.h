@@ -1,5 +1,5 @@
-/* The workloads `queue`, `etcd` and `feed`: collections, blocking commands, etcd's API and the
- * change feed on whole nodes. */
+/* The workloads `queue`, `etcd`, `feed` and `limits`: collections, blocking commands, etcd's API,
+ * the change feed and refusals on whole nodes. */
 #pragma once
 
 #include "sim/world/workload.h"
@@ -7,3 +7,4 @@
 extern const struct workload workload_queue;
 extern const struct workload workload_etcd;
 extern const struct workload workload_feed;
+extern const struct workload workload_limits;

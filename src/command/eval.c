@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/planted.h"
 #include "command/admit.h"
 #include "command/eval_private.h"
 #include "command/pubsub.h"
@@ -358,7 +359,7 @@ bool eval_on_rows(struct call *c, struct overlay_rows *rows, struct notices *sai
                    "ERR the transaction publishes more than " TEXT_OF(ATOMIC_MEBIBYTES_MAX) " MiB");
     if (st != ST_DENIED)
         reply_raw(c->reply, e->reply.data, e->reply.len);
-    if (st != 0)
+    if (st != 0 && !PLANTED(limits_script_keeps_rows))
         overlay_undo(rows->overlay);
     else
         notices_move(said, &e->notices);

@@ -1,6 +1,7 @@
 /* What a script calls: the commands, PUBLISH and the log, as callbacks of the interpreter. */
 #include "acl/rights.h"
 #include "base/logger.h"
+#include "base/planted.h"
 #include "catalog/missing.h"
 #include "command/admit.h"
 #include "command/db_number.h"
@@ -264,7 +265,7 @@ static int call_refused(struct eval_run *run, struct slice *ret_reply)
     struct eval *e = run->eval;
     struct refusal *refusal = &run->rows->refusal;
     *ret_reply = error_reply(e, refusal->text);
-    if (refusal->kind != REFUSAL_UNAVAILABLE)
+    if (refusal->kind != REFUSAL_UNAVAILABLE && !PLANTED(limits_pcall_goes_on))
         return refusal->kind == REFUSAL_TIME ? ST_TIMEOUT : ST_CLOSED;
     buffer_clear(&e->unavailable);
     buffer_printf(&e->unavailable, "-%s script: ", refusal->text);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/number.h"
+#include "base/planted.h"
 #include "command/machine.h"
 #include "node/config.h"
 #include "types/tree_rows.h"
@@ -87,6 +88,7 @@ bool refusal_possible(const struct command *cmd, const struct slice *argv, int a
 {
     switch (cmd->does) {
     case DO_append:
+        return !PLANTED(limits_append_unbuffered);
     case DO_lcs:
     case DO_type: /* these three decode the head of a collection */
     case DO_object_encoding:

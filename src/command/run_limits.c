@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/planted.h"
 #include "command/eval.h"
 #include "command/front_state.h"
 
@@ -58,6 +59,8 @@ bool run_exec_aborts(const struct refusal *refused, struct run_clock *clock, siz
 {
     if (exec_exceeds(clock, reply_bytes, error))
         return true;
+    if (PLANTED(limits_exec_goes_on))
+        return false;
     if (refused->kind != REFUSAL_NONE)
         refusal_exec_text(refused, error);
     return refused->kind != REFUSAL_NONE;

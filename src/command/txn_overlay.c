@@ -410,7 +410,8 @@ static void run_shared_one(struct run *run, const struct txn_request *q, struct 
     overlay_save(o->writes);
     uint32_t ran = hold ? run_commands(run, q, result) : 0;
     if (o->refusal[0] != '\0' && !run->missed) { /* the other requests go on */
-        overlay_undo(o->writes);
+        if (!PLANTED(limits_shared_keeps_rows))
+            overlay_undo(o->writes);
         notices_cut(&o->notices, noted);
         result->len = begin;
         buffer_append_u8(result, MACHINE_BAD);

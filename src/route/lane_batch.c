@@ -391,11 +391,14 @@ static void run_request(struct run *run, struct buffer *result)
         stop(run, LANE_NO_TYPES);
     if (!run->rows.missed)
         return;
-    if (!PLANTED(script_undo_forgotten))
+    if (!PLANTED(script_undo_forgotten) &&
+        !(PLANTED(limits_lane_keeps_rows) && run->outcome == LANE_REFUSED))
         overlay_undo(b->writes);
     overlay_undo(b->stamps);
-    notices_cut(&b->notices, noted);
-    b->changes.len = changed;
+    if (!PLANTED(limits_lane_keeps_messages))
+        notices_cut(&b->notices, noted);
+    if (!PLANTED(limits_lane_keeps_events))
+        b->changes.len = changed;
     /* What it has read counts when it runs again. */
     metrics_sub(&metrics->keyspace_hits, metrics->keyspace_hits - hits);
     metrics_sub(&metrics->keyspace_misses, metrics->keyspace_misses - misses);
@@ -595,8 +598,8 @@ bool lane_batch_entry(struct lane_batch *b, const struct lane_request *q, struct
     struct key key;
     machine_each_need(m, NULL, o, stamp_note, b);
     /* Replicas would store a broken condition as the final result of a numbered request. */
-    bool guarded =
-        o->op == MACHINE_EXEC && o->request.number == 0 && b->rows + o->conditions <= UINT16_MAX;
+    bool guarded = o->op == MACHINE_EXEC && o->request.number == 0 &&
+                   b->rows + o->conditions <= UINT16_MAX && !PLANTED(limits_entry_unguarded);
     const struct machine_head head = {
         .op = o->op,
         .version = o->version,
@@ -614,5 +617,6 @@ bool lane_batch_entry(struct lane_batch *b, const struct lane_request *q, struct
             out, &(struct machine_condition){.db = b->db, .key = key.bytes, .stamp = record.stamp});
     buffer_append_slice(out, q->command);
     b->grows = !machine_frees(m, b->group, buffer_slice(out));
-    return guarded || o->op == MACHINE_RUN; /* one command has nothing to undo */
+    return guarded || PLANTED(limits_entry_unguarded) ||
+           o->op == MACHINE_RUN; /* one command has nothing to undo */
 }

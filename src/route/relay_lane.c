@@ -1,5 +1,6 @@
 /* Which commands on collections go to the lane of their partition (lane.h), seen from their
  * client's node. Reads do not: the leader runs them on its rows. relay_script.c has the scripts. */
+#include "base/planted.h"
 #include "command/multi.h"
 #include "route/relay_private.h"
 #include "route/types_switch.h"
@@ -32,7 +33,8 @@ bool relay_exec_needs_lane(const struct session *s)
             return true;
     /* An entry can't undo its first commands when a later one is refused. */
     return (s->front->reach->features >> WIRE_FEATURE_LANE & 1) &&
-           multi_refusable(s, reach_value_bytes_max(s->front));
+           multi_refusable(s, reach_value_bytes_max(s->front)) &&
+           !PLANTED(limits_strings_skip_lane);
 }
 
 static bool has_new_command(const struct session *s, const struct call *c)
