@@ -49,6 +49,7 @@ struct call_script { /* of a script or a command on collections, however often i
     uint64_t seed;   /* of a script's random numbers; 0: none yet, and the next two are not set */
     struct prng first, next; /* the random numbers of collections: at a run's start, and now */
     struct key_list *lists;  /* key_lists.h */
+    uint64_t *audited;       /* in an EXEC: that field of the queued command that runs */
 };
 /* c->script->next, which a run that is not part of an EXEC begins at `first`. */
 struct prng *call_script_random(struct call *c);

@@ -178,6 +178,21 @@ static int judge_end(const struct call *c, struct eval *e, struct overlay_rows *
     }
 }
 
+/* A script of an EXEC may run to its end several times. Its calls are written at the first time,
+ * when a refusal can still undo the EXEC, and later only if they differ. */
+static bool audit_once(const struct call *c, const struct eval *e)
+{
+    const struct audit_calls *calls = &e->audited;
+    if (c->script == NULL || !c->in_exec)
+        return audit_calls_write(c, calls);
+    uint64_t *written = c->script->audited;
+    uint64_t hash =
+        key_hash(c->script->seed, (uint32_t)calls->more, buffer_slice(&calls->texts)) | 1;
+    bool same = *written == hash;
+    *written = hash;
+    return same || audit_calls_write(c, calls);
+}
+
 /* Runs the script that c is on the rows; its reply is in e->reply. Unless it returns 0, the writes
  * are to be undone. ST_DENIED: it has not run, and c has the reply or is to run again. */
 static int run_script(struct call *c, struct eval *e, unsigned kind, struct overlay_rows *rows)
@@ -235,8 +250,7 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     eval_count_ns(c->front, took_ns);
     if (text == NULL)
         script_texts_add(&e->texts, sha1, run.text, false, eval_texts_max(c->front));
-    bool counts = !rows->missed && rows->ids == NULL; /* else it runs again */
-    if (unlikely(c->caller != NULL) && counts && !audit_calls_write(c, &e->audited))
+    if (unlikely(c->caller != NULL) && !rows->missed && !audit_once(c, e))
         return refuse(e, rows, REFUSAL_AUDIT, AUDIT_REFUSED_TEXT);
     return st;
 }

@@ -158,7 +158,7 @@ void multi_queue(struct session *s, struct call *c)
         m->cap = m->cap == 0 ? 8 : m->cap * 2;
         m->queue = mem_realloc(m->queue, (size_t)m->cap * sizeof(*m->queue));
     }
-    m->queue[m->count++] = (struct queued){c->command, argv_copy(c->argv, c->argc), c->argc};
+    m->queue[m->count++] = (struct queued){c->command, argv_copy(c->argv, c->argc), c->argc, 0};
     m->bytes += bytes;
     bool script = (c->command->flags & CMD_SCRIPT) != 0;
     bool writes = (c->command->flags & (CMD_WRITE | CMD_KEYSPACES)) != 0 ||

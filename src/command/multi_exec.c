@@ -197,7 +197,8 @@ static bool rehearse(struct call *c, const struct multi *m, uint64_t *ret_bytes)
     struct call_counts counts = call_counts(c);
     struct eval_rehearsal *r = eval_rehearse_begin(c, at.id, at.home);
     for (int i = 0; i < m->count && eval_rehearse_refusal(r) == NULL; i++) {
-        const struct queued *q = &m->queue[i];
+        struct queued *q = &m->queue[i];
+        c->script->audited = &q->audited;
         eval_rehearse(r, q->command, q->argv, q->argc, at.db);
         multi_spaces_follow(&at, q);
         for (unsigned db = 0; db < NODE_SPACES; db++) {
@@ -246,7 +247,7 @@ static uint64_t written_bytes_bound(const struct call *c, const struct multi *m,
 }
 
 /* The call of a queued command. It is valid until the next one is made. */
-static struct call call_of(struct call *c, const struct queued *q)
+static struct call call_of(struct call *c, struct queued *q)
 {
     struct session *s = c->session;
     struct front *f = c->front;
@@ -262,6 +263,7 @@ static struct call call_of(struct call *c, const struct queued *q)
     sub.key_count = count;
     sub.in_exec = true;
     sub.errors = 0;
+    sub.script->audited = &q->audited;
     return sub;
 }
 
@@ -271,7 +273,7 @@ static inline void show(const struct session *s, const struct queued *q)
         monitor_command(s, q->command, q->argv, q->argc);
 }
 
-static void exec_one(struct call *c, const struct queued *q)
+static void exec_one(struct call *c, struct queued *q)
 {
     struct front *f = c->front;
     struct call sub = call_of(c, q);
@@ -314,7 +316,7 @@ void multi_reply(struct session *s, struct slice results)
     s->multi = NULL; /* commands look at it */
     reply_array(&c, (uint64_t)m->count);
     for (int i = 0; i < m->count; i++) {
-        const struct queued *q = &m->queue[i];
+        struct queued *q = &m->queue[i];
         if (!multi_is_keyed(q)) {
             exec_one(&c, q);
             continue;

@@ -7,6 +7,7 @@ struct queued {
     const struct command *command;
     struct slice *argv; /* one block with the bytes */
     int argc;
+    uint64_t audited; /* a hash of the calls of a script that the audit log has; 0: none */
 };
 
 struct multi {
