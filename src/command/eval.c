@@ -161,8 +161,8 @@ static int judge_end(const struct call *c, struct eval *e, struct overlay_rows *
 {
     switch (st) {
     case 0:
-        if (likely(e->unavailable.len == 0) || e->reply.len < e->unavailable.len ||
-            memcmp(e->reply.data, e->unavailable.data, e->unavailable.len) != 0)
+        if (likely(e->unavailable.len == 0) || e->reply.data[0] != '-' ||
+            memmem(e->reply.data, e->reply.len, e->unavailable.data, e->unavailable.len) == NULL)
             return 0;
         return refused(e, rows, REFUSAL_UNAVAILABLE);
     case ST_TIMEOUT:
@@ -300,10 +300,11 @@ static void pass_misses(const struct call *c, struct overlay_rows *rows)
 static void run_in_exec(struct call *c)
 {
     struct overlay_rows *rows = container_of(c->place, struct overlay_rows, place);
+    bool counts = rows->place.counts_errors;
     rows->place.counts_errors = false; /* its calls reply to the script */
-    if (!rows->missed)
-        c->place = NULL; /* but its own errors count */
-    if (eval_on_rows(c, rows, c->notices) && !overlay_rows_refused(rows))
+    if (counts)
+        c->place = NULL; /* so that reply_error() counts NOSCRIPT and the like */
+    if (eval_on_rows(c, rows, c->notices) && counts && !overlay_rows_refused(rows))
         count_error(c, buffer_slice(&c->front->eval->reply));
     pass_misses(c, rows);
 }
@@ -422,6 +423,8 @@ void eval_rehearse(struct eval_rehearsal *r, const struct command *command,
     if (command->flags & CMD_SCRIPT) {
         run_script(&sub, e, kind_of(command), &r->rows);
         pass_misses(&sub, &r->rows);
+    } else if (command->does == DO_script_load) {
+        eval_load(&sub); /* for an EVALSHA behind it */
     } else if (command->first > 0 && !(command->flags & CMD_SESSION)) {
         struct eval_run run = {
             .eval = e, .rows = &r->rows, .now_ms = sub.now_ms, .db = db, .admitted = true};

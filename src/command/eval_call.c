@@ -217,7 +217,7 @@ bool eval_call_command(struct eval_run *run, struct call *sub)
         buffer_free(&e->scratch);
     if (unlikely(sub->status == ST_COLD) && run->rows->missed) /* a node: nothing was replied */
         return false;
-    if (run->rows->ids != NULL) /* a rehearsal */
+    if (run->rows->ids != NULL || run->rows->repeats) /* a rehearsal, or a rerun */
         return true;
     struct command_stats *stats = &e->front->stats[cmd->id];
     stats->calls++;
@@ -268,7 +268,7 @@ static int call_refused(struct eval_run *run, struct slice *ret_reply)
     if (refusal->kind != REFUSAL_UNAVAILABLE && !PLANTED(limits_pcall_goes_on))
         return refusal->kind == REFUSAL_TIME ? ST_TIMEOUT : ST_CLOSED;
     buffer_clear(&e->unavailable);
-    buffer_printf(&e->unavailable, "-%s script: ", refusal->text);
+    buffer_printf(&e->unavailable, "%s script: ", refusal->text);
     refusal->kind = REFUSAL_NONE; /* the script's end decides */
     return 0;
 }
@@ -330,8 +330,9 @@ static int on_call(void *context, const struct script_call *call, struct slice *
 /* Held back until the script has ended. */
 static void on_log(void *context, enum script_level level, struct slice text)
 {
-    struct eval *e = ((struct eval_run *)context)->eval;
-    if (e->log.len + text.len > SHARD_BATCH_BYTES_MAX)
+    const struct eval_run *run = context;
+    struct eval *e = run->eval;
+    if (run->rows->repeats || e->log.len + text.len > SHARD_BATCH_BYTES_MAX)
         return;
     buffer_append_u8(&e->log, (uint8_t)level);
     buffer_append_u32(&e->log, (uint32_t)text.len);

@@ -21,7 +21,7 @@ struct eval {
     struct overlay *overlay;
     struct reply called; /* what the command replied that the script called */
     struct buffer contiguous, scratch, keys, reply;
-    struct buffer unavailable; /* how the reply begins if the last such error is not caught */
+    struct buffer unavailable; /* what the reply contains if the last such error is not caught */
     uint64_t turn, turn_ns;    /* what scripts took in that turn */
     uint64_t rest_us;          /* none begins in a turn before it: eval_wait_us() */
     struct prng guesses;

@@ -356,7 +356,7 @@ static const char *lack_of_room(struct call *c, const struct multi *m, uint64_t 
 }
 
 /* After a row was missed it goes on, to learn which others it needs. */
-static void run_buffered(struct call *c, const struct multi *m, struct overlay_rows *rows,
+static void run_buffered(struct call *c, struct multi *m, struct overlay_rows *rows,
                          struct notices *said)
 {
     struct front *f = c->front;
@@ -370,16 +370,20 @@ static void run_buffered(struct call *c, const struct multi *m, struct overlay_r
             sub.notices = said;
         if (monitor_is_on(f))
             monitor_note(said, &sub);
-        rows->place.counts_errors = !rows->missed;
+        rows->repeats = i < m->ran;
+        rows->place.counts_errors = !rows->missed && !rows->repeats;
         timing_run(&sub);
-        f->stats[sub.command->id].calls += !rows->missed;
-        f->stats[sub.command->id].failed += !rows->missed && sub.errors > 0;
+        if (rows->missed || rows->repeats)
+            continue;
+        m->ran++;
+        f->stats[sub.command->id].calls++;
+        f->stats[sub.command->id].failed += sub.errors > 0;
     }
     timing_end(f);
     f->keys_of = NULL;
 }
 
-static void exec_buffered(struct call *c, const struct multi *m)
+static void exec_buffered(struct call *c, struct multi *m)
 {
     struct overlay_rows rows;
     struct reply_mark mark = reply_mark(c->reply);

@@ -13,6 +13,7 @@ struct queued {
 struct multi {
     struct queued *queue;
     int count, cap;
+    int ran; /* commands that EXEC has run to their end before it missed a row */
     uint64_t bytes;
     bool spoiled, writes, grows, all, scripts;
     bool unkeyed;                  /* a command is not multi_is_keyed() */

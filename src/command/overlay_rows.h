@@ -31,11 +31,12 @@ struct overlay_rows {
     struct call *outer; /* the client's command */
     uint64_t seed;      /* of a script's random numbers */
     bool missed;
-    bool grows;             /* a command without CMD_FREES has put a row */
-    bool typed;             /* a head or node of a collection was put, even if that was undone */
-    bool etcd;              /* the same for a head of etcd's store */
-    bool found;             /* of what was missed something had not been asked for before */
-    const uint32_t *ids;    /* keyspaces by database, in a transaction that changes them; or NULL */
+    bool repeats;        /* an earlier run of the EXEC has counted and logged the command at hand */
+    bool grows;          /* a command without CMD_FREES has put a row */
+    bool typed;          /* a head or node of a collection was put, even if that was undone */
+    bool etcd;           /* the same for a head of etcd's store */
+    bool found;          /* of what was missed something had not been asked for before */
+    const uint32_t *ids; /* keyspaces by database, in a transaction that changes them; or NULL */
     const uint16_t *homes;  /* theirs, if there are ids */
     struct refusal refusal; /* the first one: no further command runs, and the request is undone */
 };

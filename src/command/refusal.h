@@ -38,7 +38,7 @@ void call_refuse_string(struct call *c);
 /* The error of the EXEC that has met the refusal. */
 void refusal_exec_text(const struct refusal *r, char ret_text[REFUSAL_EXEC_BYTES]);
 
-/* false: once it was admitted, the command is refused on no data. */
+/* false: once it is admitted, the command is never refused, whatever its keys hold. */
 bool refusal_possible(const struct command *cmd, const struct slice *argv, int argc,
                       uint64_t value_bytes_max);
 /* An upper bound of the length to which the offsets of SETRANGE, SETBIT or BITFIELD extend a

@@ -22,8 +22,9 @@ static bool refuses_etcd(struct call *c, const struct record *source)
 {
     if (!record_typed(source) || !head_is_etcd(source->value))
         return false;
-    reply_error(c, "ERR An etcd store can't be renamed, moved, copied or dumped, since its "
-                   "revisions must not repeat. Use torc backup");
+    call_refuse(c, REFUSAL_ETCD_STORE,
+                "ERR An etcd store can't be renamed, moved, copied or dumped, since its "
+                "revisions must not repeat. Use torc backup");
     return true;
 }
 

@@ -205,14 +205,12 @@ static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
     case LANE_NO_ETCD:
         await_types(l, i, outcome == LANE_NO_ETCD);
         break;
-    case LANE_REFUSED:
-        serve_refuse(i, b->refusal);
-        break;
     case LANE_AS_ENTRY:
     case LANE_LEAVES:
         leave(l, i, g);
         break;
     case LANE_RAN:
+    case LANE_REFUSED:
         CHECK(false);
     }
 }

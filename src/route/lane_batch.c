@@ -275,8 +275,8 @@ static bool watches_hold(struct run *run)
     return hold;
 }
 
-/* Each command keeps its own limits. Their sum gets the same ones, but for the time of an EXEC that
- * older builds would run. */
+/* Each command keeps its own limits. Their sum gets the same ones, except where older builds would
+ * run the EXEC without them. */
 static void run_exec(struct run *run, struct buffer *result)
 {
     const struct lane_request *q = run->request;
@@ -290,7 +290,8 @@ static void run_exec(struct run *run, struct buffer *result)
         run_command(run, &item, result);
         bytes_put_u32(result->data + at, (uint32_t)(result->len - at - 4));
         bool timed = q->way == MACHINE_BY_LANE && r.left.len > 0;
-        if (run_exec_aborts(&run->rows.refusal, timed ? &clock : NULL, result->len - begin,
+        size_t reply_bytes = q->way != MACHINE_BY_ENTRY || q->scripts ? result->len - begin : 0;
+        if (run_exec_aborts(&run->rows.refusal, timed ? &clock : NULL, reply_bytes,
                             run->batch->refusal))
             stop(run, LANE_REFUSED);
     }
@@ -315,7 +316,7 @@ static void look_typed(void *ctx, const struct key *key)
     typed->found |= group_look(typed->group, key, &record) == 0 && record_typed(&record);
 }
 
-/* Commands of older builds come to the lane only because their keys might hold collections. */
+/* Whether the replicas can run its commands: see enum machine_way. */
 static bool may_be_entry(const struct run *run)
 {
     const struct lane_request *q = run->request;
@@ -324,6 +325,8 @@ static bool may_be_entry(const struct run *run)
         return true;
     if (q->way == MACHINE_BY_LANE || q->scripts)
         return false;
+    if (q->way == MACHINE_BY_ENTRY)
+        return true;
     machine_each_need(run->batch->front->reach->machine, NULL, &q->opened, look_typed, &typed);
     return !typed.found;
 }
@@ -450,7 +453,12 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
         run_request(&run, result);
     if (run.rows.missed) {
         result->len = at;
-        return run.outcome;
+        if (run.outcome != LANE_REFUSED)
+            return run.outcome;
+        /* A refusal rests on the rows that it saw, so it is answered with the batch. */
+        buffer_append_u8(result, MACHINE_BAD);
+        buffer_printf(result, "-%s\r\n", b->refusal);
+        return LANE_RAN;
     }
     b->reply_bytes += result->len - at;
     b->rows += run.added;

@@ -27,7 +27,7 @@ enum lane_outcome {
     LANE_NO_ROOM,  /* it adds data, and the disk is full */
     LANE_NO_TYPES, /* it needs WIRE_FEATURE_TYPES, which is not on */
     LANE_NO_ETCD,  /* the same for WIRE_FEATURE_ETCD */
-    LANE_REFUSED,  /* with `refusal` */
+    LANE_REFUSED,  /* only within a run: it is undone, and `refusal` is its result */
     LANE_AS_ENTRY, /* it writes much, and the replicas can run its commands themselves */
     LANE_LEAVES,   /* it needs another partition or keyspace, or is too large for the command */
 };
@@ -70,6 +70,6 @@ bool lane_batch_closed(const struct lane_batch *b);
 bool lane_batch_needs_entry(const struct lane_batch *b);
 void lane_batch_command(const struct lane_batch *b, struct buffer *out);
 /* Instead of that, for a request that an empty batch has just answered with LANE_AS_ENTRY: its own
- * commands, on condition that their keys are as it saw them. false: the entry lacks these
- * conditions, so no other write may be under way. */
+ * commands. An EXEC gets the condition that its keys are as it saw them. false: it can't get that,
+ * so the entry is safe only while no other write is under way. */
 bool lane_batch_entry(struct lane_batch *b, const struct lane_request *q, struct buffer *out);

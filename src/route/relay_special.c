@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "command/dispatch.h"
+#include "command/eval.h"
 #include "command/multi.h"
 #include "command/watch.h"
 #include "route/flush.h"
@@ -93,6 +94,16 @@ static enum verdict exec_txn(struct session *s, struct call *c)
     return relay_txn_gathered(s, c, relay_get(s), &bytes);
 }
 
+/* SCRIPT LOAD runs after the commit, but an EVALSHA behind it needs its text before. */
+static void keep_loaded_texts(struct session *s)
+{
+    const struct slice *argv;
+    const struct command *cmd;
+    for (int i = 0; multi_has_scripts(s) && (cmd = multi_queued(s, i, &argv)) != NULL; i++)
+        if (cmd->does == DO_script_load)
+            eval_text_keep(s->front, argv[2], false);
+}
+
 enum verdict relay_exec(struct session *s, struct call *c)
 {
     BUFFER_AUTO struct buffer caller = {0};
@@ -123,6 +134,7 @@ enum verdict relay_exec(struct session *s, struct call *c)
         multi_discard(s);
         return VERDICT_DONE;
     }
+    keep_loaded_texts(s);
     if (place == MULTI_GROUPS || (multi_has_scripts(s) && !relay_scripts_fit_lane(s, c, &caller)))
         return exec_txn(s, c);
     return exec_gather(s, c, partition, buffer_slice(&caller));

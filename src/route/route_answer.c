@@ -54,7 +54,8 @@ static void item_done(struct route *r, struct route_item *i, uint64_t asked, str
         item_again(r, i, 0);
         return;
     }
-    if (unlikely(i->unsure) && outcome == MACHINE_BAD && reply_begins(result, "-SESSIONOVER ")) {
+    if (unlikely(i->unsure) && outcome == MACHINE_BAD &&
+        (reply_begins(result, "-SESSIONOVER ") || reply_begins(result, "-EXECABORT "))) {
         route_item_end(r, i, ROUTE_UNCERTAIN); /* an earlier copy may have been carried out */
         return;
     }

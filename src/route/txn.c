@@ -28,6 +28,7 @@
 #define SHARED_CONFLICTS_MAX 3       /* tries that meet locks; then it locks in order, too */
 #define NODE_MEBIBYTES_MAX   64      /* that a transaction reads */
 #define LATE_SPREAD_MASK     0xfffff /* 16 ms */
+#define NO_STAMPS_TEXT       "TRYAGAIN the node's clock reservation is not renewed yet"
 
 static void start(struct txn *t);
 static uint64_t stamp_make(struct txn *t);
@@ -259,7 +260,7 @@ static void number_back(struct txn *t)
 static void refuse_limit(struct txn *t, const char *text)
 {
     if (t->overlay.opened.request.number == 0 || !shard_has_stamps(t->front->shard)) {
-        refuse(t, text);
+        refuse(t, t->overlay.opened.request.number == 0 ? text : NO_STAMPS_TEXT);
         return;
     }
     release(t);
@@ -673,7 +674,7 @@ static void start(struct txn *t)
         return;
     }
     if (!shard_has_stamps(s)) {
-        fail_text(t, "TRYAGAIN the node's clock reservation is not renewed yet");
+        fail_text(t, NO_STAMPS_TEXT);
         return;
     }
     /* By the wall clock, never by the id: that may be ahead, after a restart by the reservation. */

@@ -254,12 +254,3 @@ struct slice rdb_read_string(struct rdb_in *in, struct buffer *to)
         buffer_clear(to);
     return buffer_slice(to);
 }
-
-uint64_t rdb_read_string_bound(struct rdb_in *in)
-{
-    uint64_t first = rdb_read_fixed(in, 1);
-    if (first != ENC_LZF)
-        return first >= ENC_INT8 ? NUMBER_TEXT_MAX : finish_length(in, first);
-    rdb_read_length(in);
-    return rdb_read_length(in);
-}

@@ -48,8 +48,6 @@ uint64_t rdb_read_fixed(struct rdb_in *in, size_t len); /* little endian, up to 
 uint64_t rdb_read_length(struct rdb_in *in);
 /* Replaces the contents of *to, and returns them. */
 struct slice rdb_read_string(struct rdb_in *in, struct buffer *to);
-/* An upper bound of the next string's length, from its first bytes. */
-uint64_t rdb_read_string_bound(struct rdb_in *in);
 
 void rdb_append_length(struct buffer *out, uint64_t len);
 void rdb_append_string(struct buffer *out, struct slice string);
