@@ -201,19 +201,6 @@ static bool part_command(const struct user_part *part, const struct command *cmd
     return part->commands[cmd->id / 64] >> cmd->id % 64 & 1;
 }
 
-/* Whether a rule with that sign names the command or its container. */
-static bool part_names(const struct user_part *part, char sign, const struct command *cmd)
-{
-    for (unsigned i = 0; i < part->rules.count; i++) {
-        const struct user_item *rule = &part->rules.at[i];
-        size_t len = rule->len - 1;
-        if (rule->text[0] == sign && strncmp(cmd->name, rule->text + 1, len) == 0 &&
-            (cmd->name[len] == '\0' || cmd->name[len] == '|'))
-            return true;
-    }
-    return false;
-}
-
 static bool command_allowed(const struct user_part *part, const struct command *cmd,
                             const struct slice *argv, int argc)
 {
@@ -226,16 +213,6 @@ static bool command_allowed(const struct user_part *part, const struct command *
             return true;
     }
     return false;
-}
-
-/* In Redis, `+@all -select` confines a user to database 0. So -select also forbids KEYSPACE USE,
- * unless a rule names that. */
-static bool use_allowed(const struct user_part *part, const struct command *use, struct slice name)
-{
-    const struct slice argv[] = {slice_str("select"), name};
-    const struct command *select = command_find(argv[0]);
-    return !part_names(part, '-', select) || part_names(part, '+', use) ||
-           command_allowed(part, select, argv, ARRAY_SIZE(argv));
 }
 
 static bool channels_allowed(const struct user_part *part, const struct command *cmd,
@@ -269,8 +246,6 @@ static enum rights part_check(const struct user_part *part, const struct command
 {
     if (!(cmd->flags & CMD_NO_AUTH) && !command_allowed(part, cmd, argv, argc))
         return RIGHTS_NO_COMMAND;
-    if (unlikely(cmd->does == DO_keyspace_use) && !use_allowed(part, cmd, argv[2]))
-        return RIGHTS_NO_COMMAND;
     if (!keys_allowed(part, cmd, argv, argc, ret_arg))
         return RIGHTS_NO_KEY;
     if (!channels_allowed(part, cmd, argv, argc, ret_arg))
@@ -301,14 +276,44 @@ enum rights rights_check(const struct user *u, const struct command *cmd, const 
     return result;
 }
 
+/* Whether a rule allows the command or its container by name. */
+static bool names_command(const struct user_part *part, const struct command *cmd)
+{
+    for (unsigned i = 0; i < part->rules.count; i++) {
+        const struct user_item *rule = &part->rules.at[i];
+        size_t len = rule->len - 1;
+        if (rule->text[0] == '+' && strncmp(cmd->name, rule->text + 1, len) == 0 &&
+            (cmd->name[len] == '\0' || cmd->name[len] == '|'))
+            return true;
+    }
+    return false;
+}
+
+/* Whether a pattern with that access is the key itself. */
+static bool names_key(const struct user_part *part, struct slice key, uint8_t access)
+{
+    for (unsigned i = 0; i < part->keys.count; i++) {
+        const struct user_item *item = &part->keys.at[i];
+        if ((item->access & access) == access &&
+            slice_equal(slice_make(item->text, item->len), key))
+            return true;
+    }
+    return false;
+}
+
 bool rights_by_name(const struct user *u, const struct command *cmd, const struct slice *argv,
                     int argc)
 {
     int arg;
-    for (unsigned i = 0; i < u->part_count; i++)
-        if (part_names(&u->parts[i], '+', cmd) &&
-            part_check(&u->parts[i], cmd, argv, argc, &arg) == RIGHTS_YES)
+    for (const struct user_part *part = u->parts; part < u->parts + u->part_count; part++) {
+        if (part_check(part, cmd, argv, argc, &arg) != RIGHTS_YES)
+            continue;
+        if (names_command(part, cmd))
             return true;
+        command_foreach_key (k, cmd, argv, argc)
+            if (names_key(part, argv[k.at], cmd->key_access[0]))
+                return true;
+    }
     return false;
 }
 
@@ -330,22 +335,35 @@ bool rights_channel(const struct user *u, struct slice name, bool pattern)
 
 /* --- messages --- */
 
-static bool part_allows(const struct user_part *part, const char *command)
+/* Whether the command shows the keys that its rule set may read, or their values. EXISTS and TYPE
+ * do not: they need no right to read. */
+static bool reads_keys(const struct command *cmd)
 {
-    return part_command(part, command_find(slice_str(command)));
+    switch (cmd->does) {
+    case DO_scan:
+    case DO_keys:
+    case DO_list:
+    case DO_prefix:
+    case DO_range:
+    case DO_changes_read:
+    case DO_subscribe:
+    case DO_psubscribe:
+        return true;
+    default:
+        return ((cmd->key_access[0] | cmd->key_access[1]) & COMMAND_READS) != 0;
+    }
 }
 
-static bool event_allowed(const struct user *u, struct slice channel, struct slice key)
+static bool may_read(const struct user *u, struct slice key)
 {
+    if (u->part_count == 1) /* that set has allowed the subscription */
+        return part_key(u->parts, key, COMMAND_READS);
     for (const struct user_part *part = u->parts; part < u->parts + u->part_count; part++) {
         if (!part_key(part, key, COMMAND_READS))
             continue;
-        if (u->part_count == 1 ||
-            part_allows(part, "get")) /* a single set allowed the subscription */
-            return true;
-        if ((part_allows(part, "subscribe") || part_allows(part, "psubscribe")) &&
-            part_channel(part, channel, false))
-            return true;
+        for (unsigned i = 0; i < command_table_len; i++)
+            if (part_command(part, &command_table[i]) && reads_keys(&command_table[i]))
+                return true;
     }
     return false;
 }
@@ -357,7 +375,7 @@ static bool names_readable_key(const struct user *u, struct slice channel)
     const uint8_t *end = channel.data + channel.len, *at = channel.data;
     while ((at = memmem(at, (size_t)(end - at), "__:", 3)) != NULL) {
         at += 3;
-        if (!event_allowed(u, channel, slice_make(at, (size_t)(end - at))))
+        if (!may_read(u, slice_make(at, (size_t)(end - at))))
             return false;
     }
     return true;
@@ -368,6 +386,6 @@ bool rights_message(const struct user *u, struct slice channel, struct slice mes
     if (begins_with(channel, slice_str("__keyspace@")))
         return names_readable_key(u, channel);
     if (begins_with(channel, slice_str("__keyevent@")))
-        return event_allowed(u, channel, message);
+        return may_read(u, message);
     return true;
 }

@@ -28,8 +28,8 @@ enum rights {
 enum rights rights_check(const struct user *u, const struct command *cmd, const struct slice *argv,
                          int argc, int *ret_arg);
 
-/* Whether a rule set allows it that names the command or its container, as +etcd does. A category
- * is not enough. */
+/* Whether the command is allowed by a rule set that names it (+etcd, +etcd|read) or its only key
+ * (~store). A category with a wildcard is not enough. */
 bool rights_by_name(const struct user *u, const struct command *cmd, const struct slice *argv,
                     int argc);
 
@@ -38,6 +38,6 @@ bool rights_shows_key(const struct user *u, const struct command *cmd, struct sl
 /* What a subscription stands for: a channel, or a pattern, which has to be one of the user's. */
 bool rights_channel(const struct user *u, struct slice name, bool pattern);
 /* Whether a message may be shown to a subscriber: of events of keys (command/notices.h) only those
- * of keys that the user may read, by a rule set that allows GET or a subscription to the channel.
+ * of keys that the user may read, by a rule set that allows reading or subscribing.
  * Any other may: the subscription was allowed. */
 bool rights_message(const struct user *u, struct slice channel, struct slice message);

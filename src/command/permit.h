@@ -25,7 +25,7 @@
 bool permit_command(struct session *s, const struct command *cmd, const struct slice *argv,
                     int argc, char error[PERMIT_TEXT_BYTES]);
 /* The etcd port puts its sessions into etcd-keyspace. An ETCD command there also needs a rule that
- * names it, or the right to choose that keyspace. permit_command() includes this check. */
+ * names it or its key, or the right to choose that keyspace. permit_command() includes this. */
 bool permit_etcd_port(const struct front *f, const struct user *u, const struct command *cmd,
                       const struct slice *argv, int argc);
 /* Notes a refusal for a reason that is not in the user's rules. */

@@ -246,7 +246,8 @@ static bool all_can_read(struct call *c, const struct cluster_view *view, struct
                  {"VGET", "@read", WIRE_FEATURE_SIBLINGS},
                  {"VSET", "@write", WIRE_FEATURE_SIBLINGS},
                  {"VDEL", "@write", WIRE_FEATURE_SIBLINGS},
-                 {"ETCD", "@read and @write", WIRE_FEATURE_ETCD}};
+                 {"ETCD", "@read and @write with the key ~store: (~store +@read +@write)",
+                  WIRE_FEATURE_ETCD}};
     while (rules.len > 0) {
         struct slice word = slice_word(&rules);
         if (word.len == 0 || (word.data[0] != '+' && word.data[0] != '-'))

@@ -216,11 +216,8 @@ static void rights_are_as_the_rules_say(void **state)
         {"+@all -config|set ~*", "config get x", '+'},
         {"+select|0", "select 0", '+'},
         {"+select|0", "select 1", 'y'},
-        {"+@all -select", "keyspace use 1", 'y'},
-        {"+@all -select +select|1", "keyspace use 1", '+'},
-        {"+@all -select +select|1", "keyspace use jobs", 'y'},
-        {"+@all -select +keyspace|use", "keyspace use jobs", '+'},
-        {"+@all -select +@connection", "keyspace use jobs", '+'},
+        {"+@all -select", "keyspace use jobs", '+'},
+        {"+@all -select -keyspace|use", "keyspace use 1", 'y'},
         {"+@torc", "keyspace use jobs", '+'},
         {"+@read ~a (+set ~b)", "set b 1", '+'},
         {"+@read ~a (+set ~b)", "set a 1", 'k'},
@@ -410,9 +407,13 @@ static void events_do_not_mix_rule_sets(void **state)
     } cases[] = {
         {"~a &* +@all (~* +exists)", false},
         {"~a &* +@all (~* &* +exists)", false},
-        {"~a &* +@all (~* &news +subscribe)", false},
+        {"~a &* +@all (~* +type +del +dbsize)", false},
+        {"~a &* +@all (%W~* +@all)", false},
         {"~a &* +@all (~b &__key* +psubscribe)", true},
         {"&* +subscribe (~b +get)", true},
+        {"&* +subscribe (~b +mget)", true},
+        {"&* +subscribe (~b +@hash)", true},
+        {"&* +subscribe (~b* +prefix)", true},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct user *u = user_of(cases[i].rules);
