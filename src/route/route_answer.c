@@ -1,6 +1,7 @@
 /* What becomes of a request that was sent: its answer ends it or has it sent again, and without an
  * answer it times out. route.c has the rules. */
 #include "base/planted.h"
+#include "command/blocking_numbers.h"
 #include "command/front_state.h"
 #include "route/push_order.h"
 #include "route/reach.h"
@@ -59,7 +60,8 @@ static void item_done(struct route *r, struct route_item *i, uint64_t asked, str
         route_item_end(r, i, ROUTE_UNCERTAIN); /* an earlier copy may have been carried out */
         return;
     }
-    if (unlikely(i->first != NULL) && reply_begins(result, "-REPLYGONE ")) {
+    /* The partition has not kept the reply, so only the first answer can bring it. */
+    if (unlikely(i->first != NULL) && blocking_number_lost(result)) {
         i->part = i->first;
         i->first = NULL;
         i->needs_first = true;

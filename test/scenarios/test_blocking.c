@@ -278,6 +278,26 @@ static const char *long_answer_is_late(void)
     return NULL;
 }
 
+/* Another connection of the session displaces the reply before the repeat arrives. */
+static const char *forgotten_answer_is_late(void)
+{
+    struct client *worker = at(follower), *other = at(leader);
+    char line[3100];
+    snprintf(line, sizeof(line), "SET {a}long %03000d", 1);
+    WANT(gets(say(worker, line), "+OK\r\n", 1000));
+    WANT(gets(say(worker, "SESSION NEW"), "$32\r\n", 1000));
+    snprintf(line, sizeof(line), "SESSION %.32s", (const char *)worker->out.data + 5);
+    WANT(gets(say(other, line), "+OK\r\n", 1000));
+    net_clog(rig.net, leader, follower, world_now_us(rig.world) + 1000000);
+    say(worker, "REQ 1 INCR a");
+    rig_run(&rig, 10000);
+    WANT(gets(say(other, "REQ 2 GETEX {a}long EX 100"), "$3000\r\n", 50));
+    WANT(gets(say(other, "REQ 3 GETDEL {a}long"), "$3000\r\n", 50));
+    WANT(gets(worker, ":1\r\n", 2000));
+    WANT(gets(say(other, "GET a"), "$1\r\n1\r\n", 1000));
+    return NULL;
+}
+
 static void on_ended(struct group_proposal *p, int st, struct slice result)
 {
     assert_int_equal(st, 0);
@@ -438,6 +458,7 @@ int main(void)
         STORY(link_breaks_under_pop),
         STORY(link_breaks_under_transaction),
         STORY(long_answer_is_late),
+        STORY(forgotten_answer_is_late),
         STORY(session_ends_before_repeat),
         STORY(first_copy_is_late),
         STORY(push_waits_for_write),
