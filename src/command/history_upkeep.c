@@ -373,7 +373,7 @@ static void due_take(struct job *j, uint64_t now_ms)
     engine_scan_free(&j->scan);
 }
 
-/* No write can come between this check for stale rows and the commands that rely on it. */
+/* The barrier keeps writes from coming between the check for stale rows and its commands. */
 static void on_barrier(struct group_proposal *p, int st, struct slice result)
 {
     struct job *j = container_of(p, struct step, proposal)->job;
@@ -389,7 +389,7 @@ static bool recent_read(struct job *j)
     int st = history_recent_read(&j->recent, j->id, from_ms);
     if (st == 0)
         return true;
-    j->rounds--; /* the next pass would have to read them all again */
+    j->rounds--; /* this wait does not count: a new job would read all events again */
     j->waits = true;
     if (st == ST_COLD)
         history_recent_fetch(&j->recent, from_ms);
@@ -452,6 +452,16 @@ static uint64_t rounds_max(const struct job *j)
     return JOB_WAITS_MAX + j->recent.read_back / (DUE_ROWS_MAX / 2);
 }
 
+/* A read of an expired key unsettles the group for one commit. That must not end a job, or under
+ * such reads no job would get through the events of a backlog. */
+static bool job_leads(const struct job *j, const struct group *g)
+{
+    if (g == NULL || group_settled(g))
+        return true;
+    uint64_t term = j->of->shard->node->parts[j->place].due_term;
+    return j->dbs != 0 && group_leads(g) && raft_term(group_raft(g)) == term;
+}
+
 static void job_move(struct job *j)
 {
     struct history_upkeep *x = j->of;
@@ -469,7 +479,7 @@ static void job_move(struct job *j)
         return;
     heads_look(j, j->measured ? 0 : dbs, true);
     j->measured = true;
-    bool leads = (g == NULL || group_settled(g)) && !has_other_job(j);
+    bool leads = job_leads(j, g) && !has_other_job(j);
     if (leads)
         job_switch(j, dbs, heads.missing);
     if (leads && !j->waits && j->st == 0)

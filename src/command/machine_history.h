@@ -11,7 +11,7 @@
  *   MACHINE_HISTORY   u32 history | u32 seconds | u64 epoch
  *       What the cluster log said at that epoch. It replaces an entry of an earlier epoch.
  *   MACHINE_EXPIRED   u32 history | n x (u32 length | name | u32 length | value)
- *       Due rows that the leader has found. Those of an incarnation below the head's get no event.
+ *       Due rows that the leader has found. Rows older than the command's incarnation get no event.
  *
  * A standalone node writes gates too, with epoch 0. It goes by its map, but so no write escapes
  * when its partitions become groups. */

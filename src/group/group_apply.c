@@ -162,7 +162,7 @@ static int entry_propose(struct group *g)
 
 int group_barrier(struct group *g, struct group_proposal *p)
 {
-    if (!group_settled(g))
+    if (!g->leads || g->state != GROUP_RUNNING || g->doomed)
         return ST_CLOSED;
     CHECK(list_empty(&g->work->barriers));
     list_node_init(&p->link);
@@ -174,7 +174,7 @@ int group_barrier(struct group *g, struct group_proposal *p)
 bool group_barrier_waits(const struct group *g)
 {
     struct raft_status status;
-    if (likely(list_empty(&g->work->barriers)) || !group_settled(g))
+    if (likely(list_empty(&g->work->barriers)) || !g->leads)
         return false;
     raft_status(g->raft, &status);
     return g->applied < status.last_index;

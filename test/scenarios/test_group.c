@@ -1,5 +1,7 @@
 /* What Raft groups of real shards do while little goes wrong: sessions, reads,
  * clocks, snapshots, and disks that fail or fill up. */
+#include "group/group_barrier.h"
+#include "group/group_private.h"
 #include "group_rig.h"
 
 static void test_quiet(void **state)
@@ -648,6 +650,59 @@ static void test_hold(void **state)
     }
 }
 
+struct barrier {
+    struct group_proposal proposal;
+    struct group *group;
+    int st; /* 1: it still waits */
+};
+
+static void on_barrier(struct group_proposal *p, int st, struct slice result)
+{
+    struct barrier *b = container_of(p, struct barrier, proposal);
+    struct raft_status status;
+    raft_status(group_raft(b->group), &status);
+    assert_true(st != 0 || group_applied(b->group) == status.last_index);
+    b->st = st;
+}
+
+/* A barrier outlasts an entry that brings the time and a hold, but not the leadership. */
+static void test_barrier(void **state)
+{
+    enum { CLOCK, HOLD, CUT_OFF, CASES };
+    for (unsigned kind = 0; kind < CASES; kind++) {
+        struct group_hold hold = {.still = on_still};
+        list_node_init(&hold.link);
+        rig_start(&rig, 1, 3);
+        rig_run(&rig, 2000000);
+        unsigned leader = leader_of(&rig, 0);
+        struct group *g = group_of(&rig, leader, 0);
+        struct barrier b = {.proposal.done = on_barrier, .group = g, .st = 1};
+        for (unsigned i = 1; kind == CUT_OFF && i <= 3; i++)
+            if (i != leader)
+                net_block(rig.net, leader, i);
+        if (kind == HOLD) {
+            assert_int_equal(group_hold(g, &hold), 0);
+        } else {
+            g->clock_wanted = true; /* as after a read of a key that has just expired */
+            group_flush_entry(g);
+            assert_false(group_settled(g));
+        }
+        assert_int_equal(group_barrier(g, &b.proposal), 0);
+        process_ready(rig.p[leader]);
+        rig_run(&rig, 100000);
+        assert_int_equal(b.st, kind == CLOCK ? 0 : 1);
+        group_release(g, &hold);
+        process_ready(rig.p[leader]);
+        rig_run(&rig, 3000000);
+        assert_int_equal(b.st, kind == CUT_OFF ? ST_CLOSED : 0);
+        net_heal(rig.net);
+        rig_settle(&rig);
+        rig_check(&rig);
+        verdict(&rig, 1);
+        rig_end(&rig);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -661,6 +716,7 @@ int main(void)
         cmocka_unit_test(test_rewritten),
         cmocka_unit_test(test_many_reads),
         cmocka_unit_test(test_hold),
+        cmocka_unit_test(test_barrier),
         cmocka_unit_test(test_busy_snapshot),
         cmocka_unit_test(test_idle_expiry),
         cmocka_unit_test(test_clock_ahead),
