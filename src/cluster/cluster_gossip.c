@@ -15,7 +15,8 @@
  * for deletes, 32 listens to clients of its own machine only, 64 its disk does not answer.
  *
  * more flags: 1 its store is damaged and takes no writes. Flag 64 is set with it. Older builds
- * ignore this byte, and treat the node as one whose disk hangs, which has the same effects. */
+ * ignore this byte, and treat the node as one whose disk hangs, which has the same effects.
+ * 4 its disk is short, and has a reserve left for moves. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -41,6 +42,7 @@
 #define META_CUT          128
 #define MORE_UNWRITABLE   1
 #define MORE_TOKEN_KEY    2
+#define MORE_RESERVE      4
 #define MORE_BYTES        3 /* flags and port */
 
 _Static_assert(META_HEAD_BYTES + CLUSTER_NAME_BYTES_MAX + CLUSTER_FOUNDING_TIMED_BYTES <=
@@ -99,10 +101,13 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
     bool promised =
         sm_state(&c->phase) == CLUSTER_FOUNDING || sm_state(&c->phase) == CLUSTER_IDENTIFYING;
     size_t name = strlen(o->name);
+    bool is_short = node_disk_short(c->shard->node);
+    uint8_t more = (node_unwritable(c->shard->node) ? MORE_UNWRITABLE : 0) |
+                   (is_short && node_has_reserve(c->shard->node) ? MORE_RESERVE : 0);
     buffer_append_u8(out, META_FORMAT);
     buffer_append_u8(out, (c->joins ? META_JOINS : 0) | (c->has_data ? META_DATA : 0) |
                               (draining ? META_DRAINING : 0) | (c->looked ? META_LOOKED : 0) |
-                              (node_disk_short(c->shard->node) ? META_DISK_SHORT : 0) |
+                              (is_short ? META_DISK_SHORT : 0) |
                               (o->clients_here ? META_CLIENTS_HERE : 0) |
                               (node_disk_failed(c->shard->node) ? META_DISK_HUNG : 0) |
                               (is_cut(c) ? META_CUT : 0));
@@ -119,9 +124,8 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
     buffer_append(out, o->name, name);
     if (c->id == 0)
         cluster_founding_put(out, c->founding);
-    else if (node_unwritable(c->shard->node) || o->etcd_port != 0)
-        buffer_append_u8(out, (node_unwritable(c->shard->node) ? MORE_UNWRITABLE : 0) |
-                                  (o->token_key.present ? MORE_TOKEN_KEY : 0));
+    else if (more != 0 || o->etcd_port != 0)
+        buffer_append_u8(out, more | (o->token_key.present ? MORE_TOKEN_KEY : 0));
     if (c->id != 0 && o->etcd_port != 0)
         buffer_append_u16(out, o->etcd_port);
     if (c->id != 0 && o->token_key.present)
@@ -166,6 +170,7 @@ static bool meta_decode(struct slice bytes, struct cluster_meta *ret_meta)
     size_t rest = bytes.len - META_HEAD_BYTES - name;
     m.founding = cluster_founding_get(slice_make(at, rest));
     m.unwritable = m.cluster != 0 && rest > 0 && (at[0] & MORE_UNWRITABLE) != 0;
+    m.has_reserve = m.cluster != 0 && rest > 0 && (at[0] & MORE_RESERVE) != 0;
     m.etcd_port = m.cluster != 0 && rest >= MORE_BYTES ? bytes_get_u16(at + 1) : 0;
     m.token_key.present = m.etcd_port != 0 && (at[0] & MORE_TOKEN_KEY) != 0 &&
                           rest >= MORE_BYTES + CLUSTER_TOKEN_KEY_BYTES;
@@ -236,6 +241,7 @@ static struct cluster_known known_make(const struct cluster_gossip *g)
         k.peer.draining = k.meta.draining;
         k.peer.entering = k.meta.cluster == 0 || k.meta.promised != 0;
         k.peer.disk_short = k.meta.disk_short;
+        k.peer.has_reserve = k.meta.has_reserve;
         k.peer.etcd_port = k.meta.etcd_port;
         k.peer.token_key = k.meta.token_key;
         k.peer.clients_here = k.meta.clients_here;

@@ -44,7 +44,7 @@ enum cluster_phase {
 
 /* What a node says of itself in gossip (cluster_gossip.c). */
 struct cluster_meta {
-    bool joins, draining, disk_short, disk_hung, unwritable, clients_here, cut;
+    bool joins, draining, disk_short, has_reserve, disk_hung, unwritable, clients_here, cut;
     bool has_data, looked; /* looked: it knows, since it sees others */
     uint8_t expect;
     uint64_t cluster;

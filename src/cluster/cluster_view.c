@@ -38,23 +38,24 @@ const struct cluster_peer *cluster_view_peer(const struct cluster_view *view, ui
 }
 
 bool cluster_view_grows(const struct cluster_view *view, const struct raft_config *config,
-                        bool own_short)
+                        bool own_short, bool moves)
 {
     if (likely(!own_short && !view->disk_short))
         return true;
-    unsigned voters = 0, roomy = 0;
+    unsigned voters = 0, roomy = 0, full = 0;
     for (unsigned i = 0; i < config->count; i++) {
         const struct raft_member *m = &config->members[i];
         const struct cluster_peer *peer = cluster_view_peer(view, m->node);
         if (!(m->role & RAFT_VOTER))
             continue;
         voters++;
-        if (m->node == view->self)
-            roomy += !own_short;
+        bool own = m->node == view->self;
+        if (own ? own_short : peer != NULL && peer->disk_short && !(moves && peer->has_reserve))
+            full++;
         else
-            roomy += peer != NULL && peer->reach == CLUSTER_ALIVE && !peer->disk_short;
+            roomy += own || (peer != NULL && peer->reach == CLUSTER_ALIVE);
     }
-    return roomy > voters / 2;
+    return full == 0 || roomy > voters / 2;
 }
 
 unsigned cluster_view_roomy(const struct cluster_view *view, const struct ring_set *owners,

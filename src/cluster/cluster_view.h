@@ -62,6 +62,7 @@ struct cluster_peer {
     bool draining;     /* takes no leaderships: about to stop, or just started */
     bool entering;     /* has not stored the cluster's id yet, and drops its frames until then */
     bool disk_short;   /* what is left of its disk is kept for deletes */
+    bool has_reserve;  /* but moves go on there: command/reserve.h */
     bool disk_hung;    /* its disk does not answer: it is there, and acknowledges nothing */
     bool unwritable;   /* disk_hung is set because its store is damaged: node_unwritable() */
     bool cut;          /* it does not hear some node that is there: their link is broken */
@@ -105,9 +106,9 @@ const struct cluster_peer *cluster_view_peer(const struct cluster_view *view, ui
 
 /* Whether data may grow in a group with these members: a majority of them are there and have room
  * on their disks. With fewer it would end with no majority that can take anything, deletes neither.
- */
+ * For `moves` the reserve of a peer counts as room. True if no member lacks room. */
 bool cluster_view_grows(const struct cluster_view *view, const struct raft_config *config,
-                        bool own_short);
+                        bool own_short, bool moves);
 /* How many of these owners may take data that grows: all but those that are surely away, or have no
  * room on their disks. */
 unsigned cluster_view_roomy(const struct cluster_view *view, const struct ring_set *owners,

@@ -274,13 +274,40 @@ static bool only_frees(const struct call *c)
     return (c->command->flags & CMD_FREES) != 0;
 }
 
+/* Whether only its run can tell if the request adds data. */
+static bool is_weighed(const struct call *c)
+{
+    if (unlikely(c->command->does == DO_exec && c->session != NULL))
+        return multi_may_move(c->session);
+    return c->in_script || (c->command->flags & CMD_SCRIPT) != 0;
+}
+
+static int may_grow(const struct call *c, enum reserve_need need, uint64_t bytes)
+{
+    if (likely(need == RESERVE_ADDS))
+        return shard_may_grow(c->shard, bytes);
+    reserve_ask(c->node);
+    return need == RESERVE_DELETES || node_has_reserve(c->node) ? 0
+                                                                : shard_may_grow(c->shard, bytes);
+}
+
+const char *admit_room_refusal(struct call *c, enum reserve_need need, uint64_t bytes)
+{
+    if (likely(may_grow(c, need, bytes) != ST_NOSPACE)) {
+        if (likely(shard_has_room(c->shard, bytes)))
+            return NULL;
+        if (shard_room_lack(c->shard) != ST_NOSPACE)
+            return NOT_EXTENDED_TEXT;
+    }
+    metrics_add(&c->node->metrics[c->shard->id].writes_refused_diskfull, 1);
+    return DISKFULL_TEXT;
+}
+
 static int may_write(const struct call *c, uint64_t bytes)
 {
-    int st = 0;
-    if (!only_frees(c))
-        st = shard_may_grow(c->shard, bytes);
-    else if (!__atomic_load_n(&c->node->freed, __ATOMIC_RELAXED)) /* its cache line stays shared */
-        __atomic_store_n(&c->node->freed, true, __ATOMIC_RELAXED);
+    int st = may_grow(c, only_frees(c) ? RESERVE_DELETES : reserve_need_of(c->command), bytes);
+    if (unlikely(st == ST_NOSPACE) && is_weighed(c))
+        st = 0;
     if (st == 0)
         st = shard_may_write(c->shard, bytes);
     shard_foreach (i, c->held)
@@ -331,9 +358,11 @@ const char *admit_write_refusal(struct call *c, uint64_t bytes, bool waited, uin
         metrics_add(&metrics->writes_refused_diskfull, 1);
         return DISKFULL_TEXT;
     case ST_NOMEM:
-        if (!(c->command->flags & CMD_DENYOOM) && c->command->does != DO_exec)
+        if (is_weighed(c) || only_frees(c) || (c->command->flags & CMD_MOVES))
             return NULL;
-        return "OOM command not allowed when used memory > 'maxmemory'.";
+        return (c->command->flags & CMD_DENYOOM) || c->command->does == DO_exec ? OOM_TEXT : NULL;
+    case ST_TIMEOUT:
+        return NOT_EXTENDED_TEXT;
     case ST_AGAIN:
         metrics_add(&metrics->writes_slowed, 1);
         *ret_wait_us = WRITE_RETRY_US;

@@ -1,6 +1,7 @@
 /* Whether a command may be executed now; see admit.c. */
 #pragma once
 
+#include "command/reserve.h"
 #include "command/session_state.h"
 
 #define WRITE_DELAY_US_MAX 10000    /* of a writer under back-pressure */
@@ -14,6 +15,10 @@
 #define MISCONF_TEXT                                                                   \
     "MISCONF flushing to the cold tier fails, see the log: writes stop, reads go on; " \
     "what was acknowledged is in the commit log. Fix the disk and restart"
+#define NOT_EXTENDED_TEXT                                                                      \
+    "TRYAGAIN the node could not extend its commit log or its clock reservation: nothing was " \
+    "carried out. If this lasts, see the server's log"
+#define OOM_TEXT "OOM command not allowed when used memory > 'maxmemory'."
 /* Word for word as in Redis: health checks compare all of it. */
 #define LOADING_TEXT "LOADING Redis is loading the dataset in memory"
 /* What a command or a transaction may write as one log record, with room for its framing. */
@@ -41,6 +46,9 @@ enum verdict admit_script(struct session *s, struct call *c);
 /* Room for the arguments. Asked again when the shards are held. Who writes more than its arguments
  * asks for the rest: call_has_room(), cmd_exec(). */
 enum verdict admit_write(struct session *s, struct call *c);
+/* NULL, or why the disk takes no `bytes` of a request that has run, and so can't wait. */
+const char *admit_room_refusal(struct call *c, enum reserve_need need, uint64_t bytes);
 /* Why `bytes` can't be written now, as an error text. NULL: they can, when *ret_wait_us is 0, else
- * after that time it has to be asked again. `waited`: it has waited because of pressure already. */
+ * after that time it has to be asked again. `waited`: it has waited because of pressure already.
+ * A full store does not refuse a script, or an EXEC that may be a move: reserve_refusal() does. */
 const char *admit_write_refusal(struct call *c, uint64_t bytes, bool waited, uint64_t *ret_wait_us);

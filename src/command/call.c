@@ -242,27 +242,24 @@ int call_read_any(struct call *c, const struct key *key, struct record *ret_reco
     return st;
 }
 
-bool call_finds_room(struct call *c, uint64_t bytes)
+const char *call_room_refusal(struct call *c, uint64_t bytes)
 {
     if (likely(bytes <= SHARD_SMALL_BYTES) || c->in_exec) /* which asked for all in it */
-        return true;
+        return NULL;
     if (c->place != NULL) /* the entry is in the log, rows go to memory */
-        return true;
+        return NULL;
     for (int i = 1; i < c->argc; i++)
         bytes += c->argv[i].len;
     bytes += (uint64_t)c->argc * SHARD_WRITE_BYTES;
-    bool frees = (c->command->flags & CMD_FREES) != 0;
-    if ((frees || shard_may_grow(c->shard, bytes) != ST_NOSPACE) && shard_has_room(c->shard, bytes))
-        return true;
-    metrics_add(&metrics_of(c)->writes_refused_diskfull, 1);
-    return false;
+    return admit_room_refusal(c, reserve_need_of(c->command), bytes);
 }
 
 bool call_has_room(struct call *c, uint64_t bytes)
 {
-    if (likely(call_finds_room(c, bytes)))
+    const char *why = call_room_refusal(c, bytes);
+    if (likely(why == NULL))
         return true;
-    call_refuse(c, REFUSAL_DISK, "%s", DISKFULL_TEXT);
+    call_refuse(c, REFUSAL_DISK, "%s", why);
     return false;
 }
 

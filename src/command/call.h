@@ -165,7 +165,7 @@ int call_read_any(struct call *c, const struct key *key, struct record *ret_reco
  * before anything is replied: `bytes`: of all the values that it puts. Replies and returns false
  * when the disk is full. */
 bool call_has_room(struct call *c, uint64_t bytes);
-bool call_finds_room(struct call *c, uint64_t bytes); /* the same without the reply */
+const char *call_room_refusal(struct call *c, uint64_t bytes); /* NULL, or that reply */
 /* Puts a string. The event is what subscribers are told of it. */
 void call_put(struct call *c, const struct key *key, struct slice value, uint64_t expire_ms,
               enum event event);

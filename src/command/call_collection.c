@@ -36,6 +36,7 @@ struct run {
     uint64_t begin_clock_us;
     unsigned tier_reads, cold_nodes, reached_keys, rounds;
     enum refusal_kind limit; /* of ST_LIMIT */
+    const char *no_room;     /* the error of REFUSAL_DISK */
     bool timed, opened, wrote;
     bool lacks_shards;           /* they are in call->shards_wanted */
     struct shown_key failed_key; /* a copy: the key may be a variable of the handler */
@@ -274,7 +275,7 @@ static bool may_write_bytes(struct run *run, uint64_t bytes)
         return run->rows.status == 0;
     int st = in_cluster(c) || node_ids_fit(c->node) ? check_sizes(run)
                                                     : exceed(run, REFUSAL_KEYSPACE_IDS);
-    if (st == 0 && !call_finds_room(c, unsaved_bytes(run) + bytes))
+    if (st == 0 && (run->no_room = call_room_refusal(c, unsaved_bytes(run) + bytes)) != NULL)
         st = exceed(run, REFUSAL_DISK);
     if (st != 0)
         fail(run, st);
@@ -547,7 +548,7 @@ static const char *way_out(const struct call *c)
     }
 }
 
-static void reply_limit(struct call *c, enum refusal_kind limit)
+static void reply_limit(struct call *c, enum refusal_kind limit, const char *no_room)
 {
     bool own_time = time_ns_max(c) == eval_time_ns_max(c, false);
     switch (limit) {
@@ -589,7 +590,7 @@ static void reply_limit(struct call *c, enum refusal_kind limit)
         break;
     default:
         CHECK(limit == REFUSAL_DISK);
-        call_refuse(c, limit, "%s", DISKFULL_TEXT);
+        call_refuse(c, limit, "%s", no_room);
     }
 }
 
@@ -597,7 +598,7 @@ static void reply_failure(struct call *c, const struct run *run)
 {
     int st = run->rows.status;
     if (st == ST_LIMIT) {
-        reply_limit(c, run->limit);
+        reply_limit(c, run->limit, run->no_room);
     } else if (st == ST_RANGE) {
         call_refuse(
             c, REFUSAL_ELEMENT_BYTES,

@@ -256,19 +256,19 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
 }
 
 /* Room in the log for all that was written. false: replied. */
-static bool has_room(struct call *c, const struct overlay *o)
+static bool has_room(struct call *c, const struct overlay_rows *rows)
 {
-    uint64_t bytes = overlay_rows_bytes(o);
+    uint64_t bytes = overlay_rows_bytes(rows->overlay);
     if (bytes == 0 || c->in_exec) /* EXEC asked for all in it */
         return true;
     if (bytes > ATOMIC_BYTES_MAX) {
         call_refuse(c, REFUSAL_SCRIPT_WRITE_BYTES, WRITES_TEXT);
         return false;
     }
-    if (shard_has_room(c->shard, bytes))
+    const char *why = reserve_refusal(c, &rows->weight, bytes, rows->needs_memory);
+    if (why == NULL)
         return true;
-    metrics_add(&c->node->metrics[c->shard->id].writes_refused_diskfull, 1);
-    call_refuse(c, REFUSAL_DISK, "%s", DISKFULL_TEXT);
+    call_refuse(c, c->node->durable ? REFUSAL_DISK : REFUSAL_ADMISSION, "%s", why);
     return false;
 }
 
@@ -326,7 +326,7 @@ void eval_run(struct call *c)
         monitor_send(c->front, monitor_calls_end(&e->monitored, c));
     if (rows.missed) {
         overlay_rows_again(&rows);
-    } else if (st != ST_DENIED && (st != 0 || has_room(c, e->overlay))) {
+    } else if (st != ST_DENIED && (st != 0 || has_room(c, &rows))) {
         if (st == 0) {
             overlay_rows_settle(&rows);
             notices_send_by(c, &e->notices);
@@ -438,7 +438,8 @@ const struct refusal *eval_rehearse_refusal(const struct eval_rehearsal *r)
     return overlay_rows_refused(&r->rows) ? &r->rows.refusal : NULL;
 }
 
-bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes)
+bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes,
+                       struct reserve_weight *ret_weight)
 {
     bool aborted = overlay_rows_refused(&r->rows), all = !r->rows.missed && !aborted;
     if (all)
@@ -447,6 +448,7 @@ bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes)
     else if (!aborted)
         overlay_rows_again(&r->rows);
     if (all) {
+        *ret_weight = r->rows.weight;
         r->call->script->ns = 0;
         call_script_random(r->call); /* the real run draws the same numbers */
     }

@@ -11,6 +11,7 @@
 
 #include "command/call.h"
 #include "command/refusal.h"
+#include "command/reserve.h"
 
 #define EVAL_SHA1_BYTES 40
 #define NOSCRIPT_TEXT   "NOSCRIPT No matching script. Please use EVAL."
@@ -87,4 +88,5 @@ void eval_rehearse(struct eval_rehearsal *r, const struct command *command,
 const struct refusal *eval_rehearse_refusal(const struct eval_rehearsal *r); /* NULL: none */
 /* Frees it. false: EXEC is refused, or c->status says why it has to run again. *ret_bytes: no more
  * than this is written to the log. */
-bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes);
+bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes,
+                       struct reserve_weight *ret_weight);

@@ -143,14 +143,18 @@ static bool keys_make(struct eval_run *run, struct call *sub, bool *ret_fit, con
     return true;
 }
 
-/* Whether there is room for a write: asked before the first one that makes data grow. */
+/* Whether the node can write at all: asked up to the first addition. As in Redis, that one decides
+ * whether a full memory concerns the script. */
 static const char *write_refusal(struct eval_run *run, struct call *sub)
 {
     uint64_t bytes = 0, wait_us;
     for (int i = 1; i < sub->argc; i++)
         bytes += sub->argv[i].len;
     const char *why = admit_write_refusal(sub, bytes, true, &wait_us);
-    run->admitted = why == NULL && !(sub->command->flags & CMD_FREES);
+    if (why == NULL && !shard_has_stamps(sub->shard)) /* a script can't wait */
+        why = NOT_EXTENDED_TEXT;
+    run->admitted = why == NULL && reserve_need_of(sub->command) == RESERVE_ADDS;
+    run->rows->needs_memory |= (sub->command->flags & CMD_DENYOOM) != 0;
     return why;
 }
 

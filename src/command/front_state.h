@@ -84,11 +84,12 @@ struct front {
     struct env_timer timer;
     uint64_t pause_until_us; /* monotonic; 0: no pause */
     bool pause_all;
-    bool pause_changed;  /* the timer has to follow */
-    uint64_t part_bytes; /* front_share_output() */
-    bool draining;       /* front_drain() */
-    uint64_t ran_us;     /* abandoned.c's: the shard last ran then, */
-    unsigned stalls;     /* ... and has stalled so often */
+    bool pause_changed;         /* the timer has to follow */
+    uint64_t part_bytes;        /* front_share_output() */
+    bool draining;              /* front_drain() */
+    uint64_t ran_us;            /* abandoned.c's: the shard last ran then, */
+    unsigned stalls;            /* ... and has stalled so often */
+    int64_t reserve_used_bytes; /* by moves, since memory is full: reserve.h */
     uint64_t no_room_us; /* admit.c's: deletes have found no room since then; 0: they find some */
 
     struct call_key *keys; /* of the batch at hand */

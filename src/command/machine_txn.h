@@ -61,6 +61,7 @@ enum machine_txn_flags {
     MACHINE_TXN_WAITS = 1,   /* LOCK: who serves it waits until the keys are free */
     MACHINE_TXN_COMMITS = 2, /* RESOLVE */
     MACHINE_TXN_FREES = 4,   /* LOCK: it does nothing but delete */
+    MACHINE_TXN_MOVES = 8,   /* LOCK: it commits only if it is a move (reserve.h) */
 };
 
 enum machine_key_flags {

@@ -30,6 +30,12 @@ bool multi_writes(const struct session *s)
     return s->multi != NULL && s->multi->writes;
 }
 
+bool multi_may_move(const struct session *s)
+{
+    const struct multi *m = s->multi;
+    return m != NULL && (m->scripts || m->takes);
+}
+
 bool multi_grows(const struct session *s)
 {
     return s->multi != NULL && s->multi->grows;
@@ -167,6 +173,7 @@ void multi_queue(struct session *s, struct call *c)
     m->unkeyed |= !multi_is_keyed(&m->queue[m->count - 1]);
     m->writes |= writes;
     m->grows |= writes && !(c->command->flags & CMD_FREES);
+    m->takes |= (c->command->flags & (CMD_FREES | CMD_MOVES)) != 0;
     m->all |= (c->command->flags & CMD_ALL) != 0 || c->command->does == DO_dbsize;
     reply_status(c, "QUEUED");
 }

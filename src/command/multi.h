@@ -16,8 +16,9 @@ void multi_keys(struct session *s, struct call *c, bool *ret_all);
 uint64_t multi_bytes(const struct session *s);
 int multi_count(const struct session *s); /* -1: no MULTI */
 bool multi_writes(const struct session *s);
-bool multi_grows(const struct session *s);  /* and not by deletes alone */
-bool multi_spaces(const struct session *s); /* something in it changes what databases mean */
+bool multi_grows(const struct session *s);    /* and not by deletes alone */
+bool multi_may_move(const struct session *s); /* it is weighed when it has run: reserve.h */
+bool multi_spaces(const struct session *s);   /* something in it changes what databases mean */
 bool multi_has_scripts(const struct session *s);
 bool multi_refusable(const struct session *s, uint64_t value_bytes_max); /* refusal_possible() */
 /* NULL: there is no such queued command, or no MULTI. */

@@ -172,10 +172,13 @@ static bool all_counted(struct call *c, struct multi *m)
     return true;
 }
 
+static const char too_much[] = "it may write more than " TEXT_OF(ATOMIC_MEBIBYTES_MAX) " MiB";
+
+/* why: that, or an error's text. */
 static void abort_because(struct call *c, const char *why)
 {
     multi_discard(c->session);
-    reply_error(c, REFUSAL_EXEC_TEXT "%s", why);
+    reply_error(c, REFUSAL_EXEC_TEXT "%s%s", why == too_much ? "" : "of: ", why);
 }
 
 static void abort_refused(struct call *c, const struct refusal *refusal)
@@ -189,7 +192,8 @@ static void abort_refused(struct call *c, const struct refusal *refusal)
 
 /* Runs all on a write buffer, to find which rows they will need. false: EXEC runs again when these
  * are there, or it is aborted. *ret_bytes: as written_bytes_bound(). */
-static bool rehearse(struct call *c, const struct multi *m, uint64_t *ret_bytes)
+static bool rehearse(struct call *c, const struct multi *m, uint64_t *ret_bytes,
+                     struct reserve_weight *ret_weight)
 {
     struct spaces at = {.db = c->session->db, .shard = c->shard};
     uint32_t next_id = c->node->keyspaces.next_id;
@@ -210,7 +214,7 @@ static bool rehearse(struct call *c, const struct multi *m, uint64_t *ret_bytes)
     call_counts_undo(c, counts);
     if (eval_rehearse_refusal(r) != NULL)
         abort_refused(c, eval_rehearse_refusal(r));
-    return eval_rehearse_end(r, ret_bytes);
+    return eval_rehearse_end(r, ret_bytes, ret_weight);
 }
 
 static bool is_counter(const struct queued *q)
@@ -343,16 +347,12 @@ void multi_reply(struct session *s, struct slice results)
 }
 
 /* NULL, or why so many bytes can't be written as one log record. */
-static const char *lack_of_room(struct call *c, const struct multi *m, uint64_t bytes)
+static const char *lack_of_room(struct call *c, const struct multi *m, uint64_t bytes,
+                                const struct reserve_weight *weight)
 {
     if (bytes > ATOMIC_BYTES_MAX)
-        return "it may write more than " TEXT_OF(ATOMIC_MEBIBYTES_MAX) " MiB";
-    if ((m->grows && shard_may_grow(c->shard, bytes) == ST_NOSPACE) ||
-        (m->writes && !shard_has_room(c->shard, bytes))) {
-        metrics_add(&c->node->metrics[c->shard->id].writes_refused_diskfull, 1);
-        return "of: " DISKFULL_TEXT;
-    }
-    return NULL;
+        return too_much;
+    return m->writes ? reserve_refusal(c, weight, bytes, m->grows) : NULL;
 }
 
 /* After a row was missed it goes on, to learn which others it needs. */
@@ -393,7 +393,8 @@ static void exec_buffered(struct call *c, struct multi *m)
     overlay_rows_init(&rows, c, overlay_create(), NULL, &c->front->scratch);
     run_buffered(c, m, &rows, &said);
     bool complete = !rows.missed && !overlay_rows_refused(&rows);
-    const char *why = complete ? lack_of_room(c, m, overlay_rows_bytes(rows.overlay)) : NULL;
+    const char *why =
+        complete ? lack_of_room(c, m, overlay_rows_bytes(rows.overlay), &rows.weight) : NULL;
     if (complete && why == NULL) {
         metrics_add(&c->node->metrics[c->shard->id].transactions, 1);
         watch_clear(c->session);
@@ -443,11 +444,12 @@ void cmd_exec(struct call *c)
         return;
     }
     uint64_t written_max = 0;
+    struct reserve_weight weight = {.most = m->grows ? RESERVE_ADDS : RESERVE_DELETES};
     if (!refusable)
         written_max = written_bytes_bound(c, m, longest);
-    else if (!rehearse(c, m, &written_max))
+    else if (!rehearse(c, m, &written_max, &weight))
         return;
-    const char *why = lack_of_room(c, m, written_max);
+    const char *why = lack_of_room(c, m, written_max, &weight);
     if (why != NULL) {
         abort_because(c, why);
         return;

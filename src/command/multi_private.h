@@ -15,7 +15,7 @@ struct multi {
     int count, cap;
     int ran; /* commands that EXEC has run to their end before it missed a row */
     uint64_t bytes;
-    bool spoiled, writes, grows, all, scripts;
+    bool spoiled, writes, grows, takes, all, scripts;
     bool unkeyed;                  /* a command is not multi_is_keyed() */
     struct call_key *keys;         /* of all, for EXEC */
     uint32_t counted[NODE_SPACES]; /* keyspaces that DBSIZE is asked about, for EXEC */

@@ -42,8 +42,20 @@ static int place_read_node(struct call *c, const struct key *key, struct record 
     return 0;
 }
 
+static void weigh(struct call *c, const struct key *key, const struct record *after)
+{
+    struct reserve_weight *weight = &rows_of(c)->weight;
+    struct record before;
+    if (unlikely(weight->measures) && key->keyspace < ROW_KEYSPACE_NODES)
+        reserve_weigh(weight, c->command, key, place_read(c, key, &before) == 0 ? &before : NULL,
+                      after);
+    else if (unlikely(weight->measures) && !(c->command->flags & CMD_NODES))
+        weight->measures = false; /* a key whose keyspace id looks like that of nodes */
+}
+
 static void place_delete(struct call *c, const struct key *key)
 {
+    weigh(c, key, NULL);
     overlay_put(rows_of(c)->overlay, key, &(struct record){.flags = RECORD_TOMBSTONE});
 }
 
@@ -58,7 +70,8 @@ static void place_put(struct call *c, const struct key *key, const struct record
         place_delete(c, key);
         return;
     }
-    rows->grows |= !(c->command->flags & CMD_FREES);
+    rows->weight.most = reserve_most(rows->weight.most, reserve_need_of(c->command));
+    weigh(c, key, record);
     overlay_put(rows->overlay, key, record);
 }
 
@@ -185,6 +198,8 @@ void overlay_rows_init(struct overlay_rows *rows, struct call *outer, struct ove
         .outer = outer,
         .seed = outer->script->seed,
         .ids = ids,
+        /* The scripts of an EXEC are weighed in its rehearsal. */
+        .weight.measures = !outer->in_exec && reserve_is_near(outer),
     };
 }
 

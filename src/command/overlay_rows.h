@@ -8,6 +8,7 @@
 #pragma once
 
 #include "command/machine.h"
+#include "command/reserve.h"
 #include "store/overlay.h"
 
 struct overlay_rows;
@@ -32,13 +33,14 @@ struct overlay_rows {
     uint64_t seed;      /* of a script's random numbers */
     bool missed;
     bool repeats;        /* an earlier run of the EXEC has counted and logged the command at hand */
-    bool grows;          /* a command without CMD_FREES has put a row */
+    bool needs_memory;   /* for reserve_refusal() */
     bool typed;          /* a head or node of a collection was put, even if that was undone */
     bool etcd;           /* the same for a head of etcd's store */
     bool found;          /* of what was missed something had not been asked for before */
     const uint32_t *ids; /* keyspaces by database, in a transaction that changes them; or NULL */
     const uint16_t *homes;  /* theirs, if there are ids */
     struct refusal refusal; /* the first one: no further command runs, and the request is undone */
+    struct reserve_weight weight;
 };
 
 extern const struct call_place_ops overlay_place_ops;

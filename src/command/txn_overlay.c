@@ -1,10 +1,12 @@
 #include "command/txn_overlay.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "base/number.h"
 #include "base/planted.h"
+#include "command/admit.h"
 #include "command/db_number.h"
 #include "command/eval.h"
 #include "command/handlers.h"
@@ -362,6 +364,7 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
     struct run_clock clock = run_clock_make(o->front, false);
     size_t first = result->len;
     m->reply.version = q->version;
+    run->rows.weight = (struct reserve_weight){.measures = o->moves_only};
     uint32_t n = 0;
     for (; n < q->commands && !run->stopped; n++) {
         run_command(run, q->caller);
@@ -373,6 +376,11 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
         run->stopped |=
             run_exec_aborts(&run->rows.refusal, o->limited && n + 1 < q->commands ? &clock : NULL,
                             o->limited ? result->len - first : 0, o->refusal);
+    }
+    if (o->moves_only && !run->missed && !run->stopped &&
+        reserve_need(&run->rows.weight) == RESERVE_ADDS) {
+        snprintf(o->refusal, sizeof(o->refusal), "%s", DISKFULL_TEXT);
+        run->stopped = true;
     }
     eval_count_ns(run->overlay->front, run->rows.place.spent_ns);
     run->rows.place.spent_ns = 0; /* each request has the whole limit */

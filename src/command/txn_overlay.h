@@ -54,6 +54,8 @@ struct txn_overlay {
     const struct txn_request *shared; /* NULL: all is one request */
     unsigned requests;                /* that run; a run may lower it, and so may the owner */
 
+    bool moves_only; /* a disk is full: a request that adds data is refused (reserve.h) */
+
     /* Of the last run. */
     struct overlay *writes;
     struct notices notices;           /* to be sent when the transaction has committed */

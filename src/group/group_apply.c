@@ -150,7 +150,9 @@ static int entry_propose(struct group *g)
 {
     if (!g->leads)
         return ST_CLOSED;
-    if (!groups_room(g->of, g->work->entry.len) || g->log_stamp >= GROUP_STAMP_MAX)
+    if (!groups_room(g->of, g->work->entry.len))
+        return shard_room_lack(g->shard) == ST_NOSPACE ? ST_NOSPACE : ST_AGAIN;
+    if (g->log_stamp >= GROUP_STAMP_MAX)
         return ST_NOSPACE;
     group_clock_hand_on(g); /* then the core refuses what is proposed meanwhile */
     bytes_put_u64(g->work->entry.data + 1, entry_stamp(g));

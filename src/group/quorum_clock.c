@@ -84,6 +84,6 @@ int quorum_may_write(struct quorum *q, uint64_t bytes)
     if (next < last || next > s->quorum_clock.reserved)
         next = last;
     if (s->quorum_clock.reserved - next < STAMPS_MIN)
-        return ST_NOSPACE;
+        return shard_stamps_lack(s);
     return shard_may_write(s, bytes);
 }

@@ -89,6 +89,6 @@ bool quorum_clock_refuses(const struct quorum *q, uint64_t node);
  * the caller to begin none. A deaf one takes no writes of others either; they are sent again. */
 int quorum_hold(struct quorum *q, struct group_hold *h);
 void quorum_deafen(struct quorum *q, bool deaf);
-/* Whether a write may begin now: 0, ST_NOSPACE, ST_AGAIN; ST_CLOSED: at another owner, as this
+/* Whether a write may begin now: as shard_may_write(); ST_CLOSED: at another owner, as this
  * node's clock is off. */
 int quorum_may_write(struct quorum *q, uint64_t bytes);

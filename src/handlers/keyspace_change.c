@@ -78,7 +78,8 @@ static bool history_fits_alone(struct call *c, const struct keyspace_options *o)
         reply_error(c, IDS_TEXT);
     else if (o->history_s >= 0 && /* for the gates and heads */
              !shard_has_room(c->shard, (histories + 1) * SHARD_WRITE_BYTES * c->node->partitions))
-        reply_error(c, "%s", DISKFULL_TEXT);
+        reply_error(c, "%s",
+                    shard_room_lack(c->shard) == ST_NOSPACE ? DISKFULL_TEXT : NOT_EXTENDED_TEXT);
     else
         return true;
     return false;

@@ -48,6 +48,9 @@ struct committer {
     uint64_t small_bytes; /* records up to it are paid from the shard's share, without the lock */
     /* To each shard: bytes of one larger record. Written with the lock, by the shard's thread. */
     uint64_t *promised;
+    int *lacks;       /* of each shard: committer_lack() */
+    int spare_error;  /* of the last attempt to make one, or 0 */
+    unsigned waiting; /* shards that wait for room */
     pthread_t sync_thread, keeper_thread;
     bool sync_started, keeper_started, stopping, sync_waits, sync_asked;
     bool sync_told;         /* `synced` is to be called after the next sync, whatever the policy */
@@ -121,6 +124,20 @@ static bool shares_fit(const struct committer *c)
     return log_room(c->log, record_bytes) >= need;
 }
 
+/* While a segment is lent to deletes, a new spare would take that space back from the flush that
+ * frees the previous segment. So the log waits for that one until its own room runs low. */
+static bool spare_wanted(const struct committer *c)
+{
+    if (c->oversize_bytes != 0)
+        return true;
+    if (!log_needs_spare(c->log))
+        return false;
+    if (c->lean != LOG_LEAN_LAST || c->waiting > 0)
+        return true;
+    uint64_t record_bytes, need = room_needed(c, UINT_MAX, 0, &record_bytes);
+    return log_room(c->log, record_bytes) < need + log_segment_bytes(c->log) / SEGMENT_PART;
+}
+
 /* --- what other threads may look at without the lock; called with it --- */
 
 static void publish(struct committer *c)
@@ -129,7 +146,7 @@ static void publish(struct committer *c)
     atomic_store_explicit(&c->data_lsn, log_data_lsn(c->log), memory_order_relaxed);
     atomic_store_explicit(&c->synced_lsn, log_synced_lsn(c->log), memory_order_release);
     atomic_store_explicit(&c->small_fits, shares_fit(c), memory_order_relaxed);
-    if (log_needs_spare(c->log) || c->oversize_bytes != 0)
+    if (spare_wanted(c))
         pthread_cond_signal(&c->keep_due);
 }
 
@@ -368,6 +385,7 @@ static bool spare_make(struct committer *c)
     pthread_mutex_unlock(&c->lock);
     int st = log_spare_create(c->disk, bytes, &spare);
     pthread_mutex_lock(&c->lock);
+    c->spare_error = st;
     if (st < 0) {
         if (st != ST_NOSPACE)
             log_event(LOG_ERROR, "log_segment_not_made", "bytes=%" PRIu64 " error=%s", bytes,
@@ -405,6 +423,7 @@ static void dead_remove(struct committer *c)
             broken(c, "truncate", st);
             return;
         }
+        c->spare_error = 0;
         if (recycle)
             log_spare_add(c->log, dead);
         else
@@ -421,11 +440,6 @@ static void reads_wait(struct committer *c)
     c->reads_now = 1 - before;
     while (c->reads[before] > 0)
         pthread_cond_wait(&c->keep_due, &c->lock);
-}
-
-static bool spare_wanted(const struct committer *c)
-{
-    return log_needs_spare(c->log) || c->oversize_bytes != 0;
 }
 
 static void *keeper_body(void *argument)
@@ -475,9 +489,9 @@ void committer_truncate(struct committer *c, uint64_t lsn)
 void committer_lean(struct committer *c, enum log_lean lean)
 {
     pthread_mutex_lock(&c->lock);
-    c->lean = lean;
-    if (lean > c->lean_told)
+    if (lean > c->lean_told || lean < c->lean)
         pthread_cond_signal(&c->keep_due);
+    c->lean = lean;
     pthread_mutex_unlock(&c->lock);
 }
 
@@ -530,6 +544,7 @@ static bool room_wait(struct committer *c, unsigned shard, uint64_t bytes)
 {
     struct timespec until = after_ms(ROOM_WAIT_MS), until_given_back = after_ms(PROMISE_WAIT_MS);
     bool late = false;
+    c->lacks[shard] = ST_IO; /* if the log is broken */
     while (log_status(c->log) == 0) {
         uint64_t record_bytes, need = room_needed(c, shard, bytes, &record_bytes);
         if (log_room(c->log, record_bytes) >= need)
@@ -539,6 +554,7 @@ static bool room_wait(struct committer *c, unsigned shard, uint64_t bytes)
         bool comes = spare_comes(c);
         if (late || !(comes || others_hold_it(c, shard, bytes))) {
             c->oversize_bytes = 0; /* who still waits for one asks again */
+            c->lacks[shard] = c->spare_error != 0 ? c->spare_error : late ? ST_AGAIN : ST_NOSPACE;
             return false;
         }
         const struct timespec *limit = comes ? &until : &until_given_back;
@@ -557,7 +573,9 @@ bool committer_room(struct committer *c, unsigned shard, uint64_t bytes)
     pthread_mutex_lock(&c->lock);
     bool gives_back = c->promised[shard] > 0;
     c->promised[shard] = 0;
+    c->waiting++;
     bool enough = bytes == 0 || room_wait(c, shard, small ? 0 : bytes);
+    c->waiting--;
     if (enough && !small)
         c->promised[shard] = bytes;
     publish(c);
@@ -565,6 +583,11 @@ bool committer_room(struct committer *c, unsigned shard, uint64_t bytes)
         pthread_cond_broadcast(&c->room_made);
     pthread_mutex_unlock(&c->lock);
     return enough;
+}
+
+int committer_lack(const struct committer *c, unsigned shard)
+{
+    return c->lacks[shard];
 }
 
 /* The shard wrote so much of what it was promised. Called with the lock. */
@@ -597,8 +620,10 @@ int committer_append(struct committer *c, unsigned shard, struct log_batch *batc
     uint64_t bytes = log_batch_bytes(batch);
     pthread_mutex_lock(&c->lock);
     int st = log_append(c->log, batch, ret_end_lsn);
+    c->waiting++;
     if (st == ST_NOSPACE && append_wait(c, bytes))
         st = log_append(c->log, batch, ret_end_lsn);
+    c->waiting--;
     if (st == 0) {
         c->stats.appends++;
         promise_spend(c, shard, bytes);
@@ -674,6 +699,7 @@ static void committer_destroy(struct committer *c)
     pthread_cond_destroy(&c->room_made);
     pthread_mutex_destroy(&c->lock);
     free(c->promised);
+    free(c->lacks);
     free(c);
 }
 
@@ -695,6 +721,7 @@ int committer_create(struct disk *disk, struct log *log, const struct committer_
         c->options.share_bytes = SHARE_BYTES_DEFAULT;
     c->small_bytes = c->options.share_bytes / 2;
     c->promised = mem_zalloc((options->shards + 1) * sizeof(*c->promised));
+    c->lacks = mem_zalloc((options->shards + 1) * sizeof(*c->lacks));
     pthread_mutex_init(&c->lock, NULL);
     thread_cond_init(&c->sync_due);
     thread_cond_init(&c->sync_ended);

@@ -55,6 +55,9 @@ int committer_append(struct committer *c, unsigned shard, struct log_batch *batc
  * promised to others and a share for each shard: half of it for what its batch holds already, half
  * for a small record. Takes the place of the shard's promise before; 0 only gives that back. */
 bool committer_room(struct committer *c, unsigned shard, uint64_t bytes);
+/* Why the shard was last refused: ST_AGAIN if room was still on its way, else the error of making a
+ * segment, such as ST_NOSPACE. On the shard's thread. */
+int committer_lack(const struct committer *c, unsigned shard);
 /* Told by a shard thread when all of its turn is appended. Under `always`, or when the turn asked
  * for it and much is to be synced, it syncs right here on a disk that syncs in less than a
  * millisecond, unless it is very much: handing over to another thread and back costs more than it

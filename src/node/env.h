@@ -72,8 +72,11 @@ struct env_ops {
     enum env_tls (*tls)(struct env *env, uint64_t node); /* NULL: fine */
     /* true: the log surely takes one record of `bytes` more, beside SHARD_BATCH_BYTES_MAX that the
      * batch may hold already, and keeps that for this shard until it is written or log_room is
-     * called again; 0 gives back what is left. false: the caller answers DISKFULL. */
+     * called again; 0 gives back what is left. */
     bool (*log_room)(struct env *env, uint64_t bytes);
+    /* Why log_room() last said no: ST_NOSPACE, ST_AGAIN (room is being made), or the error that
+     * kept a segment from being made. NULL: always ST_NOSPACE. */
+    int (*log_lack)(struct env *env);
     void (*work)(struct env *env, struct work *work);
     void (*timer)(struct env *env, struct env_timer *timer, uint64_t due_us); /* arms or moves it */
     void (*timer_cancel)(struct env *env, struct env_timer *timer);

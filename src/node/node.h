@@ -214,11 +214,13 @@ struct node {
     /* Data may grow by so many bytes, until the log ends there, before the disk's room is looked at
      * again. 0: what is left is kept for deletes, and for giving space back. Relaxed atomics. */
     uint64_t grow_bytes, grow_lsn;
-    bool freed;      /* a delete was asked for since the disk last had room; relaxed atomic */
-    bool disk_hung;  /* atomic: node_disk_hung() */
-    bool unwritable; /* atomic: node_unwritable() */
-    uint8_t audit;   /* enum node_audit; relaxed atomic */
-    uint8_t door;    /* not 0: rules say whom `default` is; relaxed atomic, as is: */
+    int64_t reserve_bytes; /* left for moves on a short disk (command/reserve.h); relaxed atomic */
+    int clock_error;       /* why hlc_reserved could not be moved on, or 0; relaxed atomic */
+    bool freed;            /* a delete was asked for since the disk last had room; relaxed atomic */
+    bool disk_hung;        /* atomic: node_disk_hung() */
+    bool unwritable;       /* atomic: node_unwritable() */
+    uint8_t audit;         /* enum node_audit; relaxed atomic */
+    uint8_t door;          /* not 0: rules say whom `default` is; relaxed atomic, as is: */
     bool users_told; /* there are rules for users: who may log in is known to the shards alone */
     /* Files of the cold tier that are known to be damaged, and the number in the name of one
      * of them (0: not known). Relaxed atomics. */
@@ -305,7 +307,12 @@ static inline bool node_disk_short(const struct node *node)
     return __atomic_load_n(&node->grow_bytes, __ATOMIC_RELAXED) == 0;
 }
 
-/* So it is, or writers wait until its room is looked at again (run/server_room.h). */
+static inline bool node_has_reserve(const struct node *node)
+{
+    return __atomic_load_n(&node->reserve_bytes, __ATOMIC_RELAXED) > 0;
+}
+
+/* The disk is short, or writers wait until its room is looked at again (run/server_room.h). */
 static inline bool node_disk_tight(const struct node *node)
 {
     return node_disk_short(node) ||

@@ -286,12 +286,28 @@ bool shard_has_room(struct shard *s, uint64_t bytes)
     return s->env->ops->log_room(s->env, bytes + SLACK_BYTES);
 }
 
+static int lack_status(int st)
+{
+    return st == ST_NOSPACE || st == ST_AGAIN ? st : ST_TIMEOUT;
+}
+
+int shard_room_lack(const struct shard *s)
+{
+    return s->env->ops->log_lack != NULL ? lack_status(s->env->ops->log_lack(s->env)) : ST_NOSPACE;
+}
+
+int shard_stamps_lack(const struct shard *s)
+{
+    int error = __atomic_load_n(&s->node->clock_error, __ATOMIC_RELAXED);
+    return error == 0 ? ST_AGAIN : lack_status(error);
+}
+
 int shard_may_write(struct shard *s, uint64_t bytes)
 {
     if (unlikely(!shard_has_stamps(s)))
-        return ST_NOSPACE;
+        return shard_stamps_lack(s);
     if (!shard_has_room(s, bytes))
-        return ST_NOSPACE;
+        return shard_room_lack(s);
     return shard_pressure_status(s);
 }
 

@@ -117,7 +117,9 @@ int shard_read(struct shard *s, const struct key *key, struct record *ret_record
 /* Whether a command may be executed now that writes no more than `bytes`, of keys, values and
  * SHARD_WRITE_BYTES for each write after the first: 0, ST_NOSPACE (disk full: answer DISKFULL),
  * ST_NOMEM (nothing is kept on disk and memory is full: only what frees some may be executed),
- * ST_AGAIN (back-pressure: park the client, try again). Asked before the first write of a command.
+ * ST_AGAIN (back-pressure: park the client, try again), ST_TIMEOUT (the log or the clock's
+ * reservation can't be extended, although the disk has space). Asked before the first write of a
+ * command.
  */
 int shard_may_write(struct shard *s, uint64_t bytes);
 /* Whether data may grow by so many bytes: 0, ST_NOSPACE (what is left of the disk is kept for
@@ -131,6 +133,9 @@ bool shard_has_room(struct shard *s, uint64_t bytes);
 /* Whether hlc_now() may be called some thousand times more. Not, for a while, when the disk is
  * full: the clock's reservation can't be moved on then. */
 bool shard_has_stamps(const struct shard *s);
+/* Why one of these two has just said no: ST_NOSPACE, ST_AGAIN or ST_TIMEOUT, as above. */
+int shard_room_lack(const struct shard *s);
+int shard_stamps_lack(const struct shard *s);
 
 /* Sets the value with a fresh dot and stamp. expire_ms 0: never expires. */
 void shard_put(struct shard *s, const struct key *key, struct slice value, uint64_t expire_ms);

@@ -355,8 +355,10 @@ static void on_confirmed(struct group_read *r, int st)
 static void batch_propose(struct lane *l, struct group *g, struct slice command)
 {
     int st = serve_may_write(l->front, command.len);
-    if (st == 0 && l->batch.grows && !serve_may_grow(l->front, g, command.len))
+    if (st == 0 && !serve_may_grow(l->front, g, l->batch.need, command.len))
         st = ST_NOSPACE;
+    if (st == ST_NOSPACE && l->batch.need != RESERVE_ADDS)
+        reserve_ask(l->front->node);
     l->proposal.done = on_applied;
     if (st == 0)
         st = group_propose(g, &l->proposal, command);
@@ -400,7 +402,10 @@ static void batch_run(struct lane *l, struct group *g, bool drained)
 {
     BUFFER_AUTO struct buffer command = {0};
     CHECK(list_empty(&l->running));
-    lane_batch_begin(&l->batch, l->front, g, !serve_may_grow(l->front, g, 0));
+    enum reserve_need allowed = RESERVE_ADDS;
+    while (!serve_may_grow(l->front, g, allowed, 0))
+        allowed--;
+    lane_batch_begin(&l->batch, l->front, g, allowed);
     l->broken = l->as_entry = false;
     do {
         struct serve_item *i = item_of(list_pop_front(&l->queue));

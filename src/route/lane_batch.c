@@ -341,7 +341,7 @@ static void check_size(struct run *run, uint64_t put_bytes)
         stop(run, LANE_AS_ENTRY);
     else if (!fits)
         stop(run, LANE_LEAVES);
-    else if (b->disk_full && run->rows.grows)
+    else if (reserve_need(&run->rows.weight) > b->allowed)
         stop(run, LANE_NO_ROOM);
 }
 
@@ -433,6 +433,7 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
                            .notices = b->notices.classes != 0 ? &b->notices : NULL,
                            .random = &random},
                  .below = &group_below,
+                 .weight.measures = b->allowed != RESERVE_ADDS || node_disk_tight(b->front->node),
                  .overlay = b->writes},
         .batch = b,
         .request = q,
@@ -462,20 +463,22 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
     }
     b->reply_bytes += result->len - at;
     b->rows += run.added;
-    b->grows |= run.rows.grows;
+    b->need = reserve_most(b->need, reserve_need(&run.rows.weight));
+    reserve_charge(b->front->node, &run.rows.weight);
     return LANE_RAN;
 }
 
 /* --- the batch --- */
 
-void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g, bool disk_full)
+void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g,
+                      enum reserve_need allowed)
 {
     *b = (struct lane_batch){
         .front = f,
         .group = g,
         .now_ms = group_now_ms(g),
         .begin_us = front_now_us(f),
-        .disk_full = disk_full,
+        .allowed = allowed,
         .types = types_on(f->reach),
         .etcd = types_on(f->reach) && types_etcd_on(f->reach),
         .writes = b->writes != NULL ? b->writes : overlay_create(),
@@ -624,7 +627,7 @@ bool lane_batch_entry(struct lane_batch *b, const struct lane_request *q, struct
         machine_write_condition(
             out, &(struct machine_condition){.db = b->db, .key = key.bytes, .stamp = record.stamp});
     buffer_append_slice(out, q->command);
-    b->grows = !machine_frees(m, b->group, buffer_slice(out));
+    b->need = machine_frees(m, b->group, buffer_slice(out)) ? RESERVE_DELETES : RESERVE_ADDS;
     return guarded || PLANTED(limits_entry_unguarded) ||
            o->op == MACHINE_RUN; /* one command has nothing to undo */
 }

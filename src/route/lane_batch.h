@@ -11,6 +11,7 @@
  * A numbered request is judged as if those before it in the batch were applied. */
 #pragma once
 
+#include "command/reserve.h"
 #include "command/run_limits.h"
 #include "route/lane_request.h"
 
@@ -36,8 +37,8 @@ struct lane_batch {
     struct front *front;
     struct group *group; /* only in the turn of lane_batch_begin() */
     uint64_t now_ms, begin_us;
-    bool disk_full;
-    bool types, etcd; /* these features are on */
+    enum reserve_need allowed; /* by the free space of the disks */
+    bool types, etcd;          /* these features are on */
     unsigned db;
     uint32_t keyspace, incarnation;
     uint16_t home;
@@ -50,7 +51,7 @@ struct lane_batch {
     struct buffer changes;    /* ... what each request has changed, for the command */
     size_t reply_bytes;
     bool logged;            /* it needs an entry even if it writes nothing */
-    bool grows;             /* a request adds data */
+    enum reserve_need need; /* the most of its requests */
     struct notices notices; /* to be sent when the writes are applied */
 
     /* Of the last request, if it did not finish. */
@@ -61,7 +62,8 @@ struct lane_batch {
 };
 
 /* The batch is zeroed, or was used before. */
-void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g, bool disk_full);
+void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g,
+                      enum reserve_need allowed);
 void lane_batch_free(struct lane_batch *b);
 /* With LANE_RAN the request's result (command/machine.h) is appended. */
 enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request *q,

@@ -295,13 +295,19 @@ static void item_propose(struct serve_item *i, struct group *g, struct slice com
 int serve_may_write(struct front *f, uint64_t bytes)
 {
     int st = shard_may_write(f->shard, bytes + SHARD_WRITE_BYTES);
+    if (unlikely(st == ST_TIMEOUT))
+        return ST_AGAIN;
     return st == 0 || st == ST_NOSPACE || st == ST_AGAIN ? st : ST_IO;
 }
 
-bool serve_may_grow(struct front *f, struct group *g, uint64_t bytes)
+bool serve_may_grow(struct front *f, struct group *g, enum reserve_need need, uint64_t bytes)
 {
-    return cluster_view_grows(f->shard->view, group_config(g),
-                              shard_may_grow(f->shard, bytes + SHARD_WRITE_BYTES) == ST_NOSPACE);
+    if (need == RESERVE_DELETES)
+        return true;
+    bool moves = need == RESERVE_MOVES;
+    bool own_short = !(moves && node_has_reserve(f->node)) &&
+                     shard_may_grow(f->shard, bytes + SHARD_WRITE_BYTES) == ST_NOSPACE;
+    return cluster_view_grows(f->shard->view, group_config(g), own_short, moves);
 }
 
 /* What is kept of a short disk is for deletes, and what is locked is to be let go in any case. */
@@ -311,11 +317,14 @@ static int item_room(struct serve_item *i, struct group *g, enum machine_op op, 
     int st = serve_may_write(f, i->request.command.len);
     if (op != 0 && !machine_op_locks(op))
         return st == ST_NOSPACE ? 0 : st;
-    if (st != 0 || likely(serve_may_grow(f, g, i->request.command.len)))
+    enum reserve_need need = flags & MACHINE_TXN_MOVES ? RESERVE_MOVES : RESERVE_ADDS;
+    if (st == 0 ? likely(serve_may_grow(f, g, need, i->request.command.len)) : st != ST_NOSPACE)
         return st;
     bool frees = machine_op_locks(op) ? (flags & MACHINE_TXN_FREES) != 0
                                       : machine_frees(f->reach->machine, g, i->request.command);
-    return frees ? 0 : ST_NOSPACE;
+    if (frees || need == RESERVE_MOVES)
+        reserve_ask(f->node);
+    return frees ? st : ST_NOSPACE;
 }
 
 /* Only the leader makes these, from its own rows. A wrong one could stop all replicas. */

@@ -13,6 +13,7 @@
 
 #include "command/front_state.h"
 #include "command/machine.h"
+#include "command/reserve.h"
 #include "route/reach.h"
 #include "route/serve.h"
 #include "store/cold_keys.h"
@@ -76,7 +77,8 @@ struct slice serve_tick_command(void); /* what is proposed for that */
 void serve_close_older(struct serve_item *i, struct group *g);
 /* 0: so many bytes may be proposed, at least if they free space. */
 int serve_may_write(struct front *f, uint64_t bytes);
-bool serve_may_grow(struct front *f, struct group *g, uint64_t bytes); /* also if they add data */
+/* Whether the disks of the group have room for writes of that kind. */
+bool serve_may_grow(struct front *f, struct group *g, enum reserve_need need, uint64_t bytes);
 /* After something ended, from outside: goes on with the batch. */
 void serve_advance(struct serve_batch *b);
 

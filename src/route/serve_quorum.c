@@ -330,13 +330,21 @@ static uint64_t write_due_us(const struct serve_batch *b)
     return b->due_us > spare_us ? b->due_us - spare_us : 1;
 }
 
+static bool peer_is_short(const struct cluster_view *view, const struct ring_set *owners)
+{
+    for (unsigned i = 0; view->disk_short && i < view->peer_count; i++)
+        if (view->peers[i].disk_short && ring_set_has_node(owners, view->peers[i].node))
+            return true;
+    return false;
+}
+
 /* Whether as many owners have room as the write needs. */
 static bool others_grow(const struct item_quorum *q, bool own_short)
 {
     const struct serve_item *i = q->item;
     const struct cluster_view *view = i->batch->front->reach->view;
     const struct ring_row *row = cluster_view_row(view, i->request.partition);
-    if (row == NULL || (!own_short && !view->disk_short))
+    if (row == NULL || (!own_short && !peer_is_short(view, &row->owners)))
         return !own_short;
     unsigned count = row->owners.count, need = q->asks & REPLICA_ALL;
     if ((q->asks & REPLICA_MAJORITY) && need < count / 2 + 1)

@@ -9,6 +9,7 @@
 #include "base/hlc.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "command/admit.h"
 #include "command/eval.h"
 #include "command/front_state.h"
 #include "command/txn_overlay.h"
@@ -198,6 +199,24 @@ static void again(struct txn *t)
     pause_us += t->id.stamp % 7 * (PAUSE_US / 4);
     pause_us = pause_us < PAUSE_US_MAX ? pause_us : PAUSE_US_MAX;
     env->ops->timer(env, &t->timer, front_now_us(t->front) + pause_us);
+}
+
+/* A full disk has refused the locks. Only a run can tell whether the transaction is a move. */
+static bool may_try_as_move(const struct txn *t, const struct txn_part *part)
+{
+    static const char full[] = "-DISKFULL";
+    if (t->overlay.moves_only || !t->overlay.asks ||
+        route_outcome(t->route, part->item) != ROUTE_REFUSED)
+        return false;
+    struct slice error = route_result(t->route, part->item);
+    return error.len >= strlen(full) && memcmp(error.data, full, strlen(full)) == 0;
+}
+
+static void try_as_move(struct txn *t)
+{
+    t->overlay.moves_only = true;
+    again(t);
+    release(t);
 }
 
 /* What the partitions said lets it not go on: once more, or an error. */
@@ -510,6 +529,8 @@ static void step_back(struct txn *t,
     }
     if (failed != NULL && txn_answer_of(t, failed, &result) == MACHINE_BROKEN)
         break_off(t);
+    else if (failed != NULL && may_try_as_move(t, failed))
+        try_as_move(t);
     else if (failed != NULL)
         fail_or_again(t, failed);
     else
@@ -535,7 +556,8 @@ static bool part_lacks_locks(const struct txn *t, const struct txn_part *part)
 static void lock(struct txn *t, const struct txn_part *only)
 {
     bool frees = machine_frees(t->front->reach->machine, NULL, buffer_slice(&t->bytes));
-    uint8_t flags = (only != NULL ? MACHINE_TXN_WAITS : 0) | (frees ? MACHINE_TXN_FREES : 0);
+    uint8_t flags = (only != NULL ? MACHINE_TXN_WAITS : 0) | (frees ? MACHINE_TXN_FREES : 0) |
+                    (t->overlay.moves_only ? MACHINE_TXN_MOVES : 0);
     CHECK(only == NULL || !only->sent);
     txn_step_begin(t);
     for (unsigned i = 0; i < txn_part_count(t); i++) {
@@ -661,6 +683,18 @@ static bool runs_blind(struct txn *t, const struct groups *gs)
     return txn_overlay_run(&t->overlay, hlc_wall_ms(t->time), &t->result);
 }
 
+static void fail_without_stamps(struct txn *t)
+{
+    struct front *f = t->front;
+    if (shard_stamps_lack(f->shard) != ST_NOSPACE) {
+        fail_text(t, NO_STAMPS_TEXT);
+        return;
+    }
+    if (t->overlay.asks || machine_frees(f->reach->machine, NULL, buffer_slice(&t->bytes)))
+        reserve_ask(f->node);
+    fail_text(t, DISKFULL_TEXT);
+}
+
 static void start(struct txn *t)
 {
     struct shard *s = t->front->shard;
@@ -674,7 +708,7 @@ static void start(struct txn *t)
         return;
     }
     if (!shard_has_stamps(s)) {
-        fail_text(t, NO_STAMPS_TEXT);
+        fail_without_stamps(t);
         return;
     }
     /* By the wall clock, never by the id: that may be ahead, after a restart by the reservation. */

@@ -471,9 +471,9 @@ static void clock_reserve(struct server *server)
     uint64_t now_ms = os_wall_ms(), clock_ms = node_clock_ms(server->shared.node);
     int st = datadir_reserve(&server->dir, now_ms > clock_ms ? now_ms : clock_ms,
                              node_stamp_wanted(server->shared.node), &moved);
-    if (st < 0 && !server->reserve_failed)
+    int before = __atomic_exchange_n(&server->shared.node->clock_error, st, __ATOMIC_RELAXED);
+    if (st < 0 && before == 0)
         log_event(LOG_ERROR, "clock_not_reserved", "error=%s", status_text(st));
-    server->reserve_failed = st < 0;
     if (moved)
         node_hlc_reserved(server->shared.node, server->dir.identity.clock_max);
 }

@@ -13,8 +13,10 @@
 #define AGAIN_PERCENT      110 /* of what is kept: so that few writes don't make it short again */
 #define LOG_PART           16  /* of the room: so much of the log is written between flushes */
 #define LOG_BYTES_MIN      (UINT64_C(4) << 20)
-#define LOG_MEMORY_PART    4 /* of maxmemory: in a cluster, at most so much log is not flushed */
-#define COPIED_SEGMENTS    2 /* of the log, where what is overwritten takes new blocks */
+#define LOG_MEMORY_PART    4    /* of maxmemory: in a cluster, at most so much log is not flushed */
+#define COPIED_SEGMENTS    2    /* of the log, where what is overwritten takes new blocks */
+#define RESERVE_PART       4    /* of a segment: so much may moves add to a short disk */
+#define SETTLE_MS          2000 /* until other leaders have heard of a short disk, and add no more */
 #define SHARED_LOOK_MS     2000
 #define GROW_BYTES_MIN     (UINT64_C(3) << 20)
 #define GROW_BYTES_PLENTY  (UINT64_C(4) << 30) /* not written between two looks */
@@ -153,6 +155,34 @@ static void allow(struct server *server, const struct room *r, bool waits)
     __atomic_store_n(&node->grow_bytes, waits ? UINT64_MAX : bytes, __ATOMIC_RELAXED);
 }
 
+static bool flush_fails(const struct server *server)
+{
+    for (unsigned i = 0; i < server->shared.count; i++)
+        if (atomic_load(&server->shared.threads[i]->flush_error) != 0)
+            return true;
+    return false;
+}
+
+static void allow_moves(struct server *server, const struct room *r, uint64_t now_ms)
+{
+    int64_t left_bytes = server->settings->log_segment_bytes / RESERVE_PART;
+    if (r->is_short) {
+        uint64_t unflushed_bytes = unflushed_sum(server); /* first: a flush may end meanwhile */
+        uint64_t live_bytes = tier_rocks_live_bytes(server->dir.tier);
+        if (!server->room.told)
+            server->room.settled_ms = now_ms + (datadir_cluster(&server->dir) != 0 ? SETTLE_MS : 0);
+        if (now_ms <= server->room.settled_ms)
+            server->room.full_bytes = live_bytes + unflushed_bytes;
+        if (flush_fails(server))
+            live_bytes += unflushed_bytes;
+        if (live_bytes > server->room.full_bytes)
+            left_bytes -= (int64_t)(live_bytes - server->room.full_bytes);
+    }
+    if (committer_no_room(server->shared.committer))
+        left_bytes = 0;
+    __atomic_store_n(&server->shared.node->reserve_bytes, left_bytes, __ATOMIC_RELAXED);
+}
+
 /* Rows that have expired or were dropped leave the disk with the compactions that writes cause.
  * Those don't come when there are few writes, and not soon enough when room runs out. */
 static void purge(struct server *server, const struct room *r, uint64_t now_ms)
@@ -226,6 +256,7 @@ void server_room_tick(struct server *server)
     bool waits = r.is_short && !r.was_short && server->room.waits < waits_max;
     lend(server, &r);
     make_do(server, &r);
+    allow_moves(server, &r, now_ms);
     allow(server, &r, waits);
     purge(server, &r, now_ms);
     if (!waits)

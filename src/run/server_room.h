@@ -11,6 +11,10 @@
  * sooner, compacts sooner, and keeps no spare segments of the log. And on a node alone writers
  * wait, for some seconds at most, while a compaction is under way, which gives back what it read.
  *
+ * Moves (command/reserve.h) go on until the cold tier has grown by a quarter of a segment since the
+ * disk became short, or the log has no next segment. Writes count once they are flushed, or a flush
+ * fails.
+ *
  * Room for emptying some blob files is kept, too (store/rocks_room.h).
  *
  * On file systems that take new blocks for what is overwritten, the log's files are overwritten in
@@ -34,13 +38,15 @@
 struct server;
 
 struct server_room {
-    uint64_t look_ms;  /* looked at again then */
-    uint64_t full_lsn; /* so far the log went before writes were refused */
-    unsigned waits;    /* looks for which writers have waited */
-    bool told;         /* in the log: it is short */
-    bool segment_lent; /* the log keeps one spare segment less */
-    bool shared;       /* a snapshot of the file system has the ballast's blocks */
-    bool quiet;        /* little was written before quiet_lsn */
+    uint64_t look_ms;    /* looked at again then */
+    uint64_t full_lsn;   /* so far the log went before writes were refused */
+    uint64_t full_bytes; /* so much data there was then */
+    uint64_t settled_ms; /* until then full_bytes follows the data */
+    unsigned waits;      /* looks for which writers have waited */
+    bool told;           /* in the log: it is short */
+    bool segment_lent;   /* the log keeps one spare segment less */
+    bool shared;         /* a snapshot of the file system has the ballast's blocks */
+    bool quiet;          /* little was written before quiet_lsn */
     uint64_t shared_look_ms;
     uint64_t quiet_look_ms, quiet_lsn;
 };

@@ -125,6 +125,12 @@ static bool real_log_room(struct env *env, uint64_t bytes)
     return committer_room(t->shared->committer, t->shard->id, bytes);
 }
 
+static int real_log_lack(struct env *env)
+{
+    const struct shard_thread *t = of_env(env);
+    return committer_lack(t->shared->committer, t->shard->id);
+}
+
 static uint64_t real_log_end_lsn(struct env *env)
 {
     return committer_end_lsn(of_env(env)->shared->committer);
@@ -219,6 +225,7 @@ static const struct env_ops real_ops = {
     .link = real_link,
     .tls = real_tls,
     .log_room = real_log_room,
+    .log_lack = real_log_lack,
     .work = real_work,
     .timer = real_timer,
     .timer_cancel = real_timer_cancel,

@@ -138,7 +138,8 @@ int tier_rocks_compact(struct tier *t);
  * them any more; it reads the directory. */
 uint64_t tier_rocks_compact_bytes(struct tier *t);
 uint64_t tier_rocks_passing_bytes(struct tier *t);
-bool tier_rocks_compacts(struct tier *t); /* right now */
+uint64_t tier_rocks_live_bytes(struct tier *t); /* of its files, without those that pass */
+bool tier_rocks_compacts(struct tier *t);       /* right now */
 /* As keep_free_bytes of the options, for bulks to come. */
 void tier_rocks_keep_free(struct tier *t, uint64_t bytes);
 /* As cache_bytes of the options, from now on; from any thread. */

@@ -329,6 +329,12 @@ uint64_t tier_rocks_passing_bytes(struct tier *t)
     return rocks_room_passing_bytes(rocks_of(t)->db, rocks_of(t)->path);
 }
 
+uint64_t tier_rocks_live_bytes(struct tier *t)
+{
+    struct tier_rocks *r = rocks_of(t);
+    return rocks_property(r, "rocksdb.live-sst-files-size") + rocks_room_blob_bytes(r->db);
+}
+
 bool tier_rocks_compacts(struct tier *t)
 {
     return rocks_room_compacts(rocks_of(t)->db);

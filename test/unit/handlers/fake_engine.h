@@ -32,6 +32,7 @@ struct engine {
     bool defer_scans;
     unsigned scan_turns; /* a waiting scan ends in so many turns; 0: never by itself */
     unsigned pressure;
+    int flush_error;
     int fetch_status; /* what fetches end with */
     uint64_t fetched;
     unsigned cold_asks;      /* others fetch a cold key after it was asked for so often; 0: never */
@@ -393,7 +394,7 @@ unsigned engine_pressure(const struct engine *e)
 
 int engine_flush_error(const struct engine *e)
 {
-    return 0;
+    return e->flush_error;
 }
 
 uint64_t engine_flush_failures(const struct engine *e)

@@ -189,6 +189,10 @@ static void test_no_write_without_stamps(void **state)
     shard_turn_end(s);
     node->wall_ms += 1000;
     shard_turn_begin(s);
+    assert_int_equal(shard_may_write(s, 10), ST_AGAIN); /* the renewal is only late */
+    node->node->clock_error = ST_SCARCE;
+    assert_int_equal(shard_may_write(s, 10), ST_TIMEOUT);
+    node->node->clock_error = ST_NOSPACE;
     assert_int_equal(shard_may_write(s, 10), ST_NOSPACE);
     shard_turn_end(s);
     node_hlc_reserved(node->node, UINT64_MAX);

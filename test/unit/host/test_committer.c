@@ -42,8 +42,10 @@ struct rig {
 
 static struct rig rig;
 static bool fail_sync, fail_allocate, quick_disk;
-static int files_left;             /* so many more have room */
-static bool gate_sync, gate_pread; /* the next one tells `entered` and waits for `go` */
+static int files_left; /* so many more have room */
+static int allocate_error;
+static bool gate_allocate, gate_sync,
+    gate_pread; /* the next one tells `entered` and waits for `go` */
 static sem_t entered, go;
 static int broken_status;
 static __thread unsigned syncs_here; /* of the thread that asks */
@@ -96,9 +98,11 @@ static int failing_sync(struct disk_file *file)
 
 static int failing_allocate(struct disk_file *file, uint64_t bytes, bool written)
 {
+    gate(&gate_allocate);
     bool fails = __atomic_load_n(&fail_allocate, __ATOMIC_SEQ_CST) ||
                  __atomic_sub_fetch(&files_left, 1, __ATOMIC_SEQ_CST) < 0;
-    return fails ? ST_NOSPACE : rig.real_ops->allocate(file, bytes, written && !in_keeper());
+    return fails ? __atomic_load_n(&allocate_error, __ATOMIC_SEQ_CST)
+                 : rig.real_ops->allocate(file, bytes, written && !in_keeper());
 }
 
 static int on_replay(void *ctx, const struct log_record *record)
@@ -150,6 +154,7 @@ static int setup(void **state)
     rig.disk->ops = &rig.ops;
     fail_sync = fail_allocate = quick_disk = false;
     files_left = INT_MAX;
+    allocate_error = ST_NOSPACE;
     broken_status = 0;
     sem_init(&rig.synced, 0, 0);
     sem_init(&entered, 0, 0);
@@ -499,15 +504,20 @@ static void test_truncation_waits_for_holds(void **state)
     assert_int_equal(broken_status, 0);
 }
 
-/* The current segment, and two spares that have to be ready. */
-static bool few_files(void)
+static unsigned file_count(void)
 {
     unsigned count = 0;
     DIR *d = opendir(rig.path);
     for (struct dirent *entry; (entry = readdir(d)) != NULL;)
         count += entry->d_name[0] != '.';
     closedir(d);
-    return count <= 3;
+    return count;
+}
+
+/* The current segment, and two spares that have to be ready. */
+static bool few_files(void)
+{
+    return file_count() <= 3;
 }
 
 /* While room is short the log takes no more than it needs. */
@@ -526,6 +536,50 @@ static void test_lean(void **state)
     committer_lean(rig.committer, LOG_LEAN_READY);
     assert_true(comes_true(few_files));
     append(0, 200, 100);
+    assert_int_equal(committer_close(rig.committer), 0);
+}
+
+static bool has_two_spares(void)
+{
+    return file_count() == 3;
+}
+
+static bool has_one_spare(void)
+{
+    return file_count() == 2;
+}
+
+static void test_lent_segment_is_not_taken_back(void **state)
+{
+    unsigned index = 0;
+    rig_open(FSYNC_NEVER, true);
+    assert_true(comes_true(has_two_spares));
+    committer_lean(rig.committer, LOG_LEAN_LAST);
+    assert_true(comes_true(has_one_spare));
+    while (index < SEGMENT_BYTES / 1000 + 2) /* into the spare */
+        append(0, index++, 1000);
+    usleep(100000); /* time for the keeper to do wrong */
+    assert_int_equal(file_count(), 2);
+    assert_true(committer_room(rig.committer, 0, SEGMENT_BYTES * 2 / 3)); /* unless it is needed */
+    assert_int_equal(committer_close(rig.committer), 0);
+}
+
+static bool lacks_descriptors(void)
+{
+    return !committer_room(rig.committer, 0, 4 << 20) &&
+           committer_lack(rig.committer, 0) == ST_SCARCE;
+}
+
+static void test_only_a_full_disk_is_called_full(void **state)
+{
+    rig_open(FSYNC_NEVER, true);
+    __atomic_store_n(&gate_allocate, true, __ATOMIC_SEQ_CST);
+    assert_false(committer_room(rig.committer, 0, 4 << 20));
+    assert_int_equal(committer_lack(rig.committer, 0), ST_AGAIN);
+    __atomic_store_n(&allocate_error, ST_SCARCE, __ATOMIC_SEQ_CST);
+    __atomic_store_n(&fail_allocate, true, __ATOMIC_SEQ_CST);
+    sem_post(&go);
+    assert_true(comes_true(lacks_descriptors));
     assert_int_equal(committer_close(rig.committer), 0);
 }
 
@@ -655,6 +709,8 @@ int main(void)
         TEST(test_one_spare_will_do),
         TEST(test_truncation_waits_for_holds),
         TEST(test_lean),
+        TEST(test_lent_segment_is_not_taken_back),
+        TEST(test_only_a_full_disk_is_called_full),
         TEST(test_oversize_record),
         TEST(test_no_room_is_promised_twice),
         TEST(test_soon_during_a_sync),

@@ -1,0 +1,62 @@
+/* Which requests go on when the store is full: those of the workers that would empty it.
+ *
+ *   deletes    (CMD_FREES) always
+ *   moves      (CMD_MOVES) while the node has a reserve
+ *   additions  never
+ *
+ * A script or an EXEC is weighed as a whole, by what it has put into its write buffer. It counts as
+ * a move if it removes or moves keys or elements, and the data grows by no more than a worker's
+ * bookkeeping: RESERVE_REQUEST_BYTES, and RESERVE_ELEMENT_BYTES for each of them. It also does if
+ * it only rewrites keys that have a TTL, without growth, as the renewal of a lock does.
+ *
+ * run/server_room.h bounds the reserve on a disk. Without persistence the moves of each shard may
+ * add RESERVE_MEMORY_BYTES beyond maxmemory.
+ *
+ * Only the node that runs a request decides this. No replica does when it applies an entry. */
+#pragma once
+
+#include "command/call.h"
+
+#define RESERVE_REQUEST_BYTES 4096
+#define RESERVE_ELEMENT_BYTES 256
+#define RESERVE_MEMORY_BYTES  (4 << 20)
+
+enum reserve_need { RESERVE_DELETES, RESERVE_MOVES, RESERVE_ADDS }; /* ascending */
+
+struct reserve_weight {
+    bool measures;          /* set before the run; else every addition counts as RESERVE_ADDS */
+    enum reserve_need most; /* of the commands that have put a row */
+    bool adds;              /* an addition was more than a renewal */
+    uint64_t taken;         /* keys and elements that were removed or moved */
+    int64_t grown_bytes;
+};
+
+static inline enum reserve_need reserve_need_of(const struct command *cmd)
+{
+    return cmd->flags & CMD_FREES   ? RESERVE_DELETES
+           : cmd->flags & CMD_MOVES ? RESERVE_MOVES
+                                    : RESERVE_ADDS;
+}
+
+static inline enum reserve_need reserve_most(enum reserve_need a, enum reserve_need b)
+{
+    return a > b ? a : b;
+}
+
+/* The command replaces the record of a key, not of a node. NULL: the key is absent. */
+void reserve_weigh(struct reserve_weight *w, const struct command *cmd, const struct key *key,
+                   const struct record *before, const struct record *after);
+enum reserve_need reserve_need(const struct reserve_weight *w);
+/* A delete or a move was asked for: server_room_tick() may release what is kept for them. */
+void reserve_ask(struct node *node);
+/* Takes a move's growth from the disk's reserve, until server_room_tick() measures that again. */
+void reserve_charge(struct node *node, const struct reserve_weight *w);
+
+/* --- on a standalone node --- */
+
+/* Whether the store is full, or about to be: the value for `measures`. */
+bool reserve_is_near(const struct call *c);
+/* NULL, or the error for a script or EXEC that has run and would log `bytes`. A move is charged.
+ * needs_memory: a full memory refuses it, unless it is a move. */
+const char *reserve_refusal(struct call *c, const struct reserve_weight *w, uint64_t bytes,
+                            bool needs_memory);
