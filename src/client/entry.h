@@ -47,6 +47,8 @@ struct entry {
     int64_t ttl_ms;         /* at least 1, or ENTRY_FOREVER */
     int64_t expires_at_ms;  /* since 1970; 0: not said. Goes before ttl_ms */
     struct buffer keyspace; /* a number or a name; "": not said */
+    bool has_database;
+    uint64_t database; /* the field "db" of another tool */
     struct entry_part part;
     struct buffer unused_expiry; /* why a field that may be about expiry has set no TTL */
     unsigned labels;             /* that were not obeyed: a set of enum label (transfer/label.h) */
@@ -61,6 +63,7 @@ static inline void entry_clear(struct entry *e)
     e->ttl_ms = ENTRY_FOREVER;
     e->expires_at_ms = 0;
     e->labels = 0;
+    e->has_database = false;
     e->part = (struct entry_part){0};
 }
 

@@ -120,9 +120,7 @@ static int try_rights(struct dry_run *d, const struct form *form, const struct s
     for (size_t i = 0; i < form->words; i++)
         words[i] = i <= form->key ? argv[i] : slice_str("1");
     int st = client_call_words(d->client, failure, &multi, 1, (const char *[]){"MULTI"});
-    if (client_error_is(&multi, "NOAUTH")) {
-        buffer_append_slice(error, resp_reply_text(&multi));
-    } else if (client_error_is(&multi, "NOPERM") && !d->warned_of_rights) {
+    if (client_error_is(&multi, "NOPERM") && !d->warned_of_rights) {
         d->warned_of_rights = true;
         fputs("torc: this user may not run MULTI, so the dry run can't check its right to write.\n",
               stderr);
@@ -164,40 +162,47 @@ static int predict(void *ctx, size_t argc, const struct slice *argv, struct buff
     return st;
 }
 
-static int learn_limits(struct dry_run *d, struct failure *failure)
+static void learn_limits(struct dry_run *d, bool is_cluster)
 {
-    REPLY_AUTO struct resp_reply hello = {0};
     d->limits = limits_learn(d->client);
     limits_learn_one(d->client, "proto-max-bulk-len", &d->bulk_bytes_max);
     if (d->bulk_bytes_max == UINT64_MAX)
         fputs("torc: the server refuses CONFIG GET, so the dry run assumes the default limits.\n",
               stderr);
-    int st = client_call_words(d->client, failure, &hello, 1, (const char *[]){"HELLO"});
-    if (strcmp(fields_text(&hello, "mode"), "cluster") == 0) {
+    if (is_cluster) {
         d->command_bytes_max = CLUSTER_COMMAND_BYTES;
         limits_learn_one(d->client, "cluster-command-bytes-max", &d->command_bytes_max);
     }
-    return st;
+}
+
+static int go_on_without_server(const char *why)
+{
+    fprintf(stderr,
+            "torc: the server %s, so the dry run assumes a standalone node with the default "
+            "limits.\n",
+            why);
+    return 0;
 }
 
 int dry_run_begin(struct dry_run *d, struct client *client, struct sink *sink,
                   struct failure *failure)
 {
+    REPLY_AUTO struct resp_reply hello = {0};
     *d = (struct dry_run){.limits = {SOURCE_KEY_BYTES_MAX, SOURCE_VALUE_BYTES_MAX},
                           .bulk_bytes_max = UINT64_MAX,
                           .command_bytes_max = UINT64_MAX};
     sink_set_dry(sink, predict, d);
-    int st = client_connect(client, failure);
+    int st = client_call_words(client, failure, &hello, 1, (const char *[]){"HELLO"});
+    /* Checking a file takes no credentials. With --keyspace, the SELECT gets the error. */
+    if (client_error_is(&hello, "NOAUTH") || (st == ST_DENIED && strstr(failure->text, "NOAUTH")))
+        return go_on_without_server("requires a password");
     if (st == ST_DENIED || st == ST_AGAIN)
         return st;
-    if (st < 0) {
-        fputs("torc: the server can't be reached, so the dry run assumes a standalone node with "
-              "the default limits.\n",
-              stderr);
-        return 0;
-    }
+    if (st < 0 || client_error_is(&hello, "DENIED"))
+        return go_on_without_server("can't be reached");
     d->client = client;
-    return learn_limits(d, failure);
+    learn_limits(d, strcmp(fields_text(&hello, "mode"), "cluster") == 0);
+    return 0;
 }
 
 static bool can_be_created(const char *keyspace)

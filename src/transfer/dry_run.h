@@ -13,7 +13,7 @@
 #include "types/stream_id.h"
 
 struct dry_run {
-    struct client *client; /* NULL: no server answers, so the default limits apply */
+    struct client *client; /* NULL: the server is not asked, and the default limits apply */
     struct limits limits;
     uint64_t bulk_bytes_max, command_bytes_max;
     bool warned_of_rights;
@@ -26,7 +26,8 @@ struct dry_run {
     char collections_error[200]; /* "": it takes collections */
 };
 
-/* Takes over the sink's commands. Fails if the server refuses the login or the keyspace. */
+/* Takes over the sink's commands. Fails if the server refuses the given credentials or keyspace.
+ * Only warns if the server is unreachable, or requires a password and none was given. */
 int dry_run_begin(struct dry_run *d, struct client *client, struct sink *sink,
                   struct failure *failure);
 /* In place of keyspaces_use(). It creates nothing. */

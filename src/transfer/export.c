@@ -33,7 +33,7 @@ struct export
     enum args_file_format format;
     struct csv_style style;
     bool has_records;
-    uint64_t failed;                /* keys; each lacks its last part, so an import refuses it */
+    uint64_t failed;                /* keys that are missing, or lack their last part */
     uint64_t formulas;              /* rows with a cell that a spreadsheet would run */
     struct sink_mark first_formula; /* has the key of the first */
     struct buffer out;
@@ -92,8 +92,8 @@ static int on_item(void *ctx, const struct entry_view *item, struct failure *fai
     if (entry.part.kind == PART_REFUSED) {
         struct sink_mark mark;
         sink_mark_key(&mark, entry.key);
-        fprintf(stderr, "%skey %s: %.*s\n", ex->progress.drawn_ms ? "\r\x1b[K" : "", mark.key,
-                (int)entry.value.len, (const char *)entry.value.data);
+        fprintf(stderr, "%storc: key %s: %.*s.\n", ex->progress.drawn_ms ? "\r\x1b[K" : "",
+                mark.key, (int)entry.value.len, (const char *)entry.value.data);
         ex->failed++;
         return 0;
     }
@@ -150,6 +150,17 @@ static int sync_parent(const char *path, struct failure *failure)
     return st;
 }
 
+/* An export that lacks keys must not replace an earlier one, or pass for a whole one. */
+static int retarget_incomplete(struct export *ex, struct failure *failure)
+{
+    static const char suffix[] = ".incomplete";
+    size_t len = strlen(ex->target);
+    if (len + sizeof(suffix) > sizeof(ex->target))
+        return failure_set(failure, ST_LIMIT, "the name %s is too long.", ex->path);
+    memcpy(ex->target + len, suffix, sizeof(suffix));
+    return 0;
+}
+
 /* Makes a file durable under its name, or removes it. */
 static int close_output(struct export *ex, int st, struct failure *failure)
 {
@@ -162,6 +173,8 @@ static int close_output(struct export *ex, int st, struct failure *failure)
         st = failure_errno(failure, errno, "can't close", ex->path);
     if (in_place)
         return st;
+    if (st == 0 && ex->failed > 0)
+        st = retarget_incomplete(ex, failure);
     if (st == 0 && rename(ex->temporary, ex->target) < 0)
         st = failure_errno(failure, errno, "can't rename the export to", ex->path);
     if (st < 0) {
@@ -258,7 +271,13 @@ static void print_summary(const struct export *ex)
 {
     BUFFER_AUTO struct buffer text = {0};
     double seconds = progress_seconds(&ex->progress);
-    if (ex->args->output == OUTPUT_JSON) { /* never among the records */
+    if (ex->failed > 0) {
+        buffer_printf(&text, "torc: the export lacks %" PRIu64 " %s, named above.\n",
+                      COUNTED(ex->failed, "key", "keys"));
+        if (ex->target[0] != '\0')
+            buffer_printf(&text, "torc: %s was not written. The other keys are in %s.\n", ex->path,
+                          ex->target);
+    } else if (ex->args->output == OUTPUT_JSON) { /* never among the records */
         fprintf(ex->path != NULL ? stdout : stderr, "{\"exported\":%" PRIu64 ",\"seconds\":%.3f}\n",
                 exported(ex), seconds);
     } else {
@@ -267,9 +286,6 @@ static void print_summary(const struct export *ex)
         buffer_printf(&text, " record%s in %.1f s\n", exported(ex) == 1 ? "" : "s", seconds);
     }
     append_left(ex, &text);
-    if (ex->failed > 0)
-        buffer_printf(&text, "torc: the export lacks %" PRIu64 " %s, named above.\n",
-                      COUNTED(ex->failed, "key", "keys"));
     if (ex->formulas > 0 && !ex->style.guard)
         buffer_printf(&text,
                       "torc: %" PRIu64

@@ -37,6 +37,7 @@ struct import {
     struct dry_run dry_run;
     struct buffer key;                            /* with its prefix */
     char keyspace[CLIENT_KEYSPACE_BYTES_MAX + 1]; /* that is written to */
+    struct buffer default_keyspace;               /* of records that name none */
 
     /* Of the current key: */
     struct sink_mark mark;         /* its first line, and the place behind its latest part */
@@ -310,7 +311,7 @@ static void warn_of_expiry(struct import *im, const struct sink_mark *mark, stru
 
 static void warn_of_labels(struct import *im, const struct sink_mark *mark, unsigned labels)
 {
-    if (im->args->keyspace_given)
+    if (im->args->all || im->args->keyspace_given)
         labels &= ~(unsigned)LABEL_DATABASE;
     for (unsigned label = 1; label <= labels; label <<= 1) {
         if (!(labels & label & ~im->warned_of_labels))
@@ -323,6 +324,20 @@ static void warn_of_labels(struct import *im, const struct sink_mark *mark, unsi
     im->warned_of_labels |= labels;
 }
 
+/* For --all. A field "keyspace" also holds for later records that name none. A field "db" holds for
+ * its own record only, and --keyspace overrides it. */
+static struct slice keyspace_of(struct import *im, const struct entry *entry,
+                                char digits[NUMBER_TEXT_MAX])
+{
+    if (entry->keyspace.len > 0) {
+        buffer_clear(&im->default_keyspace);
+        buffer_append_slice(&im->default_keyspace, buffer_slice(&entry->keyspace));
+    } else if (entry->has_database && !im->args->keyspace_given) {
+        return slice_make(digits, number_format_u64(digits, entry->database));
+    }
+    return buffer_slice(&im->default_keyspace);
+}
+
 static int take_record(struct import *im, const struct entry *entry, const struct sink_mark *mark,
                        struct failure *failure)
 {
@@ -333,7 +348,8 @@ static int take_record(struct import *im, const struct entry *entry, const struc
                                     .part = entry->part};
     warn_of_expiry(im, mark, buffer_slice(&entry->unused_expiry));
     warn_of_labels(im, mark, entry->labels);
-    return take_entry(im, &view, buffer_slice(&entry->keyspace), mark, failure);
+    char digits[NUMBER_TEXT_MAX];
+    return take_entry(im, &view, keyspace_of(im, entry, digits), mark, failure);
 }
 
 static int run_records(struct import *im, struct failure *failure)
@@ -445,10 +461,7 @@ static int load_state(struct import *im, struct failure *failure)
     struct resume_state old;
     if (!im->args->resume)
         return 0;
-    if (im->args->dry_run)
-        return failure_set(failure, ST_INVALID,
-                           "a dry run reads the whole file: leave out --resume.");
-    bool is_file = im->state.file_changed_ms != 0;
+    bool is_file = im->state.file_changed_ms != 0 && !im->args->dry_run;
     if (is_file && im->state.file_bytes == 0)
         return 0; /* nothing in it, nothing left of it */
     if (!im->keeps_state)
@@ -514,7 +527,7 @@ static int begin(struct import *im, struct failure *failure)
         struct limits limits = im->args->dry_run ? im->dry_run.limits : limits_learn(im->client);
         source_limit(im->source, limits.value_bytes_max, limits.key_bytes_max);
     }
-    keyspaces_current(im->client, im->keyspace);
+    buffer_append_str(&im->default_keyspace, keyspaces_current(im->client, im->keyspace));
     im->saved_ms = now_ms();
     progress_start(&im->progress, im->state.place.offset);
     return st;
@@ -638,5 +651,6 @@ int import_run(const struct args *args, struct client *client)
     source_close(im.source);
     seen_done(&im.seen);
     buffer_free(&im.key);
+    buffer_free(&im.default_keyspace);
     return code;
 }

@@ -271,6 +271,13 @@ static int take_part(const struct line_fields *line, enum part_kind kind, struct
     return 0;
 }
 
+/* Whether it is an array that begins with an array or object, as a dump of a stream does. */
+static bool holds_containers(struct slice json)
+{
+    struct slice first;
+    return json_take_item(&json, &first) && (first.data[0] == '[' || first.data[0] == '{');
+}
+
 /* A line that is no part of Torc's export: a string, or a whole collection of another tool. */
 static int take_typed_value(const struct line_fields *line, struct entry *entry,
                             struct failure *failure)
@@ -282,8 +289,8 @@ static int take_typed_value(const struct line_fields *line, struct entry *entry,
         is_filled(line->values[ROLE_VALUE_B64]))
         return take_value(line, &entry->value, failure);
     if (rows.len == 0 || (rows.data[0] != '[' && rows.data[0] != '{')) {
-        if (line->rows[kind].len >
-            0) /* "type" describes those rows, and a value goes before them */
+        /* "value" overrides Torc's own "elements", without a warning. */
+        if (line->rows[kind].len > 0)
             entry->labels &= ~(unsigned)LABEL_TYPE;
         return take_value(line, &entry->value, failure);
     }
@@ -291,7 +298,7 @@ static int take_typed_value(const struct line_fields *line, struct entry *entry,
         entry->part = (struct entry_part){.kind = kind, .number = 1};
         return 0;
     }
-    if (kind == PART_ENTRIES || line->values[ROLE_VALUE].len == 0)
+    if ((kind == PART_ENTRIES && holds_containers(rows)) || line->values[ROLE_VALUE].len == 0)
         return failure_set(failure, ST_INVALID,
                            "\"type\" is %s, but its elements are in an unknown form: import a "
                            "snapshot or from redis:// instead",
@@ -333,10 +340,8 @@ static int take_all(const struct line_fields *line, struct slice text, struct en
         st = kind == PART_STRING ? take_typed_value(line, entry, failure)
                                  : take_part(line, kind, entry, failure);
     }
-    if (is_filled(line->values[ROLE_KEYSPACE])) {
-        buffer_clear(&entry->keyspace); /* it goes before "db" */
+    if (is_filled(line->values[ROLE_KEYSPACE]))
         append_value(&entry->keyspace, line->values[ROLE_KEYSPACE]);
-    }
     if (st == 0)
         st = role_check_expiry(&line->map, line->fields, failure);
     return st < 0 ? st : take_expiry(line, entry, failure);

@@ -24,17 +24,6 @@ enum part_kind label_kind(struct slice type)
     return PART_STRING;
 }
 
-static void take_database(struct slice text, const struct entry_fields *fields, struct entry *entry)
-{
-    uint64_t number;
-    if (number_parse_u64(text, &number) < 0)
-        return;
-    if (fields->keyspaces && entry->keyspace.len == 0)
-        buffer_append_slice(&entry->keyspace, text);
-    else if (!fields->keyspaces && number != 0)
-        entry->labels |= LABEL_DATABASE;
-}
-
 void label_take(struct slice name, struct slice text, const struct entry_fields *fields,
                 struct entry *entry)
 {
@@ -45,7 +34,7 @@ void label_take(struct slice name, struct slice text, const struct entry_fields 
     if (slice_is_word(name, "type") && label_kind(text) != PART_STRING)
         entry->labels |= LABEL_TYPE;
     if (slice_is_word(name, "db") || slice_is_word(name, "database"))
-        take_database(text, fields, entry);
+        entry->has_database |= number_parse_u64(text, &entry->database) == 0;
     if ((slice_is_word(name, "encoding") &&
          (slice_is_word(text, "base64") || slice_is_word(text, "hex"))) ||
         (slice_is_word(name, "base64") && slice_is_word(text, "true")))
@@ -62,6 +51,8 @@ void label_settle(struct entry *entry)
     if ((entry->labels & LABEL_BASE64_WRITER) &&
         (entry->value.len == 0 || base64_decode(buffer_slice(&entry->value), &decoded) < 0))
         entry->labels &= ~(unsigned)LABEL_BASE64_WRITER;
+    if (entry->has_database && entry->database != 0)
+        entry->labels |= LABEL_DATABASE;
     if (entry->ttl_ms > TIME_MS_MIN && entry->ttl_ms < TIME_MS_MAX)
         entry->labels |= LABEL_TTL_IS_TIME;
 }

@@ -16,10 +16,11 @@ enum label {
     LABEL_TTL_UNIT = 1 << 6, /* --ttl-unit contradicts the field's name */
 };
 
-/* Takes any field of a record, without quotes. Sets entry->labels, and with --all the keyspace. */
+/* Takes any field of a record, without quotes. Sets entry->labels and entry->database. */
 void label_take(struct slice name, struct slice text, const struct entry_fields *fields,
                 struct entry *entry);
-/* When the entry is complete: drops the labels that were obeyed, or that don't fit its value. */
+/* When the entry is complete: drops the labels that were obeyed or don't fit its value, and adds
+ * those that its database and TTL call for. */
 void label_settle(struct entry *entry);
 
 /* What a type's name stands for. PART_REFUSED: a module's type. PART_STRING: any other name. */

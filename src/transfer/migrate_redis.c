@@ -12,7 +12,8 @@
 #include "transfer/dry_run.h"
 #include "transfer/redis_source.h"
 
-#define SHOWN_ERRORS_MAX 10
+#define SHOWN_ERRORS_MAX  10
+#define SHOWN_SKIPPED_MAX 100
 
 struct migration {
     const struct args *args;
@@ -25,7 +26,8 @@ struct migration {
     uint64_t estimate, stored, failed;
     bool has_parts; /* a collection was begun */
     struct dry_run dry_run;
-    struct failure unlisted; /* why the other databases are not known */
+    bool others_hidden; /* the source's user may not list the other databases */
+    uint64_t skipped;   /* keys of types that Torc lacks */
 };
 
 static void on_stored(void *ctx, const struct sink_mark *mark)
@@ -40,6 +42,21 @@ static void on_refused(void *ctx, const struct sink_mark *mark, struct slice err
     if (m->failed++ < SHOWN_ERRORS_MAX)
         fprintf(stderr, "%skey %s: %.*s\n", m->progress.drawn_ms ? "\r\x1b[K" : "", mark->key,
                 (int)error.len, (const char *)error.data);
+    if (m->failed == SHOWN_ERRORS_MAX + 1)
+        fputs("... further errors are only counted.\n", stderr);
+}
+
+static void on_skipped(void *ctx, struct slice key, const char *type)
+{
+    struct migration *m = ctx;
+    const char *erase = m->progress.drawn_ms ? "\r\x1b[K" : "";
+    struct sink_mark mark;
+    sink_mark_key(&mark, key);
+    if (m->skipped++ < SHOWN_SKIPPED_MAX)
+        fprintf(stderr, "%skey %s: skipped, because Torc has no type %s\n", erase, mark.key, type);
+    if (m->skipped == SHOWN_SKIPPED_MAX + 1)
+        fprintf(stderr, "%s... further skipped keys are only counted: SCAN with TYPE lists them.\n",
+                erase);
 }
 
 static int on_item(void *ctx, const struct entry_view *item, struct failure *failure)
@@ -101,6 +118,8 @@ static void print_summary(const struct migration *m, bool complete)
         buffer_printf(&text, "},\"pending_left_out\":%" PRIu64, sink_empty_replies(m->sink));
         if (m->source && m->source->slots_missing > 0)
             buffer_printf(&text, ",\"slots_missing\":%u", m->source->slots_missing);
+        if (m->others_hidden)
+            buffer_append_str(&text, ",\"other_databases_hidden\":true");
         buffer_append_str(&text, "}\n");
     } else {
         buffer_append_str(&text, m->args->dry_run ? "would copy " : "copied ");
@@ -122,14 +141,14 @@ static void print_summary(const struct migration *m, bool complete)
                           "not copied: database %.*s; --all takes every one, /NUMBER after the "
                           "address another one\n",
                           (int)others.len, (char *)others.data);
+        if (m->others_hidden)
+            buffer_append_str(&text, "not checked: whether other databases hold keys; the source's "
+                                     "user needs INFO, or SELECT and DBSIZE\n");
         if (m->source && m->source->slots_missing > 0)
             buffer_printf(&text, "not copied: %u %s of its cluster, which no node serves\n",
                           COUNTED(m->source->slots_missing, "slot", "slots"));
     }
     fwrite(text.data, 1, text.len, stdout);
-    if (m->unlisted.status < 0)
-        fprintf(m->args->output == OUTPUT_JSON ? stderr : stdout,
-                "which other databases hold keys is not known: %s\n", m->unlisted.text);
 }
 
 /* One database, of all nodes. */
@@ -140,7 +159,8 @@ static int copy_database(struct migration *m, const char *name, struct failure *
         st = redis_source_use(m->source, i, name, failure);
         if (st < 0)
             return st;
-        const struct scan_from from = redis_source_scan(m->source);
+        struct scan_from from = redis_source_scan(m->source);
+        from.skipped = on_skipped;
         m->estimate += m->args->match ? 0 : scan_estimate(&m->source->client);
         st = scan_run(&from, m->args->match, on_item, m, &m->counts, failure);
         if (st == 0)
@@ -153,6 +173,9 @@ static int copy_database(struct migration *m, const char *name, struct failure *
 static int copy_all_into_one(struct migration *m, struct failure *failure)
 {
     const struct keyspaces *list = &m->source->databases;
+    int st = m->source->is_cluster ? redis_source_list(m->source, false, failure) : 0;
+    if (st < 0)
+        return st;
     if (!m->source->is_cluster || list->count > 1)
         return failure_set(failure, ST_INVALID,
                            "--all copies each database into the keyspace of its number: leave out "
@@ -165,9 +188,9 @@ static int copy_all(struct migration *m, struct client *target, struct failure *
     if (strcmp(m->database, "0") != 0)
         fprintf(stderr, "torc: /%s in the address has no effect: --all copies every database.\n",
                 m->database);
-    int st = redis_source_list(m->source, false, failure);
-    if (st == 0 && (m->args->given & OPTION_BIT(OPTION_KEYSPACE)))
+    if (m->args->given & OPTION_BIT(OPTION_KEYSPACE))
         return copy_all_into_one(m, failure);
+    int st = redis_source_list(m->source, false, failure);
     for (size_t i = 0; st == 0 && i < m->source->databases.count; i++) {
         const char *name = m->source->databases.rows[i].name;
         bool created = false;
@@ -181,6 +204,16 @@ static int copy_all(struct migration *m, struct client *target, struct failure *
     return st;
 }
 
+/* For the summary. The copy is complete without this list. */
+static void list_others(struct migration *m)
+{
+    struct failure why;
+    int st = redis_source_list(m->source, true, &why);
+    m->others_hidden = st == ST_UNSUPPORTED;
+    if (st < 0 && !m->others_hidden)
+        fprintf(stderr, "torc: which other databases hold keys is not known: %s\n", why.text);
+}
+
 static int copy(struct migration *m, const struct address_url *url, struct client *target,
                 struct failure *failure)
 {
@@ -191,9 +224,8 @@ static int copy(struct migration *m, const struct address_url *url, struct clien
     if (st < 0)
         return st;
     st = m->args->all ? copy_all(m, target, failure) : copy_database(m, m->database, failure);
-    struct failure why; /* the copy is complete without it */
-    if (st == 0 && !m->args->all && redis_source_list(m->source, true, &why) < 0)
-        m->unlisted = why;
+    if (st == 0 && !m->args->all)
+        list_others(m);
     if (st == 0 && m->source->slots_moved)
         return failure_set(failure, ST_INVALID,
                            "the cluster of Redis moved slots during the copy, so keys may be "

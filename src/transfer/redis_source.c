@@ -281,14 +281,16 @@ static int probe_databases(struct redis_source *s, struct failure *failure)
         if (refused)
             break;
         snprintf(s->database, sizeof(s->database), "%s", name);
-        st = ask(s, "refuses INFO and DBSIZE", 1, (const char *[]){"DBSIZE"}, failure, &reply);
+        st = ask(s, "", 1, (const char *[]){"DBSIZE"}, failure, &reply);
+        if (st == ST_DENIED)
+            break;
         if (st < 0)
             return st;
         if (reply.integer > 0)
             keyspaces_add(&s->databases, name, (uint64_t)reply.integer);
         resp_reply_free(&reply);
     }
-    return failure_set(failure, ST_DENIED,
+    return failure_set(failure, ST_UNSUPPORTED,
                        "%s does not show its databases: allow its user INFO, or SELECT and DBSIZE.",
                        s->name);
 }

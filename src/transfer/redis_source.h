@@ -37,6 +37,7 @@ int redis_source_use(struct redis_source *source, size_t i, const char *database
 /* To be called when a node has been read. A key that moves to a node that was read earlier is
  * missed without any error, so this notes whether slots have moved or are moving. */
 int redis_source_check_slots(struct redis_source *source, struct failure *failure);
-/* The databases of all nodes, as keyspaces_list() has them. */
+/* The databases of all nodes, as keyspaces_list() has them. ST_UNSUPPORTED: a Redis refuses
+ * the commands that would show them. */
 int redis_source_list(struct redis_source *source, bool count, struct failure *failure);
 struct scan_from redis_source_scan(struct redis_source *source);

@@ -36,8 +36,9 @@ struct scan {
     struct scan_collections collections;
 };
 
-static void count_left(struct scan_counts *counts, struct slice type)
+static void count_left(struct scan *s, struct slice key, struct slice type)
 {
+    struct scan_counts *counts = s->counts;
     size_t i = 0;
     while (i < counts->left_count && !slice_is_word(type, counts->left[i].type))
         i++;
@@ -50,6 +51,8 @@ static void count_left(struct scan_counts *counts, struct slice type)
                  i == SCAN_TYPES_MAX - 1 ? "other" : (const char *)type.data);
     }
     counts->left[i].keys++;
+    if (s->from->skipped != NULL)
+        s->from->skipped(s->ctx, key, counts->left[i].type);
 }
 
 int scan_unexpected(const struct scan_from *from, const char *command,
@@ -85,7 +88,7 @@ static void ask(struct scan *s, const char *command, struct slice key)
 }
 
 /* Type, length and expiry of one key, asked for before. */
-static int receive_info(struct scan *s, struct key_info *ret_info)
+static int receive_info(struct scan *s, struct slice key, struct key_info *ret_info)
 {
     struct resp_reply reply;
     struct key_info info = {0};
@@ -99,7 +102,7 @@ static int receive_info(struct scan *s, struct key_info *ret_info)
     if (slice_is_word(resp_reply_text(&reply), "none"))
         s->counts->vanished++;
     else if (!info.is_string && info.type == 0)
-        count_left(s->counts, resp_reply_text(&reply));
+        count_left(s, key, resp_reply_text(&reply));
     resp_reply_free(&reply);
 
     st = connection_receive(s->source->connection, s->failure, &reply);
@@ -219,7 +222,7 @@ static int take_keys(struct scan *s, const struct resp_reply *keys)
     }
     int st = 0;
     for (size_t i = 0; st == 0 && i < keys->count; i++)
-        st = receive_info(s, &info[i]);
+        st = receive_info(s, resp_reply_text(&keys->items[i]), &info[i]);
     for (size_t from = 0, to; st == 0 && from < keys->count; from = to) {
         int64_t bytes = 0;
         for (to = from; to < keys->count; to++) {

@@ -26,6 +26,8 @@ struct scan_from {
     const char *(*advice)(const struct resp_reply *error);
     bool only_strings; /* collections are counted and left, too */
     bool is_torc;      /* it may know SCAN ... VALUES, which spares most questions */
+    /* Called with the visitor's context for each key that is counted and left. May be NULL. */
+    void (*skipped)(void *ctx, struct slice key, const char *type);
 };
 
 /* match NULL: all keys. Ends at the first failure, of the server or of `visit`. */
