@@ -15,6 +15,8 @@
 #define WHOLE_LIST_BYTES ((uint64_t)32 << 20) /* of memory, for a list that is read at once */
 #define REPLY_ITEM_BYTES 96                   /* of memory, beside the item's own */
 #define OVERLAP_ROWS     16                   /* of a list's pages */
+#define LIST_SAMPLES     8                    /* evenly spaced, to estimate a list's size */
+#define SAMPLE_ROWS      10
 
 #define REPLY_AUTO       __attribute__((cleanup(resp_reply_free)))
 
@@ -247,19 +249,32 @@ static int read_pages(struct scan_collections *s, struct pages *p)
     return st;
 }
 
+/* Raises *row_bytes to the mean length of the rows that end at index `last`. */
+static int sample_list(struct scan_collections *s, struct slice key, int64_t last,
+                       uint64_t *row_bytes)
+{
+    REPLY_AUTO struct resp_reply rows = {0};
+    char from[NUMBER_TEXT_MAX], to[NUMBER_TEXT_MAX];
+    const struct slice lrange[] = {
+        slice_str("LRANGE"), key, slice_make(from, number_format_i64(from, last - SAMPLE_ROWS + 1)),
+        slice_make(to, number_format_i64(to, last))};
+    int st = call(s, ARRAY_SIZE(lrange), lrange, &rows);
+    if (rows.count > 0 && bytes_of(&rows) / rows.count > *row_bytes)
+        *row_bytes = bytes_of(&rows) / rows.count;
+    return st;
+}
+
 /* Reads a list that is longer than its first page, which serves only as a sample of its rows. */
 static int read_long_list(struct scan_collections *s, struct pages *p,
                           const struct resp_reply *head)
 {
-    REPLY_AUTO struct resp_reply before = {0}, after = {0}, tail = {0};
+    REPLY_AUTO struct resp_reply before = {0}, after = {0};
     const struct slice llen[] = {slice_str("LLEN"), p->key};
-    const struct slice lrange[] = {slice_str("LRANGE"), p->key, slice_str("-10"), slice_str("-1")};
+    uint64_t row_bytes = bytes_of(head) / head->count;
     int st = call(s, ARRAY_SIZE(llen), llen, &before);
-    if (st == 0 && before.integer > PART_ROWS_MAX)
-        st = call(s, ARRAY_SIZE(lrange), lrange, &tail);
-    uint64_t at_head = bytes_of(head) / head->count;
-    uint64_t at_tail = tail.count > 0 ? bytes_of(&tail) / tail.count : 0;
-    uint64_t fit = WHOLE_LIST_BYTES / (REPLY_ITEM_BYTES + (at_head > at_tail ? at_head : at_tail));
+    for (int i = 0; st == 0 && before.integer > PART_ROWS_MAX && i < LIST_SAMPLES; i++)
+        st = sample_list(s, p->key, -1 - before.integer / LIST_SAMPLES * i, &row_bytes);
+    uint64_t fit = WHOLE_LIST_BYTES / (REPLY_ITEM_BYTES + row_bytes);
     if ((uint64_t)before.integer < fit)
         p->count = fit;
     if (st == 0)
