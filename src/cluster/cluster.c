@@ -70,6 +70,7 @@ int cluster_create(const struct cluster_options *options, struct cluster **ret_c
     c->shard = s;
     c->group = node->partitions;
     c->id = options->cluster;
+    c->trust = c->id != 0 ? CLUSTER_STARTING : CLUSTER_CONFIRMED;
     c->joins = options->join;
     c->founding = options->founding;
     c->clock_ok = true;
@@ -252,6 +253,9 @@ static void view_make(struct cluster *c)
     v->cluster = c->id;
     v->grouped = c->grouped;
     v->clock_ok = c->clock_ok;
+    /* A standalone node that becomes a member has served by its own users and keyspaces. */
+    bool awaits_first = c->newest_epoch == 0 && c->began_grouped && c->trust == CLUSTER_CONFIRMED;
+    v->trust = (uint8_t)(awaits_first ? CLUSTER_UNCONFIRMED : c->trust);
     if (c->newest_epoch > 0)
         CHECK(cluster_state_decode(buffer_slice(&c->newest), &state) == 0); /* once before */
     else
@@ -355,6 +359,7 @@ int cluster_recovered(struct cluster *c)
 {
     cluster_machine_load(c); /* the state, if its row is in memory */
     cluster_birth_recovered(c);
+    c->began_grouped = c->grouped;
     cluster_publish_held(c); /* the threads do not run yet */
     cluster_meta_tell(c);
     cluster_peers_tell(c);
@@ -375,6 +380,7 @@ void cluster_turn(struct cluster *c)
     publish_turn(c); /* before it is acted upon */
     cluster_birth_turn(c);
     cluster_drive_turn(c);
+    cluster_trust_turn(c);
     cluster_asks_turn(c);
     cluster_pull_turn(c);
     cluster_spread_turn(c);

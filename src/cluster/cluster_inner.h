@@ -9,6 +9,7 @@
  *   cluster_machine.c  the cluster log's machine, its row, the newest state
  *   cluster_ask.c      commands brought to the log, states brought to who lacks them
  *   cluster_spread.c   whether the others have a state
+ *   cluster_trust.c    whether this node's state is current
  *   cluster_drive.c    what the log's leader proposes; the log's own replicas
  *   cluster_sizes.c    how large partitions are, and how far moves
  *   cluster_lags.c     what replicas of quorum keyspaces lack
@@ -168,6 +169,18 @@ struct cluster {
     uint64_t pulled_us, heard_epoch, heard_from;
     unsigned pull_next, pulls_unanswered;
 
+    /* whether the newest state is current */
+    enum cluster_trust trust;
+    bool began_grouped, had_majority;
+    uint64_t trust_serial; /* of the view that had_majority is from */
+    uint64_t first_turn_us;
+    struct {
+        struct cluster_proposal proposal;
+        bool busy;
+        unsigned doublings; /* of its timeout */
+        uint64_t epoch;     /* of its answer; 0: none */
+    } probe;
+
     /* commands for the log */
     struct list_head waiting; /* struct cluster_proposal */
     struct list_head inbound; /* struct cluster_inbound */
@@ -306,6 +319,10 @@ void cluster_spread_arrived(struct cluster *c, struct cluster_spread *w);
 /* The member has that epoch, or a later one. */
 void cluster_spread_heard(struct cluster *c, uint64_t from, uint64_t epoch);
 void cluster_spread_turn(struct cluster *c);
+
+/* --- cluster_trust.c --- */
+
+void cluster_trust_turn(struct cluster *c);
 
 /* --- cluster_sizes.c --- */
 

@@ -2,8 +2,8 @@
  * of who is there. A picture that never changes once it is published: each shard has the newest
  * that it was given (shard->view) and keeps what it looks at by a reference.
  *
- * An old picture is no danger: who acts by it is told so (requests carry the epoch of the map that
- * they were routed by, groups know their own configuration). */
+ * An old map is no danger: requests carry the epoch that they were routed by, and groups know
+ * their own configuration. For old users and keyspaces see command/unconfirmed.h. */
 #pragma once
 
 #include <stdbool.h>
@@ -73,6 +73,13 @@ struct cluster_peer {
     struct cluster_token_key token_key;
 };
 
+/* Whether the state has what the cluster log decided without this node: cluster_trust.c. */
+enum cluster_trust {
+    CLUSTER_CONFIRMED,
+    CLUSTER_STARTING,    /* not known yet; lasts at most half of cluster-timeout */
+    CLUSTER_UNCONFIRMED, /* not known, and the node serves by the state that it has */
+};
+
 #define CLUSTER_WAITS_BYTES 150
 
 struct cluster_view {
@@ -85,6 +92,7 @@ struct cluster_view {
     uint64_t log_leader; /* node that leads the cluster log as far as known; 0: nobody */
     bool clock_ok;       /* the wall clock is within max-clock-skew of the majority's */
     bool removed;        /* this node was removed from the cluster: it serves nothing */
+    uint8_t trust;       /* enum cluster_trust */
     bool disk_short;     /* that of any other node is */
     const char *trouble; /* what keeps this node out, for people; NULL: nothing. Static */
     char waits[CLUSTER_WAITS_BYTES]; /* what it waits for, while it is no member; "": not known */

@@ -16,6 +16,7 @@
 #include "command/multi.h"
 #include "command/permit.h"
 #include "command/sentinel.h"
+#include "command/unconfirmed.h"
 #include "types/dump.h"
 
 #define UNKNOWN_SHOWN_BYTES_MAX 128
@@ -164,6 +165,8 @@ enum verdict admit_command(struct session *s, struct request *q, struct call *c)
                lists ? ". LIST shows the keys page by page, and KEYS * all at once" : "");
         return VERDICT_DONE;
     }
+    if (s->front->trust == CLUSTER_STARTING && unconfirmed_waits(s, c))
+        return VERDICT_PARKED;
     bool guest = !s->authenticated && sentinel_admits_guest(s, c);
     if (!(cmd->flags & CMD_NO_AUTH) && session_needs_auth(s) && !guest) {
         sentinel_note_refused(s, cmd);

@@ -10,6 +10,7 @@
 #include "command/handlers.h"
 #include "command/pending.h"
 #include "command/permit.h"
+#include "command/unconfirmed.h"
 
 struct auth_check {
     struct work work;
@@ -47,7 +48,10 @@ static void refuse(struct call *c, struct slice user)
     denials_add(c->front, c->session, &what);
     bool known = users_find(c->front->users, user) != NULL;
     audit_login(c->session, known ? user : slice_str(USERS_UNKNOWN), false);
-    reply_error(c, "WRONGPASS invalid username-password pair or user is disabled.");
+    if (unconfirmed_trust(c->front) == CLUSTER_STARTING)
+        reply_error(c, LOADING_TEXT); /* the password may be newer than the stored users */
+    else
+        reply_error(c, "WRONGPASS invalid username-password pair or user is disabled.");
 }
 
 /* false: the error is replied. */
@@ -230,6 +234,7 @@ void auth_certificate(struct session *s, struct slice name)
     bool known = u != NULL && u->on && u != users->preset;
     const struct denial_what what = {
         .reason = DENIED_CERT, .user = name, .object = slice_str("tls")};
+    s->certificate_refused = !known;
     if (!known)
         denials_add(s->front, s, &what);
     bool noted = audit_login(s, name, known);

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "cluster/cluster_numbers.h"
+#include "cluster/cluster_view.h"
 #include "command/admit.h"
 #include "command/blocking.h"
 #include "command/dispatch.h"
@@ -449,7 +450,8 @@ static bool execute(struct session *s, struct request *q)
     const struct command *cmd = q->command;
     if (cmd == NULL || !command_arity_ok(cmd, c.argc) || cmd->does == DO_none || !s->unrestricted ||
         s->multi != NULL || s->subscribed || s->abandoned || s->front->pause_until_us != 0 ||
-        node_loading(s->front->node) || monitor_is_on(s->front)) {
+        node_loading(s->front->node) || monitor_is_on(s->front) ||
+        s->front->trust == CLUSTER_STARTING) {
         if (!may_run(s, &c, output_start, admit_command(s, q, &c), &over)) {
             if (over)
                 blocking_free(s);

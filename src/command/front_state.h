@@ -55,10 +55,12 @@ struct front_group {
     uint64_t pubsub_serial;            /* of the last message published */
     struct users *users;               /* at first, and when they were changed here last: users.h */
     uint64_t users_version;            /* atomic: how often they were stored */
+    uint64_t users_start_epoch;        /* of the users stored before the start; 0: not known */
     uint64_t audit_serial;             /* atomic: lines of the audit log */
     uint64_t deadline_offset_us;       /* atomic: route/rpc_deadline.c's; 0: not drawn yet */
     uint64_t heartbeat_us, resumed_us; /* atomic: abandoned.c's; resumed: after a pause */
     bool sentinel_asked, sentinel_refused; /* atomic: sentinel.h; each has happened */
+    bool begins_clustered;                 /* the node starts as a member, or to become one */
     struct front_saves saves;
     struct front_rates rates;
     /* What CONFIG SET replaced: kept for a while, because threads that are not held meanwhile (the
@@ -130,6 +132,7 @@ struct front {
     /* Since then changes of users may not have come here: too few members with the cluster log are
      * heard. Monotonic; 0: they come. */
     uint64_t rights_since_us;
+    uint8_t trust;        /* enum cluster_trust, of the view that it follows */
     uint8_t audits;       /* enum audit_class, a bit each */
     struct user *nobody;  /* whose user is gone */
     struct user *rescuer; /* whom the setting emergency-login lets in, with all rights */

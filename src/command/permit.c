@@ -8,6 +8,7 @@
 #include "command/db_number.h"
 #include "command/pubsub.h"
 #include "command/sentinel.h"
+#include "command/unconfirmed.h"
 #include "node/config.h"
 
 /* --- refusals --- */
@@ -194,12 +195,15 @@ void permit_begin(struct session *s, bool authenticated)
 {
     be(s, s->front->users->preset, authenticated || permit_is_open(s->front));
     s->resp.limits.unauthenticated = !s->authenticated;
+    s->provisional_login = unconfirmed_trust(s->front) != CLUSTER_CONFIRMED;
 }
 
 void permit_login(struct session *s, const struct user *u)
 {
     be(s, u, true);
     s->resp.limits.unauthenticated = false;
+    s->provisional_login = unconfirmed_trust(s->front) != CLUSTER_CONFIRMED;
+    s->certificate_refused = false;
 }
 
 void permit_internal(struct session *s, const struct user *u)

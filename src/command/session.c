@@ -365,6 +365,7 @@ void session_reset(struct session *s)
     pubsub_leave(s);
     monitor_leave(s);
     s->db = s->space = 0;
+    s->provisional_number = 0;
     s->reply.version = 2;
     s->reply.muted = false;
     s->reply_mode = REPLIES_ON;

@@ -116,6 +116,9 @@ struct session {
     bool unrestricted; /* ... its user may do everything, and nobody wants to know what it does */
     bool internal;     /* permit_internal() */
     bool of_etcd_port; /* the server chose its keyspace: permit_etcd_port() */
+    /* Decided by a cluster state that may be outdated (unconfirmed.h): */
+    bool provisional_login, certificate_refused;
+    uint16_t provisional_number; /* given to SELECT; 0: none */
     bool peer_local, no_evict, no_touch;
     uint8_t level;   /* CONSISTENCY: enum cluster_level */
     bool counts_own; /* DBSIZE is of the slots that this node serves (cluster_client.h) */

@@ -42,7 +42,9 @@ bool users_store(struct front *f, const struct users *users, users_stored_fn *do
     *w = (struct storing){
         .work = {.run = run, .done = over, .klass = WORK_READ},
         .hooks = hooks,
-        .version = __atomic_add_fetch(&f->group->users_version, 1, __ATOMIC_RELAXED),
+        .version = f->users_epoch != 0
+                       ? USERS_VERSION_CLUSTER + f->users_epoch
+                       : __atomic_add_fetch(&f->group->users_version, 1, __ATOMIC_RELAXED),
         .done = done,
         .owner = owner,
     };

@@ -21,6 +21,7 @@
 #include "cluster/cluster_view.h"
 #include "command/auth.h"
 #include "command/permit.h"
+#include "command/unconfirmed.h"
 #include "grpc/private.h"
 
 #define TOKEN_MS         (UINT64_C(24) * 3600 * 1000) /* not all clients ask for another one */
@@ -28,6 +29,7 @@
 #define TOKEN_HEAD_BYTES (8 + MAC_BYTES)
 #define TOKEN_BYTES_MAX  (TOKEN_HEAD_BYTES + USER_NAME_BYTES_MAX)
 
+#define STARTING_TEXT    "torc: this node is starting"
 #define PROTECTED_TEXT                                                                         \
     "torc: no password is set, so only this machine is served: set a password, or switch the " \
     "setting protected-mode off"
@@ -204,10 +206,21 @@ void grpc_login_certificate(struct grpc_client *client, const char *name)
     auth_certificate(s, slice_str(name));
     if (s->user != client->port->front->users->preset)
         client->certified = mem_strdup(s->user->name);
+    client->provisional = s->provisional_login && s->certificate_refused;
+    client->port->provisional |= client->provisional;
     client->closed = s->killed;
     session_free(s);
     if (client->closed)
         client->ops->close(client->host);
+}
+
+/* A starting node may not know the newest users, so it lets the client try again. */
+static void refuse(struct grpc_call *call, enum grpc_code code, const char *text)
+{
+    if (unconfirmed_trust(call->port->front) == CLUSTER_STARTING)
+        grpc_call_finish(call, GRPC_UNAVAILABLE, STARTING_TEXT);
+    else
+        grpc_call_finish(call, code, text);
 }
 
 void grpc_login_call(struct grpc_call *call, struct slice token)
@@ -219,14 +232,16 @@ void grpc_login_call(struct grpc_call *call, struct slice token)
         grpc_call_finish(call, GRPC_UNAVAILABLE, "torc: the connection is being closed");
     } else if (!client->peer_local && grpc_settings(call->port)->protected_mode &&
                !auth_needed(f->node)) {
-        grpc_call_finish(call, GRPC_PERMISSION_DENIED, PROTECTED_TEXT);
+        refuse(call, GRPC_PERMISSION_DENIED, PROTECTED_TEXT);
     } else if (call->method->take == grpc_login_take) {
+        if (unconfirmed_trust(f) == CLUSTER_STARTING)
+            grpc_call_finish(call, GRPC_UNAVAILABLE, STARTING_TEXT);
         return;
     } else if (token.len > 0) {
         u = user_of_token(call->port, token);
         metrics_add(&call->port->metrics->acl_denied_auth, u == NULL);
         if (u == NULL)
-            grpc_call_finish(call, GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token");
+            refuse(call, GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token");
     } else if (client->certified != NULL) {
         u = users_find(f->users, slice_str(client->certified));
         if (u == NULL || !u->on)
@@ -234,11 +249,13 @@ void grpc_login_call(struct grpc_call *call, struct slice token)
     } else if (permit_is_open(f)) {
         u = f->users->preset;
     } else {
-        grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "etcdserver: user name is empty");
+        refuse(call, GRPC_INVALID_ARGUMENT, "etcdserver: user name is empty");
     }
     if (call->finished)
         return;
     call->user = user_ref(u);
+    call->provisional = unconfirmed_trust(f) != CLUSTER_CONFIRMED;
+    call->port->provisional |= call->provisional;
     client->admitted = true;
 }
 
@@ -259,8 +276,38 @@ static bool may_go_on(const struct grpc_call *call)
     return grpc_login_may(call, argv, ARRAY_SIZE(argv));
 }
 
+/* Ends what only outdated users admitted. A write may be under way, so the code is UNAVAILABLE. */
+static void follow_provisional(struct grpc_port *port, bool confirmed)
+{
+    const struct users *users = port->front->users;
+    bool gained = unconfirmed_users_gained(port->users, users);
+    list_foreach (node, &port->clients) {
+        struct grpc_client *client = list_entry(node, struct grpc_client, link);
+        list_foreach (of_call, &client->calls) {
+            struct grpc_call *call = list_entry(of_call, struct grpc_call, link);
+            if (call->provisional && !call->finished &&
+                !unconfirmed_login_stands(call->user,
+                                          users_find(users, slice_str(call->user->name))))
+                grpc_call_finish(call, GRPC_UNAVAILABLE,
+                                 "torc: the user has changed: log in again");
+            call->provisional &= !confirmed;
+        }
+        if (client->provisional && gained && !client->closed) {
+            client->closed = true;
+            client->ops->close(client->host);
+        }
+        client->provisional &= !confirmed;
+    }
+    port->provisional = !confirmed;
+}
+
 void grpc_login_follow(struct grpc_port *port)
 {
+    bool confirmed = unconfirmed_trust(port->front) == CLUSTER_CONFIRMED;
+    if (port->users == port->front->users && !confirmed)
+        return;
+    if (port->provisional)
+        follow_provisional(port, confirmed);
     users_unref(port->users);
     port->users = users_ref(port->front->users);
     list_foreach (node, &port->clients) {

@@ -258,7 +258,7 @@ void grpc_port_run(struct grpc_port *port)
 
 void grpc_port_collect(struct grpc_port *port)
 {
-    if (unlikely(port->users != port->front->users))
+    if (unlikely(port->users != port->front->users || port->provisional))
         grpc_login_follow(port);
     pool_set_collect(&port->pools);
     watches_serve(port->watches);

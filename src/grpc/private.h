@@ -49,6 +49,7 @@ struct grpc_port {
     uint8_t cluster_secret[GRPC_SECRET_BYTES], standalone_secret[GRPC_SECRET_BYTES];
     bool secret_is_own;
     bool draining;
+    bool provisional; /* some client or call may be */
 };
 
 enum grpc_pool { POOL_READS, POOL_LOCAL_READS, POOL_WRITES, POOL_LOGINS, POOL_COUNT };
@@ -66,6 +67,7 @@ struct grpc_client {
     uint64_t output_bytes; /* of responses that are not sent */
     char *certified;       /* the user of its certificate; NULL: none */
     bool peer_local, tls, closed, admitted;
+    bool provisional; /* its certificate was refused by users that may be outdated */
     char peer[SESSION_ADDRESS_BYTES], local[SESSION_ADDRESS_BYTES];
 };
 
@@ -102,6 +104,7 @@ struct grpc_call {
 
     enum grpc_pool pool;
     bool needs_leader, ended, finished;
+    bool provisional; /* its login is: command/unconfirmed.h */
     enum grpc_code code;
     char *text;
 };

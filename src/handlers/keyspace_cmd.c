@@ -15,6 +15,7 @@
 static void use(struct call *c, unsigned db, uint32_t born)
 {
     c->session->db = db;
+    c->session->provisional_number = 0;
     c->session->space = db < NODE_DBS ? 0 : born;
     reply_ok(c);
 }
@@ -73,6 +74,7 @@ void cmd_select(struct call *c)
     if (named && !knows_keyspaces(c))
         return;
     int db = db_by_argument(c->shard, call_arg(c, 1));
+    bool numbered = named && db >= 0;
     if (db < 0 && named && !c->in_exec) {
         db = db_by_name(c->shard, call_arg(c, 1));
         if (db >= 0 && !may_use_names(c))
@@ -82,6 +84,8 @@ void cmd_select(struct call *c)
         use(c, (unsigned)db, born_of(c, (unsigned)db));
     else if (call_arg_range(c, 1, INT32_MIN, INT32_MAX, NULL, &number))
         reply_error(c, DB_RANGE_TEXT);
+    if (numbered && c->front->trust != CLUSTER_CONFIRMED)
+        c->session->provisional_number = cluster_view_db(c->shard->view, (unsigned)db)->number;
 }
 
 void cmd_keyspace_help(struct call *c)

@@ -12,6 +12,7 @@
 #include "cluster/cluster_setting.h"
 #include "command/front_state.h"
 #include "command/permit.h"
+#include "command/unconfirmed.h"
 #include "command/users_store.h"
 #include "group/groups.h"
 #include "node/timing.h"
@@ -150,6 +151,7 @@ static struct reach *reach_create(struct front *f)
     /* Above all ids of earlier lives: fewer rpcs than stamps are made in a millisecond. */
     r->rpc_last = hlc_now(&f->shard->hlc, f->shard->now_ms);
     rpc_deadline_init(r);
+    f->trust = f->group->begins_clustered ? CLUSTER_UNCONFIRMED : CLUSTER_CONFIRMED;
     f->reach = r;
     return r;
 }
@@ -251,14 +253,18 @@ static void events_follow(struct front *f, const struct cluster_state *s)
 
 /* Once the cluster log has users they are those of all nodes; until then each goes on with its own.
  */
-static void users_follow(struct front *f, const struct cluster_state *s)
+static void users_follow(struct front *f, const struct cluster_view *view)
 {
     struct slice bytes;
     struct users *users;
-    uint64_t epoch = cluster_state_users(s, &bytes);
+    uint64_t epoch = cluster_state_users(view->state, &bytes);
     if (likely(epoch == f->users_epoch) || epoch == 0)
         return;
+    if (f->users_epoch == 0 && epoch < f->group->users_start_epoch &&
+        view->trust != CLUSTER_CONFIRMED)
+        return; /* the stored users are newer than the state that the log has replayed so far */
     CHECK(users_decode(bytes, &users) == 0); /* the state was looked at */
+    unconfirmed_follow_users(f, users);
     permit_follow(f, users, NULL);
     __atomic_store_n(&f->users_epoch, epoch, __ATOMIC_RELAXED); /* ACL SETUSER waits for it */
     if (f->shard->id == 0)
@@ -306,7 +312,8 @@ static void users_bring(struct front *f)
         return;
     cluster_state_members(s, &members);
     r->users_first |= members == 1 && cluster_state_member(s, r->view->self) != NULL;
-    if (!r->users_first && f->node->hooks.users_read == NULL)
+    if ((!r->users_first && f->node->hooks.users_read == NULL) ||
+        r->view->trust != CLUSTER_CONFIRMED)
         return;
     BUFFER_AUTO struct buffer users = {0}, bytes = {0};
     users_encode(f->users, &users);
@@ -351,7 +358,7 @@ static void events_bring(struct front *f)
     const struct settings *own = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
     if (likely(own->notify_keyspace_events == 0) || f->cluster_events >= 0 || r->events_brought ||
         f->shard->id != 0 || r->view->removed || cluster_state_map(r->view->state) == NULL ||
-        pubsub_nodes_older(f) != NULL)
+        pubsub_nodes_older(f) != NULL || r->view->trust != CLUSTER_CONFIRMED)
         return;
     char letters[EVENT_CLASSES_TEXT_BYTES];
     BUFFER_AUTO struct buffer bytes = {0};
@@ -403,6 +410,7 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
     if (!clustered) {
         f->layers = NULL;
         events_follow(f, NULL);
+        f->trust = CLUSTER_CONFIRMED;
         return false;
     }
     r->self = view->self;
@@ -412,7 +420,8 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
     if (first)
         retire_replayed(f, view);
     events_bring(f);
-    users_follow(f, view->state);
+    users_follow(f, view);
+    unconfirmed_follow_view(f, view);
     rights_follow(f, view);
     users_bring(f);
     return true;

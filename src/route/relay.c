@@ -17,6 +17,7 @@
 #include "command/eval.h"
 #include "command/multi.h"
 #include "command/token.h"
+#include "command/unconfirmed.h"
 #include "group/groups.h"
 #include "node/timing.h"
 #include "ring/slot.h"
@@ -459,6 +460,7 @@ static bool needs_confirmed_view(const struct session *s, const struct call *c)
 {
     return c->command->does == DO_keyspace_use ||
            (c->command->does == DO_select && db_selects_named(c)) ||
+           (s->front->users_epoch != 0 && unconfirmed_logs_in(c)) ||
            (in_quorum(s, c) && needs_cluster(s, c));
 }
 
@@ -477,6 +479,8 @@ static enum verdict relay_take(struct session *s, struct call *c)
         if (gather_first(s))
             return VERDICT_PARKED;
         c->reply = &s->reply;
+        if (unlikely(s->front->trust != CLUSTER_CONFIRMED) && unconfirmed_refuses(s, c))
+            return VERDICT_DONE;
         const struct cluster_view *view = s->front->reach->view;
         if (unlikely(c->command->flags & CMD_SCRIPT) && !relay_text_sought(s, c))
             return VERDICT_PARKED; /* EXEC will need it */

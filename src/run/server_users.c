@@ -9,16 +9,19 @@
 #include <stdlib.h>
 
 #include "acl/users_file.h"
+#include "base/bytes.h"
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
 #include "command/front_state.h"
+#include "command/users_store.h"
 #include "host/disk_posix.h"
 #include "host/file_read.h"
 #include "run/server.h"
 #include "run/server_private.h"
 
 #define META_USERS       "users"
+#define META_USERS_EPOCH "users-epoch" /* u64: the stored users are of this epoch, or later */
 #define META_USERS_NAMED "users-named" /* those of the settings, when they were last applied */
 
 static pthread_mutex_t now_lock = PTHREAD_MUTEX_INITIALIZER; /* for server->users */
@@ -139,12 +142,16 @@ static void be_users(struct server *server, struct users *users)
 
 static int load_stored(struct server *server)
 {
-    BUFFER_AUTO struct buffer stored = {0};
+    BUFFER_AUTO struct buffer stored = {0}, epoch = {0};
     struct tier *tier = server->dir.tier;
     struct users *users = NULL;
     int st = tier->ops->get_meta(tier, slice_str(META_USERS), &stored);
     if (st == 0 && (st = users_decode(buffer_slice(&stored), &users)) == 0)
         be_users(server, users);
+    if (st == 0)
+        st = tier->ops->get_meta(tier, slice_str(META_USERS_EPOCH), &epoch);
+    if (st == 0 && epoch.len == sizeof(uint64_t))
+        server->fronts->users_start_epoch = bytes_get_u64(epoch.data);
     return st == ST_NOTFOUND ? 0 : st;
 }
 
@@ -179,6 +186,7 @@ int server_users_load(struct server *server, char error[CONFIG_ERROR_BYTES])
     int st = named_users(server->settings, NULL, &named, error);
     if (st < 0)
         return st;
+    server->fronts->begins_clustered = !server_begins_alone(server);
     st = server->durable ? load_stored(server) : 0;
     if (named != NULL && !server->durable)
         be_users(server, users_ref(named));
@@ -189,6 +197,13 @@ int server_users_load(struct server *server, char error[CONFIG_ERROR_BYTES])
                  server->dir.path, status_text(st));
     users_unref(named);
     return st;
+}
+
+static int store_epoch(struct tier *tier, uint64_t epoch)
+{
+    uint8_t bytes[sizeof(epoch)];
+    bytes_put_u64(bytes, epoch);
+    return tier->ops->put_meta(tier, slice_str(META_USERS_EPOCH), slice_make(bytes, sizeof(bytes)));
 }
 
 /* From any thread; what was stored last is the latest, whoever comes first. */
@@ -204,6 +219,8 @@ int server_users_store(void *ctx, uint64_t version, struct slice users)
     if (st == 0 && version > server->users_stored) {
         server->users_stored = version;
         st = note_applied(server, users);
+        if (st == 0 && version > USERS_VERSION_CLUSTER)
+            st = store_epoch(tier, version - USERS_VERSION_CLUSTER);
     }
     pthread_mutex_unlock(&lock);
     return st;
