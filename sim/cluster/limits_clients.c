@@ -15,8 +15,9 @@
 #define LINES_MAX        10                 /* of a request, with MULTI and EXEC */
 #define BULK_MEMBERS_MAX 50
 #define UNION_SETS_MAX   30
-#define SHORT_US         1500000  /* disks are short for up to so long, an eighth of the time */
-#define RIVAL_US         10000    /* about as long as a write takes */
+#define SHORT_US         1500000 /* disks are short for up to so long, an eighth of the time */
+#define RIVAL_US         10000   /* about as long as a write takes */
+#define RESERVE_BYTES    2000
 #define SETTLE_US        15000000 /* until no uncertain request can take effect any more */
 
 /* Runs ARGV, in which each command ends with ';'. Returns the number of errors that it has caught.
@@ -340,8 +341,10 @@ static void on_disks(struct world_event *event)
     for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
         struct cluster_host *h = cluster_sim_life(l->scene->sim, i);
         bool is_short = l->disks_short && queue_draw(l->scene, 8) > 0;
-        if (h != NULL)
-            h->node->grow_bytes = h->node->grow_lsn = is_short ? 0 : UINT64_MAX;
+        if (h == NULL)
+            continue;
+        h->node->grow_bytes = h->node->grow_lsn = is_short ? 0 : UINT64_MAX;
+        h->node->reserve_bytes = queue_draw(l->scene, 2) == 0 ? 0 : RESERVE_BYTES;
     }
     if (!over)
         world_after(l->scene->sim->world, event,
