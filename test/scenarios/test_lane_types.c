@@ -494,14 +494,14 @@ static void test_exec(void **state)
     client_expect(c, "MULTI\r\nZUNION 0 a\r\nLPUSH a y\r\nEXEC",
                   QUEUED2
                   "*2\r\n-ERR at least 1 input key is needed for 'zunion' command\r\n:2\r\n");
-    /* A script that hits a limit is undone alone. */
+    /* A script that hits a limit undoes its EXEC. */
     struct slice got =
         client_ask(c,
                    "MULTI\r\nLPUSH a z\r\n" EVAL(
                        "redis.call('DEL', 'a') return string.rep('x', 2^29)") "0\r\nEXEC",
                    40);
-    assert_memory_equal(got.data, QUEUED2 "*2\r\n:3\r\n-", strlen(QUEUED2) + 9);
-    expect_on_replicas("LLEN a", ":3\r\n");
+    assert_memory_equal(got.data, QUEUED2 "-EXECABORT", strlen(QUEUED2) + 10);
+    expect_on_replicas("LLEN a", ":2\r\n");
     end(c);
 }
 
