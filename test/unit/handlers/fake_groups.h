@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "group/group_barrier.h"
 #include "group/groups.h"
 #include "group/quorums.h"
 
@@ -117,6 +118,11 @@ struct key group_key(const struct group *g, uint32_t keyspace, struct slice byte
 }
 
 int group_look(struct group *g, const struct key *key, struct record *ret_record)
+{
+    abort();
+}
+
+int group_barrier(struct group *g, struct group_proposal *p)
 {
     abort();
 }
