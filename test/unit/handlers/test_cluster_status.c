@@ -453,13 +453,13 @@ static void test_disks_short(void **state)
     for (unsigned m = 0; m < 3; m++)
         assert_int_equal(raft_config_set(&config, m + 1, fake_member(m), RAFT_VOTER), 0);
     assert_int_equal(raft_config_set(&config, 4, fake_member(3), RAFT_LEARNER), 0);
-    assert_true(cluster_view_grows(view, &config, false));
-    assert_true(cluster_view_grows(view, &config, true));
+    assert_true(cluster_view_grows(view, &config, false, false));
+    assert_true(cluster_view_grows(view, &config, true, false));
     view->peers[1].disk_short = view->disk_short = true;
-    assert_true(cluster_view_grows(view, &config, false));
-    assert_false(cluster_view_grows(view, &config, true));
+    assert_true(cluster_view_grows(view, &config, false, false));
+    assert_false(cluster_view_grows(view, &config, true, false));
     view->peers[0].reach = CLUSTER_SUSPECT;
-    assert_false(cluster_view_grows(view, &config, false));
+    assert_false(cluster_view_grows(view, &config, false, false));
     for (unsigned i = 0; i < node->count; i++)
         node->shards[i].shard->view->peers[1].disk_short = true;
     expect_in("CLUSTER STATUS", "$10\r\ndisk_short\r\n:1\r\n");
