@@ -129,13 +129,12 @@ static void test_needs_strong(void **state)
     client_expect(c, "MULTI\r\nSELECT 2\r\nSET k w", "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
     expect_strong(c, "EXEC");
     client_expect(c, "GET k", "$1\r\nv\r\n");
-    /* A script may meet such a keyspace only while it runs. What it wrote before stays, as with any
-     * error. */
+    /* A script may meet such a keyspace only while it runs. Uncaught, that error undoes it. */
     struct slice met = client_ask(
         c, "EVAL \"redis.call('SET','k','w') redis.call('SELECT',2) redis.call('GET','k')\" 0", 20);
     if (!begins(met, "-NEEDSTRONG a script uses databases"))
         fail_msg("%.*s", (int)met.len, (const char *)met.data);
-    client_expect(c, "GET k", "$1\r\nw\r\n");
+    client_expect(c, "GET k", "$1\r\nv\r\n");
     client_free(c);
 }
 
