@@ -22,7 +22,6 @@
 #include "store/log.h"
 #include "store/synced_file.h"
 
-#define LOCK_FILE  "torc.lock"
 #define META_BIRTH "birth"
 #define META_LOG   "log"
 #define META_LIFE  "life"
@@ -451,7 +450,7 @@ static int directory_lock(struct datadir *dir, char error[DATADIR_ERROR_BYTES])
                  directory_trouble(dir->path, st));
         return st;
     }
-    st = disk_posix_lock(dir->disk, LOCK_FILE, &dir->lock_fd);
+    st = disk_posix_lock(dir->disk, DATADIR_LOCK_FILE, &dir->lock_fd);
     if (st == ST_LOCKED)
         describe(error, "data directory %s is in use by another process", dir->path);
     else if (st < 0)

@@ -31,6 +31,7 @@
 #include "store/tier.h"
 
 #define DATADIR_ERROR_BYTES 1024
+#define DATADIR_LOCK_FILE   "torc.lock"
 
 struct datadir {
     struct disk *disk, *log_disk;

@@ -160,14 +160,6 @@ static void own_address(const struct cluster_peers *p, char out[PEER_ADDRESS_TEX
 
 /* --- open --- */
 
-/* Nothing says that this node has others. */
-static bool needless(const struct server *server)
-{
-    const struct settings *s = server->settings;
-    return s->source[CONFIG_INDEX_peer_port] == FROM_DEFAULT && s->join[0] == '\0' &&
-           s->expect == 0 && datadir_cluster(&server->dir) == 0;
-}
-
 int cluster_peers_open(struct server *server, struct cluster_peers **ret_peers,
                        char error[CONFIG_ERROR_BYTES])
 {
@@ -178,14 +170,6 @@ int cluster_peers_open(struct server *server, struct cluster_peers **ret_peers,
     p->seeker = seeker_create(
         &(struct seeker_options){.default_port = DEFAULT_PORT, .found = on_found, .ctx = p});
     int st = cluster_peers_listen(p, error);
-    if (st == ST_EXISTS && needless(server)) {
-        log_event(
-            LOG_WARNING, "no_peers", "reason=%s text=%s", error,
-            "this node goes on without a port for others, and can't join any. For a cluster on "
-            "one machine restart it with, for example, --peer-port 7411 --join 127.0.0.1:7401");
-        cluster_peers_free(p);
-        return 0;
-    }
     server->shared.peers = p->peers;
     if (st == 0) {
         host_choose(p);

@@ -10,7 +10,7 @@
 struct server;
 struct cluster_peers;
 
-/* Listens. *ret_peers is NULL when the port is taken and nothing says that it is needed. */
+/* Listens. A port that is taken is replaced by a free one, unless the settings name it. */
 int cluster_peers_open(struct server *server, struct cluster_peers **ret_peers,
                        char error[CONFIG_ERROR_BYTES]);
 void cluster_peers_begin(struct cluster_peers *p);      /* takes part in gossip, joins */

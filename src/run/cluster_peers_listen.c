@@ -9,6 +9,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "host/log_file.h"
 #include "net/os.h"
 #include "run/cluster_peers_private.h"
 #include "run/server_private.h"
@@ -242,6 +243,32 @@ static void on_meta(void *ctx, uint8_t *bytes, size_t len)
 
 /* --- the port --- */
 
+/* Tries the port of the last start, then that of a second server, then any. A member that names no
+ * port at all keeps its peer port, which a firewall may rely on. */
+static int start_on_free_port(struct cluster_peers *p, struct peers_options *options,
+                              char error[CONFIG_ERROR_BYTES])
+{
+    struct server *server = p->server;
+    struct settings *s = server->settings;
+    unsigned saved = defaults_load(server->dir.path, DEFAULTS_PEER_PORT);
+    unsigned second = defaults_peer_port(server->listeners.port);
+    unsigned usual = server->defaults.is_second ? second : options->port;
+    const unsigned ports[] = {saved != 0 ? saved : usual, second, 0};
+    bool stays = options->self.cluster != 0 && s->source[CONFIG_INDEX_port] == FROM_DEFAULT;
+    int st = ST_EXISTS;
+    for (size_t i = 0; st == ST_EXISTS && i < (stays ? 1 : ARRAY_SIZE(ports)); i++) {
+        options->port = ports[i];
+        st = peers_start(options, &p->peers, error);
+    }
+    if (st < 0 || peers_port(p->peers) == s->peer_port)
+        return st;
+    log_file_tell("Port %d is left to another server, so this one listens for other nodes on port "
+                  "%u. To choose a port: --peer-port",
+                  (int)s->peer_port, peers_port(p->peers));
+    s->peer_port = peers_port(p->peers); /* what CONFIG GET shows */
+    return defaults_save(&server->dir, DEFAULTS_PEER_PORT, peers_port(p->peers), error);
+}
+
 int cluster_peers_listen(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES])
 {
     struct server *server = p->server;
@@ -285,7 +312,9 @@ int cluster_peers_listen(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES]
         .ctx = p,
     };
     p->gossip = gossip_create(&gossip);
-    st = peers_start(&options, &p->peers, error);
+    st = server->settings->source[CONFIG_INDEX_peer_port] == FROM_DEFAULT
+             ? start_on_free_port(p, &options, error)
+             : peers_start(&options, &p->peers, error);
     if (secret.data != NULL)
         explicit_bzero(secret.data, secret.len);
     return st;

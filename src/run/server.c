@@ -45,9 +45,7 @@
 #define TICK_MS                  100
 #define DRAIN_POLL_US            1000
 #define ORDERED_IDLE_MS          600000
-/* Ports that are advised for a second server: from the default port, and from its own. */
-#define SECOND_PORT_STEP 10
-#define SECOND_PEER_STEP 10000
+#define SECOND_PORT_STEP         10 /* from the default port to the one advised for a second server */
 
 /* --- the cold tier may forget --- */
 
@@ -306,7 +304,7 @@ static void warn_of_no_persistence(const char *data_dir)
                   data_dir);
 }
 
-/* A second server that was started in the same folder as the first. */
+/* A second server in the first one's folder that could not choose a directory (host/defaults.h). */
 static void advise_second(const struct settings *s, char error[CONFIG_ERROR_BYTES])
 {
     size_t len = strlen(error);
@@ -319,8 +317,7 @@ static void advise_second(const struct settings *s, char error[CONFIG_ERROR_BYTE
     if (!has_port)
         buffer_printf(&flags, " --port %d", port);
     if (s->source[CONFIG_INDEX_peer_port] == FROM_DEFAULT)
-        buffer_printf(&flags, " --peer-port %d",
-                      port + (port + SECOND_PEER_STEP <= UINT16_MAX ? 1 : -1) * SECOND_PEER_STEP);
+        buffer_printf(&flags, " --peer-port %u", defaults_peer_port((unsigned)port));
     snprintf(error + len, CONFIG_ERROR_BYTES - len, ". For a second server add: %.*s%s",
              (int)flags.len, (const char *)flags.data,
              s->join[0] == '\0' ? " (and --join 127.0.0.1:7401 to form a cluster with the first)"
@@ -402,13 +399,14 @@ int server_start(struct settings *settings, const char *no_io_uring, struct serv
     tell_emergency(settings);
     if (!server->durable)
         warn_of_no_persistence(settings->data_dir);
+    server->defaults = defaults_begin(settings);
     int st = server_io_choose(server, no_io_uring, error);
     if (st == 0)
         st = files_prepare(server, error);
     if (st == 0 && server->durable)
         st = datadir_open(settings, &server->sizes, policy, atomic_load(&server->cold_files),
                           &server->dir, error);
-    if (st == ST_LOCKED)
+    if (st == ST_LOCKED && !server->defaults.is_second)
         advise_second(settings, error);
     if (st == 0)
         st = node_make(server, error);
@@ -418,6 +416,9 @@ int server_start(struct settings *settings, const char *no_io_uring, struct serv
         st = server_tls_open(server, error);
     if (st == 0)
         st = listen_all(server, error);
+    if (st == 0 && server->durable && settings->source[CONFIG_INDEX_data_dir] == FROM_DEFAULT)
+        st = defaults_save(&server->dir, DEFAULTS_CLIENT_PORT, (unsigned)settings->port, error);
+    defaults_end(&server->defaults);
     if (st == 0 && server->durable)
         st = server_cluster_open(server, error);
     if (st == 0)

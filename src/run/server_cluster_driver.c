@@ -47,12 +47,6 @@ static enum cluster_own hook_own(void *ctx, struct slice address)
 static void hook_seek(void *ctx, const struct slice *addresses, unsigned count, bool asked)
 {
     struct server_cluster *sc = ctx;
-    if (sc->peers == NULL) {
-        log_event(LOG_ERROR, "join_impossible",
-                  "text=this node has no peers' port: it was taken when torcd started; set "
-                  "peer-port and start again");
-        return;
-    }
     for (unsigned i = 0; i < count; i++)
         cluster_peers_seek(sc->peers, addresses[i], asked);
 }

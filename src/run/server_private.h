@@ -8,6 +8,7 @@
 #include "cluster/cluster_founding.h"
 #include "host/committer.h"
 #include "host/datadir.h"
+#include "host/defaults.h"
 #include "host/open_files.h"
 #include "host/tier_alarm.h"
 #include "net/listener.h"
@@ -33,6 +34,7 @@ struct server {
     struct shard_thread_shared shared;
     struct front_group *fronts;
     struct listener_set listeners;
+    struct defaults defaults;
     struct datadir dir;
     struct tier_alarm alarm;
     struct server_room room;

@@ -95,14 +95,14 @@ def remove_dir(path):
         _directories.remove(path)
 
 
-def torcd_command(port, data_dir, fsync, extra, program=None, default_peer_port=False):
+def torcd_command(port, data_dir, fsync, extra, program=None):
     command = [program or names.TORCD, "--port", str(port), "--data-dir", data_dir]
     if fsync is None:
         command.append("--no-persistence")
     elif fsync:  # "": the default
         command += ["--fsync", fsync]
-    if "--peer-port" not in extra and not default_peer_port:
-        command += ["--peer-port", str(free_port())]  # servers would race for the default, and all but one log a warning
+    if "--peer-port" not in extra:
+        command += ["--peer-port", str(free_port())]  # the server's own choice may be another test's port
     return command + list(extra)
 
 
@@ -128,7 +128,7 @@ class Server:
     """One server process. `fsync` None means without persistence."""
 
     def __init__(self, fsync="everysec", extra=(), data_dir=None, redis=None, wrap=(), env=None, start=True,
-                 stop_status=0, default_peer_port=False):
+                 stop_status=0):
         self.redis = names.REDIS if redis is None else redis
         self.fsync = fsync
         self.extra = list(extra)
@@ -146,7 +146,6 @@ class Server:
         self.program = None  # another build of torcd, or of redis-server
         self.command = None  # all its words, in place of the usual ones
         self.stop_status = stop_status
-        self.default_peer_port = default_peer_port  # else it gets a free one
         self.before = (0, 0)  # what times() said of the processes of before
         if start:
             self.start()
@@ -168,7 +167,7 @@ class Server:
             command = redis_command(self.port, self.data_dir, self.fsync, self.extra)
             command[0] = self.program or command[0]
         else:
-            command = torcd_command(self.port, self.data_dir, self.fsync, self.extra, self.program, self.default_peer_port)
+            command = torcd_command(self.port, self.data_dir, self.fsync, self.extra, self.program)
         command = self.wrap + command
         with open(self.log_path, "ab") as log:
             try:

@@ -1,0 +1,124 @@
+#include "host/defaults.h"
+
+#include <glob.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/first_line.h"
+#include "base/mem.h"
+#include "base/number.h"
+#include "base/status.h"
+#include "host/disk_posix.h"
+#include "host/file_read.h"
+#include "host/log_file.h"
+
+#define TURN_FILE        "start.lock"
+#define TURN_POLL_MS     10
+#define TURN_WAIT_MS_MAX 30000
+#define PEER_PORT_STEP   10000 /* as for the bus of Redis Cluster */
+
+unsigned defaults_load(const char *path, const char *file)
+{
+    char name[PATH_MAX];
+    MEM_AUTO char *text = NULL;
+    size_t len;
+    int64_t port;
+    snprintf(name, sizeof(name), "%s/%s", path, file);
+    if (file_read_whole(name, NUMBER_TEXT_MAX, &text, &len) < 0 ||
+        number_parse_i64(first_line(slice_make(text, len)), &port) < 0)
+        return 0;
+    return port > 0 && port <= UINT16_MAX ? (unsigned)port : 0;
+}
+
+int defaults_save(const struct datadir *dir, const char *file, unsigned port,
+                  char error[DATADIR_ERROR_BYTES])
+{
+    char text[NUMBER_TEXT_MAX];
+    if (defaults_load(dir->path, file) == port)
+        return 0;
+    snprintf(text, sizeof(text), "%u\n", port);
+    int st = disk_replace_file(dir->disk, file, slice_str(text));
+    if (st < 0)
+        snprintf(error, DATADIR_ERROR_BYTES, "can't write to data directory %s: %s", dir->path,
+                 status_text(st));
+    return st;
+}
+
+unsigned defaults_peer_port(unsigned client_port)
+{
+    unsigned above = client_port + PEER_PORT_STEP;
+    return above <= UINT16_MAX ? above : client_port - PEER_PORT_STEP;
+}
+
+static bool is_in_use(struct disk *disk)
+{
+    int fd;
+    int st = disk_posix_lock(disk, DATADIR_LOCK_FILE, &fd);
+    if (st == 0)
+        disk_posix_unlock(fd);
+    return st == ST_LOCKED;
+}
+
+static bool has_siblings(const char *path)
+{
+    char pattern[PATH_MAX];
+    glob_t found = {0};
+    snprintf(pattern, sizeof(pattern), "%s-[0-9]*/" DEFAULTS_CLIENT_PORT, path);
+    bool some = false;
+    if (glob(pattern, GLOB_NOSORT, NULL, &found) != 0)
+        return false;
+    for (size_t i = 0; i < found.gl_pathc; i++) { /* a copy, as torc-data-2024, is no sibling */
+        char *sibling = dirname(found.gl_pathv[i]);
+        some |= defaults_load(sibling, DEFAULTS_CLIENT_PORT) ==
+                strtoul(sibling + strlen(path) + 1, NULL, 10);
+    }
+    globfree(&found);
+    return some;
+}
+
+/* A directory without an owner may be locked by an older build of this very server, which is still
+ * stopping. An empty directory in its place would look like lost data. */
+static bool is_second(const struct settings *s, struct disk *first, const char *own_path)
+{
+    unsigned owner = defaults_load(s->data_dir, DEFAULTS_CLIENT_PORT);
+    if (owner == s->port)
+        return false;
+    return defaults_load(own_path, DEFAULTS_CLIENT_PORT) == s->port ||
+           (owner != 0 && (is_in_use(first) || has_siblings(s->data_dir)));
+}
+
+struct defaults defaults_begin(struct settings *s)
+{
+    struct defaults d = {.turn_fd = -1};
+    struct disk *first;
+    char own_path[PATH_MAX];
+    if (!s->persistence || s->port == 0 || s->source[CONFIG_INDEX_data_dir] != FROM_DEFAULT ||
+        disk_posix_open(s->data_dir, true, &first) < 0)
+        return d;
+    for (unsigned ms = 0; ms < TURN_WAIT_MS_MAX; ms += TURN_POLL_MS) {
+        if (disk_posix_lock(first, TURN_FILE, &d.turn_fd) != ST_LOCKED)
+            break;
+        usleep(TURN_POLL_MS * 1000);
+    }
+    snprintf(own_path, sizeof(own_path), "%s-%d", s->data_dir, (int)s->port);
+    d.is_second = is_second(s, first, own_path);
+    disk_posix_close(first);
+    if (d.is_second) {
+        log_file_tell("%s belongs to a server on another port, so this one keeps its data in %s. "
+                      "To choose a directory: --data-dir",
+                      s->data_dir, own_path);
+        free(s->data_dir);
+        s->data_dir = mem_strdup(own_path);
+    }
+    return d;
+}
+
+void defaults_end(struct defaults *d)
+{
+    if (d->turn_fd >= 0)
+        disk_posix_unlock(d->turn_fd);
+    d->turn_fd = -1;
+}
