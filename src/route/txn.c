@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "acl/user.h"
 #include "base/bytes.h"
 #include "base/hlc.h"
 #include "base/mem.h"
@@ -31,33 +30,9 @@
 #define LATE_SPREAD_MASK     0xfffff /* 16 ms */
 #define NO_STAMPS_TEXT       "TRYAGAIN the node's clock reservation is not renewed yet"
 
-static void start(struct txn *t);
 static uint64_t stamp_make(struct txn *t);
 
-/* --- life --- */
-
-static const struct txn_request *requests_of(const struct txn *t)
-{
-    return (const struct txn_request *)(const void *)t->requests.data;
-}
-
-static void destroy(struct txn *t)
-{
-    struct env *env = t->front->shard->env;
-    if (t->timer.armed)
-        env->ops->timer_cancel(env, &t->timer);
-    list_remove(&t->link);
-    route_free(t->route);
-    txn_overlay_free(&t->overlay);
-    caller_free(t->caller);
-    for (size_t i = 0; i < t->requests.len / sizeof(struct txn_request); i++)
-        caller_free(requests_of(t)[i].caller);
-    buffer_free(&t->requests);
-    buffer_free(&t->bytes);
-    buffer_free(&t->result);
-    buffer_free(&t->parts);
-    free(t);
-}
+/* --- ends --- */
 
 static void settle(struct txn *t, enum txn_outcome outcome)
 {
@@ -75,51 +50,10 @@ static void settle_done(struct txn *t)
     settle(t, TXN_DONE);
 }
 
-static void drive(struct txn *t)
-{
-    t->driving = true;
-    while (t->ready) {
-        t->ready = false;
-        t->then(t);
-    }
-    t->driving = false;
-    if (!t->settled)
-        return;
-    if (t->orphan)
-        destroy(t);
-    else if (!t->starting && t->done != NULL) {
-        void (*done)(void *) = t->done;
-        t->done = NULL;
-        done(t->owner);
-    }
-}
-
-static void on_back(void *owner)
-{
-    struct txn *t = owner;
-    t->ready = true;
-    if (!t->driving)
-        drive(t);
-}
-
-static void on_timer(struct env_timer *timer)
-{
-    on_back(container_of(timer, struct txn, timer));
-}
-
-static void go(struct txn *t, void (*then)(struct txn *t))
-{
-    t->then = then;
-    if (route_go(t->route, on_back, t))
-        t->ready = true;
-}
-
 static bool over_due(const struct txn *t)
 {
     return front_now_us(t->front) >= t->due_us;
 }
-
-/* --- ends --- */
 
 static void release(struct txn *t)
 {
@@ -190,7 +124,7 @@ static void again(struct txn *t)
     struct env *env = t->front->shard->env;
     uint64_t pause_us = t->tries < 2 ? 0 : (uint64_t)t->tries * PAUSE_US;
     t->tries++;
-    t->then = start;
+    t->then = txn_start;
     if (pause_us == 0) {
         t->ready = true;
         return;
@@ -289,7 +223,7 @@ static void refuse_limit(struct txn *t, const char *text)
     t->id.stamp = stamp_make(t);
     txn_step_begin(t);
     CHECK(txn_step_add(t, txn_part_of(t, t->home), MACHINE_COMMIT, 0));
-    go(t, number_back);
+    txn_step_send(t, number_back);
 }
 
 static void committed(struct txn *t)
@@ -348,7 +282,7 @@ static void commit(struct txn *t)
     if (PLANTED(txn_answer_before_decision))
         settle(t, TXN_DONE);
     if (txn_step_add(t, home, MACHINE_COMMIT, 0))
-        go(t, commit_back);
+        txn_step_send(t, commit_back);
     else
         refuse_long(t);
 }
@@ -383,7 +317,7 @@ static void intend(struct txn *t)
     if (route_count(t->route) == 0)
         commit(t);
     else
-        go(t, intent_back);
+        txn_step_send(t, intent_back);
 }
 
 /* --- what writes nothing: all locks were held at once when each still is at its release --- */
@@ -411,7 +345,7 @@ static void read_release(struct txn *t)
     txn_step_begin(t);
     for (unsigned i = 0; i < txn_part_count(t); i++)
         txn_step_add(t, txn_part_of(t, i), MACHINE_RESOLVE, 0);
-    go(t, read_back);
+    txn_step_send(t, read_back);
 }
 
 /* --- locks --- */
@@ -433,7 +367,7 @@ static void more_rows(struct txn *t)
                   "nothing was carried out; declare a script's keys, give them one {hash tag}, or "
                   "use a keyspace with PARTITIONS 1");
     } else if (locked_before && !types_on(t->front->reach)) {
-        t->then = start;
+        t->then = txn_start;
         t->ready = true;
         release(t);
     } else {
@@ -509,7 +443,7 @@ static void break_off(struct txn *t)
         return;
     }
     t->broken = t->ready = true;
-    t->then = start;
+    t->then = txn_start;
 }
 
 static void step_back(struct txn *t,
@@ -570,7 +504,7 @@ static void lock(struct txn *t, const struct txn_part *only)
         }
         part->sent = true;
     }
-    go(t, lock_back);
+    txn_step_send(t, lock_back);
 }
 
 static void read_nodes(struct txn *t)
@@ -592,7 +526,7 @@ static void read_nodes(struct txn *t)
             return;
         }
     }
-    go(t, nodes_back);
+    txn_step_send(t, nodes_back);
 }
 
 /* The next step towards knowing all rows: first the locks, then the nodes. */
@@ -643,7 +577,7 @@ static int renew(struct txn *t)
         txn_overlay_open(&t->overlay, t->front, r->machine, &r->spaces, buffer_slice(&t->bytes));
     t->overlay.caller = t->caller;
     if (t->requests.len > 0)
-        txn_overlay_share(&t->overlay, requests_of(t), requests);
+        txn_overlay_share(&t->overlay, txn_requests(t), requests);
     return opened ? 0 : ST_NOTFOUND;
 }
 
@@ -695,10 +629,10 @@ static void fail_without_stamps(struct txn *t)
     fail_text(t, DISKFULL_TEXT);
 }
 
-static void start(struct txn *t)
+void txn_start(struct txn *t)
 {
     struct shard *s = t->front->shard;
-    if (puts_off(t, start))
+    if (puts_off(t, txn_start))
         return;
     int st = renew(t);
     if (st < 0) {
@@ -744,118 +678,4 @@ static void start(struct txn *t)
         .home = txn_part_of(t, t->home)->partition,
     };
     lock_first(t);
-}
-
-struct txn *txn_create(struct front *f, struct buffer *bytes)
-{
-    struct txn *t = mem_zalloc(sizeof(*t));
-    t->front = f;
-    t->bytes = *bytes;
-    *bytes = (struct buffer){0};
-    t->timer.fire = on_timer;
-    list_node_init(&t->link);
-    list_push_back(&f->reach->txns, &t->link);
-    if (txn_overlay_open(&t->overlay, f, f->reach->machine, &f->reach->spaces,
-                         buffer_slice(&t->bytes)))
-        return t;
-    destroy(t);
-    return NULL;
-}
-
-bool txn_go(struct txn *t, void (*done)(void *owner), void *owner)
-{
-    uint64_t life_us = front_now_us(t->front) + MACHINE_TXN_COORDINATED_US;
-    t->done = done;
-    t->owner = owner;
-    t->due_us = reach_due_us(t->front);
-    t->due_us = t->due_us < life_us ? t->due_us : life_us;
-    t->then = start;
-    t->ready = true;
-    t->starting = true;
-    drive(t);
-    /* Who calls owns it: it is no orphan, and still there. */
-    t->starting = false; /* NOLINT(clang-analyzer-unix.Malloc) */
-    return t->settled;
-}
-
-enum txn_outcome txn_outcome(const struct txn *t)
-{
-    return t->outcome;
-}
-
-struct slice txn_result(const struct txn *t)
-{
-    return buffer_slice(&t->result);
-}
-
-struct slice txn_command(const struct txn *t)
-{
-    return buffer_slice(&t->bytes);
-}
-
-void txn_set_shared(struct txn *t, struct buffer *requests)
-{
-    t->requests = *requests;
-    *requests = (struct buffer){0};
-    txn_overlay_share(&t->overlay, requests_of(t),
-                      (unsigned)(t->requests.len / sizeof(struct txn_request)));
-}
-
-void txn_set_contends(struct txn *t)
-{
-    t->contends = true;
-}
-
-void txn_set_yields(struct txn *t, unsigned db)
-{
-    t->yields = UINT64_C(1) << db;
-}
-
-uint16_t txn_partition(const struct txn *t)
-{
-    CHECK(t->outcome == TXN_YIELDED);
-    return txn_part_of(t, 0)->partition;
-}
-
-void txn_set_caller(struct txn *t, const struct caller *caller)
-{
-    t->overlay.caller = t->caller = caller_copy(caller);
-}
-
-const struct caller *txn_caller(const struct txn *t)
-{
-    return t->caller;
-}
-
-bool txn_apart(const struct txn *t)
-{
-    return t->apart && t->requests.len > sizeof(struct txn_request);
-}
-
-void txn_free(struct txn *t)
-{
-    if (t == NULL)
-        return;
-    t->orphan = true;
-    t->done = NULL;
-    if ((t->settled && !t->driving) || t->then == NULL)
-        destroy(t);
-}
-
-bool txn_coordinated(const struct reach *r, const struct machine_txn *id)
-{
-    list_foreach (node, &r->txns) {
-        const struct txn *t = list_entry(node, struct txn, link);
-        if (machine_txn_same(&t->id, id))
-            return !t->settled && t->then != start; /* start: it has let go, and begins anew */
-    }
-    return false;
-}
-
-void txn_free_all(struct reach *r)
-{
-    for (struct list_node *node; (node = list_first(&r->txns)) != NULL;)
-        destroy(list_entry(node, struct txn, link));
-    txn_tail_free_all(r);
-    txn_push_free_all(r);
 }

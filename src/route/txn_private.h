@@ -1,7 +1,8 @@
 /* Inside of txn*.c:
  *
- *   txn.c        the course of a transaction: locks, commands, intents, the decision
- *   txn_steps.c  what its partitions are asked in each step, and what they answer */
+ *   txn_driver.c  the lifetime of a transaction, and the loop that runs its steps
+ *   txn.c         its course: locks, commands, intents, the decision
+ *   txn_steps.c   what its partitions are asked in each step, and what they answer */
 #pragma once
 
 #include "base/buffer.h"
@@ -60,6 +61,13 @@ static inline unsigned txn_part_count(const struct txn *t)
     return (unsigned)(t->parts.len / sizeof(struct txn_part));
 }
 
+static inline const struct txn_request *txn_requests(const struct txn *t)
+{
+    return (const struct txn_request *)(const void *)t->requests.data;
+}
+
+void txn_start(struct txn *t); /* the first step of each try */
+
 /* By the rows of the overlay; home too. */
 void txn_parts_make(struct txn *t);
 /* After a run: all partitions so far are locked, and home stays. Those of new rows are added.
@@ -70,10 +78,11 @@ bool txn_part_has(const struct txn *t, const struct txn_part *part,
 bool txn_row_lacks_lock(const struct txn_row *row); /* or the record that comes with it */
 bool txn_row_lacks_node(const struct txn_row *row);
 
-/* A step is one route: it begins, each partition is added, txn.c sends it. */
+/* A step is one route: it begins, each partition is added, and it is sent. */
 void txn_step_begin(struct txn *t);
 /* false: it is longer than it may be. */
 bool txn_step_add(struct txn *t, struct txn_part *part, enum machine_op op, uint8_t flags);
+void txn_step_send(struct txn *t, void (*then)(struct txn *t));
 /* What the partition said; MACHINE_BAD also when it did not. *ret_result: what follows. */
 enum machine_outcome txn_answer_of(const struct txn *t, const struct txn_part *part,
                                    struct slice *ret_result);

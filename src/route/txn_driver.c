@@ -1,0 +1,184 @@
+/* A transaction as its owner sees it (txn.h), and the loop that runs the steps of txn.c.
+ *
+ * A step names the next one in `then`, which runs when a route or the timer is back, or at once if
+ * the step has set `ready`. The owner is called, or an orphan freed, only after the loop. */
+#include "route/txn_private.h"
+
+#include <stdlib.h>
+
+#include "acl/user.h"
+#include "base/mem.h"
+#include "command/front_state.h"
+#include "route/reach.h"
+#include "route/txn_tail.h"
+
+static void destroy(struct txn *t)
+{
+    struct env *env = t->front->shard->env;
+    if (t->timer.armed)
+        env->ops->timer_cancel(env, &t->timer);
+    list_remove(&t->link);
+    route_free(t->route);
+    txn_overlay_free(&t->overlay);
+    caller_free(t->caller);
+    for (size_t i = 0; i < t->requests.len / sizeof(struct txn_request); i++)
+        caller_free(txn_requests(t)[i].caller);
+    buffer_free(&t->requests);
+    buffer_free(&t->bytes);
+    buffer_free(&t->result);
+    buffer_free(&t->parts);
+    free(t);
+}
+
+static void drive(struct txn *t)
+{
+    t->driving = true;
+    while (t->ready) {
+        t->ready = false;
+        t->then(t);
+    }
+    t->driving = false;
+    if (!t->settled)
+        return;
+    if (t->orphan)
+        destroy(t);
+    else if (!t->starting && t->done != NULL) {
+        void (*done)(void *) = t->done;
+        t->done = NULL;
+        done(t->owner);
+    }
+}
+
+static void on_back(void *owner)
+{
+    struct txn *t = owner;
+    t->ready = true;
+    if (!t->driving)
+        drive(t);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    on_back(container_of(timer, struct txn, timer));
+}
+
+void txn_step_send(struct txn *t, void (*then)(struct txn *t))
+{
+    t->then = then;
+    if (route_go(t->route, on_back, t))
+        t->ready = true;
+}
+
+struct txn *txn_create(struct front *f, struct buffer *bytes)
+{
+    struct txn *t = mem_zalloc(sizeof(*t));
+    t->front = f;
+    t->bytes = *bytes;
+    *bytes = (struct buffer){0};
+    t->timer.fire = on_timer;
+    list_node_init(&t->link);
+    list_push_back(&f->reach->txns, &t->link);
+    if (txn_overlay_open(&t->overlay, f, f->reach->machine, &f->reach->spaces,
+                         buffer_slice(&t->bytes)))
+        return t;
+    destroy(t);
+    return NULL;
+}
+
+bool txn_go(struct txn *t, void (*done)(void *owner), void *owner)
+{
+    uint64_t life_us = front_now_us(t->front) + MACHINE_TXN_COORDINATED_US;
+    t->done = done;
+    t->owner = owner;
+    t->due_us = reach_due_us(t->front);
+    t->due_us = t->due_us < life_us ? t->due_us : life_us;
+    t->then = txn_start;
+    t->ready = true;
+    t->starting = true;
+    drive(t);
+    /* The caller owns it, so drive() has not freed it. */
+    t->starting = false; /* NOLINT(clang-analyzer-unix.Malloc) */
+    return t->settled;
+}
+
+enum txn_outcome txn_outcome(const struct txn *t)
+{
+    return t->outcome;
+}
+
+struct slice txn_result(const struct txn *t)
+{
+    return buffer_slice(&t->result);
+}
+
+struct slice txn_command(const struct txn *t)
+{
+    return buffer_slice(&t->bytes);
+}
+
+void txn_set_shared(struct txn *t, struct buffer *requests)
+{
+    t->requests = *requests;
+    *requests = (struct buffer){0};
+    txn_overlay_share(&t->overlay, txn_requests(t),
+                      (unsigned)(t->requests.len / sizeof(struct txn_request)));
+}
+
+void txn_set_contends(struct txn *t)
+{
+    t->contends = true;
+}
+
+void txn_set_yields(struct txn *t, unsigned db)
+{
+    t->yields = UINT64_C(1) << db;
+}
+
+uint16_t txn_partition(const struct txn *t)
+{
+    CHECK(t->outcome == TXN_YIELDED);
+    return txn_part_of(t, 0)->partition;
+}
+
+void txn_set_caller(struct txn *t, const struct caller *caller)
+{
+    t->overlay.caller = t->caller = caller_copy(caller);
+}
+
+const struct caller *txn_caller(const struct txn *t)
+{
+    return t->caller;
+}
+
+bool txn_apart(const struct txn *t)
+{
+    return t->apart && t->requests.len > sizeof(struct txn_request);
+}
+
+void txn_free(struct txn *t)
+{
+    if (t == NULL)
+        return;
+    t->orphan = true;
+    t->done = NULL;
+    if ((t->settled && !t->driving) || t->then == NULL)
+        destroy(t);
+}
+
+bool txn_coordinated(const struct reach *r, const struct machine_txn *id)
+{
+    list_foreach (node, &r->txns) {
+        const struct txn *t = list_entry(node, struct txn, link);
+        if (machine_txn_same(&t->id, id))
+            return !t->settled && t->then != txn_start; /* else it has released its locks */
+    }
+    return false;
+}
+
+void txn_free_all(struct reach *r)
+{
+    for (struct list_node *node; (node = list_first(&r->txns)) != NULL;)
+        destroy(list_entry(node, struct txn, link));
+    txn_tail_free_all(r);
+    txn_push_free_all(r);
+}
