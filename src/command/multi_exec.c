@@ -12,6 +12,8 @@
  * Inside a transaction SELECT, SWAPDB and FLUSHDB change what later keys mean, so the keys are
  * worked out with a copy of the keyspace map that follows them. A keyspace emptied by the
  * transaction itself has nothing in the cold tier, so its keys are not fetched. */
+#include <stdio.h>
+
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/number.h"
@@ -172,13 +174,10 @@ static bool all_counted(struct call *c, struct multi *m)
     return true;
 }
 
-static const char too_much[] = "it may write more than " TEXT_OF(ATOMIC_MEBIBYTES_MAX) " MiB";
-
-/* why: that, or an error's text. */
-static void abort_because(struct call *c, const char *why)
+static void abort_with(struct call *c, const char *error)
 {
     multi_discard(c->session);
-    reply_error(c, REFUSAL_EXEC_TEXT "%s%s", why == too_much ? "" : "of: ", why);
+    reply_error(c, "%s", error);
 }
 
 static void abort_refused(struct call *c, const struct refusal *refusal)
@@ -186,8 +185,7 @@ static void abort_refused(struct call *c, const struct refusal *refusal)
     char text[REFUSAL_EXEC_BYTES] = REFUSAL_EXEC_TEXT "it ran for longer than script-time-max";
     if (refusal->kind != REFUSAL_TIME)
         refusal_exec_text(refusal, text);
-    multi_discard(c->session);
-    reply_error(c, "%s", text);
+    abort_with(c, text);
 }
 
 /* Runs all on a write buffer, to find which rows they will need. false: EXEC runs again when these
@@ -346,13 +344,20 @@ void multi_reply(struct session *s, struct slice results)
     multi_discard(s);
 }
 
-/* NULL, or why so many bytes can't be written as one log record. */
-static const char *lack_of_room(struct call *c, const struct multi *m, uint64_t bytes,
-                                const struct reserve_weight *weight)
+/* Whether so many bytes can be written as one log record. If not, `error` is the reply. */
+static bool has_room(struct call *c, uint64_t bytes, const struct reserve_weight *weight,
+                     char error[REFUSAL_EXEC_BYTES])
 {
-    if (bytes > ATOMIC_BYTES_MAX)
-        return too_much;
-    return m->writes ? reserve_refusal(c, weight, bytes, m->grows) : NULL;
+    const struct multi *m = c->session->multi;
+    if (bytes > ATOMIC_BYTES_MAX) {
+        snprintf(error, REFUSAL_EXEC_BYTES, REFUSAL_EXEC_TEXT "it may write more than %d MiB",
+                 ATOMIC_MEBIBYTES_MAX);
+        return false;
+    }
+    const char *why = m->writes ? reserve_refusal(c, weight, bytes, m->grows) : NULL;
+    if (why != NULL)
+        snprintf(error, REFUSAL_EXEC_BYTES, REFUSAL_EXEC_TEXT "of: %s", why);
+    return why == NULL;
 }
 
 /* After a row was missed it goes on, to learn which others it needs. */
@@ -393,9 +398,8 @@ static void exec_buffered(struct call *c, struct multi *m)
     overlay_rows_init(&rows, c, overlay_create(), NULL, &c->front->scratch);
     run_buffered(c, m, &rows, &said);
     bool complete = !rows.missed && !overlay_rows_refused(&rows);
-    const char *why =
-        complete ? lack_of_room(c, m, overlay_rows_bytes(rows.overlay), &rows.weight) : NULL;
-    if (complete && why == NULL) {
+    char error[REFUSAL_EXEC_BYTES];
+    if (complete && has_room(c, overlay_rows_bytes(rows.overlay), &rows.weight, error)) {
         metrics_add(&c->node->metrics[c->shard->id].transactions, 1);
         watch_clear(c->session);
         overlay_rows_settle(&rows);
@@ -406,8 +410,8 @@ static void exec_buffered(struct call *c, struct multi *m)
         reply_truncate(c->reply, mark);
         c->reply->exceeded = exceeded;
         call_counts_undo(c, counts);
-        if (why != NULL)
-            abort_because(c, why);
+        if (complete)
+            abort_with(c, error);
         else if (overlay_rows_refused(&rows))
             abort_refused(c, &rows.refusal);
         else
@@ -449,9 +453,9 @@ void cmd_exec(struct call *c)
         written_max = written_bytes_bound(c, m, longest);
     else if (!rehearse(c, m, &written_max, &weight))
         return;
-    const char *why = lack_of_room(c, m, written_max, &weight);
-    if (why != NULL) {
-        abort_because(c, why);
+    char error[REFUSAL_EXEC_BYTES];
+    if (!has_room(c, written_max, &weight, error)) {
+        abort_with(c, error);
         return;
     }
     metrics_add(&c->node->metrics[c->shard->id].transactions, 1);
