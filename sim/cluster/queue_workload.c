@@ -328,58 +328,42 @@ static void end(void *run, struct workload_counts *ret_counts)
     free(r);
 }
 
+#define SHARED_FIELDS                                                             \
+    .without = 1u << FAULT_rot, .faulty_us = faulty_us, .may_damage = may_damage, \
+    .refused = refused, .heal = heal, .end = end
+
 const struct workload workload_queue = {
     .name = "queue",
     .about = "job queues, blocking pops and large collections, on one node or three",
     .operations_min = 500,
-    .without = 1u << FAULT_rot,
     .create = create_queue,
-    .faulty_us = faulty_us,
-    .may_damage = may_damage,
-    .refused = refused,
-    .heal = heal,
     .finished = finished,
-    .end = end,
+    SHARED_FIELDS,
 };
 
 const struct workload workload_etcd = {
     .name = "etcd",
     .about = "etcd's API: keys, transactions, leases and watches, on one node or three",
     .operations_min = 300,
-    .without = 1u << FAULT_rot,
     .create = create_etcd,
-    .faulty_us = faulty_us,
-    .may_damage = may_damage,
-    .refused = refused,
-    .heal = heal,
     .finished = finished,
-    .end = end,
+    SHARED_FIELDS,
 };
 
 const struct workload workload_feed = {
     .name = "feed",
     .about = "mirrors by snapshot and change feed, on one node or three",
     .operations_min = 100,
-    .without = 1u << FAULT_rot,
     .create = create_feed,
-    .faulty_us = faulty_us,
-    .may_damage = may_damage,
-    .refused = refused,
-    .heal = heal,
     .finished = feed_finished,
-    .end = end,
+    SHARED_FIELDS,
 };
 
 const struct workload workload_limits = {
     .name = "limits",
     .about = "transactions and scripts that reach tiny limits, on one node or three",
     .operations_min = 300,
-    .without = 1u << FAULT_rot,
     .create = create_limits,
-    .faulty_us = faulty_us,
-    .may_damage = may_damage,
-    .refused = refused,
-    .heal = heal,
     .finished = finished,
-    .end = end,
+    SHARED_FIELDS,
 };
