@@ -132,18 +132,21 @@ static bool is_within(const struct command *cmd, const struct slice *argv, int a
     }
 }
 
+static bool lists_keys(const struct command *cmd)
+{
+    return cmd->does == DO_scan || cmd->does == DO_keys || cmd->does == DO_list ||
+           cmd->does == DO_prefix || cmd->does == DO_range;
+}
+
 /* What is done to keys that the command does not name by position; 0: nothing. *ret_key: the one
  * that it names elsewhere; 0: none. */
 static uint8_t whole_access(const struct command *cmd, const struct slice *argv, int argc,
                             int *ret_key)
 {
     *ret_key = 0;
+    if (lists_keys(cmd))
+        return COMMAND_READS;
     switch (cmd->does) {
-    case DO_scan:
-    case DO_keys:
-    case DO_list:
-    case DO_prefix:
-    case DO_range:
     case DO_randomkey:
     case DO_cluster_getkeysinslot:
     case DO_backup_begin:
@@ -340,17 +343,12 @@ bool rights_channel(const struct user *u, struct slice name, bool pattern)
 static bool reads_keys(const struct command *cmd)
 {
     switch (cmd->does) {
-    case DO_scan:
-    case DO_keys:
-    case DO_list:
-    case DO_prefix:
-    case DO_range:
     case DO_changes_read:
     case DO_subscribe:
     case DO_psubscribe:
         return true;
     default:
-        return ((cmd->key_access[0] | cmd->key_access[1]) & COMMAND_READS) != 0;
+        return lists_keys(cmd) || ((cmd->key_access[0] | cmd->key_access[1]) & COMMAND_READS) != 0;
     }
 }
 
