@@ -51,7 +51,7 @@ enum command_flags {
     CMD_PUSH = 1 << 27,     /* adds to a list, set, sorted set or stream */
     CMD_MOVABLE = 1 << 28,  /* its keys are counted by an argument, or follow a word */
     CMD_SIBLINGS = 1 << 29, /* only in keyspaces with SIBLINGS */
-    CMD_MOVES = 1 << 30,    /* hands stored elements to a worker: command/reserve.h */
+    CMD_MOVES = 1 << 30,    /* a worker needs it to get elements: command/reserve.h */
 };
 
 enum command_group {

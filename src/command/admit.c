@@ -342,6 +342,13 @@ static unsigned pressure_of(const struct call *c)
     return pressure;
 }
 
+/* The stored elements limit what other moves add to a full memory. Only the reserve limits these.
+ */
+static bool registers_worker(const struct command *cmd)
+{
+    return cmd->does == DO_xgroup_create || cmd->does == DO_xgroup_createconsumer;
+}
+
 const char *admit_write_refusal(struct call *c, uint64_t bytes, bool waited, uint64_t *ret_wait_us)
 {
     struct shard_metrics *metrics = &c->node->metrics[c->shard->id];
@@ -349,6 +356,10 @@ const char *admit_write_refusal(struct call *c, uint64_t bytes, bool waited, uin
     bytes += (uint64_t)c->argc * SHARD_WRITE_BYTES;
     if (bytes > ATOMIC_BYTES_MAX && c->command->does != DO_exec) /* looks at its size itself */
         return "ERR the command writes more than " TEXT_OF(ATOMIC_MEBIBYTES_MAX) " MiB at once";
+    if (unlikely(!c->node->durable) && registers_worker(c->command) && !is_weighed(c)) {
+        struct reserve_weight weight = {.most = RESERVE_MOVES, .grown_bytes = (int64_t)bytes};
+        return reserve_refusal(c, &weight, bytes, true);
+    }
     switch (may_write(c, bytes)) {
     case 0:
         c->front->no_room_us = 0;

@@ -1,4 +1,6 @@
 /* What a standalone node takes when its disk or its memory is full. */
+#include <stdio.h>
+
 #include "command/reserve.h"
 #include "handlers/fake_fixture.h"
 
@@ -46,6 +48,11 @@ static void expect_only_moves(const char *error)
         EVAL("r('XADD', 's', 'MAXLEN', 0, '*', 'f', 'v') r('RPUSH', 'wait', 'x')"),
         EVAL("r('LPOP', 'wait') redis.pcall('SET', 'big', string.rep('x', 5000))"),
         EVAL("r('LPOP', 'wait') r('COPY', 'later', 'copy')"),
+        EVAL("redis.pcall('XGROUP', 'CREATE', 's', 'g', 0) r('XADD', 's', '*', 'f', 'v')"),
+        EVAL("r('XGROUP', 'CREATE', 'new', 'g', 0, 'MKSTREAM') r('XADD', 'new', '*', 'f', 'v')"),
+        EVAL("r('RPUSH', 'wait', 'x') r('LTRIM', 'wait', 0, 5000)"),
+        EVAL("r('XADD', 's', '*', 'f', 'v') r('XTRIM', 's', 'MAXLEN', 5000)"),
+        "MULTI\r\nRPUSH wait x\r\nEXPIRE wait 100\r\nEXEC",
         "MULTI\r\nLPOP wait\r\nCOPY later copy\r\nEXEC",
         "MULTI\r\nLPOP wait\r\n" TAKE_AND_ADD(9000) "\r\nEXEC",
     };
@@ -58,6 +65,9 @@ static void expect_only_moves(const char *error)
     expect_part("RPOPLPUSH wait active", "$4\r\n1000\r\n");
     expect_part("BRPOPLPUSH wait active 0", "$3\r\n999\r\n");
     expect_part("SMOVE set other m", ":1\r\n");
+    expect_part("XGROUP CREATE s g 0 MKSTREAM", "-BUSYGROUP");
+    expect_part("XGROUP CREATE s second 0", "+OK");
+    expect_part("XGROUP CREATECONSUMER s g a", ":1\r\n");
     expect_part("XREADGROUP GROUP g a STREAMS s >", "1-1");
     expect_part("XCLAIM s g b 0 1-1", "1-1");
     expect_part("XAUTOCLAIM s g c 0 0", "1-1");
@@ -108,6 +118,20 @@ static void test_bound_in_memory(void **state)
     expect_bound("OOM", RESERVE_MEMORY_BYTES);
 }
 
+static void test_groups_are_bounded_in_memory(void **state)
+{
+    enum { NAME_BYTES = 1000, GROUPS_MAX = RESERVE_MEMORY_BYTES / NAME_BYTES };
+    char line[2 * NAME_BYTES];
+    unsigned groups = 0;
+    memory_fill();
+    do {
+        assert_true(++groups <= GROUPS_MAX);
+        snprintf(line, sizeof(line), "XGROUP CREATE s%u %0*d 0 MKSTREAM", groups, NAME_BYTES, 0);
+    } while (contains(ask(client, line), "+OK"));
+    assert_true(groups > GROUPS_MAX / 2);
+    expect_part(line, "-OOM");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -117,6 +141,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_full_memory, setup_sharded, teardown),
         cmocka_unit_test_setup_teardown(test_bound_on_disk, setup, teardown),
         cmocka_unit_test_setup_teardown(test_bound_in_memory, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_groups_are_bounded_in_memory, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
