@@ -163,6 +163,18 @@ static bool flush_fails(const struct server *server)
     return false;
 }
 
+/* Without this each tick would grant the same reserve again, until a flush ends. */
+static uint64_t unflushed_moves(struct server *server, uint64_t unflushed_bytes)
+{
+    struct server_room *room = &server->room;
+    int64_t left_bytes = __atomic_load_n(&server->shared.node->reserve_bytes, __ATOMIC_RELAXED);
+    int64_t bytes = room->moved_bytes + room->granted_bytes - left_bytes;
+    if (bytes < 0 || !room->told)
+        bytes = 0;
+    room->moved_bytes = bytes < (int64_t)unflushed_bytes ? bytes : (int64_t)unflushed_bytes;
+    return (uint64_t)room->moved_bytes;
+}
+
 static void allow_moves(struct server *server, const struct room *r, uint64_t now_ms)
 {
     int64_t left_bytes = server->settings->log_segment_bytes / RESERVE_PART;
@@ -173,13 +185,14 @@ static void allow_moves(struct server *server, const struct room *r, uint64_t no
             server->room.settled_ms = now_ms + (datadir_cluster(&server->dir) != 0 ? SETTLE_MS : 0);
         if (now_ms <= server->room.settled_ms)
             server->room.full_bytes = live_bytes + unflushed_bytes;
-        if (flush_fails(server))
-            live_bytes += unflushed_bytes;
+        uint64_t moved_bytes = unflushed_moves(server, unflushed_bytes);
+        live_bytes += flush_fails(server) ? unflushed_bytes : moved_bytes;
         if (live_bytes > server->room.full_bytes)
             left_bytes -= (int64_t)(live_bytes - server->room.full_bytes);
     }
     if (committer_no_room(server->shared.committer))
         left_bytes = 0;
+    server->room.granted_bytes = left_bytes;
     __atomic_store_n(&server->shared.node->reserve_bytes, left_bytes, __ATOMIC_RELAXED);
 }
 

@@ -12,8 +12,8 @@
  * wait, for some seconds at most, while a compaction is under way, which gives back what it read.
  *
  * Moves (command/reserve.h) go on until the cold tier has grown by a quarter of a segment since the
- * disk became short, or the log has no next segment. Writes count once they are flushed, or a flush
- * fails.
+ * disk became short, or the log has no next segment. What reserve_charge() is told counts at once.
+ * Other writes count once they are flushed, or a flush fails.
  *
  * Room for emptying some blob files is kept, too (store/rocks_room.h).
  *
@@ -48,6 +48,8 @@ struct server_room {
     bool shared;         /* a snapshot of the file system has the ballast's blocks */
     bool quiet;          /* little was written before quiet_lsn */
     uint64_t shared_look_ms;
+    int64_t granted_bytes; /* the reserve for moves, as the last tick set it */
+    int64_t moved_bytes;   /* charged to the reserve, and perhaps not flushed yet */
     uint64_t quiet_look_ms, quiet_lsn;
 };
 

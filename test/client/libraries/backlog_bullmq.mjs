@@ -6,7 +6,8 @@ import { Queue, Worker } from 'bullmq';
 
 const [port, verb, prefix, count] = process.argv.slice(2);
 const connection = { host: '127.0.0.1', port: Number(port) };
-const report = (error) => console.error(String(error));
+const inStalledCheck = (error) => error.command?.args.includes('bull:jobs:stalled-check');
+const report = (error) => console.error(`${inStalledCheck(error) ? 'stalled check: ' : ''}${error}`);
 
 if (verb === 'work') {
   const work = async ({ name, attemptsMade }) => {
