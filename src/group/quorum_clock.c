@@ -17,7 +17,8 @@
 #include "node/config.h"
 #include "store/identity.h"
 
-#define STAMPS_MIN 4096 /* a turn may take so many */
+#define STAMPS_MIN      4096                /* a turn may take so many */
+#define STAMPS_LOST_MAX (UINT64_C(1) << 20) /* that a shard gives between two syncs of the log */
 
 /* The time as far as this node can tell alone: not above its wall clock, which may be hours ahead,
  * nor above what it had reserved when it lost power, less what is always left of that. */
@@ -48,10 +49,14 @@ uint64_t quorum_before(void *ctx, uint64_t then_us)
     uint64_t then_ms, replayed = q->of->quorums->replayed;
     if (!groups_clock_then(q->of, then_us, &then_ms))
         return 0;
-    /* All clocks may have been set back since. */
-    uint64_t then = hlc_stamp(then_ms, 0) > replayed ? hlc_stamp(then_ms, 0) : replayed;
     /* It has merged stamps of nodes whose clocks were ahead, and its own may be behind. */
-    return then + hlc_stamp(2 * (uint64_t)settings->max_clock_skew, 0);
+    uint64_t margin = hlc_stamp(2 * (uint64_t)settings->max_clock_skew, 0);
+    uint64_t bound = hlc_stamp(then_ms, 0) + margin;
+    if (replayed > bound + margin)
+        return replayed + margin; /* right clocks give no such stamp, so all were set back */
+    /* A replayed stamp may include the margin of an earlier start, and margins must not add up.
+     * While it was ahead of the clocks, later stamps only counted on from it. */
+    return replayed + STAMPS_LOST_MAX > bound ? replayed + STAMPS_LOST_MAX : bound;
 }
 
 uint64_t quorum_stamp_ahead_ms(struct quorum *q, uint64_t stamp)

@@ -185,12 +185,38 @@ static void test_later_wins(void **state)
         later_wins(75 + i, (i & 1) != 0, (i & 2) != 0);
 }
 
+/* A node stamps ahead after a power cut, and may find such a stamp in its log at its next start.
+ * Node 3 is down, so node 1 can't catch up. */
+static void test_restarts_do_not_add_up(void **state)
+{
+    rig.reserves = true;
+    rig_start_quorum(&rig, 79, 3);
+    ask(1, "SET a 0", "+OK\r\n");
+    rig_run(&rig, 3000000);
+    process_die(rig.p[3], PROCESS_KILL);
+    for (unsigned i = 0; i < 8; i++) {
+        process_die(rig.p[1], i == 0 ? PROCESS_POWERCUT : PROCESS_KILL);
+        assert_int_equal(process_start(rig.p[1]), 0);
+        ask(1, "SET a 1", "+OK\r\n");
+        const struct host *h = process_user(rig.p[1]);
+        uint64_t now_ms = process_wall_ms(rig.p[1]);
+        assert_in_range(hlc_wall_ms(h->on.shard->quorum_clock.last), now_ms,
+                        now_ms + UINT64_C(3) * SIM_CLOCK_SKEW_MS);
+    }
+    rig_end(&rig);
+    rig.reserves = false;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_killed),        cmocka_unit_test(test_power_cut),
-        cmocka_unit_test(test_times_to_live), cmocka_unit_test(test_beyond_reservations),
-        cmocka_unit_test(test_goes_on),       cmocka_unit_test(test_later_wins),
+        cmocka_unit_test(test_killed),
+        cmocka_unit_test(test_power_cut),
+        cmocka_unit_test(test_times_to_live),
+        cmocka_unit_test(test_beyond_reservations),
+        cmocka_unit_test(test_goes_on),
+        cmocka_unit_test(test_later_wins),
+        cmocka_unit_test(test_restarts_do_not_add_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
