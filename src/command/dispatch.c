@@ -438,8 +438,8 @@ bool dispatch_try(struct session *s, struct call *c)
     return perform(s, c, s->reply.written);
 }
 
-/* Executes the command. false: parked, to be executed again. */
-static bool execute(struct session *s, struct request *q)
+/* Executes the command. false: parked, to be executed again. `loading` is from look_around(). */
+static bool execute(struct session *s, struct request *q, bool loading)
 {
     struct call c;
     bool over;
@@ -450,12 +450,15 @@ static bool execute(struct session *s, struct request *q)
     const struct command *cmd = q->command;
     if (cmd == NULL || !command_arity_ok(cmd, c.argc) || cmd->does == DO_none || !s->unrestricted ||
         s->multi != NULL || s->subscribed || s->abandoned || s->front->pause_until_us != 0 ||
-        node_loading(s->front->node) || monitor_is_on(s->front) ||
-        s->front->trust == CLUSTER_STARTING) {
+        loading || monitor_is_on(s->front) || s->front->trust == CLUSTER_STARTING) {
         if (!may_run(s, &c, output_start, admit_command(s, q, &c), &over)) {
             if (over)
                 blocking_free(s);
             return over;
+        }
+        if (loading && !node_loading(s->front->node)) {
+            s->front->keys_of = NULL;
+            return false; /* a member would run it as a standalone node does */
         }
         c.caller = s->unrestricted ? NULL : &s->caller;
     }
@@ -479,19 +482,23 @@ static bool execute(struct session *s, struct request *q)
     return done;
 }
 
-static void look_around(struct front *f)
+/* Returns whether the node was loading. Then the shard does not know yet whether it is in a
+ * cluster, and another thread may end the loading at any moment. */
+static bool look_around(struct front *f)
 {
+    bool loading = node_loading(f->node);
     const struct relay_ops *relay = f->group->relay;
     f->clustered = relay != NULL && relay->look(f);
     f->elsewhere = unlikely(f->clustered) ? relay->gather : f->group->shards;
+    return loading;
 }
 
 void dispatch_held(struct session *s)
 {
-    look_around(s->front);
+    bool loading = look_around(s->front);
     batch_keys(s);
     s->running = true;
-    if (execute(s, &s->batch[s->batch_at]))
+    if (execute(s, &s->batch[s->batch_at], loading))
         s->batch_at++;
     s->running = false;
     s->front->keys_of = NULL;
@@ -596,7 +603,7 @@ static enum session_state run_commands(struct session *s)
     if (hard > 0 && hard < look_bytes)
         look_bytes = hard;
     s->reply.pending_max = hard;
-    look_around(f);
+    bool loading = look_around(f);
     for (int64_t budget = f->settings->pipelined_commands_max; budget > 0;) {
         if (s->batch_at == s->batch_len) {
             if (f->timing.count > 0)
@@ -610,7 +617,7 @@ static enum session_state run_commands(struct session *s)
                 return s->closing ? SESSION_CLOSING : SESSION_OUTPUT_FULL;
             if (unlikely(!batch_keys_valid(s)))
                 batch_keys(s);
-            if (unlikely(!execute(s, &s->batch[s->batch_at])))
+            if (unlikely(!execute(s, &s->batch[s->batch_at], loading)))
                 return s->wait == WAIT_NONE ? SESSION_MORE : SESSION_BLOCKED;
             s->batch_at++;
             budget--;

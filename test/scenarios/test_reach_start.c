@@ -1,6 +1,8 @@
 /* Requests that arrive while replicas are starting: just after a keyspace was created, a node was
  * restarted or a cluster was bootstrapped. Other owners are paused, and the client's node does not
  * know it yet, so a write that is sent to one of them would be uncertain. */
+#include "command/front_state.h"
+#include "command/relay_ops.h"
 #include "reach_rig.h"
 
 #define SEEDS        10
@@ -166,6 +168,34 @@ static void test_after_restart(void **state)
     }
 }
 
+static const struct relay_ops *real_relay;
+
+/* A loading shard follows no view. The main thread ends the loading just after it has looked. */
+static bool look_as_loading_ends(struct front *f)
+{
+    f->node->loading = false;
+    f->group->relay = real_relay;
+    return false;
+}
+
+/* The rest of a pipeline must not run as on a standalone node. */
+static void test_loading_ends_in_pipeline(void **state)
+{
+    rig_start(&rig, 5, 3, 3);
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 1), *other = client_connect(&rig, 2);
+    struct host *h = host_of(&rig, 1);
+    real_relay = h->fronts->relay;
+    struct relay_ops relay = *real_relay;
+    relay.look = look_as_loading_ends;
+    h->fronts->relay = &relay;
+    h->on.node->loading = true;
+    client_expect(c, "INCR a\r\nINCR b\r\nINCR c", ":1\r\n:1\r\n:1\r\n");
+    client_expect(other, "INCR a\r\nINCR b\r\nINCR c", ":2\r\n:2\r\n:2\r\n");
+    client_free(other);
+    end(c);
+}
+
 /* The third founder drops all frames, and gossip says so. Node 4 has no replicas, so it has to
  * choose an owner; the groups have no leaders yet. */
 static void test_slow_founder(void **state)
@@ -196,9 +226,10 @@ int main(void)
 {
 #define TEST(test) cmocka_unit_test_teardown(test, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_after_create), TEST(test_flushed_meanwhile), TEST(test_replica_never_starts),
-        TEST(test_disk_hung),    TEST(test_after_restart),     TEST(test_local_read_of_new_group),
-        TEST(test_slow_founder),
+        TEST(test_after_create),         TEST(test_flushed_meanwhile),
+        TEST(test_replica_never_starts), TEST(test_disk_hung),
+        TEST(test_after_restart),        TEST(test_local_read_of_new_group),
+        TEST(test_slow_founder),         TEST(test_loading_ends_in_pipeline),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
