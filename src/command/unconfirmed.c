@@ -53,12 +53,18 @@ bool unconfirmed_waits(struct session *s, const struct call *c)
     return true;
 }
 
+/* No newer state has a keyspace with an invalid name. Each number is a valid name. */
+static bool may_have_missed(const struct call *c, struct slice name)
+{
+    return node_space_name_ok(name) && db_by_name(c->shard, name) < 0;
+}
+
 static bool selects_unknown(const struct call *c)
 {
     if (c->command->does == DO_keyspace_use)
-        return db_by_name(c->shard, c->argv[2]) < 0;
+        return may_have_missed(c, c->argv[2]);
     return db_selects_named(c) && db_by_argument(c->shard, c->argv[1]) < 0 &&
-           db_by_name(c->shard, c->argv[1]) < 0;
+           may_have_missed(c, c->argv[1]);
 }
 
 bool unconfirmed_refuses(struct session *s, struct call *c)

@@ -1,6 +1,7 @@
 /* AUTH and HELLO with a password that is kept as a hash: checked in the background. */
 #include <stdio.h>
 
+#include "command/front_state.h"
 #include "handlers/fake_expect.h"
 
 /* To the fake a hash is of the password behind its last $. */
@@ -150,6 +151,19 @@ static void test_not_inside_a_transaction_nor_while_loading(void **state)
     node->node->loading = false;
 }
 
+/* A member may have missed the creation of the user. */
+static void test_unknown_user_while_loading(void **state)
+{
+    node->node->loading = true;
+    fake_expect(client, "AUTH app secret\r\n",
+                "-WRONGPASS invalid username-password pair or user is disabled.\r\n");
+    node->group->begins_clustered = true;
+    fake_expect(client, "AUTH app secret\r\nPING\r\n",
+                "-LOADING Redis is loading the dataset in memory\r\n"
+                "-NOAUTH Authentication required.\r\n");
+    node->node->loading = false;
+}
+
 static void test_the_end_comes_first(void **state)
 {
     fake_expect(client, "AUTH secret\r\n", "");
@@ -169,6 +183,7 @@ int main(void)
         T(test_those_that_may_be_gone_come_last),
         T(test_the_password_changes_meanwhile),
         T(test_not_inside_a_transaction_nor_while_loading),
+        T(test_unknown_user_while_loading),
         T(test_the_end_comes_first),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
