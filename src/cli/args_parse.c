@@ -452,6 +452,31 @@ static int take_server(struct args *args, int count, char **argv, int *at, struc
     return st;
 }
 
+/* `add-backup --primary A --backup B` is another spelling of `-h A ADD_BACKUP B`. */
+static int parse_add_backup(struct args *args, int argc, char **argv, int at,
+                            struct failure *failure)
+{
+    static char command[] = "ADD_BACKUP";
+    int st = 0;
+    args->action = ARGS_COMMAND;
+    args->operands[0] = command;
+    args->operand_count = 1;
+    for (at++; st == 0 && at < argc;) {
+        char *name = argv[at] + strspn(argv[at], "-");
+        if (name == argv[at])
+            args->operands[args->operand_count++] = argv[at++];
+        else if (strncmp(name, "backup=", strlen("backup=")) == 0)
+            args->operands[args->operand_count++] = strchr(argv[at++], '=') + 1;
+        else if (strcmp(name, "backup") == 0)
+            at++;
+        else
+            st = take_option(args, argc, argv, &at, failure);
+    }
+    if (st == 0 && args->action == ARGS_COMMAND && args->operand_count != 2)
+        return failure_set(failure, ST_INVALID, "add-backup takes one --backup HOST:PORT.");
+    return st < 0 ? st : check_given(args, OPTIONS_COMMAND, failure);
+}
+
 static int parse(int argc, char **argv, struct failure *failure, struct args *args)
 {
     int st = apply_environment(args, failure), at = 1;
@@ -475,6 +500,8 @@ static int parse(int argc, char **argv, struct failure *failure, struct args *ar
     args->operand_count = argc - at;
     if (args->operand_count == 0)
         return check_given(args, OPTIONS_PROMPT, failure);
+    if (!is_command && strcmp(argv[at], "add-backup") == 0)
+        return parse_add_backup(args, argc, argv, at, failure);
     args->action = is_command ? ARGS_COMMAND : verbs_find(argc - at, argv + at);
     if (args->action != ARGS_COMMAND)
         return parse_verb(args, argc, argv, at, failure);
@@ -540,6 +567,7 @@ void args_print_help(FILE *to)
         "Commands, among the many that Redis has:\n"
         "  put KEY VALUE      get KEY      delete KEY      batch KEY VALUE [KEY VALUE ...]\n"
         "  range START END    list         status          help COMMAND\n"
+        "  add-backup --primary HOST:PORT --backup HOST:PORT\n"
         "\n"
         "An argument `-` is read from the standard input, to its end (except in a range, in which\n"
         "it is the start). `torc -- COMMAND` sends a command that has the name of one of torc's "

@@ -454,8 +454,7 @@ static bool is_member(struct client *client, const char *address)
         return false;
     for (size_t i = 0; !found && has_self(&status) && i < fields_count(&status, "members"); i++) {
         const struct resp_reply *m = fields_item(&status, "members", i);
-        found = is_same(address, fields_text(m, "peer_address")) ||
-                is_same(address, fields_text(m, "address"));
+        found = is_same(address, fields_text(m, "peer_address"));
         if (found)
             fprintf(stderr, "torc: %s is node %s, which is a member already\n", address,
                     fields_text(m, "name"));
@@ -506,7 +505,8 @@ static int run_join(const struct args *args, struct client *client)
 {
     struct resp_reply reply;
     if (args->operand_count != 3) {
-        fputs("torc: torc cluster join HOST:PORT, with the port of the other node's peers\n",
+        fputs("torc: torc cluster join HOST:PORT, with the port of the other node's peers or "
+              "clients\n",
               stderr);
         return CLI_ERROR;
     }
@@ -515,8 +515,13 @@ static int run_join(const struct args *args, struct client *client)
     int64_t before = count_members(client);
     if (before < 0 || !ask(client, 2, (const char *[]){"JOIN", args->operands[2]}, &reply))
         return CLI_ERROR;
+    const char *text = reply.data != NULL ? (const char *)reply.data : "";
+    bool joined = strstr(text, "the cluster has") != NULL; /* perhaps earlier */
+    int code = wait_for_more(args, client, joined ? 0 : before);
+    const char *advice = strstr(text, ". ");
+    if (code == CLI_OK && advice != NULL && args->output != OUTPUT_JSON)
+        puts(advice + 2);
     resp_reply_free(&reply);
-    int code = wait_for_more(args, client, before);
     return code == CLI_OK && args->watch ? watch_moves(args, client) : code;
 }
 

@@ -21,6 +21,7 @@ static const struct {
     {"addr", OPTION_SERVER},    {"address", OPTION_SERVER}, {"endpoints", OPTION_SERVER},
     {"host", OPTION_SERVER},    {"node", OPTION_SERVER},    {"nodes", OPTION_SERVER},
     {"servers", OPTION_SERVER}, {"db", OPTION_KEYSPACE},    {"pass", OPTION_PASSWORD},
+    {"peers", OPTION_SERVER},   {"primary", OPTION_SERVER},
 };
 
 #define NO_URL                                                                             \

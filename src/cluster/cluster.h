@@ -105,7 +105,8 @@ struct cluster_options {
     struct cluster_token_key token_key;
     uint16_t version_min, version_max;
     uint64_t features;
-    unsigned expect; /* found with so many; 0: don't */
+    unsigned expect;    /* found with so many; 0: don't */
+    uint64_t list_hash; /* of the list of peers that implies `expect`; 0: none */
     struct cluster_founding founding;
     uint64_t sizes_us;    /* how often partitions are measured, and told about; 0: never */
     bool join;            /* ask to be added, when somebody answers */

@@ -154,6 +154,12 @@ static void steps_members(const struct cluster_facts *f, struct env *links,
     step_elections(f, h);
     for (unsigned i = 0; i < count; i++)
         step_member(f, sorted[i], tls_fails, &h->risks[sorted[i] - members], h);
+    for (unsigned i = 0; count == 2 && !cluster_log_acks(f, 0) && i < count; i++)
+        if (cluster_look_how(f->view, members[i].id) != CLUSTER_ALIVE &&
+            cluster_look_how(f->view, members[i].id) != CLUSTER_SUSPECT)
+            add_step(h, 0,
+                     "automatic failover needs a third node: if the other node is gone for good, "
+                     "promote this one by restarting it with --found-anew");
 }
 
 /* The nodes may only be cut off, so the command is the one that lists and changes nothing. */

@@ -413,13 +413,35 @@ static const char *others_expect_otherwise(const struct cluster *c)
     return NULL;
 }
 
+/* What keeps the nodes of a list of peers from bootstrapping; NULL: nothing that is known. */
+static const char *list_obstacle(const struct cluster *c)
+{
+    for (unsigned i = 0; c->options.list_hash != 0 && i < c->known_count; i++) {
+        const struct cluster_known *k = &c->known[i];
+        if (k->peer.node == c->options.self || !cluster_known_there(k) || k->meta.name[0] == 0)
+            continue;
+        if (k->meta.has_data)
+            return "one of the peers has data of its own: run CLUSTER FOUND on it, so that the "
+                   "others join it, or empty its data directory";
+        if (k->meta.expect != c->options.expect ||
+            (c->seen != 0 && k->meta.seen != 0 && k->meta.seen != c->seen))
+            return "the lists of peers differ: restart the nodes with the same addresses in "
+                   "--peers, spelled alike";
+    }
+    return NULL;
+}
+
+/* `seen` covers the list of peers: nodes whose lists only overlap could bootstrap two clusters. */
 static void expect(struct cluster *c)
 {
     struct cluster_nodes seen = {0};
     bool fits = founders_seen(c, &seen);
     const char *otherwise = others_expect_otherwise(c);
-    c->seen = fits && seen.count == c->options.expect ? cluster_founders_hash(c, &seen) : 0;
-    if (!fits)
+    uint64_t founders = cluster_founders_hash(c, &seen);
+    c->seen = fits && seen.count == c->options.expect ? founders ^ c->options.list_hash : 0;
+    if (list_obstacle(c) != NULL)
+        obstacle(c, list_obstacle(c));
+    else if (!fits)
         obstacle(c,
                  "more nodes than expected want to bootstrap a cluster together: stop one of them");
     else if (c->seen == 0 && otherwise != NULL)
@@ -431,7 +453,7 @@ static void expect(struct cluster *c)
     for (unsigned i = 0; i < seen.count; i++) {
         const struct cluster_known *k = cluster_known_node(c, seen.list[i]);
         if (seen.list[i] != c->options.self && k->meta.seen != c->seen &&
-            k->meta.promised != c->seen)
+            k->meta.promised != founders)
             return; /* sees others yet */
     }
     promise(c, &seen);

@@ -252,6 +252,19 @@ static struct cluster_known known_make(const struct cluster_gossip *g)
     return k;
 }
 
+/* A JOIN may have named either port. */
+static uint64_t sought_as(const struct cluster *c, struct slice address,
+                          const struct cluster_known *k)
+{
+    char clients[RING_HOST_BYTES_MAX + 16];
+    uint64_t id = cluster_sought_at(c, address);
+    if (id != 0 || c->seeks == 0)
+        return id;
+    snprintf(clients, sizeof(clients), strchr(k->host, ':') != NULL ? "[%s]:%u" : "%s:%u", k->host,
+             k->meta.client_port);
+    return cluster_sought_at(c, slice_str(clients));
+}
+
 static int compare_known(const void *a, const void *b)
 {
     uint64_t x = ((const struct cluster_known *)a)->peer.node;
@@ -269,7 +282,7 @@ void cluster_gossip(struct cluster *c, const struct cluster_gossip *all, unsigne
         fresh[i] = known_make(&all[i]);
         if (fresh[i].peer.reach == CLUSTER_DEAD)
             fresh[i].dead_us = was != NULL && was->dead_us != 0 ? was->dead_us : c->shard->now_us;
-        fresh[i].peer.sought = cluster_sought_at(c, all[i].address);
+        fresh[i].peer.sought = sought_as(c, all[i].address, &fresh[i]);
         fresh[i].cut_us = cut_since(c->shard, &all[i], was);
         others |= all[i].peer.node != c->options.self;
         if (cluster_known_there(&fresh[i]) && (was == NULL || !cluster_known_there(was)))

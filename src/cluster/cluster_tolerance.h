@@ -7,6 +7,10 @@
 
 #include "cluster/cluster_health.h"
 
+#define CLUSTER_TWO_NODES_TEXT                                                                    \
+    "Automatic failover needs a third node: while one of two is down, the other does not serve. " \
+    "If one is lost for good, promote the survivor: restart it with --found-anew"
+
 #define CLUSTER_WARNINGS_MAX 8 /* further ones show when these are dealt with */
 
 struct cluster_warning {

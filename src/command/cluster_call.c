@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/number.h"
 #include "command/admin.h"
 #include "command/session_state.h"
 
@@ -68,14 +69,65 @@ static enum likeness compare(const struct cluster_member *m, struct slice called
     return by_name || begins(number, called) ? LIKE : UNLIKE;
 }
 
+/* "localhost" is this machine, whatever address its nodes tell others. */
+static bool is_host(const struct cluster_view *view, const struct ring_member *m, struct slice host)
+{
+    const struct ring_member *self = cluster_look_self(view);
+    const char *name = cluster_hostname(&view->hostnames, m->id);
+    bool here = slice_is_word(host, "localhost") || slice_is_word(host, "127.0.0.1");
+    if (host.len > 2 && host.data[0] == '[' && host.data[host.len - 1] == ']')
+        host = slice_make(host.data + 1, host.len - 2);
+    return slice_is_word(host, m->host) || (name != NULL && slice_is_word(host, name)) ||
+           (here && self != NULL && strcmp(m->host, self->host) == 0);
+}
+
+const struct ring_member *cluster_look_at(const struct cluster_view *view, struct slice address)
+{
+    size_t at = address.len;
+    int64_t port;
+    while (at > 0 && address.data[at - 1] != ':')
+        at--;
+    if (at < 2 || number_parse_i64(slice_make(address.data + at, address.len - at), &port) < 0)
+        return NULL;
+    unsigned count, matches = 0;
+    const struct ring_member *members = ring_map_members(cluster_state_map(view->state), &count);
+    const struct ring_member *found = NULL;
+    for (const struct ring_member *m = members; m < members + count; m++) {
+        if ((port == m->peer_port || port == m->client_port) &&
+            is_host(view, m, slice_make(address.data, at - 1))) {
+            found = m;
+            matches++;
+        }
+    }
+    return matches == 1 ? found : NULL;
+}
+
+bool cluster_arg_address(struct call *c, int host, int port, struct buffer *out)
+{
+    int64_t number;
+    if (port >= c->argc || number_parse_i64(call_arg(c, port), &number) < 0)
+        return false;
+    struct slice text = call_arg(c, host);
+    bool bare6 = text.len > 0 && text.data[0] != '[' && memchr(text.data, ':', text.len) != NULL;
+    buffer_append_str(out, bare6 ? "[" : "");
+    buffer_append_slice(out, text);
+    buffer_printf(out, "%s:%" PRId64, bare6 ? "]" : "", number);
+    return true;
+}
+
 const struct ring_member *cluster_look_named(struct call *c, const struct cluster_view *view, int i)
 {
-    struct slice called = call_arg(c, i);
+    return cluster_look_called(c, view, call_arg(c, i));
+}
+
+const struct ring_member *cluster_look_called(struct call *c, const struct cluster_view *view,
+                                              struct slice called)
+{
     const struct ring_map *map = cluster_state_map(view->state);
     unsigned count, like = 0;
     const struct cluster_member *members = cluster_state_members(view->state, &count);
     const struct cluster_member *found = NULL;
-    if (call_arg_is(c, i, "myself"))
+    if (slice_is_word(called, "myself"))
         found = cluster_state_member(view->state, view->self);
     for (unsigned m = 0; m < count && found == NULL && called.len > 0; m++) {
         if (compare(&members[m], called) == SAME)
@@ -87,6 +139,9 @@ const struct ring_member *cluster_look_named(struct call *c, const struct cluste
         found = compare(&members[m], called) == LIKE ? &members[m] : NULL;
     if (found != NULL)
         return ring_map_member(map, found->id);
+    const struct ring_member *addressed = cluster_look_at(view, called);
+    if (addressed != NULL)
+        return addressed;
     int shown = (int)(called.len < 64 ? called.len : 64);
     reply_error(c, "ERR %s member of the cluster is called '%.*s': CLUSTER STATUS lists them",
                 like > 1 ? "more than one" : "no", shown, (const char *)called.data);

@@ -13,10 +13,17 @@
 const struct cluster_view *cluster_look(struct call *c);
 bool cluster_look_clustered(const struct call *c);
 bool cluster_look_known(const struct call *c); /* and what the cluster log says is known */
-/* The member that argv[i] names: by its name, its id, or a beginning of either that only one member
- * has; "myself" is this node. NULL: replied that there is none, or more than one. */
+/* The member that argv[i] names: by its name, its id, its address, or a beginning of a name or id
+ * that only one member has; "myself" is this node. NULL: replied that there is none, or more than
+ * one. */
 const struct ring_member *cluster_look_named(struct call *c, const struct cluster_view *view,
                                              int i);
+const struct ring_member *cluster_look_called(struct call *c, const struct cluster_view *view,
+                                              struct slice called);
+/* The one member whose client or peer address is "host:port"; NULL: none. No name is resolved. */
+const struct ring_member *cluster_look_at(const struct cluster_view *view, struct slice address);
+/* Appends argv[host] and argv[port] as "host:port". false: there is no number at `port`. */
+bool cluster_arg_address(struct call *c, int host, int port, struct buffer *out);
 /* The node that leads the partition's group as far as known here; 0: not known. Looks at groups of
  * held shards; of others it has hints. */
 uint64_t cluster_look_leader(const struct call *c, unsigned partition);

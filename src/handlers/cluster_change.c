@@ -291,15 +291,21 @@ static bool may_leave(struct call *c, const struct cluster_view *view, const str
     return false;
 }
 
-/* LEAVE [node [FORCE]] */
+/* LEAVE [node | host port] [FORCE]
+ *
+ * By address it undoes the JOIN of a second node without FORCE: two tolerate no failure either. */
 void cmd_leave(struct call *c)
 {
-    bool force = c->argc == 3 && call_arg_is(c, 2, "force");
-    if (c->argc > 3) {
+    BUFFER_AUTO struct buffer node = {0};
+    int options = cluster_arg_address(c, 1, 2, &node) ? 3 : 2;
+    if (options == 2 && c->argc > 1)
+        buffer_append_slice(&node, call_arg(c, 1));
+    bool force = c->argc > options && call_arg_is(c, options, "force");
+    if (c->argc > options + 1) {
         reply_arity_error(c);
         return;
     }
-    if (c->argc == 3 && !force) {
+    if (c->argc > options && !force) {
         reply_syntax_error(c);
         return;
     }
@@ -307,7 +313,10 @@ void cmd_leave(struct call *c)
     if (view == NULL)
         return;
     const struct ring_member *m =
-        c->argc > 1 ? cluster_look_named(c, view, 1) : cluster_look_self(view);
+        c->argc > 1 ? cluster_look_called(c, view, buffer_slice(&node)) : cluster_look_self(view);
+    unsigned members;
+    cluster_state_members(view->state, &members);
+    force |= members == 2 && cluster_look_at(view, buffer_slice(&node)) != NULL;
     if (m != NULL && cluster_changeable(c) && may_leave(c, view, m, force))
         mark(c, m, RING_LEAVING);
     else if (m == NULL && c->argc == 1)

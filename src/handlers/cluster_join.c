@@ -1,13 +1,14 @@
-/* JOIN and CLUSTER FOUND: how this node and others come together. What comes of it is told: who
- * names the wrong address would wait for nothing. After an error nothing comes of it any more. */
+/* JOIN, CLUSTER MEET and CLUSTER FOUND: how this node and others come together. What comes of it is
+ * told: who names the wrong address would wait for nothing. After an error nothing comes of it any
+ * more. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/mem.h"
 #include "base/number.h"
 #include "cluster/cluster.h"
+#include "cluster/cluster_tolerance.h"
 #include "command/cluster_call.h"
 #include "command/handlers.h"
 #include "command/session_state.h"
@@ -23,9 +24,9 @@
 #define JOIN_TEXT_BYTES   400
 
 /* "host", "host:port" or "[address]:port", with the port into `to`. */
-static bool parse_address(struct call *c, int arg, char to[JOIN_BYTES_MAX])
+static bool parse_address(struct call *c, struct slice text, char to[JOIN_BYTES_MAX])
 {
-    struct slice text = call_arg(c, arg), port = {0};
+    struct slice port = {0};
     int64_t number = PEER_PORT;
     const uint8_t *colon = NULL;
     bool good = text.len > 0 && text.len < JOIN_BYTES_MAX - 8;
@@ -84,36 +85,27 @@ static unsigned count_members(const struct cluster_view *view)
     return count;
 }
 
-/* "localhost" is this machine, whatever address its nodes tell others. */
-static bool is_host(const struct cluster_view *view, const struct ring_member *m, const char *host)
+/* Whether the port of the address is some member's peer port. */
+static bool has_peer_port(const struct cluster_view *view, const char *address)
 {
-    const struct ring_member *self = cluster_look_self(view);
-    bool here = strcasecmp(host, "localhost") == 0 || strcmp(host, "127.0.0.1") == 0;
-    char bracketed[RING_HOST_BYTES_MAX + 3];
-    snprintf(bracketed, sizeof(bracketed), "[%s]", m->host);
-    return strcasecmp(m->host, host) == 0 || strcasecmp(bracketed, host) == 0 ||
-           (here && self != NULL && strcmp(m->host, self->host) == 0);
+    unsigned count;
+    const struct ring_member *members = ring_map_members(cluster_state_map(view->state), &count);
+    for (unsigned i = 0; i < count; i++)
+        if (members[i].peer_port == strtoul(strrchr(address, ':') + 1, NULL, 10))
+            return true;
+    return false;
 }
 
-/* The member that has the address, for peers or, *ret_clients, for clients; NULL: none, as far as
- * its text says. */
-static const struct ring_member *member_at(const struct cluster_view *view, const char *address,
-                                           bool *ret_clients)
+/* Whether the name that this JOIN looks for has resolved to another member. */
+static bool leads_to_member(const struct cluster_view *view, uint64_t id)
 {
-    unsigned count = count_members(view);
-    const struct ring_member *members =
-        count > 0 ? ring_map_members(cluster_state_map(view->state), &count) : NULL;
-    char host[JOIN_BYTES_MAX];
-    const char *colon = strrchr(address, ':');
-    unsigned long port = strtoul(colon + 1, NULL, 10);
-    snprintf(host, sizeof(host), "%.*s", (int)(colon - address), address);
-    for (unsigned i = 0; i < count; i++) {
-        const struct ring_member *m = &members[i];
-        *ret_clients = port == m->client_port;
-        if ((port == m->peer_port || port == m->client_port) && is_host(view, m, host))
-            return m;
+    for (unsigned i = 0; count_members(view) > 0 && i < view->peer_count; i++) {
+        const struct cluster_peer *peer = &view->peers[i];
+        if (peer->sought == id && peer->node != view->self && peer->reach == CLUSTER_ALIVE &&
+            cluster_state_member(view->state, peer->node) != NULL)
+            return true;
     }
-    return NULL;
+    return false;
 }
 
 /* Who was met at an address that only another JOIN named is that one's affair. */
@@ -196,16 +188,26 @@ static enum outcome look(const struct join *j, uint64_t waited_us, char text[JOI
     bool found = is_on_its_way(view, id);
     if (waited_us < (found ? JOIN_FOUND_US_MAX : JOIN_US_MAX))
         return NOT_YET;
-    return found ? LATER : NOBODY;
+    return found ? LATER : leads_to_member(view, id) ? JOINED : NOBODY;
+}
+
+/* The reply for a peer port is a released text, so it has no advice. */
+static void reply_joined(struct call *c, const struct cluster_view *view, const char *address)
+{
+    char text[JOIN_TEXT_BYTES];
+    unsigned members = count_members(view);
+    snprintf(text, sizeof(text), "OK: the cluster has %u members%s", members,
+             members == 2 && !has_peer_port(view, address) ? ". " CLUSTER_TWO_NODES_TEXT : "");
+    reply_status(c, c->command->flags & CMD_OWN ? text : "OK");
 }
 
 static void join_reply(const struct join *j, enum outcome outcome, const char *why)
 {
-    char text[64];
     bool founds = j->address[0] == '\0';
-    snprintf(text, sizeof(text), "OK: the cluster has %u members", count_members(j->home->view));
-    if (outcome == JOINED)
-        reply_status(j->c, founds ? "OK: a cluster of this node alone begins" : text);
+    if (outcome == JOINED && founds)
+        reply_status(j->c, "OK: a cluster of this node alone begins");
+    else if (outcome == JOINED)
+        reply_joined(j->c, j->home->view, j->address);
     else if (outcome == KEPT_OUT)
         reply_error(j->c, "ERR %s", why);
     else if (outcome == LATER)
@@ -215,10 +217,12 @@ static void join_reply(const struct join *j, enum outcome outcome, const char *w
     else if (founds)
         reply_error(j->c, "ERR no cluster was bootstrapped in time: nothing was changed");
     else
-        reply_error(j->c,
-                    "ERR no node answers at %s (it takes the port of a node's peers, %u if not "
-                    "said); a build that is too old for this cluster says so in its own log",
-                    j->address, PEER_PORT);
+        reply_error(
+            j->c,
+            "ERR no node answers at %s (it takes the port of a node's peers, %u if not "
+            "said); a build that is too old for this cluster says so in its own log. "
+            "A Torc node's client port works, too: check that this is not Redis or a web server",
+            j->address, PEER_PORT);
 }
 
 /* What was answered with an error does not happen later. */
@@ -275,13 +279,15 @@ static void join_wait(struct call *c, const char *address)
     env->ops->timer(env, &j->timer, now_us + JOIN_EVERY_US);
 }
 
-void cmd_join(struct call *c)
+static void join(struct call *c, struct slice text)
 {
     char address[JOIN_BYTES_MAX];
-    if (!parse_address(c, 1, address) || !can_be_of_cluster(c))
+    if (!parse_address(c, text, address) || !can_be_of_cluster(c))
         return;
-    bool clients = false;
-    const struct ring_member *m = member_at(c->shard->view, address, &clients);
+    const struct cluster_view *view = c->shard->view;
+    const struct ring_member *m =
+        count_members(view) > 0 ? cluster_look_at(view, slice_str(address)) : NULL;
+    bool clients = m != NULL && !has_peer_port(view, address);
     enum cluster_own own = cluster_own_address(c->shard, slice_str(address));
     if (m != NULL && m->id == c->shard->view->self)
         own = clients ? CLUSTER_OWN_CLIENTS : CLUSTER_OWN_PEERS;
@@ -296,13 +302,44 @@ void cmd_join(struct call *c)
         return;
     }
     if (m != NULL) {
-        reply_error(c, "ERR the node at %s is a member already: %s%s", address,
-                    cluster_look_name(c->shard->view, m->id),
-                    clients ? " (this is its port for clients)" : "");
+        /* Scripts may rely on the released error of `JOIN host:peer-port`. A member that is dead or
+         * leaves is not what the caller asks for. */
+        bool released = !clients && c->argc == 2 && call_arg_is(c, 0, "join");
+        if (released || m->state == RING_LEAVING || m->state == RING_REMOVING ||
+            cluster_look_how(view, m->id) == CLUSTER_DEAD)
+            reply_error(c, "ERR the node at %s is a member already: %s%s", address,
+                        cluster_look_name(view, m->id),
+                        clients ? " (this is its port for clients)" : "");
+        else
+            reply_joined(c, view, address);
         return;
     }
     cluster_seek(c->shard, slice_str(address));
     join_wait(c, address);
+}
+
+/* JOIN host:port | host port */
+void cmd_join(struct call *c)
+{
+    BUFFER_AUTO struct buffer address = {0};
+    if (c->argc == 2)
+        join(c, call_arg(c, 1));
+    else if (c->argc == 3 && cluster_arg_address(c, 1, 2, &address))
+        join(c, buffer_slice(&address));
+    else
+        reply_arity_error(c);
+}
+
+/* CLUSTER MEET host port [bus-port] */
+void cmd_cluster_meet(struct call *c)
+{
+    BUFFER_AUTO struct buffer address = {0};
+    if (c->argc > 5)
+        reply_arity_error(c);
+    else if (cluster_arg_address(c, 2, c->argc - 1, &address))
+        join(c, buffer_slice(&address));
+    else
+        reply_error(c, "ERR the port must be a number: CLUSTER MEET host port");
 }
 
 void cmd_cluster_found(struct call *c)

@@ -487,7 +487,6 @@ void cmd_cluster_not_here(struct call *c)
     static const struct {
         const char *sub, *instead;
     } texts[] = {
-        {"meet", "JOIN host:port, the port of a node's peers"},
         {"forget", "LEAVE node, or CLUSTER REMOVE node for one that is dead"},
         {"reset", "LEAVE; a node comes back into a cluster with an empty data directory"},
         {"failover", "CLUSTER TRANSFER; when a leader dies another takes over by itself"},

@@ -311,10 +311,11 @@ static void tell_alone(struct gossip *g)
     for (unsigned i = 0; i < g->seeds_count && len < sizeof(all); i++)
         len +=
             (size_t)snprintf(all + len, sizeof(all) - len, "%s%s", i == 0 ? "" : " ", g->seeds[i]);
-    log_event(LOG_WARNING, "nobody_answers",
-              "addresses=%s text=no node answers at the addresses to join (they take the port of a "
-              "node's peers, peer-port, not that of clients): going on trying",
-              all);
+    log_event(
+        LOG_WARNING, "nobody_answers",
+        "addresses=%s text=no node answers at the addresses to join (still trying): each must be "
+        "the client or peer port of a running Torc node, and other machines need a cluster-secret",
+        all);
 }
 
 static void meta_tell(struct gossip *g)

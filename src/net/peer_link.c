@@ -134,7 +134,9 @@ static void on_handshake(struct peer_link *link, const uint8_t *message)
     int st = handshake_step(&link->handshake, message, link->set->mac, reply, &has_reply);
     if (has_reply && !was_done)
         peer_link_send_plain(link, reply);
-    if (st < 0)
+    if (link->handshake.refusal == HANDSHAKE_REFUSED_CLIENTS)
+        peer_link_close(link, PEER_LINK_REFUSED); /* keeps the output for peer_link_follow() */
+    else if (st < 0)
         finish(link, PEER_LINK_REFUSED);
     else if (link->handshake.state == HANDSHAKE_DONE)
         take_keys(link);
@@ -422,5 +424,18 @@ int peer_link_dial(struct peer_link_set *set, const struct peer_address *address
     handshake_dial(&link->handshake, &set->self, to, nonce, hello);
     peer_link_send_plain(link, hello);
     *ret_link = link;
+    return 0;
+}
+
+int peer_link_follow(struct peer_link *old, const struct peer_address *address)
+{
+    struct peer_link *link;
+    int st = peer_link_dial(old->set, address, 0, false, NULL, &link);
+    if (st < 0)
+        return st;
+    link->referred = true;
+    link->address = old->address;
+    link->handshake.to = old->handshake.peer.node;
+    peer_link_move_packets(old, link);
     return 0;
 }

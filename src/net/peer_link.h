@@ -97,6 +97,7 @@ struct peer_link {
     uint64_t id; /* of all links ever of this set; not 0 */
     struct peer_address address;
     bool dialed, up, paused, finishing, pong_queued;
+    bool referred;           /* `address` is the client port that led to this link */
     bool held;               /* only heartbeats and votes leave */
     bool told_end;           /* the other side was told that nothing follows */
     uint64_t output_ends_us; /* since when it takes no more output, 0: it does */
@@ -121,6 +122,9 @@ void peer_link_set_init(struct peer_link_set *set);
 /* to: the node, or 0 for whoever is there. A negative status: there is no link. */
 int peer_link_dial(struct peer_link_set *set, const struct peer_address *address, uint64_t to,
                    bool tls, void *owner, struct peer_link **ret_link);
+/* From `ended` of a link that got a referral: dials `address` in its place. The new link takes over
+ * the output and the ->address of the old one, and accepts only the node that referred. */
+int peer_link_follow(struct peer_link *old, const struct peer_address *address);
 /* fd is the link's, also on failure. */
 int peer_link_accept(struct peer_link_set *set, int fd, const struct peer_address *address,
                      struct peer_link **ret_link);

@@ -117,6 +117,19 @@ void peer_link_send_empty(struct peer_link *link, enum sealed_kind kind)
     enqueue(link, peer_out_make(0, kind, slice_make(NULL, 0)));
 }
 
+void peer_link_move_packets(struct peer_link *from, struct peer_link *to)
+{
+    while (from->head != NULL) {
+        struct peer_out *out = from->head;
+        from->head = out->behind;
+        out->behind = NULL;
+        if (out->kind == SEALED_MEMBER && !out->sealed)
+            enqueue(to, out);
+        else
+            peer_out_free(out);
+    }
+}
+
 /* What may leave now: all of a queue that stands, but no record before the link does. */
 static int gather(struct peer_link *link)
 {

@@ -20,4 +20,6 @@ void peer_link_send_plain(struct peer_link *link, const uint8_t message[HANDSHAK
 void peer_link_send_empty(struct peer_link *link, enum sealed_kind kind);
 /* What would be sealed next is not sent any more; what is under way is. */
 void peer_link_drop_unsealed(struct peer_link *link);
+/* Member packets that wait for the handshake of `from`, which has ended. */
+void peer_link_move_packets(struct peer_link *from, struct peer_link *to);
 void peer_link_sent(struct loop_socket *socket, ssize_t result); /* the socket's callback */

@@ -514,6 +514,7 @@ static int start(struct peers *p, char error[PEERS_ERROR_BYTES])
                  p->options.addresses);
         return ST_INVALID;
     }
+    peers_referral_make(p);
     int err = thread_start(&p->thread, body, p);
     p->started = err == 0;
     if (err != 0)

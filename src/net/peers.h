@@ -127,6 +127,9 @@ const struct datagram_mac *peers_datagram_mac(const struct peers *p);
 unsigned peers_port(const struct peers *p);
 /* Whether who dials this address comes to these peers themselves. */
 bool peers_at(const struct peers *p, const struct peer_address *address);
+/* For client ports, on any thread. true: `first`, the first bytes from `fd`, were another node's
+ * hello. It was referred to the peer port, and the caller closes the connection. p may be NULL. */
+bool peers_refer(const struct peers *p, int fd, struct slice first);
 void peers_first_address(const struct peers *p, struct peer_address *ret_address); /* listened on */
 struct loop *peers_loop(struct peers *p); /* for timers, on its thread */
 /* Whether this process of the node runs: its link stands, and something came over it lately. On the

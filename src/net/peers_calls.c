@@ -4,7 +4,13 @@
  *
  * The node there may be known by another address: `join` may have a second name of it, or that of a
  * load balancer. So such a link stands beside those for data, and replaces none of them. Whom an
- * address led to is not remembered: behind a load balancer the next call may find another node. */
+ * address led to is not remembered: behind a load balancer the next call may find another node.
+ *
+ * The address may be a client port, which refers the caller to the peer port. A referral has no
+ * proof, and needs none: it is followed once, with a new handshake, and to a host that may be
+ * dialed anyway. */
+#include <stdio.h>
+
 #include "base/status.h"
 #include "net/peers_private.h"
 
@@ -47,4 +53,50 @@ void peers_called(struct peer *peer, struct peer_link *link)
         peer_link_close(peer->call, PEER_LINK_REPLACED);
     }
     peer->call = link;
+}
+
+/* --- referrals --- */
+
+static void format_at(const struct peer_address *host, unsigned port,
+                      char out[HANDSHAKE_ADDRESS_BYTES])
+{
+    char text[PEER_ADDRESS_TEXT_BYTES];
+    peer_address_host(host, text);
+    snprintf(out, HANDSHAKE_ADDRESS_BYTES,
+             host->at.ss_family == AF_INET6 ? "[%.46s]:%u" : "%.46s:%u", text, port);
+}
+
+void peers_referral_make(struct peers *p)
+{
+    struct peer_address own;
+    char text[HANDSHAKE_ADDRESS_BYTES];
+    peers_first_address(p, &own);
+    format_at(&own, p->port, text);
+    handshake_referral(&p->options.self, text, p->referral);
+}
+
+bool peers_refer(const struct peers *p, int fd, struct slice first)
+{
+    if (p == NULL || !handshake_is_hello(first))
+        return false;
+    /* If it fails, the other node calls again. */
+    (void)send(fd, p->referral, sizeof(p->referral), MSG_NOSIGNAL | MSG_DONTWAIT);
+    return true;
+}
+
+bool peers_call_follow(struct peers *p, struct peer_link *link)
+{
+    struct peer_address to;
+    if (!link->dialed || !handshake_for_anyone(&link->handshake) || link->referred || p->stopped ||
+        peer_address_parse(slice_str(link->handshake.referred), &to) < 0)
+        return false;
+    /* Another machine's loopback is not this one's. */
+    if (peer_address_wildcard(&to) ||
+        (peer_address_loopback(&to) && !peer_address_loopback(&link->address))) {
+        char text[HANDSHAKE_ADDRESS_BYTES];
+        format_at(&link->address, peer_address_port(&to), text);
+        if (peer_address_parse(slice_str(text), &to) < 0)
+            return false;
+    }
+    return peers_reachable(p, &to) && peer_link_follow(link, &to) == 0;
 }

@@ -474,6 +474,8 @@ static void on_ended(struct peer_link *link, enum peer_link_end end)
     p->counters.lost_timeout += end == PEER_LINK_TIMEOUT;
     p->counters.lost_garbage += end == PEER_LINK_GARBAGE;
     p->pending -= !link->dialed && !link->up;
+    if (peers_call_follow(p, link))
+        return;
     if (end == PEER_LINK_REFUSED)
         told_refused(p, link, peer);
     if (peer == NULL) {

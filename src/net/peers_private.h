@@ -64,7 +64,8 @@ struct peers {
     struct loop_listener listeners[PEERS_ADDRESSES_MAX];
     struct peers_udp udp[PEERS_ADDRESSES_MAX];
     unsigned sockets, port;
-    uint8_t *datagrams; /* where they are received */
+    uint8_t referral[HANDSHAKE_BYTES]; /* constant after the start */
+    uint8_t *datagrams;                /* where they are received */
 
     /* Of all but what any thread may touch. The peers' thread has it while it is awake; a shard's
      * may take it to send. */
@@ -112,6 +113,9 @@ const char *peers_name(const struct peers *p, uint64_t node, char to[CLUSTER_NAM
 /* To whoever is at the address. NULL: there can be none. */
 struct peer_link *peers_call(struct peers *p, const struct peer_address *address);
 bool peers_call_unused(const struct peers *p, const struct peer_link *link);
+void peers_referral_make(struct peers *p);
+/* The link has ended. true: with a referral, which is followed. */
+bool peers_call_follow(struct peers *p, struct peer_link *link);
 /* An accepted one stands. */
 void peers_called(struct peer *peer, struct peer_link *link);
 

@@ -300,6 +300,9 @@ static ssize_t receive_first(struct tls_socket *s, void *data, size_t len)
     if (n <= 0)
         return n;
     if (*(const uint8_t *)data != TLS_FIRST_BYTE) {
+        if (s->port->answers != NULL &&
+            s->port->answers(s->port, s->socket->fd, slice_make(data, (size_t)n)))
+            return -ECONNABORTED;
         if (s->refusal != NULL)
             return refuse_plain(s);
         step_aside(s);

@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "base/list.h"
+#include "base/slice.h"
 #include "base/work.h"
 #include "net/loop.h"
 #include "tls/tls_context.h"
@@ -44,6 +45,9 @@ struct tls_port {
     struct loop *loop;
     struct work_queue *work; /* NULL: handshakes run on the loop's thread */
     tls_port_told *told;
+    /* Sees the first bytes of a plain connection. true: it has answered them, and the connection
+     * ends without an event. May be NULL. */
+    bool (*answers)(struct tls_port *port, int fd, struct slice first);
     unsigned shakes_max;
     /* its own */
     struct list_head shakes; /* the oldest first */

@@ -14,7 +14,7 @@ static const struct {
     {"id name node node-name", CONFIG_INDEX_node_id},
     {"addr host listen listen-addr listen-address", CONFIG_INDEX_address},
     {"p client-port", CONFIG_INDEX_port},
-    {"seed seed-nodes seed-node nodes peer", CONFIG_INDEX_join},
+    {"seed seed-nodes seed-node nodes peer primary", CONFIG_INDEX_join},
     {"db-path dbpath db-dir data datadir data-path storage-dir", CONFIG_INDEX_data_dir},
     {"raft-port gossip-port", CONFIG_INDEX_peer_port},
     {"raft-addr raft-address peer-addr gossip-addr", CONFIG_INDEX_peer_address},
@@ -258,10 +258,28 @@ int config_flags_path(int argc, char **argv, const char **inout_path,
     return 0;
 }
 
+/* --role, as primary-backup stores have it. All members are equal here, so it only says whether the
+ * node joins another one. */
+static int check_role(const struct settings *s, const char *role, char error[CONFIG_ERROR_BYTES])
+{
+    bool backup = role != NULL && strcmp(role, "backup") == 0, joins = s->join[0] != '\0';
+    if (!backup && (role == NULL || strcmp(role, "primary") != 0))
+        config_error(error, "flag --role: must be primary or backup");
+    else if (backup && !joins)
+        config_error(error, "flag --role: a backup needs --primary HOST:PORT");
+    else if (!backup && joins)
+        config_error(error, "flag --role: a primary joins no other node: leave out --role, or "
+                            "--primary, --peers and --join");
+    else
+        return 0;
+    return ST_INVALID;
+}
+
 int config_flags_parse(struct settings *s, int argc, char **argv, struct config_request *request,
                        char error[CONFIG_ERROR_BYTES])
 {
     int st = 0;
+    struct flag role = {0};
     for (struct arguments a = {argv, argc, 1, false}; st == 0 && a.at < argc; a.at++) {
         if (!is_flag(argv[a.at])) {
             st = parse_word(s, &a, error);
@@ -271,8 +289,11 @@ int config_flags_parse(struct settings *s, int argc, char **argv, struct config_
         a.after_secret = false;
         if (is_config(&flag))
             a.at += flag.value == NULL;
+        else if (flag_is(&flag, "role"))
+            role = (struct flag){.name = flag.name,
+                                 .value = flag.value != NULL ? flag.value : take_value(&a, false)};
         else if (!parse_request(&flag, request))
             st = parse_setting(s, &a, &flag, error);
     }
-    return st;
+    return st == 0 && role.name.len > 0 ? check_role(s, role.value, error) : st;
 }

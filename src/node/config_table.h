@@ -80,8 +80,8 @@
     X(MILLIS, peer_timeout, "peer-timeout", NULL, "10000", 3000, 600000, NULL, START,              \
       "close a link to another node that has read or answered nothing for this long")              \
     X(TEXT, join, "join", NULL, "", 0, 2000, NULL, START,                                          \
-      "other nodes of the cluster to join, as host:port with their peer-port, separated by "       \
-      "commas or spaces; with expect: of the cluster to bootstrap; also spelled seeds, peers")     \
+      "nodes to join, as host:port (client or peer port), separated by commas or spaces; with "    \
+      "expect or this node's client address: the nodes to bootstrap; also spelled seeds, peers")   \
     X(INT, expect, "expect", NULL, "0", 0, 64, NULL, START,                                        \
       "for new nodes: bootstrap a cluster when exactly this many nodes with this setting have "    \
       "found one another (at most 5); 0: join an existing cluster, or run standalone")             \

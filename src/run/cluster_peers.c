@@ -20,7 +20,6 @@
 #include "run/server_private.h"
 
 #define DEFAULT_PORT 7401
-#define JOIN_SPACE   ", \t"
 
 /* --- addresses --- */
 
@@ -56,26 +55,21 @@ static void on_found(void *ctx, const char *name, const struct peer_address *add
     peer_address_format(address, text);
     peer_address_learn_link(address);
     enum cluster_own own = cluster_peers_own(p, slice_str(text));
-    if (own == CLUSTER_OWN_CLIENTS)
+    const char *rest = p->server->settings->join;
+    unsigned listed = 0;
+    for (struct slice entry; peer_list_next(&rest, &entry);)
+        listed++;
+    if (own == CLUSTER_OWN_CLIENTS && listed == 1)
         log_event(LOG_WARNING, "join_clients_port",
                   "address=%s text=this is the port of this node's clients: join takes that of "
-                  "another node's peers",
+                  "another node's peers or clients",
                   text);
-    else if (own == CLUSTER_OWN_PEERS)
+    else if (own != CLUSTER_OWN_NOT)
         log_event(LOG_INFO, "own_address", "address=%s name=%s", text, name);
     else
         gossip_join(p->gossip, text, asked ? GOSSIP_SEED_AWAITED : GOSSIP_SEED_KEPT);
     if (asked)
         tell_sought(p, name[0] != '\0' ? name : text, text);
-}
-
-/* The next address of a list. */
-static bool address_next(const char **at, struct slice *ret_address)
-{
-    *at += strspn(*at, JOIN_SPACE);
-    *ret_address = slice_make(*at, strcspn(*at, JOIN_SPACE));
-    *at += ret_address->len;
-    return ret_address->len > 0;
 }
 
 /* Those that are numbers; a name may be known later than we start. */
@@ -85,7 +79,7 @@ static int join_check(const struct cluster_peers *p, char error[CONFIG_ERROR_BYT
     struct peer_address address;
     struct slice text;
     unsigned others = 0;
-    for (const char *at = s->join; address_next(&at, &text);) {
+    for (const char *at = s->join; peer_list_next(&at, &text);) {
         if (peer_address_valid(text) < 0) {
             snprintf(error, CONFIG_ERROR_BYTES,
                      "join: '%.*s' is not an address: it should be host:port, as 10.0.0.3:7401",
@@ -123,7 +117,7 @@ static bool first_seed(const struct server *server, struct peer_address *ret_add
 {
     struct seed seed = {0};
     struct slice text;
-    for (const char *at = server->settings->join; address_next(&at, &text);)
+    for (const char *at = server->settings->join; peer_list_next(&at, &text);)
         take_seed(&seed, text);
     if (!seed.found && server->dir.anew == 0)
         known_peers_read(server->dir.disk, take_known, &seed);
@@ -188,7 +182,7 @@ void cluster_peers_begin(struct cluster_peers *p)
     if (p->server->shared.count == 1)
         peers_host(p->peers, p->server->shared.threads[0]->loop);
     gossip_begin(p->gossip, p->peers, address);
-    for (const char *at = p->server->settings->join; address_next(&at, &text);)
+    for (const char *at = p->server->settings->join; peer_list_next(&at, &text);)
         cluster_peers_seek(p, text, false);
     log_event(LOG_NOTICE, "peers", "address=%s node=%016" PRIx64, address,
               p->server->dir.identity.node_id);
@@ -272,8 +266,7 @@ enum cluster_own cluster_peers_own(const struct cluster_peers *p, struct slice t
         return CLUSTER_OWN_NOT;
     if (peers_at(p->peers, &address))
         return CLUSTER_OWN_PEERS;
-    bool clients = peer_address_port(&address) == (unsigned)p->server->listeners.port;
-    return clients && peer_address_here(&address) ? CLUSTER_OWN_CLIENTS : CLUSTER_OWN_NOT;
+    return peer_list_is_own(p->server, &address) ? CLUSTER_OWN_CLIENTS : CLUSTER_OWN_NOT;
 }
 
 void cluster_peers_set(struct cluster_peers *p, uint64_t node, struct slice host, uint16_t port)

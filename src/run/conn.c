@@ -18,6 +18,7 @@
 #include "command/front.h"
 #include "command/session.h"
 #include "net/loop.h"
+#include "net/peers.h"
 #include "node/config.h"
 #include "run/shard_thread.h"
 #include "tls/tls.h"
@@ -38,7 +39,7 @@ struct conn {
     bool finishing;           /* close when all replies are sent */
     bool killed;              /* close at once */
     bool output_full;         /* the session waits for output to drain */
-    bool shown;               /* its certificate, if it has one, was looked at */
+    bool heard;               /* its first bytes have come */
     uint64_t output_bytes;    /* as counted in the metric client_output_bytes */
     bool room_made;           /* it was held back, and its session has not been told of the room */
     bool stalled;             /* the client has stopped reading */
@@ -208,18 +209,35 @@ static void on_space(struct loop_socket *socket, void **ret_data, size_t *ret_le
 static void look_at_certificate(struct conn *c)
 {
     char name[TLS_NAME_BYTES];
-    c->shown = true;
     if (settings_of(c->thread)->tls_auth_clients_user == TLS_USER_CN &&
         tls_port_peer_name(&c->socket, name))
         auth_certificate(c->session, slice_str(name));
 }
 
+/* Another node may dial this port to find the peer port, also where clients need TLS. */
+static bool refers_node(struct tls_port *port, int fd, struct slice first)
+{
+    return peers_refer(container_of(port, struct shard_thread, tls.port)->shared->peers, fd, first);
+}
+
+/* false: they are from another node, which has its answer. */
+static bool take_first_bytes(struct conn *c, size_t len)
+{
+    void *data;
+    size_t room;
+    c->heard = true;
+    if (c->socket.layer != NULL) {
+        look_at_certificate(c);
+        return true;
+    }
+    session_space(c->session, &data, &room); /* where they were received */
+    return !peers_refer(c->thread->shared->peers, c->socket.fd, slice_make(data, len));
+}
+
 static void on_received(struct loop_socket *socket, ssize_t result)
 {
     struct conn *c = container_of(socket, struct conn, socket);
-    if (unlikely(socket->layer != NULL) && !c->shown && result > 0)
-        look_at_certificate(c);
-    if (result < 0) {
+    if (result < 0 || (unlikely(!c->heard) && result > 0 && !take_first_bytes(c, (size_t)result))) {
         conn_close(c);
         return;
     }
@@ -585,9 +603,11 @@ static bool session_start(struct conn *c, int fd, const struct conn_ends *ends,
     if (loop_socket_add(c->thread->loop, &c->socket, fd, &socket_ops) < 0)
         return false;
     const struct settings *s = settings_of(c->thread);
+    c->thread->tls.port.answers = refers_node;
     if (s->tls != TLS_OFF && options.protocol == 0)
         conn_tls_accept(&c->thread->tls, &c->socket, c->thread->shared->tls, s, conn_tls_only);
     c->session = session_create(c->thread->front, &options);
+    c->heard = talk != NULL && talk->input.len > 0;
     if (talk != NULL)
         feed(c->session, talk->input);
     return true;

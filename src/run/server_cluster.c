@@ -262,6 +262,8 @@ int server_cluster_open(struct server *server, char error[CONFIG_ERROR_BYTES])
     __atomic_store_n(&server->cluster, sc, __ATOMIC_RELEASE);
     int st = promise_read(sc, error);
     if (st == 0)
+        st = peer_list_read(server, &server->peer_list, error);
+    if (st == 0)
         st = server_founding(server, sc->promise.len > 0, &sc->founding, error);
     if (st == 0)
         st = cluster_peers_open(server, &sc->peers, error);

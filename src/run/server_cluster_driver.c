@@ -8,6 +8,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "cluster/cluster_tolerance.h"
 #include "host/known_peers.h"
 #include "net/peer_address.h"
 #include "ring/tokens.h"
@@ -99,6 +100,9 @@ static void tell_members(struct server_cluster *sc, const struct cluster_view *v
     log_event(LOG_NOTICE, sc->told_members == 0 ? "cluster_entered" : "cluster_members",
               "cluster=%016" PRIx64 " epoch=%" PRIu64 " members=%u self=%s", cluster,
               cluster_state_epoch(view->state), count, self ? "yes" : "not yet");
+    /* The log of a larger cluster passes through two members, too. */
+    if (count == 2 && self && (sc->told_members > 2 || view->peer_count == 2))
+        log_event(LOG_NOTICE, "two_nodes", "text=%s", CLUSTER_TWO_NODES_TEXT);
     sc->told_members = count;
 }
 
@@ -198,7 +202,8 @@ int server_cluster_driver_open(struct server_cluster *sc, char error[CONFIG_ERRO
         .version_max = wire_versions.own,
         .features =
             wire_versions.features | (s->peer_tls != TLS_OFF ? UINT64_C(1) << WIRE_FEATURE_TLS : 0),
-        .expect = (unsigned)s->expect,
+        .expect = server->peer_list.expect,
+        .list_hash = server->peer_list.hash,
         .founding = sc->founding,
         .join = s->join[0] != '\0',
         .join_at = s->join,

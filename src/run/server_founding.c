@@ -25,7 +25,7 @@ int server_founding(const struct server *server, bool promised, struct cluster_f
                  CLUSTER_VOTERS_MAX, (unsigned)s->expect, CLUSTER_VOTERS_MAX);
         return ST_INVALID;
     }
-    if (asks && s->expect < 2 && !promised && datadir_cluster(&server->dir) == 0) {
+    if (asks && server->peer_list.expect < 2 && !promised && datadir_cluster(&server->dir) == 0) {
         snprintf(error, CONFIG_ERROR_BYTES,
                  "%s is for empty nodes that bootstrap a cluster together: it needs expect and "
                  "join. A standalone node has strong keyspaces with one replica, and one that "

@@ -14,6 +14,7 @@
 #include "net/listener.h"
 #include "node/config.h"
 #include "node/node.h"
+#include "run/peer_list.h"
 #include "run/server_cluster.h"
 #include "run/server_room.h"
 #include "run/shard_thread.h"
@@ -38,7 +39,8 @@ struct server {
     struct datadir dir;
     struct tier_alarm alarm;
     struct server_room room;
-    struct server_watch *watch;     /* NULL: memory only, or not yet serving */
+    struct server_watch *watch; /* NULL: memory only, or not yet serving */
+    struct peer_list peer_list;
     struct server_cluster *cluster; /* NULL: memory only; atomic for the cold tier's threads */
     struct http *http;              /* run/server_http.h; NULL: http-address is empty */
     struct http_login *logins;      /* with it, as is: */

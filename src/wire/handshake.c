@@ -12,6 +12,8 @@
  *     48 32 bytes nonce  zero in a refusal
  *     80 16 bytes proof  zero in a hello and a refusal
  *
+ * A referral has "host:port", padded with zeros, from byte 32 on, and no cluster.
+ *
  * All versions keep the length and the first eight bytes: so each can tell a version that it does
  * not speak, and say so.
  *
@@ -32,6 +34,7 @@
 #define MAGIC        0x4c524f54u /* "TORL" */
 #define PROVED_BYTES 80
 #define LABEL_BYTES  16
+#define ADDRESS_AT   (HANDSHAKE_BYTES - HANDSHAKE_ADDRESS_BYTES)
 
 _Static_assert(PROVED_BYTES + DATAGRAM_MAC_BYTES == HANDSHAKE_BYTES, "the proof is the rest");
 _Static_assert(HANDSHAKE_KEY_BYTES == 2 * DATAGRAM_MAC_BYTES, "a key is made of two tags");
@@ -104,6 +107,21 @@ int handshake_check(struct slice bytes)
     if (n > 0 && memcmp(bytes.data, magic, n) != 0)
         return ST_PROTOCOL;
     return bytes.len < HANDSHAKE_BYTES ? ST_AGAIN : 0;
+}
+
+bool handshake_is_hello(struct slice bytes)
+{
+    return bytes.len == HANDSHAKE_BYTES && handshake_check(bytes) == 0 && bytes.data[6] == HELLO;
+}
+
+void handshake_referral(const struct handshake_id *self, const char *address,
+                        uint8_t ret_message[HANDSHAKE_BYTES])
+{
+    struct handshake_id shown = {.version = self->version, .node = self->node};
+    CHECK(strlen(address) < HANDSHAKE_ADDRESS_BYTES);
+    encode(ret_message, REFUSAL, &shown, 0, NULL);
+    ret_message[7] = HANDSHAKE_REFUSED_CLIENTS;
+    memcpy(ret_message + ADDRESS_AT, address, strlen(address) + 1);
 }
 
 /* --- proofs and keys --- */
@@ -282,6 +300,8 @@ int handshake_step(struct handshake *h, const uint8_t message[HANDSHAKE_BYTES],
         h->refusal = message[7] > 0 && message[7] < HANDSHAKE_REFUSALS
                          ? (enum handshake_refusal)message[7]
                          : HANDSHAKE_REFUSED_MALFORMED;
+        if (h->refusal == HANDSHAKE_REFUSED_CLIENTS)
+            memcpy(h->referred, message + ADDRESS_AT, HANDSHAKE_ADDRESS_BYTES - 1);
         *ret_has_reply = false;
         return ST_DENIED;
     }

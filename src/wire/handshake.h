@@ -5,7 +5,8 @@
  *     dialer  <-- answer ----  acceptor    the same, and a proof over both
  *     dialer  --- proof ---->  acceptor    a proof over both and the answer's proof
  *
- * or, from either side, a refusal that says why.
+ * or, from either side, a refusal that says why. A client port answers a hello with a referral: a
+ * refusal that has the address of the node's peer port.
  *
  * Guarantees, when HANDSHAKE_DONE is reached
  * - Whoever is there has the cluster's secret, is in this handshake now (both nonces are under both
@@ -25,10 +26,11 @@
 
 #include "wire/datagram.h"
 
-#define HANDSHAKE_BYTES       96 /* of each message */
-#define HANDSHAKE_NONCE_BYTES 32
-#define HANDSHAKE_KEY_BYTES   32
-#define HANDSHAKE_TLS_BYTES   32
+#define HANDSHAKE_BYTES         96 /* of each message */
+#define HANDSHAKE_NONCE_BYTES   32
+#define HANDSHAKE_KEY_BYTES     32
+#define HANDSHAKE_TLS_BYTES     32
+#define HANDSHAKE_ADDRESS_BYTES 64 /* with its terminator */
 
 #define HANDSHAKE_REFUSAL_TABLE(X)                                                             \
     X(NONE, "none", "not refused")                                                             \
@@ -40,7 +42,8 @@
     X(DESTINATION, "destination", "another node than expected is at this address")             \
     X(SECRET, "secret", "the cluster secrets differ")                                          \
     X(BOOT, "boot", "a later incarnation of the node, or a copy of it, has connected already") \
-    X(BUSY, "busy", "too many links")
+    X(BUSY, "busy", "too many links")                                                          \
+    X(CLIENTS, "clients", "this is a client port: name the node's peer port")
 
 enum handshake_refusal {
 #define X(NAME, name, text) HANDSHAKE_REFUSED_##NAME,
@@ -70,11 +73,12 @@ enum handshake_state {
 
 struct handshake {
     enum handshake_state state;
-    enum handshake_refusal refusal; /* when refused */
-    bool refused_by_peer;           /* it is the other who refused */
-    struct handshake_id self, peer; /* the peer's is unproved until it is done */
-    uint64_t to;                    /* whom the dialer wants, 0: whoever is there */
-    uint16_t version;               /* that both speak, when done */
+    enum handshake_refusal refusal;         /* when refused */
+    bool refused_by_peer;                   /* it is the other who refused */
+    char referred[HANDSHAKE_ADDRESS_BYTES]; /* with HANDSHAKE_REFUSED_CLIENTS; unproved */
+    struct handshake_id self, peer;         /* the peer's is unproved until it is done */
+    uint64_t to;                            /* whom the dialer wants, 0: whoever is there */
+    uint16_t version;                       /* that both speak, when done */
     uint8_t nonce[HANDSHAKE_NONCE_BYTES];
     bool tls; /* below it; set before the first step, with: */
     uint8_t tls_value[HANDSHAKE_TLS_BYTES];
@@ -104,3 +108,8 @@ bool handshake_for_anyone(const struct handshake *h);
 /* Refuses for a reason of the caller's (BUSY, BOOT), whatever the state. */
 void handshake_refuse(struct handshake *h, enum handshake_refusal why,
                       uint8_t ret_message[HANDSHAKE_BYTES]);
+
+/* Whether the bytes are exactly one hello, of any version. */
+bool handshake_is_hello(struct slice bytes);
+void handshake_referral(const struct handshake_id *self, const char *address,
+                        uint8_t ret_message[HANDSHAKE_BYTES]);

@@ -100,9 +100,13 @@ static void test_join(void **state)
     expect_begin((const char *)client->out.data, "+OK: the cluster has 4 members\r\n");
     expect_in("JOIN 10.0.0.1:7421", "-ERR the node at 10.0.0.1:7421 is a member already: n3\r\n");
     expect_in("JOIN localhost:7421", "-ERR the node at localhost:7421 is a member already: n3\r\n");
-    expect_in("JOIN 10.0.0.1:7420",
-              "-ERR the node at 10.0.0.1:7420 is a member already: n3 (this is "
-              "its port for clients)\r\n");
+    expect_in("JOIN 10.0.0.1:7420", "+OK: the cluster has 4 members\r\n");
+    expect_in("JOIN 10.0.0.1 7421", "+OK: the cluster has 4 members\r\n");
+    expect_in("ADD_BACKUP 10.0.0.1:7421", "+OK: the cluster has 4 members\r\n");
+    expect_in("CLUSTER MEET 10.0.0.1 7420", "+OK\r\n");
+    expect_in("CLUSTER MEET 10.0.0.1 x", "-ERR the port must be a number");
+    expect_in("JOIN a b", "-ERR wrong number of arguments");
+    expect_in("JOIN a 65536", "-ERR an address is host:port");
     expect_in("JOIN 10.0.0.1:7401", "-ERR 10.0.0.1:7401 is this node's own address: JOIN takes");
     expect_in("JOIN localhost:7401", "-ERR localhost:7401 is this node's own address: JOIN takes");
     expect_in("JOIN 10.0.0.1:7400",
@@ -112,6 +116,7 @@ static void test_join(void **state)
     assert_string_equal(fake_log.sought, "node4:7401");
     expect_join("JOIN [::1]:7411", 4000000, "-ERR no node");
     assert_string_equal(fake_log.sought, "[::1]:7411");
+    expect_join("JOIN ::1 7412", 4000000, "-ERR no node answers at [::1]:7412");
     expect_join("JOIN [::1]", 4000000, "-ERR no node");
     assert_string_equal(fake_log.sought, "[::1]:7401");
     static const char *const wrong[] = {":7401", "a:",     "a:0", "a:65536",     "a:b",     "::1",
@@ -203,6 +208,10 @@ static void test_leave_and_keep(void **state)
                 "+OK\r\n-NOTSAFE without node n2 keyspace 0 has 1 instead of 3 replicas, and "
                 "survives the loss of 0: LEAVE n2 FORCE makes it leave anyway\r\n");
     fake_expect(client, "CLUSTER KEEP n3\r\n", "+OK\r\n");
+    expect_in("LEAVE 10.0.0.1 7420", "-NOTSAFE without node n3");
+    expect_in("LEAVE 10.0.0.2 7420", "-ERR no member of the cluster is called '10.0.0.2:7420'");
+    fake_expect(client, "LEAVE 10.0.0.1 7420 FORCE\r\nCLUSTER KEEP 10.0.0.1:7421\r\n",
+                "+OK\r\n+OK\r\n");
     fake_expect(client, "MULTI\r\nLEAVE\r\nDISCARD\r\n",
                 "+OK\r\n-ERR Command not allowed inside a transaction\r\n+OK\r\n");
 }

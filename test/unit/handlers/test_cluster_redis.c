@@ -333,8 +333,7 @@ static void test_client_leaves_between_looks(void **state)
 
 static void test_not_here(void **state)
 {
-    fake_expect(client, "CLUSTER MEET 10.0.0.1 7400\r\nCLUSTER addslots 1 2\r\n",
-                "-ERR Torc has no CLUSTER MEET. Use JOIN host:port, the port of a node's peers\r\n"
+    fake_expect(client, "CLUSTER addslots 1 2\r\n",
                 "-ERR Torc has no CLUSTER addslots. Use CLUSTER WEIGHT: partitions are placed by "
                 "themselves\r\n");
     static const char *const subs[] = {"FORGET x",           "RESET x",    "FAILOVER x",
