@@ -19,6 +19,7 @@
 #include "route/backup_images.h"
 #include "route/lane.h"
 #include "route/lane_txn.h"
+#include "route/long_replies.h"
 #include "route/pubsub_backlog.h"
 #include "route/pubsub_idle.h"
 #include "route/pubsub_nodes.h"
@@ -95,6 +96,7 @@ static void on_sweep(struct env_timer *timer)
         if (f->shard->id == 0)
             sentinel_announce(f, &r->sentinel_last);
     }
+    long_replies_trim(r->long_replies, now_us);
     env->ops->timer(env, &r->sweep_timer, timing_next_us(now_us, REACH_TXN_SWEEP_US));
 }
 
@@ -147,6 +149,7 @@ static struct reach *reach_create(struct front *f)
     r->peers = map64_create(f->node->hash_seed);
     r->lanes = map64_create(f->node->hash_seed);
     r->lane_txns = map64_create(f->node->hash_seed);
+    r->long_replies = long_replies_create(f->node->hash_seed);
     CHECK(machine_create(f->shard, &r->machine) == 0);
     /* Above all ids of earlier lives: fewer rpcs than stamps are made in a millisecond. */
     r->rpc_last = hlc_now(&f->shard->hlc, f->shard->now_ms);
@@ -198,6 +201,7 @@ void reach_free(struct front *f)
     map64_free(r->peers);
     map64_free(r->rpcs);
     map64_free(r->waits_by_client);
+    long_replies_free(r->long_replies);
     machine_free(r->machine);
     cluster_view_unref(r->view);
     free(r->recent);

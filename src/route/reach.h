@@ -138,6 +138,7 @@ struct reach {
     struct sweep *sweep;      /* txn_push.c's */
     struct retire *retire;    /* retire.c's */
     struct list_head stills;  /* serve_backup.c's: leaders of this shard that stand still */
+    struct long_replies *long_replies;
     struct lane_advice advice[NODE_SPACES]; /* by database */
     struct sentinel_address sentinel_last;  /* of the first shard: sentinel_announce() */
     struct env_timer sweep_timer;

@@ -60,7 +60,7 @@ static void item_done(struct route *r, struct route_item *i, uint64_t asked, str
         route_item_end(r, i, ROUTE_UNCERTAIN); /* an earlier copy may have been carried out */
         return;
     }
-    /* The partition has not kept the reply, so only the first answer can bring it. */
+    /* The leader does not have the reply, so only the first answer can bring it. */
     if (unlikely(i->first != NULL) && blocking_number_lost(result)) {
         i->part = i->first;
         i->first = NULL;
@@ -96,7 +96,7 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
                      enum serve_outcome outcome, uint64_t leader, struct slice result)
 {
     struct route_item *i = route_item_of(r, part->items[n]);
-    /* A partition keeps no long reply, so the repeat can't bring it. A short one is left to the
+    /* A partition keeps no long reply, so the repeat may not bring it. A short one is left to the
      * repeat: a first try that found nothing is not remembered, and its repeat may pop. */
     if (unlikely(i->first == part)) {
         i->first = NULL;

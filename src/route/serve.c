@@ -8,6 +8,7 @@
 #include "command/fetch.h"
 #include "command/machine_private.h"
 #include "group/groups.h"
+#include "route/long_replies.h"
 #include "route/serve_backup.h"
 #include "route/serve_private.h"
 #include "route/serve_quorum.h"
@@ -19,6 +20,8 @@ static const struct machine_txn nobody;
 
 void serve_end(struct serve_item *i, enum serve_outcome outcome)
 {
+    if (serve_in_lane(i) && i->request.write && outcome == SERVE_DONE)
+        long_replies_settle(i->batch->front->reach->long_replies, i);
     if (unlikely(i->scans))
         serve_part(i)->scans--;
     if (i->quorum != NULL)

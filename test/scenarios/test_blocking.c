@@ -2,7 +2,10 @@
  * A story returns what went wrong, so that test_planted can see it fail. */
 #include "base/planted.h"
 #include "command/front_state.h"
+#include "command/session_state.h"
 #include "reach_rig.h"
+#include "route/long_replies.h"
+#include "route/reach.h"
 #include "support/skip.h"
 
 #define POPPED(element) "*2\r\n$1\r\na\r\n$1\r\n" element "\r\n"
@@ -232,12 +235,13 @@ static const char *answer_to_move_is_lost(void)
 }
 
 /* The link to the leader breaks at any moment of a try, and all nodes stay up. */
-static const char *link_breaks(const char *pop, const char *reply, uint64_t until_us)
+static const char *link_breaks(const char *push, const char *pop, const char *reply,
+                               uint64_t until_us)
 {
     struct client *worker = at(follower), *other = at(third);
     WANT(lead_at(leader, "b"));
     for (uint64_t us = 0; us < until_us; us += until_us / 12) {
-        WANT(gets(say(other, "RPUSH a 1 2"), ":2\r\n", 1000));
+        WANT(gets(say(other, push), ":2\r\n", 1000));
         say(worker, pop);
         rig_run(&rig, us);
         net_block(rig.net, leader, follower);
@@ -252,12 +256,47 @@ static const char *link_breaks(const char *pop, const char *reply, uint64_t unti
 
 static const char *link_breaks_under_pop(void)
 {
-    return link_breaks("BLPOP a 0", POPPED("1"), 3000);
+    return link_breaks("RPUSH a 1 2", "BLPOP a 0", POPPED("1"), 3000);
 }
 
 static const char *link_breaks_under_transaction(void)
 {
-    return link_breaks("BLMOVE a b LEFT LEFT 0", "$1\r\n1\r\n", 12000);
+    return link_breaks("RPUSH a 1 2", "BLMOVE a b LEFT LEFT 0", "$1\r\n1\r\n", 12000);
+}
+
+static const char *link_breaks_under_long_pop(void)
+{
+    char push[5100], reply[5100];
+    snprintf(push, sizeof(push), "RPUSH a %05000d 2", 1);
+    snprintf(reply, sizeof(reply), "*2\r\n$1\r\na\r\n$5000\r\n%05000d\r\n", 1);
+    return link_breaks(push, "BLPOP a 0", reply, 3000);
+}
+
+static const char *link_breaks_under_long_transaction(void)
+{
+    char push[5100], reply[5100];
+    snprintf(push, sizeof(push), "RPUSH a %05000d 2", 1);
+    snprintf(reply, sizeof(reply), "$5000\r\n%05000d\r\n", 1);
+    return link_breaks(push, "BLMOVE a b LEFT LEFT 0", reply, 12000);
+}
+
+/* The repeat finds no reply at the leader, so the node waits for the first answer. */
+static const char *long_reply_is_dropped(void)
+{
+    struct client *worker = at(follower), *other = at(leader);
+    char push[5100];
+    snprintf(push, sizeof(push), "RPUSH a %05000d 2", 1);
+    WANT(gets(say(other, push), ":2\r\n", 1000));
+    WANT(gets(say(worker, "LLEN a"), ":2\r\n", 1000));
+    net_clog(rig.net, leader, follower, world_now_us(rig.world) + 1000000);
+    say(worker, "BLPOP a 0");
+    rig_run(&rig, 100000);
+    struct front *f = other->session->front;
+    long_replies_trim(f->reach->long_replies, reach_due_us(f));
+    rig_run(&rig, 800000);
+    WANT(worker->out.len == 0);
+    WANT(gets(worker, "*2\r\n$1\r\na\r\n$5000\r\n", 1000));
+    return NULL;
 }
 
 /* The partition does not keep this reply. The first answer comes after the repeat's, or before. */
@@ -457,6 +496,9 @@ int main(void)
         STORY(answer_to_move_is_lost),
         STORY(link_breaks_under_pop),
         STORY(link_breaks_under_transaction),
+        STORY(link_breaks_under_long_pop),
+        STORY(link_breaks_under_long_transaction),
+        STORY(long_reply_is_dropped),
         STORY(long_answer_is_late),
         STORY(forgotten_answer_is_late),
         STORY(session_ends_before_repeat),
