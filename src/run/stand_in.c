@@ -207,7 +207,8 @@ static bool answer(const struct stand_in *s, struct client *c, const struct slic
         c->closing = true; /* libraries ask the next Sentinel then, but not after an error reply */
     } else if (!c->authenticated) {
         error(c, "NOAUTH Authentication required.");
-    } else if (slice_is_word(args[0], "PING") && argc == 1) {
+    } else if ((slice_is_word(args[0], "PING") || slice_is_word(args[0], "HEARTBEAT")) &&
+               argc == 1) {
         reply_write_status(&c->out, "PONG");
     } else if (slice_is_word(args[0], "INFO")) {
         info(s, c);
