@@ -9,6 +9,8 @@
 #include "base/first_line.h"
 #include "base/logger.h"
 #include "base/status.h"
+#include "catalog/command.h"
+#include "catalog/missing.h"
 #include "host/datadir.h"
 #include "host/file_read.h"
 #include "host/log_file.h"
@@ -140,6 +142,25 @@ static void tell_notes(const struct settings *settings)
                       notes->redis_dump);
 }
 
+/* An unknown name is an error: a mistyped one would leave its command on. */
+static int disable_commands(const struct settings *settings, char error[CONFIG_ERROR_BYTES])
+{
+    for (struct slice rest = slice_str(settings->disabled_commands); rest.len > 0;) {
+        struct slice name = slice_word(&rest);
+        const struct command *cmd = command_find(name);
+        if (cmd != NULL) {
+            command_disable(cmd);
+        } else if (name.len > 0 && missing_find(NULL, name) == NULL) {
+            snprintf(error, CONFIG_ERROR_BYTES,
+                     "disabled-commands (rename-command): there is no command '%.*s'. Correct or "
+                     "remove the name",
+                     (int)name.len, (const char *)name.data);
+            return ST_INVALID;
+        }
+    }
+    return 0;
+}
+
 static int serve(struct settings *settings)
 {
     char error[CONFIG_ERROR_BYTES] = "", no_io_uring[LOOP_PROBE_BYTES] = "";
@@ -151,7 +172,7 @@ static int serve(struct settings *settings)
         refuse_file(settings, CONFIG_INDEX_log_file, settings->log_file, st);
         return EXIT_FAILURE; /* a service is started again then */
     }
-    if (server_users_try(settings, error) < 0) {
+    if (disable_commands(settings, error) < 0 || server_users_try(settings, error) < 0) {
         log_file_tell("torcd: %s", error);
         return EXIT_USAGE;
     }

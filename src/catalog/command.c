@@ -160,6 +160,24 @@ void command_wrap(enum command_flags flag, void (*wrapper)(struct call *c))
     }
 }
 
+/* The command that `cmd` is Torc's own name for; else `cmd`. */
+static const struct command *original_of(const struct command *cmd)
+{
+    if (!(cmd->flags & CMD_OWN) || cmd->does == DO_none)
+        return cmd;
+    const struct command *first = table;
+    while (first->does != (cmd->does == DO_list ? DO_keys : cmd->does))
+        first++;
+    return first;
+}
+
+void command_disable(const struct command *cmd)
+{
+    for (unsigned i = 0; i < ROWS; i++)
+        table[i].disabled |=
+            (i >= cmd->id && i <= cmd->id + cmd->sub_count) || original_of(&table[i]) == cmd;
+}
+
 const struct command *command_find_full(struct slice name)
 {
     if (name.len == 0)

@@ -98,6 +98,7 @@ struct command {
     uint8_t group;
     uint8_t name_len;
     bool is_sub;
+    bool disabled; /* by command_disable() */
     uint16_t id;
     const char *access; /* of keys, as key specs say it: "RO ACCESS"; one a spec, | between */
     const char *since, *complexity, *summary, *syntax;
@@ -123,6 +124,16 @@ extern const unsigned command_table_len; /* subcommands included */
 void command_bind(enum command_does does, void (*handler)(struct call *c));
 /* After all are bound: `wrapper` becomes the handler of the commands that have this flag. */
 void command_wrap(enum command_flags flag, void (*wrapper)(struct call *c));
+/* Hides a command from clients and scripts, with its subcommands and Torc's own names for it (PUT
+ * for SET). Lookups still find it: a replica applies what another node has accepted. Before any
+ * thread looks at the table. */
+void command_disable(const struct command *cmd);
+
+/* What a client or a script gets of a lookup's result. */
+static inline const struct command *command_if_enabled(const struct command *cmd)
+{
+    return cmd != NULL && unlikely(cmd->disabled) ? NULL : cmd;
+}
 
 /* By name in any case; NULL: none. A container is resolved with command_sub(). */
 const struct command *command_find(struct slice name);

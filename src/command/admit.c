@@ -46,7 +46,7 @@ static void reject(struct session *s, struct call *c, const char *format, ...)
 static void reject_unknown(struct session *s, struct call *c)
 {
     struct slice name = c->argv[0];
-    const struct command *container = command_find(name);
+    const struct command *container = command_if_enabled(command_find(name));
     const struct missing *missing = missing_find(container, c->argv[container != NULL]);
     char instead[INSTEAD_BYTES] = "";
     if (missing != NULL)

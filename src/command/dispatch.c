@@ -510,6 +510,13 @@ void dispatch_held(struct session *s)
 
 /* --- the loop --- */
 
+/* At the etcd port the server itself writes the commands, so none is disabled there. */
+static const struct command *resolve(const struct session *s, const struct slice *argv, int argc)
+{
+    const struct command *cmd = command_resolve(argv, argc);
+    return likely(command_if_enabled(cmd) != NULL) || s->of_etcd_port ? cmd : NULL;
+}
+
 /* AT level command is that command, and all is done with it as without AT. */
 static void take_level(struct session *s, struct request *q)
 {
@@ -520,7 +527,7 @@ static void take_level(struct session *s, struct request *q)
     q->level = (uint8_t)level;
     q->args.first += 2;
     q->args.argc -= 2;
-    q->command = command_resolve(argv + 2, (int)q->args.argc);
+    q->command = resolve(s, argv + 2, (int)q->args.argc);
 }
 
 static void take_batch(struct session *s, int64_t commands_max)
@@ -537,7 +544,7 @@ static void take_batch(struct session *s, int64_t commands_max)
             break;
         }
         const struct slice *argv = resp_args(&s->resp, &q->args);
-        q->command = q->args.argc > 0 ? command_resolve(argv, (int)q->args.argc) : NULL;
+        q->command = q->args.argc > 0 ? resolve(s, argv, (int)q->args.argc) : NULL;
         q->key_first = q->key_count = 0;
         q->level = CLUSTER_LEVEL_DEFAULT;
         q->noted = q->inner_noted = q->shown = false;

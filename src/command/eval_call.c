@@ -87,7 +87,7 @@ static const char *not_there(const struct command *cmd, const struct call *outer
     if (away && (cmd->flags & CMD_SESSION) && !plain)
         return "ERR This command is not available in scripts of a cluster";
     if ((cmd->flags & never) || cmd->group == GROUP_CLUSTER ||
-        ((cmd->flags & CMD_OWN) && cmd->first == 0))
+        ((cmd->flags & CMD_OWN) && cmd->first == 0 && !plain))
         return "ERR This command is not available in scripts";
     return NULL;
 }
@@ -100,7 +100,7 @@ static const char *call_error(const struct eval_run *run, const struct command *
     int argc = call->argc;
     *ret_own = false;
     if (cmd == NULL) {
-        const struct command *container = command_find(call->argv[0]);
+        const struct command *container = command_if_enabled(command_find(call->argv[0]));
         const struct missing *missing = missing_find(container, call->argv[container != NULL]);
         *ret_own = missing != NULL && !missing->noscript;
         return missing != NULL && missing->noscript
@@ -282,7 +282,7 @@ static int on_call(void *context, const struct script_call *call, struct slice *
     struct eval_run *run = context;
     struct eval *e = run->eval;
     struct call *outer = run->rows->outer;
-    const struct command *cmd = command_resolve(call->argv, call->argc);
+    const struct command *cmd = command_if_enabled(command_resolve(call->argv, call->argc));
     bool own;
     const char *why = call_error(run, cmd, call, &own);
     if (call->asks_right) {

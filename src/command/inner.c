@@ -33,6 +33,10 @@ bool inner_command(struct session *s, struct call *c, int from, uint32_t flags,
     inner.argv = c->argv + from;
     inner.argc = c->argc - from;
     inner.command = inner.argc > 0 ? command_resolve(inner.argv, inner.argc) : NULL;
+    if (inner.command != NULL && inner.command->disabled && !s->of_etcd_port) {
+        reply_error(c, "ERR unknown command '%s'", inner.command->name);
+        return false;
+    }
     if (flags == (CMD_WRITE | CMD_READONLY)) /* REQ */
         flags |= CMD_SCRIPT;
     if (inner.command == NULL || inner.command->does == DO_none ||
@@ -208,7 +212,7 @@ bool inner_request(struct session *s, struct call *c, bool alone, uint64_t *ret_
 {
     int64_t number;
     struct call inner;
-    bool exec = c->argc == 3 && call_arg_is(c, 2, "EXEC");
+    bool exec = c->argc == 3 && call_arg_is(c, 2, "EXEC") && !command_find(c->argv[2])->disabled;
     if (s->multi != NULL && !exec) {
         multi_spoil(s);
         reply_error(c, "ERR inside MULTI only EXEC has a number: REQ number EXEC");

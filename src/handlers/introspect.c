@@ -11,9 +11,9 @@
 
 #define FLAG_NAMES_MAX 16
 
-static bool is_sub(const struct command *cmd)
+static bool is_listed(const struct command *cmd)
 {
-    return memchr(cmd->name, '|', cmd->name_len) != NULL;
+    return !cmd->is_sub && !cmd->disabled;
 }
 
 static struct slice name_of(const struct command *cmd)
@@ -230,7 +230,7 @@ static unsigned top_level_count(void)
 {
     unsigned count = 0;
     for (unsigned i = 0; i < command_table_len; i++)
-        count += !is_sub(&command_table[i]);
+        count += is_listed(&command_table[i]);
     return count;
 }
 
@@ -238,7 +238,7 @@ void cmd_command(struct call *c)
 {
     reply_array(c, top_level_count());
     for (unsigned i = 0; i < command_table_len; i++)
-        if (!is_sub(&command_table[i]))
+        if (is_listed(&command_table[i]))
             reply_info(c, &command_table[i]);
 }
 
@@ -255,7 +255,7 @@ void cmd_command_info(struct call *c)
     }
     reply_array(c, (uint64_t)c->argc - 2);
     for (int i = 2; i < c->argc; i++) {
-        const struct command *cmd = command_find_full(call_arg(c, i));
+        const struct command *cmd = command_if_enabled(command_find_full(call_arg(c, i)));
         if (cmd == NULL)
             reply_null(c);
         else
@@ -275,6 +275,8 @@ enum filter { FILTER_NONE, FILTER_PATTERN, FILTER_CATEGORY, FILTER_MODULE };
 static bool filter_takes(enum filter filter, struct slice with, const struct command *cmd)
 {
     int category;
+    if (cmd->disabled)
+        return false;
     switch (filter) {
     case FILTER_NONE:
         return true;
@@ -405,16 +407,16 @@ void cmd_command_docs(struct call *c)
     if (c->argc == 2) {
         reply_map(c, top_level_count());
         for (unsigned i = 0; i < command_table_len; i++)
-            if (!is_sub(&command_table[i]))
+            if (is_listed(&command_table[i]))
                 reply_docs(c, &command_table[i]);
         return;
     }
     unsigned known = 0;
     for (int i = 2; i < c->argc; i++)
-        known += command_find_full(call_arg(c, i)) != NULL;
+        known += command_if_enabled(command_find_full(call_arg(c, i))) != NULL;
     reply_map(c, known);
     for (int i = 2; i < c->argc; i++) {
-        const struct command *cmd = command_find_full(call_arg(c, i));
+        const struct command *cmd = command_if_enabled(command_find_full(call_arg(c, i)));
         if (cmd != NULL)
             reply_docs(c, cmd);
     }
@@ -425,7 +427,7 @@ void cmd_command_docs(struct call *c)
 /* The command that argv[2..] calls; replies the error and returns NULL. */
 static const struct command *called(struct call *c)
 {
-    const struct command *cmd = command_resolve(c->argv + 2, c->argc - 2);
+    const struct command *cmd = command_if_enabled(command_resolve(c->argv + 2, c->argc - 2));
     if (cmd == NULL) {
         reply_error(c, "ERR Invalid command specified");
         return NULL;

@@ -89,6 +89,7 @@ void settings_unref(struct settings *s)
     buffer_free(&s->notes.warnings);
     buffer_free(&s->notes.ignored);
     buffer_free(&s->notes.users);
+    buffer_free(&s->notes.unless_joins);
     free(s->notes.redis_dump);
     free(s->file);
     free(s);

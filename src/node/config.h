@@ -92,7 +92,8 @@ struct config_notes {
     struct buffer warnings; /* sentences, each with a terminator */
     struct buffer ignored;  /* names of Redis' directives, with spaces between them */
     struct buffer users; /* of each line `user ...`: "FILE:LINE" and the line, with terminators */
-    char *redis_dump;    /* where Redis keeps its snapshot; NULL: the file is not one of Redis */
+    struct buffer unless_joins; /* an error with a terminator, if the node has no `join` */
+    char *redis_dump; /* where Redis keeps its snapshot; NULL: the file is not one of Redis */
 };
 
 struct settings {

@@ -89,6 +89,10 @@ static int check_tls(const struct settings *s, char error[CONFIG_ERROR_BYTES])
 
 int config_check(const struct settings *s, char error[CONFIG_ERROR_BYTES])
 {
+    if (s->notes.unless_joins.len > 0 && s->join[0] == '\0') {
+        config_error(error, "%s", (const char *)s->notes.unless_joins.data);
+        return ST_INVALID;
+    }
     if (s->audit_log_required && s->audit_log_file[0] == '\0') {
         config_error(error, "audit-log-required needs audit-log-file: where the log is");
         return ST_INVALID;

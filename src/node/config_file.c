@@ -242,6 +242,8 @@ static int take_directive(struct reading *r, const char *where, const struct lin
     const struct slice *words = (const struct slice *)list.data;
     if (count < 0)
         return refuse(r, where, "a quote is not closed, or no space follows it");
+    if (count == 1 && slice_is_word(words[0], "save")) /* a template's empty value */
+        return config_redis_idle(r->s, where, words[0], slice_str(""), r->error);
     if (count < 2)
         return refuse(r, where, "expected a name and a value");
     if (slice_is_word(words[0], "include"))
@@ -303,6 +305,14 @@ int config_file_read(struct settings *s, const char *path, config_read_fn *read,
                      char error[CONFIG_ERROR_BYTES])
 {
     return read_file(&(struct reading){.s = s, .read = read, .error = error}, NULL, path);
+}
+
+int config_file_include(struct settings *s, const char *path, config_read_fn *read,
+                        char error[CONFIG_ERROR_BYTES])
+{
+    struct reading r = {.s = s, .read = read, .error = error, .in_redis = true};
+    int st = take_include(&r, "flag --include", slice_str(path));
+    return st < 0 ? st : config_redis_end(&r.redis, s, path, error);
 }
 
 int config_parse_file(struct settings *s, const char *path, struct slice text,

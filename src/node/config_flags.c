@@ -159,6 +159,17 @@ static int parse_idle(struct settings *s, struct arguments *a, const struct flag
                              error);
 }
 
+static int parse_rename(struct settings *s, struct arguments *a, const struct flag *flag,
+                        char error[CONFIG_ERROR_BYTES])
+{
+    const char *from = flag->value != NULL ? flag->value : take_value(a, true);
+    const char *to = take_value(a, true);
+    if (from == NULL || to == NULL)
+        return config_redis_rename(s, flag->where, NULL, 0, FROM_FLAG, error);
+    const struct slice names[] = {slice_str(from), slice_str(to)};
+    return config_redis_rename(s, flag->where, names, ARRAY_SIZE(names), FROM_FLAG, error);
+}
+
 static int parse_setting(struct settings *s, struct arguments *a, struct flag *flag,
                          char error[CONFIG_ERROR_BYTES])
 {
@@ -231,19 +242,26 @@ static bool is_config(const struct flag *flag)
            flag_is(flag, "config-file");
 }
 
+/* Whether the current word is a flag. Skips the value of a setting, which may be "-c". */
+static bool scan_flag(struct arguments *a, struct flag *ret_flag)
+{
+    if (!is_flag(a->argv[a->at]))
+        return false;
+    *ret_flag = flag_split(a->argv[a->at]);
+    int index = flag_setting(ret_flag);
+    if (ret_flag->value == NULL && index >= 0)
+        take_value(a, value_is_optional(index));
+    return true;
+}
+
 int config_flags_path(int argc, char **argv, const char **inout_path,
                       char error[CONFIG_ERROR_BYTES])
 {
     if (argc > 1 && is_path(argv[1]))
         *inout_path = argv[1];
     for (struct arguments a = {argv, argc, 1, false}; a.at < argc; a.at++) {
-        if (!is_flag(argv[a.at]))
-            continue;
-        struct flag flag = flag_split(argv[a.at]);
-        int index = flag_setting(&flag);
-        if (flag.value == NULL && index >= 0)
-            take_value(&a, value_is_optional(index)); /* it may be "-c" */
-        if (!is_config(&flag))
+        struct flag flag;
+        if (!scan_flag(&a, &flag) || !is_config(&flag))
             continue;
         if (is_path(argv[1])) {
             config_error(error, "%s: the first argument names a file already", flag.where);
@@ -275,6 +293,22 @@ static int check_role(const struct settings *s, const char *role, char error[CON
     return ST_INVALID;
 }
 
+int config_flags_include(struct settings *s, int argc, char **argv, config_read_fn *read,
+                         char error[CONFIG_ERROR_BYTES])
+{
+    for (struct arguments a = {argv, argc, 1, false}; a.at < argc; a.at++) {
+        struct flag flag;
+        if (!scan_flag(&a, &flag) || !flag_is(&flag, "include"))
+            continue;
+        const char *path = flag.value != NULL ? flag.value : take_value(&a, false);
+        if (path == NULL)
+            config_error(error, "%s: needs the path of a file", flag.where);
+        if (path == NULL || config_file_include(s, path, read, error) < 0)
+            return ST_INVALID;
+    }
+    return 0;
+}
+
 int config_flags_parse(struct settings *s, int argc, char **argv, struct config_request *request,
                        char error[CONFIG_ERROR_BYTES])
 {
@@ -287,11 +321,13 @@ int config_flags_parse(struct settings *s, int argc, char **argv, struct config_
         }
         struct flag flag = flag_split(argv[a.at]);
         a.after_secret = false;
-        if (is_config(&flag))
+        if (is_config(&flag) || flag_is(&flag, "include"))
             a.at += flag.value == NULL;
         else if (flag_is(&flag, "role"))
             role = (struct flag){.name = flag.name,
                                  .value = flag.value != NULL ? flag.value : take_value(&a, false)};
+        else if (flag_is(&flag, "rename-command"))
+            st = parse_rename(s, &a, &flag, error);
         else if (!parse_request(&flag, request))
             st = parse_setting(s, &a, &flag, error);
     }

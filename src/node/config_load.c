@@ -149,6 +149,24 @@ static void sync_for_etcd(struct settings *s)
                        "fsync is always");
 }
 
+/* `tls-auth-clients yes` is Redis' default, and means nothing there without TLS. */
+static void relax_unused_tls(struct settings *s)
+{
+    if (s->notes.redis_dump == NULL || s->tls != TLS_OFF || s->tls_cert_file[0] != '\0' ||
+        s->tls_ca_cert_file[0] != '\0' || s->tls_auth_clients == TLS_AUTH_NO)
+        return;
+    s->tls_auth_clients = TLS_AUTH_NO;
+    config_warn(s, "tls-auth-clients is ignored: TLS is off");
+}
+
+/* Only quorum keyspaces have these numbers. server_founding() checks that the node bootstraps. */
+static void infer_mode(struct settings *s)
+{
+    if (s->source[CONFIG_INDEX_mode] == FROM_DEFAULT && s->join[0] != '\0' &&
+        (s->read_quorum != 0 || s->write_quorum != 0))
+        s->mode = MODE_QUORUM;
+}
+
 int config_load(struct settings *s, int argc, char **argv, char **environment, config_read_fn *read,
                 struct config_request *ret_request, char error[CONFIG_ERROR_BYTES])
 {
@@ -161,9 +179,13 @@ int config_load(struct settings *s, int argc, char **argv, char **environment, c
         st = config_file_read(s, path, read, error);
     }
     if (st == 0)
+        st = config_flags_include(s, argc, argv, read, error);
+    if (st == 0)
         st = parse_environment(s, environment, error);
     if (st == 0)
         st = config_flags_parse(s, argc, argv, &request, error);
+    relax_unused_tls(s);
+    infer_mode(s);
     if (st == 0 && !request.help && !request.version && !request.markdown && !request.hash_password)
         st = config_check(s, error);
     if (st < 0)
@@ -172,7 +194,7 @@ int config_load(struct settings *s, int argc, char **argv, char **environment, c
         config_warn(s,
                     "%s has no bind: Redis would listen on all addresses, and Torc listens only on "
                     "the local ones. Add 'bind *' or 'bind 127.0.0.1'",
-                    path);
+                    *path != '\0' ? path : "--include");
     sync_for_etcd(s);
     *ret_request = request;
     return 0;

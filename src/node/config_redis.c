@@ -11,8 +11,10 @@
 
 #define REDIS_PORT "6379"
 #define REDIS_DUMP "dump.rdb"
+/* Classes of keyspace events that Torc does not publish. */
+#define REDIS_8_EVENTS "ocaSTIV"
 
-enum verdict { IGNORED, DOUBTFUL, REFUSED };
+enum verdict { IGNORED, DOUBTFUL, NEEDS_JOIN, REFUSED };
 
 #define USE_A_CLUSTER \
     "Remove the line, and give all nodes expect and join: each then serves reads and writes"
@@ -37,18 +39,15 @@ static const struct idle_row {
     {"tls-protocols", DOUBTFUL, "", "Torc offers clients TLS 1.2 and 1.3"},
     {"tls-ciphers", DOUBTFUL, "", "Torc's ciphers can't be chosen"},
     {"tls-ciphersuites", DOUBTFUL, "", "Torc's ciphers can't be chosen"},
-    {"replicaof", REFUSED, "no", "Torc follows no other server. " USE_A_CLUSTER},
-    {"slaveof", REFUSED, "no", "Torc follows no other server. " USE_A_CLUSTER},
-    {"cluster-enabled", REFUSED, "no", "Torc forms its clusters by itself. " USE_A_CLUSTER},
+    {"replicaof", NEEDS_JOIN, "no", "Torc follows no other server. " USE_A_CLUSTER},
+    {"slaveof", NEEDS_JOIN, "no", "Torc follows no other server. " USE_A_CLUSTER},
+    {"cluster-enabled", NEEDS_JOIN, "no", "Torc forms its clusters by itself. " USE_A_CLUSTER},
     {"sentinel", REFUSED, NULL,
      "this is a file of Sentinel, and each node of Torc answers for itself. Give it the file of "
      "the Redis server"},
-    {"rename-command", REFUSED, NULL,
-     "the command would stay open under its own name. Remove the line, and forbid the command by "
-     "an ACL rule, as in: user default on nopass ~* &* +@all -flushall"},
-    {"loadmodule", REFUSED, NULL,
+    {"loadmodule", DOUBTFUL, NULL,
      "Torc loads no modules. Remove the line if no program uses the module's commands"},
-    {"acl-pubsub-default", REFUSED, "resetchannels",
+    {"acl-pubsub-default", DOUBTFUL, "resetchannels",
      "a user has only the channels that its rules name. Add &* to the users, and remove the line"},
     {"tls-key-file-pass", REFUSED, "",
      "Torc reads only keys without a password. Write one with openssl pkey, and remove the line"},
@@ -78,6 +77,13 @@ static const char ignored_patterns[] =
     "hide-user-data-from-log ignore-warnings latency-tracking* locale-collate log-format "
     "log-timestamp-format lua-replicate-commands oom-score-* pidfile proc-title-template "
     "set-proc-title shutdown-on-* slowlog-entry-* supervised syslog-* "
+    /* deprecated, or hidden from CONFIG GET * */
+    "client-default-resp cluster-ping-interval debug-context enable-debug-assert "
+    "events-per-io-thread io-threads-always-active key-load-delay list-max-ziplist-* "
+    "loading-process-events-* lua-enable-* min-*-avoid-copy-* use-exit-on-panic watchdog-period "
+    "cluster-message-gossip-perc lazyexpire-* "
+    /* the modules that come with Redis 8 */
+    "bf-* cf-* search-* ts-* "
     /* connections */
     "bind-source-addr gopher-enabled io-threads-do-reads lookahead max-new-* mptcp prefetch-* "
     "rdma-* socket-mark-id tls-auto-reload-interval tls-client-* tls-dh-params-file "
@@ -105,12 +111,26 @@ static int setting_find(struct slice name)
 
 /* --- directives without an effect --- */
 
+/* "module.setting" */
+static bool is_of_module(struct slice name)
+{
+    const uint8_t *dot = name.len > 0 ? memchr(name.data, '.', name.len) : NULL;
+    size_t len = dot != NULL ? (size_t)(dot - name.data) : 0;
+    if (len == 0 || len + 1 == name.len)
+        return false;
+    struct slice setting = slice_make(dot + 1, name.len - len - 1);
+    return config_is_name(slice_make(name.data, len)) && config_is_name(setting) &&
+           config_find(setting) < 0;
+}
+
 static const struct idle_row *idle_find(struct slice name)
 {
     static const struct idle_row ignored = {.verdict = IGNORED};
     for (size_t i = 0; i < ARRAY_SIZE(idle_rows); i++)
         if (slice_is_word(name, idle_rows[i].name))
             return &idle_rows[i];
+    if (is_of_module(name))
+        return &ignored;
     if (!config_is_name(name) || setting_find(name) >= 0)
         return NULL;
     for (struct slice rest = slice_str(ignored_patterns); rest.len > 0;)
@@ -127,7 +147,7 @@ bool config_redis_is_idle(struct slice name)
 bool config_redis_is_refused(struct slice name)
 {
     const struct idle_row *row = idle_find(name);
-    return row != NULL && row->verdict == REFUSED;
+    return row != NULL && row->verdict >= NEEDS_JOIN;
 }
 
 static void note_ignored(struct settings *s, struct slice name)
@@ -153,7 +173,11 @@ int config_redis_idle(struct settings *s, const char *where, struct slice name, 
         config_warn(s, "%s: %s is ignored: %s", where, row->name, row->advice);
     } else {
         config_error(error, "%s: Redis' %s can't be ignored: %s", where, row->name, row->advice);
-        return ST_INVALID;
+        if (row->verdict == REFUSED)
+            return ST_INVALID;
+        if (s->notes.unless_joins.len == 0)
+            buffer_append(&s->notes.unless_joins, error, strlen(error) + 1);
+        note_ignored(s, name);
     }
     return 0;
 }
@@ -180,7 +204,7 @@ static bool takes_words(int index)
 {
     return index == CONFIG_INDEX_address || index == CONFIG_INDEX_peer_address ||
            index == CONFIG_INDEX_http_address || index == CONFIG_INDEX_join ||
-           index == CONFIG_INDEX_output_limits;
+           index == CONFIG_INDEX_output_limits || index == CONFIG_INDEX_disabled_commands;
 }
 
 static void copy_word(char to[CONFIG_VALUE_BYTES_MAX], struct slice word)
@@ -227,6 +251,54 @@ static int set_peer_tls(struct settings *s, const char *where, struct slice valu
     return config_set_at(s, where, CONFIG_INDEX_peer_tls, value, FROM_FILE, error);
 }
 
+int config_redis_rename(struct settings *s, const char *where, const struct slice *names,
+                        unsigned count, enum config_source source, char error[CONFIG_ERROR_BYTES])
+{
+    BUFFER_AUTO struct buffer list = {0};
+    if (count != 2 || names[0].len == 0) {
+        config_error(error, "%s: expected two words, as in: rename-command FLUSHALL \"\"", where);
+        return ST_INVALID;
+    }
+    if (names[1].len > 0) /* it is a secret */
+        config_warn(s,
+                    "%s: the command is switched off, and its new name does not work. To keep it "
+                    "for some users, use ACL rules instead",
+                    where);
+    buffer_printf(&list, "%s%s", s->disabled_commands, s->disabled_commands[0] != '\0' ? " " : "");
+    buffer_append_slice(&list, names[0]);
+    return config_set_at(s, where, CONFIG_INDEX_disabled_commands, buffer_slice(&list), source,
+                         error);
+}
+
+/* Redis allows greater numbers for these, and Torc's greatest does no harm. */
+static bool is_capped(int index)
+{
+    return index == CONFIG_INDEX_max_clients || index == CONFIG_INDEX_tcp_backlog ||
+           index == CONFIG_INDEX_tcp_keepalive || index == CONFIG_INDEX_slowlog_max_len ||
+           index == CONFIG_INDEX_shutdown_timeout ||
+           index == CONFIG_INDEX_latency_monitor_threshold;
+}
+
+/* Appends the value that Torc uses where only Redis accepts `value`; else `value`. */
+static void nearest_value(int index, struct slice value, struct buffer *out)
+{
+    int64_t number;
+    if (is_capped(index) && number_parse_i64(value, &number) == 0 &&
+        number > config_rows[index].max) {
+        buffer_printf(out, "%lld", (long long)config_rows[index].max);
+    } else if (index == CONFIG_INDEX_maxmemory_policy && slice_is_word(value, "allkeys-lrm")) {
+        buffer_append_str(out, "allkeys-lru");
+    } else if (index == CONFIG_INDEX_maxmemory_policy && slice_is_word(value, "volatile-lrm")) {
+        buffer_append_str(out, "volatile-lru");
+    } else if (index == CONFIG_INDEX_notify_keyspace_events) {
+        for (size_t i = 0; i < value.len; i++)
+            if (memchr(REDIS_8_EVENTS, value.data[i], strlen(REDIS_8_EVENTS)) == NULL)
+                buffer_append_u8(out, value.data[i]);
+    } else {
+        buffer_append_slice(out, value);
+    }
+}
+
 int config_redis_line(struct config_redis *r, struct settings *s, const char *where,
                       const struct slice *words, unsigned count, int *ret_index,
                       char error[CONFIG_ERROR_BYTES])
@@ -240,6 +312,8 @@ int config_redis_line(struct config_redis *r, struct settings *s, const char *wh
         copy_word(r->dump, value);
     if (config_redis_is_idle(name))
         return config_redis_idle(s, where, name, value, error);
+    if (slice_is_word(name, "rename-command"))
+        return config_redis_rename(s, where, words + 1, count - 1, FROM_FILE, error);
     if (slice_is_word(name, "tls-port"))
         return set_tls_port(r, where, value, error);
     if (slice_is_word(name, "tls-replication") || slice_is_word(name, "tls-cluster"))
@@ -273,6 +347,14 @@ int config_redis_line(struct config_redis *r, struct settings *s, const char *wh
         config_warn(s, "%s: %.*s: Torc ends a script after %d ms at most, and uses that limit",
                     where, (int)name.len, (const char *)name.data, (int)s->script_time_max);
         return 0;
+    }
+    BUFFER_AUTO struct buffer nearest = {0};
+    nearest_value(index, value, &nearest);
+    if (!slice_equal(value, buffer_slice(&nearest))) {
+        config_warn(s, "%s: %.*s: Torc uses '%.*s', the nearest value that it supports", where,
+                    (int)name.len, (const char *)name.data, (int)nearest.len,
+                    nearest.len > 0 ? (const char *)nearest.data : "");
+        return config_set_at(s, where, (unsigned)index, buffer_slice(&nearest), FROM_FILE, error);
     }
     char named[CONFIG_ERROR_BYTES]; /* an error names the setting, which the file may not */
     if (!slice_is_word(name, config_name((unsigned)index))) {

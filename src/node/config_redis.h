@@ -4,7 +4,8 @@
  *   a setting  of the same name or alias, or of another name (config_redis.c has the table)
  *   ignored    it tunes what Torc does not have; its name goes to the settings' notes
  *   doubtful   ignored, too, but somebody may rely on it: it gets a warning
- *   refused    ignoring it would lose data or open the server
+ *   refused    ignoring it would lose data or open the server. Those that ask for replication
+ *              are ignored at a node that has `join`
  * Any other name is an error, because it may be a mistyped `requirepass`.
  *
  * As in Redis, the last line of a name counts, the port is 6379 by default, and relative paths
@@ -27,6 +28,9 @@ struct config_redis {
 int config_redis_line(struct config_redis *r, struct settings *s, const char *where,
                       const struct slice *words, unsigned count, int *ret_index,
                       char error[CONFIG_ERROR_BYTES]);
+/* The words after `rename-command`: adds the command to disabled-commands. */
+int config_redis_rename(struct settings *s, const char *where, const struct slice *names,
+                        unsigned count, enum config_source source, char error[CONFIG_ERROR_BYTES]);
 /* After the last line. */
 int config_redis_end(struct config_redis *r, struct settings *s, const char *path,
                      char error[CONFIG_ERROR_BYTES]);

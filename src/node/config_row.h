@@ -53,6 +53,9 @@ bool config_looks_quoted(struct slice value);
 
 int config_file_read(struct settings *s, const char *path, config_read_fn *read,
                      char error[CONFIG_ERROR_BYTES]);
+/* A file of Redis that --include names. */
+int config_file_include(struct settings *s, const char *path, config_read_fn *read,
+                        char error[CONFIG_ERROR_BYTES]);
 
 /* --- config_flags.c --- */
 
@@ -61,5 +64,8 @@ int config_find_spelled(struct slice name);
 /* The file that the arguments name, if they name one. It is read before the other flags. */
 int config_flags_path(int argc, char **argv, const char **inout_path,
                       char error[CONFIG_ERROR_BYTES]);
+/* Reads the files of --include, which also come before the other flags. */
+int config_flags_include(struct settings *s, int argc, char **argv, config_read_fn *read,
+                         char error[CONFIG_ERROR_BYTES]);
 int config_flags_parse(struct settings *s, int argc, char **argv, struct config_request *request,
                        char error[CONFIG_ERROR_BYTES]);

@@ -87,7 +87,8 @@
       "found one another (at most 5); 0: join an existing cluster, or run standalone")             \
     X(ENUM, mode, "mode", NULL, "strong", 0, 0, "strong|quorum", START,                            \
       "for new nodes that bootstrap a cluster (expect): the mode of keyspaces 0 to 15. quorum: "   \
-      "without leaders, and writes go on while nodes are down")                                    \
+      "without leaders, and writes go on while nodes are down; implied by read-quorum and "        \
+      "write-quorum")                                                                              \
     X(INT, replicas, "replicas", NULL, "0", 0, 7, NULL, START,                                     \
       "for new nodes that bootstrap a cluster: replicas of each key in keyspaces 0 to 15; "        \
       "0: 3")                                                                                      \
@@ -213,6 +214,9 @@
     X(BOOL, emergency_login, "emergency-login", NULL, "no", 0, 0, NULL, START,                     \
       "for when no user can change users: a client on this machine that knows the setting "        \
       "password may log in as default with all rights, whatever the ACL rules say")                \
+    X(TEXT, disabled_commands, "disabled-commands", NULL, "", 0, 2000, NULL, START,                \
+      "commands that clients and scripts can't use at this node, separated by spaces; "            \
+      "rename-command in a redis.conf adds one")                                                   \
     X(BOOL, protected_mode, "protected-mode", NULL, "yes", 0, 0, NULL, LIVE,                       \
       "without a password only clients on this machine are served")                                \
     X(ENUM, log_level, "log-level", "loglevel", "notice", 0, 0,                                    \

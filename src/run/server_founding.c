@@ -4,6 +4,7 @@
  * says what holds. */
 #include <stdio.h>
 
+#include "base/logger.h"
 #include "base/status.h"
 #include "cluster/cluster_state.h"
 #include "run/server_private.h"
@@ -18,6 +19,7 @@ int server_founding(const struct server *server, bool promised, struct cluster_f
 {
     const struct settings *s = server->settings;
     bool asks = s->mode == MODE_QUORUM || s->replicas > 0;
+    bool inferred = s->mode == MODE_QUORUM && !told(s, CONFIG_INDEX_mode);
     if (s->expect > CLUSTER_VOTERS_MAX) {
         snprintf(error, CONFIG_ERROR_BYTES,
                  "expect: at most %u nodes can bootstrap a cluster together, not %u: let %u "
@@ -30,9 +32,16 @@ int server_founding(const struct server *server, bool promised, struct cluster_f
                  "%s is for empty nodes that bootstrap a cluster together: it needs expect and "
                  "join. A standalone node has strong keyspaces with one replica, and one that "
                  "joins a cluster has the cluster's keyspaces: start those without it",
-                 s->mode == MODE_QUORUM ? "mode quorum" : "replicas");
+                 inferred                 ? "read-quorum or write-quorum"
+                 : s->mode == MODE_QUORUM ? "mode quorum"
+                                          : "replicas");
         return ST_INVALID;
     }
+    if (inferred && datadir_cluster(&server->dir) == 0)
+        log_event(LOG_NOTICE, "mode_chosen",
+                  "mode=quorum text=read-quorum or write-quorum is set, so databases 0 to 15 "
+                  "become quorum keyspaces, which have no leaders. For strong ones, bootstrap "
+                  "without these settings");
     uint8_t strong = told(s, CONFIG_INDEX_mode) ? RING_STRONG : 0;
     *ret = (struct cluster_founding){
         .mode = s->mode == MODE_QUORUM ? RING_QUORUM : strong,

@@ -36,6 +36,7 @@ static void test_good(void **state)
     static const char *const good[] = {
         FOUNDS "--mode quorum --replicas 3 --read-quorum 1 --write-quorum 3",
         FOUNDS "--mode quorum --read-quorum 3 --virtual-nodes",
+        FOUNDS "-read-quorum 2 -write-quorum 2",
         FOUNDS "--replicas 2",
         "--mode quorum", /* of a cluster's node that no longer needs to be told with whom */
         "--mode strong --no-persistence",
@@ -57,8 +58,8 @@ static void test_bad(void **state)
     } bad[] = {
         {FOUNDS "--mode fast", "flag --mode: bad value 'fast' for 'mode': argument must be one of "
                                "the following: strong, quorum"},
-        {FOUNDS "--read-quorum 2", "read-quorum needs mode quorum: in strong keyspaces a majority "
-                                   "of the replicas always decides"},
+        {"--read-quorum 2", "read-quorum needs mode quorum: in strong keyspaces a majority "
+                            "of the replicas always decides"},
         {FOUNDS "--mode strong --write-quorum 2",
          "write-quorum needs mode quorum: in strong keyspaces a majority of the replicas always "
          "decides"},
