@@ -217,12 +217,18 @@ static const char *set_command(struct user_part *part, struct slice word, bool a
     struct slice name = slice_make(word.data + 1, word.len - 1);
     const struct command *cmd = command_find_full(name);
     const uint8_t *bar = name.len > 0 ? memrchr(name.data, '|', name.len) : NULL;
+    if (slice_is_word(name, "heartbeat")) /* older builds, which read the same users, refuse it */
+        return set_command(part, slice_str(allowed ? "+ping" : "-ping"), allowed);
+    if (is_covered(name, slice_str("heartbeat")))
+        return "HEARTBEAT has the rights of PING, and takes no rule about its argument";
     if (cmd == NULL && bar != NULL)
         return set_first(part, word, (size_t)(bar - name.data));
     if (cmd == NULL && missing_find(NULL, name) == NULL)
         return unknown;
     if (cmd != NULL)
         set_bit(part, cmd, allowed);
+    if (cmd != NULL && cmd->does == DO_ping)
+        set_bit(part, command_find(slice_str("heartbeat")), allowed);
     for (unsigned i = 0; cmd != NULL && i < cmd->sub_count; i++)
         set_bit(part, &cmd->subs[i], allowed);
     rule_add(part, word, -1, NULL);
