@@ -140,6 +140,7 @@ struct reading {
     config_read_fn *read; /* NULL: no file can be included */
     char *error;
     bool in_redis;
+    bool continues; /* the files of --include follow the last line */
     unsigned depth, includes;
     unsigned line_of[CONFIG_COUNT];
     struct config_redis redis;
@@ -283,7 +284,7 @@ static int read_text(struct reading *r, const char *path, struct slice text)
         if (index >= 0)
             r->line_of[index] = r->s->line[index] = r->depth == 0 ? number : 0;
     }
-    if (st == 0 && r->depth == 0 && r->in_redis)
+    if (st == 0 && r->depth == 0 && r->in_redis && !r->continues)
         st = config_redis_end(&r->redis, r->s, path, r->error);
     return st;
 }
@@ -301,18 +302,14 @@ static int read_file(struct reading *r, const char *where, const char *path)
     return ST_INVALID;
 }
 
-int config_file_read(struct settings *s, const char *path, config_read_fn *read,
-                     char error[CONFIG_ERROR_BYTES])
+int config_file_read(struct settings *s, const char *path, const char *const *includes,
+                     config_read_fn *read, char error[CONFIG_ERROR_BYTES])
 {
-    return read_file(&(struct reading){.s = s, .read = read, .error = error}, NULL, path);
-}
-
-int config_file_include(struct settings *s, const char *path, config_read_fn *read,
-                        char error[CONFIG_ERROR_BYTES])
-{
-    struct reading r = {.s = s, .read = read, .error = error, .in_redis = true};
-    int st = take_include(&r, "flag --include", slice_str(path));
-    return st < 0 ? st : config_redis_end(&r.redis, s, path, error);
+    struct reading r = {.s = s, .read = read, .error = error, .continues = *includes != NULL};
+    int st = *path != '\0' ? read_file(&r, NULL, path) : 0;
+    for (r.in_redis = true; st == 0 && *includes != NULL; includes++)
+        st = take_include(&r, "flag --include", slice_str(*includes));
+    return st == 0 && r.continues ? config_redis_end(&r.redis, s, "flag --include", error) : st;
 }
 
 int config_parse_file(struct settings *s, const char *path, struct slice text,

@@ -293,18 +293,18 @@ static int check_role(const struct settings *s, const char *role, char error[CON
     return ST_INVALID;
 }
 
-int config_flags_include(struct settings *s, int argc, char **argv, config_read_fn *read,
-                         char error[CONFIG_ERROR_BYTES])
+int config_flags_includes(int argc, char **argv, const char **paths, char error[CONFIG_ERROR_BYTES])
 {
     for (struct arguments a = {argv, argc, 1, false}; a.at < argc; a.at++) {
         struct flag flag;
         if (!scan_flag(&a, &flag) || !flag_is(&flag, "include"))
             continue;
         const char *path = flag.value != NULL ? flag.value : take_value(&a, false);
-        if (path == NULL)
+        if (path == NULL) {
             config_error(error, "%s: needs the path of a file", flag.where);
-        if (path == NULL || config_file_include(s, path, read, error) < 0)
             return ST_INVALID;
+        }
+        *paths++ = path;
     }
     return 0;
 }

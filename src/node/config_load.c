@@ -176,10 +176,12 @@ int config_load(struct settings *s, int argc, char **argv, char **environment, c
     if (st == 0 && *path != '\0') {
         free(s->file);
         s->file = mem_strdup(path);
-        st = config_file_read(s, path, read, error);
     }
+    MEM_AUTO const char **includes = mem_zalloc(((size_t)argc + 1) * sizeof(*includes));
     if (st == 0)
-        st = config_flags_include(s, argc, argv, read, error);
+        st = config_flags_includes(argc, argv, includes, error);
+    if (st == 0)
+        st = config_file_read(s, path, includes, read, error);
     if (st == 0)
         st = parse_environment(s, environment, error);
     if (st == 0)

@@ -51,11 +51,9 @@ bool config_looks_quoted(struct slice value);
 
 /* --- config_file.c --- */
 
-int config_file_read(struct settings *s, const char *path, config_read_fn *read,
-                     char error[CONFIG_ERROR_BYTES]);
-/* A file of Redis that --include names. */
-int config_file_include(struct settings *s, const char *path, config_read_fn *read,
-                        char error[CONFIG_ERROR_BYTES]);
+/* Reads `path`, unless it is "", and then `includes`, up to a NULL, as if they ended that file. */
+int config_file_read(struct settings *s, const char *path, const char *const *includes,
+                     config_read_fn *read, char error[CONFIG_ERROR_BYTES]);
 
 /* --- config_flags.c --- */
 
@@ -64,8 +62,8 @@ int config_find_spelled(struct slice name);
 /* The file that the arguments name, if they name one. It is read before the other flags. */
 int config_flags_path(int argc, char **argv, const char **inout_path,
                       char error[CONFIG_ERROR_BYTES]);
-/* Reads the files of --include, which also come before the other flags. */
-int config_flags_include(struct settings *s, int argc, char **argv, config_read_fn *read,
-                         char error[CONFIG_ERROR_BYTES]);
+/* Fills `paths`, which has room for argc, with the files of --include. */
+int config_flags_includes(int argc, char **argv, const char **paths,
+                          char error[CONFIG_ERROR_BYTES]);
 int config_flags_parse(struct settings *s, int argc, char **argv, struct config_request *request,
                        char error[CONFIG_ERROR_BYTES]);
