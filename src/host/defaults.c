@@ -1,10 +1,12 @@
 #include "host/defaults.h"
 
+#include <dirent.h>
 #include <glob.h>
 #include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/first_line.h"
@@ -37,7 +39,7 @@ int defaults_save(const struct datadir *dir, const char *file, unsigned port,
                   char error[DATADIR_ERROR_BYTES])
 {
     char text[NUMBER_TEXT_MAX];
-    if (defaults_load(dir->path, file) == port)
+    if (port == 0 || defaults_load(dir->path, file) == port)
         return 0;
     snprintf(text, sizeof(text), "%u\n", port);
     int st = disk_replace_file(dir->disk, file, slice_str(text));
@@ -79,15 +81,43 @@ static bool has_siblings(const char *path)
     return some;
 }
 
+static bool is_emptied(const char *path)
+{
+    DIR *dir = opendir(path);
+    if (dir == NULL)
+        return false;
+    bool empty = true;
+    for (const struct dirent *entry; empty && (entry = readdir(dir)) != NULL;)
+        empty = entry->d_name[0] == '.';
+    closedir(dir);
+    return empty;
+}
+
+static bool lists_local_port(const char *list, unsigned port)
+{
+    MEM_AUTO char *copy = mem_strdup(list);
+    for (char *rest = copy, *entry; (entry = strsep(&rest, ", \t")) != NULL;) {
+        const char *host = strsep(&entry, ":");
+        if (entry != NULL && strtoul(entry, NULL, 10) == port &&
+            (strcmp(host, "127.0.0.1") == 0 || strcmp(host, "localhost") == 0))
+            return true;
+    }
+    return false;
+}
+
 /* A directory without an owner may be locked by an older build of this very server, which is still
  * stopping. An empty directory in its place would look like lost data. */
-static bool is_second(const struct settings *s, struct disk *first, const char *own_path)
+static bool is_second(const struct settings *s, struct disk *first, unsigned owner,
+                      const char *own_path)
 {
-    unsigned owner = defaults_load(s->data_dir, DEFAULTS_CLIENT_PORT);
     if (owner == s->port)
         return false;
-    return defaults_load(own_path, DEFAULTS_CLIENT_PORT) == s->port ||
-           (owner != 0 && (is_in_use(first) || has_siblings(s->data_dir)));
+    if (defaults_load(own_path, DEFAULTS_CLIENT_PORT) == s->port)
+        return true;
+    bool are_peers =
+        lists_local_port(s->join, owner) && lists_local_port(s->join, (unsigned)s->port);
+    return owner != 0 &&
+           (are_peers || is_in_use(first) || has_siblings(s->data_dir) || is_emptied(own_path));
 }
 
 struct defaults defaults_begin(struct settings *s)
@@ -104,7 +134,8 @@ struct defaults defaults_begin(struct settings *s)
         usleep(TURN_POLL_MS * 1000);
     }
     snprintf(own_path, sizeof(own_path), "%s-%d", s->data_dir, (int)s->port);
-    d.is_second = is_second(s, first, own_path);
+    unsigned owner = defaults_load(s->data_dir, DEFAULTS_CLIENT_PORT);
+    d.is_second = is_second(s, first, owner, own_path);
     disk_posix_close(first);
     if (d.is_second) {
         log_file_tell("%s belongs to a server on another port, so this one keeps its data in %s. "
@@ -112,6 +143,10 @@ struct defaults defaults_begin(struct settings *s)
                       s->data_dir, own_path);
         free(s->data_dir);
         s->data_dir = mem_strdup(own_path);
+    } else if (owner != 0 && owner != s->port) {
+        log_file_tell("%s was last used on port %u, and now belongs to this server. To run "
+                      "both, stop this one, and start the one on port %u first",
+                      s->data_dir, owner, owner);
     }
     return d;
 }
