@@ -39,5 +39,5 @@ void thread_name(const char *name)
 
 void thread_background(void)
 {
-    nice(BACKGROUND_NICE); /* on Linux of this thread only, and inherited */
+    (void)!nice(BACKGROUND_NICE); /* on Linux of this thread only, and inherited */
 }
