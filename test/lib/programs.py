@@ -27,6 +27,14 @@ def need(*programs):
         raise Skip("not on PATH: %s" % ", ".join(missing))
 
 
+def need_reference_redis():
+    """For comparisons in which later versions of Redis differ from 7.0, whose replies Torc gives."""
+    need("redis-server")
+    version = subprocess.check_output(["redis-server", "--version"], text=True).partition(" v=")[2].split()[0]
+    if not version.startswith("7.0."):
+        raise Skip("compares with Redis 7.0, and redis-server on PATH is %s" % version)
+
+
 def need_packages(*packages):
     """Debian's, for libraries and modules."""
     need("dpkg-query")
