@@ -1,10 +1,14 @@
 #include "base/hash.h"
 
 #include <murmurhash.h>
+#include <stdbool.h>
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 #ifdef __SSE4_2__
 #include <nmmintrin.h>
+#elif defined(__aarch64__)
+#include <arm_acle.h>
+#include <sys/auxv.h>
 #endif
 
 #include "base/bytes.h"
@@ -101,22 +105,46 @@ uint32_t crc32c_portable(uint32_t seed, const void *data, size_t len)
 }
 
 #ifdef __SSE4_2__
-/* The instruction takes three cycles, and one can start in each. So long input is summed in three
- * independent lanes, which are then combined: a CRC is linear. */
+#define CRC_TARGET
+#define CRC_U64 _mm_crc32_u64
+#define CRC_U32 _mm_crc32_u32
+#define CRC_U8  _mm_crc32_u8
+static const bool has_instructions = true;
+#elif defined(__aarch64__)
+/* The instructions are optional in ARMv8.0. Only functions with CRC_TARGET may contain them. */
+#define CRC_TARGET __attribute__((target("+crc")))
+#define CRC_U64    __crc32cd
+#define CRC_U32    __crc32cw
+#define CRC_U8     __crc32cb
+static bool has_instructions;
+#endif
+
+#ifdef CRC_TARGET
+/* The instruction takes up to three cycles, and one can start in each. So long input is summed in
+ * three independent lanes, which are then combined: a CRC is linear. */
 #define LANE_BYTES ((size_t)1024)
 
 /* [k][b]: what byte k of the register, if it is b, becomes after a lane of zeros. */
 static uint32_t lane_table[4][256];
 
-__attribute__((constructor)) static void lane_fill_table(void)
+CRC_TARGET static void lane_fill_table(void)
 {
     for (unsigned bit = 0; bit < 32; bit++) {
         uint64_t crc = UINT64_C(1) << bit;
         for (size_t i = 0; i < LANE_BYTES; i += 8)
-            crc = _mm_crc32_u64(crc, 0);
+            crc = CRC_U64(crc, 0);
         for (unsigned b = 0, top = 1u << bit % 8; b < top; b++)
             lane_table[bit / 8][top | b] = lane_table[bit / 8][b] ^ (uint32_t)crc;
     }
+}
+
+__attribute__((constructor)) static void instructions_prepare(void)
+{
+#ifdef __aarch64__
+    has_instructions = (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
+#endif
+    if (has_instructions)
+        lane_fill_table();
 }
 
 static uint32_t lane_skip(uint64_t crc)
@@ -125,34 +153,36 @@ static uint32_t lane_skip(uint64_t crc)
            lane_table[2][crc >> 16 & 0xff] ^ lane_table[3][crc >> 24];
 }
 
-static uint64_t three_lanes(uint64_t first, const uint8_t *p)
+CRC_TARGET static uint64_t three_lanes(uint64_t first, const uint8_t *p)
 {
     uint64_t second = 0, third = 0;
     for (size_t i = 0; i < LANE_BYTES; i += 8) {
         /* The next round: the hardware does not prefetch for three streams in one page. */
         __builtin_prefetch(p + 3 * (LANE_BYTES + i));
-        first = _mm_crc32_u64(first, bytes_get_u64(p + i));
-        second = _mm_crc32_u64(second, bytes_get_u64(p + LANE_BYTES + i));
-        third = _mm_crc32_u64(third, bytes_get_u64(p + 2 * LANE_BYTES + i));
+        first = CRC_U64(first, bytes_get_u64(p + i));
+        second = CRC_U64(second, bytes_get_u64(p + LANE_BYTES + i));
+        third = CRC_U64(third, bytes_get_u64(p + 2 * LANE_BYTES + i));
     }
     return lane_skip(lane_skip(first) ^ second) ^ third;
 }
 
-uint32_t crc32c(uint32_t seed, const void *data, size_t len)
+CRC_TARGET uint32_t crc32c(uint32_t seed, const void *data, size_t len)
 {
+    if (!has_instructions)
+        return crc32c_portable(seed, data, len);
     const uint8_t *p = data;
     uint64_t crc = ~seed;
     for (; unlikely(len >= 3 * LANE_BYTES); p += 3 * LANE_BYTES, len -= 3 * LANE_BYTES)
         crc = three_lanes(crc, p);
     for (; len >= 8; p += 8, len -= 8)
-        crc = _mm_crc32_u64(crc, bytes_get_u64(p));
+        crc = CRC_U64(crc, bytes_get_u64(p));
     if (len >= 4) {
-        crc = _mm_crc32_u32((uint32_t)crc, bytes_get_u32(p));
+        crc = CRC_U32((uint32_t)crc, bytes_get_u32(p));
         p += 4;
         len -= 4;
     }
     for (; len > 0; p++, len--)
-        crc = _mm_crc32_u8((uint32_t)crc, *p);
+        crc = CRC_U8((uint32_t)crc, *p);
     return ~(uint32_t)crc;
 }
 #else

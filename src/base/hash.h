@@ -29,7 +29,7 @@ static inline uint16_t crc16_slot(const void *data, size_t len)
 }
 
 /* Continues from `seed`: crc32c(crc32c(s, a), b) is crc32c(s, ab). Start at 0 for the usual value,
- * elsewhere to bind a checksum to its place. Uses the processor's instruction where the build
- * targets one, else crc32c_portable, which gives the same values everywhere. */
+ * elsewhere to bind a checksum to its place. Uses the processor's instructions on x86-64 and
+ * on arm64 that has them, else crc32c_portable, which gives the same values everywhere. */
 uint32_t crc32c(uint32_t seed, const void *data, size_t len);
 uint32_t crc32c_portable(uint32_t seed, const void *data, size_t len);
