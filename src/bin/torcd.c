@@ -1,4 +1,6 @@
 /* torcd: the server program. Reads settings, then hands over to run/server. */
+#include <errno.h>
+#include <glob.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +19,7 @@
 #include "host/password.h"
 #include "net/loop_probe.h"
 #include "node/config.h"
+#include "node/config_pattern.h"
 #include "run/audit_log.h"
 #include "run/server.h"
 #include "run/server_tls.h"
@@ -189,12 +192,36 @@ static int serve(struct settings *settings)
     }
     if (server_start(settings, no_io_uring, &server, error) < 0) {
         log_file_tell("torcd: %s", error);
-        return EXIT_FAILURE;
+        /* server_founding() may have withdrawn an inferred mode */
+        return config_check(settings, error) < 0 ? EXIT_USAGE : EXIT_FAILURE;
     }
     int status = server != NULL ? server_run(server) : EXIT_SUCCESS;
     server_free(server);
     audit_log_close();
     return status;
+}
+
+/* A directory that can't be read may hold the file with the password. */
+static int stops_glob(const char *path, int error)
+{
+    (void)path;
+    return error != ENOENT && error != ENOTDIR;
+}
+
+static int read_settings(const char *path, size_t max_bytes, char **ret_text, size_t *ret_len)
+{
+    int st = file_read_whole(path, max_bytes, ret_text, ret_len);
+    if (st != ST_NOTFOUND || strpbrk(path, "*?[") == NULL)
+        return st;
+    glob_t found = {0};
+    struct buffer paths = {0};
+    int result = glob(path, 0, stops_glob, &found);
+    for (size_t i = 0; result == 0 && i < found.gl_pathc; i++)
+        buffer_append(&paths, found.gl_pathv[i], strlen(found.gl_pathv[i]) + 1);
+    globfree(&found);
+    *ret_text = (char *)paths.data;
+    *ret_len = paths.len;
+    return result == 0 || result == GLOB_NOMATCH ? CONFIG_READ_MATCHES : ST_DENIED;
 }
 
 extern const char torc_build_name[]; /* written by tools/build-name */
@@ -208,7 +235,7 @@ int main(int argc, char **argv)
     struct config_request request;
     struct settings *settings = settings_new();
     int status;
-    if (config_load(settings, argc, argv, environ, file_read_whole, &request, error) < 0) {
+    if (config_load(settings, argc, argv, environ, read_settings, &request, error) < 0) {
         log_file_tell("torcd: %s", error);
         status = EXIT_USAGE;
     } else if (request.version) {

@@ -2,7 +2,7 @@
  *
  * The first server in a folder has ./torc-data, and each further one ./torc-data-PORT, after its
  * client port. A folder's only server keeps ./torc-data when its port changes. Two files in the
- * data directory, each with one number, make the choices last:
+ * data directory, each with a port and then the node's id, make the choices last:
  *
  *   client-port   of the last server that opened the directory without naming it
  *   peer-port     what the server took instead of the default

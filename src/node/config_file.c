@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "base/unicode.h"
+#include "node/config_pattern.h"
 #include "node/config_redis.h"
 #include "wire/resp.h"
 
@@ -200,17 +201,20 @@ static int take_setting(struct reading *r, const char *where, const struct line 
 
 static int read_file(struct reading *r, const char *where, const char *path);
 
-static int take_include(struct reading *r, const char *where, struct slice name)
+static int include_path(struct reading *r, const char *where, const char *path)
 {
-    MEM_AUTO char *path = config_redis_path(&r->redis, name);
-    if (strpbrk(path, "*?") != NULL)
-        return refuse(r, where, "include takes no wildcards: give each file a line");
     if (r->read == NULL || ++r->includes > INCLUDES_MAX)
         return refuse(r, where, "too many files are included: does one include itself?");
     r->depth++;
     int st = read_file(r, where, path);
     r->depth--;
     return st;
+}
+
+static int take_include(struct reading *r, const char *where, struct slice name)
+{
+    MEM_AUTO char *path = config_redis_path(&r->redis, name);
+    return include_path(r, where, path);
 }
 
 int config_split_words(struct slice line, struct buffer *room, struct buffer *words)
@@ -297,8 +301,14 @@ static int read_file(struct reading *r, const char *where, const char *path)
     int st = r->read(path, CONFIG_FILE_BYTES_MAX, &text, &len);
     if (st == 0)
         return read_text(r, path, slice_make(text, len));
+    if (st == CONFIG_READ_MATCHES && where != NULL) {
+        for (size_t at = 0; at < len; at += strlen(text + at) + 1)
+            if (include_path(r, where, text + at) < 0)
+                return ST_INVALID;
+        return 0;
+    }
     config_error(r->error, "%s%s%.400s: can't be read: %s", where != NULL ? where : "",
-                 where != NULL ? ": " : "", path, status_text(st));
+                 where != NULL ? ": " : "", path, status_text(st < 0 ? st : ST_NOTFOUND));
     return ST_INVALID;
 }
 

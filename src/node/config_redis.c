@@ -162,12 +162,20 @@ static void note_ignored(struct settings *s, struct slice name)
                   (const char *)name.data);
 }
 
+static bool is_harmless(const struct idle_row *row, struct slice value)
+{
+    if (strcmp(row->name, "replicaof") == 0 || strcmp(row->name, "slaveof") == 0)
+        if (value.len == 0 || slice_is_word(value, "no one"))
+            return true;
+    return row->harmless != NULL && slice_is_word(value, row->harmless);
+}
+
 int config_redis_idle(struct settings *s, const char *where, struct slice name, struct slice value,
                       char error[CONFIG_ERROR_BYTES])
 {
     const struct idle_row *row = idle_find(name);
     CHECK(row != NULL);
-    if (row->verdict == IGNORED || (row->harmless != NULL && slice_is_word(value, row->harmless))) {
+    if (row->verdict == IGNORED || is_harmless(row, value)) {
         note_ignored(s, name);
     } else if (row->verdict == DOUBTFUL) {
         config_warn(s, "%s: %s is ignored: %s", where, row->name, row->advice);
@@ -310,6 +318,12 @@ int config_redis_line(struct config_redis *r, struct settings *s, const char *wh
     *ret_index = -1;
     if (slice_is_word(name, "dbfilename"))
         copy_word(r->dump, value);
+    if (config_redis_is_refused(name) && glob_match(slice_str("tls-*"), name, true)) {
+        if (config_redis_idle(s, where, name, value, r->tls_error) < 0)
+            config_warn(s, "%s: %s is ignored: the file leaves TLS off", where,
+                        idle_find(name)->name);
+        return 0;
+    }
     if (config_redis_is_idle(name))
         return config_redis_idle(s, where, name, value, error);
     if (slice_is_word(name, "rename-command"))
@@ -410,6 +424,11 @@ int config_redis_end(struct config_redis *r, struct settings *s, const char *pat
         MEM_AUTO char *whole = config_redis_path(r, slice_make(value, config_format(s, i, value)));
         if (config_set_at(s, path, i, slice_str(whole), FROM_FILE, error) < 0)
             return ST_INVALID;
+    }
+    if (r->tls_error[0] != '\0' &&
+        (r->tls_port != 0 || s->tls != TLS_OFF || s->peer_tls != TLS_OFF)) {
+        config_error(error, "%s", r->tls_error);
+        return ST_INVALID;
     }
     free(s->notes.redis_dump);
     s->notes.redis_dump = config_redis_path(r, slice_str(r->dump[0] ? r->dump : REDIS_DUMP));

@@ -20,7 +20,8 @@ struct config_redis {
     bool starts_at_dir[CONFIG_COUNT];
     int64_t tls_port;
     char tls_where[CONFIG_WHERE_BYTES];
-    bool no_plain_port; /* `port 0` */
+    char tls_error[CONFIG_ERROR_BYTES]; /* counts only if the file switches TLS on */
+    bool no_plain_port;                 /* `port 0` */
 };
 
 /* Applies one line, but for `include` and `user`. *ret_index: the setting that it has set, or -1.

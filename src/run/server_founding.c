@@ -28,13 +28,15 @@ int server_founding(const struct server *server, bool promised, struct cluster_f
         return ST_INVALID;
     }
     if (asks && server->peer_list.expect < 2 && !promised && datadir_cluster(&server->dir) == 0) {
+        if (inferred) { /* only a bootstrap implies the mode, so the quorums are bad settings */
+            server->settings->mode = MODE_STRONG;
+            return config_check(s, error);
+        }
         snprintf(error, CONFIG_ERROR_BYTES,
                  "%s is for empty nodes that bootstrap a cluster together: it needs expect and "
                  "join. A standalone node has strong keyspaces with one replica, and one that "
                  "joins a cluster has the cluster's keyspaces: start those without it",
-                 inferred                 ? "read-quorum or write-quorum"
-                 : s->mode == MODE_QUORUM ? "mode quorum"
-                                          : "replicas");
+                 s->mode == MODE_QUORUM ? "mode quorum" : "replicas");
         return ST_INVALID;
     }
     if (inferred && datadir_cluster(&server->dir) == 0)

@@ -126,7 +126,8 @@ static void test_what_would_harm_is_refused_without_a_password(void **state)
         {"rename-command CONFIG SSS SSS", "two words"},
         {"redis.requirepass SSS", "expected the name"},
         {"sentinel auth-pass m SSS", "file of Sentinel"},
-        {"tls-key-file-pass SSS", "openssl pkey"},
+        {"tls-key-file-pass SSS\ntls-port 1", "openssl pkey"},
+        {"tls-ca-cert-dir d\ntls-cluster yes", "into one file"},
         {"tls-cert-file c\ntls-auth-clients yes", "needs tls-ca-cert-file"},
         {TLS "tls-port 1", "redis.conf:3: Torc has one port"},
         {"lua-time-limit soon", "redis.conf:1: lua-time-limit: bad value"},
@@ -140,7 +141,6 @@ static void test_what_would_harm_is_refused_without_a_password(void **state)
         {"user a >SSS\naclfile f", "redis.conf:1: users are named here and in acl-file"},
         {"include none.conf", "redis.conf:1: none.conf: can't be read"},
         {"include redis.conf", "include itself"},
-        {"include *.conf", "no wildcards"},
     };
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         assert_null(load(rows[i].text, NULL, NULL));
