@@ -229,7 +229,7 @@ static void expect_says(const char *text)
     cluster_health_say(&f, &h, &says);
     cluster_health_done(&h);
     buffer_append_u8(&says, '\0');
-    assert_string_equal(says.data, text);
+    assert_string_equal((const char *)says.data, text);
 }
 
 /* What to do, with the command that does it. */

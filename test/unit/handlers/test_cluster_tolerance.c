@@ -17,7 +17,7 @@ static void expect_says(const char *text)
     cluster_health_say(&f, &h, &says);
     cluster_warnings(&f, &h, &warnings);
     buffer_append_u8(&says, '\0');
-    assert_string_equal(says.data, text);
+    assert_string_equal((const char *)says.data, text);
     assert_string_equal(h.word, "ok");
     cluster_health_done(&h);
 }
