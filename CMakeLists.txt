@@ -10,6 +10,7 @@ set(CMAKE_CXX_STANDARD 17) # RocksDB's headers; clang's default is older
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(TORC_SANITIZE "" CACHE STRING "sanitizers, as -fsanitize takes them")
 set(TORC_ROCKSDB "" CACHE PATH "prefix of another RocksDB than the system's: see CONTRIBUTING.md")
+option(TORC_WERROR "warnings are errors; the presets turn it on" OFF)
 option(TORC_FUZZ "build the libFuzzer targets (clang)" OFF)
 option(TORC_COVERAGE "count executed lines for gcov, for tools/coverage" OFF)
 option(TORC_PLANTED "build in the planted bugs of src/base/planted.def, for torc-sim --bug" OFF)
@@ -18,10 +19,14 @@ if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE RelWithDebInfo)
 endif()
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g")
-add_compile_options(-Wall -Wextra -Werror -Wshadow -Wpointer-arith -Wno-unused-parameter
+add_compile_options(-Wall -Wextra -Wshadow -Wpointer-arith -Wno-unused-parameter
   -Wno-format-zero-length
   -fno-strict-aliasing -fno-omit-frame-pointer
   $<$<COMPILE_LANGUAGE:C>:-Wstrict-prototypes> $<$<COMPILE_LANGUAGE:C>:-Wmissing-prototypes>)
+if(TORC_WERROR)
+  add_compile_options(-Werror)
+endif()
+include(deploy/hardening.cmake)
 add_compile_definitions(_GNU_SOURCE TORC_VERSION="${PROJECT_VERSION}")
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|amd64")
   add_compile_options(-msse4.2)
@@ -340,11 +345,13 @@ foreach(source ${units})
   torc_unit_test(unit/${dir}/${name} ${target} "${labels}" TORC_TEST_CASES_EXCEPT=${others})
 endforeach()
 
-# bench/bench_<name>.c -> program bench_<name>, never part of the tests.
+# bench/bench_<name>.c -> program bench_<name>, never part of the tests. `all` compiles it, without linking.
 file(GLOB benches CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/bench/bench_*.c)
 foreach(source ${benches})
   get_filename_component(name ${source} NAME_WE)
-  add_executable(${name} EXCLUDE_FROM_ALL ${source})
+  add_library(${name}_object OBJECT ${source})
+  target_link_libraries(${name}_object PRIVATE torc_sim)
+  add_executable(${name} EXCLUDE_FROM_ALL $<TARGET_OBJECTS:${name}_object>)
   if(TARGET torc_run)
     target_link_libraries(${name} PRIVATE torc_run)
   endif()

@@ -1,4 +1,4 @@
-# A short front for CMake. Targets install the packages that they need (Debian 12).
+# A short front for CMake. Targets install the packages that they need (Debian 12 and 13).
 # `make help` prints the lines that begin with ##.
 PRESET  ?= release
 BUILD   ?= build/$(PRESET)
@@ -7,6 +7,8 @@ SECONDS ?= 60
 ROUNDS  ?= 1000
 SEEDS   ?= 200
 IMAGE   ?= torc
+# WERROR=ON makes warnings errors. A build folder keeps its choice, because a change compiles everything again.
+WERROR  ?= $(or $(shell sed -n 's/^TORC_WERROR:[A-Z]*=//p' $(BUILD)/CMakeCache.txt 2>/dev/null),OFF)
 
 ## Build and run
 .PHONY: build
@@ -16,7 +18,7 @@ build: configure ## torcd and torc, in build/release
 .PHONY: configure
 configure:
 	tools/deps build
-	cmake --preset $(PRESET) -B $(BUILD) -DCMAKE_INSTALL_PREFIX=$(PREFIX) --log-level=WARNING
+	cmake --preset $(PRESET) -B $(BUILD) -DCMAKE_INSTALL_PREFIX=$(PREFIX) -DTORC_WERROR=$(WERROR) --log-level=WARNING
 
 .PHONY: run
 run: build ## three nodes as one cluster, until Ctrl-C (ARGS passes flags of torcd; CLUSTER_PORT=7500 chooses other ports)
