@@ -25,6 +25,8 @@ const char *client_advice(const struct resp_reply *error)
         {"DENIED", " (the server takes only local clients until it has a password)"},
         {"NOPERM", " (log in as another user with --user)"},
         {"LOADING", " (the server is starting; try again in a moment)"},
+        {"ERR unknown command 'ADD_BACKUP',",
+         " (--primary must be a Torc node, not Redis or Valkey)"},
         {"DISKFULL", " (free some space on the server's disk; writes then resume by themselves)"},
     };
     for (size_t i = 0; i < ARRAY_SIZE(table); i++) {

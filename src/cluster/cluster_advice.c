@@ -138,6 +138,16 @@ static void step_elections(const struct cluster_facts *f, struct cluster_health 
                  stalls.count > 0 ? ". If it lasts, look for group_stopped in their logs" : "");
 }
 
+static bool has_all_partitions(const struct cluster_view *view)
+{
+    for (unsigned place = 0; place < cluster_view_places(view); place++) {
+        const struct ring_row *row = cluster_view_row(view, place);
+        if (row != NULL && !ring_set_has_node(&row->owners, view->self))
+            return false;
+    }
+    return cluster_view_owned(view);
+}
+
 static void steps_members(const struct cluster_facts *f, struct env *links,
                           struct cluster_health *h)
 {
@@ -154,7 +164,8 @@ static void steps_members(const struct cluster_facts *f, struct env *links,
     step_elections(f, h);
     for (unsigned i = 0; i < count; i++)
         step_member(f, sorted[i], tls_fails, &h->risks[sorted[i] - members], h);
-    for (unsigned i = 0; count == 2 && !cluster_log_acks(f, 0) && i < count; i++)
+    bool promotable = count == 2 && !cluster_log_acks(f, 0) && has_all_partitions(f->view);
+    for (unsigned i = 0; promotable && i < count; i++)
         if (cluster_look_how(f->view, members[i].id) != CLUSTER_ALIVE &&
             cluster_look_how(f->view, members[i].id) != CLUSTER_SUSPECT)
             add_step(h, 0,

@@ -414,7 +414,7 @@ static const char *others_expect_otherwise(const struct cluster *c)
 }
 
 /* What keeps the nodes of a list of peers from bootstrapping; NULL: nothing that is known. */
-static const char *list_obstacle(const struct cluster *c)
+static const char *list_obstacle(const struct cluster *c, bool too_many)
 {
     for (unsigned i = 0; c->options.list_hash != 0 && i < c->known_count; i++) {
         const struct cluster_known *k = &c->known[i];
@@ -423,7 +423,7 @@ static const char *list_obstacle(const struct cluster *c)
         if (k->meta.has_data)
             return "one of the peers has data of its own: run CLUSTER FOUND on it, so that the "
                    "others join it, or empty its data directory";
-        if (k->meta.expect != c->options.expect ||
+        if (too_many || k->meta.expect != c->options.expect ||
             (c->seen != 0 && k->meta.seen != 0 && k->meta.seen != c->seen))
             return "the lists of peers differ: restart the nodes with the same addresses in "
                    "--peers, spelled alike";
@@ -439,8 +439,8 @@ static void expect(struct cluster *c)
     const char *otherwise = others_expect_otherwise(c);
     uint64_t founders = cluster_founders_hash(c, &seen);
     c->seen = fits && seen.count == c->options.expect ? founders ^ c->options.list_hash : 0;
-    if (list_obstacle(c) != NULL)
-        obstacle(c, list_obstacle(c));
+    if (list_obstacle(c, !fits) != NULL)
+        obstacle(c, list_obstacle(c, !fits));
     else if (!fits)
         obstacle(c,
                  "more nodes than expected want to bootstrap a cluster together: stop one of them");

@@ -26,6 +26,10 @@
 #define SEEN_US_MAX   2000000
 #define YIELD_US      5000000 /* who gave all leaderships away takes none for so long */
 
+#define LEAVING_TEXT                                                                             \
+    "OK: the node is moving its partitions to the others. Keep it running until CLUSTER STATUS " \
+    "no longer lists it: `torc cluster moves --watch` waits for that"
+
 struct change {
     struct cluster_proposal proposal;
     struct env_timer timer;
@@ -33,7 +37,8 @@ struct change {
     struct call *c; /* NULL: the client is gone */
     struct shard *home;
     cluster_then_fn *then;
-    bool judged; /* refusals are for `then` */
+    const char *status; /* the reply if there is no `then`; static */
+    bool judged;        /* refusals are for `then` */
     struct cluster_result result;
     uint64_t until_us;
 };
@@ -127,7 +132,7 @@ static void change_end(struct change *change)
         else if (change->then != NULL)
             change->then(c, &change->result);
         else
-            reply_ok(c);
+            reply_status(c, change->status);
         over = *(struct change **)c->state == change; /* else another one was begun */
     }
     free(change);
@@ -199,7 +204,7 @@ static void change_cancelled(struct call *c)
 }
 
 static void begin(struct call *c, const struct cluster_command *command, cluster_then_fn *then,
-                  bool judged)
+                  bool judged, const char *status)
 {
     if (!cluster_changeable(c))
         return;
@@ -211,6 +216,7 @@ static void begin(struct call *c, const struct cluster_command *command, cluster
     change->home = c->shard;
     change->then = then;
     change->judged = judged;
+    change->status = status;
     struct change **state = mem_alloc(sizeof(*state));
     *state = change;
     free(c->state);
@@ -222,13 +228,13 @@ static void begin(struct call *c, const struct cluster_command *command, cluster
 
 void cluster_change(struct call *c, const struct cluster_command *command, cluster_then_fn *then)
 {
-    begin(c, command, then, false);
+    begin(c, command, then, false, "OK");
 }
 
 void cluster_change_judged(struct call *c, const struct cluster_command *command,
                            cluster_then_fn *then)
 {
-    begin(c, command, then, true);
+    begin(c, command, then, true, "OK");
 }
 
 void cluster_change_hand_on(struct call *c)
@@ -238,13 +244,14 @@ void cluster_change_hand_on(struct call *c)
 
 /* --- members --- */
 
-static void mark(struct call *c, const struct ring_member *m, enum ring_state state)
+static void mark(struct call *c, const struct ring_member *m, enum ring_state state,
+                 const char *status)
 {
     struct cluster_command command = {
         .code = CLUSTER_MARK,
         .mark = {.node = m->id, .epoch = m->epoch, .state = (uint8_t)state},
     };
-    cluster_change(c, &command, NULL);
+    begin(c, &command, NULL, false, status);
 }
 
 /* Some keyspace that does not share the replicas of keyspace 0 wants more than that: then the
@@ -316,9 +323,12 @@ void cmd_leave(struct call *c)
         c->argc > 1 ? cluster_look_called(c, view, buffer_slice(&node)) : cluster_look_self(view);
     unsigned members;
     cluster_state_members(view->state, &members);
-    force |= members == 2 && cluster_look_at(view, buffer_slice(&node)) != NULL;
-    if (m != NULL && cluster_changeable(c) && may_leave(c, view, m, force))
-        mark(c, m, RING_LEAVING);
+    bool by_address = m != NULL && cluster_look_at(view, buffer_slice(&node)) == m;
+    force |= members == 2 && by_address;
+    if (by_address && m->state == RING_LEAVING)
+        reply_status(c, LEAVING_TEXT);
+    else if (m != NULL && cluster_changeable(c) && may_leave(c, view, m, force))
+        mark(c, m, RING_LEAVING, by_address ? LEAVING_TEXT : "OK");
     else if (m == NULL && c->argc == 1)
         reply_error(c, "ERR this node is not a member of the cluster (any more)");
 }
@@ -337,7 +347,7 @@ void cmd_cluster_keep(struct call *c)
                     "ERR node %s is dead: auto-remove-after would remove it again. Start it first",
                     cluster_look_name(view, m->id));
     else
-        mark(c, m, RING_ACTIVE);
+        mark(c, m, RING_ACTIVE, "OK");
 }
 
 void cmd_cluster_weight(struct call *c)

@@ -72,6 +72,7 @@ struct join {
     struct call *c; /* NULL: the client is gone, or was answered */
     struct shard *home;
     unsigned members; /* before */
+    uint64_t member;  /* the one that has the address, but is not heard; 0: none */
     uint64_t begun_us;
     char address[JOIN_BYTES_MAX]; /* empty: CLUSTER FOUND */
 };
@@ -183,6 +184,8 @@ static enum outcome look(const struct join *j, uint64_t waited_us, char text[JOI
         return members > 0 ? JOINED : waited_us < FOUND_US_MAX ? NOT_YET : NOBODY;
     if (members > 1 && members > j->members)
         return JOINED;
+    if (j->member != 0 && cluster_look_how(view, j->member) == CLUSTER_ALIVE)
+        return JOINED;
     if (waited_us >= JOIN_SURE_US && trouble != NULL)
         return KEPT_OUT;
     bool found = is_on_its_way(view, id);
@@ -191,13 +194,25 @@ static enum outcome look(const struct join *j, uint64_t waited_us, char text[JOI
     return found ? LATER : leads_to_member(view, id) ? JOINED : NOBODY;
 }
 
+static const char *two_nodes_advice(const struct cluster_view *view)
+{
+    const struct ring_map *map = cluster_state_map(view->state);
+    const struct cluster_keyspace *first = cluster_view_db(view, 0);
+    if (first != NULL && ring_map_layer(map, first->layer)->replicas < 2)
+        return "";
+    if (first != NULL && cluster_look_owners(view, first->layer) >= 2)
+        return ". " CLUSTER_TWO_NODES_TEXT;
+    return ". The partitions are still being copied, so the new node is no backup yet: "
+           "`torc cluster moves --watch` waits for the end. Automatic failover needs a third node";
+}
+
 /* The reply for a peer port is a released text, so it has no advice. */
 static void reply_joined(struct call *c, const struct cluster_view *view, const char *address)
 {
     char text[JOIN_TEXT_BYTES];
     unsigned members = count_members(view);
     snprintf(text, sizeof(text), "OK: the cluster has %u members%s", members,
-             members == 2 && !has_peer_port(view, address) ? ". " CLUSTER_TWO_NODES_TEXT : "");
+             members == 2 && !has_peer_port(view, address) ? two_nodes_advice(view) : "");
     reply_status(c, c->command->flags & CMD_OWN ? text : "OK");
 }
 
@@ -261,7 +276,7 @@ static void join_cancelled(struct call *c)
     (*j)->c = NULL;
 }
 
-static void join_wait(struct call *c, const char *address)
+static void join_wait(struct call *c, const char *address, uint64_t member)
 {
     struct env *env = c->shard->env;
     struct join *j = mem_zalloc(sizeof(*j));
@@ -271,12 +286,43 @@ static void join_wait(struct call *c, const char *address)
                        .c = c,
                        .home = c->shard,
                        .members = count_members(c->shard->view),
+                       .member = member,
                        .begun_us = now_us};
     snprintf(j->address, sizeof(j->address), "%s", address);
     free(c->state);
     c->state = state;
     call_suspend(c, join_cancelled);
     env->ops->timer(env, &j->timer, now_us + JOIN_EVERY_US);
+}
+
+/* false: no reply yet, as the member is not heard. It may be starting, or in another cluster by
+ * now. Scripts may rely on the released error for `host:peer-port`. */
+static bool answer_for_member(struct call *c, const struct ring_member *m, const char *address)
+{
+    const struct cluster_view *view = c->shard->view;
+    const char *name = cluster_look_name(view, m->id);
+    bool released = c->argc == 2 && has_peer_port(view, address);
+    bool leaves = m->state == RING_LEAVING || m->state == RING_REMOVING;
+    bool alive = cluster_look_how(view, m->id) == CLUSTER_ALIVE;
+    if (released && (call_arg_is(c, 0, "join") || leaves || !alive))
+        reply_error(c, "ERR the node at %s is a member already: %s", address, name);
+    else if (leaves)
+        reply_error(c, "ERR the node at %s is leaving the cluster: CLUSTER KEEP %s cancels that",
+                    address, name);
+    else if (alive)
+        reply_joined(c, view, address);
+    else
+        return false;
+    return true;
+}
+
+static bool is_own_localhost(struct call *c, const char *address)
+{
+    char numeric[JOIN_BYTES_MAX];
+    const char *port = strrchr(address, ':');
+    snprintf(numeric, sizeof(numeric), "127.0.0.1%.6s", port);
+    return slice_is_word(slice_make(address, (size_t)(port - address)), "localhost") &&
+           cluster_own_address(c->shard, slice_str(numeric)) == CLUSTER_OWN_CLIENTS;
 }
 
 static void join(struct call *c, struct slice text)
@@ -291,6 +337,8 @@ static void join(struct call *c, struct slice text)
     enum cluster_own own = cluster_own_address(c->shard, slice_str(address));
     if (m != NULL && m->id == c->shard->view->self)
         own = clients ? CLUSTER_OWN_CLIENTS : CLUSTER_OWN_PEERS;
+    else if (is_own_localhost(c, address))
+        own = CLUSTER_OWN_CLIENTS;
     if (own != CLUSTER_OWN_NOT) {
         reply_error(c,
                     "ERR %s is this node's own address%s: JOIN takes that of another node's peers",
@@ -301,21 +349,10 @@ static void join(struct call *c, struct slice text)
         reply_error(c, "ERR " REMOVED_TEXT);
         return;
     }
-    if (m != NULL) {
-        /* Scripts may rely on the released error of `JOIN host:peer-port`. A member that is dead or
-         * leaves is not what the caller asks for. */
-        bool released = !clients && c->argc == 2 && call_arg_is(c, 0, "join");
-        if (released || m->state == RING_LEAVING || m->state == RING_REMOVING ||
-            cluster_look_how(view, m->id) == CLUSTER_DEAD)
-            reply_error(c, "ERR the node at %s is a member already: %s%s", address,
-                        cluster_look_name(view, m->id),
-                        clients ? " (this is its port for clients)" : "");
-        else
-            reply_joined(c, view, address);
+    if (m != NULL && answer_for_member(c, m, address))
         return;
-    }
     cluster_seek(c->shard, slice_str(address));
-    join_wait(c, address);
+    join_wait(c, address, m != NULL ? m->id : 0);
 }
 
 /* JOIN host:port | host port */
@@ -351,5 +388,5 @@ void cmd_cluster_found(struct call *c)
     if (!can_be_of_cluster(c))
         return;
     cluster_found_alone(c->shard, false);
-    join_wait(c, "");
+    join_wait(c, "", 0);
 }

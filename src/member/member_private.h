@@ -78,7 +78,8 @@ struct relay { /* somebody asked us to ping another */
 
 struct refusal_told {
     enum member_refusal reason;
-    bool self, sought; /* this node is refused; it came from a seed */
+    bool self;     /* this node is refused */
+    unsigned seed; /* 1 + the index of the seed that it came from; 0: none */
     uint64_t node, at_us;
 };
 

@@ -3,12 +3,13 @@
  * ends two nodes' refusing one another. */
 #include "member/member_private.h"
 
-static bool is_seed(const struct member_core *c, struct slice address)
+/* 1 + its index; 0: no seed. A node may be at two seeds: its client port and its peer port. */
+static unsigned seed_number(const struct member_core *c, struct slice address)
 {
     for (unsigned i = 0; i < c->seeds_count; i++)
         if (slice_equal(slice_make(c->seeds[i], c->seeds_len[i]), address))
-            return true;
-    return false;
+            return i + 1;
+    return 0;
 }
 
 /* Whether it was not said lately; it is from now on. An answer from an address where others are
@@ -16,15 +17,15 @@ static bool is_seed(const struct member_core *c, struct slice address)
 static bool worth_saying(struct member_core *c, enum member_refusal reason, bool self,
                          uint64_t node, struct slice address)
 {
-    bool sought = is_seed(c, address);
+    unsigned seed = seed_number(c, address);
     for (unsigned i = 0; i < REFUSALS_MAX; i++) {
         struct refusal_told *t = &c->told[i];
-        if (t->reason == reason && t->self == self && t->node == node && t->sought == sought &&
+        if (t->reason == reason && t->self == self && t->node == node && t->seed == seed &&
             member_now_us(c) - t->at_us < REFUSAL_REPEAT_US)
             return false;
     }
     c->told[c->told_next++ % REFUSALS_MAX] =
-        (struct refusal_told){reason, self, sought, node, member_now_us(c)};
+        (struct refusal_told){reason, self, seed, node, member_now_us(c)};
     return true;
 }
 

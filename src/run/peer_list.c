@@ -99,6 +99,11 @@ int peer_list_read(const struct server *server, struct peer_list *ret_list,
         list.expect++;
         list.hash += hash_of(text);
     }
+    if (has_self && server->is_backup) {
+        snprintf(error, CONFIG_ERROR_BYTES,
+                 "--primary is this node's own address: name the other node");
+        return ST_INVALID;
+    }
     if (!has_self || list.expect < 2)
         list = (struct peer_list){.expect = (unsigned)s->expect};
     else if (check_count(s, list.expect, error) < 0)

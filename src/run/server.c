@@ -370,14 +370,15 @@ void server_give_up(struct server *server, int exit_status)
     request_stop(server, true);
 }
 
-int server_start(struct settings *settings, const char *no_io_uring, struct server **ret_server,
-                 char error[CONFIG_ERROR_BYTES])
+int server_start(struct settings *settings, bool is_backup, const char *no_io_uring,
+                 struct server **ret_server, char error[CONFIG_ERROR_BYTES])
 {
     struct server *server = mem_zalloc(sizeof(*server));
     struct config_machine machine = machine_probe();
     server->settings = settings_ref(settings);
     server->sizes = config_sizes(settings, &machine);
     server->durable = settings->persistence;
+    server->is_backup = is_backup;
     server->dir.lock_fd = -1;
     pthread_mutex_init(&server->snapshot_lock, NULL);
     tier_alarm_init(&server->alarm);

@@ -15,9 +15,10 @@ struct server;
 
 /* no_io_uring: why clients can't be served by it, as loop_probe() said before the first thread
  * began; "": they can. `error` says in one sentence for a person why the server can't start.
- * *ret_server is NULL if it was told to stop while it waited for advertise-host. */
-int server_start(struct settings *settings, const char *no_io_uring, struct server **ret_server,
-                 char error[CONFIG_ERROR_BYTES]);
+ * *ret_server is NULL if it was told to stop while it waited for advertise-host.
+ * is_backup: --role backup, which refuses a start that can't lead to joining the primary. */
+int server_start(struct settings *settings, bool is_backup, const char *no_io_uring,
+                 struct server **ret_server, char error[CONFIG_ERROR_BYTES]);
 /* Until it is told to stop; returns the exit status of the process. */
 int server_run(struct server *server);
 void server_free(struct server *server);

@@ -102,7 +102,9 @@ static void tell_members(struct server_cluster *sc, const struct cluster_view *v
               cluster_state_epoch(view->state), count, self ? "yes" : "not yet");
     /* The log of a larger cluster passes through two members, too. */
     if (count == 2 && self && (sc->told_members > 2 || view->peer_count == 2))
-        log_event(LOG_NOTICE, "two_nodes", "text=%s", CLUSTER_TWO_NODES_TEXT);
+        log_event(LOG_NOTICE, "two_nodes",
+                  "text=%s, but only if torc status advises it: the copy takes time",
+                  CLUSTER_TWO_NODES_TEXT);
     sc->told_members = count;
 }
 

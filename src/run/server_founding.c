@@ -57,6 +57,13 @@ int server_founding(const struct server *server, bool promised, struct cluster_f
 
 int server_founding_data(const struct server *server, bool has_data, char error[CONFIG_ERROR_BYTES])
 {
+    if (has_data && server->is_backup) {
+        snprintf(error, CONFIG_ERROR_BYTES,
+                 "a backup must start empty, and data directory %s has data of its own: name a "
+                 "new one with --db-path, or leave out --role and --primary to serve this data",
+                 server->dir.path);
+        return ST_EXISTS;
+    }
     if (!has_data || server->settings->mode != MODE_QUORUM)
         return 0;
     snprintf(error, CONFIG_ERROR_BYTES,

@@ -49,7 +49,7 @@ struct server {
     atomic_bool ready;                  /* run/server_ready.h */
     /* server_cluster_purge_ms() at the last tick: compactions outlive the shards' threads. */
     _Atomic uint64_t purge_ms;
-    bool durable;
+    bool durable, is_backup;
     bool keyspaces_unstored, untruncated; /* server_truncate() failed there last, and has told it */
     uint64_t clock_kept;                  /* as the file has it: host/clock_kept.h */
     atomic_bool stop, stop_now;

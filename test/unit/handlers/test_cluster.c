@@ -210,8 +210,10 @@ static void test_leave_and_keep(void **state)
     fake_expect(client, "CLUSTER KEEP n3\r\n", "+OK\r\n");
     expect_in("LEAVE 10.0.0.1 7420", "-NOTSAFE without node n3");
     expect_in("LEAVE 10.0.0.2 7420", "-ERR no member of the cluster is called '10.0.0.2:7420'");
-    fake_expect(client, "LEAVE 10.0.0.1 7420 FORCE\r\nCLUSTER KEEP 10.0.0.1:7421\r\n",
-                "+OK\r\n+OK\r\n");
+    expect_in("LEAVE 10.0.0.1 7420 FORCE", "Keep it running until");
+    expect_in("LEAVE 10.0.0.1 7420", "+OK: the node is moving");
+    expect_in("JOIN 10.0.0.1 7420", "is leaving the cluster: CLUSTER KEEP n3 cancels that");
+    fake_expect(client, "CLUSTER KEEP 10.0.0.1:7421\r\n", "+OK\r\n");
     fake_expect(client, "MULTI\r\nLEAVE\r\nDISCARD\r\n",
                 "+OK\r\n-ERR Command not allowed inside a transaction\r\n+OK\r\n");
 }
