@@ -50,6 +50,7 @@ struct call_script { /* of a script or a command on collections, however often i
     struct prng first, next; /* the random numbers of collections: at a run's start, and now */
     struct key_list *lists;  /* key_lists.h */
     uint64_t *audited;       /* in an EXEC: that field of the queued command that runs */
+    bool rehearsed;          /* the real run of an EXEC that has passed its rehearsal */
 };
 /* c->script->next, which a run that is not part of an EXEC begins at `first`. */
 struct prng *call_script_random(struct call *c);

@@ -10,9 +10,10 @@
 #include "node/timing.h"
 
 /* In a cluster: a shard that stands still for long loses its leaderships. */
-#define CLUSTER_TIME_NS 100000000 /* of a script, at the default election timeout */
-#define CLUSTER_TURN_NS 20000000  /* of a turn's scripts: then no further one begins in it */
-#define CLUSTER_REST    4         /* ... nor for a quarter of what they took beyond that */
+#define REHEARSED_TIME_FACTOR 10
+#define CLUSTER_TIME_NS       100000000 /* of a script, at the default election timeout */
+#define CLUSTER_TURN_NS       20000000  /* of a turn's scripts: then no further one begins in it */
+#define CLUSTER_REST          4         /* ... nor for a quarter of what they took beyond that */
 /* What is missing reads as absent in one run, and in another one as 0: each of both ends some
  * scripts early. */
 #define GUESSES_MAX 4096
@@ -87,6 +88,9 @@ uint64_t eval_stall_us_max(const struct call *c)
 uint64_t eval_time_ns_max(const struct call *c, bool in_cluster)
 {
     uint64_t ns = (uint64_t)call_settings(c)->script_time_max * 1000000;
+    /* That run can't be undone, so it must not fail for being slower than its rehearsal. */
+    if (c->script != NULL && c->script->rehearsed)
+        return ns * REHEARSED_TIME_FACTOR;
     return in_cluster && ns > cluster_time_ns(c) ? cluster_time_ns(c) : ns;
 }
 

@@ -463,8 +463,10 @@ void cmd_exec(struct call *c)
     s->multi = NULL; /* commands look at it */
     reply_array(c, (uint64_t)m->count);
     shard_atomic_begin(c->shard);
+    c->script->rehearsed = refusable;
     for (int i = 0; i < m->count; i++)
         exec_one(c, &m->queue[i]);
+    c->script->rehearsed = false;
     timing_end(c->front);
     shard_atomic_end(c->shard);
     c->front->keys_of = NULL;

@@ -319,6 +319,22 @@ static void test_cache_of_texts(void **state)
     assert_true(loaded > 0);
 }
 
+/* The CONFIG SET makes the real run as tight as a slow moment would. */
+static void test_rehearsed_script_may_be_slower(void **state)
+{
+    char script[80], exec[200];
+    unsigned steps = 1000;
+    node->look_us = 100;
+    fake_expect(client, "CONFIG SET script-time-max 20\r\n", "+OK\r\n");
+    do
+        snprintf(script, sizeof(script), "EVAL \"for i = 1,%u do end return 7\" 0", steps *= 2);
+    while (!contains(ask(client, script), "script-time-max"));
+    fake_expect(client, "CONFIG SET script-time-max 1000\r\n", "+OK\r\n");
+    snprintf(exec, sizeof(exec), "MULTI\r\nCONFIG SET script-time-max 20\r\n%s\r\nEXEC", script);
+    assert_true(contains(ask(client, exec), "*2\r\n+OK\r\n:7\r\n"));
+    assert_true(contains(ask(client, script), "script-time-max"));
+}
+
 /* In a cluster the next script waits when those of a turn took long, and not else. */
 static void test_pause(void **state)
 {
@@ -343,6 +359,7 @@ static void test_pause(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        BOTH(test_rehearsed_script_may_be_slower),
         BOTH(test_undeclared_cold_keys),
         BOTH(test_chain_of_cold_keys),
         BOTH(test_cold_is_not_absent),
