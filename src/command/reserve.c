@@ -40,6 +40,7 @@ void reserve_weigh(struct reserve_weight *w, const struct command *cmd, const st
         return;
     }
     w->grown_bytes += grown_bytes;
+    w->unlocks |= after == NULL && has_ttl(before);
     if (old.elements > new.elements)
         w->taken += old.elements - new.elements;
     else if (before != NULL) /* XACK and XREADGROUP leave the count as it is */
@@ -55,6 +56,8 @@ enum reserve_need reserve_need(const struct reserve_weight *w)
     if (w->grown_bytes < -RESERVE_ELEMENT_BYTES)
         return RESERVE_DELETES;
     int64_t allowed_bytes = (int64_t)(RESERVE_REQUEST_BYTES + w->taken * RESERVE_ELEMENT_BYTES);
+    if (w->unlocks)
+        allowed_bytes += RESERVE_RESULT_BYTES;
     bool moves = !w->adds || (w->taken > 0 && w->grown_bytes <= allowed_bytes);
     return moves ? RESERVE_MOVES : RESERVE_ADDS;
 }

@@ -6,8 +6,10 @@
  *
  * A script or an EXEC is weighed as a whole, by what it has put into its write buffer. It counts as
  * a move if it removes or moves keys or elements, and the data grows by no more than a worker's
- * bookkeeping: RESERVE_REQUEST_BYTES, and RESERVE_ELEMENT_BYTES for each of them. It also does if
- * it only rewrites keys that have a TTL, without growth, as the renewal of a lock does.
+ * bookkeeping: RESERVE_REQUEST_BYTES, and RESERVE_ELEMENT_BYTES for each of them. One that
+ * deletes a key with a TTL may add RESERVE_RESULT_BYTES more: a worker releases a job's lock and
+ * reports its result. A request is also a move if it only rewrites keys that have a TTL, without
+ * growth, as the renewal of a lock does.
  *
  * run/server_room.h bounds the reserve on a disk. Without persistence the moves of each shard may
  * add RESERVE_MEMORY_BYTES beyond maxmemory.
@@ -19,6 +21,7 @@
 
 #define RESERVE_REQUEST_BYTES 4096
 #define RESERVE_ELEMENT_BYTES 256
+#define RESERVE_RESULT_BYTES  (1 << 20)
 #define RESERVE_MEMORY_BYTES  (4 << 20)
 
 enum reserve_need { RESERVE_DELETES, RESERVE_MOVES, RESERVE_ADDS }; /* ascending */
@@ -27,6 +30,7 @@ struct reserve_weight {
     bool measures;          /* set before the run; else every addition counts as RESERVE_ADDS */
     enum reserve_need most; /* of the commands that have put a row */
     bool adds;              /* an addition was more than a renewal */
+    bool unlocks;           /* a key with a TTL was deleted */
     uint64_t taken;         /* keys and elements that were removed or moved */
     int64_t grown_bytes;
 };

@@ -47,6 +47,7 @@ static void expect_only_moves(const char *error)
         EVAL("r('ZREM', 'later', 'absent') r('DEL', 'absent') r('RPUSH', 'wait', 'x')"),
         EVAL("r('XADD', 's', 'MAXLEN', 0, '*', 'f', 'v') r('RPUSH', 'wait', 'x')"),
         EVAL("r('LPOP', 'wait') redis.pcall('SET', 'big', string.rep('x', 5000))"),
+        EVAL("r('DEL', 'lock') r('RPUSH', 'results', string.rep('x', 2^21))"),
         EVAL("r('LPOP', 'wait') r('COPY', 'later', 'copy')"),
         EVAL("redis.pcall('XGROUP', 'CREATE', 's', 'g', 0) r('XADD', 's', '*', 'f', 'v')"),
         EVAL("r('XGROUP', 'CREATE', 'new', 'g', 0, 'MKSTREAM') r('XADD', 'new', '*', 'f', 'v')"),
@@ -75,6 +76,8 @@ static void expect_only_moves(const char *error)
     expect_part("MULTI\r\nDEL plain\r\nEXEC", "*1\r\n:1\r\n");
     expect_part("MULTI\r\nINCR done\r\n" TAKE_AND_ADD(100) "\r\nEXEC", "*2\r\n:2\r\n$-1\r\n");
     expect_part(EVAL("return r('SET', 'lock', 'me', 'EX', 200)"), "+OK");
+    expect_part(EVAL("r('DEL', 'lock') return r('RPUSH', 'results', string.rep('x', 50000))"),
+                ":1\r\n");
     expect_part(EVAL("for i = 1, 1000 do r('RPUSH', 'due', string.rep('x', 200)) end "
                      "return r('ZREMRANGEBYRANK', 'later', 0, -1)"),
                 ":1000\r\n");
