@@ -8,7 +8,7 @@
 #include "command/eval.h"
 #include "command/history_notes.h"
 #include "command/key_lists.h"
-#include "command/machine.h"
+#include "command/place.h"
 #include "command/watch.h"
 #include "store/cold_keys.h"
 #include "types/tree_rows.h"

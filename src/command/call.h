@@ -84,11 +84,11 @@ struct call {
     /* All from here on is 0 in most calls, and cleared in one go. */
     uint64_t held;                /* other shards that are held or borrowed for it; a bit each */
     struct call_pending *pending; /* of a command that may end later, else NULL */
-    struct call_place *place;    /* in a replicated partition (machine.h); NULL: this node's rows */
-    const struct caller *caller; /* of a script; NULL: its calls are neither checked nor audited */
-    struct tree_rows *trees;     /* while a handler with CMD_NODES runs (call_collection.h) */
-    void *state;                 /* such a handler's own; free(3)d at the end */
-    uint64_t request;            /* WRAP_REQUEST: its number */
+    struct call_place *place;     /* in a replicated partition (place.h); NULL: this node's rows */
+    const struct caller *caller;  /* of a script; NULL: its calls are neither checked nor audited */
+    struct tree_rows *trees;      /* while a handler with CMD_NODES runs (call_collection.h) */
+    void *state;                  /* such a handler's own; free(3)d at the end */
+    uint64_t request;             /* WRAP_REQUEST: its number */
     enum call_wrap wrap;
 
     /* results */

@@ -11,7 +11,7 @@
 #include "base/planted.h"
 #include "command/admit.h"
 #include "command/eval.h"
-#include "command/machine.h"
+#include "command/place.h"
 #include "command/session_state.h"
 #include "store/cold_keys.h"
 

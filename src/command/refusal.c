@@ -5,7 +5,7 @@
 
 #include "base/number.h"
 #include "base/planted.h"
-#include "command/machine.h"
+#include "command/place.h"
 #include "node/config.h"
 #include "types/tree_rows.h"
 
