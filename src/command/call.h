@@ -20,7 +20,7 @@
 #include "base/slice.h"
 #include "base/status.h"
 #include "catalog/command.h"
-#include "command/notices.h"
+#include "command/events.h"
 #include "node/node.h"
 #include "wire/reply.h"
 

@@ -9,19 +9,9 @@
 #include "command/relay_ops.h"
 #include "command/session_state.h"
 
-#define KIND_EVENT    0x80 /* and the event's number; else an enum topic_kind */
-#define KIND_MONITOR  0x7f
+#define KIND_MONITOR  0x7f /* lower kinds are an enum topic_kind */
 #define BYTES_KEPT    65536
 #define CHANNEL_EXTRA 32
-
-static const struct {
-    const char *name;
-    uint32_t class;
-} events[EVENT_COUNT] = {
-#define X(NAME, name, class) {name, EVENTS_##class},
-    EVENT_TABLE(X)
-#undef X
-};
 
 /* --- what waits: u8 kind, then of an event u32 keyspace | u32 length | key, of a message
  * u32 length | channel | u32 length | message, for monitors u32 length | lines --- */
@@ -39,19 +29,6 @@ static struct slice part_take(struct slice *left)
     struct slice part = slice_make(left->data, len);
     *left = slice_make(left->data + len, left->len - len);
     return part;
-}
-
-void notices_event(struct notices *n, enum event event, const struct key *key)
-{
-    if (!(n->classes & events[event].class))
-        return;
-    if (n->bytes.len + key->bytes.len > NOTICES_BYTES_MAX) {
-        n->dropped++;
-        return;
-    }
-    buffer_append_u8(&n->bytes, (uint8_t)(KIND_EVENT | event));
-    buffer_append_u32(&n->bytes, key->keyspace);
-    buffer_append_sized(&n->bytes, key->bytes);
 }
 
 void notices_message(struct notices *n, uint8_t kind, struct slice channel, struct slice message)
@@ -111,7 +88,7 @@ static void event_send(struct front *f, uint32_t classes, enum event event, uint
     BUFFER_AUTO struct buffer channel = {0};
     char number[NODE_NUMBER_BYTES];
     const char *space = space_name(f->node, keyspace, number);
-    const char *name = events[event].name;
+    const char *name = event_name(event);
     if (space == NULL)
         return;
     buffer_reserve(&channel, CHANNEL_EXTRA + NODE_SPACE_NAME_BYTES_MAX + key.len);
@@ -139,9 +116,9 @@ static void send(struct call *c, struct notices *n, uint64_t turn)
     for (struct slice left = buffer_slice(&n->bytes); heard && left.len > 0;) {
         uint8_t kind = left.data[0];
         left = slice_make(left.data + 1, left.len - 1);
-        if (kind & KIND_EVENT) {
+        if (kind & NOTICES_KIND_EVENT) {
             uint32_t keyspace = number_take(&left);
-            event_send(f, n->classes, kind & ~KIND_EVENT, keyspace, part_take(&left), turn);
+            event_send(f, n->classes, kind & ~NOTICES_KIND_EVENT, keyspace, part_take(&left), turn);
         } else if (kind == KIND_MONITOR) {
             monitor_send(f, part_take(&left));
         } else {
