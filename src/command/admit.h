@@ -1,6 +1,7 @@
 /* Whether a command may be executed now; see admit.c. */
 #pragma once
 
+#include "command/limits.h"
 #include "command/reserve.h"
 #include "command/session_state.h"
 
@@ -21,11 +22,8 @@
 #define OOM_TEXT "OOM command not allowed when used memory > 'maxmemory'."
 /* Word for word as in Redis: health checks compare all of it. */
 #define LOADING_TEXT "LOADING Redis is loading the dataset in memory"
-/* What a command or a transaction may write as one log record, with room for its framing. */
-#define ATOMIC_MEBIBYTES_MAX 256
-#define ATOMIC_BYTES_MAX     ((uint64_t)ATOMIC_MEBIBYTES_MAX << 20)
-#define TEXT_OF_(x)          #x
-#define TEXT_OF(x)           TEXT_OF_(x)
+#define TEXT_OF_(x)  #x
+#define TEXT_OF(x)   TEXT_OF_(x)
 
 enum verdict {
     VERDICT_RUN,

@@ -139,6 +139,12 @@ const struct settings *call_settings(const struct call *c); /* what data depends
 
 /* --- data --- */
 
+/* Whether the command may use the keys of another shard as its own. */
+static inline bool call_holds(const struct call *c, unsigned shard)
+{
+    return (c->held >> shard & 1) != 0;
+}
+
 /* ST_OK, ST_NOTFOUND, ST_COLD; counts hits and misses of read-only commands, and tells of misses.
  */
 int call_read(struct call *c, const struct key *key, struct record *ret_record);

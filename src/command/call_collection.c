@@ -9,10 +9,9 @@
 
 #include "base/logger.h"
 #include "base/planted.h"
-#include "command/admit.h"
-#include "command/eval.h"
+#include "command/limits.h"
 #include "command/place.h"
-#include "command/session_state.h"
+#include "node/config.h"
 #include "store/cold_keys.h"
 
 #define REPLY_MEBIBYTES_MAX 64
@@ -156,7 +155,7 @@ static uint64_t rows_random(struct tree_rows *rows)
 
 static uint64_t time_ns_max(const struct call *c)
 {
-    return eval_time_ns_max(c, in_cluster(c));
+    return call_time_ns_max(c, in_cluster(c));
 }
 
 static uint64_t write_bytes_max(const struct call *c)
@@ -200,7 +199,7 @@ static bool time_is_over(struct run *run)
     run->took_ns = now_ns - run->begin_ns;
     const uint64_t *spent = spent_ns(c);
     return (spent != NULL && *spent + run->took_ns > time_ns_max(c)) ||
-           (in_cluster(c) && clock_us - run->begin_clock_us > eval_stall_us_max(c));
+           (in_cluster(c) && clock_us - run->begin_clock_us > call_stall_us_max(c));
 }
 
 static bool reply_is_too_long(const struct run *run)
@@ -550,7 +549,7 @@ static const char *way_out(const struct call *c)
 
 static void reply_limit(struct call *c, enum refusal_kind limit, const char *no_room)
 {
-    bool own_time = time_ns_max(c) == eval_time_ns_max(c, false);
+    bool own_time = time_ns_max(c) == call_time_ns_max(c, false);
     switch (limit) {
     case REFUSAL_TIME:
         call_refuse(c, limit,

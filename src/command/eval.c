@@ -7,13 +7,10 @@
 #include "command/admit.h"
 #include "command/eval_private.h"
 #include "command/pubsub.h"
-#include "node/timing.h"
 
 /* In a cluster: a shard that stands still for long loses its leaderships. */
-#define REHEARSED_TIME_FACTOR 10
-#define CLUSTER_TIME_NS       100000000 /* of a script, at the default election timeout */
-#define CLUSTER_TURN_NS       20000000  /* of a turn's scripts: then no further one begins in it */
-#define CLUSTER_REST          4         /* ... nor for a quarter of what they took beyond that */
+#define CLUSTER_TURN_NS 20000000 /* of a turn's scripts: then no further one begins in it */
+#define CLUSTER_REST    4        /* ... nor for a quarter of what they took beyond that */
 /* What is missing reads as absent in one run, and in another one as 0: each of both ends some
  * scripts early. */
 #define GUESSES_MAX 4096
@@ -74,26 +71,6 @@ struct eval *eval_of(struct front *f)
 
 enum eval_kind { EVAL_SHA1 = 1, EVAL_READ_ONLY = 2 };
 
-/* The shard sends no heartbeats while a script runs. */
-static uint64_t cluster_time_ns(const struct call *c)
-{
-    return timing_scaled(c->node, CLUSTER_TIME_NS);
-}
-
-uint64_t eval_stall_us_max(const struct call *c)
-{
-    return 2 * cluster_time_ns(c) / 1000;
-}
-
-uint64_t eval_time_ns_max(const struct call *c, bool in_cluster)
-{
-    uint64_t ns = (uint64_t)call_settings(c)->script_time_max * 1000000;
-    /* That run can't be undone, so it must not fail for being slower than its rehearsal. */
-    if (c->script != NULL && c->script->rehearsed)
-        return ns * REHEARSED_TIME_FACTOR;
-    return in_cluster && ns > cluster_time_ns(c) ? cluster_time_ns(c) : ns;
-}
-
 void eval_count_ns(struct front *f, uint64_t took_ns)
 {
     if (likely(took_ns == 0))
@@ -147,10 +124,10 @@ static int refuse(struct eval *e, struct overlay_rows *rows, enum refusal_kind k
 
 static int refuse_time(const struct call *c, struct eval *e, struct overlay_rows *rows)
 {
-    uint64_t ns = eval_time_ns_max(c, c->script == NULL);
+    uint64_t ns = call_time_ns_max(c, c->script == NULL);
     buffer_clear(&e->reply);
     buffer_append_str(&e->reply, "-ERR The script was stopped, as it ran for longer than ");
-    if (ns < eval_time_ns_max(c, false))
+    if (ns < call_time_ns_max(c, false))
         buffer_printf(&e->reply, "%u ms, which is the most in a cluster", (unsigned)(ns / 1000000));
     else
         buffer_append_str(&e->reply, "script-time-max");
@@ -213,7 +190,7 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     const struct script_text *text = NULL;
     struct script_run run = {
         .sha1 = sha1, .resp = c->reply->version, .seed = rows->seed, .context = &context};
-    uint64_t time_ns_max = eval_time_ns_max(c, c->script == NULL), away_ns = 0;
+    uint64_t time_ns_max = call_time_ns_max(c, c->script == NULL), away_ns = 0;
     uint64_t *spent_ns = c->script != NULL ? &c->script->ns : &away_ns;
     buffer_clear(&e->reply);
     monitor_calls_clear(&e->monitored);

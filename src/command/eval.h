@@ -29,10 +29,6 @@ void eval_run(struct call *c);
 /* Whether the call's reply goes to a script, a rehearsal or a cluster's coordinator, and so not
  * straight to a client. */
 bool eval_reply_is_indirect(const struct call *c);
-/* How long a script may run, or a command on collections. */
-uint64_t eval_time_ns_max(const struct call *c, bool in_cluster);
-/* In a cluster: by the clock, for work that is otherwise limited by its processor time. */
-uint64_t eval_stall_us_max(const struct call *c);
 
 /* --- texts: eval_texts.c --- */
 

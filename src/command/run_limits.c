@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "command/eval.h"
 #include "command/front_state.h"
+#include "command/limits.h"
 
 #define UNCOUNTED_US             10000
 #define EXEC_REPLY_MEBIBYTES_MAX 64
@@ -48,9 +49,9 @@ static bool exec_exceeds(struct run_clock *clock, size_t reply_bytes,
     if (clock == NULL)
         return false;
     const struct call c = {.node = clock->front->node};
-    uint64_t us_max = eval_time_ns_max(&c, true) / 1000;
+    uint64_t us_max = call_time_ns_max(&c, true) / 1000;
     return (run_clock_past(clock, us_max) ||
-            front_now_us(clock->front) - clock->begin_us > eval_stall_us_max(&c)) &&
+            front_now_us(clock->front) - clock->begin_us > call_stall_us_max(&c)) &&
            refuse(refusal, "it ran for longer", us_max / 1000, "ms");
 }
 

@@ -2,7 +2,7 @@
  * command keeps its own limits (call_collection.h); these are of their sum.
  *
  * Time is that of the thread's processor, so a busy machine does not count against a run, until
- * that would cause an election (eval_stall_us_max()). */
+ * that would cause an election (call_stall_us_max()). */
 #pragma once
 
 #include <stdbool.h>

@@ -149,12 +149,6 @@ struct session {
     struct caller caller; /* `user` and `peer`, for its scripts */
 };
 
-/* Whether the command may use the keys of another shard as its own. */
-static inline bool call_holds(const struct call *c, unsigned shard)
-{
-    return (c->held >> shard & 1) != 0;
-}
-
 /* Whether a session that has OUTPUT_STEP_BYTES queued may queue more. */
 static inline bool session_has_room(const struct session *s)
 {

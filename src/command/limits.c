@@ -1,0 +1,27 @@
+#include "command/limits.h"
+
+#include "node/config.h"
+#include "node/timing.h"
+
+#define REHEARSED_TIME_FACTOR 10
+#define CLUSTER_TIME_NS       100000000 /* of a script, at the default election timeout */
+
+/* The shard sends no heartbeats while a script runs. */
+static uint64_t cluster_time_ns(const struct call *c)
+{
+    return timing_scaled(c->node, CLUSTER_TIME_NS);
+}
+
+uint64_t call_time_ns_max(const struct call *c, bool in_cluster)
+{
+    uint64_t ns = (uint64_t)call_settings(c)->script_time_max * 1000000;
+    /* That run can't be undone, so it must not fail for being slower than its rehearsal. */
+    if (c->script != NULL && c->script->rehearsed)
+        return ns * REHEARSED_TIME_FACTOR;
+    return in_cluster && ns > cluster_time_ns(c) ? cluster_time_ns(c) : ns;
+}
+
+uint64_t call_stall_us_max(const struct call *c)
+{
+    return 2 * cluster_time_ns(c) / 1000;
+}
