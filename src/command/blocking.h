@@ -47,8 +47,6 @@ struct wait_transport { /* route/wait_shards.c, route/wait_leaders.c */
 /* Why a blocked command ends without an element. A later one overrides an earlier one. */
 enum blocking_end { BLOCKING_GOES_ON, BLOCKING_TIMEOUT, BLOCKING_ERROR, BLOCKING_CLOSE };
 
-/* The timeout in seconds of all but XREAD and XREADGROUP; 0: none. NULL, or an error's text. */
-const char *blocking_parse_timeout(struct slice text, uint64_t now_ms, uint64_t *ret_ms);
 /* For a call inside REQ, AT or RECEIPT. true: it may block, and an error was replied. */
 bool blocking_refused(struct call *c, const char *carrier);
 

@@ -1,24 +1,9 @@
 #include "command/blocking_args.h"
 
-#include <math.h>
-
+#include "command/args.h"
 #include "command/blocking.h"
 #include "command/etcd_read.h"
 #include "command/stream_read.h"
-
-const char *blocking_parse_timeout(struct slice text, uint64_t now_ms, uint64_t *ret_ms)
-{
-    long double seconds;
-    if (number_parse_float(text, &seconds) < 0)
-        return "ERR timeout is not a float or out of range";
-    long double ms = ceill(seconds * 1000);
-    if (ms < 0)
-        return "ERR timeout is negative";
-    if (ms > (long double)(INT64_MAX - (int64_t)now_ms))
-        return "ERR timeout is out of range";
-    *ret_ms = (uint64_t)ms;
-    return NULL;
-}
 
 static bool is_stream(const struct call *c)
 {
@@ -48,7 +33,7 @@ static bool parse_pop(const struct call *c, struct blocking_args *args)
     struct slice timeout = c->argv[counts_keys(c) ? 1 : c->argc - 1];
     args->kind = c->command->group == GROUP_LIST ? WAIT_FOR_LIST : WAIT_FOR_ZSET;
     return c->keys[c->key_count - 1].arg < c->argc - 1 &&
-           blocking_parse_timeout(timeout, c->now_ms, &args->timeout_ms) == NULL;
+           call_parse_timeout(timeout, c->now_ms, &args->timeout_ms) == NULL;
 }
 
 static bool parse_etcd(const struct call *c, struct blocking_args *args)

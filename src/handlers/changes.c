@@ -173,7 +173,7 @@ static void finish_gone(struct reading *x, const char *why)
     finish(x);
 }
 
-static void reply_cursor(struct reading *x)
+static void changes_reply_cursor(struct reading *x)
 {
     BUFFER_AUTO struct buffer text = {0};
     changes_cursor_encode(&text, &x->cursor);
@@ -221,7 +221,7 @@ static void finish_read(struct reading *x, bool flush)
     bool more = flush || has_more(x);
     x->cursor.rests = !more;
     reply_array(c, 4);
-    reply_cursor(x);
+    changes_reply_cursor(x);
     reply_array(c, found_count(x) + flush);
     for (uint64_t i = 0; i < found_count(x); i++)
         reply_event(x, found_at(x, i));
@@ -507,7 +507,7 @@ static void begun(struct reading *x)
     else if (!same && x->mode == HISTORY_FROM_NOW)
         reply_error(x->call, "TRYAGAIN the keyspace was flushed meanwhile");
     else
-        reply_cursor(x);
+        changes_reply_cursor(x);
     finish(x);
 }
 

@@ -5,9 +5,8 @@
 
 #include "base/glob.h"
 #include "base/number.h"
-#include "command/blocking.h"
+#include "command/args.h"
 #include "command/refusal.h"
-#include "handlers/scan.h"
 #include "types/sample.h"
 
 #define MATCH_STEPS          (1 << 23) /* for the pattern of a scan, */
@@ -66,7 +65,7 @@ bool call_arg_either(struct call *c, int i, const char *first, const char *secon
 
 bool call_arg_timeout(struct call *c, int i, uint64_t *ret_ms)
 {
-    const char *error = blocking_parse_timeout(call_arg(c, i), c->now_ms, ret_ms);
+    const char *error = call_parse_timeout(call_arg(c, i), c->now_ms, ret_ms);
     if (error != NULL)
         reply_error(c, "%s", error);
     return error == NULL;

@@ -8,16 +8,13 @@
  *
  * SCAN ... VALUES bytes spares an export a disk read for each key: a string may come as an array of
  * key, value and expiry time. It is a hint, and the client reads what came as a bare key. */
-#include "handlers/scan.h"
-
-#include <ctype.h>
-#include <errno.h>
 #include <stdlib.h>
 
 #include "base/glob.h"
 #include "base/mem.h"
 #include "base/number.h"
 #include "command/admin.h"
+#include "command/args.h"
 #include "command/eval.h"
 #include "command/front_state.h"
 #include "command/handlers.h"
@@ -32,7 +29,6 @@
 #define SCAN_ROWS_MAX        65536 /* of one call, whatever COUNT says */
 #define VALUES_SPAN_MAX      4 /* partitions at once: each gives its first value, however large */
 #define BATCH_BYTES_MAX      (UINT64_C(64) << 20)
-#define CURSOR_TEXT_MAX      32
 #define BULK_HEADER_MAX      32 /* $, a length and two line ends */
 #define ANY_TYPE             (-1)
 #define UNKNOWN_TYPE         256 /* no key has it */
@@ -323,13 +319,6 @@ static struct scan_cursors *cursors_of(struct call *c)
     return t;
 }
 
-void reply_cursor(struct call *c, uint64_t cursor)
-{
-    char text[NUMBER_TEXT_MAX];
-    reply_array(c, 2);
-    reply_bulk(c, slice_make(text, number_format_u64(text, cursor)));
-}
-
 static void scan_reply(struct call *c)
 {
     const struct gather *g = gather_of(c);
@@ -345,30 +334,6 @@ static void scan_reply(struct call *c)
     }
     reply_cursor(c, next);
     gather_reply(c);
-}
-
-/* As Redis reads it: strtoul(3) over the whole argument, no space before it. */
-bool call_arg_cursor(struct call *c, int i, uint64_t *ret_cursor)
-{
-    struct slice arg = call_arg(c, i);
-    char text[CURSOR_TEXT_MAX];
-    char *end = text;
-    uint64_t cursor = 0;
-    bool good = arg.len < sizeof(text) && (arg.len == 0 || !isspace(arg.data[0]));
-    if (good) {
-        if (arg.len > 0)
-            memcpy(text, arg.data, arg.len);
-        text[arg.len] = '\0';
-        errno = 0;
-        cursor = strtoul(text, &end, 10);
-        good = errno == 0 && end == text + arg.len;
-    }
-    if (!good) {
-        reply_error(c, "ERR invalid cursor");
-        return false;
-    }
-    *ret_cursor = cursor;
-    return true;
 }
 
 struct scan_options {
