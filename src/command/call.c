@@ -4,12 +4,11 @@
 #include <stdio.h>
 
 #include "base/number.h"
-#include "command/admit.h"
-#include "command/eval.h"
 #include "command/history_notes.h"
+#include "command/host.h"
 #include "command/key_lists.h"
 #include "command/place.h"
-#include "command/watch.h"
+#include "node/config.h"
 #include "store/cold_keys.h"
 #include "types/tree_rows.h"
 
@@ -65,7 +64,7 @@ bool call_in_entry(const struct call *c)
 
 struct buffer *call_scratch(struct call *c)
 {
-    struct buffer *scratch = c->place != NULL ? c->place->scratch : &c->front->scratch;
+    struct buffer *scratch = c->place != NULL ? c->place->scratch : &call_host(c)->scratch;
     buffer_clear(scratch);
     return scratch;
 }
@@ -96,11 +95,6 @@ uint64_t call_bulk_bytes_max(const struct call *c)
 {
     return c->place != NULL ? c->place->bulk_bytes_max
                             : (uint64_t)call_settings(c)->proto_max_bulk_len;
-}
-
-bool call_clustered(const struct call *c)
-{
-    return c->front->clustered;
 }
 
 void call_script_clear(struct call_script *script)
@@ -251,7 +245,7 @@ const char *call_room_refusal(struct call *c, uint64_t bytes)
     for (int i = 1; i < c->argc; i++)
         bytes += c->argv[i].len;
     bytes += (uint64_t)c->argc * SHARD_WRITE_BYTES;
-    return admit_room_refusal(c, reserve_need_of(c->command), bytes);
+    return call_host(c)->room_refusal(c, bytes);
 }
 
 bool call_has_room(struct call *c, uint64_t bytes)
@@ -279,7 +273,7 @@ void call_write(struct call *c, const struct key *key, const struct record *reco
     if (c->place != NULL) {
         c->place->ops->put(c, key, record);
     } else {
-        watch_touch(c, key);
+        call_touch(c, key);
         if (unlikely(c->node->keyspaces.histories != 0))
             history_write_alone(c->shard, key, record);
         else if (unlikely(!record_live(record, c->now_ms)))
@@ -313,7 +307,7 @@ void call_put(struct call *c, const struct key *key, struct slice value, uint64_
         put_slow(c, key, value, expire_ms, event);
         return;
     }
-    watch_touch(c, key);
+    call_touch(c, key);
     if (unlikely(expire_ms != 0 && expire_ms <= c->now_ms))
         shard_delete(c->shard, key);
     else
@@ -336,7 +330,7 @@ void call_delete(struct call *c, const struct key *key, enum event event)
         c->place->ops->delete (c, key);
         return;
     }
-    watch_touch(c, key);
+    call_touch(c, key);
     if (unlikely(c->node->keyspaces.histories != 0))
         history_write_alone(c->shard, key, &(struct record){.flags = RECORD_TOMBSTONE});
     else
@@ -360,10 +354,8 @@ void reply_error(struct call *c, const char *format, ...)
         kept--; /* as Redis: line ends at the end go, those inside become spaces */
     reply_write_error(c->reply, slice_make(text, kept));
     c->errors++;
-    if (c->place != NULL ? !c->place->counts_errors : eval_reply_is_indirect(c))
-        return; /* it is counted if it reaches a client */
-    metrics_add(&metrics_of(c)->error_replies, 1);
-    errors_count(&c->front->errors, slice_make(text, kept));
+    if (c->place == NULL || c->place->counts_errors)
+        call_host(c)->error_replied(c, slice_make(text, kept));
 }
 
 void reply_wrong_type(struct call *c)

@@ -114,11 +114,39 @@ static void wake_paused(struct front *f)
         session_wake(list_entry(node, struct session, wait_link));
 }
 
+/* --- what calls need of the front --- */
+
+_Static_assert(offsetof(struct front, host) == 0, "call_host() casts the front");
+
+bool call_clustered(const struct call *c)
+{
+    return c->front->clustered;
+}
+
+static void error_replied(struct call *c, struct slice text)
+{
+    if (c->place == NULL && eval_reply_is_indirect(c))
+        return; /* it is counted if it reaches a client */
+    metrics_add(&c->node->metrics[c->shard->id].error_replies, 1);
+    errors_count(&c->front->errors, text);
+}
+
+static const char *room_refusal(struct call *c, uint64_t bytes)
+{
+    return admit_room_refusal(c, reserve_need_of(c->command), bytes);
+}
+
 /* --- the front --- */
 
 struct front *front_create(struct front_group *group, struct shard *shard)
 {
     struct front *f = mem_zalloc(sizeof(*f));
+    f->host = (struct call_host){
+        .watches = &group->watches,
+        .key_written = watch_touch,
+        .error_replied = error_replied,
+        .room_refusal = room_refusal,
+    };
     f->group = group;
     f->shard = shard;
     f->node = group->node;
@@ -171,7 +199,7 @@ void front_free(struct front *f)
     notices_expiry_watch(f, false);
     notices_free(&f->notices);
     f->shard->notices = NULL;
-    buffer_free(&f->scratch);
+    buffer_free(&f->host.scratch);
     free(f->keys);
     timing_stats_reset(f);
     free(f->stats);
@@ -187,7 +215,7 @@ bool front_hands_out(const struct front *f)
 void front_evicted(struct front *f, const struct key *key)
 {
     metrics_add(&f->node->metrics[f->shard->id].evicted_keys, 1);
-    watch_touch(&(struct call){.node = f->node, .shard = f->shard, .front = f}, key);
+    call_touch(&(struct call){.node = f->node, .shard = f->shard, .front = f}, key);
     shard_tell_watchers(f->shard, key);
     if (f->shard->notices != NULL)
         notices_event(f->shard->notices, EVENT_EVICTED, key);

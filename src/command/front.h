@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct call;
 struct front;
 struct key;
 struct node;
@@ -43,3 +44,5 @@ void front_drain(struct front *f);
 /* How many bytes of replies another shard may make for one session of this front before it hands
  * them over. Until then client-output-memory does not count them. */
 void front_share_output(struct front *f, uint64_t bytes);
+
+bool call_clustered(const struct call *c); /* the database is all nodes' together */

@@ -3,10 +3,10 @@
 #pragma once
 
 #include "base/list.h"
-#include "command/call.h"
 #include "command/denials.h"
 #include "command/errors.h"
 #include "command/front.h"
+#include "command/host.h"
 #include "command/notices.h"
 #include "command/timing.h"
 #include "node/config.h"
@@ -70,6 +70,7 @@ struct front_group {
 };
 
 struct front {
+    struct call_host host;
     struct front_group *group;
     struct shard *shard;
     struct node *node;
@@ -104,9 +105,8 @@ struct front {
     unsigned watches_gone; /* atomic: watches to be swept */
     struct waits *waits;   /* waits.c's, for keys of this shard; NULL: there were none yet */
     struct front_blocking blocking;
-    unsigned changes_pollers; /* handlers/changes.c's: blocked readers of several partitions, */
-    uint64_t changes_poll_us; /* ... and when the next reader may poll */
-    struct buffer scratch;
+    unsigned changes_pollers;    /* handlers/changes.c's: blocked readers of several partitions, */
+    uint64_t changes_poll_us;    /* ... and when the next reader may poll */
     struct command_stats *stats; /* by command id */
     struct error_counts errors;
     struct timing timing;

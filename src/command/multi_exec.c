@@ -395,7 +395,7 @@ static void exec_buffered(struct call *c, struct multi *m)
     struct call_counts counts = call_counts(c);
     struct notices said = {.classes = c->notices != NULL ? c->notices->classes : 0};
     bool exceeded = c->reply->exceeded;
-    overlay_rows_init(&rows, c, overlay_create(), NULL, &c->front->scratch);
+    overlay_rows_init(&rows, c, overlay_create(), NULL, &c->front->host.scratch);
     run_buffered(c, m, &rows, &said);
     bool complete = !rows.missed && !overlay_rows_refused(&rows);
     char error[REFUSAL_EXEC_BYTES];

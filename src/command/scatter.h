@@ -15,6 +15,7 @@
 #pragma once
 
 #include "command/call.h"
+#include "command/pending.h"
 #include "store/engine.h"
 
 struct scatter_part {        /* what one shard or partition has found */

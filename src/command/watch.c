@@ -107,7 +107,7 @@ static void touch_name(struct front *f, struct slice name)
                          __ATOMIC_RELAXED);
 }
 
-void watch_touch_slow(struct call *c, const struct key *key)
+void watch_touch(struct call *c, const struct key *key)
 {
     BUFFER_AUTO struct buffer name = {0};
     for (unsigned db = 0; db < NODE_SPACES; db++)

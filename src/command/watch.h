@@ -34,10 +34,4 @@ void watch_seen(struct session *s, unsigned db, struct slice key);
 /* watch_absent.c: what a command (bytes of machine.h) was answered. */
 void watch_answered(struct session *s, struct slice command, struct slice answer);
 void watch_front_free(struct front *f);
-void watch_touch_slow(struct call *c, const struct key *key);
-/* The key is written. */
-static inline void watch_touch(struct call *c, const struct key *key)
-{
-    if (unlikely(__atomic_load_n(&c->front->group->watches, __ATOMIC_RELAXED) != 0))
-        watch_touch_slow(c, key);
-}
+void watch_touch(struct call *c, const struct key *key); /* the key is written */

@@ -12,6 +12,7 @@
 #include "cluster/cluster_spread.h"
 #include "command/admin.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "command/permit.h"
 #include "command/relay_ops.h"
 #include "command/users_store.h"

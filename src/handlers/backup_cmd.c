@@ -8,6 +8,7 @@
 #include "cluster/cluster_backups.h"
 #include "command/front_state.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "command/relay_ops.h"
 #include "handlers/cluster_change.h"
 

@@ -17,6 +17,7 @@
 #include "cluster/cluster_setting.h"
 #include "cluster/cluster_spread.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "command/relay_ops.h"
 #include "command/session_state.h"
 #include "group/groups.h"

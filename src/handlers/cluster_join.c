@@ -11,6 +11,7 @@
 #include "cluster/cluster_tolerance.h"
 #include "command/cluster_call.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "command/session_state.h"
 
 #define PEER_PORT         7401

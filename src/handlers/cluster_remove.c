@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "cluster/cluster_outlook.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "handlers/cluster_change.h"
 #include "node/timing.h"
 #include "ring/slot.h"

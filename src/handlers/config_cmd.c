@@ -9,6 +9,7 @@
 #include "command/admin.h"
 #include "command/front_state.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "handlers/cluster_change.h"
 
 /* --- GET --- */

@@ -15,6 +15,7 @@
 #include "command/cluster_call.h"
 #include "command/front_state.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "command/relay_ops.h"
 #include "replica/lost.h"
 #include "ring/slot.h"

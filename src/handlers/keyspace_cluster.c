@@ -4,6 +4,7 @@
 #include "cluster/cluster_homes.h"
 #include "cluster/cluster_next.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "command/relay_ops.h"
 #include "handlers/cluster_change.h"
 #include "handlers/keyspace_args.h"

@@ -2,6 +2,7 @@
 #include "cluster/cluster_numbers.h"
 #include "command/admin.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "handlers/cluster_change.h"
 #include "handlers/keyspace_args.h"
 

@@ -2,6 +2,7 @@
 #include "command/admin.h"
 #include "command/front_state.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "command/refusal.h"
 #include "handlers/range_args.h"
 #include "route/reach.h"

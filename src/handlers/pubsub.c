@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "command/admin.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "command/relay_ops.h"
 #include "command/session_state.h"
 #include "route/reach.h"

@@ -18,6 +18,7 @@
 #include "command/eval.h"
 #include "command/front_state.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "command/refusal.h"
 #include "command/scan_cursors.h"
 #include "command/session_state.h"

@@ -7,6 +7,7 @@
 #include "command/cluster_call.h"
 #include "command/db_number.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "command/watch.h"
 
 #define DEBUG_SLEEP_S_MAX 3600

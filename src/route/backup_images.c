@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
+#include "command/pending.h"
 #include "group/groups.h"
 #include "route/backup_rows.h"
 #include "store/engine_image.h"

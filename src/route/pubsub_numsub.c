@@ -1,6 +1,7 @@
 #include "route/pubsub_numsub.h"
 
 #include "base/mem.h"
+#include "command/pending.h"
 #include "command/pubsub.h"
 #include "group/groups.h"
 #include "node/timing.h"

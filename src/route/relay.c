@@ -256,7 +256,7 @@ static bool read_here(struct session *s, struct call *c)
         .value_bytes_max = (uint64_t)f->settings->value_bytes_max,
         .bulk_bytes_max = (uint64_t)f->settings->proto_max_bulk_len,
         .spaces = &r->spaces,
-        .scratch = &f->scratch,
+        .scratch = &f->host.scratch,
     };
     struct reply_mark mark = reply_mark(c->reply);
     c->place = &place;

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "command/eval.h"
+#include "command/pending.h"
 #include "group/groups.h"
 #include "node/timing.h"
 #include "route/reach.h"

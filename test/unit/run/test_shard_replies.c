@@ -22,6 +22,7 @@
 #include "command/call.h"
 #include "command/front.h"
 #include "command/handlers.h"
+#include "command/pending.h"
 #include "host/committer.h"
 #include "host/disk_posix.h"
 #include "node/config.h"

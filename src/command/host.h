@@ -1,0 +1,27 @@
+/* All that a call needs of the layer that has the clients. `struct front` is opaque to handlers and
+ * to the state machine, and begins with this. A call in a log entry has no front. */
+#pragma once
+
+#include "command/call.h"
+
+struct call_host {
+    const uint64_t *watches; /* atomic: how many keys the node's sessions watch */
+    struct buffer scratch;
+    /* Called for each write while any key is watched. */
+    void (*key_written)(struct call *c, const struct key *key);
+    void (*error_replied)(struct call *c, struct slice text);
+    /* NULL if the disk has space for `bytes`, else the error's text. */
+    const char *(*room_refusal)(struct call *c, uint64_t bytes);
+};
+
+static inline struct call_host *call_host(const struct call *c)
+{
+    return (struct call_host *)(void *)c->front;
+}
+
+/* Breaks each WATCH of the key. */
+static inline void call_touch(struct call *c, const struct key *key)
+{
+    if (unlikely(__atomic_load_n(call_host(c)->watches, __ATOMIC_RELAXED) != 0))
+        call_host(c)->key_written(c, key);
+}
