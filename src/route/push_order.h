@@ -9,11 +9,10 @@
 
 #include <stdbool.h>
 
-struct relay;
 struct route;
 
-/* Before the relay's route is sent: marks its pushes, and the writes that they wait for. */
-void push_order_mark(struct relay *y);
+/* Before the route is sent. awaited: later pushes wait for the item. follows: it is such a push. */
+void push_order_set(struct route *r, unsigned item, bool awaited, bool follows);
 
 /* Whether the item, which is not under way, may be sent now. false: it waits, or was refused. */
 bool push_order_allows(struct route *r, unsigned item);

@@ -24,7 +24,6 @@
 #include "route/pubsub_idle.h"
 #include "route/pubsub_nodes.h"
 #include "route/recent.h"
-#include "route/relay.h"
 #include "route/retire.h"
 #include "route/route.h"
 #include "route/rpc.h"
@@ -177,7 +176,6 @@ void reach_free(struct front *f)
     retire_free(r);
     rpc_serve_stop(r);
     route_free_all(r);
-    relay_spares_free(r);
     buffer_free(&r->body);
     pubsub_nodes_free(r);
     pubsub_idle_free(r);

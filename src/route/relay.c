@@ -27,7 +27,6 @@
 #include "route/pubsub_backlog.h"
 #include "route/pubsub_nodes.h"
 #include "route/pubsub_numsub.h"
-#include "route/push_order.h"
 #include "route/recent.h"
 #include "route/relay.h"
 #include "route/relay_private.h"
@@ -89,11 +88,13 @@ static void relay_end(struct gather *g)
     r->spare_relays_count++;
 }
 
-void relay_spares_free(struct reach *r)
+/* The sessions are gone, so all relays are spares. */
+static void free_all(struct front *f)
 {
-    for (struct list_node *node; (node = list_pop_front(&r->spare_relays)) != NULL;)
+    struct list_node *node;
+    while (f->reach != NULL && (node = list_pop_front(&f->reach->spare_relays)) != NULL)
         memory_free(list_entry(node, struct relay, link));
-    r->spare_relays_count = 0;
+    reach_free(f);
 }
 
 uint64_t relay_dbs(const struct session *s, const struct call *c)
@@ -539,7 +540,7 @@ static bool relay_send(struct gather *g)
     struct relay *y = container_of(g, struct relay, gather);
     y->begin_us = front_now_us(g->front);
     if (unlikely(y->flags & CMD_PUSH))
-        push_order_mark(y);
+        relay_mark_pushes(y);
     bool over = y->txn != NULL ? txn_go(y->txn, on_done, y) : route_go(y->route, on_done, y);
     return over && is_answered(y);
 }
@@ -600,7 +601,7 @@ static const struct relay_ops ops = {
     .pubsub_numsub = pubsub_numsub,
     .script_nodes = script_nodes,
     .look = look,
-    .free = reach_free,
+    .free = free_all,
     .turn_end = turn_end,
     .message = message,
     .gather = &gather_ops,

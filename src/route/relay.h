@@ -2,8 +2,6 @@
 #pragma once
 
 struct front_group;
-struct reach;
 
 /* The node may be of a cluster, by its shards' views. Before the first front. */
 void relay_install(struct front_group *group);
-void relay_spares_free(struct reach *r);

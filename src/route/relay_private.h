@@ -8,6 +8,7 @@
  *   relay_spread.c   transactions that go to their keyspace's lane
  *   relay_request.c  SESSION and REQ
  *   relay_quorum.c   what is different in keyspaces of MODE QUORUM
+ *   relay_pushes.c   which writes a push waits for
  *   relay_timing.c   what commands took */
 #pragma once
 
@@ -111,3 +112,5 @@ enum verdict relay_session(struct session *s, struct call *c); /* SESSION */
 enum verdict relay_request(struct session *s, struct call *c); /* REQ */
 void relay_restore(struct call *c, const struct lost *lost);   /* CONFLICTS RESTORE */
 bool relay_token(struct relay *y, const struct relay_answer *answer, struct reply *reply);
+/* Before the relay's route is sent: marks its pushes, and the writes that they wait for. */
+void relay_mark_pushes(struct relay *y);

@@ -6,7 +6,6 @@
 #include "route/serve_private.h"
 #include "route/serve_quorum.h"
 #include "route/wait_bytes.h"
-#include "route/wait_leaders.h"
 
 struct item_wait {
     struct wait_holder holder;

@@ -10,6 +10,8 @@
 #include "command/machine.h"
 #include "command/waits.h"
 
+#define WAIT_LEADERS_US 2000000 /* the longest that a leader keeps a wait */
+
 struct wait_terms {
     uint64_t client;   /* unique in the cluster */
     uint32_t limit_ms; /* then the leader answers without news */

@@ -8,6 +8,4 @@
 
 #include "command/blocking.h"
 
-#define WAIT_LEADERS_US 2000000
-
 extern const struct wait_transport wait_leaders;
