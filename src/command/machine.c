@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "command/history_notes.h"
 #include "command/machine_history.h"
+#include "command/machine_private.h"
 #include "command/machine_writes.h"
 #include "command/sweep_step.h"
 

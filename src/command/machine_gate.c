@@ -16,6 +16,7 @@
 #include "base/codec.h"
 #include "base/planted.h"
 #include "command/machine_history.h"
+#include "command/machine_private.h"
 #include "command/machine_txn.h"
 
 #define HEAD_BYTES    (4 + 4)

@@ -1,5 +1,7 @@
 #include "command/machine_history.h"
 
+#include "command/machine_private.h"
+
 #define ENTRY_BYTES (1 + 4 + 4 + 4 + 8)
 
 struct entry {

@@ -18,7 +18,8 @@
 #pragma once
 
 #include "command/history.h"
-#include "command/machine_private.h"
+#include "command/machine_bytes.h"
+#include "command/machine_gate.h"
 
 /* As the incarnation of MACHINE_EXPIRED: all its rows are removed without events. */
 #define MACHINE_EXPIRED_SILENT ROW_KEYSPACE_IDS

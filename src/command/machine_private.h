@@ -1,4 +1,4 @@
-/* Inside of the state machine of partitions; included by machine*.c and txn*.c.
+/* Inside of the state machine of partitions; included by machine*.c.
  *
  *   machine.c        the commands of an entry, applied
  *   machine_read.c   reads, which make no entry
@@ -15,70 +15,11 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "base/reader.h"
+#include "command/machine_item.h"
 #include "command/machine_txn.h"
-#include "node/node.h"
-#include "store/cold_keys.h"
-
-/* --- reading: all of it may be anything --- */
-
-struct machine_opened { /* a head that was read, and what follows */
-    uint8_t op, version;
-    uint64_t value_bytes_max, bulk_bytes_max;
-    struct machine_request request; /* number 0: none */
-    uint64_t dbs;
-    unsigned conditions;
-    uint32_t commands;
-    bool lane, spread, first_try;
-    struct slice caller;
-    struct reader rest;           /* [what a transaction is], conditions, then commands */
-    struct machine_spaces spaces; /* last: it is large, and zero but for `dbs` */
-};
-bool machine_bytes_open(struct slice bytes, struct machine_opened *ret_opened);
-/* The same, but faster, into what is zero or was last filled by this function. */
-bool machine_bytes_reopen(struct slice bytes, struct machine_opened *inout_opened);
-bool machine_next_condition(struct reader *r, struct machine_condition *ret_condition);
+#include "command/requests.h"
 
 /* --- machine.c --- */
-
-struct machine_item { /* a command that was read; argv and keys are in the machine */
-    const struct command *command;
-    unsigned db;
-    const struct slice *argv;
-    int argc;
-};
-
-struct machine_gate {
-    uint32_t txns;      /* transactions that hold locks here */
-    uint32_t decisions; /* kept here, of commits */
-    bool drains;        /* some of those transactions may still add events from before a flush */
-    struct slice closed;
-    struct slice histories; /* machine_history.h */
-};
-
-struct machine {
-    struct group_machine base;
-    struct shard *shard;
-    struct reply reply;
-    struct buffer scratch, argv, keys; /* struct slice, struct call_key */
-    struct cold_keys cold;             /* what the last read met on disk only */
-    enum machine_way way;              /* of the commands that machine_each_need() saw last */
-    /* What apply() need not read again. Bytes are known by their address, so this is of use only in
-     * the call of the group in which they were read. */
-    const uint8_t *prepared;      /* the command that prepare() found sound last; NULL: none */
-    struct machine_opened opened; /* its head, */
-    struct machine_gate gate;     /* and the gate: nothing was applied since */
-    struct {
-        const uint8_t *at;
-        struct slice rest; /* behind it */
-        struct machine_item item;
-    } last; /* the item that argv and keys are of; at NULL: none */
-};
-
-static inline uint64_t machine_version_of(int st, const struct record *record)
-{
-    return st == 0 ? record->stamp : 0;
-}
 
 /* Asks for the keys of conditions and commands, and their locks. */
 void machine_need_keys(struct machine *m, struct group_apply *apply,
@@ -90,40 +31,10 @@ bool machine_admitted(struct machine *m, struct group_apply *apply, const struct
 bool machine_conditions_hold(struct machine *m, struct group_apply *apply,
                              const struct machine_opened *o, struct reader *r);
 
-/* --- machine_item.c --- */
-
-/* From a key's partition to its place: in the group's layer, or, g NULL, in that of its keyspace.
- * false: it is of another partition than the group. */
-bool machine_key_place(const struct node *node, const struct group *g,
-                       const struct machine_spaces *spaces, unsigned db, struct key *inout_key);
-/* false: the database is not named, or the key is of another partition; g NULL: of any. */
-bool machine_key_in(const struct machine *m, const struct group *g, const struct machine_opened *o,
-                    unsigned db, struct slice bytes, struct key *ret_key);
-/* The next command with its keys. false: it makes no sense here. */
-bool machine_next_item(struct machine *m, const struct group *g, const struct machine_opened *o,
-                       struct reader *r, struct machine_item *ret_item);
-/* Runs the handler; the reply is in m->reply. */
-void machine_run_item(struct machine *m, struct call_place *place, const struct machine_item *i,
-                      uint64_t now_ms, struct call *ret_call);
-/* Moves what was replied behind what is in *out. */
-void machine_reply_move(struct machine *m, struct buffer *out);
-void machine_reply_drop(struct machine *m);
-void machine_result_bad(struct buffer *out);
-
-typedef void machine_need_fn(void *ctx, const struct key *key);
-/* The rows that conditions and commands need. false: it makes no sense, and needs nothing. */
-bool machine_each_need(struct machine *m, const struct group *g, const struct machine_opened *o,
-                       machine_need_fn *need, void *ctx);
-bool machine_is_sound(struct machine *m, const struct group *g, const struct machine_opened *o);
-
 /* --- machine_gate.c --- */
 
-struct key machine_gate_key(const struct group *g, uint8_t bytes[2]);
-struct key machine_gate_key_of(const struct shard *s, uint16_t place, uint8_t bytes[2]);
 void machine_gate_get(struct group_apply *apply, struct machine_gate *ret_gate);
-int machine_gate_look(struct group *g, struct machine_gate *ret_gate); /* 0, ST_COLD */
 void machine_gate_encode(struct buffer *out, const struct machine_gate *gate);
-void machine_gate_decode(struct slice value, struct machine_gate *ret_gate);
 void machine_gate_put(struct group_apply *apply, const struct machine_gate *gate);
 void machine_gate_count(struct group_apply *apply, int txns, int decisions);
 /* Whether it names an incarnation newer than the gate has heard of; `follow` closes the older. */
@@ -144,14 +55,7 @@ bool machine_each_nth(const struct group *g, unsigned n);
 
 /* The rows that a numbered request needs. */
 void machine_request_prepare(struct group_apply *apply, const struct machine_request *q);
-/* What names the commands of RUN or EXEC, without conditions and incarnations. */
-uint64_t machine_request_hash(const struct machine_opened *o);
 void machine_request_end(struct group_apply *apply, uint64_t before_ms); /* requests_end() */
-enum machine_verdict {
-    MACHINE_FRESH, /* to be carried out, then kept; nothing is appended */
-    MACHINE_TWICE, /* what was answered the first time is appended */
-    MACHINE_NEVER, /* not to be carried out: a result that says why is appended */
-};
 enum machine_verdict machine_request_judge(struct group_apply *apply,
                                            const struct machine_request *q, uint64_t hash,
                                            struct buffer *out);
@@ -160,8 +64,6 @@ void machine_request_keep(struct group_apply *apply, const struct machine_reques
                           struct slice result, bool result_long);
 
 /* --- machine_lock.c --- */
-
-#define MACHINE_LOCK_NAME_BYTES 256
 
 bool machine_lock_is(unsigned op); /* an operation of transactions */
 /* events: writes may have some, so their keys are read. */
@@ -180,9 +82,6 @@ enum machine_outcome machine_read_nodes(struct machine *m, struct group *g,
 /* Whether a command's keys are locked, at apply. true: the holder is appended to *out. */
 bool machine_locked(struct machine *m, struct group_apply *apply, const struct machine_opened *o,
                     struct buffer *out);
-/* The row that says who has locked the key. */
-struct key machine_lock_key(const struct group *g, const struct key *key,
-                            uint8_t bytes[MACHINE_LOCK_NAME_BYTES]);
 /* The keys of a command, or of a LOCK, as rows are now. MACHINE_DONE: free; MACHINE_LOCKED: the
  * holder is appended to *out (may be NULL); MACHINE_COLD. */
 enum machine_outcome machine_look_locks(struct machine *m, struct group *g,

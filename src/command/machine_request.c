@@ -1,5 +1,6 @@
 /* Numbered requests of a replicated partition: requests.c with the rows of its group. */
 #include "base/hash.h"
+#include "command/machine_private.h"
 #include "command/requests.h"
 
 static struct key rows_key(const struct request_rows *rows, uint32_t keyspace, struct slice bytes)

@@ -131,3 +131,8 @@ bool machine_row_writes(struct slice value,
                         void (*write)(void *ctx, const struct machine_row_write *w), void *ctx);
 /* Of a DECISION: who must resolve; false: an abort. */
 bool machine_row_decision(struct slice value, uint64_t *ret_time, struct slice *ret_partitions);
+
+#define MACHINE_LOCK_NAME_BYTES 256
+/* The row that says who has locked the key. */
+struct key machine_lock_key(const struct group *g, const struct key *key,
+                            uint8_t bytes[MACHINE_LOCK_NAME_BYTES]);

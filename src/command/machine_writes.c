@@ -5,6 +5,7 @@
 #include "base/splice.h"
 #include "cluster/cluster_view.h"
 #include "command/machine_history.h"
+#include "command/machine_private.h"
 
 #define FLAGS_KNOWN (2 * MACHINE_WRITE_SPLICE - 1)
 

@@ -28,7 +28,7 @@
 #pragma once
 
 #include "command/history.h"
-#include "command/machine_private.h"
+#include "command/machine_bytes.h"
 
 #define MACHINE_SPLICES_MAX 4096 /* in one command: a replica needs all their bases in memory */
 

@@ -15,6 +15,7 @@
 #include "command/requests.h"
 
 #include "base/planted.h"
+#include "base/reader.h"
 #include "base/status.h"
 
 #define NAME_BYTES   REQUESTS_NAME_BYTES

@@ -10,7 +10,13 @@
  * (alone.c): who has them says how they are read and written. */
 #pragma once
 
-#include "command/machine_private.h"
+#include "command/machine.h"
+
+enum machine_verdict {
+    MACHINE_FRESH, /* to be carried out, then kept; nothing is appended */
+    MACHINE_TWICE, /* what was answered the first time is appended */
+    MACHINE_NEVER, /* not to be carried out: a result that says why is appended */
+};
 
 #define REQUESTS_NAME_BYTES (2 + 1 + 8 + 8)
 #define REQUESTS_NEEDS      3

@@ -8,6 +8,7 @@
 #pragma once
 
 #include "base/buffer.h"
+#include "command/machine_bytes.h"
 #include "store/record.h"
 #include "types/nodes.h"
 

@@ -10,6 +10,7 @@
 #include "command/db_number.h"
 #include "command/eval.h"
 #include "command/handlers.h"
+#include "command/machine_item.h"
 #include "command/overlay_rows.h"
 #include "types/head.h"
 

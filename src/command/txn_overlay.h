@@ -11,7 +11,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "command/machine_private.h"
+#include "command/machine_bytes.h"
 #include "command/run_limits.h"
 
 #define TXN_SHARED_BYTES (1u << 20) /* of writes, or of replies: then no further request runs */

@@ -11,6 +11,7 @@
  * A numbered request is judged as if those before it in the batch were applied. */
 #pragma once
 
+#include "command/machine_txn.h"
 #include "command/reserve.h"
 #include "command/run_limits.h"
 #include "route/lane_request.h"

@@ -11,7 +11,7 @@
 #pragma once
 
 #include "acl/caller.h"
-#include "command/machine_private.h"
+#include "command/machine_item.h"
 
 struct front;
 

@@ -7,7 +7,7 @@
 #include "base/planted.h"
 #include "cluster/cluster_flushes.h"
 #include "command/front_state.h"
-#include "command/machine_private.h"
+#include "command/machine_gate.h"
 #include "group/groups.h"
 #include "group/quorums.h"
 #include "ring/slot.h"

@@ -6,7 +6,7 @@
 #include "command/admit.h"
 #include "command/eval.h"
 #include "command/fetch.h"
-#include "command/machine_private.h"
+#include "command/machine_bytes.h"
 #include "group/groups.h"
 #include "route/long_replies.h"
 #include "route/serve_backup.h"

@@ -5,7 +5,7 @@
 #include "base/codec.h"
 #include "base/mem.h"
 #include "base/planted.h"
-#include "command/machine_private.h"
+#include "command/machine_bytes.h"
 #include "group/quorums.h"
 #include "node/timing.h"
 #include "route/backup_images.h"

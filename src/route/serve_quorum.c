@@ -10,7 +10,6 @@
 #include "cluster/cluster_numbers.h"
 #include "command/admit.h"
 #include "command/fetch.h"
-#include "command/machine_private.h"
 #include "command/machine_quorum.h"
 #include "command/strong.h"
 #include "group/quorums.h"

@@ -6,7 +6,6 @@
 #include "base/hlc.h"
 #include "base/mem.h"
 #include "command/front_state.h"
-#include "command/machine_private.h"
 #include "group/quorums.h"
 #include "route/serve_private.h"
 #include "store/engine.h"

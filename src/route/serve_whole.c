@@ -12,7 +12,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
-#include "command/machine_private.h"
+#include "command/machine_bytes.h"
 #include "group/quorums.h"
 #include "node/timing.h"
 #include "replica/lost.h"

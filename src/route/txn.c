@@ -11,6 +11,7 @@
 #include "command/admit.h"
 #include "command/eval.h"
 #include "command/front_state.h"
+#include "command/machine_item.h"
 #include "command/txn_overlay.h"
 #include "group/groups.h"
 #include "route/reach.h"

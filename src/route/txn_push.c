@@ -15,7 +15,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "command/front_state.h"
-#include "command/machine_private.h"
+#include "command/machine_gate.h"
 #include "group/groups.h"
 #include "node/timing.h"
 #include "route/reach.h"

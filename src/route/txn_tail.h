@@ -4,6 +4,8 @@
 
 #include <stdint.h>
 
+#include "command/machine_txn.h"
+
 struct front;
 struct machine_txn;
 struct reach;

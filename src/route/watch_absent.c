@@ -9,6 +9,7 @@
  * not be refused time and again because of keys that nobody watches. AT LOCAL does not count: what
  * it shows may be from before the WATCH. */
 #include "base/number.h"
+#include "command/machine_item.h"
 #include "command/txn_overlay.h"
 #include "command/watch.h"
 #include "route/relay_private.h"

@@ -1,6 +1,7 @@
 /* Malformed commands of groups: as entries of a log, and as requests of other nodes.
  * test_lane_types.c has the entries of MACHINE_ROWS. */
 #include "base/prng.h"
+#include "command/machine_private.h"
 #include "command/machine_txn.h"
 #include "command/machine_writes.h"
 #include "command/sweep_step.h"
