@@ -5,6 +5,7 @@
 #pragma once
 
 #include "store/tier.h"
+#include "store/tier_rocks.h"
 
 /* As tier_rocks_open(). */
 int cold_tier_open(const struct tier_rocks_options *options, char *error, size_t error_bytes,

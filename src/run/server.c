@@ -36,6 +36,7 @@
 #include "run/server_private.h"
 #include "run/server_ready.h"
 #include "run/server_tls.h"
+#include "store/tier_rocks.h"
 
 #define PURGE_LAG_MS 600000
 /* The tier is told of cold-rewrite-after so often in that time, and at least so often. */

@@ -7,6 +7,7 @@
 #include "base/status.h"
 #include "host/machine.h"
 #include "run/server_private.h"
+#include "store/tier_rocks.h"
 
 #define UNUSED_HEAP_PART 32 /* of maxmemory */
 #define KEEPS_KEYS_TEXT                                                                           \

@@ -6,6 +6,7 @@
 #include "host/disk_posix.h"
 #include "net/os.h"
 #include "run/server_private.h"
+#include "store/tier_rocks.h"
 
 #define LOOK_MS            500 /* once room is short; before, at each tick */
 #define WAIT_LOOKS_MAX     8   /* writers wait so long for a compaction */

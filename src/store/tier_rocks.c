@@ -22,6 +22,7 @@
 #include "store/rocks_options.h"
 #include "store/rocks_reads.h"
 #include "store/rocks_room.h"
+#include "store/tier_rocks.h"
 #include "store/tier_rocks_private.h"
 
 #define SCAN_READAHEAD_BYTES (256u << 10)

@@ -25,6 +25,7 @@
 #include "store/record.h"
 #include "store/rocks_purge.h"
 #include "store/rocks_room.h"
+#include "store/tier_rocks.h"
 #include "store/tier_rocks_private.h"
 
 #define GARBAGE_PERCENT     50 /* of a victim: moving the rest writes no more than it gives back */

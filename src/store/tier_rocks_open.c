@@ -13,6 +13,7 @@
 #include "store/rocks_logger.h"
 #include "store/rocks_options.h"
 #include "store/rocks_purge.h"
+#include "store/tier_rocks.h"
 #include "store/tier_rocks_private.h"
 
 #define SST_FILE_BYTES       (64u << 20) /* of those that compaction writes */

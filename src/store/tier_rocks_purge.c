@@ -14,6 +14,7 @@
 #include "base/status.h"
 #include "store/rocks_purge.h"
 #include "store/rocks_room.h"
+#include "store/tier_rocks.h"
 #include "store/tier_rocks_private.h"
 #include "store/tier_sample.h"
 

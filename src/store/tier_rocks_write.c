@@ -21,6 +21,7 @@
 #include "store/rocks_errors.h"
 #include "store/rocks_files.h"
 #include "store/rocks_options.h"
+#include "store/tier_rocks.h"
 #include "store/tier_rocks_private.h"
 
 #define OWN_ROOM_BYTES (4u << 20) /* more than compactions write meanwhile */

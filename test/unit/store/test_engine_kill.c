@@ -5,6 +5,7 @@
 
 #include "base/prng.h"
 #include "store/engine_fixture.h"
+#include "store/tier_rocks.h"
 #include "support/skip.h"
 #include "support/temp_dir.h"
 #include "support/tier_kill.h"

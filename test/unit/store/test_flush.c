@@ -13,6 +13,7 @@
 #include "base/status.h"
 #include "sim/world/tier.h"
 #include "store/flush.h"
+#include "store/tier_rocks.h"
 #include "support/skip.h"
 #include "support/temp_dir.h"
 #include "support/tier_kill.h"

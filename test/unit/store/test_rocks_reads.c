@@ -18,6 +18,7 @@
 #include "store/record.h"
 #include "store/rocks_reads.h"
 #include "store/tier.h"
+#include "store/tier_rocks.h"
 #include "support/skip.h"
 #include "support/temp_dir.h"
 

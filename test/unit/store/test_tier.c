@@ -15,6 +15,7 @@
 #include "sim/world/tier.h"
 #include "store/record.h"
 #include "store/tier.h"
+#include "store/tier_rocks.h"
 #include "support/temp_dir.h"
 
 #define KEYS       64

@@ -20,6 +20,7 @@
 #include "store/rocks_purge.h"
 #include "store/rocks_reads.h"
 #include "store/rocks_verify.h"
+#include "store/tier_rocks.h"
 #include "store/tier_rocks_private.h"
 #include "support/temp_dir.h"
 

@@ -24,6 +24,7 @@
 #include "store/record.h"
 #include "store/rocks_blobs.h"
 #include "store/tier.h"
+#include "store/tier_rocks.h"
 #include "support/temp_dir.h"
 
 #define ROUNDS       3

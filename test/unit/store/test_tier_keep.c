@@ -14,6 +14,7 @@
 #include "base/status.h"
 #include "sim/world/tier.h"
 #include "store/record.h"
+#include "store/tier_rocks.h"
 #include "support/temp_dir.h"
 
 #define KEEPS      3 /* partitions */

@@ -11,6 +11,7 @@
 #include "base/prng.h"
 #include "base/status.h"
 #include "store/record.h"
+#include "store/tier_rocks.h"
 #include "store/tier_rocks_private.h"
 #include "support/temp_dir.h"
 

@@ -20,6 +20,7 @@
 #include "base/status.h"
 #include "store/record.h"
 #include "store/tier.h"
+#include "store/tier_rocks.h"
 #include "support/temp_dir.h"
 
 #define BULKS      200

@@ -12,6 +12,7 @@
 #include "store/engine_keyspaces.h"
 #include "store/engine_private.h"
 #include "store/engine_scan.h"
+#include "store/tier_rocks.h"
 #include "support/work_later.h"
 
 #define KEYS         160
