@@ -1,0 +1,180 @@
+/* The keeper thread makes spare segments, and removes truncated ones once nothing reads them. */
+#include <inttypes.h>
+
+#include "base/check.h"
+#include "base/logger.h"
+#include "base/status.h"
+#include "host/committer_private.h"
+#include "net/thread.h"
+
+#define DISK_RETRY_MS 1000
+
+static void disk_full_set(struct committer *c, bool full)
+{
+    if (!full)
+        atomic_store(&c->no_room, false);
+    if (atomic_exchange(&c->disk_full, full) == full)
+        return;
+    if (full)
+        log_event(LOG_ERROR, "disk_full", "writes=refused");
+    else
+        log_event(LOG_NOTICE, "disk_room_again", "writes=accepted");
+    pthread_cond_broadcast(&c->room_made);
+}
+
+/* Makes one spare without the lock. Returns false when the disk gave none. */
+static bool spare_make(struct committer *c)
+{
+    uint64_t bytes = log_segment_bytes(c->log);
+    if (c->oversize_bytes != 0)
+        bytes = log_spare_bytes_for(c->oversize_bytes);
+    struct log_spare *spare = NULL;
+    pthread_mutex_unlock(&c->lock);
+    int st = log_spare_create(c->disk, bytes, &spare);
+    pthread_mutex_lock(&c->lock);
+    c->spare_error = st;
+    if (st < 0) {
+        if (st != ST_NOSPACE)
+            log_event(LOG_ERROR, "log_segment_not_made", "bytes=%" PRIu64 " error=%s", bytes,
+                      status_text(st));
+        /* With the others the log goes on, and gets this one back once it is flushed. And for one
+         * large record there may be none for long. */
+        bool no_room =
+            st == ST_NOSPACE && bytes == log_segment_bytes(c->log) && log_lacks_spare(c->log);
+        atomic_store(&c->no_room, no_room);
+        if (no_room && c->options.full != NULL)
+            c->options.full(c->options.ctx);
+        disk_full_set(c, true);
+        return false;
+    }
+    if (bytes > log_segment_bytes(c->log))
+        c->oversize_bytes = 0;
+    log_spare_add(c->log, spare);
+    disk_full_set(c, false);
+    committer_publish(c);
+    pthread_cond_broadcast(&c->room_made);
+    return true;
+}
+
+/* Takes dead segments away one at a time, without the lock. */
+static void dead_remove(struct committer *c)
+{
+    struct log_spare *dead;
+    bool recycle;
+    while ((dead = log_take_dead(c->log, &recycle)) != NULL) {
+        pthread_mutex_unlock(&c->lock);
+        int st = recycle ? log_spare_recycle(dead) : log_spare_remove(dead);
+        pthread_mutex_lock(&c->lock);
+        if (st < 0) {
+            log_break(c->log, st);
+            committer_broken(c, "truncate", st);
+            return;
+        }
+        c->spare_error = 0;
+        if (recycle)
+            log_spare_add(c->log, dead);
+        else
+            disk_full_set(c, false); /* try again now */
+        committer_publish(c);
+        pthread_cond_broadcast(&c->room_made);
+    }
+}
+
+/* For those that may be reading what is dead now. */
+static void reads_wait(struct committer *c)
+{
+    unsigned before = c->reads_now;
+    c->reads_now = 1 - before;
+    while (c->reads[before] > 0)
+        pthread_cond_wait(&c->keep_due, &c->lock);
+}
+
+void *committer_keeper_body(void *argument)
+{
+    struct committer *c = argument;
+    thread_name("torc-keeper");
+    pthread_mutex_lock(&c->lock);
+    while (!c->stopping && log_status(c->log) == 0) {
+        bool leaner = c->lean > c->lean_told;
+        if ((c->truncate_lsn > log_start_lsn(c->log) || leaner) && c->holds == 0) {
+            log_truncate(c->log, c->truncate_lsn);
+            log_lean(c->log, c->lean);
+            c->lean_told = c->lean;
+            c->truncate_lsn = 0;
+            committer_publish(c);
+            c->removing = true;
+            reads_wait(c);
+            dead_remove(c);
+            c->removing = false;
+            pthread_cond_broadcast(&c->room_made);
+            continue;
+        }
+        if (!committer_spare_wanted(c))
+            disk_full_set(c, false); /* writers may wait for that */
+        else if (spare_make(c))
+            continue;
+        if (atomic_load(&c->disk_full)) {
+            struct timespec until = committer_after_ms(DISK_RETRY_MS);
+            pthread_cond_timedwait(&c->keep_due, &c->lock, &until);
+        } else {
+            pthread_cond_wait(&c->keep_due, &c->lock);
+        }
+    }
+    pthread_mutex_unlock(&c->lock);
+    return NULL;
+}
+
+void committer_truncate(struct committer *c, uint64_t lsn)
+{
+    pthread_mutex_lock(&c->lock);
+    if (lsn > c->truncate_lsn)
+        c->truncate_lsn = lsn;
+    pthread_cond_signal(&c->keep_due);
+    pthread_mutex_unlock(&c->lock);
+}
+
+void committer_lean(struct committer *c, enum log_lean lean)
+{
+    pthread_mutex_lock(&c->lock);
+    if (lean > c->lean_told || lean < c->lean)
+        pthread_cond_signal(&c->keep_due);
+    c->lean = lean;
+    pthread_mutex_unlock(&c->lock);
+}
+
+void committer_hold(struct committer *c)
+{
+    pthread_mutex_lock(&c->lock);
+    c->holds++;
+    while (c->removing) /* who copies segments must not find some of those that go */
+        pthread_cond_wait(&c->room_made, &c->lock);
+    pthread_mutex_unlock(&c->lock);
+}
+
+void committer_unhold(struct committer *c)
+{
+    pthread_mutex_lock(&c->lock);
+    CHECK(c->holds > 0);
+    c->holds--;
+    pthread_cond_signal(&c->keep_due);
+    pthread_mutex_unlock(&c->lock);
+}
+
+int committer_read(struct committer *c, uint64_t lsn, struct buffer *scratch,
+                   struct log_record *ret_record)
+{
+    struct log_read read;
+    pthread_mutex_lock(&c->lock);
+    unsigned *reads = &c->reads[c->reads_now];
+    int st = log_read_begin(c->log, lsn, &read);
+    if (st == 0) {
+        ++*reads;
+        pthread_mutex_unlock(&c->lock);
+        st = log_read_run(&read, scratch, ret_record);
+        pthread_mutex_lock(&c->lock);
+        if (--*reads == 0)
+            pthread_cond_signal(&c->keep_due);
+    }
+    pthread_mutex_unlock(&c->lock);
+    return st;
+}
