@@ -18,7 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "store/disk.h"
+#include "log/disk.h"
 
 struct sim_disk;
 

@@ -1,7 +1,7 @@
 /* A simulated process: the environment (node/env.h) of one shard, with the machine under it.
  *
  * It owns a disk for the commit log, one for its identity, a cold tier and two clocks; the commit
- * log on them is the real one (store/log.h), driven as src/host/committer.c drives it: written at
+ * log on them is the real one (log/log.h), driven as src/host/committer.c drives it: written at
  * once, synced later, one sync for all that waits, spares made ahead, dead segments recycled. What
  * runs on top is an application, given as a table of upcalls.
  *
@@ -23,12 +23,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "log/identity.h"
+#include "log/log.h"
 #include "node/env.h"
 #include "sim/world/clock.h"
 #include "sim/world/net.h"
 #include "sim/world/world.h"
-#include "store/identity.h"
-#include "store/log.h"
 #include "store/tier.h"
 
 struct process;

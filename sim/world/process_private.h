@@ -2,10 +2,10 @@
 #pragma once
 
 #include "base/list.h"
+#include "log/synced_file.h"
 #include "sim/world/disk.h"
 #include "sim/world/process.h"
 #include "sim/world/tier.h"
-#include "store/synced_file.h"
 
 #define PROCESS_INBOX_MAX   4096   /* messages; beyond they are dropped, as a full socket does */
 #define PROCESS_TICK_US     100000 /* an idle process has a turn so often */

@@ -37,9 +37,9 @@
 
 #include "base/buffer.h"
 #include "base/work.h"
+#include "log/log_batch.h"
 #include "node/env.h"
 #include "raft/raft.h"
-#include "store/log_batch.h"
 
 #define GROUP_LOG_WINDOW_ENTRIES 128
 #define GROUP_LOG_WINDOW_BYTES   (1u << 20) /* read at once; one entry may be larger */

@@ -14,8 +14,8 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "group/quorum_private.h"
+#include "log/identity.h"
 #include "node/config.h"
-#include "store/identity.h"
 
 #define STAMPS_MIN      4096                /* a turn may take so many */
 #define STAMPS_LOST_MAX (UINT64_C(1) << 20) /* that a shard gives between two syncs of the log */

@@ -14,7 +14,7 @@
 
 #include <stdatomic.h>
 
-#include "store/disk.h"
+#include "log/disk.h"
 
 #define BALLAST_FILE      "torc.ballast"
 #define BALLAST_BYTES     (UINT64_C(4) << 20)

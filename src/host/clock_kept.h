@@ -9,7 +9,7 @@
 
 #include <stdint.h>
 
-#include "store/disk.h"
+#include "log/disk.h"
 
 #define CLOCK_KEPT_FILE      "cluster-clock"
 #define CLOCK_KEPT_BYTES_MAX 256

@@ -16,9 +16,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "log/log.h"
+#include "log/synced_file.h"
 #include "node/config.h"
-#include "store/log.h"
-#include "store/synced_file.h"
 
 #define EXIT_LOG_BROKEN 74 /* EX_IOERR */
 

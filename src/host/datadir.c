@@ -18,9 +18,9 @@
 #include "host/cold_tier.h"
 #include "host/disk_posix.h"
 #include "host/machine.h"
+#include "log/log.h"
+#include "log/synced_file.h"
 #include "net/os.h"
-#include "store/log.h"
-#include "store/synced_file.h"
 
 #define META_BIRTH "birth"
 #define META_LOG   "log"

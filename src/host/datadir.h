@@ -1,9 +1,9 @@
 /* The data directory: who it is, that nobody else uses it, and its parts.
  *
- *   torc.identity   cluster, node, log, actor, clock: store/identity.h
+ *   torc.identity   cluster, node, log, actor, clock: log/identity.h
  *   torc.lock       held while a process uses the directory; what is written there means nothing
  *   torc.ballast    room for a start on a full disk: host/ballast.h
- *   log/            segments of the commit log, and how far it is synced: store/synced_file.h
+ *   log/            segments of the commit log, and how far it is synced: log/synced_file.h
  *   rocks/          the cold tier; its meta rows: "birth", "log", "life" and "anew" (below), and
  *                   "keyspaces" (node/node.h) and "users" (acl/users.h)
  *   snapshots/      copies of all this, each usable as a data directory
@@ -25,9 +25,9 @@
 #include <stdbool.h>
 
 #include "host/ballast.h"
+#include "log/disk.h"
+#include "log/identity.h"
 #include "node/config.h"
-#include "store/disk.h"
-#include "store/identity.h"
 #include "store/tier.h"
 
 #define DATADIR_ERROR_BYTES 1024

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "store/disk.h"
+#include "log/disk.h"
 
 /* Opens the directory, creating it (its parent must exist) when `create`. */
 int disk_posix_open(const char *path, bool create, struct disk **ret_disk);

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "store/disk.h"
+#include "log/disk.h"
 
 #define KNOWN_PEERS_FILE      "cluster-peers"
 #define KNOWN_PEERS_BYTES_MAX (1u << 20)

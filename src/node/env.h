@@ -11,7 +11,7 @@
 
 #include "base/heap.h"
 #include "base/work.h"
-#include "store/log.h"
+#include "log/log.h"
 
 struct env;
 struct shard;
@@ -51,14 +51,14 @@ struct env_ops {
      * tells where its records are. On failure the log is broken: nothing of this batch may be
      * acknowledged, and the env ends the process. */
     int (*persist)(struct env *env, struct log_batch *batch, uint64_t *ret_lsn);
-    /* Saves the identity as upgraded (store/identity.h), and waits for the disk. On failure the env
+    /* Saves the identity as upgraded (log/identity.h), and waits for the disk. On failure the env
      * ends the process. NULL: no identity is kept. */
     void (*upgrade)(struct env *env);
     /* Position the log is synced to. When it moves, shard_synced() is called. */
     uint64_t (*synced_lsn)(struct env *env);
     /* Asks for a sync of all that was persisted so far, soon and whatever the policy. */
     void (*sync)(struct env *env);
-    /* Reads the record at lsn back (store/log.h). Blocks: only from the run() of a work. */
+    /* Reads the record at lsn back (log/log.h). Blocks: only from the run() of a work. */
     int (*log_read)(struct env *env, uint64_t lsn, struct buffer *scratch,
                     struct log_record *ret_record);
     /* Fire and forget: the frame may be lost, doubled or overtaken. Copied. */

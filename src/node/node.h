@@ -11,6 +11,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "log/identity.h"
+#include "log/log.h"
 #include "node/backups.h"
 #include "node/load.h"
 #include "node/metrics.h"
@@ -18,8 +20,6 @@
 #include "node/shard.h"
 #include "ring/member.h"
 #include "ring/slot.h"
-#include "store/identity.h"
-#include "store/log.h"
 
 struct settings; /* node/config.h */
 struct groups;   /* group/groups.h */

@@ -19,9 +19,9 @@
 #include "base/hlc.h"
 #include "base/list.h"
 #include "base/prng.h"
+#include "log/log.h"
 #include "node/env.h"
 #include "store/engine.h"
-#include "store/log.h"
 
 /* A batch that has grown to this is written before the turn's end. */
 #define SHARD_BATCH_BYTES_MAX (UINT64_C(1) << 20)

@@ -7,12 +7,12 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "log/disk.h"
 #include "net/http2.h"
 #include "net/listener.h"
 #include "net/os.h"
 #include "net/peers.h"
 #include "run/shard_thread.h"
-#include "store/disk.h"
 #include "tls/tls.h"
 
 #define INPUT_BYTES       (64u << 10)  /* of a connection in a turn */

@@ -12,6 +12,7 @@
 #include "command/front.h"
 #include "command/machine.h"
 #include "host/known_peers.h"
+#include "log/disk.h"
 #include "net/os.h"
 #include "node/timing.h"
 #include "route/relay.h"
@@ -19,7 +20,6 @@
 #include "run/group_figures.h"
 #include "run/server_cluster_private.h"
 #include "run/server_views.h"
-#include "store/disk.h"
 
 #define PROMISE_FILE      "cluster-promise"
 #define PROMISE_BYTES_MAX 65536

@@ -27,10 +27,10 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "host/disk_posix.h"
+#include "log/log_format.h"
 #include "net/os.h"
 #include "net/thread.h"
 #include "run/server_private.h"
-#include "store/log_format.h"
 #include "store/pace.h"
 
 #define FLUSH_POLL_US      2000

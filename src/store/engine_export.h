@@ -11,7 +11,7 @@
  *   | rows, ascending by keyspace and key: u32 keyspace | u32 length | key | u32 length | record
  *   | u32 0xffffffff | u64 rows | u32 CRC-32C of all before it
  *
- * The format is 2 if the sender's directory is upgraded (store/identity.h), else 1. So the receiver
+ * The format is 2 if the sender's directory is upgraded (log/identity.h), else 1. So the receiver
  * knows that it has to upgrade its own, and an older one refuses the stream.
  *
  * Tombstones are left out: below the receiver's rows is nothing that they would hide. Those of a

@@ -18,8 +18,8 @@
 #include "base/prng.h"
 #include "base/status.h"
 #include "group/group_log.h"
+#include "log/log_format.h"
 #include "sim/world/disk.h"
-#include "store/log_format.h"
 
 #define ENTRIES_MAX 400
 #define POINTS_MAX  4000

@@ -19,7 +19,7 @@
 #include "base/status.h"
 #include "host/committer.h"
 #include "host/disk_posix.h"
-#include "store/log_format.h"
+#include "log/log_format.h"
 
 #define SEGMENT_BYTES LOG_SEGMENT_BYTES_MIN
 #define SHARDS        8

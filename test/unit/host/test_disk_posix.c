@@ -21,8 +21,8 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "host/disk_posix.h"
-#include "store/identity.h"
-#include "store/log.h"
+#include "log/identity.h"
+#include "log/log.h"
 #include "support/skip.h"
 
 static char directory[] = "/tmp/torc-disk-XXXXXX";

@@ -9,8 +9,8 @@
 #include <stdint.h>
 
 #include "base/prng.h"
+#include "log/log.h"
 #include "sim/world/disk.h"
-#include "store/log.h"
 
 #define LOG_RUN_SEGMENT_BYTES LOG_SEGMENT_BYTES_MIN
 #define LOG_RUN_ID            0x1122334455667788u

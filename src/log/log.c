@@ -1,11 +1,11 @@
-#include "store/log.h"
+#include "log/log.h"
 
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "store/log_private.h"
+#include "log/log_private.h"
 
 void log_free(struct log *log)
 {

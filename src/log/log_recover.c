@@ -30,7 +30,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
-#include "store/log_private.h"
+#include "log/log_private.h"
 
 #define LOG_SPARES_READY_DEFAULT 2
 #define LOG_RECYCLED_MAX_DEFAULT 4

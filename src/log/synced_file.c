@@ -1,4 +1,4 @@
-#include "store/synced_file.h"
+#include "log/synced_file.h"
 
 #include <stdlib.h>
 #include <string.h>

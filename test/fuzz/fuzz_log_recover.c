@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "store/log_format.h"
+#include "log/log_format.h"
 #include "support/log_run.h"
 
 #define FILES_MAX 6

@@ -1,12 +1,12 @@
-/* The inside of struct log, for src/store/log*.c only.
+/* The inside of struct log, for src/log/log*.c only.
  *
  * Invariants: segments are ordered, each begins where the one before ends (or jumps ahead after an
  * accepted loss), and the last one takes the appends; there is always one. synced <= end. Segment
  * files in `segments` are open; a dead one waits in `dead`, oldest first, until taken. */
 #pragma once
 
-#include "store/log.h"
-#include "store/log_format.h"
+#include "log/log.h"
+#include "log/log_format.h"
 
 #define LOG_SPARES_MAX 64
 

@@ -17,7 +17,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "store/log_private.h"
+#include "log/log_private.h"
 
 #define LOG_NAME_DIGITS 16
 

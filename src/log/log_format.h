@@ -1,4 +1,4 @@
-/* Bytes of the commit log, private to src/store/log*.c. Little endian.
+/* Bytes of the commit log, private to src/log/log*.c. Little endian.
  *
  * A directory holds files `%016x.seg`; the number only names the file. A file is a segment of the
  * log or a spare for one, as its header says:
@@ -43,7 +43,7 @@
 
 #include "base/bytes.h"
 #include "base/hash.h"
-#include "store/log.h"
+#include "log/log.h"
 
 #define LOG_HEADER_BYTES      4096 /* a page of its own, so that records never rewrite it */
 #define LOG_HEADER_USED_BYTES 64

@@ -1,4 +1,4 @@
-#include "store/disk.h"
+#include "log/disk.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
-#include "store/log_private.h"
+#include "log/log_private.h"
 
 #define LOG_READ_BYTES (1u << 20)
 

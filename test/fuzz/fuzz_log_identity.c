@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/status.h"
-#include "store/identity.h"
+#include "log/identity.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

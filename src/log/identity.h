@@ -28,7 +28,7 @@
 
 #include "base/buffer.h"
 #include "base/slice.h"
-#include "store/disk.h"
+#include "log/disk.h"
 
 #define IDENTITY_FILE       "torc.identity"
 #define IDENTITY_BYTES_MAX  4096

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
+#include "log/synced_file.h"
 #include "sim/world/disk.h"
-#include "store/synced_file.h"
 
 #define LOG_ID 7
 

@@ -1,11 +1,11 @@
-#include "store/log_batch.h"
+#include "log/log_batch.h"
 
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "store/log.h"
-#include "store/log_format.h"
+#include "log/log.h"
+#include "log/log_format.h"
 
 #include "base/status.h"
 

@@ -1,4 +1,4 @@
-#include "store/identity.h"
+#include "log/identity.h"
 
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /* The commit log of a node: one ordered history of records, shared by all shards.
  *
  * Segments are files of one directory, preallocated and recycled. A position (LSN) counts bytes and
- * only grows; a record never straddles two segments. Byte layouts: store/log_format.h. How damage
- * is judged: store/log_recover.c.
+ * only grows; a record never straddles two segments. Byte layouts: log/log_format.h. How damage
+ * is judged: log/log_recover.c.
  *
  * Guarantees: what log_synced_lsn() has passed survives a power cut, in order, and is replayed by
  * every later log_open() until truncated; nothing is ever replayed that was not appended at that
@@ -23,8 +23,8 @@
 #include <stdint.h>
 
 #include "base/slice.h"
-#include "store/disk.h"
-#include "store/log_batch.h"
+#include "log/disk.h"
+#include "log/log_batch.h"
 
 #define LOG_RECORD_BYTES_MAX      (320u << 20) /* header, payload and padding */
 #define LOG_SEGMENT_BYTES_MIN     (64u << 10)

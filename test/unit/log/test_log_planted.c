@@ -11,11 +11,11 @@
 
 #include <cmocka.h>
 
-#include "store/log.c"
-#include "store/log_batch.c"
-#include "store/log_recover.c"
-#include "store/log_scan.c"
-#include "store/log_spare.c"
+#include "log/log.c"
+#include "log/log_batch.c"
+#include "log/log_recover.c"
+#include "log/log_scan.c"
+#include "log/log_spare.c"
 #include "support/log_run.h"
 
 /* A recycled segment is begun with records as long as those it held before: whatever follows the

@@ -15,7 +15,7 @@
 
 #include <stdint.h>
 
-#include "store/disk.h"
+#include "log/disk.h"
 
 #define SYNCED_FILE "synced"
 
