@@ -70,7 +70,7 @@ if(TORC_ROCKSDB)
 else()
   find_library(ROCKSDB_STATIC NAMES librocksdb.a REQUIRED)
 endif()
-# src/store/rocks_errors.cc and src/store/rocks_blobs.cc have the wrappers.
+# src/rocks/rocks_errors.cc and src/rocks/rocks_blobs.cc have the wrappers.
 set(ROCKSDB_WRAPS -Wl,--wrap=_ZN7rocksdb12BlockFetcher17ReadBlockContentsEv
   -Wl,--wrap=_ZN7rocksdb15BlobFileBuilder3AddERKNS_5SliceES3_PNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEE
   -Wl,--wrap=_ZN7rocksdb10BlobSource7GetBlobERKNS_11ReadOptionsERKNS_5SliceEmmmmNS_15CompressionTypeEPNS_18FilePrefetchBufferEPNS_13PinnableSliceEPm
@@ -101,7 +101,7 @@ endfunction()
 torc_library(base DEPS xxhash murmurhash sodium crypto m)
 torc_library(wire DEPS torc_base)
 torc_library(log DEPS torc_base)
-torc_library(store DEPS torc_log ${ROCKSDB_LIBS})
+torc_library(store DEPS torc_log)
 torc_library(ring DEPS torc_wire torc_base)
 torc_library(raft DEPS torc_wire torc_base)
 torc_library(member DEPS torc_wire torc_base)
@@ -118,9 +118,10 @@ torc_library(command DEPS torc_etcd torc_types torc_acl torc_cluster torc_script
 torc_library(route DEPS torc_command)
 torc_library(handlers DEPS torc_route m)
 torc_library(grpc DEPS torc_command sodium)
+torc_library(rocks DEPS torc_store ${ROCKSDB_LIBS})
 torc_library(tls DEPS torc_base ssl crypto Threads::Threads)
 torc_library(net DEPS torc_cluster torc_member torc_tls torc_grpc Threads::Threads sodium uring nghttp2)
-torc_library(host DEPS torc_net Threads::Threads sodium)
+torc_library(host DEPS torc_rocks torc_net Threads::Threads sodium)
 torc_library(run DEPS torc_handlers torc_host)
 torc_library(load DEPS torc_tls torc_base Threads::Threads m)
 torc_library(client DEPS torc_load torc_wire torc_tls torc_base jansson)
@@ -236,7 +237,7 @@ file(GLOB support CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/test/unit/support/*.c)
 if(support)
   add_library(torc_test_support STATIC ${support})
   target_include_directories(torc_test_support PUBLIC ${CMAKE_SOURCE_DIR}/test/unit)
-  target_link_libraries(torc_test_support PUBLIC torc_sim_store torc_store crypto)
+  target_link_libraries(torc_test_support PUBLIC torc_sim_store torc_rocks crypto)
 endif()
 
 # It ends what hangs. The slowest take seconds, and minutes where the machine is busy.

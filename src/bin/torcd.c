@@ -20,10 +20,10 @@
 #include "net/loop_probe.h"
 #include "node/config.h"
 #include "node/config_pattern.h"
+#include "rocks/rocks_verify.h"
 #include "run/audit_log.h"
 #include "run/server.h"
 #include "run/server_tls.h"
-#include "store/rocks_verify.h"
 
 #define EXIT_USAGE              64 /* EX_USAGE: a bad setting */
 #define EXIT_DAMAGED            65 /* EX_DATAERR: `torc restore` relies on it */

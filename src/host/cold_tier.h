@@ -4,8 +4,8 @@
  * does it: so that is one of its own, of thread_background(). */
 #pragma once
 
+#include "rocks/tier_rocks.h"
 #include "store/tier.h"
-#include "store/tier_rocks.h"
 
 /* As tier_rocks_open(). */
 int cold_tier_open(const struct tier_rocks_options *options, char *error, size_t error_bytes,

@@ -27,6 +27,7 @@
 #include "net/os.h"
 #include "net/peers.h"
 #include "node/node.h"
+#include "rocks/tier_rocks.h"
 #include "route/shards.h"
 #include "run/audit_log.h"
 #include "run/figures_board.h"
@@ -36,7 +37,6 @@
 #include "run/server_private.h"
 #include "run/server_ready.h"
 #include "run/server_tls.h"
-#include "store/tier_rocks.h"
 
 #define PURGE_LAG_MS 600000
 /* The tier is told of cold-rewrite-after so often in that time, and at least so often. */

@@ -6,8 +6,8 @@
 #include "base/logger.h"
 #include "base/status.h"
 #include "host/machine.h"
+#include "rocks/tier_rocks.h"
 #include "run/server_private.h"
-#include "store/tier_rocks.h"
 
 #define UNUSED_HEAP_PART 32 /* of maxmemory */
 #define KEEPS_KEYS_TEXT                                                                           \

@@ -5,8 +5,8 @@
 #include "base/logger.h"
 #include "host/disk_posix.h"
 #include "net/os.h"
+#include "rocks/tier_rocks.h"
 #include "run/server_private.h"
-#include "store/tier_rocks.h"
 
 #define LOOK_MS            500 /* once room is short; before, at each tick */
 #define WAIT_LOOKS_MAX     8   /* writers wait so long for a compaction */

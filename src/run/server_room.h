@@ -15,7 +15,7 @@
  * disk became short, or the log has no next segment. What reserve_charge() is told counts at once.
  * Other writes count once they are flushed, or a flush fails.
  *
- * Room for emptying some blob files is kept, too (store/rocks_room.h).
+ * Room for emptying some blob files is kept, too (rocks/rocks_room.h).
  *
  * On file systems that take new blocks for what is overwritten, the log's files are overwritten in
  * place where that can be asked for (btrfs). Elsewhere two more segments are kept, and so they are

@@ -4,8 +4,8 @@
 #include <sys/wait.h>
 
 #include "base/prng.h"
+#include "rocks/tier_rocks.h"
 #include "store/engine_fixture.h"
-#include "store/tier_rocks.h"
 #include "support/skip.h"
 #include "support/temp_dir.h"
 #include "support/tier_kill.h"

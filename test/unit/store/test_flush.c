@@ -11,9 +11,9 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "rocks/tier_rocks.h"
 #include "sim/world/tier.h"
 #include "store/flush.h"
-#include "store/tier_rocks.h"
 #include "support/skip.h"
 #include "support/temp_dir.h"
 #include "support/tier_kill.h"

@@ -12,9 +12,9 @@
 #include "base/check.h"
 #include "base/hlc.h"
 #include "base/status.h"
+#include "rocks/tier_rocks.h"
 #include "sim/world/tier.h"
 #include "store/record.h"
-#include "store/tier_rocks.h"
 #include "support/temp_dir.h"
 
 #define KEEPS      3 /* partitions */

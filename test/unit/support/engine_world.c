@@ -8,11 +8,11 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
+#include "rocks/tier_rocks.h"
 #include "sim/world/tier.h"
 #include "store/engine_keyspaces.h"
 #include "store/engine_private.h"
 #include "store/engine_scan.h"
-#include "store/tier_rocks.h"
 #include "support/work_later.h"
 
 #define KEYS         160

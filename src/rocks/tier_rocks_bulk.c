@@ -13,9 +13,9 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "rocks/tier_rocks_private.h"
 #include "store/pace.h"
 #include "store/record.h"
-#include "store/tier_rocks_private.h"
 
 #define BULK_FILE_BYTES       (256u << 20) /* fewer files at level 0 for a big flush */
 #define ROOM_LOOK_BYTES       (1u << 20) /* the disk's room is looked at each time so much is written */

@@ -16,14 +16,14 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "rocks/rocks_errors.h"
+#include "rocks/rocks_files.h"
+#include "rocks/rocks_options.h"
+#include "rocks/rocks_reads.h"
+#include "rocks/rocks_room.h"
+#include "rocks/tier_rocks.h"
+#include "rocks/tier_rocks_private.h"
 #include "store/pace.h"
-#include "store/rocks_errors.h"
-#include "store/rocks_files.h"
-#include "store/rocks_options.h"
-#include "store/rocks_reads.h"
-#include "store/rocks_room.h"
-#include "store/tier_rocks.h"
-#include "store/tier_rocks_private.h"
 
 #define SCAN_READAHEAD_BYTES (256u << 10)
 #define FULL_TRY_MS          10000

@@ -1,4 +1,4 @@
-#include "store/rocks_options.h"
+#include "rocks/rocks_options.h"
 
 #include <cstring>
 #include <memory>

@@ -15,10 +15,10 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
+#include "rocks/rocks_reads.h"
+#include "rocks/tier_rocks.h"
 #include "store/record.h"
-#include "store/rocks_reads.h"
 #include "store/tier.h"
-#include "store/tier_rocks.h"
 #include "support/skip.h"
 #include "support/temp_dir.h"
 

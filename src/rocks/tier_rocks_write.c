@@ -18,11 +18,11 @@
 #include <time.h>
 
 #include "base/status.h"
-#include "store/rocks_errors.h"
-#include "store/rocks_files.h"
-#include "store/rocks_options.h"
-#include "store/tier_rocks.h"
-#include "store/tier_rocks_private.h"
+#include "rocks/rocks_errors.h"
+#include "rocks/rocks_files.h"
+#include "rocks/rocks_options.h"
+#include "rocks/tier_rocks.h"
+#include "rocks/tier_rocks_private.h"
 
 #define OWN_ROOM_BYTES (4u << 20) /* more than compactions write meanwhile */
 #define CLOSE_STEP_MS  10

@@ -1,5 +1,5 @@
 /* In C++, as the C API has no files to derive from. */
-#include "store/rocks_files.h"
+#include "rocks/rocks_files.h"
 
 #include <atomic>
 #include <cerrno>
@@ -18,8 +18,8 @@
 #include <rocksdb/env.h>
 #include <rocksdb/file_system.h>
 
-#include "store/rocks_errors.h"
-#include "store/rocks_reads.h"
+#include "rocks/rocks_errors.h"
+#include "rocks/rocks_reads.h"
 
 /* As RocksDB's db/c.cc has it, which is what reads it. */
 struct rocksdb_env_t {

@@ -1,4 +1,4 @@
-#include "store/rocks_verify.h"
+#include "rocks/rocks_verify.h"
 
 #include <cstdio>
 #include <cstdlib>
@@ -7,8 +7,8 @@
 #include <rocksdb/sst_file_reader.h>
 #include <rocksdb/table.h>
 
-#include "store/blob_format.h"
-#include "store/rocks_errors.h"
+#include "rocks/blob_format.h"
+#include "rocks/rocks_errors.h"
 
 extern "C" {
 #include "base/status.h"

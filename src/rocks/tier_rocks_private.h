@@ -15,7 +15,7 @@
 #include <rocksdb/c.h>
 
 #include "base/check.h"
-#include "store/rocks_blobs.h"
+#include "rocks/rocks_blobs.h"
 #include "store/tier.h"
 
 #define LEVEL0_COMPACT_FILES 8

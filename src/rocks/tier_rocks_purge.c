@@ -12,11 +12,11 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "store/rocks_purge.h"
-#include "store/rocks_room.h"
-#include "store/tier_rocks.h"
-#include "store/tier_rocks_private.h"
-#include "store/tier_sample.h"
+#include "rocks/rocks_purge.h"
+#include "rocks/rocks_room.h"
+#include "rocks/tier_rocks.h"
+#include "rocks/tier_rocks_private.h"
+#include "rocks/tier_sample.h"
 
 #define PAUSE_MS      5000 /* between passes; below FULL_TRY_MS, so that one falls into each try */
 #define PAUSE_FILE_MS 10   /* and so much more for each file that the last one looked at */

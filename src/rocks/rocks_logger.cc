@@ -1,5 +1,5 @@
 /* In C++: RocksDB 7 offers a logger to who derives one, and not in its C API. */
-#include "store/rocks_logger.h"
+#include "rocks/rocks_logger.h"
 
 #include <memory>
 

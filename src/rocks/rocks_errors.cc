@@ -1,6 +1,6 @@
 /* The wrapped functions are internal to RocksDB, and are declared here by their symbols. These are
  * the same in versions 7.8 and 11.8; a version that has others fails to link. */
-#include "store/rocks_errors.h"
+#include "rocks/rocks_errors.h"
 
 #include <cstring>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "store/blob_format.h"
+#include "rocks/blob_format.h"
 
 #include <errno.h>
 #include <stdio.h>

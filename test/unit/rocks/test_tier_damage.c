@@ -19,9 +19,9 @@
 #include "base/bytes.h"
 #include "base/prng.h"
 #include "base/status.h"
+#include "rocks/tier_rocks.h"
+#include "rocks/tier_rocks_private.h"
 #include "store/record.h"
-#include "store/tier_rocks.h"
-#include "store/tier_rocks_private.h"
 #include "support/temp_dir.h"
 
 #define ROWS          360

@@ -1,6 +1,6 @@
 /* The wrapped functions are internal to RocksDB, and are declared here by their symbols. A version
  * that has others fails to link. */
-#include "store/rocks_blobs.h"
+#include "rocks/rocks_blobs.h"
 
 #include <cinttypes>
 #include <cstdio>

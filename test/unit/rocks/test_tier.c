@@ -12,10 +12,10 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
+#include "rocks/tier_rocks.h"
 #include "sim/world/tier.h"
 #include "store/record.h"
 #include "store/tier.h"
-#include "store/tier_rocks.h"
 #include "support/temp_dir.h"
 
 #define KEYS       64

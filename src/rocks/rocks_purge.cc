@@ -1,4 +1,4 @@
-#include "store/rocks_purge.h"
+#include "rocks/rocks_purge.h"
 
 #include <cstring>
 #include <memory>
@@ -9,8 +9,8 @@
 #include <rocksdb/table_properties.h>
 
 #include "base/bytes.h"
-#include "store/blob_format.h"
-#include "store/tier_sample.h"
+#include "rocks/blob_format.h"
+#include "rocks/tier_sample.h"
 
 /* As RocksDB's db/c.cc has it. */
 struct rocksdb_t {

@@ -18,9 +18,9 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "rocks/tier_rocks.h"
 #include "store/record.h"
 #include "store/tier.h"
-#include "store/tier_rocks.h"
 #include "support/temp_dir.h"
 
 #define BULKS      200

@@ -21,12 +21,12 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "store/blob_format.h"
+#include "rocks/blob_format.h"
+#include "rocks/rocks_purge.h"
+#include "rocks/rocks_room.h"
+#include "rocks/tier_rocks.h"
+#include "rocks/tier_rocks_private.h"
 #include "store/record.h"
-#include "store/rocks_purge.h"
-#include "store/rocks_room.h"
-#include "store/tier_rocks.h"
-#include "store/tier_rocks_private.h"
 
 #define GARBAGE_PERCENT     50 /* of a victim: moving the rest writes no more than it gives back */
 #define GARBAGE_PERCENT_MIN 10 /* as free space runs out */

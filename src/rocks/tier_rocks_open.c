@@ -9,12 +9,12 @@
 
 #include "base/mem.h"
 #include "base/status.h"
-#include "store/rocks_files.h"
-#include "store/rocks_logger.h"
-#include "store/rocks_options.h"
-#include "store/rocks_purge.h"
-#include "store/tier_rocks.h"
-#include "store/tier_rocks_private.h"
+#include "rocks/rocks_files.h"
+#include "rocks/rocks_logger.h"
+#include "rocks/rocks_options.h"
+#include "rocks/rocks_purge.h"
+#include "rocks/tier_rocks.h"
+#include "rocks/tier_rocks_private.h"
 
 #define SST_FILE_BYTES       (64u << 20) /* of those that compaction writes */
 #define LEVEL_BASE_BYTES     (1024u << 20)

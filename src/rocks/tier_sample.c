@@ -1,4 +1,4 @@
-#include "store/tier_sample.h"
+#include "rocks/tier_sample.h"
 
 #include <string.h>
 

@@ -16,12 +16,12 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
+#include "rocks/rocks_purge.h"
+#include "rocks/rocks_reads.h"
+#include "rocks/rocks_verify.h"
+#include "rocks/tier_rocks.h"
+#include "rocks/tier_rocks_private.h"
 #include "store/record.h"
-#include "store/rocks_purge.h"
-#include "store/rocks_reads.h"
-#include "store/rocks_verify.h"
-#include "store/tier_rocks.h"
-#include "store/tier_rocks_private.h"
 #include "support/temp_dir.h"
 
 #define ROWS        100 /* of a keyspace */

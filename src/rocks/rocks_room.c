@@ -1,4 +1,4 @@
-#include "store/rocks_room.h"
+#include "rocks/rocks_room.h"
 
 #include <dirent.h>
 #include <stdio.h>

@@ -21,10 +21,10 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "rocks/rocks_blobs.h"
+#include "rocks/tier_rocks.h"
 #include "store/record.h"
-#include "store/rocks_blobs.h"
 #include "store/tier.h"
-#include "store/tier_rocks.h"
 #include "support/temp_dir.h"
 
 #define ROUNDS       3

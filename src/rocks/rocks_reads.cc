@@ -1,5 +1,5 @@
 /* In C++, as the C API has no files to derive from. */
-#include "store/rocks_reads.h"
+#include "rocks/rocks_reads.h"
 
 #include <cerrno>
 #include <cstring>

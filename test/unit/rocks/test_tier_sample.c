@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
+#include "rocks/tier_sample.h"
 #include "store/record.h"
-#include "store/tier_sample.h"
 
 static void add(struct tier_sample *s, unsigned rows, size_t value_bytes, uint8_t flags, bool stays)
 {
