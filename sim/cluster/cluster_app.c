@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "base/wall_judge.h"
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "command/sweep.h"
 #include "grpc/grpc.h"
 #include "route/relay.h"

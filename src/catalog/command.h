@@ -46,7 +46,7 @@ enum command_flags {
     CMD_STRONG = 1 << 23, /* not in keyspaces of MODE QUORUM; more are not with some options:
                            * strong.h */
 
-    CMD_NODES = 1 << 25,    /* may touch the nodes of a collection (command/call_collection.h) */
+    CMD_NODES = 1 << 25,    /* may touch the nodes of a collection (call/call_collection.h) */
     CMD_BLOCKING = 1 << 26, /* its handler is one try: a null reply means "nothing yet" */
     CMD_PUSH = 1 << 27,     /* adds to a list, set, sorted set or stream */
     CMD_MOVABLE = 1 << 28,  /* its keys are counted by an argument, or follow a word */

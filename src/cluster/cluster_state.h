@@ -64,7 +64,7 @@ struct cluster_keyspace {
     uint32_t incarnation; /* what records carry; no number is one twice */
     uint64_t epoch;
     uint64_t ttl_ms;  /* of keys written without a life of their own; 0: none */
-    uint32_t history; /* its id (command/history.h), which no incarnation has; 0: none */
+    uint32_t history; /* its id (call/history.h), which no incarnation has; 0: none */
     uint32_t history_seconds;
     uint16_t home;   /* of the incarnation (ring/slot.h) */
     uint16_t number; /* given by KEYSPACE ... DB; 0: none */

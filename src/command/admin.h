@@ -1,7 +1,7 @@
 /* Shared by the handlers of server commands. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 
 /* "unknown subcommand or wrong number of arguments for 'x'. Try CLIENT HELP.": what Redis answers
  * where the arguments of a known subcommand make no sense. */

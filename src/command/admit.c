@@ -3,15 +3,15 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "call/db_number.h"
+#include "call/handlers.h"
 #include "catalog/missing.h"
 #include "cluster/cluster_numbers.h"
 #include "command/abandoned.h"
 #include "command/admit.h"
 #include "command/audit.h"
-#include "command/db_number.h"
 #include "command/dispatch.h"
 #include "command/gather.h"
-#include "command/handlers.h"
 #include "command/monitor.h"
 #include "command/multi.h"
 #include "command/permit.h"

@@ -1,7 +1,7 @@
 /* Whether a command may be executed now; see admit.c. */
 #pragma once
 
-#include "command/limits.h"
+#include "call/limits.h"
 #include "command/reserve.h"
 #include "command/session_state.h"
 

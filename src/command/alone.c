@@ -8,8 +8,8 @@
 
 #include "base/buffer.h"
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "command/dispatch.h"
-#include "command/handlers.h"
 #include "command/inner.h"
 #include "command/multi.h"
 #include "command/requests.h"

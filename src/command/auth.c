@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "command/admit.h"
 #include "command/audit.h"
 #include "command/dispatch.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "command/permit.h"
 #include "command/unconfirmed.h"

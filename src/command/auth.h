@@ -10,7 +10,7 @@
 #pragma once
 
 #include "acl/users.h"
-#include "command/call.h"
+#include "call/call.h"
 
 #define AUTH_PASSWORD_BYTES_MAX 4096 /* given; longer is wrong */
 

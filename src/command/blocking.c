@@ -8,13 +8,13 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
+#include "call/stream_read.h"
 #include "cluster/cluster_numbers.h"
 #include "command/blocking_args.h"
 #include "command/blocking_numbers.h"
 #include "command/dispatch.h"
 #include "command/gather.h"
 #include "command/relay_ops.h"
-#include "command/stream_read.h"
 
 #define FAILED_WAIT_PAUSE_US 250000
 #define TIMEOUT_MS_MAX       (UINT64_MAX / 4000) /* a longer one is as long */

@@ -1,9 +1,9 @@
 #include "command/blocking_args.h"
 
-#include "command/args.h"
+#include "call/args.h"
+#include "call/etcd_read.h"
+#include "call/stream_read.h"
 #include "command/blocking.h"
-#include "command/etcd_read.h"
-#include "command/stream_read.h"
 
 static bool is_stream(const struct call *c)
 {

@@ -2,7 +2,7 @@
  */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 #include "command/waits.h"
 
 struct blocking_args {

@@ -1,10 +1,10 @@
-/* One round of CHANGES: a question to each of some partitions (command/history_read.h), and their
+/* One round of CHANGES: a question to each of some partitions (call/history_read.h), and their
  * answers. In a cluster they go to the leaders; on a standalone node one task goes to each shard.
  *
  * A round belongs to the thread of its front's shard. */
 #pragma once
 
-#include "command/history_read.h"
+#include "call/history_read.h"
 
 struct front;
 

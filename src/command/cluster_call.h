@@ -4,9 +4,9 @@
  * All of it is this node's picture: who leads is a hint, who is heard is gossip. */
 #pragma once
 
+#include "call/call.h"
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
-#include "command/call.h"
 
 /* The view that this call looks at, good until the handler returns. NULL: the node stands alone,
  * and that is replied. */

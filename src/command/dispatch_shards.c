@@ -1,6 +1,6 @@
 #include "command/dispatch_shards.h"
 
-#include "command/db_number.h"
+#include "call/db_number.h"
 #include "command/dispatch.h"
 #include "command/gather.h"
 #include "node/shard_loan.h"

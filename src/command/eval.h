@@ -9,8 +9,8 @@
  * start once that is at hand: nobody sees that it ran before. */
 #pragma once
 
-#include "command/call.h"
-#include "command/refusal.h"
+#include "call/call.h"
+#include "call/refusal.h"
 #include "command/reserve.h"
 
 #define EVAL_SHA1_BYTES 40

@@ -1,7 +1,7 @@
 /* KEYS and SCAN in scripts, on a node alone: what a list of keys says (key_lists.h), and what the
  * script itself has written. */
+#include "call/key_lists.h"
 #include "command/eval.h"
-#include "command/key_lists.h"
 #include "command/overlay_rows.h"
 #include "script/script.h"
 

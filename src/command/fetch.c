@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "call/key_lists.h"
 #include "command/fetch.h"
-#include "command/key_lists.h"
 #include "store/cold_keys.h"
 #include "store/cold_rows.h"
 

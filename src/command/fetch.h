@@ -1,7 +1,7 @@
 /* Reading a command's cold keys; see fetch.c. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 
 struct fetch;
 

@@ -3,10 +3,10 @@
 #pragma once
 
 #include "base/list.h"
+#include "call/host.h"
 #include "command/denials.h"
 #include "command/errors.h"
 #include "command/front.h"
-#include "command/host.h"
 #include "command/notices.h"
 #include "command/timing.h"
 #include "node/config.h"

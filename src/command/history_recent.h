@@ -10,7 +10,7 @@
  * than HISTORY_RECENT_KEYS_MAX keys were deleted or given a TTL since the row fell due. */
 #pragma once
 
-#include "command/history.h"
+#include "call/history.h"
 #include "store/engine.h"
 
 #define HISTORY_RECENT_KEYS_MAX 131072

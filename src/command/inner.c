@@ -5,11 +5,11 @@
 
 #include "base/bytes.h"
 #include "base/hash.h"
+#include "call/handlers.h"
 #include "cluster/cluster_numbers.h"
 #include "command/audit.h"
 #include "command/blocking.h"
 #include "command/dispatch.h"
-#include "command/handlers.h"
 #include "command/machine.h"
 #include "command/multi.h"
 #include "command/permit.h"

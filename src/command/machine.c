@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
-#include "command/history_notes.h"
+#include "call/history_notes.h"
 #include "command/machine_history.h"
 #include "command/machine_private.h"
 #include "command/machine_writes.h"

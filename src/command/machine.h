@@ -56,7 +56,7 @@
 #include <stdint.h>
 
 #include "base/buffer.h"
-#include "command/place.h"
+#include "call/place.h"
 #include "group/group.h"
 
 enum machine_op {

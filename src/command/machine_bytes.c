@@ -1,7 +1,7 @@
 /* The bytes of machine.h, written and opened. */
 #include "base/number.h"
 #include "base/planted.h"
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "command/machine_private.h"
 
 #define SPACE_BYTES   (1 + 4 + 4)

@@ -17,7 +17,7 @@
  * when its partitions become groups. */
 #pragma once
 
-#include "command/history.h"
+#include "call/history.h"
 #include "command/machine_bytes.h"
 #include "command/machine_gate.h"
 

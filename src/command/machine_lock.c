@@ -20,7 +20,7 @@
 
 #include "base/hlc.h"
 #include "base/planted.h"
-#include "command/history_notes.h"
+#include "call/history_notes.h"
 #include "command/machine_history.h"
 #include "command/machine_step.h"
 

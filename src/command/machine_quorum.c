@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "base/status.h"
+#include "call/strong.h"
 #include "command/machine_private.h"
-#include "command/strong.h"
 #include "replica/siblings.h"
 #include "ring/slot.h"
 

@@ -1,7 +1,7 @@
 /* How a command's handler reads and writes the rows of a group: machine_place_ops, which call.c
  * calls. */
-#include "command/call_collection.h"
-#include "command/history_notes.h"
+#include "call/call_collection.h"
+#include "call/history_notes.h"
 #include "command/machine_private.h"
 
 static int place_read(struct call *c, const struct key *key, struct record *ret_record)

@@ -27,7 +27,7 @@
  * always they hold on the others, so it keeps the requests, whose rows outlive the keyspace. */
 #pragma once
 
-#include "command/history.h"
+#include "call/history.h"
 #include "command/machine_bytes.h"
 
 #define MACHINE_SPLICES_MAX 4096 /* in one command: a replica needs all their bases in memory */

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "command/db_number.h"
-#include "command/handlers.h"
+#include "call/db_number.h"
+#include "call/handlers.h"
 #include "command/multi.h"
 #include "wire/resp_quote.h"
 

@@ -3,14 +3,14 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "command/handlers.h"
+#include "call/handlers.h"
+#include "call/refusal.h"
 #include "command/inner.h"
 #include "command/monitor.h"
 #include "command/multi.h"
 #include "command/multi_private.h"
 #include "command/permit.h"
 #include "command/pubsub.h"
-#include "command/refusal.h"
 #include "command/watch.h"
 
 #define QUEUED_COMMANDS_MAX (1u << 20)

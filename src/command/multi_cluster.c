@@ -1,6 +1,6 @@
 /* A transaction in a cluster: whether the queued commands run on this node, in one group or in
  * several, and their encoding for command/machine.h. */
-#include "command/db_number.h"
+#include "call/db_number.h"
 #include "command/machine.h"
 #include "command/multi.h"
 #include "command/multi_private.h"

@@ -1,7 +1,7 @@
 /* The queue of a transaction; included by multi*.c only. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 
 struct queued {
     const struct command *command;

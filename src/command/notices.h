@@ -17,7 +17,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "command/events.h"
+#include "call/events.h"
 
 struct call;
 struct front;

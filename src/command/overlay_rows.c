@@ -2,8 +2,8 @@
 
 #include <stdio.h>
 
-#include "command/call_collection.h"
-#include "command/history_notes.h"
+#include "call/call_collection.h"
+#include "call/history_notes.h"
 #include "command/session_state.h"
 #include "ring/slot.h"
 #include "store/cold_keys.h"

@@ -4,8 +4,8 @@
 
 #include "acl/rights.h"
 #include "base/number.h"
+#include "call/db_number.h"
 #include "command/audit.h"
-#include "command/db_number.h"
 #include "command/pubsub.h"
 #include "command/sentinel.h"
 #include "command/unconfirmed.h"

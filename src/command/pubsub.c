@@ -5,9 +5,9 @@
 
 #include "base/mem.h"
 #include "base/number.h"
+#include "call/refusal.h"
 #include "command/eval.h"
 #include "command/pubsub_private.h"
-#include "command/refusal.h"
 #include "command/relay_ops.h"
 
 #define FULL_RETRY_US 500

@@ -19,7 +19,7 @@
  * not read is closed by its output limit. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 #include "command/channels.h"
 #include "wire/reply.h"
 

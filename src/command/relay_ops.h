@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "command/call.h"
+#include "call/call.h"
 #include "command/channels.h"
 
 struct changes_round;

@@ -17,7 +17,7 @@
  * Only the node that runs a request decides this. No replica does when it applies an entry. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 
 #define RESERVE_REQUEST_BYTES 4096
 #define RESERVE_ELEMENT_BYTES 256

@@ -4,9 +4,9 @@
 #include <stdio.h>
 
 #include "base/planted.h"
+#include "call/limits.h"
 #include "command/eval.h"
 #include "command/front_state.h"
-#include "command/limits.h"
 
 #define UNCOUNTED_US             10000
 #define EXEC_REPLY_MEBIBYTES_MAX 64

@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "command/refusal.h"
+#include "call/refusal.h"
 
 struct front;
 

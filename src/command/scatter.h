@@ -14,7 +14,7 @@
  * that was sent refers to it any more. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 #include "command/pending.h"
 #include "store/engine.h"
 

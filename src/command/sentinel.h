@@ -10,8 +10,8 @@
 #pragma once
 
 #include "acl/rights.h"
+#include "call/call.h"
 #include "cluster/cluster_health.h"
-#include "command/call.h"
 
 #define SENTINEL_HOST_BYTES 256
 

@@ -6,10 +6,10 @@
 
 #include "base/logger.h"
 #include "base/mem.h"
+#include "call/db_number.h"
 #include "cluster/cluster_numbers.h"
 #include "command/abandoned.h"
 #include "command/blocking.h"
-#include "command/db_number.h"
 #include "command/dispatch.h"
 #include "command/fetch.h"
 #include "command/gather.h"

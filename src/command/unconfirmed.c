@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/logger.h"
+#include "call/db_number.h"
 #include "command/cluster_call.h"
-#include "command/db_number.h"
 #include "command/gather.h"
 
 #define POLL_US 5000

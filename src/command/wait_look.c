@@ -1,7 +1,7 @@
 #include "command/wait_look.h"
 
 #include "base/status.h"
-#include "command/history.h"
+#include "call/history.h"
 #include "etcd/state.h"
 #include "node/node.h"
 #include "types/type_stream_groups.h"

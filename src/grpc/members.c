@@ -2,9 +2,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "call/db_number.h"
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
-#include "command/db_number.h"
 #include "grpc/private.h"
 
 /* The first 3.5 from which kube-apiserver trusts progress requests. */

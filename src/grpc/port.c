@@ -7,8 +7,8 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "call/db_number.h"
 #include "cluster/cluster_view.h"
-#include "command/db_number.h"
 #include "grpc/private.h"
 #include "grpc/watch.h"
 

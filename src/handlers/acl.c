@@ -5,10 +5,10 @@
 
 #include "acl/rights.h"
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "catalog/category.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"
-#include "command/handlers.h"
 #include "command/inner.h"
 #include "command/permit.h"
 

@@ -8,10 +8,10 @@
 
 #include "base/logger.h"
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_spread.h"
 #include "command/admin.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "command/permit.h"
 #include "command/relay_ops.h"

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "cluster/cluster_backups.h"
 #include "command/front_state.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "handlers/cluster_change.h"

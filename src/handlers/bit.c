@@ -2,9 +2,9 @@
 #include "base/buffer.h"
 #include "base/number.h"
 #include "base/status.h"
-#include "command/call.h"
-#include "command/handlers.h"
-#include "command/refusal.h"
+#include "call/call.h"
+#include "call/handlers.h"
+#include "call/refusal.h"
 #include "handlers/bits.h"
 #include "node/config.h"
 

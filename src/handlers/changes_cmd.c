@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/changes_private.h"
 
 #define COUNT_MAX     100000

@@ -8,7 +8,7 @@
  * It is no secret and gives no rights. A forged one meets the CRCs of the history. */
 #pragma once
 
-#include "command/history_read.h"
+#include "call/history_read.h"
 
 #define CHANGES_PREFIX_BYTES_MAX 1024 /* it travels to each partition */
 

@@ -5,9 +5,9 @@
 
 #include "base/mem.h"
 #include "base/number.h"
+#include "call/handlers.h"
 #include "command/admin.h"
 #include "command/blocking.h"
-#include "command/handlers.h"
 #include "command/multi.h"
 #include "command/permit.h"
 #include "command/pubsub.h"

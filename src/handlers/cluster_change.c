@@ -12,11 +12,11 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "cluster/cluster.h"
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_setting.h"
 #include "cluster/cluster_spread.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "command/session_state.h"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "command/session_state.h"
 
 #define NODE_REDIS_ADDS_UP 6 /* from this version on */

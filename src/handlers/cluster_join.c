@@ -7,10 +7,10 @@
 
 #include "base/mem.h"
 #include "base/number.h"
+#include "call/handlers.h"
 #include "cluster/cluster.h"
 #include "cluster/cluster_tolerance.h"
 #include "command/cluster_call.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "command/session_state.h"
 

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/cluster_change.h"
 #include "ring/slot.h"
 #include "wire/version.h"

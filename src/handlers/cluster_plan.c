@@ -10,9 +10,9 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_setting.h"
-#include "command/handlers.h"
 #include "handlers/cluster_change.h"
 #include "node/node.h"
 #include "ring/plan.h"

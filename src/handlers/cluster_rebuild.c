@@ -6,8 +6,8 @@
 #include <stdio.h>
 
 #include "base/plural.h"
+#include "call/handlers.h"
 #include "cluster/cluster_outlook.h"
-#include "command/handlers.h"
 #include "handlers/cluster_change.h"
 #include "ring/slot.h"
 #include "wire/version.h"

@@ -10,10 +10,10 @@
 
 #include "base/mem.h"
 #include "base/number.h"
+#include "call/handlers.h"
 #include "cluster/cluster_isolated.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "handlers/cluster_client.h"
 

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "cluster/cluster_outlook.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "handlers/cluster_change.h"
 #include "node/timing.h"

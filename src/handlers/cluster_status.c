@@ -1,10 +1,10 @@
 /* CLUSTER STATUS, MOVES and SAFE-TO-STOP: how the cluster is, from here; `torc status` and the
  * other pages of the client draw what these reply. */
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "cluster/cluster_report.h"
 #include "command/cluster_call.h"
 #include "command/front_state.h"
-#include "command/handlers.h"
 
 /* All shards are held. */
 static struct cluster_report report_of(struct call *c)

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "command/handlers.h"
-#include "command/refusal.h"
+#include "call/handlers.h"
+#include "call/refusal.h"
 #include "handlers/zset.h"
 #include "types/type_set.h"
 #include "types/type_zset.h"

@@ -6,9 +6,9 @@
 #include "acl/users.h"
 #include "base/glob.h"
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "command/admin.h"
 #include "command/front_state.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "handlers/cluster_change.h"
 

@@ -1,9 +1,9 @@
 /* Commands on the connection itself, but CLIENT: client.c, and AUTH: auth.c. */
 #include <string.h>
 
+#include "call/handlers.h"
 #include "command/auth.h"
 #include "command/cluster_call.h"
-#include "command/handlers.h"
 #include "command/sentinel.h"
 #include "command/session_state.h"
 

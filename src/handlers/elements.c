@@ -5,8 +5,8 @@
 
 #include "base/glob.h"
 #include "base/number.h"
-#include "command/args.h"
-#include "command/refusal.h"
+#include "call/args.h"
+#include "call/refusal.h"
 #include "types/sample.h"
 
 #define MATCH_STEPS          (1 << 23) /* for the pattern of a scan, */

@@ -6,7 +6,7 @@
  * 7.0. */
 #pragma once
 
-#include "command/call_collection.h"
+#include "call/call_collection.h"
 
 struct rank_range {
     uint64_t first, count;

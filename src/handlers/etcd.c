@@ -1,8 +1,8 @@
 /* The ETCD commands. etcd/commands.h has their arguments and replies. */
 #include "base/planted.h"
-#include "command/call_collection.h"
-#include "command/etcd_read.h"
-#include "command/handlers.h"
+#include "call/call_collection.h"
+#include "call/etcd_read.h"
+#include "call/handlers.h"
 #include "etcd/history.h"
 #include "etcd/request.h"
 #include "node/config.h"

@@ -2,8 +2,8 @@
 #include "handlers/expiry.h"
 
 #include "base/status.h"
-#include "command/call.h"
-#include "command/handlers.h"
+#include "call/call.h"
+#include "call/handlers.h"
 
 static bool is_seconds(enum expiry_unit unit)
 {

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 #include "base/hlc.h"
+#include "call/handlers.h"
 #include "command/cluster_call.h"
 #include "command/front_state.h"
-#include "command/handlers.h"
 #include "group/groups.h"
 #include "group/quorums.h"
 #include "replica/replica.h"

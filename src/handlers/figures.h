@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/histogram.h"
-#include "command/call.h"
+#include "call/call.h"
 #include "node/metrics.h"
 #include "store/engine.h"
 

@@ -3,7 +3,7 @@
 
 #include "base/mem.h"
 #include "base/number.h"
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/zset.h"
 #include "types/geohash.h"
 #include "types/type_zset.h"

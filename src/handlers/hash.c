@@ -2,7 +2,7 @@
 #include <math.h>
 
 #include "base/number.h"
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/elements.h"
 #include "types/type_hash.h"
 

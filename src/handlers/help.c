@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <strings.h>
 
-#include "command/call.h"
+#include "call/call.h"
 
 #define HELP_LINE_BYTES 512
 

@@ -2,9 +2,9 @@
  * estimate, so it is a plain read. */
 #include "types/hyperloglog.h"
 
-#include "command/call.h"
-#include "command/handlers.h"
-#include "command/refusal.h"
+#include "call/call.h"
+#include "call/handlers.h"
+#include "call/refusal.h"
 
 #define MERGED_MEBIBYTES_MAX 32 /* some tens of milliseconds; replicas must agree, so no clock */
 

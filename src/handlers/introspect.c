@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "base/glob.h"
+#include "call/call.h"
+#include "call/handlers.h"
 #include "catalog/category.h"
-#include "command/call.h"
 #include "command/cluster_call.h"
-#include "command/handlers.h"
 #include "handlers/syntax.h"
 
 #define FLAG_NAMES_MAX 16

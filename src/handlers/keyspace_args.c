@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/number.h"
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "ring/slot.h"
 
 #define SHOWN_BYTES 64 /* of a name that is none */

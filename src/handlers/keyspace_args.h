@@ -2,8 +2,8 @@
  * that returns false, NULL or -1 has replied with an error. */
 #pragma once
 
+#include "call/call.h"
 #include "cluster/cluster_view.h"
-#include "command/call.h"
 
 #define QUORUM_HISTORY_TEXT "NEEDSTRONG HISTORY is for strong keyspaces, not for MODE quorum"
 #define REHOME_HISTORY_TEXT \

@@ -1,9 +1,9 @@
 /* KEYSPACE CREATE, ALTER and DROP. A standalone node has its keyspaces in its map (node/node.h),
  * which changes while all shards are held. keyspace_cluster.c does the same in a cluster. */
 #include "base/number.h"
+#include "call/db_number.h"
+#include "call/handlers.h"
 #include "command/admit.h"
-#include "command/db_number.h"
-#include "command/handlers.h"
 #include "command/machine_history.h"
 #include "command/watch.h"
 #include "handlers/keyspace_args.h"

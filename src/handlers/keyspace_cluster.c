@@ -1,9 +1,9 @@
 #include "handlers/keyspace_cluster.h"
 
 #include "base/plural.h"
+#include "call/handlers.h"
 #include "cluster/cluster_homes.h"
 #include "cluster/cluster_next.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "handlers/cluster_change.h"

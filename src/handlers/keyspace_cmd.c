@@ -5,9 +5,9 @@
  * (session->space): so who is in one that was dropped is told, also when another is in its place.
  * Nodes of a cluster hear of a change one after the other: what one that has not heard yet takes
  * for a keyspace that was dropped is gone with it. */
+#include "call/db_number.h"
+#include "call/handlers.h"
 #include "command/admit.h"
-#include "command/db_number.h"
-#include "command/handlers.h"
 #include "command/permit.h"
 #include "handlers/cluster_change.h"
 #include "handlers/keyspace_args.h"

@@ -1,7 +1,7 @@
 /* KEYSPACE LIST and INFO, from the map of a standalone node or from the view of the cluster. */
+#include "call/handlers.h"
 #include "cluster/cluster_numbers.h"
 #include "command/admin.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "handlers/cluster_change.h"
 #include "handlers/keyspace_args.h"

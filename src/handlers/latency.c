@@ -3,9 +3,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "command/admin.h"
 #include "command/front_state.h"
-#include "command/handlers.h"
 #include "node/latency.h"
 
 #define GRAPH_COLUMNS           80

@@ -7,9 +7,9 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "command/call.h"
-#include "command/handlers.h"
-#include "command/refusal.h"
+#include "call/call.h"
+#include "call/handlers.h"
+#include "call/refusal.h"
 
 #define LCS_TABLE_BYTES_MAX (256u << 20)
 

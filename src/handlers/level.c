@@ -1,8 +1,8 @@
 /* CONSISTENCY: how many replicas answer this connection's requests in keyspaces of MODE QUORUM. In
  * others, and on a node that stands alone, it changes nothing, so programs need not ask where they
  * are. AT says it for one command (command/dispatch.c). */
+#include "call/handlers.h"
 #include "cluster/cluster_numbers.h"
-#include "command/handlers.h"
 #include "command/session_state.h"
 
 void cmd_consistency(struct call *c)

@@ -1,5 +1,5 @@
 /* The commands of lists. The handler of a blocking one is a single try, as inside MULTI. */
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/elements.h"
 #include "types/type_list.h"
 

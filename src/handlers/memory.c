@@ -1,6 +1,6 @@
 /* MEMORY, and OBJECT HELP. */
-#include "command/call_collection.h"
-#include "command/handlers.h"
+#include "call/call_collection.h"
+#include "call/handlers.h"
 #include "handlers/figures.h"
 
 /* Of a record in the table beside key and value: header, index entry, padding. */

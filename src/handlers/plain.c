@@ -1,9 +1,9 @@
 /* Torc's own verbs: RANGE, PREFIX, CAS; and RANDOMKEY and DBSIZE, which ask the engines too. */
+#include "call/handlers.h"
+#include "call/refusal.h"
 #include "command/admin.h"
 #include "command/front_state.h"
-#include "command/handlers.h"
 #include "command/pending.h"
-#include "command/refusal.h"
 #include "handlers/range_args.h"
 #include "route/reach.h"
 #include "store/engine.h"

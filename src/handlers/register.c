@@ -1,6 +1,6 @@
+#include "call/call_collection.h"
+#include "call/handlers.h"
 #include "catalog/command.h"
-#include "command/call_collection.h"
-#include "command/handlers.h"
 
 void handlers_register(void)
 {

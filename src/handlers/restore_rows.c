@@ -15,8 +15,8 @@
  * etcd's store goes on at a far higher revision, with all earlier ones compacted. */
 #include <sodium/crypto_hash_sha256.h>
 
-#include "command/call_collection.h"
-#include "command/handlers.h"
+#include "call/call_collection.h"
+#include "call/handlers.h"
 #include "etcd/state.h"
 #include "types/verify.h"
 

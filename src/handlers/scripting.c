@@ -2,10 +2,10 @@
  * ask.
  */
 #include "base/mem.h"
+#include "call/handlers.h"
 #include "command/admin.h"
 #include "command/eval.h"
 #include "command/front_state.h"
-#include "command/handlers.h"
 #include "command/relay_ops.h"
 
 void cmd_function_flush(struct call *c)

@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "call/handlers.h"
 #include "command/cluster_call.h"
-#include "command/handlers.h"
 #include "command/sentinel.h"
 #include "command/session_state.h"
 

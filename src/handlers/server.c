@@ -3,10 +3,10 @@
 
 #include "base/mem.h"
 #include "base/number.h"
+#include "call/db_number.h"
+#include "call/handlers.h"
 #include "cluster/cluster_numbers.h"
 #include "command/cluster_call.h"
-#include "command/db_number.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "command/watch.h"
 

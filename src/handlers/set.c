@@ -1,5 +1,5 @@
 /* The commands of sets, except those that combine several: combine.c. */
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/elements.h"
 #include "types/sample.h"
 #include "types/type_set.h"

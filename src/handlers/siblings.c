@@ -3,9 +3,9 @@
  * VSET replies only OK. A context in its reply would name values that the client has not read. */
 #include "replica/siblings.h"
 
-#include "command/handlers.h"
+#include "call/handlers.h"
+#include "call/strong.h"
 #include "command/machine_quorum.h"
-#include "command/strong.h"
 #include "handlers/expiry.h"
 
 /* A cluster refuses other keyspaces before a handler runs. A standalone node gets the error here.

@@ -1,8 +1,8 @@
 /* SLOWLOG, over the slow logs of all shards; they are held meanwhile. */
 #include "base/number.h"
+#include "call/handlers.h"
 #include "command/admin.h"
 #include "command/front_state.h"
-#include "command/handlers.h"
 #include "command/slowlog.h"
 
 #define GET_COUNT_DEFAULT 10

@@ -7,7 +7,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/elements.h"
 #include "types/type_hash.h"
 #include "types/type_list.h"

@@ -2,7 +2,7 @@
  * that returns false has replied with an error, or the run has failed. */
 #pragma once
 
-#include "command/call_collection.h"
+#include "call/call_collection.h"
 #include "types/type_stream_groups.h"
 
 #define STREAM_BAD_ID "ERR Invalid stream ID specified as stream command argument"

@@ -1,5 +1,5 @@
 /* The entries of streams: XADD, XTRIM, XDEL, XSETID, XLEN, XRANGE and XREVRANGE. */
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/elements.h"
 #include "handlers/stream.h"
 

@@ -1,5 +1,5 @@
 /* The pending entries of a group: XACK, XPENDING, XCLAIM and XAUTOCLAIM. */
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/stream.h"
 
 #define AUTOCLAIM_COUNT_DEFAULT 100

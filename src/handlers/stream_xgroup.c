@@ -1,5 +1,5 @@
 /* XGROUP: groups and consumers are created and removed. */
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/stream.h"
 
 enum { ARG_KEY = 2, ARG_GROUP, ARG_ID, ARG_CONSUMER = ARG_ID, ARG_OPTIONS };

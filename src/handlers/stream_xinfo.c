@@ -1,5 +1,5 @@
 /* XINFO: a stream, its groups and their consumers, as maps. */
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/stream.h"
 #include "handlers/stream_lag.h"
 

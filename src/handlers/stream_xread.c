@@ -1,4 +1,4 @@
-/* XREAD and XREADGROUP, as one try that never blocks (command/stream_read.h).
+/* XREAD and XREADGROUP, as one try that never blocks (call/stream_read.h).
  *
  * A reply begins with the number of streams that have something. So all keys are first checked,
  * then served, then replied, and last saved. */
@@ -6,9 +6,9 @@
 
 #include "base/map.h"
 #include "base/mem.h"
-#include "command/handlers.h"
-#include "command/refusal.h"
-#include "command/stream_read.h"
+#include "call/handlers.h"
+#include "call/refusal.h"
+#include "call/stream_read.h"
 #include "handlers/stream.h"
 #include "handlers/stream_lag.h"
 

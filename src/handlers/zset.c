@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "base/number.h"
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "types/type_zset.h"
 
 static bool open_zset(struct call *c, struct open_key *ret_zset)

@@ -3,7 +3,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "command/handlers.h"
+#include "call/handlers.h"
 #include "handlers/elements.h"
 #include "types/type_zset.h"
 

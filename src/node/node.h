@@ -55,8 +55,8 @@ struct node_keyspaces {
     uint32_t born[NODE_SPACES];    /* 0: of a number */
     uint64_t ttl_ms[NODE_SPACES];  /* of keys written without a life of their own; 0: none */
     uint16_t home[NODE_SPACES];    /* of the incarnation (ring/slot.h) */
-    uint16_t number[NODE_SPACES];  /* given by KEYSPACE ... DB (command/db_number.h); 0: none */
-    uint32_t history[NODE_SPACES]; /* its id (command/history.h), from next_id too; 0: none */
+    uint16_t number[NODE_SPACES];  /* given by KEYSPACE ... DB (call/db_number.h); 0: none */
+    uint32_t history[NODE_SPACES]; /* its id (call/history.h), from next_id too; 0: none */
     uint32_t history_seconds[NODE_SPACES];
     uint64_t histories; /* the places that have one, a bit each */
     char name[NODE_SPACES][NODE_SPACE_NAME_BYTES_MAX + 1]; /* "": a number's, or empty */
@@ -282,7 +282,7 @@ struct node {
     uint64_t last_save_ms;       /* LASTSAVE; relaxed atomic */
     uint64_t saved_writes;       /* node_writes() when that snapshot was begun; relaxed atomic */
     int save_status;             /* of the last snapshot, whoever asked for it; relaxed atomic */
-    uint64_t key_list_bytes;     /* of command/key_lists.c; relaxed atomic */
+    uint64_t key_list_bytes;     /* of call/key_lists.c; relaxed atomic */
     char id[41];                 /* node id and run id, hexadecimal */
     char run_id[41];
 };

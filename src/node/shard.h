@@ -48,7 +48,7 @@ struct shard_watcher {
     void (*put)(struct shard_watcher *w, const struct key *key);
 };
 
-/* Keys whose events are still to be written: command/history_notes.c embeds it. */
+/* Keys whose events are still to be written: call/history_notes.c embeds it. */
 struct shard_notes {
     bool pending;
     void (*commit)(struct shard *s); /* before an atomic log record ends */

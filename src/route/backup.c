@@ -6,12 +6,12 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
+#include "call/handlers.h"
 #include "cluster/cluster.h"
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_numbers.h"
 #include "cluster/cluster_setting.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "node/timing.h"
 #include "ring/slot.h"

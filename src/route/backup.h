@@ -25,7 +25,7 @@
  * A node alone holds all of its shards instead, without a time limit. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 
 /* The commands BACKUP BEGIN, READ and END. BEGIN replies a map of what is there to be read, and
  * where:

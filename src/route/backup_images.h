@@ -17,7 +17,7 @@
 
 #include <stdint.h>
 
-#include "command/call.h"
+#include "call/call.h"
 #include "route/backup_rows.h"
 
 #define BACKUP_CLAIM_US   (UINT64_C(120) * 1000000)

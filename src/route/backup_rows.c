@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
-#include "command/history.h"
+#include "call/history.h"
 #include "command/machine_txn.h"
 #include "replica/siblings.h"
 #include "types/nodes.h"

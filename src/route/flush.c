@@ -59,11 +59,11 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
+#include "call/handlers.h"
 #include "cluster/cluster.h"
 #include "cluster/cluster_flushes.h"
 #include "cluster/cluster_setting.h"
 #include "cluster/cluster_spread.h"
-#include "command/handlers.h"
 #include "command/machine_history.h"
 #include "command/pending.h"
 #include "group/quorums.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/planted.h"
-#include "command/call_collection.h"
+#include "call/call_collection.h"
 #include "command/eval.h"
 #include "command/machine_history.h"
 #include "command/machine_writes.h"

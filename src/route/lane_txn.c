@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "command/history.h"
+#include "call/history.h"
 #include "command/txn_overlay.h"
 #include "route/lane_request.h"
 #include "route/serve_private.h"

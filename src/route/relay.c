@@ -11,8 +11,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "call/db_number.h"
 #include "command/cluster_call.h"
-#include "command/db_number.h"
 #include "command/dispatch.h"
 #include "command/eval.h"
 #include "command/multi.h"
@@ -172,8 +172,7 @@ enum verdict relay_gathered(struct relay *y, const struct call *c)
 bool relay_one_entry(const struct session *s, const struct call *c)
 {
     if (__builtin_popcountll(relay_dbs(s, c)) > 1 ||
-        db_targets(s->shard, c->command, c->argv, c->argc) >> NODE_DBS !=
-            0) /* command/db_number.h */
+        db_targets(s->shard, c->command, c->argv, c->argc) >> NODE_DBS != 0) /* call/db_number.h */
         return false;
     for (int i = 1; i < c->key_count; i++)
         if (c->keys[i].key.partition != c->keys[0].key.partition)

@@ -12,8 +12,8 @@
  *   relay_timing.c   what commands took */
 #pragma once
 
+#include "call/handlers.h"
 #include "command/gather.h"
-#include "command/handlers.h"
 #include "command/inner.h"
 #include "command/relay_ops.h"
 #include "command/session_state.h"

@@ -2,7 +2,7 @@
  * refused before anything is sent, and so is a level that the keyspace has too few replicas for.
  * Commands on siblings are refused here in all other keyspaces, so no Raft log ever has one.
  * After a start or a pause commands wait until the view is confirmed (route/reach_confirm.h). */
-#include "command/strong.h"
+#include "call/strong.h"
 #include "route/relay_private.h"
 
 #define CONFIRM_POLL_US 5000

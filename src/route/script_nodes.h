@@ -19,7 +19,7 @@
 
 #include <stdint.h>
 
-#include "command/call.h"
+#include "call/call.h"
 #include "command/relay_ops.h"
 
 #define SCRIPT_WAIT_US 1000000

@@ -1,9 +1,9 @@
-/* MACHINE_CHANGES at the leader (command/history_read.h). It does not wait for locks: the writes of
+/* MACHINE_CHANGES at the leader (call/history_read.h). It does not wait for locks: the writes of
  * a transaction get their events when they are resolved. */
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "command/history_read.h"
+#include "call/history_read.h"
 #include "command/machine_history.h"
 #include "route/serve_private.h"
 

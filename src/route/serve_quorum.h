@@ -1,7 +1,7 @@
 /* Requests for partitions of quorum keyspaces: this shard's replica coordinates them.
  *
  * A command with several keys is carried out key by key: each is a write or a read of its own. The
- * commands that need more than that have been refused before (command/strong.h). */
+ * commands that need more than that have been refused before (call/strong.h). */
 #pragma once
 
 #include "route/serve_private.h"

@@ -1,8 +1,8 @@
 #include "route/wait_bytes.h"
 
 #include "base/mem.h"
+#include "call/history.h"
 #include "command/blocking.h"
-#include "command/history.h"
 #include "command/machine_item.h"
 
 void wait_bytes_write(struct buffer *out, const struct machine_spaces *spaces, unsigned db,

@@ -108,7 +108,7 @@ int record_op_decode_logged(struct slice *payload, struct record_op *ret_op);
  * partition of their head (types/nodes.h). So where there are collections, incarnations stay below
  * ROW_KEYSPACE_IDS. Elsewhere they may reach ROW_KEYSPACE_OWN_FIRST, as in older builds: what an id
  * from ROW_KEYSPACE_NODES on means is known to the node and the cluster, not to the store.
- * A history has such an id too, and all its rows in that upper half (command/history.h). */
+ * A history has such an id too, and all its rows in that upper half (call/history.h). */
 #define ROW_KEYSPACE_NODES  0x80000000u
 #define ROW_KEYSPACE_IDS    (ROW_KEYSPACE_OWN_FIRST - ROW_KEYSPACE_NODES)
 #define ROW_KEYSPACE_META   0xffffffffu

@@ -1,6 +1,6 @@
 /* The change feed in a standalone node's log. A power cut may end the log behind any record, so a
  * write and its event must be in the same one. */
-#include "command/history.h"
+#include "call/history.h"
 #include "trees_rig.h"
 
 static unsigned keys_replayed;

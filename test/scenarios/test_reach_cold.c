@@ -1,7 +1,7 @@
 /* Reads and scripts that find out only while they run which rows they need: each one that is on
  * disk only is fetched, by the leader, by a replica that answers for itself, and for a transaction.
  */
-#include "command/call.h"
+#include "call/call.h"
 #include "reach_rig.h"
 
 #define LINKS 12

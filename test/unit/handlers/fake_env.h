@@ -2,8 +2,8 @@
  * that talk to sessions. Mailboxes are drained and turns run by fake_turn(). */
 #pragma once
 
+#include "call/handlers.h"
 #include "command/front.h"
-#include "command/handlers.h"
 #include "command/session.h"
 #include "handlers/fake_engine.h"
 #include "handlers/fake_groups.h"

@@ -18,10 +18,10 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "call/call.h"
+#include "call/handlers.h"
 #include "catalog/command.h"
-#include "command/call.h"
 #include "command/front.h"
-#include "command/handlers.h"
 #include "command/pending.h"
 #include "host/committer.h"
 #include "host/disk_posix.h"

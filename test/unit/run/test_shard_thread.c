@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "call/handlers.h"
 #include "command/front.h"
-#include "command/handlers.h"
 #include "net/peers_fixture.h"
 #include "node/config.h"
 #include "node/metrics.h"

@@ -1,7 +1,7 @@
 /* Arguments that several commands share: cursors of scans, and timeouts of blocking commands. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 
 /* false: the error is replied. */
 bool call_arg_cursor(struct call *c, int i, uint64_t *ret_cursor);

@@ -6,7 +6,7 @@
  * MOVE with a given number are transactions. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 
 #define DB_RANGE_TEXT "ERR DB index is out of range"
 

@@ -9,7 +9,7 @@
  * one, and an EXEC gets one if refusal_possible() holds for any of its commands. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 
 #define REFUSAL_TEXT_BYTES   384
 #define REFUSAL_EXEC_TEXT    "EXECABORT Transaction discarded because "
@@ -21,7 +21,7 @@
 enum refusal_kind {
     REFUSAL_NONE,
 #define REFUSAL(NAME) REFUSAL_##NAME,
-#include "command/refusals.def"
+#include "call/refusals.def"
 };
 
 struct refusal {

@@ -1,4 +1,4 @@
-#include "command/args.h"
+#include "call/args.h"
 
 #include <ctype.h>
 #include <errno.h>

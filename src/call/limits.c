@@ -1,4 +1,4 @@
-#include "command/limits.h"
+#include "call/limits.h"
 
 #include "node/config.h"
 #include "node/timing.h"

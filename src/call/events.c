@@ -1,4 +1,4 @@
-#include "command/events.h"
+#include "call/events.h"
 
 #include "base/codec.h"
 #include "store/key.h"

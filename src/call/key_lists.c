@@ -1,4 +1,4 @@
-#include "command/key_lists.h"
+#include "call/key_lists.h"
 
 #include <stdlib.h>
 

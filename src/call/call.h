@@ -19,8 +19,8 @@
 #include "base/prng.h"
 #include "base/slice.h"
 #include "base/status.h"
+#include "call/events.h"
 #include "catalog/command.h"
-#include "command/events.h"
 #include "node/node.h"
 #include "wire/reply.h"
 

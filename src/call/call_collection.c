@@ -3,14 +3,14 @@
  *
  * Open collections keep their changes in memory, and all limits are checked before the first of
  * them is saved. So a run either writes all or nothing, and needs no overlay of its own. */
-#include "command/call_collection.h"
+#include "call/call_collection.h"
 
 #include <inttypes.h>
 
 #include "base/logger.h"
 #include "base/planted.h"
-#include "command/limits.h"
-#include "command/place.h"
+#include "call/limits.h"
+#include "call/place.h"
 #include "node/config.h"
 #include "store/cold_keys.h"
 

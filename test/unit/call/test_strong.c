@@ -1,5 +1,5 @@
 /* Which commands need a strong keyspace: each one of the table, and the options that decide it. */
-#include "command/strong.h"
+#include "call/strong.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

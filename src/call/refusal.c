@@ -1,11 +1,11 @@
-#include "command/refusal.h"
+#include "call/refusal.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/number.h"
 #include "base/planted.h"
-#include "command/place.h"
+#include "call/place.h"
 #include "node/config.h"
 #include "types/tree_rows.h"
 

@@ -16,7 +16,7 @@
  * key that is changed is opened only once. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 #include "types/collection.h"
 
 #define OPEN_KEYS_MAX 65536 /* that one command has open at once */

@@ -1,13 +1,13 @@
-#include "command/call.h"
+#include "call/call.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/number.h"
-#include "command/history_notes.h"
-#include "command/host.h"
-#include "command/key_lists.h"
-#include "command/place.h"
+#include "call/history_notes.h"
+#include "call/host.h"
+#include "call/key_lists.h"
+#include "call/place.h"
 #include "node/config.h"
 #include "store/cold_keys.h"
 #include "types/tree_rows.h"

@@ -2,8 +2,8 @@
  * replicated partition, or the write buffer of a script, a transaction or a lane. */
 #pragma once
 
-#include "command/call.h"
-#include "command/refusal.h"
+#include "call/call.h"
+#include "call/refusal.h"
 
 /* What a db means to who makes the bytes. */
 struct machine_spaces {

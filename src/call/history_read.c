@@ -1,4 +1,4 @@
-#include "command/history_read.h"
+#include "call/history_read.h"
 
 #include "base/codec.h"
 #include "base/planted.h"

@@ -6,7 +6,7 @@
  * partitions get a gap in their place. */
 #pragma once
 
-#include "command/history.h"
+#include "call/history.h"
 
 struct call;
 

@@ -1,7 +1,7 @@
 /* How long one command or script may run, and how much it may write. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 
 /* What a command or a transaction may write as one log record, with room for its framing. */
 #define ATOMIC_MEBIBYTES_MAX 256

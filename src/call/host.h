@@ -2,7 +2,7 @@
  * to the state machine, and begins with this. A call in a log entry has no front. */
 #pragma once
 
-#include "command/call.h"
+#include "call/call.h"
 
 struct call_host {
     const uint64_t *watches; /* atomic: how many keys the node's sessions watch */

@@ -1,4 +1,4 @@
-#include "command/strong.h"
+#include "call/strong.h"
 
 #include <string.h>
 

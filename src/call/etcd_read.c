@@ -1,4 +1,4 @@
-#include "command/etcd_read.h"
+#include "call/etcd_read.h"
 
 #include "base/number.h"
 

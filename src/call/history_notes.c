@@ -1,10 +1,10 @@
-#include "command/history_notes.h"
+#include "call/history_notes.h"
 
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "base/planted.h"
-#include "command/call.h"
+#include "call/call.h"
 #include "store/cold_keys.h"
 #include "store/overlay.h"
 

@@ -14,7 +14,7 @@
 #pragma once
 
 #include "base/reader.h"
-#include "command/history.h"
+#include "call/history.h"
 #include "store/cold_rows.h"
 
 #define HISTORY_ALONE_BYTES (16u << 20) /* of one command's events; then they are split */

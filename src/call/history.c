@@ -1,4 +1,4 @@
-#include "command/history.h"
+#include "call/history.h"
 
 #include "base/codec.h"
 #include "base/map.h"

@@ -1,4 +1,4 @@
-#include "command/stream_read.h"
+#include "call/stream_read.h"
 
 static const char *parse_block(struct slice text, struct stream_read *read)
 {

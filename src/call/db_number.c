@@ -1,4 +1,4 @@
-#include "command/db_number.h"
+#include "call/db_number.h"
 
 #include "base/number.h"
 #include "cluster/cluster_view.h"
