@@ -6,7 +6,7 @@
 #include "base/list.h"
 #include "cluster/cluster.h"
 #include "command/front.h"
-#include "command/machine.h"
+#include "machine/machine.h"
 #include "node/config.h"
 #include "node/node.h"
 #include "sim/cluster/cluster_holds.h"

@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 #include "sim/cluster/cluster_callers_private.h"
 
 #define FEW 3 /* callers */

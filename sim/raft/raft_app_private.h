@@ -33,7 +33,7 @@ struct raft_app { /* of one life of a process */
 };
 
 /* Applies a request (raft_frame.h) to raft_app.machine; a numbered one only once, by the server's
- * own code (command/requests.h). */
+ * own code (machine/requests.h). */
 extern const struct group_machine raft_app_numbered;
 
 void raft_app_request(struct raft_app *a, unsigned from, struct slice bytes);

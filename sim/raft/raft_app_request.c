@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 #include "sim/raft/raft_app_private.h"
 #include "sim/raft/raft_clients.h"
 #include "sim/raft/raft_frame.h"

@@ -12,8 +12,8 @@
 #include "command/dispatch.h"
 #include "command/inner.h"
 #include "command/multi.h"
-#include "command/requests.h"
 #include "command/token.h"
+#include "machine/requests.h"
 
 /* --- SESSION --- */
 

@@ -5,7 +5,7 @@
  * belong to the shard, which lends one to each try: it needs as many as it has tries under way. */
 #pragma once
 
-#include "command/machine.h"
+#include "machine/machine.h"
 
 /* The next number of an idle session, or of a new one. now_ms is the time of the partitions' logs.
  */

@@ -10,9 +10,9 @@
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
 #include "command/history_recent.h"
-#include "command/machine_history.h"
 #include "group/group_barrier.h"
 #include "group/groups.h"
+#include "machine/machine_history.h"
 #include "store/cold_rows.h"
 #include "wire/version.h"
 

@@ -10,9 +10,9 @@
 #include "command/audit.h"
 #include "command/blocking.h"
 #include "command/dispatch.h"
-#include "command/machine.h"
 #include "command/multi.h"
 #include "command/permit.h"
+#include "machine/machine.h"
 
 #define ID_BYTES 32 /* hexadecimal: when it was begun, and chance */
 /* Of the chance: begun on a node that stands alone. */

@@ -1,10 +1,10 @@
 /* A transaction in a cluster: whether the queued commands run on this node, in one group or in
- * several, and their encoding for command/machine.h. */
+ * several, and their encoding for machine/machine.h. */
 #include "call/db_number.h"
-#include "command/machine.h"
 #include "command/multi.h"
 #include "command/multi_private.h"
 #include "command/watch.h"
+#include "machine/machine.h"
 
 static enum multi_place refuse(struct session *s, struct call *c, const char *text,
                                const char *name)

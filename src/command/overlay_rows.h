@@ -7,8 +7,8 @@
  */
 #pragma once
 
-#include "command/machine.h"
 #include "command/reserve.h"
+#include "machine/machine.h"
 #include "store/overlay.h"
 
 struct overlay_rows;

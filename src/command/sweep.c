@@ -11,9 +11,9 @@
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
 #include "command/history_upkeep.h"
-#include "command/machine.h"
-#include "command/sweep_step.h"
 #include "group/groups.h"
+#include "machine/machine.h"
+#include "machine/sweep_step.h"
 #include "store/cold_rows.h"
 
 #define JOBS               16 /* objects under way at once: in a cluster each step is a commit */

@@ -6,7 +6,7 @@
  *   1. An object is queued when the engine sees its head go. The queue is only a hint: it is
  *      bounded, is not stored, and misses heads that were on disk only. So every ten minutes a pass
  *      queues all objects, by their rows (types/nodes.h); more often while the disk is short.
- *   2. If no live head names the object, a step marks it dead (command/sweep_step.h). From then on
+ *   2. If no live head names the object, a step marks it dead (machine/sweep_step.h). From then on
  *      nobody reads or writes its nodes.
  *   3. Further steps delete the nodes that a scan finds, and with the last of them the object's
  *      row. So after a crash or an election the next pass finds the remaining nodes.

@@ -283,7 +283,7 @@ int group_get_read(struct group_apply *apply, const struct key *key, struct reco
 
 /* Every replica writes the same record: actor, counter and stamp come from the log alone. The
  * counter is the entry's index, and no count of what was written: a command for a keyspace that was
- * dropped meanwhile may find its rows here, and not there (command/machine.h), and replicas are
+ * dropped meanwhile may find its rows here, and not there (machine/machine.h), and replicas are
  * compared with their counters. */
 void group_write(struct group_apply *apply, const struct key *key, const struct record *record)
 {

@@ -4,10 +4,10 @@
 #include "call/db_number.h"
 #include "call/handlers.h"
 #include "command/admit.h"
-#include "command/machine_history.h"
 #include "command/watch.h"
 #include "handlers/keyspace_args.h"
 #include "handlers/keyspace_cluster.h"
+#include "machine/machine_history.h"
 
 #define IDS_TEXT "ERR the ids of keyspaces are used up: restore a backup into a new node"
 

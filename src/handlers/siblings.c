@@ -5,8 +5,8 @@
 
 #include "call/handlers.h"
 #include "call/strong.h"
-#include "command/machine_quorum.h"
 #include "handlers/expiry.h"
+#include "machine/machine_quorum.h"
 
 /* A cluster refuses other keyspaces before a handler runs. A standalone node gets the error here.
  */

@@ -7,8 +7,8 @@
 #include "call/call.h"
 #include "call/handlers.h"
 #include "call/refusal.h"
-#include "command/machine.h"
 #include "handlers/expiry.h"
+#include "machine/machine.h"
 #include "node/config.h"
 #include "store/table.h"
 

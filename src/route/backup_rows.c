@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "call/history.h"
-#include "command/machine_txn.h"
+#include "machine/machine_txn.h"
 #include "replica/siblings.h"
 #include "types/nodes.h"
 #include "wire/backup_row.h"

@@ -51,7 +51,7 @@
  * KEYSPACE ... HISTORY goes the same way, with MACHINE_HISTORY for the groups.
  *
  * The end of all sessions goes the same way: the cluster log switches on the feature that it needs,
- * or says that it is on, then each group ends its own (command/requests.h). Keyspaces of MODE
+ * or says that it is on, then each group ends its own (machine/requests.h). Keyspaces of MODE
  * QUORUM take no numbered requests. */
 #include "route/flush.h"
 
@@ -64,9 +64,9 @@
 #include "cluster/cluster_flushes.h"
 #include "cluster/cluster_setting.h"
 #include "cluster/cluster_spread.h"
-#include "command/machine_history.h"
 #include "command/pending.h"
 #include "group/quorums.h"
+#include "machine/machine_history.h"
 #include "ring/slot.h"
 #include "route/reach.h"
 #include "route/route_layer.h"

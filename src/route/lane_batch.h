@@ -4,17 +4,17 @@
  * Each request has a savepoint. One that cannot finish leaves nothing in the batch. All requests
  * are of one incarnation of one keyspace, and run in one turn.
  *
- * The command is MACHINE_ROWS (command/machine_writes.h), or, until WIRE_FEATURE_TYPES is on, a
+ * The command is MACHINE_ROWS (machine/machine_writes.h), or, until WIRE_FEATURE_TYPES is on, a
  * MACHINE_EXEC of SET and DEL. Its conditions are the stamps of all keys that the requests named,
  * so the replicas check those and their locks, and run neither a script nor a collection's handler.
  *
  * A numbered request is judged as if those before it in the batch were applied. */
 #pragma once
 
-#include "command/machine_txn.h"
 #include "command/reserve.h"
-#include "command/run_limits.h"
+#include "machine/machine_txn.h"
 #include "route/lane_request.h"
+#include "route/run_limits.h"
 
 #define LANE_BATCH_BYTES (1u << 20) /* of writes, or of replies: then the batch closes */
 #define LANE_BATCH_US    10000      /* the same for its time */
@@ -66,7 +66,7 @@ struct lane_batch {
 void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g,
                       enum reserve_need allowed);
 void lane_batch_free(struct lane_batch *b);
-/* With LANE_RAN the request's result (command/machine.h) is appended. */
+/* With LANE_RAN the request's result (machine/machine.h) is appended. */
 enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request *q,
                                  struct prng random, struct buffer *result);
 bool lane_batch_closed(const struct lane_batch *b);

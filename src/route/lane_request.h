@@ -1,4 +1,4 @@
-/* The bytes of a request that a lane runs. They are those of command/machine.h, with one database:
+/* The bytes of a request that a lane runs. They are those of machine/machine.h, with one database:
  *
  *   RUN or EXEC with MACHINE_LANE   it is no entry as it stands; only it may have scripts
  *   RUN without it                  a plain command that travels beside such a request
@@ -11,7 +11,7 @@
 #pragma once
 
 #include "acl/caller.h"
-#include "command/machine_item.h"
+#include "machine/machine_item.h"
 
 struct front;
 

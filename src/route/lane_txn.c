@@ -4,10 +4,10 @@
 
 #include "base/mem.h"
 #include "call/history.h"
-#include "command/txn_overlay.h"
 #include "route/lane_request.h"
 #include "route/serve_private.h"
 #include "route/txn.h"
+#include "route/txn_overlay.h"
 
 struct lane_txn {
     struct front *front;

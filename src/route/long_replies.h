@@ -1,5 +1,5 @@
 /* Replies to tries of blocking commands that are too long for their partition to store
- * (command/requests.h). The leader's shard keeps them in memory, so that a try which is repeated
+ * (machine/requests.h). The leader's shard keeps them in memory, so that a try which is repeated
  * after a broken link gets its elements.
  *
  * A session has one try at a time (command/blocking_numbers.h), so only its latest long reply is

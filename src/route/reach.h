@@ -18,8 +18,8 @@
 #include "cluster/cluster_numbers.h"
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
-#include "command/machine.h"
 #include "command/sentinel.h"
+#include "machine/machine.h"
 #include "route/lane_advice.h"
 #include "route/reach_confirm.h"
 

@@ -1,7 +1,7 @@
 /* What commands took that went to the leaders of their partitions: the time until their replies
  * were here. Each of those that were sent together counts for all of it, as it was waited for. */
-#include "command/machine_item.h"
 #include "command/timing.h"
+#include "machine/machine_item.h"
 #include "route/relay_private.h"
 
 /* The first request of a command has its words, of several partitions only a part of them. */

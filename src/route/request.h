@@ -40,7 +40,7 @@ enum serve_outcome {
 };
 
 struct route_request {
-    struct slice command;  /* bytes of command/machine.h; they stay until it is answered */
+    struct slice command;  /* bytes of machine/machine.h; they stay until it is answered */
     uint64_t index;        /* LOCAL: the replica has to have applied that, */
     uint64_t index_due_us; /* ... and refuses from then on */
     /* LOCAL, in a quorum keyspace: when what the other owners said of themselves is older, they are

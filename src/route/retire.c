@@ -7,9 +7,9 @@
 #include "base/planted.h"
 #include "cluster/cluster_flushes.h"
 #include "command/front_state.h"
-#include "command/machine_gate.h"
 #include "group/groups.h"
 #include "group/quorums.h"
+#include "machine/machine_gate.h"
 #include "ring/slot.h"
 #include "route/reach.h"
 

@@ -2,7 +2,7 @@
  * flushes have in common. */
 #pragma once
 
-#include "command/machine.h"
+#include "machine/machine.h"
 #include "route/route.h"
 
 /* Whether the database of the call is known here: else it is replied. */

@@ -22,8 +22,8 @@
 
 #include "base/buffer.h"
 #include "base/list.h"
-#include "command/machine_txn.h"
 #include "group/group.h"
+#include "machine/machine_txn.h"
 #include "node/env.h"
 #include "route/lane.h"
 #include "route/request.h"

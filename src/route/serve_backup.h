@@ -13,7 +13,7 @@
  * A timer of this node ends the hold after serve_backup_hold_us(), whatever becomes of the node
  * that asked for it. Writes that waited for one hold begin before the next one does.
  *
- * What follows the head of command/machine.h: u8 step | u64 id | u32 the last incarnation of a
+ * What follows the head of machine/machine.h: u8 step | u64 id | u32 the last incarnation of a
  * keyspace that the coordinator knows; earlier builds leave that out. An answer: u64 node | of an
  * owner, the writes that it has seen (replica/dots.h). */
 #pragma once

@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "call/history_read.h"
-#include "command/machine_history.h"
+#include "machine/machine_history.h"
 #include "route/serve_private.h"
 
 struct item_changes {

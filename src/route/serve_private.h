@@ -12,8 +12,8 @@
 #pragma once
 
 #include "command/front_state.h"
-#include "command/machine.h"
 #include "command/reserve.h"
+#include "machine/machine.h"
 #include "route/reach.h"
 #include "route/serve.h"
 #include "store/cold_keys.h"

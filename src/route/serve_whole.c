@@ -12,8 +12,8 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
-#include "command/machine_bytes.h"
 #include "group/quorums.h"
+#include "machine/machine_bytes.h"
 #include "node/timing.h"
 #include "replica/lost.h"
 #include "route/serve_quorum.h"
@@ -120,7 +120,7 @@ static void scan_lost(struct serve_item *i, const struct machine_scan *asked, en
     serve_scan_begin(i, scan, op, ROW_KEYSPACE_LOST, now_ms);
 }
 
-/* By the first bytes (command/machine.h), as nearly all requests are for keys. */
+/* By the first bytes (machine/machine.h), as nearly all requests are for keys. */
 static bool is_whole(struct slice command)
 {
     uint8_t op = command.len > 1 ? command.data[1] : 0;

@@ -33,7 +33,7 @@
 
 #include "base/list.h"
 #include "base/slice.h"
-#include "command/machine_txn.h"
+#include "machine/machine_txn.h"
 
 struct front;
 struct reach;

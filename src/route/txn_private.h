@@ -6,10 +6,10 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "command/txn_overlay.h"
 #include "node/env.h"
 #include "route/route.h"
 #include "route/txn.h"
+#include "route/txn_overlay.h"
 
 struct txn_part { /* a partition */
     uint16_t partition;

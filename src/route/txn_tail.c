@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "command/front_state.h"
-#include "command/machine_txn.h"
+#include "machine/machine_txn.h"
 #include "route/reach.h"
 #include "route/route.h"
 

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "command/machine_txn.h"
+#include "machine/machine_txn.h"
 
 struct front;
 struct machine_txn;

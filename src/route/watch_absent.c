@@ -9,10 +9,10 @@
  * not be refused time and again because of keys that nobody watches. AT LOCAL does not count: what
  * it shows may be from before the WATCH. */
 #include "base/number.h"
-#include "command/machine_item.h"
-#include "command/txn_overlay.h"
 #include "command/watch.h"
+#include "machine/machine_item.h"
 #include "route/relay_private.h"
+#include "route/txn_overlay.h"
 
 /* Whether the command answers that where none of its keys is, and leaves none there. */
 static bool says_nothing(const struct session *s, struct slice command, struct slice answer)

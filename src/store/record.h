@@ -112,11 +112,11 @@ int record_op_decode_logged(struct slice *payload, struct record_op *ret_op);
 #define ROW_KEYSPACE_NODES  0x80000000u
 #define ROW_KEYSPACE_IDS    (ROW_KEYSPACE_OWN_FIRST - ROW_KEYSPACE_NODES)
 #define ROW_KEYSPACE_META   0xffffffffu
-#define ROW_KEYSPACE_CLOSED 0xfffffffdu /* which incarnations it refuses (command/machine.h) */
+#define ROW_KEYSPACE_CLOSED 0xfffffffdu /* which incarnations it refuses (machine/machine.h) */
 #define ROW_KEYSPACE_CLUSTER \
     0xfffffffcu /* of the cluster log's state (cluster/cluster_machine.c) */
-#define ROW_KEYSPACE_LOCKS    0xfffffffbu /* of transactions (command/machine_lock.c) */
-#define ROW_KEYSPACE_REQUESTS 0xfffffffau /* of clients' sessions (command/machine_request.c) */
+#define ROW_KEYSPACE_LOCKS    0xfffffffbu /* of transactions (machine/machine_lock.c) */
+#define ROW_KEYSPACE_REQUESTS 0xfffffffau /* of clients' sessions (machine/machine_request.c) */
 #define ROW_KEYSPACE_REPLICA \
     0xfffffff9u /* of a quorum keyspace's replica, about itself: a partition's first row */
 /* What lost against a concurrent write in a quorum keyspace (replica/lost.h), whose number the

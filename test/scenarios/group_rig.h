@@ -22,8 +22,8 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
-#include "command/machine_private.h"
 #include "group/group_private.h"
+#include "machine/machine_private.h"
 #include "shard_rig.h"
 #include "sim/world/clock.h"
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "catalog/command.h"
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 #include "reach_rig.h"
 #include "route/reach.h"
 

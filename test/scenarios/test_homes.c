@@ -4,7 +4,7 @@
 #define TORC_PLANTED
 #endif
 
-#include "command/machine_bytes.c"
+#include "machine/machine_bytes.c"
 #include "obedient_log.h"
 
 #define KEYS    "abcdefgh" /* of several partitions */

@@ -1,9 +1,9 @@
 /* Collections in one partition of a cluster: the lane (route/lane.h), MACHINE_ROWS
- * (command/machine_writes.h), and reads. */
+ * (machine/machine_writes.h), and reads. */
 #include "base/planted.h"
 #include "command/eval.h"
-#include "command/machine_writes.h"
 #include "lane_rig.h"
+#include "machine/machine_writes.h"
 #include "support/skip.h"
 #include "types/dump.h"
 #include "types/nodes.h"

@@ -1,7 +1,7 @@
 /* Commands of one partition that are applied together, or alone: each has its own words, whatever
  * was read just before it. */
 #include "base/prng.h"
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 #include "reach_rig.h"
 
 #define KEYS     4

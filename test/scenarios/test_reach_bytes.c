@@ -1,10 +1,10 @@
 /* Malformed commands of groups: as entries of a log, and as requests of other nodes.
  * test_lane_types.c has the entries of MACHINE_ROWS. */
 #include "base/prng.h"
-#include "command/machine_private.h"
-#include "command/machine_txn.h"
-#include "command/machine_writes.h"
-#include "command/sweep_step.h"
+#include "machine/machine_private.h"
+#include "machine/machine_txn.h"
+#include "machine/machine_writes.h"
+#include "machine/sweep_step.h"
 #include "reach_rig.h"
 #include "ring/slot.h"
 #include "route/reach.h"

@@ -1,7 +1,7 @@
 /* When the rows of a tree stay and when they go, one rule a scenario: FLUSHDB, high keyspace ids, a
  * replay after expiry, and the sweep. */
 #include "command/front_state.h"
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 #include "trees_rig.h"
 #include "types/nodes.h"
 

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "base/prng.h"
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 #include "reach_rig.h"
 #include "sim/check/linear.h"
 

@@ -1,6 +1,6 @@
 /* The commands in an entry or a read (items): decoding each one, finding its keys, and running its
  * handler. */
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 #include "ring/slot.h"
 
 #define ARGS_MAX     (1u << 20)

@@ -12,7 +12,7 @@
  *
  * Bounded: so many sessions a bucket, and as many buckets as lifetimes reach over; who comes too
  * late in a bucket is refused. */
-#include "command/requests.h"
+#include "machine/requests.h"
 
 #include "base/planted.h"
 #include "base/reader.h"

@@ -2,7 +2,7 @@
  * also writes them. */
 #pragma once
 
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 
 struct step { /* a step's bytes, opened */
     struct machine_txn txn;

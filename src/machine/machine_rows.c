@@ -2,7 +2,7 @@
  * calls. */
 #include "call/call_collection.h"
 #include "call/history_notes.h"
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 
 static int place_read(struct call *c, const struct key *key, struct record *ret_record)
 {

@@ -1,7 +1,7 @@
 /* Reads of a replicated partition. They run on the group's rows as they are, and make no entry in
  * its log. */
 #include "base/planted.h"
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 
 static enum machine_outcome read_versions(struct machine *m, struct group *g,
                                           const struct machine_opened *o, struct buffer *out)

@@ -43,7 +43,7 @@
 #pragma once
 
 #include "base/reader.h"
-#include "command/machine.h"
+#include "machine/machine.h"
 
 #define MACHINE_TXN_LIFE_MS        600000
 #define MACHINE_TXN_COORDINATED_US 30000000 /* its coordinator gives up then, at the latest */

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/reader.h"
-#include "command/machine.h"
+#include "machine/machine.h"
 
 struct machine_opened { /* a head that was read, and what follows */
     uint8_t op, version;

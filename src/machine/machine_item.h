@@ -2,8 +2,8 @@
  * entries; lanes and the coordinators of transactions do it on a write buffer. */
 #pragma once
 
-#include "command/machine_bytes.h"
-#include "command/machine_gate.h"
+#include "machine/machine_bytes.h"
+#include "machine/machine_gate.h"
 #include "store/cold_keys.h"
 
 struct machine_item { /* a command that was read; argv and keys are in the machine */

@@ -10,7 +10,7 @@
  * (alone.c): who has them says how they are read and written. */
 #pragma once
 
-#include "command/machine.h"
+#include "machine/machine.h"
 
 enum machine_verdict {
     MACHINE_FRESH, /* to be carried out, then kept; nothing is appended */

@@ -1,4 +1,4 @@
-#include "command/machine_step.h"
+#include "machine/machine_step.h"
 
 #include "base/planted.h"
 

@@ -15,9 +15,9 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "command/machine_item.h"
-#include "command/machine_txn.h"
-#include "command/requests.h"
+#include "machine/machine_item.h"
+#include "machine/machine_txn.h"
+#include "machine/requests.h"
 
 /* --- machine.c --- */
 

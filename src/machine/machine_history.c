@@ -1,6 +1,6 @@
-#include "command/machine_history.h"
+#include "machine/machine_history.h"
 
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 
 #define ENTRY_BYTES (1 + 4 + 4 + 4 + 8)
 

@@ -1,8 +1,8 @@
-#include "command/sweep_step.h"
+#include "machine/sweep_step.h"
 
 #include "base/planted.h"
 #include "base/status.h"
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 #include "store/engine_reclaim.h"
 
 /* --- rows, of a standalone node or of a group --- */

@@ -6,7 +6,7 @@
  * put is taken for that. Commands that need more than this are refused before (MACHINE_BAD). */
 #pragma once
 
-#include "command/machine.h"
+#include "machine/machine.h"
 #include "replica/version.h"
 
 /* A command that was opened. It points into the bytes. */

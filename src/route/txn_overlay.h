@@ -11,8 +11,8 @@
 #pragma once
 
 #include "base/map.h"
-#include "command/machine_bytes.h"
-#include "command/run_limits.h"
+#include "machine/machine_bytes.h"
+#include "route/run_limits.h"
 
 #define TXN_SHARED_BYTES (1u << 20) /* of writes, or of replies: then no further request runs */
 #define TXN_SHARED_US    20000      /* the same for its time */

@@ -5,10 +5,10 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "call/history_notes.h"
-#include "command/machine_history.h"
-#include "command/machine_private.h"
-#include "command/machine_writes.h"
-#include "command/sweep_step.h"
+#include "machine/machine_history.h"
+#include "machine/machine_private.h"
+#include "machine/machine_writes.h"
+#include "machine/sweep_step.h"
 
 /* The same, of what machine_each_need() has seen in this call. */
 static void next_seen(struct machine *m, const struct group *g, const struct machine_opened *o,

@@ -1,4 +1,4 @@
-#include "command/run_limits.h"
+#include "route/run_limits.h"
 
 #include <inttypes.h>
 #include <stdio.h>

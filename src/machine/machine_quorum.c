@@ -1,4 +1,4 @@
-#include "command/machine_quorum.h"
+#include "machine/machine_quorum.h"
 
 #include <stdlib.h>
 
@@ -6,7 +6,7 @@
 #include "base/number.h"
 #include "base/status.h"
 #include "call/strong.h"
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 #include "replica/siblings.h"
 #include "ring/slot.h"
 

@@ -2,7 +2,7 @@
 #include "base/number.h"
 #include "base/planted.h"
 #include "call/handlers.h"
-#include "command/machine_private.h"
+#include "machine/machine_private.h"
 
 #define SPACE_BYTES   (1 + 4 + 4)
 #define TTL_BYTES     8

@@ -1,11 +1,11 @@
-#include "command/machine_writes.h"
+#include "machine/machine_writes.h"
 
 #include "base/codec.h"
 #include "base/planted.h"
 #include "base/splice.h"
 #include "cluster/cluster_view.h"
-#include "command/machine_history.h"
-#include "command/machine_private.h"
+#include "machine/machine_history.h"
+#include "machine/machine_private.h"
 
 #define FLAGS_KNOWN (2 * MACHINE_WRITE_SPLICE - 1)
 

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "command/machine_bytes.h"
+#include "machine/machine_bytes.h"
 #include "store/record.h"
 #include "types/nodes.h"
 

@@ -15,9 +15,9 @@
  * locks, and no writes that have events, and readers of the history do not pass the flush. */
 #include "base/codec.h"
 #include "base/planted.h"
-#include "command/machine_history.h"
-#include "command/machine_private.h"
-#include "command/machine_txn.h"
+#include "machine/machine_history.h"
+#include "machine/machine_private.h"
+#include "machine/machine_txn.h"
 
 #define HEAD_BYTES    (4 + 4)
 #define CLOSED_BYTES  (4 + 4)

@@ -21,8 +21,8 @@
 #include "base/hlc.h"
 #include "base/planted.h"
 #include "call/history_notes.h"
-#include "command/machine_history.h"
-#include "command/machine_step.h"
+#include "machine/machine_history.h"
+#include "machine/machine_step.h"
 
 #define NAME_KEPT 200 /* of a longer key, followed by hashes of all of it */
 

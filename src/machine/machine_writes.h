@@ -28,7 +28,7 @@
 #pragma once
 
 #include "call/history.h"
-#include "command/machine_bytes.h"
+#include "machine/machine_bytes.h"
 
 #define MACHINE_SPLICES_MAX 4096 /* in one command: a replica needs all their bases in memory */
 

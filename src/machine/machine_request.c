@@ -1,7 +1,7 @@
 /* Numbered requests of a replicated partition: requests.c with the rows of its group. */
 #include "base/hash.h"
-#include "command/machine_private.h"
-#include "command/requests.h"
+#include "machine/machine_private.h"
+#include "machine/requests.h"
 
 static struct key rows_key(const struct request_rows *rows, uint32_t keyspace, struct slice bytes)
 {

@@ -1,4 +1,4 @@
-#include "command/txn_overlay.h"
+#include "route/txn_overlay.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,8 +10,8 @@
 #include "call/handlers.h"
 #include "command/admit.h"
 #include "command/eval.h"
-#include "command/machine_item.h"
 #include "command/overlay_rows.h"
+#include "machine/machine_item.h"
 #include "types/head.h"
 
 /* --- rows --- */

@@ -18,8 +18,8 @@
 #pragma once
 
 #include "call/history.h"
-#include "command/machine_bytes.h"
-#include "command/machine_gate.h"
+#include "machine/machine_bytes.h"
+#include "machine/machine_gate.h"
 
 /* As the incarnation of MACHINE_EXPIRED: all its rows are removed without events. */
 #define MACHINE_EXPIRED_SILENT ROW_KEYSPACE_IDS
