@@ -1,4 +1,4 @@
-/* Checks how long a backup holds writes (route/backup.h).
+/* Checks how long a backup holds writes (relay/backup.h).
  *
  *   held   at the end of a turn a leader still holds a write back that it has held for a third of
  *          the election timeout, by its own monotonic clock; or BACKUP BEGIN reports a longer time

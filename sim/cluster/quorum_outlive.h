@@ -3,7 +3,7 @@
  *
  *   1. all is at rest; another keyspace of MODE QUORUM gets values, then a node is cut off
  *   2. another node flushes the keyspace, and writes some of the keys again
- *   3. when the flush takes nothing more (route/flush.c), the node that is cut off writes at level
+ *   3. when the flush takes nothing more (relay/flush.c), the node that is cut off writes at level
  *      one, where it owns the keys
  *   4. it is back, and in half of the runs is killed at that moment
  *

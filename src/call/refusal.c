@@ -27,7 +27,7 @@ void call_refuse(struct call *c, enum refusal_kind kind, const char *format, ...
 }
 
 /* Replicas store the replies of numbered entries, so an entry's text is that of older builds. The
- * client's node corrects it (route/relay_reply.c). */
+ * client's node corrects it (relay/relay_reply.c). */
 void call_refuse_string(struct call *c)
 {
     const struct settings *settings = call_settings(c);

@@ -34,7 +34,7 @@ struct wait_call {
     void *transport; /* what the transport keeps of it */
 };
 
-struct wait_transport { /* route/wait_shards.c, route/wait_leaders.c */
+struct wait_transport { /* relay/wait_shards.c, relay/wait_leaders.c */
     void (*send)(struct front *f, struct wait_call *call, struct wait *w); /* takes w */
     void (*cancel)(struct wait_call *call);                                /* done will not run */
     uint32_t (*keyspace)(const struct front *f, unsigned db); /* the incarnation that it names */

@@ -1,7 +1,7 @@
 /* How a command gets at other shards than its session's, on a node with several.
  *
  * - Keys of one other shard: a quick command borrows it if that takes no waiting. Otherwise the
- *   command is sent there (route/shards.c).
+ *   command is sent there (relay/shards.c).
  * - Keys of several shards: it borrows them (node/shard_loan.h). If one stays busy, the session is
  *   parked until that one answers, and all shards go on meanwhile. After a few tries the command
  *   holds the busy ones and borrows the rest, so it never starves.

@@ -1,7 +1,7 @@
 /* Scripts on a node that stands alone: EVAL and its kin, and the texts that they name. What a
  * cluster's transactions need of them is below.
  *
- * A script runs at the shard of its declared keys (route/shards.c); if they are of several shards,
+ * A script runs at the shard of its declared keys (relay/shards.c); if they are of several shards,
  * at its client's, with these held as for EXEC. It runs on a write buffer above the rows
  * (overlay_rows.h). What it wrote is put when it has ended, as one log record; a refusal
  * (refusal.h) leaves nothing. Its own errors keep what it wrote before, as in Redis. When it asks

@@ -1,5 +1,5 @@
 /* What the sessions of one shard share, and what the fronts of a node do: open to the files that
- * take, admit and run commands, to their handlers and to src/route. Others use front.h. */
+ * take, admit and run commands, and to the layers above. Others use front.h. */
 #pragma once
 
 #include "base/list.h"
@@ -30,7 +30,7 @@ struct front_rates {
 struct front_blocking {         /* blocking.c's */
     struct list_head all;       /* struct block */
     struct list_head unblocked; /* ... by CLIENT UNBLOCK, until the turn's end */
-    struct list_head trips;     /* route/wait_shards.c's */
+    struct list_head trips;     /* relay/wait_shards.c's */
     struct buffer numbers;      /* blocking_numbers.c's */
     /* When all waits were last compared with their databases: */
     uint64_t version;
@@ -82,7 +82,7 @@ struct front {
     struct list_head doomed;      /* ... to be closed at the turn's end */
     struct list_head forwarded;   /* parts of other shards' sessions that wait here for room */
     struct list_head outbox;      /* parts that wait to be sent to another shard */
-    struct list_head spare_parts; /* of route/shards.c */
+    struct list_head spare_parts; /* of relay/shards.c */
     unsigned spare_part_count;
     struct env_timer timer;
     uint64_t pause_until_us; /* monotonic; 0: no pause */

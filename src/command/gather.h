@@ -1,5 +1,5 @@
-/* Commands of a session that run elsewhere: on another shard of this node (route/shards.c), or at
- * the leaders of their partitions in a cluster (route/relay.c).
+/* Commands of a session that run elsewhere: on another shard of this node (relay/shards.c), or at
+ * the leaders of their partitions in a cluster (relay/relay.c).
  *
  * Of what a session executes in one turn, all that runs elsewhere is gathered and sent together.
  * The session executes nothing more until all of it is answered, so its commands on a key stay in

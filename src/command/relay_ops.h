@@ -1,4 +1,4 @@
-/* What sessions and fronts need of a cluster; see route/relay.c. */
+/* What sessions and fronts need of a cluster; see relay/relay.c. */
 #pragma once
 
 #include <stdbool.h>
@@ -41,11 +41,11 @@ struct relay_ops {
     bool (*space_gone)(const struct session *s);
     /* Writes that again, which lost against a concurrent write, and replies. */
     void (*restore)(struct call *c, const struct lost *lost);
-    void (*backup)(struct call *c); /* BACKUP, also on a node alone: route/backup.h */
-    /* KEYSPACE ALTER ... PARTITIONS (route/flush.h) */
+    void (*backup)(struct call *c); /* BACKUP, also on a node alone: relay/backup.h */
+    /* KEYSPACE ALTER ... PARTITIONS (relay/flush.h) */
     void (*rehome)(struct call *c, const struct cluster_keyspace *k, uint16_t home);
-    /* KEYSPACE ... HISTORY (route/flush.h) */
+    /* KEYSPACE ... HISTORY (relay/flush.h) */
     void (*history)(struct call *c, const struct cluster_keyspace *k, uint32_t seconds);
-    void (*changes)(struct changes_round *round); /* route/changes_leaders.h */
+    void (*changes)(struct changes_round *round); /* relay/changes_leaders.h */
     void (*changes_cancel)(struct changes_round *round);
 };

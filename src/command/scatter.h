@@ -3,8 +3,8 @@
  *
  *   scatter.c                   what is asked for, the merge by key, limits, the result, a client
  *                               that goes away
- *   route/scatter_shards.c      transport: the shards of a node that stands alone
- *   route/scatter_partitions.c  transport: the leaders of a cluster's partitions
+ *   relay/scatter_shards.c      transport: the shards of a node that stands alone
+ *   relay/scatter_partitions.c  transport: the leaders of a cluster's partitions
  *
  * A scan is made of rounds. In a round the transport asks every part (a shard, or a partition) for
  * its first rows within `ask`, and hands them over together. Where the transport asks for less than

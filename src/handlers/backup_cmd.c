@@ -1,4 +1,4 @@
-/* BACKUP: what `torc backup` asks for. It is carried out where groups are known: route/backup.h.
+/* BACKUP: what `torc backup` asks for. It is carried out where groups are known: relay/backup.h.
  * Here are only CLUSTER, and REPORT: how a backup went, for the metrics and status of all nodes. */
 #include <inttypes.h>
 #include <stdio.h>

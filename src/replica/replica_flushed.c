@@ -1,5 +1,5 @@
 /* What outlives a flush: records of the former incarnation whose base has a later stamp than the
- * flush. They were written where nobody had heard of it yet (route/flush.c), and stand in the new
+ * flush. They were written where nobody had heard of it yet (relay/flush.c), and stand in the new
  * incarnation under the dots and stamps that they have.
  *
  * A replica that has heard of the flush takes such a record there when it arrives, but does not

@@ -1,6 +1,6 @@
 /* The images that backups have on a shard: each of one partition, made while nothing was written to
  * it, and read page by page by a client of any shard of this node. What makes one moment of all of
- * them is in route/backup.h.
+ * them is in relay/backup.h.
  *
  * They need not wait for a flush: what is not in the tier yet is read in memory, and is flushed
  * within a minute (store/engine_flush.c). Only who asks for changes since another backup waits, as

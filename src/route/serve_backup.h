@@ -1,4 +1,4 @@
-/* The steps of BACKUP BEGIN (route/backup.h) at a partition's leader, each a request like a
+/* The steps of BACKUP BEGIN (relay/backup.h) at a partition's leader, each a request like a
  * command:
  *
  *   HOLD   no write becomes an entry from now on; answered once all entries are applied

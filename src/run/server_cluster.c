@@ -15,7 +15,7 @@
 #include "machine/machine.h"
 #include "net/os.h"
 #include "node/timing.h"
-#include "route/relay.h"
+#include "relay/relay.h"
 #include "run/cluster_peers.h"
 #include "run/group_figures.h"
 #include "run/server_cluster_private.h"

@@ -26,8 +26,8 @@
 #include "command/session.h"
 #include "group/quorums.h"
 #include "machine/machine.h"
+#include "relay/relay.h"
 #include "ring/slot.h"
-#include "route/relay.h"
 #include "shard_rig.h"
 #include "wire/version.h"
 

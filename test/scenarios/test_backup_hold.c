@@ -2,9 +2,9 @@
  * (route/serve_backup.h), and what a backup answers that can hold nothing. */
 #include "node/timing.h"
 #include "reach_rig.h"
+#include "relay/route_layer.h"
 #include "route/reach.h"
 #include "route/route.h"
-#include "route/route_layer.h"
 #include "route/serve_backup.h"
 
 #define WRITE_US 15000 /* for a write that nothing holds, and for the drift of clocks */

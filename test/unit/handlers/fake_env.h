@@ -9,7 +9,7 @@
 #include "handlers/fake_groups.h"
 #include "node/config.h"
 #include "node/node.h"
-#include "route/shards.h"
+#include "relay/shards.h"
 
 #define FAKE_SHARDS_MAX 4
 #define FAKE_TASKS      4096

@@ -10,7 +10,7 @@
 #include "base/planted.h"
 #include "command/multi.h"
 #include "command/watch.h"
-#include "route/relay_private.h"
+#include "relay/relay_private.h"
 #include "route/route_target.h"
 
 struct slice relay_take_simple(struct slice *bytes)

@@ -5,7 +5,7 @@
  * that was asked for. When all shares are back on the home shard, the parts are answered. Released,
  * the shares go once more to their shards, as the engine's scans are freed where they were made.
  * When the client goes away meanwhile, that is done as soon as all shares are back. */
-#include "route/scatter_shards.h"
+#include "relay/scatter_shards.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-#include "route/route_layer.h"
+#include "relay/route_layer.h"
 
 #include "ring/slot.h"
 #include "route/reach.h"

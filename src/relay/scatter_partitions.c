@@ -2,7 +2,7 @@
  *
  * Each partition's rows are of one point in time, linearizable as a read; those of different
  * partitions, and of different rounds, are not of the same one. */
-#include "route/scatter_partitions.h"
+#include "relay/scatter_partitions.h"
 
 #include <stdlib.h>
 
@@ -12,8 +12,8 @@
 #include "base/planted.h"
 #include "command/cluster_call.h"
 #include "command/session_state.h"
+#include "relay/route_layer.h"
 #include "route/reach.h"
-#include "route/route_layer.h"
 
 #define RESULT_HEAD_BYTES 5 /* enum machine_more and the number of rows */
 #define ROW_BYTES_MIN     8 /* lengths of key and value */

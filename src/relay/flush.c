@@ -53,7 +53,7 @@
  * The end of all sessions goes the same way: the cluster log switches on the feature that it needs,
  * or says that it is on, then each group ends its own (machine/requests.h). Keyspaces of MODE
  * QUORUM take no numbered requests. */
-#include "route/flush.h"
+#include "relay/flush.h"
 
 #include <stdlib.h>
 
@@ -67,9 +67,9 @@
 #include "command/pending.h"
 #include "group/quorums.h"
 #include "machine/machine_history.h"
+#include "relay/route_layer.h"
 #include "ring/slot.h"
 #include "route/reach.h"
-#include "route/route_layer.h"
 #include "wire/version.h"
 
 #define VIEW_WAIT_US 2000

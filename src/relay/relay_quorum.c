@@ -3,7 +3,7 @@
  * Commands on siblings are refused here in all other keyspaces, so no Raft log ever has one.
  * After a start or a pause commands wait until the view is confirmed (route/reach_confirm.h). */
 #include "call/strong.h"
-#include "route/relay_private.h"
+#include "relay/relay_private.h"
 
 #define CONFIRM_POLL_US 5000
 

@@ -2,7 +2,7 @@
  * were here. Each of those that were sent together counts for all of it, as it was waited for. */
 #include "command/timing.h"
 #include "machine/machine_item.h"
-#include "route/relay_private.h"
+#include "relay/relay_private.h"
 
 /* The first request of a command has its words, of several partitions only a part of them. */
 static bool words_of(const struct relay *y, const struct relay_answer *answer,

@@ -7,8 +7,8 @@
 #include "command/eval.h"
 #include "command/multi.h"
 #include "command/watch.h"
-#include "route/flush.h"
-#include "route/relay_private.h"
+#include "relay/flush.h"
+#include "relay/relay_private.h"
 
 #define STALENESS_NEWS_US 100000
 #define NEWS_MS_MAX       60000 /* so often replicas say by themselves what they have */

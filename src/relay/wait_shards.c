@@ -4,7 +4,7 @@
  *   cancel   home ─▶ owner: it is removed         owner ─▶ home
  *
  * Home frees a trip when all tasks that it has sent are back. */
-#include "route/wait_shards.h"
+#include "relay/wait_shards.h"
 
 #include <stdlib.h>
 

@@ -14,7 +14,7 @@
  * A part comes back when its replies may be shown: when the turn they depend on is committed at the
  * shard that ran it. When the client goes away meanwhile the parts still run, and the last one that
  * comes back frees all. */
-#include "route/shards.h"
+#include "relay/shards.h"
 
 #include <stdlib.h>
 
@@ -29,8 +29,8 @@
 #include "command/gather.h"
 #include "command/pubsub.h"
 #include "command/relay_ops.h"
-#include "route/scatter_shards.h"
-#include "route/wait_shards.h"
+#include "relay/scatter_shards.h"
+#include "relay/wait_shards.h"
 
 #define SPARE_PARTS_MAX  64                      /* that a shard keeps for reuse, */
 #define SPARE_PART_BYTES (2 * REPLY_CHUNK_BYTES) /* each with so much memory at most */

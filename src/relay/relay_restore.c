@@ -5,10 +5,10 @@
 #include "base/number.h"
 #include "command/front_state.h"
 #include "command/pending.h"
+#include "relay/relay_private.h"
 #include "replica/lost.h"
 #include "ring/slot.h"
 #include "route/reach.h"
-#include "route/relay_private.h"
 #include "route/route.h"
 
 struct restoring {

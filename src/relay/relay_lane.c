@@ -2,7 +2,7 @@
  * client's node. Reads do not: the leader runs them on its rows. relay_script.c has the scripts. */
 #include "base/planted.h"
 #include "command/multi.h"
-#include "route/relay_private.h"
+#include "relay/relay_private.h"
 #include "route/types_switch.h"
 #include "types/dump.h"
 #include "wire/version.h"

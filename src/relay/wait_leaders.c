@@ -1,4 +1,4 @@
-#include "route/wait_leaders.h"
+#include "relay/wait_leaders.h"
 
 #include <stdlib.h>
 

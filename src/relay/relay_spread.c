@@ -5,9 +5,9 @@
  * The same holds for scripts that a connection pipelines: each would wait for the one before it.
  * Those with a number or an audit, of several databases, or without a declared key stay here. */
 #include "command/multi.h"
+#include "relay/relay_private.h"
 #include "ring/slot.h"
 #include "route/lane_request.h"
-#include "route/relay_private.h"
 
 #define CONTENDED_US 10000000
 

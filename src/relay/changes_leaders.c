@@ -1,8 +1,8 @@
-#include "route/changes_leaders.h"
+#include "relay/changes_leaders.h"
 
 #include "command/changes_round.h"
+#include "relay/route_layer.h"
 #include "route/reach.h"
-#include "route/route_layer.h"
 
 void changes_leaders_cancel(struct changes_round *round)
 {

@@ -1,4 +1,4 @@
-#include "route/backup.h"
+#include "relay/backup.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,11 +14,11 @@
 #include "cluster/cluster_setting.h"
 #include "command/pending.h"
 #include "node/timing.h"
+#include "relay/route_layer.h"
 #include "ring/slot.h"
 #include "route/backup_images.h"
 #include "route/backup_places.h"
 #include "route/reach.h"
-#include "route/route_layer.h"
 #include "route/serve_backup.h"
 #include "wire/version.h"
 

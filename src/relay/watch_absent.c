@@ -11,7 +11,7 @@
 #include "base/number.h"
 #include "command/watch.h"
 #include "machine/machine_item.h"
-#include "route/relay_private.h"
+#include "relay/relay_private.h"
 #include "route/txn_overlay.h"
 
 /* Whether the command answers that where none of its keys is, and leaves none there. */

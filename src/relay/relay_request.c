@@ -13,7 +13,7 @@
 #include "base/status.h"
 #include "command/token.h"
 #include "group/groups.h"
-#include "route/relay_private.h"
+#include "relay/relay_private.h"
 #include "route/route_shown.h"
 
 /* --- tokens --- */

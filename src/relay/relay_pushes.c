@@ -1,7 +1,7 @@
 /* Which commands of a pipeline its pushes wait for (route/push_order.h). */
 #include "base/planted.h"
+#include "relay/relay_private.h"
 #include "route/push_order.h"
-#include "route/relay_private.h"
 
 static bool is_push(const struct gather_command *command)
 {
