@@ -1,5 +1,5 @@
 /* What runs commands, by what they do: declared from the table. Those about transactions, sessions
- * and AUTH are in src/command, all others in src/handlers. */
+ * and AUTH are in src/command, those on data in src/handlers, all others in src/admin. */
 #pragma once
 
 struct call;
@@ -14,5 +14,5 @@ void cmd_command(struct call *c);
 #include "catalog/commands.def"
 
 /* Binds them all to the table's rows: once, before the first command. (Nothing else would link
- * src/handlers into a program.) */
+ * them into a program.) */
 void handlers_register(void);

@@ -5,7 +5,7 @@
  *   machine_history.c  the switch in a partition's gate, and expiry, as commands of its log
  *   history_upkeep.c   proposes those commands, and measures the size
  *   history_recent.c   which due rows are stale, as their key was written again
- *   history_read.c     one partition's part of CHANGES (handlers/changes.c)
+ *   history_read.c     one partition's part of CHANGES (admin/changes.c)
  *
  * A history has an id from the counter of incarnations, and keeps it through flushes. Its rows are
  * of keyspace id + ROW_KEYSPACE_NODES. So they are replicated, compared and dropped like others.

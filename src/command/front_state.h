@@ -105,7 +105,7 @@ struct front {
     unsigned watches_gone; /* atomic: watches to be swept */
     struct waits *waits;   /* waits.c's, for keys of this shard; NULL: there were none yet */
     struct front_blocking blocking;
-    unsigned changes_pollers;    /* handlers/changes.c's: blocked readers of several partitions, */
+    unsigned changes_pollers;    /* admin/changes.c's: blocked readers of several partitions, */
     uint64_t changes_poll_us;    /* ... and when the next reader may poll */
     struct command_stats *stats; /* by command id */
     struct error_counts errors;

@@ -6,9 +6,9 @@
  * cluster's events each second, whether or not a shard is stalled. */
 #pragma once
 
+#include "admin/figures.h"
 #include "base/histogram.h"
 #include "command/errors.h"
-#include "handlers/figures.h"
 #include "run/group_figures.h"
 
 struct server;

@@ -1,0 +1,288 @@
+/* BACKUP: what `torc backup` asks for. It is carried out where groups are known: relay/backup.h.
+ * Here are only CLUSTER, and REPORT: how a backup went, for the metrics and status of all nodes. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "admin/cluster_change.h"
+#include "base/mem.h"
+#include "call/handlers.h"
+#include "cluster/cluster_backups.h"
+#include "command/front_state.h"
+#include "command/pending.h"
+#include "command/relay_ops.h"
+
+#define EVERY_MS_MAX 86400000 /* between two points of an archive */
+
+static void backup(struct call *c)
+{
+    if (c->front->group->relay == NULL)
+        reply_error(c, "ERR nothing is kept on disk (persistence no): there is nothing to back up");
+    else
+        c->front->group->relay->backup(c);
+}
+
+void cmd_backup_begin(struct call *c)
+{
+    backup(c);
+}
+
+void cmd_backup_read(struct call *c)
+{
+    backup(c);
+}
+
+void cmd_backup_end(struct call *c)
+{
+    backup(c);
+}
+
+/* --- CLUSTER --- */
+
+static void reply_id(struct call *c, uint64_t id)
+{
+    char text[17];
+    snprintf(text, sizeof(text), "%016" PRIx64, id);
+    reply_text(c, text);
+}
+
+/* Nodes are named, too: of one that stood alone before, the backups go on. */
+void cmd_backup_cluster(struct call *c)
+{
+    const struct cluster_view *view = c->shard->view;
+    unsigned count = 0;
+    if (view == NULL) { /* it never can be in one */
+        reply_array(c, 0);
+        return;
+    }
+    if (cluster_view_clustered(view) && view->cluster == 0) {
+        reply_error(c, "CLUSTERDOWN this node does not know its cluster yet");
+        return;
+    }
+    if (view->cluster == 0) {
+        reply_array(c, 1);
+        reply_id(c, view->self);
+        return;
+    }
+    const struct cluster_member *members = cluster_state_members(view->state, &count);
+    reply_array(c, 1 + count);
+    reply_id(c, view->cluster);
+    for (unsigned i = 0; i < count; i++)
+        reply_id(c, members[i].id);
+}
+
+/* --- REPORT on a node alone --- */
+
+struct storing {
+    struct work work;
+    struct node *node;
+    struct call *call; /* NULL: the client is gone */
+    enum node_backups_report report;
+    char text[CLUSTER_BACKUPS_TEXT_BYTES];
+    int st;
+};
+
+static void store_run(struct work *work) /* on a background thread */
+{
+    struct storing *s = container_of(work, struct storing, work);
+    const struct node_hooks *hooks = &s->node->hooks;
+    s->st = hooks->backups_store(hooks->ctx, cluster_backups_name(s->report), slice_str(s->text));
+}
+
+static void store_done(struct work *work)
+{
+    struct storing *s = container_of(work, struct storing, work);
+    struct call *c = s->call;
+    int st = s->st;
+    free(s);
+    if (c == NULL)
+        return;
+    if (st < 0)
+        reply_error(c, "MISCONF this can't be stored, and will be lost when this node restarts: %s",
+                    status_text(st));
+    else
+        reply_ok(c);
+    call_resume(c);
+}
+
+static void store_cancel(struct call *c)
+{
+    struct storing **s = c->state;
+    (*s)->call = NULL;
+}
+
+static void tell_node(struct call *c, enum node_backups_report report, const char *text)
+{
+    struct env *env = c->shard->env;
+    cluster_backups_keep(c->node, report, slice_str(text));
+    if (c->node->hooks.backups_store == NULL) { /* nothing is kept */
+        reply_ok(c);
+        return;
+    }
+    struct storing *s = mem_zalloc(sizeof(*s)), **state = mem_alloc(sizeof(struct storing *));
+    s->work = (struct work){.run = store_run, .done = store_done, .klass = WORK_READ};
+    s->node = c->node;
+    s->call = c;
+    s->report = report;
+    snprintf(s->text, sizeof(s->text), "%s", text);
+    *state = s;
+    c->state = state;
+    call_suspend(c, store_cancel);
+    env->ops->work(env, &s->work);
+}
+
+/* --- REPORT --- */
+
+static void tell(struct call *c, const struct node_backups *b, enum node_backups_report report)
+{
+    char text[CLUSTER_BACKUPS_TEXT_BYTES];
+    cluster_backups_format(b, report, text);
+    if (!cluster_look_clustered(c)) {
+        tell_node(c, report, text);
+        return;
+    }
+    const struct cluster_command command = {
+        .code = CLUSTER_SET,
+        .set = {.name = slice_str(cluster_backups_name(report)),
+                .present = true,
+                .value = slice_str(text)},
+    };
+    cluster_change(c, &command, NULL);
+}
+
+static bool take_numbers(struct call *c, uint64_t *values, int count)
+{
+    for (int i = 0; i < count; i++) {
+        int64_t value;
+        if (!call_arg_range(c, 3 + i, i == 0, INT64_MAX, NULL, &value))
+            return false;
+        values[i] = (uint64_t)value;
+    }
+    return true;
+}
+
+static void report_made(struct call *c, struct node_backups *b)
+{
+    uint64_t *v = b->values, said[4];
+    if (!take_numbers(c, said, 4))
+        return;
+    for (unsigned i = NODE_BACKUPS_BEFORE_4; i > NODE_BACKUPS_BEFORE_1; i--)
+        v[i] = v[i - 1];
+    v[NODE_BACKUPS_BEFORE_1] = v[NODE_BACKUPS_MOMENT_MS];
+    v[NODE_BACKUPS_MOMENT_MS] = said[0];
+    v[NODE_BACKUPS_KEYS] = said[1];
+    v[NODE_BACKUPS_BYTES] = said[2];
+    v[NODE_BACKUPS_STILL_US] = said[3];
+    v[NODE_BACKUPS_TOLD_MS] = front_wall_ms(c->front);
+    tell(c, b, NODE_BACKUPS_MADE);
+}
+
+/* One that was read and found whole (CHECKED), or also restored for a trial (VERIFIED). */
+static void report_sound(struct call *c, struct node_backups *b)
+{
+    uint64_t moment_ms;
+    if (!take_numbers(c, &moment_ms, 1))
+        return;
+    if (!cluster_backups_has(b, moment_ms)) {
+        reply_error(c, "ERR that backup is not among the last five of these nodes");
+        return;
+    }
+    if (call_arg_is(c, 2, "verified") && moment_ms > b->values[NODE_BACKUPS_VERIFIED_MS])
+        b->values[NODE_BACKUPS_VERIFIED_MS] = moment_ms;
+    b->values[NODE_BACKUPS_CHECKED_MS] = front_wall_ms(c->front);
+    tell(c, b, NODE_BACKUPS_VERIFIED);
+}
+
+static void report_failed(struct call *c, struct node_backups *b, bool verify)
+{
+    b->values[verify ? NODE_BACKUPS_UNSOUND_MS : NODE_BACKUPS_FAILED_MS] = front_wall_ms(c->front);
+    tell(c, b, verify ? NODE_BACKUPS_UNSOUND : NODE_BACKUPS_FAILED);
+}
+
+static void report_point(struct call *c, struct node_backups *b, bool archived)
+{
+    int64_t every_ms;
+    uint64_t moment_ms;
+    if (!take_numbers(c, &moment_ms, 1) ||
+        (archived && !call_arg_range(c, 4, 1, EVERY_MS_MAX, NULL, &every_ms)))
+        return;
+    b->values[archived ? NODE_BACKUPS_ARCHIVED_MS : NODE_BACKUPS_MARKED_MS] = moment_ms;
+    if (archived) {
+        b->values[NODE_BACKUPS_EVERY_MS] = (uint64_t)every_ms;
+        b->values[NODE_BACKUPS_BROKEN_MS] = 0;
+    }
+    tell(c, b, archived ? NODE_BACKUPS_ARCHIVED : NODE_BACKUPS_MARKED);
+}
+
+/* No other point is to be expected. failed: status and alerts say so at once; else they never do.
+ * Where no archive was expected, neither changes anything. */
+static void report_ended(struct call *c, struct node_backups *b, bool failed)
+{
+    if (b->values[NODE_BACKUPS_EVERY_MS] == 0) {
+        reply_ok(c);
+        return;
+    }
+    if (failed)
+        b->values[NODE_BACKUPS_BROKEN_MS] = front_wall_ms(c->front);
+    else
+        b->values[NODE_BACKUPS_EVERY_MS] = 0;
+    tell(c, b, NODE_BACKUPS_ARCHIVED);
+}
+
+static void tell_restore(struct call *c, struct node_backups *b, uint64_t moment_ms, uint64_t id,
+                         bool some)
+{
+    b->values[NODE_BACKUPS_RESTORE_MS] = moment_ms;
+    b->values[NODE_BACKUPS_RESTORE_ID] = id;
+    b->values[NODE_BACKUPS_RESTORE_SOME] = some;
+    tell(c, b, NODE_BACKUPS_RESTORE);
+}
+
+static void report_restoring(struct call *c, struct node_backups *b)
+{
+    uint64_t said[2];
+    if (take_numbers(c, said, 2))
+        tell_restore(c, b, said[0], said[1], c->argc == 6);
+}
+
+/* Another restore that has begun meanwhile stays unfinished. */
+static void report_restored(struct call *c, struct node_backups *b)
+{
+    uint64_t id;
+    if (!take_numbers(c, &id, 1))
+        return;
+    if (id == b->values[NODE_BACKUPS_RESTORE_ID])
+        tell_restore(c, b, 0, 0, false);
+    else
+        reply_ok(c);
+}
+
+void cmd_backup_report(struct call *c)
+{
+    struct node_backups b = cluster_backups(c->node, c->shard->view);
+    if (call_arg_is(c, 2, "made") && c->argc == 7) {
+        report_made(c, &b);
+    } else if ((call_arg_is(c, 2, "checked") || call_arg_is(c, 2, "verified")) && c->argc == 4) {
+        report_sound(c, &b);
+    } else if (call_arg_is(c, 2, "failed") &&
+               (c->argc == 3 || (c->argc == 4 && call_arg_is(c, 3, "verify")))) {
+        report_failed(c, &b, c->argc == 4);
+    } else if (call_arg_is(c, 2, "archived") && c->argc == 5) {
+        report_point(c, &b, true);
+    } else if (call_arg_is(c, 2, "marked") && c->argc == 4) {
+        report_point(c, &b, false);
+    } else if (call_arg_is(c, 2, "ended") && c->argc == 3) {
+        report_ended(c, &b, false);
+    } else if (call_arg_is(c, 2, "failed") && c->argc == 4 && call_arg_is(c, 3, "archive")) {
+        report_ended(c, &b, true);
+    } else if (call_arg_is(c, 2, "restoring") &&
+               (c->argc == 5 || (c->argc == 6 && call_arg_is(c, 5, "some")))) {
+        report_restoring(c, &b);
+    } else if (call_arg_is(c, 2, "restored") && c->argc == 4) {
+        report_restored(c, &b);
+    } else if (call_arg_is(c, 2, "dismissed") && c->argc == 3) {
+        tell_restore(c, &b, 0, 0, false);
+    } else {
+        reply_syntax_error(c);
+    }
+}

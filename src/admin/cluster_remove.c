@@ -1,0 +1,219 @@
+/* CLUSTER REMOVE and CLUSTER REPLACE: a member is taken for dead, at the word of whoever runs the
+ * cluster.
+ *
+ * Never while others are away, so that something would have no majority left; and unless FORCE is
+ * said not while it is alive. Gossip notices the end of a process some seconds later, the links to
+ * it close at once. So where there is no link the command waits until gossip has judged. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "admin/cluster_change.h"
+#include "base/mem.h"
+#include "call/handlers.h"
+#include "cluster/cluster_outlook.h"
+#include "command/pending.h"
+#include "node/timing.h"
+#include "ring/slot.h"
+
+#define JUDGED_EVERY_US 20000
+#define JUDGED_US_MAX   8000000 /* gossip takes some 3 s; more on a machine that is busy */
+#define COMMAND_BYTES   (2 * CLUSTER_NAME_BYTES_MAX + 20)
+
+struct removal {
+    struct env_timer timer;
+    struct call *c; /* NULL: the client is gone */
+    struct shard *home;
+    uint64_t node, until_us;
+    struct cluster_command command;
+};
+
+/* The first partition that has a majority now, as this node hears the others, and would have none
+ * without the node. -1: none; the number of partitions: the cluster log. */
+static int lost_without(const struct call *c, uint64_t node)
+{
+    struct cluster_facts now = cluster_look_facts(c), then = cluster_look_risky(c);
+    const struct cluster_view *view = now.view;
+    unsigned partitions = ring_map_partitions(cluster_state_map(view->state));
+    if (cluster_log_acks(&now, 0) && !cluster_log_acks(&then, node))
+        return (int)partitions;
+    for (unsigned i = 0; i < cluster_view_places(view); i++) {
+        const struct ring_row *row = cluster_view_row(view, i);
+        if (row != NULL && cluster_row_acks(&now, i, row, 0) &&
+            !cluster_row_acks(&then, i, row, node))
+            return (int)i;
+    }
+    return -1;
+}
+
+/* Else replied why not. */
+static bool may_lose(struct call *c, const struct cluster_view *view, uint64_t node)
+{
+    const char *name = cluster_look_name(view, node);
+    struct cluster_facts facts = cluster_look_facts(c);
+    struct cluster_stalls stalls = cluster_outlook_stalls(&facts, node);
+    if (stalls.count > 0 && stalls.electing == stalls.count) {
+        reply_error(c,
+                    "ERR partition %u has no leader, and may need node %s: wait for its election. "
+                    "If a log says group_stopped, see CLUSTER REBUILD",
+                    stalls.first, name);
+        return false;
+    }
+    if (stalls.count > 0) {
+        reply_error(c,
+                    "ERR without node %s partition %u has no majority of working replicas: see "
+                    "CLUSTER REBUILD",
+                    name, stalls.first);
+        return false;
+    }
+    int lost = lost_without(c, node);
+    if (lost < 0)
+        return true;
+    if ((unsigned)lost == ring_map_partitions(cluster_state_map(view->state)))
+        reply_error(c, "ERR without node %s the cluster log has no majority of live voters", name);
+    else
+        reply_error(
+            c,
+            "ERR without node %s partition %d of keyspace %s has no majority of live replicas: "
+            "CLUSTER STATUS shows which nodes are not alive",
+            name, lost,
+            cluster_look_keyspace(view, slot_place_layer((unsigned)lost, c->node->partitions)));
+    return false;
+}
+
+/* --- waiting for gossip --- */
+
+static bool is_in_doubt(const struct call *c, uint64_t node)
+{
+    struct cluster_facts facts = cluster_look_risky(c);
+    return cluster_look_how(facts.view, node) == CLUSTER_ALIVE && cluster_unlinked(&facts, node);
+}
+
+/* "CLUSTER REMOVE n3": as it may be said again. */
+static void command_text(const struct cluster_view *view, const struct cluster_command *command,
+                         char text[COMMAND_BYTES])
+{
+    if (command->code == CLUSTER_REPLACE)
+        snprintf(text, COMMAND_BYTES, "CLUSTER REPLACE %s %s",
+                 cluster_look_name(view, command->replace.node),
+                 cluster_look_name(view, command->replace.heir));
+    else
+        snprintf(text, COMMAND_BYTES, "CLUSTER REMOVE %s",
+                 cluster_look_name(view, command->mark.node));
+}
+
+/* Proposes, or replies why the node is not taken for dead. */
+static void decide(struct call *c, const struct cluster_command *command, uint64_t node)
+{
+    char again[COMMAND_BYTES];
+    const struct cluster_view *view = cluster_look(c);
+    if (view == NULL || !may_lose(c, view, node))
+        return;
+    const char *name = cluster_look_name(view, node);
+    command_text(view, command, again);
+    if (cluster_look_how(view, node) != CLUSTER_ALIVE)
+        cluster_change(c, command, NULL);
+    else if (is_in_doubt(c, node))
+        reply_error(c,
+                    "ERR node %s is alive, but for %u s there was no link to it: CLUSTER LINKS "
+                    "shows which are broken; %s FORCE removes it anyway",
+                    name, (int)(timing_wait_us(c->node, JUDGED_US_MAX) / 1000000), again);
+    else
+        reply_error(
+            c,
+            "ERR node %s is alive, or died only seconds ago: LEAVE %s moves its partitions to "
+            "other nodes first. If it is dead, run %s again in %u s; FORCE removes it anyway",
+            name, name, again, (int)(timing_wait_us(c->node, JUDGED_US_MAX) / 1000000));
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct removal *r = container_of(timer, struct removal, timer);
+    struct env *env = r->home->env;
+    struct call *c = r->c;
+    uint64_t now_us = env->ops->now_mono_us(env);
+    if (c != NULL && now_us < r->until_us && is_in_doubt(c, r->node)) {
+        env->ops->timer(env, timer, now_us + JUDGED_EVERY_US);
+        return;
+    }
+    if (c != NULL)
+        decide(c, &r->command, r->node);
+    bool over = c != NULL && *(struct removal **)c->state == r; /* else the change goes on */
+    free(r);
+    if (over)
+        call_resume(c);
+}
+
+static void removal_cancelled(struct call *c)
+{
+    struct removal **r = c->state;
+    (*r)->c = NULL;
+}
+
+static void wait(struct call *c, const struct cluster_command *command, uint64_t node)
+{
+    struct env *env = c->shard->env;
+    uint64_t now_us = env->ops->now_mono_us(env);
+    struct removal *r = mem_zalloc(sizeof(*r));
+    *r = (struct removal){.timer.fire = on_timer,
+                          .c = c,
+                          .home = c->shard,
+                          .node = node,
+                          .until_us = now_us + timing_wait_us(c->node, JUDGED_US_MAX),
+                          .command = *command};
+    free(c->state);
+    c->state = mem_dup(&r, sizeof(r));
+    call_suspend(c, removal_cancelled);
+    env->ops->timer(env, &r->timer, now_us + JUDGED_EVERY_US);
+}
+
+/* --- the commands --- */
+
+/* argv[options] may be FORCE. */
+static void take_for_dead(struct call *c, const struct ring_member *m, int options,
+                          const struct cluster_command *command)
+{
+    bool force = c->argc > options && call_arg_is(c, options, "force");
+    if (c->argc > options + 1 || (c->argc > options && !force)) {
+        reply_syntax_error(c);
+        return;
+    }
+    if (!cluster_changeable(c))
+        return;
+    if (m->state == RING_REMOVING || (force && may_lose(c, c->shard->view, m->id)))
+        cluster_change(c, command, NULL);
+    else if (!force && is_in_doubt(c, m->id))
+        wait(c, command, m->id);
+    else if (!force)
+        decide(c, command, m->id);
+}
+
+void cmd_cluster_remove(struct call *c)
+{
+    const struct cluster_view *view = cluster_look(c);
+    const struct ring_member *m = view == NULL ? NULL : cluster_look_named(c, view, 2);
+    if (m == NULL)
+        return;
+    if (m->state == RING_REMOVING) {
+        reply_error(c, "ERR node %s is being removed already", cluster_look_name(view, m->id));
+        return;
+    }
+    struct cluster_command command = {
+        .code = CLUSTER_MARK,
+        .mark = {.node = m->id, .epoch = m->epoch, .state = RING_REMOVING},
+    };
+    take_for_dead(c, m, 3, &command);
+}
+
+void cmd_cluster_replace(struct call *c)
+{
+    const struct cluster_view *view = cluster_look(c);
+    const struct ring_member *dead = view == NULL ? NULL : cluster_look_named(c, view, 2);
+    const struct ring_member *heir = dead == NULL ? NULL : cluster_look_named(c, view, 3);
+    if (heir == NULL)
+        return;
+    struct cluster_command command = {
+        .code = CLUSTER_REPLACE,
+        .replace = {.node = dead->id, .epoch = dead->epoch, .heir = heir->id},
+    };
+    take_for_dead(c, dead, 4, &command);
+}

@@ -1,0 +1,310 @@
+/* CONFIG, over the table of settings (node/config.h). SET runs with all shards held: it changes a
+ * clone of the settings and publishes that as a whole, or nothing. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "acl/users.h"
+#include "admin/cluster_change.h"
+#include "base/glob.h"
+#include "base/mem.h"
+#include "call/handlers.h"
+#include "command/admin.h"
+#include "command/front_state.h"
+#include "command/pending.h"
+
+/* --- GET --- */
+
+/* Names found so far: each is replied once, however many patterns match it. An alias is a name of
+ * its own. */
+struct found {
+    struct slice name[CONFIG_COUNT], alias[CONFIG_COUNT]; /* as replied; data NULL: not found */
+    unsigned count;
+};
+
+static void find(struct found *found, struct slice *place, struct slice as)
+{
+    if (place->data != NULL)
+        return;
+    *place = as;
+    found->count++;
+}
+
+static bool has_glob(struct slice pattern)
+{
+    for (size_t i = 0; i < pattern.len; i++)
+        if (pattern.data[i] == '*' || pattern.data[i] == '?' || pattern.data[i] == '[')
+            return true;
+    return false;
+}
+
+static void find_matching(struct slice pattern, struct found *found)
+{
+    for (unsigned i = 0; i < CONFIG_COUNT; i++) {
+        const char *alias = config_alias(i);
+        if (glob_match(pattern, slice_str(config_name(i)), true))
+            find(found, &found->name[i], slice_str(config_name(i)));
+        if (alias != NULL && glob_match(pattern, slice_str(alias), true))
+            find(found, &found->alias[i], slice_str(alias));
+    }
+}
+
+void cmd_config_get(struct call *c)
+{
+    struct found found = {0};
+    for (int i = 2; i < c->argc; i++) {
+        struct slice pattern = call_arg(c, i);
+        int setting = has_glob(pattern) ? -1 : config_find(pattern);
+        if (setting < 0) {
+            find_matching(pattern, &found);
+            continue;
+        }
+        /* By name: as it was written. */
+        const char *alias = config_alias((unsigned)setting);
+        bool by_alias = alias != NULL && glob_match(pattern, slice_str(alias), true);
+        find(&found, by_alias ? &found.alias[setting] : &found.name[setting], pattern);
+    }
+    reply_map(c, found.count);
+    for (unsigned i = 0; i < CONFIG_COUNT; i++) {
+        char value[CONFIG_VALUE_BYTES_MAX];
+        if (found.name[i].data == NULL && found.alias[i].data == NULL)
+            continue;
+        struct slice text = slice_make(value, config_format(call_settings(c), i, value));
+        if (i == CONFIG_INDEX_notify_keyspace_events) { /* a cluster's, too */
+            event_classes_format(notices_wanted(c->front), value);
+            text = slice_str(value);
+        }
+        if (found.name[i].data != NULL) {
+            reply_bulk(c, found.name[i]);
+            reply_bulk(c, text);
+        }
+        if (found.alias[i].data != NULL) {
+            reply_bulk(c, found.alias[i]);
+            reply_bulk(c, text);
+        }
+    }
+}
+
+/* --- SET --- */
+
+static void reply_set_error(struct call *c, int arg, const char *error)
+{
+    reply_error(c, "ERR CONFIG SET failed (possibly related to argument '%.*s') - %s",
+                (int)call_arg(c, arg).len, (const char *)call_arg(c, arg).data, error);
+}
+
+/* The pair that the error, which begins with a setting's name, is about; `arg` where it names none.
+ */
+static int blamed(struct call *c, int arg, const char *error)
+{
+    int named = config_find(slice_make(error, strcspn(error, ":")));
+    for (int i = 2; i < c->argc && named >= 0; i += 2)
+        if (config_find(call_arg(c, i)) == named)
+            return i;
+    return arg;
+}
+
+/* Puts the pairs into *s. false: the error was replied. */
+static bool set_pairs(struct call *c, struct settings *s)
+{
+    bool seen[CONFIG_COUNT] = {0};
+    char error[CONFIG_ERROR_BYTES];
+    for (int i = 2; i < c->argc; i += 2) {
+        int setting = config_find(call_arg(c, i));
+        if (setting < 0) {
+            reply_error(c, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
+                        (int)call_arg(c, i).len, (const char *)call_arg(c, i).data);
+            return false;
+        }
+        if (!config_live((unsigned)setting)) {
+            reply_set_error(c, i, "can't set immutable config");
+            return false;
+        }
+        if (seen[setting]) {
+            reply_set_error(c, i, "duplicate parameter");
+            return false;
+        }
+        seen[setting] = true;
+    }
+    for (int i = 2; i < c->argc; i += 2) {
+        unsigned setting = (unsigned)config_find(call_arg(c, i));
+        if (config_set(s, setting, call_arg(c, i + 1), FROM_COMMAND, error) < 0) {
+            reply_set_error(c, i, error);
+            return false;
+        }
+    }
+    if (config_check(s, error) < 0) {
+        reply_set_error(c, 2, error);
+        return false;
+    }
+    const struct node_hooks *hooks = &c->node->hooks;
+    for (int i = 2; hooks->config_check != NULL && i < c->argc; i += 2) {
+        unsigned setting = (unsigned)config_find(call_arg(c, i));
+        if (hooks->config_check(hooks->ctx, s, setting, error, sizeof(error)) < 0) {
+            reply_set_error(c, blamed(c, i, error), error);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The settings are the node's from now on. */
+static void publish(struct call *c, struct settings *fresh)
+{
+    struct settings *old = c->node->settings;
+    __atomic_store_n(&c->node->settings, fresh, __ATOMIC_RELEASE);
+    for (unsigned i = 0; i < c->node->shards; i++)
+        if (call_front(c, i) != NULL) {
+            call_front(c, i)->settings = fresh;
+            notices_follow(call_front(c, i));
+        }
+    if (c->node->hooks.config_changed != NULL)
+        c->node->hooks.config_changed(c->node->hooks.ctx);
+    struct front_group *group = c->front->group;
+    settings_unref(group->retired[group->retired_next]);
+    group->retired[group->retired_next] = old;
+    group->retired_next = (group->retired_next + 1) % SETTINGS_RETIRED;
+}
+
+/* In a cluster the events are wanted of all nodes: its log keeps them. */
+static void set_events(struct call *c)
+{
+    uint32_t classes;
+    if (cluster_look(c) == NULL) /* replied: it waits for its cluster */
+        return;
+    if (c->argc != 4)
+        reply_set_error(c, 2, "in a cluster notify-keyspace-events is set for all nodes, alone");
+    else if (event_classes_parse(call_arg(c, 3), &classes) < 0)
+        reply_set_error(c, 2, EVENT_CLASSES_ERROR);
+    else
+        cluster_change_setting(c, CLUSTER_SETTING_NOTIFY_KEYSPACE_EVENTS, call_arg(c, 3));
+}
+
+void cmd_config_set(struct call *c)
+{
+    if (c->argc % 2 != 0) {
+        reply_syntax_error(c);
+        return;
+    }
+    if (c->pending != NULL) { /* relay_special.c */
+        set_events(c);
+        return;
+    }
+    if (node_loading(c->node)) {
+        reply_error(c, "LOADING settings can be changed once the log has been replayed");
+        return;
+    }
+    struct settings *fresh = settings_clone(call_settings(c));
+    if (!set_pairs(c, fresh)) {
+        settings_unref(fresh);
+        return;
+    }
+    publish(c, fresh);
+    reply_ok(c);
+}
+
+/* --- the rest --- */
+
+/* CONFIG REWRITE and ACL SAVE. The file may be on any disk, a slow one or one that hangs: it is
+ * written in the background. */
+struct rewrite {
+    struct work work;
+    const struct node_hooks *hooks;
+    struct users *users; /* for acl-file; NULL: the settings are written */
+    struct call *call;   /* NULL: the client is gone */
+    int st;
+    char error[CONFIG_ERROR_BYTES];
+};
+
+static void rewrite_run(struct work *work)
+{
+    struct rewrite *r = container_of(work, struct rewrite, work);
+    r->st = r->users != NULL
+                ? r->hooks->users_write(r->hooks->ctx, r->users, r->error, sizeof(r->error))
+                : r->hooks->config_rewrite(r->hooks->ctx, r->error, sizeof(r->error));
+}
+
+static void rewrite_reply(struct call *c, const struct rewrite *r)
+{
+    if (r->st < 0)
+        reply_error(c, "ERR %s%s", r->users != NULL ? "" : "Rewriting config file: ",
+                    r->error[0] != '\0' ? r->error : status_text(r->st));
+    else
+        reply_ok(c);
+}
+
+static void rewrite_free(struct rewrite *r)
+{
+    users_unref(r->users);
+    free(r);
+}
+
+static void rewrite_done(struct work *work)
+{
+    struct rewrite *r = container_of(work, struct rewrite, work);
+    if (r->call != NULL) {
+        r->call->state = NULL; /* it is not the call's to free */
+        rewrite_reply(r->call, r);
+        call_resume(r->call);
+    }
+    rewrite_free(r);
+}
+
+static void rewrite_cancel(struct call *c)
+{
+    ((struct rewrite *)c->state)->call = NULL;
+    c->state = NULL;
+}
+
+/* Takes the reference to the users. */
+static void rewrite_begin(struct call *c, struct users *users)
+{
+    struct rewrite *r = mem_zalloc(sizeof(*r));
+    r->work = (struct work){.run = rewrite_run, .done = rewrite_done, .klass = WORK_READ};
+    r->hooks = &c->node->hooks;
+    r->users = users;
+    if (c->pending == NULL ||
+        node_loading(c->node)) { /* in EXEC; or background work is recovery's */
+        rewrite_run(&r->work);
+        rewrite_reply(c, r);
+        rewrite_free(r);
+        return;
+    }
+    r->call = c;
+    c->state = r;
+    call_suspend(c, rewrite_cancel);
+    c->shard->env->ops->work(c->shard->env, &r->work);
+}
+
+void cmd_config_rewrite(struct call *c)
+{
+    if (call_settings(c)->file == NULL || c->node->hooks.config_rewrite == NULL)
+        reply_error(c, "ERR The server is running without a config file");
+    else
+        rewrite_begin(c, NULL);
+}
+
+void cmd_acl_save(struct call *c)
+{
+    if (call_settings(c)->acl_file[0] == '\0' || c->node->hooks.users_write == NULL)
+        reply_ok(c); /* each change is stored anyway */
+    else
+        rewrite_begin(c, users_ref(c->front->users));
+}
+
+void cmd_config_resetstat(struct call *c)
+{
+    for (unsigned i = 0; i < c->node->shards; i++) {
+        struct front *f = call_front(c, i);
+        if (f == NULL)
+            continue;
+        metrics_reset(&c->node->metrics[i]);
+        timing_stats_reset(f);
+        f->errors = (struct error_counts){0};
+    }
+    reply_ok(c);
+}
+
+void cmd_config_help(struct call *c)
+{
+    reply_help(c);
+}

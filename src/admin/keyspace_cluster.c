@@ -1,0 +1,425 @@
+#include "admin/keyspace_cluster.h"
+
+#include "admin/cluster_change.h"
+#include "admin/keyspace_args.h"
+#include "base/plural.h"
+#include "call/handlers.h"
+#include "cluster/cluster_homes.h"
+#include "cluster/cluster_next.h"
+#include "command/pending.h"
+#include "command/relay_ops.h"
+#include "route/reach.h"
+#include "wire/version.h"
+
+#define FOLLOWS_MAX 3 /* replicas that may be wanted before there are members for them */
+
+static unsigned members_for_data(const struct cluster_view *view)
+{
+    unsigned count, eligible = 0;
+    const struct ring_member *members = ring_map_members(cluster_state_map(view->state), &count);
+    for (unsigned i = 0; i < count; i++)
+        eligible += ring_member_eligible(&members[i]);
+    return eligible;
+}
+
+/* Of a keyspace of MODE quorum that asks for no number: as many as keyspace 0 has, but not more
+ * than there are members, and as many as READ and WRITE want. 0: the cluster's log says it. */
+static uint8_t quorum_replicas(const struct call *c, const struct keyspace_options *o)
+{
+    const struct cluster_view *view = c->shard->view;
+    unsigned members = members_for_data(view);
+    unsigned usual = ring_map_layer(cluster_state_map(view->state), 0)->replicas;
+    bool fits = o->read <= (int64_t)members && o->write <= (int64_t)members;
+    return (uint8_t)(o->replicas == 0 && members > 0 && members < usual && fits ? members
+                                                                                : o->replicas);
+}
+
+static void history_in_cluster(struct call *c, const struct cluster_keyspace *k,
+                               const struct keyspace_options *o)
+{
+    const struct cluster_state *s = c->shard->view->state;
+    if (o->history_s == 0 && !(cluster_state_features(s) >> WIRE_FEATURE_HISTORY & 1))
+        reply_ok(c); /* there never was one, and older members do not know the command */
+    else if (cluster_changeable(c))
+        c->front->group->relay->history(c, k, (uint32_t)o->history_s);
+}
+
+static void history_behind_create(struct call *c, const struct cluster_result *result)
+{
+    const struct cluster_keyspace *k =
+        cluster_state_keyspace(c->shard->view->state, call_arg(c, 2));
+    struct keyspace_options o;
+    CHECK(keyspace_options_parse(c, &o)); /* as before */
+    if (k == NULL) {
+        reply_error(c, "UNCERTAIN the keyspace was created, but has no history yet: run KEYSPACE "
+                       "ALTER with HISTORY");
+        return;
+    }
+    cluster_change_hand_on(c);
+    c->front->group->relay->history(c, k, (uint32_t)o.history_s);
+}
+
+static cluster_then_fn *behind_create(const struct keyspace_options *o)
+{
+    return o->history_s > 0 ? history_behind_create : NULL;
+}
+
+static struct cluster_command create_with_home(const struct call *c,
+                                               const struct keyspace_options *o)
+{
+    const struct cluster_state *s = c->shard->view->state;
+    return (struct cluster_command){
+        .code = CLUSTER_HOME_CREATE,
+        .home_create = {.name = call_arg(c, 2),
+                        .replicas = (uint8_t)o->replicas,
+                        .ttl_ms = keyspace_ttl_ms(o, 0),
+                        .home = cluster_home_choose(
+                            s, cluster_state_layer_for(s, (unsigned)o->replicas))},
+    };
+}
+
+static struct cluster_command create_with_number(const struct call *c,
+                                                 const struct keyspace_options *o)
+{
+    const struct cluster_state *s = c->shard->view->state;
+    unsigned layer = cluster_state_layer_for(s, (unsigned)o->replicas);
+    return (struct cluster_command){
+        .code = CLUSTER_NUMBER_CREATE,
+        .number_create = {.name = call_arg(c, 2),
+                          .replicas = o->quorum ? quorum_replicas(c, o) : (uint8_t)o->replicas,
+                          .read = (uint8_t)o->read,
+                          .write = (uint8_t)o->write,
+                          .ttl_ms = keyspace_ttl_ms(o, 0),
+                          .mode = o->quorum ? RING_QUORUM : RING_STRONG,
+                          .home = o->one ? cluster_home_choose(s, layer) : SLOT_NO_HOME,
+                          .number = o->number},
+    };
+}
+
+static struct cluster_command create_with_siblings(const struct call *c,
+                                                   const struct keyspace_options *o)
+{
+    return (struct cluster_command){
+        .code = CLUSTER_SIBLINGS_CREATE,
+        .siblings_create = {.name = call_arg(c, 2),
+                            .replicas = quorum_replicas(c, o),
+                            .read = (uint8_t)o->read,
+                            .write = (uint8_t)o->write,
+                            .ttl_ms = keyspace_ttl_ms(o, 0),
+                            .number = o->number},
+    };
+}
+
+static struct cluster_command create_command(const struct call *c, const struct keyspace_options *o)
+{
+    if (o->siblings)
+        return create_with_siblings(c, o);
+    if (o->number != 0)
+        return create_with_number(c, o);
+    if (o->one)
+        return create_with_home(c, o);
+    struct cluster_command quorum = {
+        .code = CLUSTER_QUORUM_CREATE,
+        .quorum_create = {.name = call_arg(c, 2),
+                          .replicas = quorum_replicas(c, o),
+                          .read = (uint8_t)o->read,
+                          .write = (uint8_t)o->write,
+                          .ttl_ms = keyspace_ttl_ms(o, 0)},
+    };
+    struct cluster_command command = {
+        .code = CLUSTER_KEYSPACE_CREATE,
+        .keyspace_create = {.name = call_arg(c, 2),
+                            .mode = RING_STRONG,
+                            .replicas = (uint8_t)o->replicas,
+                            .ttl_ms = keyspace_ttl_ms(o, 0)},
+    };
+    return o->quorum ? quorum : command;
+}
+
+static void create(struct call *c, const struct keyspace_options *o)
+{
+    const struct cluster_command command = create_command(c, o);
+    cluster_change(c, &command, behind_create(o));
+}
+
+static void create_behind_feature(struct call *c, const struct cluster_result *result)
+{
+    struct keyspace_options o;
+    if (result->st < 0 && result->st != ST_EXISTS) { /* it is on by now */
+        cluster_reply_refusal(c, 0, result);
+        return;
+    }
+    CHECK(keyspace_options_parse(c, &o)); /* as before */
+    create(c, &o);
+}
+
+static void switch_on(struct call *c, uint8_t feature, cluster_then_fn *then)
+{
+    struct cluster_command command = {.code = CLUSTER_FEATURE, .feature = {.feature = feature}};
+    cluster_change_judged(c, &command, then);
+}
+
+/* A keyspace of MODE QUORUM, or with a home, may need a layer of its own, too. A build that knows
+ * the former's feature knows that of layers: so nothing is switched on in vain, for good. */
+static void layers_behind_feature(struct call *c, const struct cluster_result *result)
+{
+    if (result->st < 0 && result->st != ST_EXISTS)
+        cluster_reply_refusal(c, 0, result);
+    else
+        switch_on(c, WIRE_FEATURE_LAYERS, create_behind_feature);
+}
+
+static bool needs_layer(const struct cluster_view *view, const struct keyspace_options *o)
+{
+    const struct ring_layer *first = ring_map_layer(cluster_state_map(view->state), 0);
+    return o->quorum || (o->replicas != 0 && o->replicas != first->replicas);
+}
+
+static void create_in_cluster(struct call *c, const struct cluster_view *view,
+                              const struct keyspace_options *o)
+{
+    uint64_t features = cluster_state_features(view->state);
+    bool layers = needs_layer(view, o) && !(features >> WIRE_FEATURE_LAYERS & 1);
+    if (o->quorum && !(features >> WIRE_FEATURE_QUORUM & 1))
+        switch_on(c, WIRE_FEATURE_QUORUM, layers_behind_feature);
+    else if (o->one && !(features >> WIRE_FEATURE_HOMES & 1))
+        switch_on(c, WIRE_FEATURE_HOMES, layers ? layers_behind_feature : create_behind_feature);
+    else if (layers)
+        switch_on(c, WIRE_FEATURE_LAYERS, create_behind_feature);
+    else
+        create(c, o);
+}
+
+static void rehome_in_cluster(struct call *c, const struct cluster_view *view,
+                              const struct cluster_keyspace *k, const struct keyspace_options *o)
+{
+    if (cluster_state_is_quorum(view->state, k->layer)) {
+        reply_error(c, "ERR PARTITIONS is for strong keyspaces: %s is of MODE quorum", k->name);
+    } else if (k->history != 0) {
+        reply_error(c, REHOME_HISTORY_TEXT);
+    } else if (!o->flush) {
+        c->db = k->place;
+        call_count(c, k->incarnation, keyspace_reply_needs_flush);
+    } else if (cluster_changeable(c)) {
+        c->front->group->relay->rehome(
+            c, k, keyspace_home_after(o, k->home, cluster_home_choose(view->state, k->layer)));
+    }
+}
+
+static struct cluster_command renumber_command(const struct cluster_keyspace *k,
+                                               const struct keyspace_options *o)
+{
+    return (struct cluster_command){
+        .code = CLUSTER_NUMBER_ALTER,
+        .number_alter = {.keyspace = k->id, .epoch = k->epoch, .number = o->number},
+    };
+}
+
+static void renumber_in_cluster(struct call *c, const struct cluster_keyspace *k,
+                                const struct keyspace_options *o)
+{
+    const struct cluster_command command = renumber_command(k, o);
+    if (o->number == 0 && k->number == 0) /* older members may not know the command */
+        reply_ok(c);
+    else
+        cluster_change(c, &command, NULL);
+}
+
+static void alter_in_cluster(struct call *c, const struct cluster_view *view,
+                             const struct keyspace_options *o)
+{
+    const struct cluster_keyspace *k = keyspace_find(c, view);
+    if (k == NULL)
+        return;
+    if (o->partitioned) {
+        rehome_in_cluster(c, view, k, o);
+        return;
+    }
+    if (o->numbered) {
+        renumber_in_cluster(c, k, o);
+        return;
+    }
+    if (o->history_s >= 0) {
+        history_in_cluster(c, k, o);
+        return;
+    }
+    unsigned members = members_for_data(view);
+    if (o->replicas > members && o->replicas > FOLLOWS_MAX) {
+        reply_error(c, "ERR %d replicas are more than the %u %s", (int)o->replicas,
+                    COUNTED(members, "member", "members"));
+        return;
+    }
+    bool quorum = cluster_state_is_quorum(view->state, k->layer);
+    if (o->moded && o->quorum != quorum) {
+        reply_error(c,
+                    "ERR the MODE of a keyspace stays as it is: create another one, and copy with "
+                    "torc export and torc import");
+        return;
+    }
+    if (!quorum && (o->read != 0 || o->write != 0)) {
+        reply_error(c, "ERR READ and WRITE are for keyspaces of MODE quorum: %s is strong",
+                    k->name);
+        return;
+    }
+    struct cluster_command numbers = {
+        .code = CLUSTER_QUORUM_ALTER,
+        .quorum_alter = {.keyspace = k->id,
+                         .epoch = k->epoch,
+                         .replicas = (uint8_t)o->replicas,
+                         .together = o->together,
+                         .read = (uint8_t)o->read,
+                         .write = (uint8_t)o->write,
+                         .ttl_ms = keyspace_ttl_ms(o, k->ttl_ms)},
+    };
+    struct cluster_command command = {
+        .code = CLUSTER_KEYSPACE_ALTER,
+        .keyspace_alter = {.keyspace = k->id,
+                           .epoch = k->epoch,
+                           .replicas = (uint8_t)o->replicas,
+                           .together = o->together,
+                           .ttl_ms = keyspace_ttl_ms(o, k->ttl_ms)},
+    };
+    cluster_change(c, quorum ? &numbers : &command, NULL);
+}
+
+static void drop_in_cluster(struct call *c, const struct cluster_view *view)
+{
+    const struct cluster_keyspace *k = keyspace_find(c, view);
+    if (k == NULL || !keyspace_may_drop(c, k->place))
+        return;
+    struct cluster_command command = {
+        .code = CLUSTER_KEYSPACE_DROP,
+        .keyspace_drop = {.keyspace = k->id, .epoch = k->epoch},
+    };
+    cluster_change(c, &command, NULL);
+}
+
+static void create_or_alter(struct call *c, const struct cluster_view *view,
+                            const struct keyspace_options *o)
+{
+    if (c->command->does == DO_keyspace_alter)
+        alter_in_cluster(c, view, o);
+    else
+        create_in_cluster(c, view, o);
+}
+
+static void change_behind_numbers(struct call *c, const struct cluster_result *result)
+{
+    struct keyspace_options o;
+    if (result->st < 0 && result->st != ST_EXISTS) {
+        cluster_reply_refusal(c, 0, result);
+        return;
+    }
+    CHECK(keyspace_options_parse(c, &o)); /* as before */
+    create_or_alter(c, c->shard->view, &o);
+}
+
+static void change_with_numbers(struct call *c, const struct cluster_view *view,
+                                const struct keyspace_options *o)
+{
+    if (o->number != 0 && !(cluster_state_features(view->state) >> WIRE_FEATURE_NUMBERS & 1))
+        switch_on(c, WIRE_FEATURE_NUMBERS, change_behind_numbers);
+    else
+        create_or_alter(c, view, o);
+}
+
+static void change_behind_siblings(struct call *c, const struct cluster_result *result)
+{
+    struct keyspace_options o;
+    if (result->st < 0 && result->st != ST_EXISTS) {
+        cluster_reply_refusal(c, 0, result);
+        return;
+    }
+    CHECK(keyspace_options_parse(c, &o)); /* as before */
+    change_with_numbers(c, c->shard->view, &o);
+}
+
+static bool try_on_copy(struct cluster_state *copy, const struct cluster_command *command,
+                        struct cluster_result *ret_result)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    cluster_command_encode(&bytes, command);
+    cluster_state_apply(copy, buffer_slice(&bytes), ret_result);
+    return ret_result->st >= 0;
+}
+
+/* A feature stays on for good. So if the command needs one that is off, all steps are first tried
+ * on a copy of the state, and a refusal there is the reply. `features` has a bit for each. */
+static bool is_worth_features(struct call *c, const struct cluster_view *view, uint64_t features,
+                              const struct cluster_command *command)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    struct cluster_state *copy;
+    struct cluster_result result;
+    uint64_t off = features & ~cluster_state_features(view->state);
+    if (off == 0)
+        return true;
+    cluster_state_encode(&bytes, view->state);
+    CHECK(cluster_state_decode(buffer_slice(&bytes), &copy) == 0);
+    bool ok = true;
+    for (int n = CLUSTER_FEATURES_MAX - 1; ok && n >= 0; n--) {
+        const struct cluster_command on = {.code = CLUSTER_FEATURE,
+                                           .feature = {.feature = (uint8_t)n}};
+        ok = !(off >> n & 1) || try_on_copy(copy, &on, &result);
+    }
+    ok = ok && try_on_copy(copy, command, &result);
+    cluster_state_free(copy);
+    if (!ok)
+        cluster_reply_refusal(c, 0, &result);
+    return ok;
+}
+
+static bool may_create(struct call *c, const struct cluster_view *view,
+                       const struct keyspace_options *o)
+{
+    if (!keyspace_name_allowed(c) || (o->quorum && !cluster_quorum_allowed(c)))
+        return false;
+    const struct cluster_command command = create_command(c, o);
+    uint64_t features = (uint64_t)o->siblings << WIRE_FEATURE_SIBLINGS |
+                        (uint64_t)(o->number != 0) << WIRE_FEATURE_NUMBERS |
+                        (uint64_t)o->one << WIRE_FEATURE_HOMES |
+                        (uint64_t)o->quorum << WIRE_FEATURE_QUORUM |
+                        (uint64_t)needs_layer(view, o) << WIRE_FEATURE_LAYERS;
+    return is_worth_features(c, view, features, &command);
+}
+
+/* What is refused here switches no feature on. */
+static bool may_begin(struct call *c, const struct cluster_view *view,
+                      const struct keyspace_options *o)
+{
+    struct cluster_result result = {0};
+    if (o->history_s > 0)
+        result.st = cluster_feature_check(view->state, WIRE_FEATURE_HISTORY, &result);
+    if (result.st != 0) {
+        cluster_reply_refusal(c, 0, &result);
+        return false;
+    }
+    if (c->command->does == DO_keyspace_create)
+        return may_create(c, view, o);
+    const struct cluster_keyspace *k = keyspace_find(c, view);
+    if (k != NULL && o->history_s >= 0 && cluster_state_is_quorum(view->state, k->layer)) {
+        reply_error(c, QUORUM_HISTORY_TEXT);
+        return false;
+    }
+    if (k == NULL || (o->numbered && !keyspace_may_number(c, k->place)))
+        return false;
+    const struct cluster_command command = renumber_command(k, o);
+    return o->number == 0 ||
+           is_worth_features(c, view, UINT64_C(1) << WIRE_FEATURE_NUMBERS, &command);
+}
+
+void keyspace_cluster_change(struct call *c)
+{
+    struct keyspace_options o;
+    const struct cluster_view *view = cluster_look(c);
+    if (view == NULL)
+        return;
+    if (c->command->does == DO_keyspace_drop)
+        drop_in_cluster(c, view);
+    else if (!keyspace_options_take(c, &o) || !may_begin(c, view, &o))
+        return;
+    else if (o.siblings && !(cluster_state_features(view->state) >> WIRE_FEATURE_SIBLINGS & 1))
+        switch_on(c, WIRE_FEATURE_SIBLINGS, change_behind_siblings); /* the newest feature first */
+    else
+        change_with_numbers(c, view, &o);
+}

@@ -1,0 +1,204 @@
+/* KEYSPACE LIST and INFO, from the map of a standalone node or from the view of the cluster. */
+#include "admin/cluster_change.h"
+#include "admin/keyspace_args.h"
+#include "call/handlers.h"
+#include "cluster/cluster_numbers.h"
+#include "command/admin.h"
+#include "command/pending.h"
+
+struct info {
+    const char *name;
+    uint64_t id, incarnation, ttl_ms;
+    unsigned wanted, possible;
+    uint32_t history_s;
+    uint16_t home, number;
+    struct cluster_numbers numbers; /* replicas 0: it is strong */
+};
+
+static const char *mode_of(const struct info *info)
+{
+    return info->numbers.replicas != 0 ? "quorum" : "strong";
+}
+
+static struct info of_node(const struct node *node, unsigned db, char number[4])
+{
+    const struct node_keyspaces *k = &node->keyspaces;
+    return (struct info){.name = node_space_name(node, db, number),
+                         .id = db < NODE_DBS ? CLUSTER_KEYSPACE_ZERO + db : k->born[db],
+                         .incarnation = k->id[db],
+                         .ttl_ms = k->ttl_ms[db],
+                         .home = k->home[db],
+                         .number = k->number[db],
+                         .history_s = k->history_seconds[db],
+                         .wanted = 1,
+                         .possible = 1};
+}
+
+static struct info of_cluster(const struct cluster_view *view, const struct cluster_keyspace *k)
+{
+    const struct ring_layer *layer = ring_map_layer(cluster_state_map(view->state), k->layer);
+    return (struct info){.name = k->name,
+                         .id = k->id,
+                         .incarnation = k->incarnation,
+                         .ttl_ms = k->ttl_ms,
+                         .home = k->home,
+                         .number = k->number,
+                         .history_s = k->history_seconds,
+                         .wanted = layer == NULL ? 0 : layer->replicas,
+                         .possible = cluster_look_wanted(view, k->layer),
+                         .numbers = cluster_numbers(view->state, k)};
+}
+
+/* Of a strong keyspace there are none. */
+static void reply_number(struct call *c, const char *name, unsigned number)
+{
+    reply_text(c, name);
+    if (number != 0)
+        reply_int(c, number);
+    else
+        reply_null(c);
+}
+
+/* Only a keyspace with a given number, siblings, a history or a home has these fields. */
+static unsigned optional_fields(const struct info *info)
+{
+    return (info->number != 0) + info->numbers.siblings + (info->history_s != 0) +
+           (info->home != SLOT_NO_HOME ? 2 : 0);
+}
+
+static void reply_optional(struct call *c, const struct info *info)
+{
+    if (info->number != 0)
+        reply_field_int(c, "db", info->number);
+    if (info->numbers.siblings)
+        reply_field_int(c, "siblings", 1);
+    if (info->history_s != 0)
+        reply_field_int(c, "history", info->history_s);
+    if (info->home == SLOT_NO_HOME)
+        return;
+    reply_field_int(c, "partitions", 1);
+    reply_field_int(c, "home", slot_home_partition(info->home));
+}
+
+/* DETAILS, or the name alone. */
+static void reply_listed(struct call *c, const struct info *info)
+{
+    if (c->argc == 2) {
+        reply_text(c, info->name);
+        return;
+    }
+    reply_map(c, 6 + optional_fields(info));
+    reply_field(c, "name", info->name);
+    reply_field(c, "mode", mode_of(info));
+    reply_field_int(c, "replicas", info->wanted);
+    reply_number(c, "read", info->numbers.read);
+    reply_number(c, "write", info->numbers.write);
+    reply_field_int(c, "ttl", (int64_t)info->ttl_ms / 1000);
+    reply_optional(c, info);
+}
+
+static void list_alone(struct call *c)
+{
+    unsigned count = 0;
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        count += node_space_there(c->node, db);
+    reply_array(c, count);
+    for (unsigned db = 0; db < NODE_SPACES; db++) {
+        char number[4];
+        if (!node_space_there(c->node, db))
+            continue;
+        struct info info = of_node(c->node, db, number);
+        reply_listed(c, &info);
+    }
+}
+
+void cmd_keyspace_list(struct call *c)
+{
+    if (c->argc > 3 || (c->argc == 3 && !call_arg_is(c, 2, "details"))) {
+        reply_syntax_error(c);
+        return;
+    }
+    if (!cluster_look_clustered(c)) {
+        list_alone(c);
+        return;
+    }
+    const struct cluster_view *view = cluster_look(c);
+    if (view == NULL)
+        return;
+    unsigned count;
+    const struct cluster_keyspace *list = cluster_state_keyspaces(view->state, &count);
+    reply_array(c, count);
+    for (unsigned i = 0; i < count; i++) {
+        struct info info = of_cluster(view, &list[i]);
+        reply_listed(c, &info);
+    }
+}
+
+static void reply_info(struct call *c, const struct info *info, uint64_t keys)
+{
+    bool quorum = info->numbers.replicas != 0;
+    reply_map(c, (quorum ? 11 : 8) + optional_fields(info));
+    reply_field(c, "name", info->name);
+    reply_field_int(c, "id", (int64_t)info->id);
+    reply_field_int(c, "incarnation", (int64_t)info->incarnation);
+    reply_field(c, "mode", mode_of(info));
+    reply_field_int(c, "replicas_wanted", info->wanted);
+    reply_field_int(c, "replicas_possible", info->possible);
+    reply_field_int(c, "ttl", (int64_t)info->ttl_ms / 1000);
+    reply_field_int(c, "keys", (int64_t)keys);
+    reply_optional(c, info);
+    if (!quorum)
+        return;
+    char promise[CLUSTER_PROMISE_BYTES];
+    cluster_numbers_promise(&info->numbers, promise);
+    reply_field_int(c, "read", info->numbers.read);
+    reply_field_int(c, "write", info->numbers.write);
+    reply_field(c, "promise", promise);
+}
+
+static void info_alone(struct call *c, uint64_t keys)
+{
+    int db = keyspace_find_alone(c); /* it may have been dropped while it was counted */
+    char number[4];
+    if (db < 0)
+        return;
+    struct info info = of_node(c->node, (unsigned)db, number);
+    reply_info(c, &info, keys);
+}
+
+static void info_in_cluster(struct call *c, uint64_t keys)
+{
+    const struct cluster_view *view = cluster_look(c);
+    const struct cluster_keyspace *k = view == NULL ? NULL : keyspace_find(c, view);
+    if (k == NULL)
+        return;
+    struct info info = of_cluster(view, k);
+    reply_info(c, &info, keys);
+}
+
+static void on_counted(struct call *c, int st, uint64_t keys, uint64_t expiring)
+{
+    if (st < 0)
+        reply_scan_error(c, st);
+    else if (cluster_look_clustered(c))
+        info_in_cluster(c, keys);
+    else
+        info_alone(c, keys);
+}
+
+void cmd_keyspace_info(struct call *c)
+{
+    int db;
+    if (cluster_look_clustered(c)) {
+        const struct cluster_view *view = cluster_look(c);
+        const struct cluster_keyspace *k = view == NULL ? NULL : keyspace_find(c, view);
+        db = k == NULL ? -1 : k->place;
+    } else {
+        db = keyspace_find_alone(c);
+    }
+    if (db < 0)
+        return;
+    c->db = (unsigned)db; /* whose keys are counted, as far as one replica knows */
+    c->level = CLUSTER_LEVEL_ONE;
+    call_count(c, node_keyspace(c->node, c->db), on_counted);
+}
