@@ -81,10 +81,10 @@ add_custom_target(libraries) # all of src but the programs
 add_custom_target(programs)  # what a user runs
 add_custom_target(fuzzers)
 
-# torc_library(base DEPS ...): src/base/*.{c,cc} -> libtorc_base.a
+# torc_library(base DEPS ...): all .c and .cc below src/base -> libtorc_base.a
 function(torc_library name)
   cmake_parse_arguments(A "" "" "DEPS" ${ARGN})
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/${name}/*.c
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/${name}/*.c
     ${CMAKE_SOURCE_DIR}/src/${name}/*.cc)
   if(NOT sources)
     return()

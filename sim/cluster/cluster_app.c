@@ -10,7 +10,7 @@
 #include "base/status.h"
 #include "base/wall_judge.h"
 #include "call/handlers.h"
-#include "command/sweep.h"
+#include "command/upkeep/sweep.h"
 #include "grpc/grpc.h"
 #include "relay/relay.h"
 #include "relay/shards.h"

@@ -37,7 +37,7 @@ bool rights_by_name(const struct user *u, const struct command *cmd, const struc
 bool rights_shows_key(const struct user *u, const struct command *cmd, struct slice key);
 /* What a subscription stands for: a channel, or a pattern, which has to be one of the user's. */
 bool rights_channel(const struct user *u, struct slice name, bool pattern);
-/* Whether a message may be shown to a subscriber: of events of keys (command/notices.h) only those
- * of keys that the user may read, by a rule set that allows reading or subscribing.
- * Any other may: the subscription was allowed. */
+/* Whether a message may be shown to a subscriber: of events of keys (command/pubsub/notices.h) only
+ * those of keys that the user may read, by a rule set that allows reading or subscribing. Any other
+ * may: the subscription was allowed. */
 bool rights_message(const struct user *u, struct slice channel, struct slice message);

@@ -7,10 +7,10 @@
 #include "base/mem.h"
 #include "call/handlers.h"
 #include "catalog/category.h"
+#include "command/access/permit.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"
 #include "command/inner.h"
-#include "command/permit.h"
 
 #define PASSWORD_BITS     256
 #define PASSWORD_BITS_MAX 4096

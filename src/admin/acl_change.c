@@ -12,11 +12,11 @@
 #include "call/handlers.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_spread.h"
+#include "command/access/permit.h"
+#include "command/access/users_store.h"
 #include "command/admin.h"
 #include "command/pending.h"
-#include "command/permit.h"
 #include "command/relay_ops.h"
-#include "command/users_store.h"
 #include "node/timing.h"
 #include "wire/version.h"
 

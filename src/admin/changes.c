@@ -1,8 +1,9 @@
 /* The rounds of CHANGES BEGIN and CHANGES READ, at the client's node.
  *
- * A call is made of rounds (command/changes_round.h). The first round of a READ asks all partitions
- * of the cursor, each for an equal share of the count and the bytes. Further rounds give what is
- * left to those that have more. An answer is taken whole, or dropped whole and asked for again.
+ * A call is made of rounds (command/scan/changes_round.h). The first round of a READ asks all
+ * partitions of the cursor, each for an equal share of the count and the bytes. Further rounds give
+ * what is left to those that have more. An answer is taken whole, or dropped whole and asked for
+ * again.
  *
  * A flush writes no event. A partition whose next event is of a later incarnation, or that has none
  * and has closed the reader's, holds the reader there. When all do, the call reports one `flush`.
@@ -13,8 +14,8 @@
 #include "admin/changes_private.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "command/access/permit.h"
 #include "command/pending.h"
-#include "command/permit.h"
 #include "node/timing.h"
 
 #define REPLY_BYTES     (8u << 20)

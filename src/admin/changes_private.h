@@ -7,9 +7,9 @@
 #pragma once
 
 #include "admin/changes_cursor.h"
-#include "command/blocking.h"
-#include "command/changes_round.h"
+#include "command/blocking/blocking.h"
 #include "command/relay_ops.h"
+#include "command/scan/changes_round.h"
 #include "route/reach.h"
 
 #define CHANGES_COUNT_DEFAULT 1000

@@ -1,8 +1,8 @@
 /* How CHANGES READ waits between its rounds.
  *
  * BLOCK repeats the call until it has an event. A cursor of one partition waits for that
- * partition's head in between (command/waits.h). A wider one pauses, longer while nothing comes: a
- * wait in each of 256 partitions would cost more than the rounds do.
+ * partition's head in between (command/blocking/waits.h). A wider one pauses, longer while nothing
+ * comes: a wait in each of 256 partitions would cost more than the rounds do.
  *
  * A shard spaces the polls of its readers by what they cost, so many readers poll less often. It
  * refuses more than POLLERS_MAX blocked readers of several partitions. */

@@ -6,12 +6,12 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "call/handlers.h"
+#include "command/access/permit.h"
 #include "command/admin.h"
-#include "command/blocking.h"
-#include "command/multi.h"
-#include "command/permit.h"
-#include "command/pubsub.h"
-#include "command/watch.h"
+#include "command/atomic/multi.h"
+#include "command/atomic/watch.h"
+#include "command/blocking/blocking.h"
+#include "command/pubsub/pubsub.h"
 
 #define PAUSE_MS_MAX (INT64_MAX / 2000) /* 146 million years; longer is as long */
 

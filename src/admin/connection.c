@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "call/handlers.h"
-#include "command/auth.h"
+#include "command/access/auth.h"
 #include "command/cluster_call.h"
 #include "command/sentinel.h"
 #include "command/session_state.h"

@@ -10,10 +10,10 @@
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_tls.h"
 #include "command/admin.h"
+#include "command/atomic/eval.h"
 #include "command/cluster_call.h"
-#include "command/eval.h"
 #include "command/front_state.h"
-#include "command/pubsub.h"
+#include "command/pubsub/pubsub.h"
 #include "route/reach.h"
 #include "route/recent.h"
 

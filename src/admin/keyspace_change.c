@@ -6,7 +6,7 @@
 #include "call/db_number.h"
 #include "call/handlers.h"
 #include "command/admit.h"
-#include "command/watch.h"
+#include "command/atomic/watch.h"
 #include "machine/machine_history.h"
 
 #define IDS_TEXT "ERR the ids of keyspaces are used up: restore a backup into a new node"

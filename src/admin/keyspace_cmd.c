@@ -9,8 +9,8 @@
 #include "admin/keyspace_args.h"
 #include "call/db_number.h"
 #include "call/handlers.h"
+#include "command/access/permit.h"
 #include "command/admit.h"
-#include "command/permit.h"
 
 static void use(struct call *c, unsigned db, uint32_t born)
 {

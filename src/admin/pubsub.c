@@ -1,5 +1,5 @@
 /* SUBSCRIBE, PUBLISH and their relatives, in the form that Redis 7.0 gives their replies. */
-#include "command/pubsub.h"
+#include "command/pubsub/pubsub.h"
 #include "base/glob.h"
 #include "base/mem.h"
 #include "call/handlers.h"

@@ -17,10 +17,10 @@
 #include "call/handlers.h"
 #include "call/refusal.h"
 #include "command/admin.h"
-#include "command/eval.h"
+#include "command/atomic/eval.h"
 #include "command/front_state.h"
 #include "command/pending.h"
-#include "command/scan_cursors.h"
+#include "command/scan/scan_cursors.h"
 #include "command/session_state.h"
 #include "types/head.h"
 

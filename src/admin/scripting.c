@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "call/handlers.h"
 #include "command/admin.h"
-#include "command/eval.h"
+#include "command/atomic/eval.h"
 #include "command/front_state.h"
 #include "command/relay_ops.h"
 

@@ -6,9 +6,9 @@
 #include "call/db_number.h"
 #include "call/handlers.h"
 #include "cluster/cluster_numbers.h"
+#include "command/atomic/watch.h"
 #include "command/cluster_call.h"
 #include "command/pending.h"
-#include "command/watch.h"
 
 #define DEBUG_SLEEP_S_MAX 3600
 

@@ -3,7 +3,7 @@
 #include "call/handlers.h"
 #include "command/admin.h"
 #include "command/front_state.h"
-#include "command/slowlog.h"
+#include "command/stats/slowlog.h"
 
 #define GET_COUNT_DEFAULT 10
 

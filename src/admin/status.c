@@ -11,11 +11,11 @@
 #include "cluster/cluster_builds.h"
 #include "cluster/cluster_tls.h"
 #include "cluster/cluster_tolerance.h"
+#include "command/access/permit.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"
 #include "command/front_state.h"
-#include "command/history_upkeep.h"
-#include "command/permit.h"
+#include "command/upkeep/history_upkeep.h"
 
 typedef unsigned long long ull;
 

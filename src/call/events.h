@@ -1,5 +1,6 @@
 /* Keyspace events, and the buffer in which a command's events wait until it has committed.
- * command/notices.h sends them, and adds other kinds of items to the buffer. An event is stored as
+ * command/pubsub/notices.h sends them, and adds other kinds of items to the buffer. An event is
+ * stored as
  *
  *   u8 NOTICES_KIND_EVENT + its number | u32 keyspace | u32 length | key */
 #pragma once

@@ -9,9 +9,9 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "call/handlers.h"
+#include "command/atomic/multi.h"
 #include "command/dispatch.h"
 #include "command/inner.h"
-#include "command/multi.h"
 #include "command/token.h"
 #include "machine/requests.h"
 

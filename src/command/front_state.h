@@ -4,11 +4,11 @@
 
 #include "base/list.h"
 #include "call/host.h"
-#include "command/denials.h"
-#include "command/errors.h"
+#include "command/access/denials.h"
 #include "command/front.h"
-#include "command/notices.h"
-#include "command/timing.h"
+#include "command/pubsub/notices.h"
+#include "command/stats/errors.h"
+#include "command/stats/timing.h"
 #include "node/config.h"
 #include "ring/slot.h"
 

@@ -1,6 +1,6 @@
 #include "command/gather.h"
 
-#include "command/blocking.h"
+#include "command/blocking/blocking.h"
 #include "command/dispatch.h"
 
 void gather_begin(struct gather *g, const struct gather_ops *ops, struct session *s)

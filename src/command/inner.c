@@ -7,11 +7,11 @@
 #include "base/hash.h"
 #include "call/handlers.h"
 #include "cluster/cluster_numbers.h"
-#include "command/audit.h"
-#include "command/blocking.h"
+#include "command/access/audit.h"
+#include "command/access/permit.h"
+#include "command/atomic/multi.h"
+#include "command/blocking/blocking.h"
 #include "command/dispatch.h"
-#include "command/multi.h"
-#include "command/permit.h"
 #include "machine/machine.h"
 
 #define ID_BYTES 32 /* hexadecimal: when it was begun, and chance */

@@ -1,7 +1,7 @@
 /* Commands that end later; see pending.c. */
 #pragma once
 
-#include "command/blocking.h"
+#include "command/blocking/blocking.h"
 #include "command/session_state.h"
 
 struct call_pending {

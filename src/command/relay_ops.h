@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 #include "call/call.h"
-#include "command/channels.h"
+#include "command/pubsub/channels.h"
 
 struct changes_round;
 struct cluster_keyspace;

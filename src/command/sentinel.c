@@ -7,7 +7,7 @@
 #include "base/logger.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_serving.h"
-#include "command/pubsub.h"
+#include "command/pubsub/pubsub.h"
 #include "command/session_state.h"
 
 #define NAME_SEPARATORS " ,"

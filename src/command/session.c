@@ -9,16 +9,16 @@
 #include "call/db_number.h"
 #include "cluster/cluster_numbers.h"
 #include "command/abandoned.h"
-#include "command/blocking.h"
+#include "command/access/permit.h"
+#include "command/atomic/multi.h"
+#include "command/blocking/blocking.h"
 #include "command/dispatch.h"
 #include "command/fetch.h"
 #include "command/gather.h"
-#include "command/monitor.h"
-#include "command/multi.h"
 #include "command/pending.h"
-#include "command/permit.h"
-#include "command/pubsub.h"
+#include "command/pubsub/pubsub.h"
 #include "command/relay_ops.h"
+#include "command/stats/monitor.h"
 
 /* As in Redis, a client that CLIENT PAUSE holds counts as blocked. */
 static bool counts_as_paused(const struct session *s)

@@ -19,8 +19,8 @@
 #include "acl/rights.h"
 #include "base/mem.h"
 #include "cluster/cluster_view.h"
-#include "command/auth.h"
-#include "command/permit.h"
+#include "command/access/auth.h"
+#include "command/access/permit.h"
 #include "command/unconfirmed.h"
 #include "grpc/private.h"
 

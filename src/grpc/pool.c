@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "base/status.h"
-#include "command/permit.h"
+#include "command/access/permit.h"
 
 #define BATCH_BYTES_MAX (4u << 20)
 #define IDLE_S          10 /* then a session is freed */

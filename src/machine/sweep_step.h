@@ -1,5 +1,5 @@
-/* The writes of the sweep (command/sweep.h). A standalone node carries a step out at once. In a
- * cluster it is the operation MACHINE_SWEEP, whose head names no database:
+/* The writes of the sweep (command/upkeep/sweep.h). A standalone node carries a step out at once.
+ * In a cluster it is the operation MACHINE_SWEEP, whose head names no database:
  *
  *   u8 enum sweep_kind | u32 incarnation | object id (16 bytes) | u32 length | argument
  *

@@ -1,5 +1,5 @@
-/* Which events of keys are told to subscribers (command/notices.h): the letters of the setting
- * notify-keyspace-events, as Redis 7.0 has them. */
+/* Which events of keys are told to subscribers (command/pubsub/notices.h): the letters of the
+ * setting notify-keyspace-events, as Redis 7.0 has them. */
 #pragma once
 
 #include <stdbool.h>

@@ -100,8 +100,8 @@ struct node_part {
     uint64_t scrub_wrong;    /* replicas that it found to differ, */
     uint64_t scrub_node;     /* the last of them there; 0: no majority says who is right */
     uint64_t scrub_here;     /* enum node_scrub_here: who ended it tells the others */
-    /* Of its shard alone (command/history_upkeep.c): no `expired` event is due before that time, as
-     * found in that term of the group. */
+    /* Of its shard alone (command/upkeep/history_upkeep.c): no `expired` event is due before that
+     * time, as found in that term of the group. */
     uint64_t due_ms, due_term;
 };
 

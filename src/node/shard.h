@@ -74,7 +74,7 @@ struct shard {
     /* What the views up to here call dropped is of no use to this shard any more, not after a start
      * either (route/retire.h). Atomic. */
     uint64_t retired_epoch;
-    struct notices *notices;        /* events of keys (command/notices.h); NULL: nobody wants any */
+    struct notices *notices; /* events of keys (command/pubsub/notices.h); NULL: nobody wants any */
     struct shard_watcher *watchers; /* NULL: nobody */
     struct shard_notes *notes;      /* NULL: there were none yet */
 

@@ -1,6 +1,6 @@
 #include "relay/changes_leaders.h"
 
-#include "command/changes_round.h"
+#include "command/scan/changes_round.h"
 #include "relay/route_layer.h"
 #include "route/reach.h"
 

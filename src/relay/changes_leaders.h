@@ -1,4 +1,5 @@
-/* A round of CHANGES in a cluster (command/changes_round.h): a read at each partition's leader. */
+/* A round of CHANGES in a cluster (command/scan/changes_round.h): a read at each partition's
+ * leader. */
 #pragma once
 
 struct changes_round;

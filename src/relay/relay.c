@@ -12,10 +12,10 @@
 
 #include "base/mem.h"
 #include "call/db_number.h"
+#include "command/atomic/eval.h"
+#include "command/atomic/multi.h"
 #include "command/cluster_call.h"
 #include "command/dispatch.h"
-#include "command/eval.h"
-#include "command/multi.h"
 #include "command/token.h"
 #include "command/unconfirmed.h"
 #include "group/groups.h"

@@ -1,7 +1,7 @@
 /* Which commands on collections go to the lane of their partition (lane.h), seen from their
  * client's node. Reads do not: the leader runs them on its rows. relay_script.c has the scripts. */
 #include "base/planted.h"
-#include "command/multi.h"
+#include "command/atomic/multi.h"
 #include "relay/relay_private.h"
 #include "route/types_switch.h"
 #include "types/dump.h"

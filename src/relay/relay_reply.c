@@ -8,8 +8,8 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "base/planted.h"
-#include "command/multi.h"
-#include "command/watch.h"
+#include "command/atomic/multi.h"
+#include "command/atomic/watch.h"
 #include "relay/relay_private.h"
 #include "route/route_target.h"
 

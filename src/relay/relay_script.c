@@ -6,9 +6,9 @@
  * the lane keeps their order; all others wait for it, and it waits for them. */
 #include "acl/user.h"
 #include "base/mem.h"
-#include "command/audit.h"
+#include "command/access/audit.h"
+#include "command/atomic/eval.h"
 #include "command/dispatch.h"
-#include "command/eval.h"
 #include "relay/relay_private.h"
 #include "route/lane_request.h"
 #include "route/script_nodes.h"

@@ -3,10 +3,10 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
+#include "command/atomic/eval.h"
+#include "command/atomic/multi.h"
+#include "command/atomic/watch.h"
 #include "command/dispatch.h"
-#include "command/eval.h"
-#include "command/multi.h"
-#include "command/watch.h"
 #include "relay/flush.h"
 #include "relay/relay_private.h"
 

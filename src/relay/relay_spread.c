@@ -4,7 +4,7 @@
  * lane (lane_txn.h), where many share one. So do its connection's next ones, for CONTENDED_US.
  * The same holds for scripts that a connection pipelines: each would wait for the one before it.
  * Those with a number or an audit, of several databases, or without a declared key stay here. */
-#include "command/multi.h"
+#include "command/atomic/multi.h"
 #include "relay/relay_private.h"
 #include "ring/slot.h"
 #include "route/lane_request.h"

@@ -1,6 +1,6 @@
 /* What commands took that went to the leaders of their partitions: the time until their replies
  * were here. Each of those that were sent together counts for all of it, as it was waited for. */
-#include "command/timing.h"
+#include "command/stats/timing.h"
 #include "machine/machine_item.h"
 #include "relay/relay_private.h"
 

@@ -1,6 +1,6 @@
 /* Scans and counts over the shards of this node; see scatter_shards.c. */
 #pragma once
 
-#include "command/scatter.h"
+#include "command/scan/scatter.h"
 
 extern const struct scatter_ops scatter_shards;

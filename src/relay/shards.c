@@ -27,7 +27,7 @@
 #include "command/dispatch_shards.h"
 #include "command/fetch.h"
 #include "command/gather.h"
-#include "command/pubsub.h"
+#include "command/pubsub/pubsub.h"
 #include "command/relay_ops.h"
 #include "relay/scatter_shards.h"
 #include "relay/wait_shards.h"

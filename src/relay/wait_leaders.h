@@ -6,6 +6,6 @@
  * its client: a cancelled wait is not withdrawn from another shard. */
 #pragma once
 
-#include "command/blocking.h"
+#include "command/blocking/blocking.h"
 
 extern const struct wait_transport wait_leaders;

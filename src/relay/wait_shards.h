@@ -2,6 +2,6 @@
  * stays there until a key has news or the client cancels it. */
 #pragma once
 
-#include "command/blocking.h"
+#include "command/blocking/blocking.h"
 
 extern const struct wait_transport wait_shards;

@@ -9,7 +9,7 @@
  * not be refused time and again because of keys that nobody watches. AT LOCAL does not count: what
  * it shows may be from before the WATCH. */
 #include "base/number.h"
-#include "command/watch.h"
+#include "command/atomic/watch.h"
 #include "machine/machine_item.h"
 #include "relay/relay_private.h"
 #include "route/txn_overlay.h"

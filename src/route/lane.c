@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/sm.h"
-#include "command/eval.h"
+#include "command/atomic/eval.h"
 #include "node/timing.h"
 #include "route/lane_batch.h"
 #include "route/lane_txn.h"

@@ -5,8 +5,8 @@
 
 #include "base/planted.h"
 #include "call/call_collection.h"
-#include "command/eval.h"
-#include "command/overlay_rows.h"
+#include "command/atomic/eval.h"
+#include "command/atomic/overlay_rows.h"
 #include "machine/machine_history.h"
 #include "machine/machine_writes.h"
 #include "machine/requests.h"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "command/blocking_numbers.h"
+#include "command/blocking/blocking_numbers.h"
 #include "route/lane_request.h"
 #include "route/reach.h"
 #include "route/serve.h"

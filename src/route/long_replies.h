@@ -2,8 +2,8 @@
  * (machine/requests.h). The leader's shard keeps them in memory, so that a try which is repeated
  * after a broken link gets its elements.
  *
- * A session has one try at a time (command/blocking_numbers.h), so only its latest long reply is
- * kept, for cluster-timeout. Beyond LONG_REPLIES_BYTES_MAX the oldest ones are dropped.
+ * A session has one try at a time (command/blocking/blocking_numbers.h), so only its latest long
+ * reply is kept, for cluster-timeout. Beyond LONG_REPLIES_BYTES_MAX the oldest ones are dropped.
  *
  * The partition alone decides whether a try is a repeat. A kept reply only replaces its REPLYGONE.
  * Not guaranteed: another leader has none of these replies. */

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "command/pubsub.h"
+#include "command/pubsub/pubsub.h"
 #include "route/pubsub_nodes.h"
 #include "route/reach.h"
 

@@ -1,6 +1,6 @@
 #include "route/pubsub_idle.h"
 
-#include "command/pubsub.h"
+#include "command/pubsub/pubsub.h"
 #include "group/groups.h"
 #include "route/pubsub_nodes.h"
 #include "route/reach.h"

@@ -2,7 +2,7 @@
 
 #include "base/codec.h"
 #include "cluster/cluster_state.h"
-#include "command/pubsub.h"
+#include "command/pubsub/pubsub.h"
 #include "group/groups.h"
 #include "ring/map.h"
 #include "route/pubsub_backlog.h"

@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "command/pending.h"
-#include "command/pubsub.h"
+#include "command/pubsub/pubsub.h"
 #include "group/groups.h"
 #include "node/timing.h"
 #include "route/reach.h"

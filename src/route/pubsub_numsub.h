@@ -10,7 +10,7 @@
 
 #include <stdint.h>
 
-#include "command/channels.h"
+#include "command/pubsub/channels.h"
 
 #define NUMSUB_WAIT_US       1000000
 #define NUMSUB_FORMAT_ASK    2

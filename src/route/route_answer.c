@@ -1,7 +1,7 @@
 /* What becomes of a request that was sent: its answer ends it or has it sent again, and without an
  * answer it times out. route.c has the rules. */
 #include "base/planted.h"
-#include "command/blocking_numbers.h"
+#include "command/blocking/blocking_numbers.h"
 #include "command/front_state.h"
 #include "route/push_order.h"
 #include "route/reach.h"

@@ -5,7 +5,7 @@
 
 #include "base/planted.h"
 #include "call/limits.h"
-#include "command/eval.h"
+#include "command/atomic/eval.h"
 #include "command/front_state.h"
 
 #define UNCOUNTED_US             10000

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "command/eval.h"
+#include "command/atomic/eval.h"
 #include "command/pending.h"
 #include "group/groups.h"
 #include "node/timing.h"

@@ -4,7 +4,7 @@
 
 #include "base/planted.h"
 #include "command/admit.h"
-#include "command/eval.h"
+#include "command/atomic/eval.h"
 #include "command/fetch.h"
 #include "group/groups.h"
 #include "machine/machine_bytes.h"

@@ -1,5 +1,5 @@
 /* MACHINE_WAIT at the leader. The item begins as any read does. Then it sleeps among the shard's
- * waits (command/waits.h) until a key has news or its time is over.
+ * waits (command/blocking/waits.h) until a key has news or its time is over.
  *
  * Its batch rests in reach.sleeping_batches meanwhile, which only the slow tick visits. So waits
  * cost other requests nothing. A wait replaces the same client's earlier one for the partition,

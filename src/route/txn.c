@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "command/admit.h"
-#include "command/eval.h"
+#include "command/atomic/eval.h"
 #include "command/front_state.h"
 #include "group/groups.h"
 #include "machine/machine_item.h"

@@ -9,8 +9,8 @@
 #include "call/db_number.h"
 #include "call/handlers.h"
 #include "command/admit.h"
-#include "command/eval.h"
-#include "command/overlay_rows.h"
+#include "command/atomic/eval.h"
+#include "command/atomic/overlay_rows.h"
 #include "machine/machine_item.h"
 #include "types/head.h"
 

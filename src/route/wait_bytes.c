@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 #include "call/history.h"
-#include "command/blocking.h"
+#include "command/blocking/blocking.h"
 #include "machine/machine_item.h"
 
 void wait_bytes_write(struct buffer *out, const struct machine_spaces *spaces, unsigned db,

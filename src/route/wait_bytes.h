@@ -1,4 +1,5 @@
-/* A wait (command/waits.h) as a request to its partition's leader. It is a read, and no entry.
+/* A wait (command/blocking/waits.h) as a request to its partition's leader. It is a read, and no
+ * entry.
  *
  *   head of MACHINE_WAIT, with one database (machine/machine.h)
  *   | a condition for each row: u8 db | u64 after.ms | u64 after.seq | u32 length | key
@@ -7,7 +8,7 @@
  * The result has a u8 enum wait_news for each row. */
 #pragma once
 
-#include "command/waits.h"
+#include "command/blocking/waits.h"
 #include "machine/machine.h"
 
 #define WAIT_LEADERS_US 2000000 /* the longest that a leader keeps a wait */

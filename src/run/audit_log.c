@@ -10,7 +10,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "command/audit.h"
+#include "command/access/audit.h"
 #include "host/log_writer.h"
 
 #define AUDIT_FILE_MODE 0600

@@ -14,7 +14,7 @@
 #include "base/check.h"
 #include "base/logger.h"
 #include "base/mem.h"
-#include "command/auth.h"
+#include "command/access/auth.h"
 #include "command/front.h"
 #include "command/session.h"
 #include "net/loop.h"

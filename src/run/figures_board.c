@@ -11,7 +11,7 @@
 #include "cluster/cluster_events.h"
 #include "cluster/cluster_usage.h"
 #include "command/front_state.h"
-#include "command/history_upkeep.h"
+#include "command/upkeep/history_upkeep.h"
 #include "host/disk_posix.h"
 #include "host/disk_used.h"
 #include "net/os.h"

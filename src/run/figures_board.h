@@ -8,7 +8,7 @@
 
 #include "admin/figures.h"
 #include "base/histogram.h"
-#include "command/errors.h"
+#include "command/stats/errors.h"
 #include "run/group_figures.h"
 
 struct server;

@@ -7,7 +7,7 @@
 #include "base/base64.h"
 #include "base/logger.h"
 #include "base/mem.h"
-#include "command/auth.h"
+#include "command/access/auth.h"
 #include "host/login_pause.h"
 #include "net/os.h"
 #include "run/server_private.h"

@@ -17,7 +17,7 @@
 #include "call/handlers.h"
 #include "command/abandoned.h"
 #include "command/front.h"
-#include "command/sweep.h"
+#include "command/upkeep/sweep.h"
 #include "host/clock_kept.h"
 #include "host/log_file.h"
 #include "host/machine.h"

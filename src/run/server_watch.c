@@ -18,7 +18,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "command/abandoned.h"
-#include "command/auth.h"
+#include "command/access/auth.h"
 #include "host/disk_watch.h"
 #include "net/os.h"
 #include "net/thread.h"

@@ -1,7 +1,7 @@
 /* Eviction from a table that has no tier below it: what is evicted is gone.
  *
  * Rows of tree nodes and of Torc's own keyspaces are never evicted. A collection goes with its
- * head, and the sweep deletes its nodes (command/sweep.h).
+ * head, and the sweep deletes its nodes (command/upkeep/sweep.h).
  *
  * Reads and puts do no work for eviction beyond the count of uses that each row has anyway. */
 #pragma once

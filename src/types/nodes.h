@@ -10,7 +10,8 @@
  *           | [u64 nodes | u64 entries | u64 bytes | u64 written_ms, if it is open]
  *           | the key whose head has, had or will have this object
  *
- * That row is written before or with the first node, and deleted after the last (command/sweep.h).
+ * That row is written before or with the first node, and deleted after the last
+ * (command/upkeep/sweep.h).
  *
  * Changes stay in memory here until nodes_save(). So a command does all its reads before its first
  * write, and puts a node once however often it changes it. While the head is inline, its leaves

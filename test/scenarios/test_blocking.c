@@ -1,5 +1,5 @@
-/* Blocking commands (command/blocking.h) and the order of pushes (route/push_order.h) in a cluster.
- * A story returns what went wrong, so that test_planted can see it fail. */
+/* Blocking commands (command/blocking/blocking.h) and the order of pushes (route/push_order.h) in a
+ * cluster. A story returns what went wrong, so that test_planted can see it fail. */
 #include "base/planted.h"
 #include "command/front_state.h"
 #include "command/session_state.h"

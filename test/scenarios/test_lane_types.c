@@ -1,7 +1,7 @@
 /* Collections in one partition of a cluster: the lane (route/lane.h), MACHINE_ROWS
  * (machine/machine_writes.h), and reads. */
 #include "base/planted.h"
-#include "command/eval.h"
+#include "command/atomic/eval.h"
 #include "lane_rig.h"
 #include "machine/machine_writes.h"
 #include "support/skip.h"

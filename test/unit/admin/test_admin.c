@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "command/front_state.h"
-#include "command/scan_cursors.h"
+#include "command/scan/scan_cursors.h"
 #include "handlers/fake_fixture.h"
 
 static void store_numbered(unsigned count)

@@ -9,7 +9,7 @@
 
 #include "base/glob.h"
 #include "base/prng.h"
-#include "command/channels.h"
+#include "command/pubsub/channels.h"
 
 #define SUBSCRIBERS 8
 #define NAMES       400

@@ -1,4 +1,4 @@
-#include "command/scan_cursors.h"
+#include "command/scan/scan_cursors.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

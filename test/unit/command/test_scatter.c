@@ -1,5 +1,5 @@
 /* The merge of scans, their rounds and limits, over a transport that answers from sorted lists. */
-#include "command/scatter.h"
+#include "command/scan/scatter.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-#include "command/slowlog.h"
+#include "command/stats/slowlog.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -4,7 +4,7 @@
 #include "command/dispatch.h"
 #include "command/gather.h"
 #include "command/relay_ops.h"
-#include "command/scatter.h"
+#include "command/scan/scatter.h"
 #include "handlers/fake_cluster.h"
 #include "route/reach.h"
 

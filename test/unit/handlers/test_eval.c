@@ -2,7 +2,7 @@
  * limits. What they answer otherwise is compared with Redis by test/diff/scripts.txt. */
 #include <stdio.h>
 
-#include "command/eval.h"
+#include "command/atomic/eval.h"
 #include "command/session_state.h"
 #include "handlers/fake_fixture.h"
 

@@ -1,6 +1,6 @@
 /* MONITOR: order across shards, secrets, rights and limits. The suite `tools` compares its lines
  * with those of Redis. */
-#include "command/monitor.h"
+#include "command/stats/monitor.h"
 #include "handlers/fake_fixture.h"
 
 static struct fake_client *monitor;

@@ -1,6 +1,6 @@
 #include <stdio.h>
 
-#include "command/pubsub.h"
+#include "command/pubsub/pubsub.h"
 #include "command/session_state.h"
 #include "handlers/fake_fixture.h"
 

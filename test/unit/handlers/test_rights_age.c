@@ -1,8 +1,8 @@
 /* A node that does not hear what users may do now: how long it goes on by what it knows, and that
  * the audit log has how old that is. */
-#include "command/audit.h"
+#include "command/access/audit.h"
+#include "command/access/permit.h"
 #include "command/front_state.h"
-#include "command/permit.h"
 #include "handlers/fake_expect.h"
 
 #define SECOND_US 1000000

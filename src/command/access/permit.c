@@ -1,0 +1,301 @@
+#include "command/access/permit.h"
+
+#include <stdio.h>
+
+#include "acl/rights.h"
+#include "base/number.h"
+#include "call/db_number.h"
+#include "command/access/audit.h"
+#include "command/pubsub/pubsub.h"
+#include "command/sentinel.h"
+#include "command/unconfirmed.h"
+#include "node/config.h"
+
+/* --- refusals --- */
+
+static void note(struct front *f, const struct session *s, const struct user *u,
+                 enum denial_where where, enum rights rights, const struct command *cmd,
+                 const struct slice *argv, int argc, int arg)
+{
+    bool named = rights == RIGHTS_NO_KEY || rights == RIGHTS_NO_CHANNEL;
+    const struct denial_what what = {
+        .reason = rights == RIGHTS_NO_COMMAND   ? DENIED_COMMAND
+                  : rights == RIGHTS_NO_CHANNEL ? DENIED_CHANNEL
+                                                : DENIED_KEY,
+        .where = where,
+        .user = slice_str(u->name),
+        .object = !named                         ? slice_str(cmd->name)
+                  : command_keys_sure(cmd, argc) ? argv[arg]
+                                                 : slice_str("(redacted)"),
+    };
+    denials_add(f, s, &what);
+}
+
+uint64_t permit_rights_age_s(const struct front *f)
+{
+    return f->rights_since_us == 0 ? 0 : (front_now_us(f) - f->rights_since_us) / 1000000;
+}
+
+/* What a user may do may have been taken back meanwhile. */
+static bool is_stale(const struct front *f, const struct command *cmd, const struct slice *argv,
+                     int argc, char error[PERMIT_TEXT_BYTES])
+{
+    uint64_t age_s = permit_rights_age_s(f), max_s = (uint64_t)f->settings->acl_stale_max;
+    bool local = argc > 1 && slice_is_word(argv[0], "at") && slice_is_word(argv[1], "local");
+    bool over = max_s > 0 && age_s >= max_s;
+    if ((cmd->flags & CMD_NO_AUTH) || !(over || (local && age_s >= PERMIT_LOCAL_S)))
+        return false;
+    snprintf(error, PERMIT_TEXT_BYTES,
+             "CLUSTERDOWN this node has not been able to confirm users' rights for %llu s%s",
+             (unsigned long long)age_s,
+             over ? ", longer than acl-stale-max allows"
+                  : ": AT LOCAL is only for users with all rights");
+    return true;
+}
+
+/* Of SORT. */
+static const char *first_pattern(const struct slice *argv, int argc)
+{
+    int i = 2;
+    while (i < argc && !slice_is_word(argv[i], "by") && !slice_is_word(argv[i], "get"))
+        i++;
+    return i < argc && slice_is_word(argv[i], "by") ? "BY" : "GET";
+}
+
+static bool may_run(const struct user *u, const struct slice *argv, int argc)
+{
+    int arg;
+    return rights_check(u, command_resolve(argv, argc), argv, argc, &arg) == RIGHTS_YES;
+}
+
+/* Whether the user could get into that keyspace at the client port. */
+static bool may_choose(const struct front *f, const struct user *u, struct slice name)
+{
+    const struct slice use[] = {slice_str("keyspace"), slice_str("use"), name};
+    int db = db_by_name(f->shard, name);
+    if (db == 0 || may_run(u, use, ARRAY_SIZE(use)))
+        return true;
+    if (db < 0)
+        return false;
+    char text[NUMBER_TEXT_MAX];
+    unsigned number = db_number_shown(f->node, (unsigned)db);
+    const struct slice select[] = {slice_str("select"),
+                                   slice_make(text, number_format_i64(text, number))};
+    return db_by_number(f->shard, number) == db && may_run(u, select, ARRAY_SIZE(select));
+}
+
+bool permit_etcd_port(const struct front *f, const struct user *u, const struct command *cmd,
+                      const struct slice *argv, int argc)
+{
+    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
+    return cmd->group != GROUP_ETCD || rights_by_name(u, cmd, argv, argc) ||
+           may_choose(f, u, slice_str(settings->etcd_keyspace));
+}
+
+bool permit_command(struct session *s, const struct command *cmd, const struct slice *argv,
+                    int argc, char error[PERMIT_TEXT_BYTES])
+{
+    int arg;
+    if (s->authenticated && s->user->unrestricted)
+        return true;
+    if (unlikely(s->front->rights_since_us != 0) && is_stale(s->front, cmd, argv, argc, error))
+        return false;
+    enum rights rights = rights_check(s->user, cmd, argv, argc, &arg);
+    if (unlikely(s->of_etcd_port) && rights == RIGHTS_YES &&
+        !permit_etcd_port(s->front, s->user, cmd, argv, argc))
+        rights = RIGHTS_NO_COMMAND;
+    switch (rights) {
+    case RIGHTS_YES:
+        return true;
+    case RIGHTS_NO_COMMAND:
+        snprintf(error, PERMIT_TEXT_BYTES,
+                 "NOPERM this user has no permissions to run the '%s' command", cmd->name);
+        break;
+    case RIGHTS_NO_KEY:
+    case RIGHTS_NO_CHANNEL:
+        snprintf(error, PERMIT_TEXT_BYTES,
+                 "NOPERM this user has no permissions to access one of the %s used as arguments",
+                 rights == RIGHTS_NO_KEY ? "keys" : "channels");
+        break;
+    case RIGHTS_NO_WHOLE:
+        if (command_asks_for_keys(cmd, argv, argc)) {
+            snprintf(error, PERMIT_TEXT_BYTES,
+                     "ERR %s option of SORT denied due to insufficient ACL permissions.",
+                     first_pattern(argv, argc));
+            break;
+        }
+        snprintf(error, PERMIT_TEXT_BYTES,
+                 "NOPERM '%s' reaches keys that this user has no permissions to access: it needs "
+                 "~*, or %s",
+                 cmd->name,
+                 cmd->does == DO_monitor
+                     ? "%R~*"
+                     : "has to stay within one pattern, as SCAN 0 MATCH app:* does in ~app:*");
+        break;
+    }
+    note(s->front, s, s->user, s->multi != NULL ? DENIED_IN_MULTI : DENIED_PLAINLY, rights, cmd,
+         argv, argc, arg);
+    audit_denied(s, cmd, argv, argc);
+    return false;
+}
+
+void permit_note_refused(struct session *s, const struct command *cmd, const struct slice *argv,
+                         int argc)
+{
+    note(s->front, s, s->user, s->multi != NULL ? DENIED_IN_MULTI : DENIED_PLAINLY,
+         RIGHTS_NO_COMMAND, cmd, argv, argc, 0);
+    audit_denied(s, cmd, argv, argc);
+}
+
+const char *permit_called(const struct call *outer, struct audit_calls *calls,
+                          const struct command *cmd, const struct slice *argv, int argc)
+{
+    int arg;
+    if (likely(outer->caller == NULL))
+        return NULL;
+    const struct user *u = outer->caller->user;
+    enum rights rights = rights_check(u, cmd, argv, argc, &arg);
+    audit_called(outer, calls, cmd, argv, argc, rights == RIGHTS_YES);
+    if (rights == RIGHTS_YES)
+        return NULL;
+    note(outer->front, outer->session, u, DENIED_IN_SCRIPT, rights, cmd, argv, argc, arg);
+    return rights == RIGHTS_NO_COMMAND
+               ? "ERR The user executing the script can't run this command or subcommand"
+           : rights == RIGHTS_NO_CHANNEL
+               ? "ERR The user executing the script can't publish to the channel mentioned in the "
+                 "command"
+               : "ERR The user executing the script can't access at least one of the keys "
+                 "mentioned "
+                 "in the command arguments";
+}
+
+/* --- who a connection is --- */
+
+static bool is_open(const struct front *f, const struct user *u)
+{
+    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
+    return u->on && u->no_password && settings->password[0] == '\0';
+}
+
+bool permit_is_open(const struct front *f)
+{
+    return is_open(f, f->users->preset);
+}
+
+static void be(struct session *s, const struct user *u, bool authenticated)
+{
+    s->user = u;
+    s->caller = (struct caller){.user = u, .peer = s->peer};
+    s->authenticated = authenticated;
+    s->internal = false;
+    s->unrestricted = authenticated && u->unrestricted && !(s->front->audits & AUDIT_COMMANDS);
+}
+
+void permit_begin(struct session *s, bool authenticated)
+{
+    be(s, s->front->users->preset, authenticated || permit_is_open(s->front));
+    s->resp.limits.unauthenticated = !s->authenticated;
+    s->provisional_login = unconfirmed_trust(s->front) != CLUSTER_CONFIRMED;
+}
+
+void permit_login(struct session *s, const struct user *u)
+{
+    be(s, u, true);
+    s->resp.limits.unauthenticated = false;
+    s->provisional_login = unconfirmed_trust(s->front) != CLUSTER_CONFIRMED;
+    s->certificate_refused = false;
+}
+
+void permit_internal(struct session *s, const struct user *u)
+{
+    permit_login(s, u);
+    s->internal = s->unrestricted = true;
+}
+
+/* --- the users of a shard --- */
+
+static bool subscriptions_allowed(const struct session *s)
+{
+    if (!s->subscribed || s->unrestricted)
+        return true;
+    for (unsigned kind = 0; kind < TOPIC_KINDS; kind++) {
+        list_foreach (node, &s->pubsub->subscriber.subscriptions[kind]) {
+            const struct subscription *sub = list_entry(node, struct subscription, subscriber_link);
+            if (!rights_channel(s->user, sub->topic->pattern.text, kind == TOPIC_PATTERN) &&
+                !sentinel_guest_hears(s, sub->topic->pattern.text))
+                return false;
+        }
+    }
+    return true;
+}
+
+static bool monitor_allowed(const struct session *s)
+{
+    struct slice name = slice_str("monitor");
+    int arg;
+    return !s->monitors || rights_check(s->user, command_find(name), &name, 1, &arg) == RIGHTS_YES;
+}
+
+static void follow(struct session *s, const struct users *users, struct session *self)
+{
+    const struct user *rescuer = s->front->rescuer;
+    if (s->internal)
+        return;
+    const struct user *u =
+        s->user == rescuer ? rescuer : users_find(users, slice_str(s->user->name));
+    bool stays = u != NULL;
+    be(s, stays ? u : s->front->nobody, s->authenticated);
+    if (stays && subscriptions_allowed(s) && monitor_allowed(s))
+        return;
+    if (s == self)
+        s->closing = true; /* after its reply */
+    else
+        session_kill(s);
+}
+
+/* What other threads are told. */
+static void tell_node(const struct front *f, struct users *users)
+{
+    const struct user *u = users->preset;
+    __atomic_store_n(&f->node->door, !u->on || !u->no_password, __ATOMIC_RELAXED);
+    __atomic_store_n(&f->node->users_told, !users_untouched(users), __ATOMIC_RELAXED);
+    if (f->shard->id == 0 && f->node->hooks.users_changed != NULL)
+        f->node->hooks.users_changed(f->node->hooks.ctx, users);
+}
+
+void permit_follow(struct front *f, struct users *users, struct session *self)
+{
+    struct users *before = f->users;
+    f->users = users_ref(users);
+    list_foreach (node, &f->sessions)
+        follow(list_entry(node, struct session, link), users, self);
+    tell_node(f, users);
+    users_unref(before);
+}
+
+struct user *permit_almighty(const char *name)
+{
+    struct slice rules[] = {slice_str("on"), slice_str("~*"), slice_str("&*"), slice_str("+@all")};
+    struct user *u = user_create(slice_str(name));
+    char error[USER_ERROR_BYTES];
+    CHECK(user_set(u, rules, ARRAY_SIZE(rules), error) == 0);
+    return u;
+}
+
+void permit_front_init(struct front *f)
+{
+    denials_init(&f->denials);
+    audit_front_init(f);
+    f->nobody = user_create(slice_str("(deleted)"));
+    f->rescuer = permit_almighty("(emergency)");
+    f->users = users_ref(f->group->users);
+    tell_node(f, f->users);
+}
+
+void permit_front_free(struct front *f)
+{
+    denials_clear(&f->denials);
+    user_unref(f->nobody);
+    user_unref(f->rescuer);
+    users_unref(f->users);
+}

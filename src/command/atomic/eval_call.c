@@ -1,0 +1,360 @@
+/* What a script calls: the commands, PUBLISH and the log, as callbacks of the interpreter. */
+#include "acl/rights.h"
+#include "base/logger.h"
+#include "base/planted.h"
+#include "call/db_number.h"
+#include "catalog/missing.h"
+#include "command/access/permit.h"
+#include "command/admit.h"
+#include "command/atomic/eval_private.h"
+#include "command/dispatch.h"
+#include "command/pubsub/pubsub.h"
+
+/* A run goes on for so long once a row was missing, only to learn which others it will ask for. */
+#define LEARN_NS    1000000
+#define NOT_ALLOWED "ERR This Redis command is not allowed from script"
+
+static uint64_t now_ns(void *context)
+{
+    const struct eval_run *run = context;
+    return front_now_us(run->eval->front) * 1000;
+}
+
+static uint64_t ran_ns(void *context)
+{
+    const struct eval_run *run = context;
+    struct env *env = run->eval->front->shard->env;
+    return env->ops->ran_us != NULL ? env->ops->ran_us(env) * 1000 : now_ns(context);
+}
+
+static struct slice error_reply(struct eval *e, const char *text)
+{
+    buffer_clear(&e->contiguous);
+    buffer_printf(&e->contiguous, "-%s\r\n", text);
+    return buffer_slice(&e->contiguous);
+}
+
+/* Replaces what the command has replied. Returns true, as eval_call_command() does then. */
+static bool refuse(struct eval_run *run, enum refusal_kind kind, const char *text)
+{
+    eval_called_clear(run->eval);
+    reply_write_error(&run->eval->called, slice_str(text));
+    overlay_rows_refuse(run->rows, kind, slice_str(text));
+    return true;
+}
+
+static struct slice called_bytes(struct eval *e)
+{
+    struct iovec iov[2];
+    int pieces = reply_iovec(&e->called, e->called.written, iov, 2);
+    if (pieces == 1)
+        return slice_make(iov[0].iov_base, iov[0].iov_len);
+    buffer_clear(&e->contiguous);
+    while (reply_iovec(&e->called, e->called.written, iov, 1) > 0) {
+        buffer_append(&e->contiguous, iov[0].iov_base, iov[0].iov_len);
+        reply_sent(&e->called, iov[0].iov_len);
+    }
+    return buffer_slice(&e->contiguous);
+}
+
+void eval_called_clear(struct eval *e)
+{
+    struct iovec iov;
+    while (reply_iovec(&e->called, e->called.written, &iov, 1) > 0)
+        reply_sent(&e->called, iov.iov_len);
+    e->called.exceeded = false;
+    if (e->contiguous.cap > SHARD_BATCH_BYTES_MAX)
+        buffer_free(&e->contiguous);
+}
+
+static bool lists_keys(const struct command *cmd)
+{
+    return cmd->does == DO_keys || cmd->does == DO_scan;
+}
+
+/* Why scripts don't call it, though Redis' may. NULL: they do. */
+static const char *not_there(const struct command *cmd, const struct call *outer)
+{
+    bool away = outer->script == NULL; /* in a cluster: no connection is at hand */
+    const uint32_t never = CMD_ASYNC | CMD_KEYSPACES | (away ? CMD_ALL : 0);
+    bool plain = cmd->does == DO_ping || cmd->does == DO_echo || cmd->does == DO_time ||
+                 cmd->does == DO_select || cmd->does == DO_publish || cmd->does == DO_spublish;
+    if (lists_keys(cmd) && (away || outer->in_exec || outer->command->does == DO_exec))
+        return away ? "ERR This command is not available in scripts of a cluster: use SCAN outside"
+                    : "ERR This command is not available in scripts inside MULTI: use SCAN outside";
+    if (lists_keys(cmd))
+        return NULL;
+    if (away && (cmd->flags & CMD_SESSION) && !plain)
+        return "ERR This command is not available in scripts of a cluster";
+    if ((cmd->flags & never) || cmd->group == GROUP_CLUSTER ||
+        ((cmd->flags & CMD_OWN) && cmd->first == 0 && !plain))
+        return "ERR This command is not available in scripts";
+    return NULL;
+}
+
+/* NULL: a script may make the call. *ret_own: it could in Redis. */
+static const char *call_error(const struct eval_run *run, const struct command *cmd,
+                              const struct script_call *call, bool *ret_own)
+{
+    const uint32_t writes = CMD_WRITE | CMD_KEYSPACES | CMD_MAY_REPLICATE;
+    int argc = call->argc;
+    *ret_own = false;
+    if (cmd == NULL) {
+        const struct command *container = command_if_enabled(command_find(call->argv[0]));
+        const struct missing *missing = missing_find(container, call->argv[container != NULL]);
+        *ret_own = missing != NULL && !missing->noscript;
+        return missing != NULL && missing->noscript
+                   ? NOT_ALLOWED
+                   : "ERR Unknown Redis command called from script";
+    }
+    if (cmd->does == DO_none || !command_arity_ok(cmd, argc))
+        return "ERR Wrong number of args calling Redis command from script";
+    if (cmd->flags & CMD_NOSCRIPT)
+        return NOT_ALLOWED;
+    if (run->read_only && (cmd->flags & writes))
+        return "ERR Write commands are not allowed from read-only scripts.";
+    const char *why = not_there(cmd, run->rows->outer);
+    *ret_own = why != NULL;
+    return why;
+}
+
+/* The keys of the command, in e->keys; they are at hand, or will be in the next run. false: they
+ * can't be used, and *ret_why says why. */
+static bool keys_make(struct eval_run *run, struct call *sub, bool *ret_fit, const char **ret_why)
+{
+    struct eval *e = run->eval;
+    struct overlay_rows *rows = run->rows;
+    size_t longest = dispatch_key_bytes_max(e->front, sub->command);
+    bool fit = true;
+    buffer_clear(&e->keys);
+    command_foreach_key (each, sub->command, sub->argv, sub->argc) {
+        int i = each.at;
+        struct call_key k = {.arg = i};
+        fit &= sub->argv[i].len <= longest;
+        *ret_why = rows->below->key(rows, run->db, sub->argv[i], &k.key);
+        if (*ret_why != NULL)
+            return false;
+        rows->below->reach(rows, run->db, &k.key);
+        buffer_append(&e->keys, &k, sizeof(k));
+    }
+    sub->keys = (struct call_key *)(void *)e->keys.data;
+    sub->key_count = (int)(e->keys.len / sizeof(struct call_key));
+    *ret_fit = fit;
+    return true;
+}
+
+/* Whether the node can write at all: asked up to the first addition. As in Redis, that one decides
+ * whether a full memory concerns the script. */
+static const char *write_refusal(struct eval_run *run, struct call *sub)
+{
+    uint64_t bytes = 0, wait_us;
+    for (int i = 1; i < sub->argc; i++)
+        bytes += sub->argv[i].len;
+    const char *why = admit_write_refusal(sub, bytes, true, &wait_us);
+    if (why == NULL && !shard_has_stamps(sub->shard)) /* a script can't wait */
+        why = NOT_EXTENDED_TEXT;
+    run->admitted = why == NULL && reserve_need_of(sub->command) == RESERVE_ADDS;
+    run->rows->needs_memory |= (sub->command->flags & CMD_DENYOOM) != 0;
+    return why;
+}
+
+static void call_select(struct eval_run *run, struct call *sub)
+{
+    int64_t number;
+    if (!call_arg_i64(sub, 1, &number))
+        return;
+    int db = db_by_number(sub->shard, number);
+    if (db < 0) {
+        reply_error(sub, DB_RANGE_TEXT);
+        return;
+    }
+    run->db = (unsigned)db;
+    reply_ok(sub);
+}
+
+bool eval_publish(struct call *c, uint8_t kind, struct slice channel, struct slice message)
+{
+    struct notices *n = &c->front->eval->notices;
+    if (n->bytes.len + message.len > ATOMIC_BYTES_MAX) {
+        call_refuse(c, REFUSAL_SCRIPT_PUBLISH_BYTES, "ERR the script publishes more than %u MiB",
+                    ATOMIC_MEBIBYTES_MAX);
+        return false;
+    }
+    notices_message(n, kind, channel, message);
+    return true;
+}
+
+bool eval_call_command(struct eval_run *run, struct call *sub)
+{
+    struct eval *e = run->eval;
+    const struct command *cmd = sub->command;
+    char text[ADMIT_TEXT_BYTES];
+    const char *why;
+    if (cmd->does == DO_select) {
+        call_select(run, sub);
+        return true;
+    }
+    if ((cmd->flags & CMD_ALL) || lists_keys(cmd)) {
+        overlay_rows_reach_all(run->rows, (cmd->flags & CMD_ALL) != 0);
+        if (run->rows->missed)
+            return false;
+    }
+    if (cmd->first > 0) {
+        bool fit;
+        if (!keys_make(run, sub, &fit, &why))
+            return refuse(run, REFUSAL_UNAVAILABLE, why);
+        if (!admit_lengths_fit(e->front, cmd, sub->argv, sub->argc, fit, text))
+            return refuse(run, REFUSAL_ARGUMENT_BYTES, text);
+        bool asks = (cmd->flags & CMD_WRITE) && !run->admitted;
+        if (asks && (why = write_refusal(run, sub)) != NULL)
+            return refuse(run, REFUSAL_ADMISSION, why);
+    }
+    if (cmd->first > 0 || lists_keys(cmd) || cmd->does == DO_publish || cmd->does == DO_spublish)
+        sub->place = &run->rows->place;
+    cmd->handler(sub);
+    if (unlikely(run->rows->place.odd)) {
+        run->rows->place.odd = false;
+        return refuse(run, REFUSAL_UNAVAILABLE,
+                      "ERR the other database can't be used by this script");
+    }
+    if (e->scratch.cap > SHARD_BATCH_BYTES_MAX)
+        buffer_free(&e->scratch);
+    if (unlikely(sub->status == ST_COLD) && run->rows->missed) /* a node: nothing was replied */
+        return false;
+    if (run->rows->ids != NULL || run->rows->repeats) /* a rehearsal, or a rerun */
+        return true;
+    struct command_stats *stats = &e->front->stats[cmd->id];
+    stats->calls++;
+    stats->failed += sub->errors > 0;
+    return true;
+}
+
+static bool is_null(struct slice reply)
+{
+    return slice_equal(reply, slice_str("$-1\r\n")) || slice_equal(reply, slice_str("_\r\n"));
+}
+
+/* redis.acl_check_cmd() */
+static struct slice right_of(const struct call *outer, const struct command *cmd,
+                             const struct script_call *call)
+{
+    int arg;
+    bool fits = cmd->does != DO_none && command_arity_ok(cmd, call->argc);
+    bool may = outer->caller == NULL || outer->caller->user->unrestricted ||
+               (fits &&
+                rights_check(outer->caller->user, cmd, call->argv, call->argc, &arg) == RIGHTS_YES);
+    return slice_str(may ? ":1\r\n" : ":0\r\n");
+}
+
+static struct slice call_reply(struct eval_run *run, struct call *sub)
+{
+    struct eval *e = run->eval;
+    struct call_place *place = &run->rows->place;
+    uint64_t spent_ns = place->spent_ns;
+    if (monitor_is_on(e->front))
+        monitor_calls_add(&e->monitored, sub);
+    if (sub->command->flags & CMD_NODES) /* it has what is left of the script's time */
+        place->spent_ns = now_ns(run) - run->begin_ns;
+    bool replied = eval_call_command(run, sub);
+    place->spent_ns = spent_ns; /* a script counts its time itself */
+    if (unlikely(e->called.exceeded))
+        refuse(run, REFUSAL_SCRIPT_CALL_BYTES,
+               "ERR the command's reply is longer than a script can take");
+    return replied ? called_bytes(e) : slice_str("$-1\r\n");
+}
+
+/* What on_call() returns after a refusal. */
+static int call_refused(struct eval_run *run, struct slice *ret_reply)
+{
+    struct eval *e = run->eval;
+    struct refusal *refusal = &run->rows->refusal;
+    *ret_reply = error_reply(e, refusal->text);
+    if (refusal->kind != REFUSAL_UNAVAILABLE && !PLANTED(limits_pcall_goes_on))
+        return refusal->kind == REFUSAL_TIME ? ST_TIMEOUT : ST_CLOSED;
+    buffer_clear(&e->unavailable);
+    buffer_printf(&e->unavailable, "%s script: ", refusal->text);
+    refusal->kind = REFUSAL_NONE; /* the script's end decides */
+    return 0;
+}
+
+static int on_call(void *context, const struct script_call *call, struct slice *ret_reply)
+{
+    struct eval_run *run = context;
+    struct eval *e = run->eval;
+    struct call *outer = run->rows->outer;
+    const struct command *cmd = command_if_enabled(command_resolve(call->argv, call->argc));
+    bool own;
+    const char *why = call_error(run, cmd, call, &own);
+    if (call->asks_right) {
+        *ret_reply = cmd == NULL ? error_reply(e, why) : right_of(outer, cmd, call);
+        return 0;
+    }
+    if (why == NULL)
+        why = permit_called(outer, &e->audited, cmd, call->argv, call->argc);
+    eval_called_clear(e);
+    if (overlay_bytes(run->rows->overlay) > ATOMIC_BYTES_MAX)
+        return ST_NOSPACE;
+    struct call sub = {
+        .command = cmd,
+        .argv = call->argv,
+        .argc = call->argc,
+        .db = run->db,
+        .now_ms = run->now_ms,
+        .node = outer->node,
+        .shard = outer->shard,
+        .front = outer->front,
+        .session = outer->session,
+        .script = outer->script,
+        .held = outer->held,
+        .reply = &e->called,
+        .client_id = outer->client_id,
+        .notices = e->notices.classes != 0 ? &e->notices : NULL,
+        .in_exec = true,
+        .in_script = true,
+    };
+    e->called.version = call->resp;
+    if (unlikely(own))
+        refuse(run, REFUSAL_UNAVAILABLE, why);
+    *ret_reply = why == NULL ? call_reply(run, &sub) : error_reply(e, why);
+    if (overlay_rows_refused(run->rows))
+        return call_refused(run, ret_reply);
+    if (run->guesses > 0 && run->rows->missed && is_null(*ret_reply)) {
+        run->guesses--;
+        *ret_reply = slice_str("$1\r\n0\r\n");
+    }
+    if (sub.gate > outer->gate)
+        outer->gate = sub.gate;
+    if (unlikely(run->rows->missed) && !run->hurried) {
+        run->hurried = true;
+        script_hurry(e->script, now_ns(run) + LEARN_NS);
+    }
+    return 0;
+}
+
+/* Held back until the script has ended. */
+static void on_log(void *context, enum script_level level, struct slice text)
+{
+    const struct eval_run *run = context;
+    struct eval *e = run->eval;
+    if (run->rows->repeats || e->log.len + text.len > SHARD_BATCH_BYTES_MAX)
+        return;
+    buffer_append_u8(&e->log, (uint8_t)level);
+    buffer_append_u32(&e->log, (uint32_t)text.len);
+    buffer_append_slice(&e->log, text);
+}
+
+void eval_log_write(struct eval *e)
+{
+    static const enum log_level levels[] = {LOG_DEBUG, LOG_INFO, LOG_NOTICE, LOG_WARNING};
+    for (size_t at = 0; at < e->log.len;) {
+        uint8_t level = e->log.data[at];
+        uint32_t len = bytes_get_u32(e->log.data + at + 1);
+        log_event(levels[level & 3], "script_log", "text=%.*s", (int)len,
+                  (const char *)e->log.data + at + 5);
+        at += 5 + len;
+    }
+    buffer_clear(&e->log);
+}
+
+const struct script_host eval_host = {
+    .now_ns = now_ns, .ran_ns = ran_ns, .call = on_call, .log = on_log};

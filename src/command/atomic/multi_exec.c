@@ -1,0 +1,475 @@
+/* EXEC: finds the keys of the queued commands, and runs them.
+ *
+ * EXEC is one command with the keys of all that are queued: they are all resident, and all their
+ * shards held, before the first is executed; then nothing can fail half way, and what they write is
+ * one log record. A row that is on disk only is never taken for absent.
+ *
+ * Some commands learn only while they run which rows they need, or that they are refused
+ * (refusal.h). With one of these, all commands run once on a write buffer, and each row is put
+ * once. Commands without keys, such as FLUSHDB, can't run there. Then the others are rehearsed on a
+ * write buffer, and all run on the rows afterwards.
+ *
+ * Inside a transaction SELECT, SWAPDB and FLUSHDB change what later keys mean, so the keys are
+ * worked out with a copy of the keyspace map that follows them. A keyspace emptied by the
+ * transaction itself has nothing in the cold tier, so its keys are not fetched. */
+#include <stdio.h>
+
+#include "base/bytes.h"
+#include "base/mem.h"
+#include "base/number.h"
+#include "call/db_number.h"
+#include "call/handlers.h"
+#include "command/admit.h"
+#include "command/atomic/eval.h"
+#include "command/atomic/multi.h"
+#include "command/atomic/multi_private.h"
+#include "command/atomic/overlay_rows.h"
+#include "command/atomic/watch.h"
+#include "command/dispatch.h"
+#include "command/stats/monitor.h"
+#include "store/engine.h"
+
+#define COUNT_ROUNDS_MAX 16 /* how often keys are counted for one EXEC */
+
+static void multi_key_add(struct multi *m, const struct call *c, const struct spaces *at,
+                          unsigned db, struct slice bytes)
+{
+    if (m->key_count == m->key_cap) {
+        m->key_cap = m->key_cap == 0 ? 32 : m->key_cap * 2;
+        m->keys = mem_realloc(m->keys, (size_t)m->key_cap * sizeof(*m->keys));
+    }
+    m->keys[m->key_count++] = (struct call_key){
+        .key =
+            key_make_in(bytes, at->id[db], at->home[db], c->node->partitions, c->node->hash_seed),
+        .arg = at->fresh[db] ? -1 : 0,
+    };
+}
+
+static void spaces_begin(struct spaces *at, const struct node *node)
+{
+    for (unsigned db = 0; db < NODE_SPACES; db++) {
+        at->id[db] = node_keyspace(node, db);
+        at->home[db] = node_home(node, db);
+    }
+}
+
+void multi_spaces_follow(struct spaces *at, const struct queued *q)
+{
+    if (q->command->does == DO_select) {
+        int db = db_by_argument(at->shard, q->argv[1]);
+        at->db = db >= 0 ? (unsigned)db : at->db;
+    } else if (q->command->does == DO_flushdb) {
+        at->fresh[at->db] = true;
+    } else if (q->command->does == DO_flushall) {
+        for (unsigned i = 0; i < NODE_SPACES; i++)
+            at->fresh[i] = true;
+    } else if (q->command->does == DO_swapdb) {
+        int a = db_by_argument(at->shard, q->argv[1]), b = db_by_argument(at->shard, q->argv[2]);
+        const uint32_t *history = at->shard->node->keyspaces.history;
+        if (a < 0 || b < 0 || (history[a] | history[b]) != 0) /* refused */
+            return;
+        uint32_t id = at->id[a];
+        uint16_t home = at->home[a];
+        bool fresh = at->fresh[a];
+        at->home[a] = at->home[b];
+        at->home[b] = home;
+        at->id[a] = at->id[b];
+        at->fresh[a] = at->fresh[b];
+        at->id[b] = id;
+        at->fresh[b] = fresh;
+    }
+}
+
+/* The key of COPY and MOVE that is in another database. */
+static void other_db_key(struct multi *m, const struct call *c, const struct spaces *at,
+                         const struct queued *q)
+{
+    for (uint64_t dbs = db_targets(at->shard, q->command, q->argv, q->argc); dbs != 0;
+         dbs &= dbs - 1)
+        multi_key_add(m, c, at, (unsigned)__builtin_ctzll(dbs), db_target_key(q->command, q->argv));
+}
+
+static void multi_count_add(struct multi *m, const struct spaces *at)
+{
+    if (at->fresh[at->db])
+        return; /* counted from its first key on */
+    for (unsigned i = 0; i < m->counted_count; i++)
+        if (m->counted[i] == at->id[at->db])
+            return;
+    m->counted[m->counted_count++] = at->id[at->db];
+}
+
+struct watched_keys {
+    struct multi *multi;
+    const struct call *call;
+    const struct spaces *spaces;
+};
+
+static void watched_key_add(void *ctx, unsigned db, struct slice bytes)
+{
+    struct watched_keys *w = ctx;
+    multi_key_add(w->multi, w->call, w->spaces, db, bytes);
+}
+
+void multi_keys(struct session *s, struct call *c, bool *ret_all)
+{
+    struct multi *m = s->multi;
+    struct spaces at = {.db = s->db, .shard = s->shard};
+    spaces_begin(&at, c->node);
+    m->key_count = 0;
+    m->counted_count = 0;
+    watch_keys(s, watched_key_add, &(struct watched_keys){m, c, &at});
+    for (int i = 0; i < m->key_count; i++)
+        m->keys[i].arg = -1; /* their shards are needed, their values are not */
+    for (int i = 0; i < m->count && !m->spoiled; i++) {
+        const struct queued *q = &m->queue[i];
+        command_foreach_key (k, q->command, q->argv, q->argc)
+            multi_key_add(m, c, &at, at.db, q->argv[k.at]);
+        if (q->command->does == DO_dbsize)
+            multi_count_add(m, &at);
+        if (q->command->flags & CMD_OTHER_DB)
+            other_db_key(m, c, &at, q);
+        multi_spaces_follow(&at, q);
+    }
+    c->keys = m->keys;
+    c->key_count = m->key_count;
+    *ret_all = m->all;
+}
+
+/* All keys are resident, but those of keyspaces that the transaction itself empties.
+ * *ret_longest: the longest of their values. */
+static bool all_resident(struct call *c, uint64_t *ret_longest)
+{
+    uint64_t longest = 0;
+    for (int i = 0; i < c->key_count; i++) {
+        struct record r;
+        if (c->keys[i].arg < 0)
+            continue;
+        int st = call_read_any(c, &c->keys[i].key, &r);
+        if (st == ST_COLD)
+            return false;
+        if (st == 0 && r.value.len > longest)
+            longest = r.value.len;
+    }
+    *ret_longest = longest;
+    return true;
+}
+
+/* The numbers that DBSIZE will say are known on all shards, or were asked for often enough: others
+ * may be writing, and make them unknown again before the shards are held. */
+static bool all_counted(struct call *c, struct multi *m)
+{
+    for (unsigned i = 0; i < m->counted_count * c->node->shards; i++) {
+        struct engine *e = node_shard(c->node, i % c->node->shards)->engine;
+        uint64_t keys, expiring;
+        c->count_keyspace = m->counted[i / c->node->shards];
+        if (engine_count_known(e, c->count_keyspace, &keys, &expiring) == 0)
+            continue;
+        if (m->count_rounds == COUNT_ROUNDS_MAX)
+            return true;
+        m->count_rounds++;
+        c->status = ST_AGAIN;
+        return false;
+    }
+    return true;
+}
+
+static void abort_with(struct call *c, const char *error)
+{
+    multi_discard(c->session);
+    reply_error(c, "%s", error);
+}
+
+static void abort_refused(struct call *c, const struct refusal *refusal)
+{
+    char text[REFUSAL_EXEC_BYTES] = REFUSAL_EXEC_TEXT "it ran for longer than script-time-max";
+    if (refusal->kind != REFUSAL_TIME)
+        refusal_exec_text(refusal, text);
+    abort_with(c, text);
+}
+
+/* Runs all on a write buffer, to find which rows they will need. false: EXEC runs again when these
+ * are there, or it is aborted. *ret_bytes: as written_bytes_bound(). */
+static bool rehearse(struct call *c, const struct multi *m, uint64_t *ret_bytes,
+                     struct reserve_weight *ret_weight)
+{
+    struct spaces at = {.db = c->session->db, .shard = c->shard};
+    uint32_t next_id = c->node->keyspaces.next_id;
+    spaces_begin(&at, c->node);
+    struct call_counts counts = call_counts(c);
+    struct eval_rehearsal *r = eval_rehearse_begin(c, at.id, at.home);
+    for (int i = 0; i < m->count && eval_rehearse_refusal(r) == NULL; i++) {
+        struct queued *q = &m->queue[i];
+        c->script->audited = &q->audited;
+        eval_rehearse(r, q->command, q->argv, q->argc, at.db);
+        multi_spaces_follow(&at, q);
+        for (unsigned db = 0; db < NODE_SPACES; db++) {
+            if (at.fresh[db])
+                at.id[db] = next_id++; /* one without rows */
+            at.fresh[db] = false;
+        }
+    }
+    call_counts_undo(c, counts);
+    if (eval_rehearse_refusal(r) != NULL)
+        abort_refused(c, eval_rehearse_refusal(r));
+    return eval_rehearse_end(r, ret_bytes, ret_weight);
+}
+
+static bool is_counter(const struct queued *q)
+{
+    enum command_does does = q->command->does;
+    return does == DO_incr || does == DO_decr || does == DO_incrby || does == DO_decrby;
+}
+
+/* No more than this is written: what writes blindly writes its arguments, what reads may write the
+ * longest value there can be by then. */
+static uint64_t written_bytes_bound(const struct call *c, const struct multi *m, uint64_t longest)
+{
+    uint64_t values_max = call_value_bytes_max(c), total = 0;
+    for (int i = 0; i < m->count && total <= ATOMIC_BYTES_MAX; i++) {
+        const struct queued *q = &m->queue[i];
+        if (!(q->command->flags & CMD_WRITE))
+            continue;
+        uint64_t arguments = 0;
+        for (int a = 1; a < q->argc; a++)
+            arguments += q->argv[a].len;
+        total += arguments + ((uint64_t)q->argc + 1) * SHARD_WRITE_BYTES;
+        if (is_counter(q)) /* an integer, whatever there was */
+            continue;
+        uint64_t made = refusal_extended_bytes(q->command, q->argv, q->argc);
+        longest = (made > longest ? made : longest) + arguments;
+        if (longest > values_max)
+            longest = values_max;
+        if (q->command->does == DO_incrbyfloat)
+            total += NUMBER_FLOAT_TEXT_MAX;
+        else if (!(q->command->flags & CMD_BLIND) || q->argc != 3)
+            total += longest;
+    }
+    return total;
+}
+
+/* The call of a queued command. It is valid until the next one is made. */
+static struct call call_of(struct call *c, struct queued *q)
+{
+    struct session *s = c->session;
+    struct front *f = c->front;
+    int first, count;
+    f->key_count = 0;
+    dispatch_keys(f, q->command, q->argv, q->argc, s->db, &first, &count);
+    struct call sub = *c;
+    sub.command = q->command;
+    sub.argv = q->argv;
+    sub.argc = q->argc;
+    sub.db = s->db;
+    sub.keys = count > 0 ? f->keys + first : NULL;
+    sub.key_count = count;
+    sub.in_exec = true;
+    sub.errors = 0;
+    sub.script->audited = &q->audited;
+    return sub;
+}
+
+static inline void show(const struct session *s, const struct queued *q)
+{
+    if (monitor_is_on(s->front))
+        monitor_command(s, q->command, q->argv, q->argc);
+}
+
+static void exec_one(struct call *c, struct queued *q)
+{
+    struct front *f = c->front;
+    struct call sub = call_of(c, q);
+    show(c->session, q);
+    bool spaces = (q->command->flags & CMD_KEYSPACES) != 0;
+    if (spaces) /* the map has log records of its own */
+        shard_atomic_end(c->shard);
+    struct reply_mark mark = reply_mark(c->reply);
+    timing_run(&sub);
+    if (spaces)
+        shard_atomic_begin(c->shard);
+    if (unlikely(c->notices != NULL)) /* in order with what EXEC publishes */
+        notices_send(f, c->notices, c->shard->turn);
+    if (unlikely(sub.status == ST_COLD)) { /* multi_keys() has not named all of its rows */
+        reply_truncate(c->reply, mark);
+        reply_error(&sub, "ERR the command needs a row that is on disk only: it had no effect");
+    }
+    if (sub.gate > c->gate)
+        c->gate = sub.gate;
+    f->stats[q->command->id].calls++;
+    f->stats[q->command->id].failed += sub.errors > 0;
+}
+
+void multi_reply(struct session *s, struct slice results)
+{
+    struct multi *m = s->multi;
+    struct front *f = s->front;
+    struct call c = {
+        .node = f->node,
+        .shard = s->shard,
+        .front = f,
+        .session = s,
+        .script = &s->script,
+        .reply = &s->reply,
+        .client_id = s->id,
+        .now_ms = s->shard->now_ms,
+    };
+    metrics_add(&f->node->metrics[s->shard->id].transactions, 1);
+    watch_clear(s);
+    s->multi = NULL; /* commands look at it */
+    reply_array(&c, (uint64_t)m->count);
+    for (int i = 0; i < m->count; i++) {
+        struct queued *q = &m->queue[i];
+        if (!multi_is_keyed(q)) {
+            exec_one(&c, q);
+            continue;
+        }
+        show(s, q);
+        uint32_t len = results.len >= 4 ? bytes_get_u32(results.data) : 0;
+        if (results.len < 4 || results.len - 4 < len) {
+            reply_write_error(&s->reply, slice_str("ERR the result is malformed"));
+            continue;
+        }
+        reply_raw(&s->reply, results.data + 4, len);
+        f->stats[q->command->id].calls++;
+        if (unlikely(len > 0 && results.data[4] == '-')) {
+            f->stats[q->command->id].failed++;
+            metrics_add(&f->node->metrics[s->shard->id].error_replies, 1);
+            errors_count(&f->errors, slice_make(results.data + 5, len - 1));
+        }
+        results = slice_make(results.data + 4 + len, results.len - 4 - len);
+    }
+    timing_end(f);
+    f->keys_of = NULL;
+    s->multi = m;
+    multi_discard(s);
+}
+
+/* Whether so many bytes can be written as one log record. If not, `error` is the reply. */
+static bool has_room(struct call *c, uint64_t bytes, const struct reserve_weight *weight,
+                     char error[REFUSAL_EXEC_BYTES])
+{
+    const struct multi *m = c->session->multi;
+    if (bytes > ATOMIC_BYTES_MAX) {
+        snprintf(error, REFUSAL_EXEC_BYTES, REFUSAL_EXEC_TEXT "it may write more than %d MiB",
+                 ATOMIC_MEBIBYTES_MAX);
+        return false;
+    }
+    const char *why = m->writes ? reserve_refusal(c, weight, bytes, m->grows) : NULL;
+    if (why != NULL)
+        snprintf(error, REFUSAL_EXEC_BYTES, REFUSAL_EXEC_TEXT "of: %s", why);
+    return why == NULL;
+}
+
+/* After a row was missed it goes on, to learn which others it needs. */
+static void run_buffered(struct call *c, struct multi *m, struct overlay_rows *rows,
+                         struct notices *said)
+{
+    struct front *f = c->front;
+    reply_array(c, (uint64_t)m->count);
+    for (int i = 0; i < m->count; i++) {
+        if (overlay_rows_refused(rows) || overlay_bytes(rows->overlay) > ATOMIC_BYTES_MAX)
+            break;
+        struct call sub = call_of(c, &m->queue[i]);
+        sub.place = &rows->place;
+        if (sub.notices != NULL || (sub.command->flags & CMD_SCRIPT))
+            sub.notices = said;
+        if (monitor_is_on(f))
+            monitor_note(said, &sub);
+        rows->repeats = i < m->ran;
+        rows->place.counts_errors = !rows->missed && !rows->repeats;
+        timing_run(&sub);
+        if (rows->missed || rows->repeats)
+            continue;
+        m->ran++;
+        f->stats[sub.command->id].calls++;
+        f->stats[sub.command->id].failed += sub.errors > 0;
+    }
+    timing_end(f);
+    f->keys_of = NULL;
+}
+
+static void exec_buffered(struct call *c, struct multi *m)
+{
+    struct overlay_rows rows;
+    struct reply_mark mark = reply_mark(c->reply);
+    struct call_counts counts = call_counts(c);
+    struct notices said = {.classes = c->notices != NULL ? c->notices->classes : 0};
+    bool exceeded = c->reply->exceeded;
+    overlay_rows_init(&rows, c, overlay_create(), NULL, &c->front->host.scratch);
+    run_buffered(c, m, &rows, &said);
+    bool complete = !rows.missed && !overlay_rows_refused(&rows);
+    char error[REFUSAL_EXEC_BYTES];
+    if (complete && has_room(c, overlay_rows_bytes(rows.overlay), &rows.weight, error)) {
+        metrics_add(&c->node->metrics[c->shard->id].transactions, 1);
+        watch_clear(c->session);
+        overlay_rows_settle(&rows);
+        if (said.bytes.len > 0)
+            notices_send_by(c, &said);
+        multi_discard(c->session);
+    } else {
+        reply_truncate(c->reply, mark);
+        c->reply->exceeded = exceeded;
+        call_counts_undo(c, counts);
+        if (complete)
+            abort_with(c, error);
+        else if (overlay_rows_refused(&rows))
+            abort_refused(c, &rows.refusal);
+        else
+            overlay_rows_again(&rows);
+    }
+    notices_free(&said);
+    overlay_free(rows.overlay);
+}
+
+void cmd_exec(struct call *c)
+{
+    struct session *s = c->session;
+    struct multi *m = s->multi;
+    if (m == NULL) {
+        reply_error(c, "ERR EXEC without MULTI");
+        return;
+    }
+    if (m->spoiled) {
+        multi_discard(s);
+        reply_error(c, "EXECABORT Transaction discarded because of previous errors.");
+        return;
+    }
+    uint64_t longest;
+    if (!all_resident(c, &longest) || !all_counted(c, m))
+        return;
+    if (watch_broken(s, c->now_ms)) {
+        multi_discard(s);
+        reply_null_array(c);
+        return;
+    }
+    bool refusable = multi_refusable(s, call_value_bytes_max(c));
+    if (refusable && !m->unkeyed && !m->all) {
+        exec_buffered(c, m);
+        return;
+    }
+    uint64_t written_max = 0;
+    struct reserve_weight weight = {.most = m->grows ? RESERVE_ADDS : RESERVE_DELETES};
+    if (!refusable)
+        written_max = written_bytes_bound(c, m, longest);
+    else if (!rehearse(c, m, &written_max, &weight))
+        return;
+    char error[REFUSAL_EXEC_BYTES];
+    if (!has_room(c, written_max, &weight, error)) {
+        abort_with(c, error);
+        return;
+    }
+    metrics_add(&c->node->metrics[c->shard->id].transactions, 1);
+    watch_clear(s);
+    s->multi = NULL; /* commands look at it */
+    reply_array(c, (uint64_t)m->count);
+    shard_atomic_begin(c->shard);
+    c->script->rehearsed = refusable;
+    for (int i = 0; i < m->count; i++)
+        exec_one(c, &m->queue[i]);
+    c->script->rehearsed = false;
+    timing_end(c->front);
+    shard_atomic_end(c->shard);
+    c->front->keys_of = NULL;
+    s->multi = m;
+    multi_discard(s);
+}

@@ -1,0 +1,129 @@
+#include "command/scan/changes_round.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "cluster/cluster_view.h"
+#include "command/front_state.h"
+#include "command/relay_ops.h"
+
+/* --- on a standalone node --- */
+
+struct trip_read {
+    struct history_read read;
+    struct trip *trip;
+    struct changes_part *part;
+};
+
+struct trip { /* to one shard and back */
+    struct env_task task;
+    struct changes_round *round;
+    struct shard *owner;
+    uint64_t lsn; /* what it has found is in the log below that */
+    unsigned count, left;
+    struct trip_read reads[];
+};
+
+static void trips_count_down(struct changes_round *round)
+{
+    if (--round->trips == 0)
+        round->done(round);
+}
+
+static void trip_pass(struct trip *t, struct shard *from, struct shard *to,
+                      void (*run)(struct env_task *task, struct shard *on))
+{
+    t->task.run = run;
+    if (from == to)
+        run(&t->task, to);
+    else
+        CHECK(from->env->ops->post(from->env, to->id, &t->task, true));
+}
+
+static void trip_back(struct env_task *task, struct shard *on)
+{
+    struct trip *t = container_of(task, struct trip, task);
+    struct changes_round *round = t->round;
+    for (unsigned i = 0; i < t->count; i++)
+        t->reads[i].part->answer = t->reads[i].read.answer;
+    shard_await(on, t->lsn);
+    free(t);
+    trips_count_down(round);
+}
+
+static void trip_count_down(struct trip *t)
+{
+    struct shard *home = t->round->front->shard;
+    if (--t->left > 0)
+        return;
+    if (t->owner != home)
+        t->lsn = shard_settle(t->owner);
+    trip_pass(t, t->owner, home, trip_back);
+}
+
+static void on_read(struct history_read *r)
+{
+    trip_count_down(container_of(r, struct trip_read, read)->trip);
+}
+
+static void trip_arrived(struct env_task *task, struct shard *on)
+{
+    struct trip *t = container_of(task, struct trip, task);
+    unsigned db = t->round->db;
+    /* A node that has just founded a cluster answers nothing: the next round asks its groups. */
+    const struct history h =
+        cluster_view_clustered(on->view) ? (struct history){0} : history_of(on, db);
+    t->left = t->count + 1;
+    for (struct trip_read *x = t->reads; x < t->reads + t->count; x++) {
+        x->read = (struct history_read){.shard = on,
+                                        .place = x->part->partition,
+                                        .history = h,
+                                        .incarnation = node_keyspace(on->node, db),
+                                        .now_ms = on->now_ms,
+                                        .ask = x->part->ask,
+                                        .done = on_read};
+        t->left -= history_read_go(&x->read);
+    }
+    trip_count_down(t);
+}
+
+static void ask_shards(struct changes_round *round)
+{
+    struct node *node = round->front->node;
+    struct changes_part *end = round->parts + round->count;
+    unsigned counts[NODE_SHARDS_MAX] = {0};
+    for (const struct changes_part *p = round->parts; p < end; p++)
+        counts[node_shard_index(node, p->partition)]++;
+    round->trips = 1; /* until all have been sent */
+    for (unsigned shard = 0; shard < node->shards; shard++) {
+        if (counts[shard] == 0)
+            continue;
+        struct trip *t = mem_alloc(sizeof(*t) + counts[shard] * sizeof(t->reads[0]));
+        *t = (struct trip){.round = round, .owner = node_shard(node, shard)};
+        for (struct changes_part *p = round->parts; p < end; p++)
+            if (node_shard_index(node, p->partition) == shard)
+                t->reads[t->count++] = (struct trip_read){.trip = t, .part = p};
+        round->trips++;
+        trip_pass(t, round->front->shard, t->owner, trip_arrived);
+    }
+    trips_count_down(round);
+}
+
+/* --- the outside --- */
+
+void changes_round_go(struct changes_round *round)
+{
+    const struct relay_ops *relay = round->front->group->relay;
+    CHECK(round->count > 0);
+    if (relay != NULL && relay->look(round->front))
+        relay->changes(round);
+    else
+        ask_shards(round);
+}
+
+bool changes_round_cancel(struct changes_round *round)
+{
+    if (round->route != NULL)
+        round->front->group->relay->changes_cancel(round);
+    return round->trips == 0;
+}

@@ -1,0 +1,313 @@
+#include "command/scan/scatter.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "command/atomic/watch.h"
+#include "command/dispatch.h"
+#include "command/pending.h"
+#include "command/relay_ops.h"
+
+#define ROUND_ROWS_SPARE 8 /* asked for beside a part's share of the limit */
+
+struct scatter_kept {
+    struct scatter_kept *next;
+    uint8_t bytes[];
+};
+
+void scatter_free(struct scatter *s)
+{
+    for (struct scatter_kept *k; (k = s->kept) != NULL;) {
+        s->kept = k->next;
+        free(k);
+    }
+    free(s->rows);
+    free((void *)s->start.data);
+    free((void *)s->end.data);
+    free(s);
+}
+
+/* --- rows of a round --- */
+
+static void take_row(struct scatter *s, struct scatter_part *p)
+{
+    const struct engine_row *row = &p->rows[p->next++];
+    s->rows[s->row_count++] = *row;
+    s->row_bytes += row->key.len + row->value.len;
+}
+
+static bool part_before(const struct scatter *s, const struct scatter_part *a,
+                        const struct scatter_part *b)
+{
+    int order = slice_compare(a->rows[a->next].key, b->rows[b->next].key);
+    return s->ask.reverse ? order > 0 : order < 0;
+}
+
+/* Puts the part at `i` of a heap of parts, by their next rows, where it belongs. */
+static void sift_down(const struct scatter *s, struct scatter_part **heap, unsigned count,
+                      unsigned i)
+{
+    struct scatter_part *p = heap[i];
+    for (unsigned child; (child = 2 * i + 1) < count; i = child) {
+        if (child + 1 < count && part_before(s, heap[child + 1], heap[child]))
+            child++;
+        if (!part_before(s, heap[child], p))
+            break;
+        heap[i] = heap[child];
+    }
+    heap[i] = p;
+}
+
+/* The parts' rows in the order of their keys, until one part has no more here, but has more there:
+ * rows of others may lie behind those. false: so there has to be another round. */
+static bool merge(struct scatter *s)
+{
+    MEM_AUTO struct scatter_part **heap = mem_alloc(s->part_count * sizeof(struct scatter_part *));
+    unsigned count = 0;
+    for (unsigned i = 0; i < s->part_count; i++)
+        if (s->parts[i].row_count > 0)
+            heap[count++] = &s->parts[i];
+    for (unsigned i = count / 2; i-- > 0;)
+        sift_down(s, heap, count, i);
+    while (count > 0 && s->row_count < s->limit_rows) {
+        struct scatter_part *p = heap[0];
+        take_row(s, p);
+        if (p->next == p->row_count && p->more)
+            break;
+        if (p->next == p->row_count)
+            heap[0] = heap[--count];
+        if (count > 0)
+            sift_down(s, heap, count, 0);
+    }
+    s->more = count > 0;
+    return count == 0 || s->row_count == s->limit_rows;
+}
+
+/* Of parts that are partitions, one behind the other. */
+static bool take_in_order(struct scatter *s)
+{
+    for (unsigned i = 0; i < s->part_count && s->row_count < s->limit_rows && !s->more; i++) {
+        struct scatter_part *p = &s->parts[i];
+        while (p->next < p->row_count && s->row_count < s->limit_rows)
+            take_row(s, p);
+        s->more = p->more || p->next < p->row_count;
+        s->partition = (unsigned)s->ask.partition + i;
+    }
+    return true;
+}
+
+static void rows_reserve(struct scatter *s)
+{
+    uint64_t found = 0, left = s->limit_rows - s->row_count;
+    for (unsigned i = 0; i < s->part_count; i++)
+        found += s->parts[i].row_count;
+    uint64_t rows = s->row_count + (found < left ? found : left);
+    s->rows = mem_realloc(s->rows, (rows + 1) * sizeof(*s->rows));
+}
+
+/* The rows from `first` on get bytes of their own: the next round ends their part's. */
+static void rows_keep(struct scatter *s, uint64_t first, uint64_t bytes)
+{
+    struct scatter_kept *k = mem_alloc(sizeof(*k) + bytes);
+    uint8_t *to = k->bytes;
+    for (struct engine_row *row = s->rows + first; row < s->rows + s->row_count; row++) {
+        struct slice *both[] = {&row->key, &row->value};
+        for (unsigned i = 0; i < 2; i++) {
+            if (both[i]->len > 0)
+                memcpy(to, both[i]->data, both[i]->len);
+            both[i]->data = to;
+            to += both[i]->len;
+        }
+    }
+    k->next = s->kept;
+    s->kept = k;
+}
+
+/* The next round begins behind the last row. */
+static void go_on_behind(struct scatter *s)
+{
+    struct slice last = s->rows[s->row_count - 1].key;
+    if (s->ask.reverse) {
+        s->ask.end = last; /* excluded, as ends are */
+        s->ask.has_end = true;
+    } else {
+        s->ask.start = last;
+        s->ask.has_start = s->ask.start_exclusive = true;
+    }
+}
+
+/* --- the end --- */
+
+static void reply_count(struct scatter *s, struct call *c)
+{
+    uint64_t keys = 0, expiring = 0;
+    for (unsigned i = 0; i < s->part_count && s->st == 0; i++) {
+        keys += s->parts[i].keys;
+        expiring += s->parts[i].keys_expiring;
+    }
+    s->then_count(c, s->st, keys, expiring);
+}
+
+static void reply_rows(struct scatter *s, struct call *c, const struct call_rows *rows)
+{
+    for (uint64_t i = 0; unlikely(c->session->versions_absent > 0) && i < rows->count; i++)
+        watch_seen(c->session, c->db, rows->rows[i].key);
+    s->then_scan(c, s->st, rows);
+}
+
+static void end(struct scatter *s, const struct call_rows *rows)
+{
+    struct call *c = s->call;
+    bool resumes = c->suspended;
+    c->suspended = false;
+    c->pending->cancel = NULL;
+    c->pending->impl = NULL;
+    if (s->counts && !s->replied)
+        reply_count(s, c);
+    else if (!s->replied)
+        reply_rows(s, c, rows); /* it may begin another one */
+    s->call = NULL;
+    s->ops->release(s);
+    if (resumes && !c->suspended)
+        dispatch_resumed(c->session);
+}
+
+/* Adds what a round has found to the rows. false: there has to be another one. */
+static bool take_rows(struct scatter *s)
+{
+    bool in_order = s->ask.partitions > 1, again = s->ops->rounds && !in_order;
+    if (s->st == ST_LIMIT && again && s->round_rows > 1) {
+        s->round_rows /= 2; /* long rows: fewer at a time */
+        return false;
+    }
+    if (s->st < 0)
+        return true;
+    uint64_t rows = s->row_count, bytes = s->row_bytes;
+    rows_reserve(s);
+    bool over = in_order ? take_in_order(s) : merge(s);
+    if (again && s->row_bytes > s->ask.limit_bytes) {
+        s->st = ST_LIMIT;
+        return true;
+    }
+    if (!over) {
+        rows_keep(s, rows, s->row_bytes - bytes);
+        go_on_behind(s);
+    }
+    return over;
+}
+
+/* The round is answered. false: there has to be another one. */
+static bool take(struct scatter *s)
+{
+    struct call_rows rows = {0};
+    const struct scatter_part *only = s->parts;
+    if (s->counts || s->replied) {
+        end(s, &rows);
+        return true;
+    }
+    if (s->st == 0 && s->part_count == 1 && !s->ops->rounds) { /* it has all: no copy */
+        rows = (struct call_rows){only->rows, only->row_count, only->more, s->partition};
+    } else {
+        if (!take_rows(s))
+            return false;
+        if (s->st == 0)
+            rows = (struct call_rows){s->rows, s->row_count, s->more, s->partition};
+    }
+    end(s, &rows);
+    return true;
+}
+
+/* --- rounds --- */
+
+/* false: it waits for an answer; else it is over. */
+static bool run(struct scatter *s)
+{
+    do {
+        uint64_t left = s->limit_rows - s->row_count;
+        s->ask.limit_rows = s->round_rows < left ? s->round_rows : left;
+        s->answered = false;
+        s->asking = true;
+        s->ops->ask(s);
+        s->asking = false;
+        if (!s->answered)
+            return false;
+    } while (!take(s));
+    return true;
+}
+
+static void answered(struct scatter *s)
+{
+    s->answered = true;
+    if (!s->asking && !take(s))
+        run(s);
+}
+
+void scatter_answered(struct scatter *s, int st)
+{
+    s->st = st;
+    answered(s);
+}
+
+void scatter_replied(struct scatter *s)
+{
+    s->replied = true;
+    answered(s);
+}
+
+/* --- the beginning --- */
+
+static void on_cancel(struct call *c)
+{
+    struct scatter *s = c->pending->impl;
+    s->call = NULL;
+    s->ops->release(s);
+}
+
+static struct scatter *scatter_create(struct call *c)
+{
+    CHECK(c->pending != NULL);
+    struct scatter *s = mem_zalloc(sizeof(*s));
+    const struct front_group *group = c->front->group;
+    s->call = c;
+    s->ops = unlikely(c->front->clustered) ? group->relay->scatter : group->scatter;
+    c->pending->impl = s;
+    return s;
+}
+
+static void start(struct scatter *s, struct call *c)
+{
+    if (!run(s))
+        call_suspend(c, on_cancel);
+}
+
+static struct slice copy_of(struct slice bytes)
+{
+    return slice_make(bytes.len > 0 ? mem_dup(bytes.data, bytes.len) : NULL, bytes.len);
+}
+
+void call_scan(struct call *c, const struct call_scan *scan, call_scan_fn *then)
+{
+    struct scatter *s = scatter_create(c);
+    s->then_scan = then;
+    s->keyspace = node_keyspace(c->node, c->db);
+    s->ask = *scan;
+    s->ask.start = s->start = copy_of(scan->start);
+    s->ask.end = s->end = copy_of(scan->end);
+    s->partition = (unsigned)scan->partition;
+    s->limit_rows = s->round_rows = scan->limit_rows;
+    if (s->ops->rounds && scan->partition < 0) {
+        uint64_t rows = scan->limit_bytes / sizeof(struct engine_row) + 1; /* no more fit */
+        rows = scan->limit_rows < rows ? scan->limit_rows : rows;
+        s->round_rows = rows / c->node->partitions * 2 + ROUND_ROWS_SPARE;
+    }
+    start(s, c);
+}
+
+void call_count(struct call *c, uint32_t keyspace, call_count_fn *then)
+{
+    struct scatter *s = scatter_create(c);
+    s->then_count = then;
+    s->counts = true;
+    s->keyspace = keyspace;
+    start(s, c);
+}

@@ -1,0 +1,592 @@
+/* A timer drives the passes. A partition that needs a fetch, a scan or a proposal keeps its job
+ * until that has ended; the end only arms the timer, and the next tick looks at the partition
+ * again. */
+#include "command/upkeep/history_upkeep.h"
+
+#include <stdlib.h>
+
+#include "base/codec.h"
+#include "base/mem.h"
+#include "cluster/cluster_view.h"
+#include "command/front_state.h"
+#include "command/upkeep/history_recent.h"
+#include "group/group_barrier.h"
+#include "group/groups.h"
+#include "machine/machine_history.h"
+#include "store/cold_rows.h"
+#include "wire/version.h"
+
+#define JOBS           16
+#define PASS_EVERY_US  200000
+#define TICK_PLACES    512
+#define JOB_WAITS_MAX  16 /* then the partition is left to the next pass */
+#define DUE_ROWS_FIRST 16 /* of a scan; most find only the row that is due next */
+#define DUE_ROWS_MAX   512
+#define DUE_BYTES_MAX  (1u << 20)
+
+struct step { /* what a job waits for in its group */
+    struct group_proposal proposal;
+    struct job *job; /* NULL: it is not under way */
+};
+
+enum { STEP_COMMAND, STEP_STALE, STEP_BARRIER, STEPS };
+
+struct job {
+    struct history_upkeep *of;
+    bool used, waits, measured;
+    uint16_t place;
+    unsigned rounds;
+    struct cold_rows rows;
+    struct engine_scan scan;
+    struct step steps[STEPS];
+    struct history_recent recent;
+    /* Expiry, for one database after the other: */
+    uint64_t dbs;     /* those that are left, a bit each */
+    uint64_t from_ms; /* nothing was due before it when this began, */
+    uint64_t at_ms;   /* ... and in the first of `dbs` nothing is now */
+    uint32_t id;      /* of the history that was scanned */
+    bool scanned, more;
+    int st;
+};
+
+struct history_upkeep {
+    struct front *front;
+    struct shard *shard;
+    struct env_timer timer;
+    struct job jobs[JOBS];
+    bool passing, behind; /* behind: the next pass follows at once */
+    unsigned place;       /* the next of the pass */
+    uint64_t pass_us;     /* when the next one begins */
+    uint64_t on;          /* databases with a history, a bit each */
+    uint64_t bytes[NODE_SPACES], counting[NODE_SPACES];
+};
+
+static bool clustered(const struct history_upkeep *x)
+{
+    return cluster_view_clustered(x->shard->view);
+}
+
+static struct group *group_of(const struct history_upkeep *x, unsigned place)
+{
+    struct groups *gs = x->shard->node->groups[x->shard->id];
+    return gs != NULL && place != x->shard->node->partitions ? groups_find(gs, place) : NULL;
+}
+
+static void tick_at(struct history_upkeep *x, uint64_t due_us)
+{
+    if (!x->timer.armed || due_us < x->timer.due_us)
+        x->shard->env->ops->timer(x->shard->env, &x->timer, due_us);
+}
+
+/* Whether a job of an earlier pass is still at work in the same partition. */
+static bool has_other_job(const struct job *j)
+{
+    for (const struct job *other = j->of->jobs; other < j->of->jobs + JOBS; other++)
+        if (other != j && other->used && other->measured && other->place == j->place)
+            return true;
+    return false;
+}
+
+/* --- a job waits --- */
+
+static void job_wake(struct job *j, int st)
+{
+    j->waits = false;
+    j->st = st;
+    tick_at(j->of, front_now_us(j->of->front));
+}
+
+static void on_fetched(struct cold_rows *rows, int st)
+{
+    job_wake(container_of(rows, struct job, rows), st);
+}
+
+static void on_scanned(struct engine_scan *scan, int st)
+{
+    struct job *j = container_of(scan, struct job, scan);
+    j->scanned = true;
+    scan->more |= st == ST_LIMIT;
+    job_wake(j, st == ST_LIMIT ? 0 : st);
+}
+
+static void on_recent(struct history_recent *recent, int st)
+{
+    job_wake(container_of(recent, struct job, recent), st);
+}
+
+/* The job wakes after its last step, with the first error. */
+static void on_step_done(struct group_proposal *p, int st, struct slice result)
+{
+    struct step *step = container_of(p, struct step, proposal);
+    struct job *j = step->job;
+    step->job = NULL;
+    j->st = j->st != 0 ? j->st : st;
+    for (unsigned i = 0; i < STEPS; i++)
+        if (j->steps[i].job != NULL)
+            return;
+    job_wake(j, j->st);
+}
+
+static void step_begun(struct job *j, struct step *step, int st)
+{
+    j->st = st;
+    j->waits |= st == 0;
+    step->job = st == 0 ? j : NULL;
+}
+
+static void job_fetch(struct job *j, const struct key *key)
+{
+    j->waits |= cold_rows_ask(&j->rows, j->of->shard->engine, key);
+}
+
+/* The row's value, empty if there is none. If it is cold, the job waits. */
+static struct slice job_look(struct job *j, const struct key *key)
+{
+    struct record row;
+    job_fetch(j, key);
+    return engine_peek(j->of->shard->engine, key, &row) == 0 ? row.value : slice_make(NULL, 0);
+}
+
+static void job_propose(struct job *j, unsigned which, enum machine_op op, unsigned db,
+                        struct slice body)
+{
+    struct step *step = &j->steps[which];
+    BUFFER_AUTO struct buffer bytes = {0};
+    const struct cluster_keyspace *k = cluster_view_db(j->of->shard->view, db);
+    struct machine_spaces spaces = {0};
+    spaces.keyspace[db] = k != NULL ? k->id : 0;
+    spaces.incarnation[db] = k != NULL ? k->incarnation : 0;
+    if (which == STEP_STALE)
+        spaces.incarnation[db] = MACHINE_EXPIRED_SILENT;
+    machine_write_head(&bytes, &(struct machine_head){.op = op,
+                                                      .version = 2,
+                                                      .value_bytes_max = MACHINE_VALUE_BYTES,
+                                                      .bulk_bytes_max = MACHINE_BULK_BYTES,
+                                                      .dbs = UINT64_C(1) << db,
+                                                      .spaces = &spaces});
+    buffer_append_slice(&bytes, body);
+    step->proposal.done = on_step_done;
+    step_begun(j, step,
+               group_propose(group_of(j->of, j->place), &step->proposal, buffer_slice(&bytes)));
+}
+
+/* --- size and switch --- */
+
+/* The databases that have a history in the job's partition, by the view. */
+static uint64_t dbs_of(const struct job *j)
+{
+    const struct shard *s = j->of->shard;
+    uint64_t dbs = j->of->on;
+    for (uint64_t left = dbs; left != 0; left &= left - 1) {
+        unsigned db = (unsigned)__builtin_ctzll(left);
+        if (history_of(s, db).id == 0 ||
+            (clustered(j->of) && cluster_view_db(s->view, db)->layer !=
+                                     slot_place_layer(j->place, s->node->partitions)))
+            dbs &= ~(UINT64_C(1) << db);
+    }
+    return dbs;
+}
+
+struct heads { /* databases, a bit each */
+    uint64_t missing, with_due;
+};
+
+static struct heads heads_look(struct job *j, uint64_t dbs, bool counts)
+{
+    struct history_upkeep *x = j->of;
+    struct heads found = {0};
+    for (; dbs != 0; dbs &= dbs - 1) {
+        unsigned db = (unsigned)__builtin_ctzll(dbs);
+        uint8_t name[HISTORY_NAME_BYTES];
+        const struct history h = history_of(x->shard, db);
+        const struct key key = history_head_key(x->shard, h.id, j->place, name);
+        struct history_head head = {0};
+        if (!history_head_decode(job_look(j, &key), &head))
+            found.missing |= UINT64_C(1) << db;
+        else if (counts)
+            x->counting[db] += history_bytes(&h, &head, x->shard->now_ms);
+        found.with_due |= (uint64_t)head.has_due << db;
+    }
+    return found;
+}
+
+/* A database whose entry in the gate is not what the view says, and is older; -1: none. */
+static int differing_db(const struct job *j, const struct machine_gate *gate, uint64_t dbs)
+{
+    const struct shard *s = j->of->shard;
+    for (uint64_t left = dbs | machine_history_dbs(gate); left != 0; left &= left - 1) {
+        unsigned db = (unsigned)__builtin_ctzll(left);
+        uint64_t epoch;
+        const struct history has = machine_history_of_db(gate, db, &epoch);
+        const struct history wanted = dbs >> db & 1 ? history_of(s, db) : (struct history){0};
+        if ((has.id != wanted.id || has.seconds != wanted.seconds) &&
+            (!clustered(j->of) || epoch < cluster_state_epoch(s->view->state)))
+            return (int)db;
+    }
+    return -1;
+}
+
+static bool may_write_alone(struct job *j, uint64_t bytes)
+{
+    j->st = shard_may_write(j->of->shard, bytes);
+    return j->st == 0;
+}
+
+static void switch_alone(struct job *j, uint64_t headless)
+{
+    struct shard *s = j->of->shard;
+    struct history_writer w = history_writer(s, NULL);
+    if (!may_write_alone(j, SHARD_SMALL_BYTES))
+        return;
+    shard_atomic_begin(s);
+    machine_history_gate_alone(s, j->place, 0);
+    for (; headless != 0; headless &= headless - 1) {
+        unsigned db = (unsigned)__builtin_ctzll(headless);
+        const struct history h = history_of(s, db);
+        history_start(&w, &h, j->place, node_keyspace(s->node, db));
+    }
+    shard_atomic_end(s);
+}
+
+static void job_switch(struct job *j, uint64_t dbs, uint64_t headless)
+{
+    BUFFER_AUTO struct buffer body = {0};
+    const struct shard *s = j->of->shard;
+    uint8_t name[2];
+    const struct key key = machine_gate_key_of(s, j->place, name);
+    struct machine_gate gate;
+    machine_gate_decode(job_look(j, &key), &gate);
+    int db = differing_db(j, &gate, dbs);
+    if (j->waits)
+        return;
+    if (!clustered(j->of) && (db >= 0 || headless != 0)) {
+        switch_alone(j, headless);
+    } else if (db >= 0) {
+        const struct history h = dbs >> db & 1 ? history_of(s, (unsigned)db) : (struct history){0};
+        machine_history_write_switch(&body, &h, cluster_state_epoch(s->view->state));
+        job_propose(j, STEP_COMMAND, MACHINE_HISTORY, (unsigned)db, buffer_slice(&body));
+    }
+}
+
+/* --- expiry --- */
+
+/* node_part.due_ms is a lower bound, which each new due row lowers. */
+static void due_lower(const struct job *j, uint64_t ms)
+{
+    struct node_part *part = &j->of->shard->node->parts[j->place];
+    part->due_ms = ms < part->due_ms ? ms : part->due_ms;
+}
+
+static void due_scan(struct job *j, uint32_t id)
+{
+    uint8_t start[HISTORY_NAME_BYTES], end[HISTORY_NAME_BYTES];
+    j->id = id;
+    j->scan = (struct engine_scan){
+        .keyspace = id + ROW_KEYSPACE_NODES,
+        .partition = j->place,
+        .start = history_due_from(j->place, j->at_ms, start), /* behind the deleted rows */
+        .end = history_due_from(j->place, UINT64_MAX, end),
+        .has_start = true,
+        .has_end = true,
+        .upkeep = true,
+        .limit_rows = j->more ? DUE_ROWS_MAX : DUE_ROWS_FIRST,
+        .limit_bytes = DUE_BYTES_MAX,
+        .now_ms = j->of->shard->now_ms,
+        .done = on_scanned,
+    };
+    j->waits = true;
+    engine_scan(j->of->shard->engine, &j->scan);
+}
+
+static struct history_due due_at(const struct job *j, uint64_t i)
+{
+    struct history_due due = {.expire_ms = UINT64_MAX}; /* a malformed row is never due */
+    history_due_decode(j->of->shard, j->place, j->scan.rows[i].key, j->scan.rows[i].value, &due);
+    return due;
+}
+
+static void expire_alone(struct job *j, unsigned db, uint64_t count)
+{
+    struct shard *s = j->of->shard;
+    struct history_writer w = history_writer(s, NULL);
+    const struct history h = history_of(s, db);
+    uint8_t name[HISTORY_NAME_BYTES];
+    uint64_t bytes = 0;
+    for (uint64_t i = 0; i < count; i++) {
+        const struct history_due due = due_at(j, i);
+        const struct key row = history_due_key(s, h.id, &due.key, due.expire_ms, name);
+        job_fetch(j, &row);
+        job_fetch(j, &due.key);
+        bytes += due.key.bytes.len + SHARD_WRITE_BYTES;
+    }
+    if (j->waits || !may_write_alone(j, bytes))
+        return;
+    shard_atomic_begin(s);
+    for (uint64_t i = 0; i < count; i++) {
+        const struct history_due due = due_at(j, i);
+        history_expire(&w, &h, &due,
+                       due.key.keyspace != node_keyspace(s->node, db) ||
+                           history_recent_is_stale(&j->recent, &due));
+    }
+    shard_atomic_end(s);
+}
+
+/* Proposes either the stale rows or the others. */
+static void due_propose(struct job *j, unsigned which, unsigned db, uint64_t count)
+{
+    BUFFER_AUTO struct buffer body = {0};
+    buffer_append_u32(&body, j->id);
+    for (uint64_t i = 0; i < count; i++) {
+        const struct history_due due = due_at(j, i);
+        if (history_recent_is_stale(&j->recent, &due) != (which == STEP_STALE))
+            continue;
+        buffer_append_sized(&body, j->scan.rows[i].key);
+        buffer_append_sized(&body, j->scan.rows[i].value);
+    }
+    if (body.len > sizeof(j->id) && j->st == 0)
+        job_propose(j, which, MACHINE_EXPIRED, db, buffer_slice(&body));
+}
+
+static void expire_in_group(struct job *j, unsigned db, uint64_t count)
+{
+    due_propose(j, STEP_STALE, db, count);
+    due_propose(j, STEP_COMMAND, db, count);
+}
+
+/* The job's first database has been scanned, and if a row is due, its recent events were read. */
+static void due_take(struct job *j, uint64_t now_ms)
+{
+    unsigned db = (unsigned)__builtin_ctzll(j->dbs);
+    uint64_t count = 0;
+    while (count < j->scan.row_count && due_at(j, count).expire_ms <= now_ms)
+        count++;
+    if (count > 0)
+        (clustered(j->of) ? expire_in_group : expire_alone)(j, db, count);
+    if (j->st != 0 || j->rows.left > 0)
+        return;
+    j->more = count == j->scan.row_count && j->scan.more;
+    if (count < j->scan.row_count)
+        due_lower(j, due_at(j, count).expire_ms);
+    j->at_ms = j->more ? due_at(j, count - 1).expire_ms : j->from_ms;
+    j->dbs &= j->more ? j->dbs : j->dbs - 1;
+    j->scanned = false;
+    engine_scan_free(&j->scan);
+}
+
+/* The barrier keeps writes from coming between the check for stale rows and its commands. */
+static void on_barrier(struct group_proposal *p, int st, struct slice result)
+{
+    struct job *j = container_of(p, struct step, proposal)->job;
+    if (st == 0 && history_recent_read(&j->recent, j->id, due_at(j, 0).expire_ms) == 0)
+        due_take(j, group_now_ms(group_of(j->of, j->place)));
+    on_step_done(p, st, result);
+}
+
+/* Reads the events since the first scanned row fell due. false: the job goes on in a later tick. */
+static bool recent_read(struct job *j)
+{
+    uint64_t from_ms = due_at(j, 0).expire_ms;
+    int st = history_recent_read(&j->recent, j->id, from_ms);
+    if (st == 0)
+        return true;
+    j->rounds--; /* this wait does not count: a new job would read all events again */
+    j->waits = true;
+    if (st == ST_COLD)
+        history_recent_fetch(&j->recent, from_ms);
+    else
+        job_wake(j, 0);
+    return false;
+}
+
+static void job_expire(struct job *j, struct group *g, uint64_t dbs)
+{
+    struct shard *s = j->of->shard;
+    struct node_part *part = &s->node->parts[j->place];
+    uint64_t now_ms = g != NULL ? group_now_ms(g) : s->now_ms;
+    uint64_t term = g != NULL ? raft_term(group_raft(g)) : 0;
+    if (part->due_term != term) /* a snapshot may have brought rows since */
+        part->due_ms = 0;
+    part->due_term = term;
+    if (j->from_ms == UINT64_MAX && part->due_ms <= now_ms) {
+        j->dbs = dbs;
+        j->from_ms = j->at_ms = part->due_ms;
+        part->due_ms = UINT64_MAX;
+    }
+    while (j->dbs != 0 && !j->waits && j->st == 0) {
+        unsigned db = (unsigned)__builtin_ctzll(j->dbs);
+        uint32_t id = history_of(s, db).id;
+        if (id == 0 || (j->scanned && id != j->id)) {
+            j->st = ST_AGAIN;
+            return;
+        }
+        if (!j->scanned) {
+            due_scan(j, id);
+            return;
+        }
+        bool any_due = j->scan.row_count > 0 && due_at(j, 0).expire_ms <= now_ms;
+        if (any_due && !recent_read(j))
+            return;
+        struct step *barrier = &j->steps[STEP_BARRIER];
+        if (any_due && g != NULL)
+            step_begun(j, barrier, group_barrier(g, &barrier->proposal));
+        else
+            due_take(j, now_ms);
+    }
+}
+
+/* --- passes --- */
+
+static void job_end(struct job *j, bool complete)
+{
+    if (!complete)
+        due_lower(j, j->from_ms);
+    engine_scan_free(&j->scan);
+    history_recent_free(&j->recent);
+    j->used = false;
+}
+
+/* A job may take about as many due rows as it has read old events. Otherwise a backlog would cost
+ * quadratic time, since each job reads back to the oldest row. */
+static uint64_t rounds_max(const struct job *j)
+{
+    return JOB_WAITS_MAX + j->recent.read_back / (DUE_ROWS_MAX / 2);
+}
+
+/* A read of an expired key unsettles the group for one commit. That must not end a job, or under
+ * such reads no job would get through the events of a backlog. */
+static bool job_leads(const struct job *j, const struct group *g)
+{
+    if (g == NULL || group_settled(g))
+        return true;
+    uint64_t term = j->of->shard->node->parts[j->place].due_term;
+    return j->dbs != 0 && group_leads(g) && raft_term(group_raft(g)) == term;
+}
+
+static void job_move(struct job *j)
+{
+    struct history_upkeep *x = j->of;
+    struct group *g = group_of(x, j->place);
+    bool here = clustered(x) ? g != NULL && group_raft(g) != NULL
+                             : g == NULL && j->place < x->shard->node->partitions;
+    if (!here || j->st != 0 || ++j->rounds > rounds_max(j)) {
+        x->behind |= here && j->st == 0;
+        job_end(j, false);
+        return;
+    }
+    uint64_t dbs = dbs_of(j);
+    const struct heads heads = heads_look(j, dbs, false);
+    if (j->waits)
+        return;
+    heads_look(j, j->measured ? 0 : dbs, true);
+    j->measured = true;
+    bool leads = job_leads(j, g) && !has_other_job(j);
+    if (leads)
+        job_switch(j, dbs, heads.missing);
+    if (leads && !j->waits && j->st == 0)
+        job_expire(j, g, heads.with_due); /* a scan makes puts keep an ordered index for a while */
+    if (!j->waits && (j->dbs == 0 || j->st != 0 || !leads)) /* else a scan has ended at once */
+        job_end(j, leads && j->st == 0);
+}
+
+static void pass_begin(struct history_upkeep *x)
+{
+    x->passing = true;
+    x->behind = false;
+    x->place = x->shard->id;
+    x->pass_us = front_now_us(x->front) + PASS_EVERY_US;
+    x->on = 0;
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        x->on |= (uint64_t)(history_of(x->shard, db).id != 0) << db;
+}
+
+static void pass_end(struct history_upkeep *x)
+{
+    uint64_t sum = 0;
+    for (unsigned db = 0; db < NODE_SPACES; db++) {
+        sum += x->bytes[db] = x->counting[db];
+        x->counting[db] = 0;
+    }
+    __atomic_store_n(&x->shard->node->metrics[x->shard->id].history_bytes, sum, __ATOMIC_RELAXED);
+    x->passing = false;
+    tick_at(x, x->behind ? front_now_us(x->front) : x->pass_us);
+}
+
+static void on_tick(struct env_timer *timer)
+{
+    struct history_upkeep *x = container_of(timer, struct history_upkeep, timer);
+    const struct cluster_view *view = x->shard->view;
+    unsigned budget = TICK_PLACES, unused = 0, unmeasured = 0, places = x->shard->node->partitions;
+    if (clustered(x))
+        places = view->state != NULL ? cluster_view_places(view) : 0;
+    if (x->front->draining)
+        return;
+    if (!x->passing && (x->behind || front_now_us(x->front) >= x->pass_us))
+        pass_begin(x);
+    for (struct job *j = x->jobs; j < x->jobs + JOBS; j++) {
+        if (j->used && !j->waits && places == 0) /* the node is founding a cluster */
+            job_end(j, false);
+        if (j->used && !j->waits)
+            job_move(j);
+        for (; !j->used && x->passing && x->place < places && budget > 0; budget--) {
+            *j = (struct job){
+                .of = x,
+                .used = true,
+                .place = (uint16_t)x->place,
+                .from_ms = UINT64_MAX,
+                .rows.done = on_fetched,
+                .recent = {.shard = x->shard, .place = (uint16_t)x->place, .fetched = on_recent},
+                .steps[STEP_BARRIER].proposal.done = on_barrier};
+            x->place += x->shard->node->shards;
+            job_move(j);
+        }
+        unused += !j->used;
+        unmeasured += j->used && !j->measured;
+    }
+    if (x->passing && x->place < places && unused > 0)
+        tick_at(x, front_now_us(x->front));
+    else if (x->passing && x->place >= places && unmeasured == 0)
+        pass_end(x); /* jobs that wait for a majority hold up no other partition */
+    else if (!x->passing)
+        tick_at(x, x->behind ? front_now_us(x->front) : x->pass_us);
+}
+
+void history_upkeep_turn_end(struct front *f)
+{
+    const struct cluster_view *view = f->shard->view;
+    if (likely(f->history != NULL))
+        return;
+    if (cluster_view_clustered(view)
+            ? view->state == NULL ||
+                  !(cluster_state_features(view->state) >> WIRE_FEATURE_HISTORY & 1)
+            : f->node->keyspaces.histories == 0)
+        return;
+    struct history_upkeep *x = f->history = mem_zalloc(sizeof(*x));
+    x->front = f;
+    x->shard = f->shard;
+    x->timer.fire = on_tick;
+    tick_at(x, front_now_us(f));
+}
+
+void history_upkeep_free(struct front *f)
+{
+    struct history_upkeep *x = f->history;
+    if (x == NULL)
+        return;
+    if (x->timer.armed)
+        f->shard->env->ops->timer_cancel(f->shard->env, &x->timer);
+    for (struct job *j = x->jobs; j < x->jobs + JOBS; j++) {
+        for (unsigned i = 0; i < STEPS; i++)
+            if (j->steps[i].job != NULL)
+                group_cancel(&j->steps[i].proposal);
+        history_recent_free(&j->recent);
+        cold_rows_cancel(&j->rows, f->shard->engine);
+        engine_scan_free(&j->scan);
+    }
+    free(x);
+    f->history = NULL;
+}
+
+uint64_t history_upkeep_bytes(const struct front *f, unsigned db)
+{
+    return f->history != NULL ? f->history->bytes[db] : 0;
+}
