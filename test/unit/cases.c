@@ -4,7 +4,7 @@
  *   TORC_TEST_CASES_ONLY     run only these
  *   TORC_TEST_CASES_EXCEPT   run all but these
  *
- * Without them a program runs all its cases. */
+ * Without them a program runs all its cases. It fails if the first one selects none. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,12 +12,25 @@
 
 #include <cmocka.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 typedef int runner(const char *group, const struct CMUnitTest *tests, size_t count,
                    CMFixtureFunction setup, CMFixtureFunction teardown);
 runner __real__cmocka_run_group_tests, __wrap__cmocka_run_group_tests;
+
+static bool filtered, any_chosen;
+
+/* A program may have several groups of cases, so only its end can tell. */
+static __attribute__((destructor)) void fail_if_none_chosen(void)
+{
+    if (!filtered || any_chosen)
+        return;
+    fputs("TORC_TEST_CASES_ONLY names no case of this program\n", stderr);
+    _exit(1);
+}
 
 static bool listed(const char *list, const char *name)
 {
@@ -40,6 +53,8 @@ int __wrap__cmocka_run_group_tests(const char *group, const struct CMUnitTest *t
         if ((only == NULL || listed(only, tests[i].name)) &&
             (except == NULL || !listed(except, tests[i].name)))
             chosen[chosen_count++] = tests[i];
+    filtered = only != NULL;
+    any_chosen |= chosen_count > 0;
     if (chosen_count == 0)
         return 0;
     return __real__cmocka_run_group_tests(group, chosen, chosen_count, setup, teardown);
