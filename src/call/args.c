@@ -9,7 +9,7 @@
 
 #define CURSOR_TEXT_MAX 32
 
-/* As Redis reads it: strtoul(3) over the whole argument, no space before it. */
+/* Parses as Redis does: strtoul(3) must consume the whole argument, with no leading space. */
 bool call_arg_cursor(struct call *c, int i, uint64_t *ret_cursor)
 {
     struct slice arg = call_arg(c, i);

@@ -3,10 +3,11 @@
 
 #include "call/call.h"
 
-/* false: the error is replied. */
+/* Returns false after replying with an error. */
 bool call_arg_cursor(struct call *c, int i, uint64_t *ret_cursor);
-/* Begins the reply of a step. The array of what it found follows. */
+/* Begins the reply of a scan command. The caller appends the array of results. */
 void reply_cursor(struct call *c, uint64_t cursor);
 
-/* The timeout in seconds of all but XREAD and XREADGROUP; 0: none. NULL, or an error's text. */
+/* Parses the timeout, in seconds, of a blocking command other than XREAD and XREADGROUP. 0 means no
+ * timeout. Returns NULL, or the error text. */
 const char *call_parse_timeout(struct slice text, uint64_t now_ms, uint64_t *ret_ms);

@@ -1,8 +1,8 @@
-/* Runs a handler on collections: gives the trees their rows, keeps the limits, and turns a failed
- * run into a rerun or an error.
+/* Runs a handler on collections: supplies rows to the trees, enforces the limits, and turns a
+ * failed run into a rerun or an error.
  *
- * Open collections keep their changes in memory, and all limits are checked before the first of
- * them is saved. So a run either writes all or nothing, and needs no overlay of its own. */
+ * Open collections keep their changes in memory, and all limits are checked before the first
+ * collection is saved. So a run either writes all or nothing, and needs no overlay of its own. */
 #include "call/call_collection.h"
 
 #include <inttypes.h>
@@ -15,11 +15,11 @@
 #include "store/cold_keys.h"
 
 #define REPLY_MEBIBYTES_MAX 64
-#define HELD_MEBIBYTES_MAX  128   /* a sort needs as much again */
-#define COLD_NODES_MAX      8192  /* that one run asks for; the next run asks for more */
-#define REACHED_KEYS_MAX    32768 /* in a cluster, where each may need a lock */
-#define GOING_ROUNDS        1024  /* of call_going() between two looks at the clock */
-#define NODE_ROW_BYTES      (NODES_KEY_BYTES + SHARD_WRITE_BYTES) /* in a log, beside its value */
+#define HELD_MEBIBYTES_MAX  128   /* a sort needs twice this memory */
+#define COLD_NODES_MAX      8192  /* cold rows fetched per run; the next run fetches more */
+#define REACHED_KEYS_MAX    32768 /* limit of call_reach() in a cluster: each key may need a lock */
+#define GOING_ROUNDS        1024  /* calls of call_going() between two clock reads */
+#define NODE_ROW_BYTES      (NODES_KEY_BYTES + SHARD_WRITE_BYTES) /* log overhead of a tree node */
 #define KEY_SHOWN_BYTES     64
 
 struct shown_key {
@@ -29,21 +29,21 @@ struct shown_key {
 struct run {
     struct tree_rows rows;
     struct call *call;
-    struct prng *random; /* NULL: none was needed yet */
+    struct prng *random; /* NULL until first used */
     uint64_t reply_start;
-    uint64_t begin_ns, took_ns; /* from the first check on: short runs read no clock */
+    uint64_t begin_ns, took_ns; /* timing starts at the first check: short runs read no clock */
     uint64_t begin_clock_us;
     unsigned tier_reads, cold_nodes, reached_keys, rounds;
-    enum refusal_kind limit; /* of ST_LIMIT */
-    const char *no_room;     /* the error of REFUSAL_DISK */
+    enum refusal_kind limit; /* which limit caused ST_LIMIT */
+    const char *no_room;     /* the error text for REFUSAL_DISK */
     bool timed, opened, wrote;
-    bool lacks_shards;           /* they are in call->shards_wanted */
+    bool lacks_shards;           /* the run needs the shards in call->shards_wanted */
     struct shown_key failed_key; /* a copy: the key may be a variable of the handler */
 };
 
 static struct run *run_of(struct tree_rows *rows)
 {
-    CHECK(rows != NULL); /* the command has CMD_NODES */
+    CHECK(rows != NULL); /* NULL if the command lacks CMD_NODES */
     return container_of(rows, struct run, rows);
 }
 
@@ -60,7 +60,7 @@ static void fail(struct run *run, int st)
     run->rows.stopped = true;
 }
 
-/* --- the rows of nodes --- */
+/* --- rows of tree nodes --- */
 
 static struct key node_row(const struct call *c, const struct key *owner, struct slice bytes)
 {
@@ -168,14 +168,14 @@ static uint64_t unsaved_bytes(const struct run *run)
     return run->rows.unsaved_bytes + run->rows.unsaved_nodes * NODE_ROW_BYTES;
 }
 
-/* Whether this is the real run of an EXEC that has run on a write buffer before. */
+/* Whether this is the real run of an EXEC after its rehearsal, a dry run on a write buffer. */
 static bool is_rehearsed(const struct call *c)
 {
     return c->place == NULL && c->in_exec;
 }
 
-/* The time of earlier runs and commands that share this one's limit. NULL: it has no limit, as it
- * was rehearsed within the limit, and must not fail now. */
+/* Returns the time used by earlier runs and commands that share this call's limit. Returns NULL if
+ * there is no limit: the call passed its rehearsal, and must not fail now. */
 static uint64_t *spent_ns(const struct call *c)
 {
     if (c->place == NULL)
@@ -183,7 +183,8 @@ static uint64_t *spent_ns(const struct call *c)
     return c->script != NULL && !c->in_script ? &c->script->ns : &c->place->spent_ns;
 }
 
-/* The thread's own time counts, so a busy machine fails no command unless an election is near. */
+/* The limit is on the thread's CPU time, so a busy machine fails no command. In a cluster, elapsed
+ * time is also limited, since a long stall would cause an election. */
 static bool time_is_over(struct run *run)
 {
     const struct call *c = run->call;
@@ -205,7 +206,7 @@ static bool time_is_over(struct run *run)
 static bool reply_is_too_long(const struct run *run)
 {
     const struct call *c = run->call;
-    /* Scripts and rehearsals reply into a queue that leaves out what is beyond the same limit. */
+    /* Scripts and rehearsals reply into a queue that drops output beyond the same limit. */
     bool left_out =
         c->reply->exceeded && c->in_exec && c->place != NULL && !c->place->counts_errors;
     return left_out || c->reply->written - run->reply_start > (uint64_t)REPLY_MEBIBYTES_MAX << 20;
@@ -237,17 +238,17 @@ bool call_going(struct call *c)
     struct run *run = run_of(c->trees);
     if (run->rows.stopped)
         return false;
-    if (run->wrote) /* it must not fail any more */
+    if (run->wrote) /* a run must not fail after its first write */
         return true;
-    /* The limits also hold for a run that goes on after a cold row, to name more of them. */
+    /* The limits also apply to a run that continues after a cold row to find more cold rows. */
     int st = ++run->rounds % GOING_ROUNDS == 0 ? rows_check(&run->rows) : check_sizes(run);
     if (st != 0)
         fail(run, st);
     return run->rows.status == 0;
 }
 
-/* At most so much is written for the keys beside their nodes: heads, and the rows that name the
- * owners of objects. `k` is the first that is saved. */
+/* An upper bound on the bytes written besides tree nodes: heads, and the owner rows of objects. `k`
+ * is the first key to be saved. */
 static uint64_t key_rows_bytes(const struct run *run, const struct open_key *k)
 {
     const struct call *c = run->call;
@@ -266,7 +267,7 @@ bool call_may_hold(struct call *c, uint64_t bytes)
     return !run->rows.stopped;
 }
 
-/* The last moment at which the run can fail. */
+/* The final check before the first write. The run cannot fail after it. */
 static bool may_write_bytes(struct run *run, uint64_t bytes)
 {
     struct call *c = run->call;
@@ -434,7 +435,7 @@ bool call_reach(struct call *c, struct slice bytes, struct key *ret_key)
         if (call_look(c, ret_key, &record) != ST_COLD)
             return true;
         c->found_more |= c->cold != NULL && c->cold->count > named;
-        c->status = 0; /* as after a cold node: the end of the run decides */
+        c->status = 0; /* as for a cold tree node, run_handler() sets the final status */
     }
     if (run->rows.status == 0)
         run->rows.status = ST_COLD;
@@ -457,7 +458,7 @@ bool call_save(struct call *c, struct open_key *k, enum event event)
         return true;
     }
     struct slice head;
-    shard_atomic_begin(c->shard); /* a command of several keys is one log record already */
+    shard_atomic_begin(c->shard); /* a multi-key command is one log record already */
     CHECK(collection_save(&k->collection, &head));
     const struct record record = record_make(head, k->expire_ms, true);
     call_write(c, k->key, &record, event);
@@ -492,7 +493,7 @@ bool call_copy(struct call *c, const struct key *from, const struct record *sour
     return call_save(c, &copy, EVENT_NONE);
 }
 
-/* --- rows as they are --- */
+/* --- raw rows, for restores --- */
 
 int call_node_get(struct call *c, const struct key *owner, struct slice name,
                   struct slice *ret_value)
@@ -511,7 +512,7 @@ bool call_may_write(struct call *c, uint64_t bytes)
 void call_node_put(struct call *c, const struct key *owner, struct slice name, struct slice value)
 {
     CHECK(run_of(c->trees)->wrote);
-    if (!in_cluster(c)) /* a typed record does that by itself, but none may have come yet */
+    if (!in_cluster(c)) /* writing a head upgrades too, but tree nodes may come first */
         shard_upgrade_directory(c->shard);
     struct key place = *owner;
     if (PLANTED(nodes_restored_by_name) && name.len == NODES_KEY_BYTES)
@@ -519,7 +520,7 @@ void call_node_put(struct call *c, const struct key *owner, struct slice name, s
     rows_put(c->trees, &place, name, value);
 }
 
-/* --- a run --- */
+/* --- running a handler --- */
 
 static const char *way_out(const struct call *c)
 {
@@ -632,7 +633,7 @@ static void run_handler(struct call *c)
     c->reply->exceeded = exceeded;
     c->errors = errors;
     notices_cut(c->notices, noted);
-    if (run.limit == REFUSAL_TIME) /* also after a cold node: else reruns might never end */
+    if (run.limit == REFUSAL_TIME) /* overrides ST_COLD, or reruns might never end */
         run.rows.status = ST_LIMIT;
     if (run.rows.status != ST_COLD && c->status == 0) {
         reply_failure(c, &run);
@@ -642,9 +643,9 @@ static void run_handler(struct call *c)
     call_counts_undo(c, counts);
 }
 
-/* A command of a rehearsed EXEC has no limit of time, and a script before it may have written other
- * rows than in the rehearsal. So the limit of a reply has to hold also if the client's queue is
- * muted or would leave values out. */
+/* A command of a rehearsed EXEC has no time limit, and an earlier script may have written different
+ * rows than in the rehearsal. So the reply size limit must apply even if the client's queue is
+ * muted or would drop values. */
 static void run_rehearsed(struct call *c)
 {
     struct reply *reply = c->reply;

@@ -7,8 +7,8 @@ struct etcd_read {
     struct etcd_position from;
     struct etcd_keys keys;
     bool blocks;
-    uint64_t block_ms; /* 0: without a limit */
+    uint64_t block_ms; /* 0: no timeout */
 };
 
-/* NULL, or an error's text. The arity has been checked. */
+/* Returns NULL, or the error text. The caller has checked the arity. */
 const char *etcd_read_parse(const struct slice *argv, int argc, struct etcd_read *ret_read);

@@ -82,23 +82,23 @@ enum event {
     EVENT_TABLE(X)
 #undef X
         EVENT_COUNT,
-    EVENT_NONE = EVENT_COUNT /* the caller tells others itself */
+    EVENT_NONE = EVENT_COUNT /* no event; the caller emits any itself */
 };
 
 const char *event_name(enum event event);
 
 #define NOTICES_KIND_EVENT 0x80
-#define NOTICES_BYTES_MAX  (16u << 20) /* events that wait; further ones are dropped */
+#define NOTICES_BYTES_MAX  (16u << 20) /* limit on buffered events; further ones are dropped */
 
 struct notices {
-    uint32_t classes; /* of events that are wanted: enum event_class */
+    uint32_t classes; /* bitmask of the enabled classes (enum event_class) */
     uint32_t dropped;
     struct buffer bytes;
 };
 
 void notices_event(struct notices *n, enum event event, const struct key *key);
 
-/* What was noted since the mark is taken back. NULL: nothing was. */
+/* notices_cut() discards everything added since notices_mark(). `n` may be NULL. */
 static inline size_t notices_mark(const struct notices *n)
 {
     return n != NULL ? n->bytes.len : 0;

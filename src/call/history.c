@@ -12,7 +12,7 @@
 #define PREFIX_BYTES     3
 #define HEAD_BYTES       49
 #define EVENT_HEAD_BYTES 38
-#define ROW_BYTES        48 /* about what the cold tier adds to a row's value */
+#define ROW_BYTES        48 /* approximate overhead of a row in the cold tier */
 
 struct history history_of(const struct shard *s, unsigned db)
 {
@@ -25,7 +25,7 @@ struct history history_of(const struct shard *s, unsigned db)
                      : (struct history){0};
 }
 
-/* --- names --- */
+/* --- row keys --- */
 
 static struct key key_of(const struct shard *s, uint32_t keyspace, uint16_t place,
                          struct slice bytes)
@@ -149,7 +149,8 @@ static uint64_t keep_ms(const struct history *h)
     return h->seconds * UINT64_C(1100) + 1000;
 }
 
-/* Time is cut into periods of keep_ms(). Moves the head's two sums to the period of now_ms. */
+/* Time is divided into periods of keep_ms(). Rolls the head's two byte counts forward to the period
+ * that contains now_ms. */
 static void periods_follow(const struct history *h, struct history_head *head, uint64_t now_ms)
 {
     uint64_t passed = now_ms / keep_ms(h) - head->last_ms / keep_ms(h);
@@ -216,7 +217,7 @@ static struct history_head head_make(const struct history_writer *w, uint32_t in
                                  .last_ms = now_ms_of(w)};
 }
 
-/* Without a head the history begins again, and no cursor fits it. */
+/* If the head is missing, the history restarts, and all existing cursors become invalid. */
 static struct history_head head_get(const struct history_writer *w, const struct history *h,
                                     uint16_t place, uint32_t incarnation)
 {
@@ -263,7 +264,7 @@ static uint64_t first_of(struct history_writer *w, uint32_t id, uint16_t place, 
     uint64_t name = (uint64_t)id << 16 | place;
     if (w->name == name)
         return w->first;
-    uintptr_t known = 0; /* the number plus one, as a map holds no NULL */
+    uintptr_t known = 0; /* the event number plus one, since the map cannot store NULL */
     if (w->name != 0) {
         w->firsts = w->firsts != NULL ? w->firsts : map64_create(w->shard->node->hash_seed);
         /* NOLINTNEXTLINE(performance-no-int-to-ptr): never followed */
@@ -289,7 +290,7 @@ static void event_put(struct history_writer *w, const struct history *h, const s
     struct history_head head = head_get(w, h, key->partition, key->keyspace);
     struct key row = history_event_key(w->shard, h->id, key->partition, head.next, name);
     if (key->keyspace < head.incarnation)
-        return; /* it was flushed before the history began */
+        return; /* the key's incarnation was flushed before the history began */
     e.crc_before = head.crc;
     e.incarnation_before = head.incarnation;
     e.incarnation = key->keyspace;
@@ -306,7 +307,8 @@ static void event_put(struct history_writer *w, const struct history *h, const s
     head.bytes += value.len + ROW_BYTES;
     head.has_due |= e.expire_ms != 0;
     head_put(w, h, key->partition, &head);
-    /* Each event is a new row, so its place in the index would be a miss of the CPU's cache. */
+    /* Prefetch the next event's index slot. Each event is a new row, and would miss the CPU
+     * cache. */
     row = history_event_key(w->shard, h->id, key->partition, head.next, name);
     engine_prefetch(engine_of(w, key->partition), row.hash);
     metrics_add(&w->shard->node->metrics[w->shard->id].history_events, 1);
@@ -319,7 +321,7 @@ void history_start(struct history_writer *w, const struct history *h, uint16_t p
     head_put(w, h, place, &head);
 }
 
-/* A reader can no longer begin at or before the last event's time. */
+/* Stores the head with a new start time, so that readers can only begin after the last event. */
 static void head_put_restarted(const struct history_writer *w, const struct history *h,
                                uint16_t place, struct history_head *head)
 {
@@ -377,7 +379,7 @@ void history_break(struct history_writer *w, const struct history *h, const stru
 {
     struct history_head head = head_get(w, h, key->partition, key->keyspace);
     if (first_of(w, h->id, key->partition, head.next) != head.next)
-        return; /* this command has left its gap already */
+        return; /* this command has already written a gap in this partition */
     uint8_t name[HISTORY_NAME_BYTES];
     struct key row = history_event_key(w->shard, h->id, key->partition, head.next++, name);
     row_put(w, &row, slice_str(""), time_of_next(w, &head) + keep_ms(h));
@@ -397,5 +399,5 @@ void history_expire(struct history_writer *w, const struct history *h,
         return;
     event_put(w, h, &due->key,
               (struct history_event){.kind = HISTORY_EXPIRED, .expire_ms = due->expire_ms});
-    history_writer_end(w); /* each is a command of its own */
+    history_writer_end(w); /* each expiry counts as a separate command */
 }

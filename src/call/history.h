@@ -8,7 +8,7 @@
  *   history_read.c     one partition's part of CHANGES (admin/changes.c)
  *
  * A history has an id from the counter of incarnations, and keeps it through flushes. Its rows are
- * of keyspace id + ROW_KEYSPACE_NODES. So they are replicated, compared and dropped like others.
+ * in keyspace id + ROW_KEYSPACE_NODES. So they are replicated, compared and dropped like others.
  *
  *   'H' | be16 place                        the head
  *       u64 next number | u32 crc | u32 incarnation | u64 start_ms | u64 last_ms
@@ -19,14 +19,14 @@
  *   'D' | be16 place | be64 expire_ms | u64 hash of the key     a key is due to expire
  *       u32 incarnation | key
  *
- * A position is a number and a CRC, so a number that was given twice is noticed. The CRC depends on
+ * A position is a number and a CRC, so a number that was used twice is detected. The CRC depends on
  * the last event alone, with its time, since the row's first field cancels the seed. Before the
  * first event it depends on when the history began.
  *
  * Invariants
  * - An event is in the same entry or log record as its write.
  * - In a partition neither the times nor the incarnations of events decrease.
- * - All events from start_ms on are there until the retention has passed.
+ * - All events from start_ms on are kept until the retention has passed.
  * - No command's result depends on these rows, so each replica may drop them at its own time. */
 #pragma once
 
@@ -37,26 +37,28 @@ struct group_apply;
 struct map64;
 struct shard;
 
-#define HISTORY_NAME_BYTES    19
-#define HISTORY_VALUES_BYTES  (8u << 20)  /* in the events of one command, at most */
-#define HISTORY_DERIVED_BYTES (16u << 10) /* of these, beyond the length of an entry's command */
+#define HISTORY_NAME_BYTES   19
+#define HISTORY_VALUES_BYTES (8u << 20) /* limit on the values in one command's events */
+/* in a group: the most by which those values may exceed the command's own length */
+#define HISTORY_DERIVED_BYTES (16u << 10)
 
 struct history {
-    uint32_t keyspace; /* its id in a cluster */
-    uint32_t id;       /* 0: off */
+    uint32_t keyspace; /* the keyspace's id in a cluster */
+    uint32_t id;       /* 0: history is off */
     uint32_t seconds;
 };
 
 struct history_head {
     uint64_t next;
     uint32_t crc;
-    uint32_t incarnation; /* of the last event, or at the start */
+    uint32_t incarnation; /* the last event's incarnation, or the initial one */
     uint64_t start_ms, last_ms;
-    uint64_t bytes, bytes_before; /* appended in the period of last_ms, and in the one before it */
-    bool has_due;                 /* false: the history never had a due row in this partition */
+    /* bytes appended in the retention period that contains last_ms, and in the previous period */
+    uint64_t bytes, bytes_before;
+    bool has_due; /* false: the history never had a due row in this partition */
 };
 
-/* The numbers are stored. */
+/* These values are stored on disk. */
 enum history_kind { HISTORY_SET = 1, HISTORY_CHANGED, HISTORY_DEL, HISTORY_EXPIRED };
 
 struct history_event {
@@ -68,30 +70,30 @@ struct history_event {
     struct slice key, value; /* borrowed */
 };
 
-/* What the database has by this shard's view, or on a standalone node by its map. */
+/* The database's history settings, from this shard's view or a standalone node's keyspace map. */
 struct history history_of(const struct shard *s, unsigned db);
 
-/* These borrow `name`. */
+/* The returned keys point into `name`. */
 struct key history_head_key(const struct shard *s, uint32_t id, uint16_t place,
                             uint8_t name[HISTORY_NAME_BYTES]);
 struct key history_event_key(const struct shard *s, uint32_t id, uint16_t place, uint64_t number,
                              uint8_t name[HISTORY_NAME_BYTES]);
-/* Of a key that expires at that time. */
+/* The key of the due row for `key`, which expires at expire_ms. */
 struct key history_due_key(const struct shard *s, uint32_t id, const struct key *key,
                            uint64_t expire_ms, uint8_t name[HISTORY_NAME_BYTES]);
-/* The lowest name of a due row of that time. */
+/* The lowest possible name of a due row that expires at `ms`. */
 struct slice history_due_from(uint16_t place, uint64_t ms, uint8_t name[HISTORY_NAME_BYTES]);
-static inline bool history_owns_name(struct slice name) /* it is not that of a tree's row */
+static inline bool history_owns_name(struct slice name) /* false for the rows of trees */
 {
     return name.len > 0 && (name.data[0] == 'H' || name.data[0] == 'E' || name.data[0] == 'D');
 }
 
-/* false: the row is malformed. */
+/* Both return false if the row is malformed. */
 bool history_head_decode(struct slice value, struct history_head *ret_head);
 bool history_event_decode(struct slice value, struct history_event *ret_event);
-uint64_t history_event_number(struct slice name); /* UINT64_MAX: the name is no event's */
+uint64_t history_event_number(struct slice name); /* UINT64_MAX: not an event row */
 
-/* About how many bytes the partition's events take now. */
+/* Estimates the current size of the partition's events. */
 uint64_t history_bytes(const struct history *h, const struct history_head *head, uint64_t now_ms);
 
 /* --- writing, for one command --- */
@@ -99,8 +101,10 @@ uint64_t history_bytes(const struct history *h, const struct history_head *head,
 struct history_writer {
     struct shard *shard;
     struct group_apply *apply; /* NULL: on a standalone node, inside an atomic log record */
-    uint64_t values_left;      /* bytes; a longer value makes its event HISTORY_CHANGED */
-    /* The number of the command's first event: where it appended last, and elsewhere. */
+    /* remaining bytes for values; a larger value is recorded as HISTORY_CHANGED */
+    uint64_t values_left;
+    /* The number of the command's first event, per history and partition. `name` and `first` are
+     * the last used key and value; `firsts` has the others. */
     uint64_t name, first;
     struct map64 *firsts;
 };
@@ -119,23 +123,24 @@ struct history_due {
 
 struct history_writer history_writer(struct shard *s, struct group_apply *apply);
 void history_writer_end(struct history_writer *w);
-/* The live record: 0 or ST_NOTFOUND. On a standalone node a row that is still cold is waited for,
- * and that may fail. */
+/* Reads the key's live record. Returns 0 or ST_NOTFOUND. A standalone node reads a cold row
+ * synchronously, which may return an error. */
 int history_get(const struct history_writer *w, const struct key *key, struct record *ret_record);
 
-/* The head of a history that begins. */
+/* Writes the head of a new history. */
 void history_start(struct history_writer *w, const struct history *h, uint16_t place,
                    uint32_t incarnation);
-/* Before the retention of `h` grows. Its events will still expire by the old one, so the history
- * vouches only for later ones. */
+/* Call before the retention of `h` grows. Existing events still expire by the old retention, so the
+ * history guarantees only later events. */
 void history_lengthen(struct history_writer *w, const struct history *h, uint16_t place);
 void history_change_add(struct history_writer *w, const struct history *h,
                         const struct history_change *change);
-/* A change of the key has no event: all readers get an error here. */
+/* Records a gap: the key changed without an event. Readers that reach the gap get an error. */
 void history_break(struct history_writer *w, const struct history *h, const struct key *key);
 
 bool history_due_decode(const struct shard *s, uint16_t place, struct slice name,
                         struct slice value, struct history_due *ret_due);
-/* If the due row is still there, it goes. The key gets its event unless it is live, or `silent`. */
+/* If the due row still exists, deletes it and adds an `expired` event. Adds no event if the key is
+ * live or `silent` is set. */
 void history_expire(struct history_writer *w, const struct history *h,
                     const struct history_due *due, bool silent);

@@ -8,14 +8,14 @@
 #include "store/cold_keys.h"
 #include "store/overlay.h"
 
-#define KEY_LOG_BYTES (3 * SHARD_WRITE_BYTES) /* of a key's rows in the log, without the key */
+#define KEY_LOG_BYTES (3 * SHARD_WRITE_BYTES) /* log overhead of one key's history rows */
 
-/* A key's record says what it was before the command: a tombstone, or its expiry. The actor is the
- * id of its history, and the counter the retention. */
+/* Each record in `keys` holds the key's state before the command: a tombstone, or its expiry. The
+ * record's `actor` is reused for the history's id, and `counter` for the retention. */
 struct notes {
     struct shard_notes base;
     struct overlay *keys;
-    uint64_t log_bytes; /* that their rows take at most, without values */
+    uint64_t log_bytes; /* upper bound on the log size of the history rows, without values */
 };
 
 static struct notes *notes_of(const struct shard *s)
@@ -49,7 +49,7 @@ void history_note(struct shard *s, struct group_apply *apply, const struct histo
     struct record old;
     if (overlay_get(n->keys, key, &old))
         return;
-    int st = history_get(&w, key, &old); /* a key that can't be read may exist */
+    int st = history_get(&w, key, &old); /* an unreadable key counts as existing */
     const struct record note = {.actor = h->id,
                                 .counter = h->seconds,
                                 .expire_ms = st == 0 ? record_expiry(&old) : 0,
@@ -75,7 +75,7 @@ void history_commit(struct shard *s, struct group_apply *apply, uint64_t values_
         c.existed = !(note.flags & RECORD_TOMBSTONE);
         c.old_expire_ms = note.expire_ms;
         int st = engine_peek(e, &c.key, &c.record);
-        CHECK(st != ST_COLD); /* it was put in this turn */
+        CHECK(st != ST_COLD); /* the key was written in this turn */
         if (st != 0)
             c.record = (struct record){.flags = RECORD_TOMBSTONE};
         if (fits)
@@ -91,7 +91,7 @@ void history_commit(struct shard *s, struct group_apply *apply, uint64_t values_
 
 /* --- on a standalone node --- */
 
-/* Of the keyspace that the key is of; id 0: none. */
+/* Returns the history of the key's keyspace, with id 0 if there is none. */
 static struct history history_of_key(const struct shard *s, const struct key *key)
 {
     const struct node_keyspaces *map = &s->node->keyspaces;

@@ -6,11 +6,11 @@
 #include "node/node.h"
 
 #define ANSWER_HEAD_BYTES (1 + 8 + 4 + 4)
-#define FETCHES_MAX       256 /* a search needs 64 at most, unless rows keep leaving memory */
+#define FETCHES_MAX       256 /* a search needs at most 64, unless rows keep being evicted */
 #define SCAN_ROWS_MIN     16
 #define SCAN_ROWS_MAX     2048
 
-/* --- bytes --- */
+/* --- encoding --- */
 
 void history_ask_encode(struct buffer *out, const struct history_ask *ask)
 {
@@ -67,7 +67,7 @@ bool history_answer_decode(struct slice bytes, struct history_answer *ret_answer
     return true;
 }
 
-/* --- the end --- */
+/* --- finishing the answer --- */
 
 static void end(struct history_read *r, enum history_state state)
 {
@@ -108,7 +108,8 @@ static void on_fetched(struct cold_rows *rows, int st)
     go_on(container_of(rows, struct history_read, rows), st);
 }
 
-/* The live row's value, empty if there is none. false: it is being fetched. */
+/* Gets the row's value, empty if absent or expired. Returns false while the row is being
+ * fetched. */
 static bool look(struct history_read *r, const struct key *key, struct slice *ret_value)
 {
     struct record row;
@@ -139,10 +140,9 @@ static void take_head(struct history_read *r)
     }
 }
 
-/* --- where a reader begins --- */
+/* --- finding the start position --- */
 
-/* One step of a binary search, between `low` and `at`, for the first event of that time or later.
- */
+/* One step of a binary search between `low` and `at` for the first event at or after from_ms. */
 static void search(struct history_read *r)
 {
     uint64_t retained_ms = r->history.seconds * UINT64_C(1000);
@@ -177,10 +177,10 @@ static bool is_wanted(const struct history_ask *ask, const struct history_event 
            (ask->filter == HISTORY_ALL || slice_equal(key, ask->text));
 }
 
-/* Whether the answer ends before this event, for its limits. */
+/* Ends the answer before this event if a limit is reached. Returns true if it has ended. */
 static bool is_full(struct history_read *r, const struct history_event *e)
 {
-    bool first = r->mark.number == r->ask.from.number; /* command */
+    bool first = r->mark.number == r->ask.from.number; /* still in the first command */
     if (e->position == 0 && r->count >= r->ask.count && !first) {
         end(r, HISTORY_MORE);
     } else if (r->looked_bytes > r->ask.bytes && !(first && r->ask.alone)) {
@@ -193,7 +193,7 @@ static bool is_full(struct history_read *r, const struct history_event *e)
     return r->ended;
 }
 
-/* The row of the event at r->at. */
+/* Processes `row`, which holds the event at r->at. */
 static void take_event(struct history_read *r, struct slice row)
 {
     struct history_event e;
@@ -256,7 +256,7 @@ static void scan_events(struct history_read *r, struct slice start)
 {
     uint8_t name[HISTORY_NAME_BYTES];
     const struct history_ask *ask = &r->ask;
-    /* As many as are wanted and one more; twice as many each time if that was too few. */
+    /* Scan one row more than requested. Adding the rows already read doubles each further scan. */
     uint64_t rows = ask->filter == HISTORY_ALL ? ask->count + UINT64_C(1) : SCAN_ROWS_MAX;
     rows += r->at.number - ask->from.number;
     uint64_t bytes = r->looked_bytes < ask->bytes ? ask->bytes - r->looked_bytes : r->looked_bytes;
@@ -271,7 +271,7 @@ static void scan_events(struct history_read *r, struct slice start)
         .limit_rows = rows < SCAN_ROWS_MIN   ? SCAN_ROWS_MIN
                       : rows > SCAN_ROWS_MAX ? SCAN_ROWS_MAX
                                              : rows,
-        .limit_bytes = 2 * bytes, /* it counts more than values */
+        .limit_bytes = 2 * bytes, /* the scan's limit counts more than the values */
         .judge_ms = scan_now_ms,
         .done = on_scanned,
     };
@@ -297,7 +297,7 @@ static void next_event(struct history_read *r)
         end_in_gap(r);
 }
 
-/* --- the outside --- */
+/* --- main loop and public functions --- */
 
 static bool run(struct history_read *r)
 {

@@ -1,5 +1,5 @@
-/* All that a call needs of the layer that has the clients. `struct front` is opaque to handlers and
- * to the state machine, and begins with this. A call in a log entry has no front. */
+/* What a call needs from the client-facing layer. `struct front` begins with a `struct call_host`,
+ * and is otherwise opaque to handlers and the state machine. A call in a log entry has no front. */
 #pragma once
 
 #include "call/call.h"
@@ -19,7 +19,7 @@ static inline struct call_host *call_host(const struct call *c)
     return (struct call_host *)(void *)c->front;
 }
 
-/* Breaks each WATCH of the key. */
+/* Invalidates every WATCH of the key. */
 static inline void call_touch(struct call *c, const struct key *key)
 {
     if (unlikely(__atomic_load_n(call_host(c)->watches, __ATOMIC_RELAXED) != 0))

@@ -11,34 +11,34 @@
 
 #define BATCH_ROWS  4096
 #define BATCH_BYTES (UINT64_C(1) << 20)
-/* Of names, in a shard: a reply with more is refused anyway. */
+/* Limit on a list's key names in one shard. A larger reply would be refused anyway. */
 #define NAMES_BYTES_MAX SCRIPT_REPLY_BYTES_MAX
-#define LISTS_BYTES_MAX (UINT64_C(256) << 20) /* of all lists of the node */
+#define LISTS_BYTES_MAX (UINT64_C(256) << 20) /* total for all lists on the node */
 #define HEAD_BYTES      13 /* u32 length | u64 expire_ms | u8 type, before each name */
 
-struct part { /* of a shard, whose thread uses it, or who holds the shard */
+struct part { /* one shard's part of a list; used by its thread or while it is held */
     struct env_task task;
     struct shard_watcher watcher;
     struct key_list *list;
     struct shard *on;
     struct engine_scan scan;
-    bool driving, arrived, over; /* drive() goes on, not the callback inside it */
+    bool driving, arrived, over; /* driving: drive() is running, so on_rows() must not call it */
     bool has_last;
-    struct buffer last; /* the key that the next batch begins behind */
+    struct buffer last; /* the next batch starts after this key */
     uint64_t batch_rows;
     struct buffer names;
     struct cold_keys written;
-    size_t counted; /* of their bytes, in the node's key_list_bytes */
-    int st;         /* below 0: the part is empty */
+    size_t counted; /* this part's share of the node's key_list_bytes */
+    int st;         /* negative: the part has failed and was emptied */
 };
 
 struct key_list {
     struct key_list *next;
     uint32_t keyspace;
-    struct slice pattern; /* its own copy */
+    struct slice pattern; /* owned */
     bool all, begun, released;
     struct shard *home;
-    unsigned left; /* parts that are under way */
+    unsigned left; /* parts still in progress */
     void (*done)(void *owner);
     void *owner;
     unsigned part_count;
@@ -79,7 +79,7 @@ static void on_left(struct env_task *task, struct shard *on)
 static uint64_t part_count_bytes(struct part *p)
 {
     size_t bytes = p->names.len + p->written.bytes;
-    uint64_t change = (uint64_t)bytes - p->counted; /* wraps when there are fewer */
+    uint64_t change = (uint64_t)bytes - p->counted; /* wraps around if the part has shrunk */
     p->counted = bytes;
     return __atomic_add_fetch(&p->on->node->key_list_bytes, change, __ATOMIC_RELAXED);
 }
@@ -109,7 +109,7 @@ static void part_leave(struct env_task *task, struct shard *on)
 static void release(struct key_list *list)
 {
     unsigned count = list->left = list->part_count;
-    for (unsigned i = 0; i < count; i++) /* with the last one the list may be gone */
+    for (unsigned i = 0; i < count; i++) /* the last send may free the list */
         send(&list->parts[i], list->home, list->parts[i].on, part_leave);
 }
 
@@ -196,7 +196,7 @@ static void on_rows(struct engine_scan *scan, int st)
         drive(p);
 }
 
-/* Rows come with their expiry, whatever the time is: who uses the list knows its own. */
+/* Makes the scan return expired rows too. The list's user checks expiry against its own time. */
 static uint64_t never_over(struct engine_scan *scan)
 {
     return 1;
@@ -257,7 +257,7 @@ void key_lists_begin(struct key_list *lists, void (*done)(void *owner), void *ow
     }
 }
 
-/* --- using --- */
+/* --- reading a list --- */
 
 static struct key_list *list_create(struct shard *home, uint32_t keyspace, struct slice pattern)
 {

@@ -4,7 +4,7 @@
 #include "node/timing.h"
 
 #define REHEARSED_TIME_FACTOR 10
-#define CLUSTER_TIME_NS       100000000 /* of a script, at the default election timeout */
+#define CLUSTER_TIME_NS       100000000 /* a script's time limit at the default election timeout */
 
 /* The shard sends no heartbeats while a script runs. */
 static uint64_t cluster_time_ns(const struct call *c)
@@ -15,7 +15,7 @@ static uint64_t cluster_time_ns(const struct call *c)
 uint64_t call_time_ns_max(const struct call *c, bool in_cluster)
 {
     uint64_t ns = (uint64_t)call_settings(c)->script_time_max * 1000000;
-    /* That run can't be undone, so it must not fail for being slower than its rehearsal. */
+    /* The real run after a rehearsal can't be undone, so it must not fail for being slower. */
     if (c->script != NULL && c->script->rehearsed)
         return ns * REHEARSED_TIME_FACTOR;
     return in_cluster && ns > cluster_time_ns(c) ? cluster_time_ns(c) : ns;

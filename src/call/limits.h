@@ -3,11 +3,11 @@
 
 #include "call/call.h"
 
-/* What a command or a transaction may write as one log record, with room for its framing. */
+/* The most that a command or transaction may write as one log record. Leaves space for framing. */
 #define ATOMIC_MEBIBYTES_MAX 256
 #define ATOMIC_BYTES_MAX     ((uint64_t)ATOMIC_MEBIBYTES_MAX << 20)
 
-/* How long a script may run, or a command on collections. */
+/* The time limit of a script, or of a command on collections. */
 uint64_t call_time_ns_max(const struct call *c, bool in_cluster);
-/* In a cluster: by the clock, for work that is otherwise limited by its processor time. */
+/* The limit on elapsed time in a cluster, for work that is otherwise limited by CPU time. */
 uint64_t call_stall_us_max(const struct call *c);

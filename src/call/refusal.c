@@ -9,14 +9,14 @@
 #include "node/config.h"
 #include "types/tree_rows.h"
 
-#define FIELD_BYTES_MAX 8                  /* of BITFIELD */
+#define FIELD_BYTES_MAX 8                  /* the widest field of BITFIELD */
 #define OFFSET_MAX      (INT64_C(1) << 48) /* beyond all limits, and far from an overflow */
 
 void call_refuse(struct call *c, enum refusal_kind kind, const char *format, ...)
 {
     char text[REFUSAL_TEXT_BYTES];
     va_list args;
-    if (c->trees != NULL && c->trees->status != 0) /* an earlier failure decides */
+    if (c->trees != NULL && c->trees->status != 0) /* an earlier failure takes precedence */
         return;
     va_start(args, format);
     vsnprintf(text, sizeof(text), format, args);
@@ -26,8 +26,8 @@ void call_refuse(struct call *c, enum refusal_kind kind, const char *format, ...
     reply_error(c, "%s", text);
 }
 
-/* Replicas store the replies of numbered entries, so an entry's text is that of older builds. The
- * client's node corrects it (relay/relay_reply.c). */
+/* Replicas store the replies of numbered requests, so within a log entry the error text must match
+ * that of older builds. The client's node corrects it (relay/relay_reply.c). */
 void call_refuse_string(struct call *c)
 {
     const struct settings *settings = call_settings(c);
@@ -44,7 +44,7 @@ void refusal_exec_text(const struct refusal *r, char ret_text[REFUSAL_EXEC_BYTES
              strncmp(r->text, "ERR ", 4) == 0 ? r->text + 4 : r->text);
 }
 
-/* A malformed offset extends nothing. */
+/* Returns 0 for a malformed offset, which cannot extend the string. */
 static uint64_t offset_of(struct slice text)
 {
     int64_t offset;
@@ -60,7 +60,7 @@ static uint64_t fields_end(const struct slice *argv, int argc)
         if (!slice_is_word(argv[i], "set") && !slice_is_word(argv[i], "incrby"))
             continue;
         struct slice text = argv[i + 2];
-        uint64_t byte = text.len > 0 && text.data[0] == '#' /* it counts fields */
+        uint64_t byte = text.len > 0 && text.data[0] == '#' /* offset in fields, not bits */
                             ? offset_of(slice_make(text.data + 1, text.len - 1)) * FIELD_BYTES_MAX
                             : offset_of(text) / 8;
         last = byte > last ? byte : last;

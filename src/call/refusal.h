@@ -1,4 +1,4 @@
-/* Refusals: errors that Redis would not give, for a limit or a resource of Torc's.
+/* Refusals: errors that Redis would not give, caused by Torc's own limits and resources.
  *
  * A program that was written for Redis does not expect them in the middle of its work. So a refused
  * command undoes the script and the EXEC around it: rows, events and messages. No pcall catches a
@@ -26,19 +26,19 @@ enum refusal_kind {
 
 struct refusal {
     enum refusal_kind kind;
-    char text[REFUSAL_TEXT_BYTES]; /* of the error reply */
+    char text[REFUSAL_TEXT_BYTES]; /* the error reply */
 };
 
-/* Replies the error. The handler has written nothing, and returns. */
+/* Replies with a refusal. The handler must have written nothing, and must return next. */
 void call_refuse(struct call *c, enum refusal_kind kind, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* The same for a string that would be longer than call_value_bytes_max(). */
+/* call_refuse() for a string that would be longer than call_value_bytes_max(). */
 void call_refuse_string(struct call *c);
 
-/* The error of the EXEC that has met the refusal. */
+/* Formats the error of an EXEC that was aborted by the refusal. */
 void refusal_exec_text(const struct refusal *r, char ret_text[REFUSAL_EXEC_BYTES]);
 
-/* false: once it is admitted, the command is never refused, whatever its keys hold. */
+/* Returns false if the command, once admitted, can never be refused, whatever its keys hold. */
 bool refusal_possible(const struct command *cmd, const struct slice *argv, int argc,
                       uint64_t value_bytes_max);
 /* An upper bound of the length to which the offsets of SETRANGE, SETBIT or BITFIELD extend a

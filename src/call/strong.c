@@ -27,7 +27,7 @@ static const char *look_at_set(const struct slice *argv, int argc)
                 "with EX or PX" OTHERWISE);
         if (slice_is_word(argv[i], "EX") || slice_is_word(argv[i], "PX") ||
             slice_is_word(argv[i], "EXAT") || slice_is_word(argv[i], "PXAT"))
-            i++; /* its number */
+            i++; /* skip the option's value */
     }
     return NULL;
 }

@@ -1,15 +1,15 @@
-/* Which commands need a strong keyspace. In one of MODE QUORUM no replica knows surely what a key
- * has, so nothing can depend on that and write in one step, and nothing is atomic over several keys
+/* Which commands need a strong keyspace. In a quorum keyspace no replica is sure to have a key's
+ * latest value. So there is no atomic read-modify-write, and no atomicity across keys
  * (docs/keyspaces.md). */
 #pragma once
 
 #include "catalog/command.h"
 
-/* The error for a command with valid arity, which says what to do instead: "NEEDSTRONG ...". NULL:
- * it works in any keyspace. Of commands that carry another one, AT and RECEIPT, only that one is to
- * be asked about. A transaction is asked about as MULTI, whatever is in it. */
+/* Returns a "NEEDSTRONG ..." error that suggests an alternative, or NULL if the command works in
+ * any keyspace. The arity must be valid. For AT and RECEIPT, pass the wrapped command. For a
+ * transaction, pass MULTI, whatever it contains. */
 const char *command_needs_strong(const struct command *cmd, const struct slice *argv, int argc);
 
-/* The error for a command that does not suit a keyspace with SIBLINGS ("NEEDCONTEXT ..."), or one
- * without. NULL: it does, or command_needs_strong() refuses it. */
+/* Returns the error if the command is not allowed in a keyspace with SIBLINGS ("NEEDCONTEXT ..."),
+ * or in one without. Returns NULL if it is allowed, or if command_needs_strong() refuses it. */
 const char *command_siblings_refusal(const struct command *cmd, bool siblings);
