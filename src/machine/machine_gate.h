@@ -6,13 +6,13 @@
 
 struct machine_gate {
     uint32_t txns;      /* transactions that hold locks here */
-    uint32_t decisions; /* kept here, of commits */
-    bool drains;        /* some of those transactions may still add events from before a flush */
+    uint32_t decisions; /* commit decisions stored in this partition */
+    bool drains;        /* a transaction with locks may still add events from before a flush */
     struct slice closed;
     struct slice histories; /* machine_history.h */
 };
 
 struct key machine_gate_key(const struct group *g, uint8_t bytes[2]);
 struct key machine_gate_key_of(const struct shard *s, uint16_t place, uint8_t bytes[2]);
-int machine_gate_look(struct group *g, struct machine_gate *ret_gate); /* 0, ST_COLD */
+int machine_gate_look(struct group *g, struct machine_gate *ret_gate); /* returns 0 or ST_COLD */
 void machine_gate_decode(struct slice value, struct machine_gate *ret_gate);

@@ -78,13 +78,13 @@ bool machine_history_need(struct machine *m, struct group_apply *apply)
     uint8_t name[HISTORY_NAME_BYTES];
     struct machine_gate gate;
     struct entry e;
-    bool any = apply->marked; /* an earlier command of the entry may start one */
+    bool any = apply->marked; /* an earlier command of the entry may start a history */
     if (machine_gate_look(apply->group, &gate) != 0) {
         struct key key = machine_gate_key(apply->group, name);
         unsigned missing = apply->missing;
         group_need(apply, &key);
         if (apply->missing > missing)
-            return any; /* the entry is prepared again */
+            return any; /* the entry is prepared again once the gate is loaded */
         machine_gate_get(apply, &gate);
     }
     for (struct slice left = gate.histories; entry_next(&left, &e);) {
@@ -98,7 +98,7 @@ bool machine_history_need(struct machine *m, struct group_apply *apply)
     return any;
 }
 
-/* false: there are no more, or r->failed. */
+/* Returns false at the end, or on malformed input (r->failed). */
 static bool due_next(const struct machine *m, const struct group_apply *apply, struct reader *r,
                      struct history_due *ret_due)
 {
@@ -164,7 +164,7 @@ void machine_history_apply(struct machine *m, struct group_apply *apply,
     machine_gate_get(apply, &gate);
     if (o->op == MACHINE_HISTORY) {
         struct entry fresh = {.db = db, .history = {keyspace, id, reader_u32(&r)}};
-        fresh.epoch = reader_u64(&r); /* 0 if it is cut short: then nothing changes */
+        fresh.epoch = reader_u64(&r); /* 0 if truncated, which makes the switch a no-op */
         apply_switch(&w, &gate, &fresh, incarnation);
     } else {
         const struct history h = machine_history_find(&gate, keyspace);
@@ -197,8 +197,8 @@ void machine_history_gate_alone(struct shard *s, uint16_t place, uint64_t off)
         shard_delete(s, &key);
 }
 
-/* The map has a log record of its own. After a power cut between the two, it names a history that
- * the gates lack, and history_upkeep.c writes them. */
+/* The keyspace map and the gates are written in separate log records. After a power cut between the
+ * two, the map names a history that the gates lack, and history_upkeep.c repairs them. */
 void machine_history_switch_alone(struct shard *s, unsigned db, uint32_t seconds)
 {
     struct history_writer w = history_writer(s, NULL);

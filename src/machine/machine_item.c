@@ -1,12 +1,11 @@
-/* The commands in an entry or a read (items): decoding each one, finding its keys, and running its
- * handler. */
+/* Decodes each command (item) of a log entry or a read, finds its keys, and runs its handler. */
 #include "machine/machine_private.h"
 #include "ring/slot.h"
 
 #define ARGS_MAX     (1u << 20)
 #define SCRATCH_KEEP (1u << 20)
 
-/* What may be run on a group's rows: commands of keys alone. */
+/* Commands with these flags need more than their keys, so they cannot run on a group's rows. */
 #define FLAGS_ELSEWHERE (CMD_SESSION | CMD_ALL | CMD_ASYNC | CMD_KEYSPACES)
 
 struct key machine_key_make(const struct node *node, const struct machine_spaces *spaces,
@@ -56,7 +55,8 @@ bool machine_next_item(struct machine *m, const struct group *g, const struct ma
     i.argv = (const struct slice *)m->argv.data;
     i.argc = (int)argc;
     i.command = r->failed ? NULL : command_resolve(i.argv, i.argc);
-    uint32_t elsewhere = FLAGS_ELSEWHERE | (g != NULL ? CMD_SCRIPT : 0); /* txn_overlay.h */
+    /* Scripts never run on a group's rows, only on an overlay (txn_overlay.h). */
+    uint32_t elsewhere = FLAGS_ELSEWHERE | (g != NULL ? CMD_SCRIPT : 0);
     if (i.command == NULL || i.command->does == DO_none || i.command->first == 0 ||
         (i.command->flags & elsewhere) != 0 || !command_arity_ok(i.command, i.argc))
         return false;

@@ -39,7 +39,7 @@ int machine_quorum_open(struct machine *m, unsigned place, struct slice bytes,
     struct reader r = head.rest;
     if (!machine_next_item(m, NULL, &head, &r, &item) || r.left.len != 0 || item.db != db ||
         command_needs_strong(item.command, item.argv, item.argc) != NULL)
-        return ST_INVALID; /* refused where the client is, with what to do instead */
+        return ST_INVALID; /* the client's node refuses these, and suggests an alternative */
     size_t keys = m->keys.len / sizeof(struct call_key);
     struct opened *o = mem_alloc(sizeof(*o) + m->keys.len + (size_t)item.argc * sizeof(*o->argv));
     *o = (struct opened){
@@ -72,14 +72,14 @@ void machine_quorum_free(struct machine_quorum *q)
     free(container_of(q, struct opened, base));
 }
 
-/* --- what handlers do to rows --- */
+/* --- row access for handlers --- */
 
 struct place {
     struct call_place base;
-    struct version_edit *edit; /* of a write */
-    struct machine_rows *rows; /* of a read */
+    struct version_edit *edit; /* set for a write */
+    struct machine_rows *rows; /* set for a read */
     enum command_does does;
-    struct key cold_key; /* the first that was cold */
+    struct key cold_key; /* the first cold key */
     struct machine_siblings siblings;
     const struct key *several; /* a key of which GET or MGET found several values */
 };
@@ -134,8 +134,8 @@ static bool is_expiry(enum command_does does)
            does == DO_persist || does == DO_getex;
 }
 
-/* What the handler made of the number says what it added. An expiry that is there stays, so only a
- * new number is given one. */
+/* Records the difference between the handler's result and the old value as an increment. An
+ * existing counter keeps its expiry; only a new one gets expire_ms. */
 static int put_sum(struct version_edit *edit, struct slice value, uint64_t expire_ms)
 {
     int64_t before = 0, after = 0, total;
@@ -147,7 +147,7 @@ static int put_sum(struct version_edit *edit, struct slice value, uint64_t expir
     return st == 0 && !live && expire_ms != 0 ? version_edit_expire_default(edit, expire_ms) : st;
 }
 
-/* A value that the handler has made is gone when it returns; what the client sent stays. */
+/* Returns a value that outlives the handler. Copies it unless it points into the arguments. */
 static struct slice lasting(struct call *c, struct version_edit *edit, struct slice value)
 {
     for (int i = 1; i < c->argc; i++)
@@ -167,7 +167,7 @@ static void place_put(struct call *c, const struct key *key, const struct record
     struct place *p = place_of(c);
     int st = 0;
     if (is_sum(p->does) && version_edit_live(p->edit) && !record_live(&p->edit->record, c->now_ms))
-        version_edit_delete(p->edit); /* it is over, but not yet by the write's stamp */
+        version_edit_delete(p->edit); /* expired by the clock, but not yet by the write's stamp */
     if (is_sum(p->does))
         st = put_sum(p->edit, value, expire_ms);
     else if (is_expiry(p->does))
@@ -186,7 +186,7 @@ static void place_delete(struct call *c, const struct key *key)
 
 static struct key place_key(struct call *c, unsigned db, struct slice bytes)
 {
-    place_of(c)->base.odd = true; /* no command that has such keys comes here */
+    place_of(c)->base.odd = true; /* commands that build further keys never run here */
     return (struct key){.bytes = bytes};
 }
 
@@ -234,7 +234,7 @@ bool machine_quorum_looks(const struct machine_quorum *q)
            (q->command->flags & CMD_SIBLINGS) != 0;
 }
 
-/* The command as if it named its key n alone. */
+/* Builds the command's arguments for key n only. Returns their count. */
 static int argv_of(const struct opened *o, unsigned n, struct slice argv[])
 {
     int from = o->keys[n].arg;
@@ -261,7 +261,7 @@ void machine_quorum_write(struct machine *m, const struct machine_quorum *q, uns
     }
     run(m, o, &p, &item, &key, 1, now_ms > edit->now_ms ? now_ms : edit->now_ms, &call);
     if (q->command->does == DO_del && !edit->changed)
-        version_edit_delete(edit); /* another replica may have what this one lacks */
+        version_edit_delete(edit); /* another replica may have the key */
     if (p.base.odd) {
         machine_reply_drop(m);
         reply_write_error(&m->reply, slice_str("ERR the counter has too many parts, or the part of "
@@ -278,7 +278,7 @@ void machine_quorum_join(const struct buffer *replies, unsigned count, struct bu
         struct slice reply = buffer_slice(&replies[n]);
         if (count == 1 || reply.len < 4 || reply.data[0] != ':' ||
             number_parse_i64(slice_make(reply.data + 1, reply.len - 3), &one) != 0) {
-            buffer_append_slice(out, reply); /* OK, or what is wrong */
+            buffer_append_slice(out, reply); /* pass on OK, an error, or a single key's reply */
             return;
         }
         sum += one;

@@ -1,53 +1,55 @@
-/* Commands on the rows of a quorum keyspace: the bytes of machine.h, run by the same handlers, on
- * one replica only; the others get what came of it.
+/* Runs commands on the rows of a quorum keyspace, with the encoding of machine.h and the usual
+ * handlers. Only one replica runs a command; the others receive the resulting record.
  *
- * A write runs for one key at a time and changes a version_edit. What INCR and EXPIRE do to a value
- * are parts of its version, which don't replace the value itself (replica/version.h): the handler's
- * put is taken for that. Commands that need more than this are refused before (MACHINE_BAD). */
+ * A write runs for one key at a time and changes a version_edit. Increments and expiry changes are
+ * separate parts of a version, and don't replace the value (replica/version.h). So the put of INCR
+ * or EXPIRE is converted to such a part. Commands that need more are refused earlier
+ * (MACHINE_BAD). */
 #pragma once
 
 #include "machine/machine.h"
 #include "replica/version.h"
 
-/* A command that was opened. It points into the bytes. */
+/* A decoded command. It points into the encoded bytes. */
 struct machine_quorum {
     uint32_t keyspace, incarnation;
     const struct command *command;
     unsigned key_count;
     const struct call_key *keys;
     bool write;
-    struct notices *notices; /* set by the caller; NULL: nobody wants events */
+    struct notices *notices; /* set by the caller; NULL: events are off */
 };
 
-/* ST_INVALID: no command that can be run so. */
+/* Returns ST_INVALID if the bytes are not a command that can run in a quorum keyspace. */
 int machine_quorum_open(struct machine *m, unsigned place, struct slice bytes,
                         struct machine_quorum **ret_opened);
 void machine_quorum_free(struct machine_quorum *q);
 
-/* What a write does to its key n; the reply replaces what is in *reply. Times to live count from
- * `now_ms`, which may be far beyond the time of the edit's stamp (groups_stamp_ms()). Whether the
- * row has to be known for it, and whether the result is made of it. */
+/* Runs a write for its key n, and replaces *reply with the reply. TTLs count from `now_ms`, which
+ * may be far later than the edit's stamp (groups_stamp_ms()).
+ * machine_quorum_looks() returns whether the write must read the existing row.
+ * machine_quorum_builds() returns whether the new record is derived from that row. */
 void machine_quorum_write(struct machine *m, const struct machine_quorum *q, unsigned n,
                           struct version_edit *edit, uint64_t now_ms, struct buffer *reply);
 bool machine_quorum_looks(const struct machine_quorum *q);
 bool machine_quorum_builds(const struct machine_quorum *q);
-/* Appends the one reply of all keys to *out. */
+/* Merges the per-key replies into one, and appends it to *out. */
 void machine_quorum_join(const struct buffer *replies, unsigned count, struct buffer *out);
 
 /* What VGET, VSET and VDEL work on. */
 struct machine_siblings {
-    uint32_t keyspace;         /* its id */
-    struct version_edit *edit; /* of a write */
-    struct record held;        /* what call_read() met, live or not; all zero: nothing */
+    uint32_t keyspace;         /* the keyspace's id */
+    struct version_edit *edit; /* set for a write */
+    struct record held;        /* the record that call_read() found, live or not; else zeroed */
 };
-/* NULL: the call does not run in a quorum keyspace. */
+/* Returns NULL outside a quorum keyspace. */
 static inline struct machine_siblings *machine_quorum_siblings(const struct call *c)
 {
     return c->place != NULL ? c->place->siblings : NULL;
 }
 
-/* A read of records that `get` finds: 0, ST_NOTFOUND, ST_COLD. The reply is appended to *out; else
- * ST_COLD, and *ret_cold is the key. */
+/* The source of records for machine_quorum_read(); `get` returns 0, ST_NOTFOUND or ST_COLD. The
+ * read appends its reply to *out, or returns ST_COLD with the cold key in *ret_cold. */
 struct machine_rows {
     int (*get)(struct machine_rows *rows, const struct key *key, struct record *ret_record);
 };

@@ -1,5 +1,4 @@
-/* Reads of a replicated partition. They run on the group's rows as they are, and make no entry in
- * its log. */
+/* Reads of a replicated partition. They run on the group's current rows, and add no log entry. */
 #include "base/planted.h"
 #include "machine/machine_private.h"
 
@@ -66,7 +65,7 @@ static enum machine_outcome read_command(struct machine *m, struct group *g,
     return MACHINE_DONE;
 }
 
-/* Whether the keyspaces may be read, and no key of the command is locked. */
+/* Checks that the keyspaces may be read, and that no key of the command is locked. */
 static enum machine_outcome read_gate(struct machine *m, struct group *g,
                                       const struct machine_opened *o, bool local,
                                       struct buffer *locked)
@@ -109,7 +108,7 @@ enum machine_outcome machine_read(struct machine *m, struct group *g, struct sli
     else if (outcome == MACHINE_DONE && o.op == MACHINE_NODES)
         outcome = machine_read_nodes(m, g, &o, result);
     else if (outcome == MACHINE_DONE && o.op != MACHINE_WAIT && o.op != MACHINE_CHANGES)
-        outcome = MACHINE_BAD; /* the caller goes on with those two */
+        outcome = MACHINE_BAD; /* the caller handles MACHINE_WAIT and MACHINE_CHANGES */
     if (outcome == MACHINE_DONE)
         return outcome;
     result->len = at;

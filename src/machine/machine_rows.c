@@ -16,7 +16,7 @@ static int place_read(struct call *c, const struct key *key, struct record *ret_
                       : group_look_read(p->group, key, ret_record);
     if (st == 0 && unlikely(ret_record->flags & RECORD_EXPIRES) &&
         ret_record->expire_ms <= group_now_ms(p->group))
-        st = ST_AGAIN; /* over by the clock, but rows expire by the group's time */
+        st = ST_AGAIN; /* expired by the clock, but not yet by the time in the group's log */
     if (unlikely(st == ST_AGAIN) && p->local)
         return ST_NOTFOUND;
     if (unlikely(st == ST_AGAIN)) {

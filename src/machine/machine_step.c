@@ -110,7 +110,7 @@ void step_skip_conditions(const struct machine_opened *o, struct reader *r)
 {
     struct machine_condition c;
     for (unsigned n = 0; n < o->conditions; n++)
-        CHECK(machine_next_condition(r, &c)); /* step_sound() has seen them */
+        CHECK(machine_next_condition(r, &c)); /* validated by step_sound() */
 }
 
 void step_write_record(struct buffer *out, const struct record *record)
@@ -188,7 +188,7 @@ bool machine_lock_has_types(struct slice command)
     if (!machine_bytes_open(command, &o) || !step_open(&o, &s))
         return false;
     for (unsigned n = 0; n < o.conditions; n++)
-        machine_next_condition(&s.rest, &c); /* a failure stays in the reader */
+        machine_next_condition(&s.rest, &c); /* step_next_key() sees any failure */
     for (uint32_t n = 0; n < o.commands && step_next_key(&s.rest, &o, &k); n++)
         if (k.flags & (MACHINE_KEY_TYPED | MACHINE_KEY_NODE))
             return true;

@@ -1,10 +1,10 @@
-/* The bytes of a transaction's steps (machine_txn.h), as machine_lock.c reads them. machine_step.c
- * also writes them. */
+/* Decodes the steps of a transaction (machine_txn.h) for machine_lock.c. machine_step.c also has
+ * the encoders. */
 #pragma once
 
 #include "machine/machine_private.h"
 
-struct step { /* a step's bytes, opened */
+struct step { /* a decoded step */
     struct machine_txn txn;
     uint8_t flags;
     uint64_t time;
@@ -13,7 +13,7 @@ struct step { /* a step's bytes, opened */
 };
 
 struct lock_key {
-    unsigned db; /* of a step only */
+    unsigned db; /* set only by step_next_key() */
     uint32_t keyspace, incarnation;
     uint8_t flags;
     struct slice key, value;
@@ -21,18 +21,19 @@ struct lock_key {
 };
 
 bool step_open(const struct machine_opened *o, struct step *ret_step);
-/* Whether its conditions and keys make sense in this group. */
+/* Whether the step's conditions and keys are valid for this group. */
 bool step_sound(const struct machine *m, const struct group *g, const struct machine_opened *o,
                 const struct step *s);
-/* Of a sound step. Afterwards r is where the keys begin. */
+/* Advances r to the keys. The step must have passed step_sound(). */
 void step_skip_conditions(const struct machine_opened *o, struct reader *r);
 bool step_next_key(struct reader *r, const struct machine_opened *o, struct lock_key *ret_key);
-bool step_next_row_key(struct reader *r, struct lock_key *ret_key); /* of a row T */
+/* Decodes the next key of a transaction's 'T' row (machine_txn.h). */
+bool step_next_row_key(struct reader *r, struct lock_key *ret_key);
 
 bool step_is_node(const struct lock_key *k);
 struct key step_data_key(const struct machine *m, const struct group *g, uint32_t incarnation,
                          struct slice bytes);
-/* The row that it names: a key's, or a node. */
+/* The key of the row that `k` names: a user's key or a tree node. */
 struct key step_row_key(const struct machine *m, const struct group *g, const struct lock_key *k);
-/* Appends to a result. record NULL: the row is absent. */
+/* Appends the record to a step's result. `record` is NULL for an absent row. */
 void step_write_record(struct buffer *out, const struct record *record);

@@ -9,10 +9,10 @@
 
 #define FLAGS_KNOWN (2 * MACHINE_WRITE_SPLICE - 1)
 
-struct writes { /* the command, opened */
+struct writes { /* a decoded MACHINE_ROWS command */
     struct machine *machine;
     struct group_apply *apply;
-    struct machine_opened opened; /* its rest: the conditions */
+    struct machine_opened opened; /* opened.rest holds the conditions */
     unsigned db;
     struct slice rows, requests, changes;
     bool has_changes;
@@ -26,7 +26,7 @@ struct write {
     struct splice splice;
 };
 
-/* --- bytes --- */
+/* --- encoding --- */
 
 static uint64_t id_of(const struct record *base)
 {
@@ -99,7 +99,7 @@ void machine_write_request(struct buffer *out, const struct machine_request *req
     buffer_append(out, request->result.data, len);
 }
 
-/* false: there are no more, or r->failed. */
+/* Returns false at the end, or on malformed input (r->failed). */
 static bool next_write(const struct writes *all, struct reader *r, struct write *ret_write)
 {
     const struct group *g = all->apply->group;
@@ -140,7 +140,7 @@ static bool next_change(const struct writes *all, struct reader *r, struct histo
     return !r->failed;
 }
 
-/* Takes the row of changes off the others. false: it is malformed. */
+/* Splits the CHANGES row, if any, off all->rows. Returns false if that row is malformed. */
 static bool changes_open(struct writes *all)
 {
     struct reader rows = {.left = all->rows};
@@ -173,7 +173,7 @@ static bool next_request(struct reader *r, struct machine_request *ret_request)
     return !r->failed;
 }
 
-/* false: the bytes make no sense. */
+/* Returns false if the command is malformed. */
 static bool writes_open(struct machine *m, struct group_apply *apply,
                         const struct machine_opened *o, struct writes *all)
 {
@@ -251,7 +251,8 @@ static bool is_dropped(const struct writes *all)
            cluster_state_dropped(view->state, all->opened.spaces.incarnation[all->db]);
 }
 
-/* Dropped, and not flushed: the rows of a flushed one stay until the gate refuses its commands. */
+/* Whether the keyspace was dropped, not just flushed. After a flush, rows stay until the gate
+ * refuses commands for them. */
 static bool keyspace_is_gone(const struct writes *all)
 {
     unsigned count;

@@ -5,7 +5,7 @@
 #include "machine/machine_private.h"
 #include "store/engine_reclaim.h"
 
-/* --- rows, of a standalone node or of a group --- */
+/* --- row access, standalone or in a group --- */
 
 struct rows {
     struct shard *shard;
@@ -74,7 +74,7 @@ static bool is_mark(const struct sweep_step *step)
     return step->kind == SWEEP_MARK || step->kind == SWEEP_MARK_EXPIRED;
 }
 
-/* A head that cannot be read may name the object. */
+/* Whether the record may refer to the object. An undecodable head is assumed to. */
 static bool may_name(const struct record *record, const struct sweep_object *o)
 {
     struct head head;
@@ -101,7 +101,7 @@ static enum sweep_outcome mark(const struct rows *rows, const struct sweep_step 
     if (owner->state == NODES_DEAD)
         return SWEEP_DONE;
     if (!slice_equal(owner->key, step->argument))
-        return SWEEP_SPARED; /* it was renamed since */
+        return SWEEP_SPARED; /* the owner was renamed meanwhile */
     const struct key key = sweep_owner_key(rows->shard, &step->object, step->argument);
     if (is_locked(rows, &key))
         return SWEEP_LOCKED;
@@ -110,7 +110,8 @@ static enum sweep_outcome mark(const struct rows *rows, const struct sweep_step 
         return SWEEP_SPARED;
     owner->state = NODES_DEAD;
     nodes_owner_encode(&value, owner);
-    if (!live && step->kind == SWEEP_MARK_EXPIRED) /* else a clock that is set back revives it */
+    /* Delete the expired key, or setting the clock back would revive it. */
+    if (!live && step->kind == SWEEP_MARK_EXPIRED)
         erase(rows, &key);
     put(rows, row, buffer_slice(&value));
     return SWEEP_DONE;
