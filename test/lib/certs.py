@@ -1,6 +1,7 @@
 """Certificates for tests, made with openssl: a CA, and what it signs."""
 
 import os
+import time
 
 from programs import run
 from server import temp_dir
@@ -29,17 +30,20 @@ class Certs:
         with open(self.path("ext"), "w") as file:
             file.write("subjectAltName=%s\n" % names)
         self._openssl("req", *NEW_KEY, "-subj", "/CN=" + (common or name), "-keyout", self.path(name + ".key"), "-out", self.path("csr"))
-        self._openssl("x509", "-req", "-in", self.path("csr"), "-CA", self.ca, "-CAkey", self.path("ca.key"),
-                      "-CAcreateserial", "-days", str(days), "-extfile", self.path("ext"), "-out", self.path(name + ".new"))
+        files = "-in", self.path("csr"), "-extfile", self.path("ext"), "-out", self.path(name + ".new")
+        if days >= 0:
+            self._openssl("x509", "-req", "-CA", self.ca, "-CAkey", self.path("ca.key"), "-CAcreateserial", "-days", str(days), *files)
+        else:  # `x509` takes no start date in OpenSSL 3.0, and no negative days in 3.5
+            end = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + days * 86400))
+            self._openssl(*self._ca_command(temp_dir("torc-ca")), "-batch", "-notext",
+                          "-startdate", "20200101000000Z", "-enddate", end, *files)
         os.rename(self.path(name + ".new"), self.path(name + ".crt"))
         return self.path(name + ".crt"), self.path(name + ".key")
 
     def revoke(self, *certificates, stale=False):
         """Returns the path of a new revocation list with these. stale: its next update is overdue."""
         folder = temp_dir("torc-crl")
-        with open(folder + "/config", "w") as config, open(folder + "/index", "w"):
-            config.write("[ca]\ndefault_ca = d\n[d]\ndatabase = %s/index\ndefault_md = sha256\ndefault_crl_days = 9\n" % folder)
-        ca = "ca", "-config", folder + "/config", "-cert", self.ca, "-keyfile", self.path("ca.key")
+        ca = self._ca_command(folder)
         for certificate in certificates:
             self._openssl(*ca, "-revoke", certificate)
         dates = ["-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z"] if stale else []
@@ -54,6 +58,13 @@ class Certs:
                     joined.write(part.read())
         os.rename(self.path("joined"), self.path(name))
         return self.path(name)
+
+    def _ca_command(self, folder):
+        """The first words of `openssl ca`, with an empty database in this folder."""
+        with open(folder + "/config", "w") as config, open(folder + "/index", "w"):
+            config.write("[ca]\ndefault_ca = d\n[d]\ndatabase = %s/index\ndefault_md = sha256\ndefault_crl_days = 9\n" % folder)
+            config.write("new_certs_dir = %s\nrand_serial = yes\npolicy = p\n[p]\ncommonName = supplied\n" % folder)
+        return "ca", "-config", folder + "/config", "-cert", self.ca, "-keyfile", self.path("ca.key")
 
     @staticmethod
     def _openssl(*words):
