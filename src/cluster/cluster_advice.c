@@ -1,5 +1,5 @@
-/* What to do next about a cluster that is not as it should be: for each trouble the step that ends
- * it, with the command where one does. Nothing is advised that would lose data. */
+/* Advice for an unhealthy cluster: the step that fixes each problem, with its command if there is
+ * one. No advised step loses data. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -14,7 +14,7 @@
 #include "cluster/cluster_tls.h"
 #include "ring/slot.h"
 
-/* The step's place, with its text; NULL: there are enough. */
+/* Appends a step with this text. Returns NULL if the list is full. */
 static struct cluster_advice *add_step(struct cluster_health *h, uint64_t node, const char *format,
                                        ...) __attribute__((format(printf, 3, 4)));
 static struct cluster_advice *add_step(struct cluster_health *h, uint64_t node, const char *format,
@@ -38,7 +38,7 @@ static void set_command(struct cluster_advice *step, const char *command, const 
                  name[0] != '\0' ? " " : "", name);
 }
 
-/* A member that is not heard. The others may do without it for good where nothing needs it. */
+/* Advice for an unreachable member. Suggests its removal only if no majority depends on it. */
 static void step_away(struct cluster_health *h, uint64_t node, const char *name,
                       const struct cluster_risk *risk)
 {
@@ -53,7 +53,7 @@ static void step_away(struct cluster_health *h, uint64_t node, const char *name,
             "CLUSTER REMOVE", name);
 }
 
-/* Its data directory may be emptied only where the other nodes can do without it. */
+/* Suggests emptying the node's data directory only if the others have a majority without it. */
 static void step_unwritable(struct cluster_health *h, uint64_t node, const char *name,
                             const struct cluster_risk *risk)
 {
@@ -70,7 +70,8 @@ static void step_unwritable(struct cluster_health *h, uint64_t node, const char 
                     "CLUSTER REMOVE", name);
 }
 
-/* Links that break for a certificate have nodes take each other for cut off: so it comes first. */
+/* Certificate failures make nodes look cut off, so this step comes first. Returns true if TLS
+ * prevents the link to `node`. */
 static bool step_tls(const struct cluster_facts *f, uint64_t node, enum env_tls tls,
                      struct cluster_health *h)
 {
@@ -79,7 +80,7 @@ static bool step_tls(const struct cluster_facts *f, uint64_t node, enum env_tls 
     if (tls == ENV_TLS_CUT)
         add_step(h, node, "set peer-tls on node %s as on node %s, and restart it", name, self);
     else if (tls == ENV_TLS_REFUSED && h->step_count > 0 && h->steps[0].node == f->view->self)
-        return true; /* another one refuses it, too: it is one step */
+        return true; /* a step already names this node's certificate */
     else if (tls == ENV_TLS_FAILS || tls == ENV_TLS_REFUSED)
         add_step(h, tls == ENV_TLS_FAILS ? node : f->view->self,
                  "renew the certificate of node %s, which node %s refuses: peer_tls_failed in the "
@@ -278,7 +279,7 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
     if (__atomic_load_n(&f->node->audit, __ATOMIC_RELAXED) != NODE_AUDIT_WELL)
         add_step(h, cluster_view_clustered(f->view) ? f->view->self : 0,
                  "see whether the disk of this node's audit-log-file is full, or hangs");
-    if (h->risks != NULL) /* else it is no member, and of the others nothing is known */
+    if (h->risks != NULL) /* NULL: this node is not a member, and knows nothing of the others */
         steps_cluster(f, links, h);
     step_damage(f, h);
     steps_restore(f, h);

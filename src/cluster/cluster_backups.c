@@ -8,7 +8,7 @@
 #include "base/number.h"
 #include "base/utc.h"
 
-#define LATE_MS 300000 /* an archive may be late by so much and two points */
+#define LATE_MS 300000 /* an archive is overdue after two intervals plus this */
 
 static const struct {
     enum node_backups_report report;
@@ -41,7 +41,7 @@ void cluster_backups_format(const struct node_backups *b, enum node_backups_repo
         if (table[i].report == report && b->values[i] != 0)
             len += (size_t)snprintf(to + len, CLUSTER_BACKUPS_TEXT_BYTES - len, "%s%s=%" PRIu64,
                                     len > 0 ? " " : "", table[i].word, b->values[i]);
-    CHECK(len < CLUSTER_BACKUPS_TEXT_BYTES); /* also with 20 digits each */
+    CHECK(len < CLUSTER_BACKUPS_TEXT_BYTES); /* fits even if every value has 20 digits */
 }
 
 static uint64_t value_of(struct slice text, const char *word)
@@ -63,7 +63,7 @@ void cluster_backups_keep(struct node *node, enum node_backups_report report, st
                              __ATOMIC_RELAXED);
 }
 
-/* --- what is known --- */
+/* --- queries --- */
 
 struct node_backups cluster_backups(const struct node *node, const struct cluster_view *view)
 {
@@ -117,7 +117,7 @@ uint64_t cluster_backups_due_ms(const struct node_backups *b)
     return every_ms == 0 ? 0 : b->values[NODE_BACKUPS_ARCHIVED_MS] + 2 * every_ms + LATE_MS;
 }
 
-/* --- for people --- */
+/* --- status text --- */
 
 static void say_ago(uint64_t then_ms, uint64_t wall_ms, struct buffer *out)
 {
@@ -130,7 +130,7 @@ static void say_ago(uint64_t then_ms, uint64_t wall_ms, struct buffer *out)
         buffer_printf(out, "%" PRIu64 " days ago", min / 1440);
 }
 
-static void say_number(uint64_t number, struct buffer *out) /* 1 100 560 */
+static void say_number(uint64_t number, struct buffer *out) /* groups digits: "1 100 560" */
 {
     if (number < 1000) {
         buffer_printf(out, "%" PRIu64, number);

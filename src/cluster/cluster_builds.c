@@ -7,18 +7,18 @@
 #include "cluster/cluster_look.h"
 
 #define OLDER_NAMED_MAX 8
-#define SECONDS         1000000 /* the time in a stamp: HHMMSS */
+#define SECONDS         1000000 /* splits a build stamp into date and HHMMSS */
 
-/* The latest build that a member runs, and the first member by name with it and with another one.
- */
+/* The latest build that any member runs. `with` is the first member by name that runs it, and
+ * `older` the first that does not. */
 struct builds {
     int64_t latest;
     uint64_t with, older;
-    unsigned count, others; /* members with the latest, and with another one */
+    unsigned count, others; /* members with the latest build, and with an older one */
 };
 
-/* false: it was not heard lately, or has yet to look at itself. One that tells its figures without
- * a build is older than all that tell one. */
+/* Returns false if there are no recent metrics of the node. Metrics without a build give stamp 0,
+ * which is older than any other. */
 static bool build_of(const struct cluster_facts *f, uint64_t node, int64_t *ret_stamp)
 {
     if (cluster_load(f, node, NODE_LOAD_disk_free_bytes) < 0)

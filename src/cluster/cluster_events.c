@@ -13,38 +13,40 @@
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
 
-#define ABSENCE_US 10000000 /* a shorter one is no event, unless the member was declared down */
+#define ABSENCE_US                                                                 \
+    10000000 /* a shorter absence is an event only if the member was declared down \
+              */
 #define SPAN_BYTES 32
 
 static const struct {
     bool (*holds)(const struct cluster_facts *f, uint64_t node);
-    const char *begins, *ends; /* follow "Node n1" */
+    const char *begins, *ends; /* event texts, appended to "Node n1" */
 } faults[] = {
     {cluster_disk_full, "has a full disk", "has disk space again"},
     {cluster_disk_hung, "has a disk that does not answer", "has a disk that answers again"},
     {cluster_unwritable, "has a damaged store", "can write to its store again"},
 };
 
-/* A member at the last look. */
+/* A member's state at the last cluster_events_look(). */
 struct seen {
     struct cluster_absence absence;
     uint64_t absent_us; /* monotonic: when the absence began */
     uint64_t boot;      /* 0: not known */
-    bool down;          /* an event says so */
+    bool down;          /* an event has reported the member as down */
     bool faults[ARRAY_SIZE(faults)];
 };
 
 struct cluster_events {
     struct cluster_event list[CLUSTER_EVENTS_MAX]; /* the newest first */
     unsigned count;
-    uint64_t now_us, wall_ms; /* of the current look */
+    uint64_t now_us, wall_ms; /* time of the current cluster_events_look() */
     bool started, member;
-    struct cluster_view *view; /* the last one with members; NULL: none yet */
+    struct cluster_view *view; /* the last view that had members; NULL: none yet */
     struct map64 *seen;        /* struct seen, by node */
     struct node_backups backups;
     struct {
         bool running;
-        uint64_t begin_us, last_us; /* when they were first and last seen */
+        uint64_t begin_us, last_us; /* when moves were first and last seen */
         unsigned moved;
     } moves;
 };
@@ -257,7 +259,7 @@ void cluster_events_look(struct cluster_events *e, const struct node *node,
     if (!cluster_view_clustered(view) || view->state == NULL ||
         cluster_state_map(view->state) == NULL)
         return;
-    /* A node that joins replays the cluster's past, which is no news. */
+    /* A joining node replays the cluster's history, which must not produce events. */
     if (e->view == NULL && cluster_look_self(view) == NULL)
         return;
     look_at_members(e, &f);

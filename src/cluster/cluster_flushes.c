@@ -4,7 +4,9 @@
 #include "cluster/cluster_private.h"
 #include "wire/version.h"
 
-#define FORGOTTEN_MAX 65536 /* ids that were given in the last moments before a power cut */
+#define FORGOTTEN_MAX                                                          \
+    65536 /* bound on ids that were assigned just before a power cut, and lost \
+           */
 
 bool cluster_stamps_on(const struct cluster_state *s)
 {

@@ -1,26 +1,27 @@
-/* What outlives a flush of a keyspace of MODE QUORUM: records of its former incarnations whose base
- * (replica/version.h) has a later stamp than the flush. They stand in the present incarnation.
+/* Decides which records survive a flush of a quorum keyspace: those of earlier incarnations whose
+ * base (replica/version.h) has a later stamp than the flush. They count as part of the current
+ * incarnation.
  *
- * Of each keyspace its setting quorum.ID (cluster_numbers.h) has these words:
+ * Each keyspace's setting quorum.ID (cluster_numbers.h) has these fields:
  *
- *   flushed   the stamp of its last flush; never less than those before
+ *   flushed   the stamp of its last flush; never decreases
  *   was       its incarnation before the first flush that had a stamp
- *   since     no incarnation up to here is its own, but `was`
+ *   since     of the incarnations up to this number, only `was` belongs to the keyspace
  *
- * Which keyspace a former incarnation belonged to, however many flushes ago, is told by its number:
- * since WIRE_FEATURE_FLUSHES is on, ids in keyspaces of MODE QUORUM are congruent to the place of
- * their keyspace, modulo CLUSTER_KEYSPACES_MAX. So a node may miss any number of flushes, and there
- * can be 67 million flushes of such keyspaces together: two years of one a second. */
+ * An old incarnation's number identifies its keyspace. Once WIRE_FEATURE_FLUSHES is on, the ids of
+ * a quorum keyspace are congruent to its place, modulo CLUSTER_KEYSPACES_MAX. So a node may miss
+ * any number of flushes. All quorum keyspaces together can be flushed 67 million times: once a
+ * second for two years. */
 #pragma once
 
 #include "cluster/cluster_state.h"
 
-bool cluster_stamps_on(const struct cluster_state *s); /* WIRE_FEATURE_FLUSHES is */
+bool cluster_stamps_on(const struct cluster_state *s); /* whether WIRE_FEATURE_FLUSHES is on */
 
-/* The incarnation in which records of a former one stand now, if their base has a later stamp than
- * *ret_stamp; 0: all of them are gone. */
+/* Returns the current incarnation that inherits the records of the old `incarnation` whose base
+ * stamp is above *ret_stamp. Returns 0 if none of its records survive. */
 uint32_t cluster_outlived(const struct cluster_state *s, unsigned layer, uint32_t incarnation,
                           uint64_t *ret_stamp);
-/* The latest incarnation of the layer's keyspaces that began with a flush which records with this
- * stamp outlive; 0: none. */
+/* Among the layer's keyspaces whose last flush is older than `stamp`, returns the highest current
+ * incarnation. Returns 0 if there is no such keyspace. */
 uint32_t cluster_flushed(const struct cluster_state *s, unsigned layer, uint64_t stamp);

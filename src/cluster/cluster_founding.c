@@ -15,7 +15,7 @@
 
 /* --- the first command of the cluster log --- */
 
-/* The keyspaces that a cluster begins with, off FOUND's bytes (cluster/cluster_commands.def). */
+/* Reads a cluster's initial keyspaces from a FOUND command (cluster/cluster_commands.def). */
 struct found_reader {
     struct reader left;
     struct slice numbers; /* the incarnations of "0", "1" ... */
@@ -32,7 +32,7 @@ static bool found_open(const struct cluster_found *c, struct found_reader *r)
     return numbers % 4 == 0;
 }
 
-/* false: there are no more, or they make no sense (left.failed). */
+/* Returns false at the end, or if the bytes are malformed (left.failed is then set). */
 static bool found_next(struct found_reader *r, struct cluster_keyspace *k, struct slice *ret_name)
 {
     struct reader *left = &r->left;
@@ -58,7 +58,8 @@ static bool found_next(struct found_reader *r, struct cluster_keyspace *k, struc
     return !left->failed;
 }
 
-/* No incarnation, id or name twice; what is missing of keyspace_last is made up. */
+/* Refuses duplicate incarnations, ids and names. keyspace_last need not cover the numbered
+ * keyspaces: found_keyspace() raises it. */
 static int check_incarnations(const struct cluster_found *c, uint8_t mode,
                               struct cluster_result *result)
 {
@@ -85,7 +86,7 @@ static int check_incarnations(const struct cluster_found *c, uint8_t mode,
             return cluster_refuse(result, ST_INVALID,
                                   "a keyspace has a history that it can't have");
         int number = cluster_keyspace_number(name);
-        if (number >= 0) { /* one of those above, with its TTL */
+        if (number >= 0) { /* a numbered keyspace, listed again for its TTL */
             sound = bytes_get_u32(r.numbers.data + 4 * number) == k.incarnation;
             continue;
         }
@@ -100,7 +101,7 @@ static int check_incarnations(const struct cluster_found *c, uint8_t mode,
             sound = sound && bytes_get_u32(r.numbers.data + 4 * i) != k.incarnation;
         found_open(c, &before);
         while (sound && found_next(&before, &other, &called) &&
-               called.data != name.data) /* that it is itself */
+               called.data != name.data) /* stop at the current entry */
             sound = !slice_equal(called, name) && other.incarnation != k.incarnation &&
                     other.place != k.place && (k.number == 0 || other.number != k.number);
     }
@@ -127,7 +128,7 @@ static struct cluster_keyspace *found_keyspace(struct cluster_state *s, uint32_t
     return k;
 }
 
-/* Behind the numbers, in the order of their ids, which is theirs in the bytes too. */
+/* Adds the named keyspaces after the numbered ones. The command lists them in order of id. */
 static void found_named(struct cluster_state *s, const struct cluster_found *c, unsigned layer)
 {
     struct found_reader r;
@@ -246,7 +247,7 @@ int cluster_do_timed_found(struct cluster_state *s, const struct cluster_timed_f
     return 0;
 }
 
-/* --- what founders agree on --- */
+/* --- bootstrap settings --- */
 
 static struct cluster_founding normal(struct cluster_founding f)
 {

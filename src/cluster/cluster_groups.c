@@ -1,4 +1,4 @@
-/* What the replicas of partitions ask of the cluster: answered by the shard's view. */
+/* Answers the replicas' queries about the cluster (struct groups_cluster) from the shard's view. */
 #include "cluster/cluster_flushes.h"
 #include "cluster/cluster_setting.h"
 #include "cluster/cluster_view.h"
@@ -7,7 +7,7 @@
 #include "ring/slot.h"
 #include "wire/version.h"
 
-/* NULL: the cluster's log has not been heard yet. */
+/* Returns NULL if this node has not received the cluster state yet. */
 static const struct cluster_state *state_of(const struct shard *s)
 {
     const struct cluster_view *view = s->view;

@@ -22,7 +22,7 @@
 #include "ring/slot.h"
 
 #define CLOCK_FAR_MS    10000
-#define NAMES_BYTES_MAX 100 /* of keyspaces in one reason */
+#define NAMES_BYTES_MAX 100 /* limit for the keyspace names in one reason */
 
 /* --- members and partitions --- */
 
@@ -56,8 +56,8 @@ bool cluster_disk_full(const struct cluster_facts *f, uint64_t node)
     return node == f->view->self ? node_disk_short(f->node) : peer != NULL && peer->disk_short;
 }
 
-/* A member that says that it does not hear all others is there: its link to this node may be the
- * broken one. */
+/* A member that reports a broken link counts as linked: it is up, and the broken link may be the
+ * one to this node. */
 static bool is_linked(const struct cluster_facts *f, uint64_t node)
 {
     return f->links == NULL || f->links->ops->link == NULL || node == f->view->self ||
@@ -75,8 +75,9 @@ bool cluster_cut(const struct cluster_facts *f, uint64_t node)
     return peer != NULL && peer->cut;
 }
 
-/* A leader needs a majority that it reaches itself. So a link that is broken costs nothing while
- * there is an owner that hears all others, and one replica when that one is the node that ends. */
+/* Whether `set` has a working majority. A leader must reach its majority directly. So broken links
+ * don't matter while some owner reaches all others. If `without` is the only such owner, they cost
+ * one more replica. roomy: count only nodes with free disk space. */
 static bool set_stands(const struct cluster_facts *f, const struct ring_set *set, uint64_t late,
                        uint64_t without, bool roomy)
 {
@@ -93,13 +94,15 @@ static bool set_stands(const struct cluster_facts *f, const struct ring_set *set
     return 2 * stand > set->count;
 }
 
-/* A bit each, by their place: they have to catch up before anybody waits for their answer. */
+/* Returns a bit mask, by owner index, of replicas that must catch up before they can
+ * acknowledge. */
 static uint64_t late_owners(const struct cluster_facts *f, unsigned place)
 {
     return __atomic_load_n(&f->node->parts[place].late, __ATOMIC_RELAXED);
 }
 
-/* Replicas of MODE quorum whose clocks are far behind refuse what others stamp (group/quorum.c). */
+/* Returns a bit mask of the quorum replicas whose clocks are so far behind that they refuse other
+ * nodes' writes (group/quorum.c). */
 static uint64_t refusing(const struct cluster_facts *f, unsigned place, const struct ring_set *set)
 {
     uint64_t bits = 0;
@@ -116,8 +119,8 @@ uint64_t cluster_doubtful(const struct cluster_facts *f, unsigned place)
     return cluster_view_quorum(f->view, place) ? lags >> NODE_DOUBT_SHIFT : 0;
 }
 
-/* While both sets count, majorities of both are needed. Who asks whether a node may stop wants
- * reads to go on, too. */
+/* A joint stage needs majorities of both sets. If `without` is a working node, doubtful replicas
+ * don't count, because reads must also survive its stop. */
 static bool row_stands(const struct cluster_facts *f, unsigned place, const struct ring_row *row,
                        uint64_t without, bool roomy)
 {
@@ -188,7 +191,7 @@ bool cluster_row_unsure(const struct cluster_facts *f, unsigned place, const str
            __atomic_load_n(&f->node->parts[place].leader_found, __ATOMIC_RELAXED) == 0;
 }
 
-/* Whether the replica of the owner at that place of the row knows no leader. */
+/* Whether the replica of owner number `at` knows no leader. */
 static bool is_leaderless(const struct cluster_facts *f, const struct node_part *part, unsigned at,
                           bool myself)
 {
@@ -216,7 +219,7 @@ bool cluster_row_led(const struct cluster_facts *f, unsigned place, const struct
 {
     const struct node_part *part = &f->node->parts[place];
     unsigned led = 0;
-    /* What others said may be over; what is known here is not. */
+    /* Other nodes' reports may be stale, so the local replica takes precedence. */
     if (ring_set_has_node(&row->owners, f->view->self) && !is_relearning(row, f->view->self) &&
         __atomic_load_n(&part->leaderless_us, __ATOMIC_RELAXED) == 0)
         return true;
@@ -224,7 +227,8 @@ bool cluster_row_led(const struct cluster_facts *f, unsigned place, const struct
         uint64_t node = row->owners.list[i].node;
         led += cluster_acks(f, node) && !is_leaderless(f, part, i, node == f->view->self);
     }
-    /* Nobody leads in MODE quorum: there it says that the rows are lost. */
+    /* Quorum partitions have no leader. For them, "leaderless" means that the replica lost its
+     * data. */
     return cluster_view_quorum(f->view, place) ? led > 0 : 2 * led > row->owners.count;
 }
 
@@ -267,7 +271,7 @@ static void add_reason(struct cluster_health *h, const char *word, const char *f
     va_end(args);
 }
 
-/* A replica that is doubtful answers no reads that several replicas have to answer. */
+/* Counts the partition if a live replica is doubtful (see cluster_doubtful()). */
 static void count_doubts(const struct cluster_facts *f, unsigned place, const struct ring_row *row,
                          struct cluster_tally *t)
 {
@@ -337,7 +341,7 @@ static void count_rows(const struct cluster_facts *f, struct cluster_tally *t)
     }
 }
 
-/* What is wrong with the others, as this node sees it, follows from that. */
+/* Isolation is reported first, because it explains the faults that this node sees in the others. */
 static void judge_isolated(const struct cluster_facts *f, struct env *links,
                            struct cluster_health *h)
 {
@@ -352,8 +356,8 @@ static void judge_isolated(const struct cluster_facts *f, struct env *links,
                    COUNTED(unserved, "partition", "partitions"), why);
 }
 
-/* "in keyspace a", "in keyspaces a, b": those of the layers. Keyspace 0 stands for the numbers that
- * share its layer. Names that don't fit are left out. */
+/* Names the keyspaces of `layers`: "in keyspace a", "in keyspaces a, b". Keyspace 0 represents all
+ * numbered keyspaces in its layer. Names that don't fit are left out. */
 static const char *name_keyspaces(const struct cluster_view *view, unsigned layers,
                                   struct buffer *out)
 {
@@ -469,7 +473,7 @@ static void judge_tls(const struct cluster_facts *f, struct env *links, struct c
     }
 }
 
-/* Such a certificate is served on, as some clients look at none. */
+/* A node keeps using an expired certificate, since some clients don't verify it. */
 static void judge_certificates(const struct cluster_facts *f, struct cluster_health *h)
 {
     char others[40] = "";
@@ -487,7 +491,7 @@ static void judge_certificates(const struct cluster_facts *f, struct cluster_hea
         first.node != 0 ? cluster_look_name(f->view, first.node) : "", others);
 }
 
-/* Replicas of quorum keyspaces take writes while they lack others: nobody waits for them. */
+/* A lagging quorum replica still accepts new writes, so its lag blocks no request. */
 static void judge_lacks(const struct cluster_facts *f, struct cluster_health *h)
 {
     unsigned count;
@@ -549,14 +553,14 @@ static void judge_cluster(const struct cluster_facts *f, struct env *links,
     if (!cluster_log_acks(f, 0))
         add_reason(h, "degraded",
                    "the cluster log has no majority: nothing about the cluster can be changed");
-    else if (view->log_leader == 0 && is_log_voter(view)) /* others hear of it when they ask */
+    else if (view->log_leader == 0 && is_log_voter(view)) /* non-voters learn it only on demand */
         add_reason(h, "degraded", "this node knows no leader of the cluster log");
     if (!view->clock_ok)
         add_reason(h, "degraded", "this node's clock is too far from that of the majority");
     judge_lacks(f, h);
 }
 
-/* This node's own: of one that stands alone it is all there is. */
+/* Checks this node's local faults. A standalone node has no others. */
 static void judge_node(const struct cluster_facts *f, bool alone, struct cluster_health *h)
 {
     const char *awaited = __atomic_load_n(&f->node->awaited_name, __ATOMIC_RELAXED);
@@ -613,7 +617,8 @@ static void judge_restore(const struct cluster_facts *f, struct cluster_health *
                some ? "selected" : "all", moment, some ? "" : ", and no backups are made");
 }
 
-/* Whether this node is a member, and stays one; what it sees of the others says nothing else. */
+/* Returns false if this node is not a member or is being removed. Its view of the other nodes is
+ * then meaningless. */
 static bool judge_membership(const struct cluster_view *view, struct cluster_health *h)
 {
     const struct ring_map *map = cluster_state_map(view->state);

@@ -1,20 +1,20 @@
-/* How the cluster is, which member may fail, and what to do next: one judgement for all who ask
- * (STATUS, CLUSTER STATUS, CLUSTER PLAN, CLUSTER SAFE-TO-STOP, CLUSTER REMOVE).
+/* Cluster health, fault tolerance and advice. STATUS, CLUSTER STATUS, CLUSTER PLAN, CLUSTER
+ * SAFE-TO-STOP and CLUSTER REMOVE all use this one assessment.
  *
- * A pure function of a view and of what this node knows of its partitions. A member counts for a
- * majority while it can acknowledge writes: it is heard, the cluster log does not take it for dead,
- * its disk answers, and its replica does not lack writes of seconds ago. Data grows only where a
- * majority has room on disk, too. A partition is served when it has such a majority and a leader.
+ * It is a pure function of a view and of this node's partition state. A member counts toward a
+ * majority while it can acknowledge writes: it is reachable, the cluster log has not declared it
+ * dead, its disk answers, and its replica is not seconds behind. A partition is served when it has
+ * such a majority and a leader. It can grow only if a majority also has free disk space.
  *
- * Gossip takes seconds to notice that a member is gone; the links to a process that ended close at
- * once. So for what may fail a member without a link does not count either. Health goes by gossip
- * alone: a link that is made anew does not change it.
+ * Gossip takes seconds to detect a failure, but the links to a dead process close at once. So fault
+ * tolerance also discounts members without a link. Health uses gossip only, so a reconnect does not
+ * change it.
  *
- *   ok        everything is served, and as it should be
- *   degraded  everything is served, and something is not as it should be
+ *   ok        everything is served, and there is no fault
+ *   degraded  everything is served, but there is a fault
  *   down      something is not served, or not to clients of this node
  *
- * But for cluster_health(), the functions need a view that knows the cluster's members. */
+ * All functions except cluster_health() need a view that has the cluster's members. */
 #pragma once
 
 #include "base/buffer.h"
@@ -29,64 +29,64 @@
 
 struct cluster_facts {
     const struct cluster_view *view;
-    const struct node *node; /* its disk; which partitions have no leader */
+    const struct node *node; /* for the state of the local disk and of the partitions */
     uint64_t now_us, wall_ms;
-    int flush_error;   /* why tables can't be written to this node's disk; 0: they can, or not known
-                        */
-    struct env *links; /* its link() counts, too; NULL: it does not (cluster_look_risky()) */
+    int flush_error;   /* error from flushing tables to the local disk; 0: none, or unknown */
+    struct env *links; /* If set, members without a link count as down (cluster_look_risky()). */
 };
 
 /* --- members and partitions --- */
 
-bool cluster_acks(const struct cluster_facts *f, uint64_t node); /* it can acknowledge writes */
-bool cluster_disk_failed(const struct cluster_facts *f, uint64_t node); /* one of the next two */
+bool cluster_acks(const struct cluster_facts *f, uint64_t node); /* `node` can acknowledge writes */
+bool cluster_disk_failed(const struct cluster_facts *f, uint64_t node); /* hung or unwritable */
 bool cluster_disk_hung(const struct cluster_facts *f, uint64_t node);
 bool cluster_unwritable(const struct cluster_facts *f, uint64_t node); /* node_unwritable() */
-bool cluster_cut(const struct cluster_facts *f, uint64_t node);        /* a link to it is broken */
+bool cluster_cut(const struct cluster_facts *f, uint64_t node); /* `node` has a broken link */
 bool cluster_disk_full(const struct cluster_facts *f, uint64_t node);
-/* How far another member's clock is ahead of this node's, when this one's is right, and more than
- * delays of messages explain; 0: it is not. */
+/* Returns how far another member's clock is ahead of this node's (negative: behind). Returns 0 if
+ * message delays could explain the offset, or if this node's clock is wrong. */
 int64_t cluster_clock_far_ms(const struct cluster_facts *f, uint64_t node);
 
-/* Whether the partition, or the cluster log, has a majority that can acknowledge, not counting the
- * node `without` (0: counting all); and one that has room, too. */
+/* Whether the partition, or the cluster log, has a majority that can acknowledge writes, not
+ * counting the node `without` (0: count all). cluster_row_grows() also requires free disk space. */
 bool cluster_row_acks(const struct cluster_facts *f, unsigned place, const struct ring_row *row,
                       uint64_t without);
 bool cluster_row_grows(const struct cluster_facts *f, unsigned place, const struct ring_row *row,
                        uint64_t without);
 bool cluster_log_acks(const struct cluster_facts *f, uint64_t without);
-/* A change of the cluster would wait in vain: a majority of the log's voters is surely away. Who is
- * only suspected, has no link now or was not heard yet may answer in time. */
+/* Whether the cluster log has certainly lost its majority, so that a change would wait in vain.
+ * Voters that are only suspect, unlinked or unknown count as up: they may answer in time. */
 bool cluster_log_lost(const struct cluster_facts *f);
-/* Heard as far as gossip knows, but there is no link to it; the facts are cluster_look_risky()'s.
- */
+/* Whether gossip shows `node` as alive although there is no link to it. Needs f->links. */
 bool cluster_unlinked(const struct cluster_facts *f, uint64_t node);
-/* Replicas of MODE quorum that may lack answered writes, a bit each by their place: they take more,
- * and answer no reads that several have to answer. */
+/* Returns a bit mask, by owner index, of doubtful quorum replicas: those that may have lost
+ * acknowledged writes. They accept new writes, but take no part in reads of several replicas. */
 uint64_t cluster_doubtful(const struct cluster_facts *f, unsigned place);
-/* Whether too few of its owners say that they know no leader. */
+/* Whether the partition has a leader, judging by its owners' reports. */
 bool cluster_row_led(const struct cluster_facts *f, unsigned place, const struct ring_row *row);
 
-/* The node that leads its group, as its replica here knows if the shard is `ours` to look at, else
- * as was heard last; 0: nobody is known, or nobody is heard of whom it was. */
+/* Returns the partition's leader, or 0 if it is unknown or down. ours: the caller may access the
+ * partition's shard, so the local replica is asked. Otherwise the last report is used. */
 uint64_t cluster_leader(const struct cluster_facts *f, unsigned place, bool ours);
 
-/* It is not served, and no member that is heard has a replica with any of its data: it comes back
- * only with its owners. */
+/* Whether the partition is not served and no reachable member has any of its data. Only the return
+ * of its owners can bring it back. */
 bool cluster_row_gone(const struct cluster_facts *f, unsigned place, const struct ring_row *row);
-/* This node's replica has known no leader since it began, however short that is. */
+/* Whether the local replica has seen no leader since it started. There is no grace period. */
 bool cluster_row_unsure(const struct cluster_facts *f, unsigned place, const struct ring_row *row);
-/* This node has a replica of it, which has found no leader for long. */
+/* Whether this node has a replica that has been leaderless for NODE_LEADERLESS_US. */
 bool cluster_row_stuck(const struct cluster_facts *f, unsigned place, const struct ring_row *row);
 
-/* --- what may fail (cluster_risk.c) --- */
+/* --- fault tolerance (cluster_risk.c) --- */
 
 /* What would not be served if one member failed now, or was stopped. */
 struct cluster_risk {
-    uint64_t draining;          /* another member that takes no leaderships; 0: nobody */
-    unsigned partitions, first; /* without a majority that takes writes; the first one's place */
-    unsigned leaderless, unled; /* have one, and no leader as it is; the first one's place */
-    bool log;                   /* the cluster log has no majority */
+    uint64_t draining; /* another member that accepts no leaderships; 0: none */
+    /* partitions left without a writable majority; place of the first */
+    unsigned partitions, first;
+    /* partitions with a majority but no leader now; place of the first */
+    unsigned leaderless, unled;
+    bool log; /* the cluster log would have no majority */
 };
 
 static inline bool cluster_risk_none(const struct cluster_risk *r)
@@ -94,7 +94,7 @@ static inline bool cluster_risk_none(const struct cluster_risk *r)
     return r->draining == 0 && r->partitions == 0 && r->leaderless == 0 && !r->log;
 }
 
-/* One a member, in the order of the map's members. The facts are cluster_look_risky()'s. */
+/* Fills in one risk per member, in the map's order. `f` comes from cluster_look_risky(). */
 void cluster_risks(const struct cluster_facts *f, struct cluster_risk *ret_risks);
 /* "without node n1, 256 partitions have no majority (first: partition 0 of keyspace 0)" */
 void cluster_risk_text(const struct cluster_facts *f, uint64_t node,
@@ -103,48 +103,49 @@ void cluster_risk_text(const struct cluster_facts *f, uint64_t node,
 /* --- replicas of quorum keyspaces (cluster_lacks.c) --- */
 
 struct cluster_lack {
-    uint64_t writes; /* that a member's replicas lack, as far as is known */
+    uint64_t writes; /* writes that a member's replicas are known to be missing */
     unsigned partitions;
 };
 struct cluster_lack cluster_lacks(const struct cluster_facts *f, uint64_t node);
-/* What a member said last that it is doing; -1: not known. */
+/* Returns a metric from the member's last load report, or -1 if it is unknown. */
 int64_t cluster_load(const struct cluster_facts *f, uint64_t node, enum node_load_field field);
-const struct node_load *cluster_load_of(const struct cluster_facts *f, uint64_t node); /* or NULL */
-/* How many writes lost against concurrent ones, by member; nothing where none did. */
+/* Returns the member's last load report, or NULL if there is no recent one. */
+const struct node_load *cluster_load_of(const struct cluster_facts *f, uint64_t node);
+/* Appends each member's count of writes that lost a conflict, or nothing if there are none. */
 void cluster_conflicts_say(const struct cluster_facts *f, struct buffer *out);
 
 struct cluster_kept {
-    uint64_t node, since_ms; /* for whom deletes since then (wall time) stay on disk */
-    unsigned partitions;     /* 0: they go, as they should */
+    uint64_t node, since_ms; /* tombstones since `since_ms` (wall time) are kept for `node` */
+    unsigned partitions;     /* partitions affected; 0: tombstones are purged normally */
 };
-/* Of several nodes that are waited for it is the one that has been for longest. */
+/* Returns the node that has blocked the purge of tombstones for the longest time. */
 struct cluster_kept cluster_kept(const struct cluster_facts *f);
-/* Both as sentences; false: there is nothing to say. */
+/* Format cluster_lacks() and cluster_kept() as sentences. Return false if there is no problem. */
 bool cluster_lack_text(const struct cluster_facts *f, uint64_t node,
                        char text[CLUSTER_REASON_BYTES]);
 bool cluster_kept_text(const struct cluster_facts *f, char text[CLUSTER_REASON_BYTES]);
 
 /* --- health --- */
 
-/* Of the partitions of all layers that keyspaces use. */
+/* Counts of partitions by condition, over all layers in use. */
 struct cluster_tally {
     unsigned count, placed, moving, fewer, without_majority, without_leader;
-    unsigned without_rows; /* of MODE quorum: no replica has their data */
-    unsigned least, most;  /* replicas that they are to have */
-    unsigned lost;         /* the layers, a bit each, with some that have no majority */
-    unsigned unled;        /* ... that have one, but no leader for some time */
-    unsigned late;         /* a replica that is there has to catch up */
-    unsigned unsure;       /* this node looks for their leaders since it started */
-    unsigned full;         /* have one, but too few of it have room on their disks */
-    unsigned gone;         /* no replica is left of them (cluster_row_gone()) */
-    unsigned doubtful;     /* of quorum keyspaces: a replica that is there may lack writes that it
-                            * answered, since a power cut */
-    uint64_t lags_at;      /* a node with such a replica */
-    uint64_t waits_for;    /* an owner of a doubtful one that is not heard; 0: none */
-    unsigned lacking;      /* served, and all replicas are there, but one lacks writes */
-    bool isolated;         /* no link from this node to another one stands (cluster_isolated()) */
-    unsigned unreached;    /* served by others, but not to clients of this node, for that */
-    unsigned differing; /* replicas had other rows than the others when they were last compared */
+    unsigned without_rows; /* quorum partitions whose data no replica has */
+    unsigned least, most;  /* lowest and highest target replica count */
+    unsigned lost;         /* bit mask of layers in which a partition has no majority */
+    /* bit mask of layers in which a partition has a majority but stays leaderless */
+    unsigned unled;
+    unsigned late;      /* a live replica has to catch up */
+    unsigned unsure;    /* this node has found no leader since it started */
+    unsigned full;      /* a majority is up, but too few replicas have free disk space */
+    unsigned gone;      /* no replica is left (cluster_row_gone()) */
+    unsigned doubtful;  /* a live quorum replica may have lost acknowledged writes in a power cut */
+    uint64_t lags_at;   /* a node with a doubtful replica */
+    uint64_t waits_for; /* an unreachable owner of a doubtful partition; 0: none */
+    unsigned lacking;   /* served with all replicas up, but one is missing writes */
+    bool isolated;      /* this node has no link to any other (cluster_isolated()) */
+    unsigned unreached; /* served by other nodes, but not through this isolated one */
+    unsigned differing; /* the last scrub found replicas that differ */
 };
 
 /* Partitions that clients of this node can't use. */
@@ -154,34 +155,34 @@ static inline unsigned cluster_unserved(const struct cluster_tally *t)
 }
 
 struct cluster_advice {
-    char text[CLUSTER_REASON_BYTES];     /* a sentence without its end */
-    char command[CLUSTER_COMMAND_BYTES]; /* that does it, at any node; "": none does */
-    uint64_t node;                       /* whom it is about; 0: no single one */
+    char text[CLUSTER_REASON_BYTES];     /* a sentence without the final period */
+    char command[CLUSTER_COMMAND_BYTES]; /* performs the step, on any node; "": no command */
+    uint64_t node;                       /* the node concerned; 0: no particular one */
 };
 
 struct cluster_health {
     const char *word; /* "ok", "degraded", "down" */
-    bool stands;      /* the first reason says whom it hits: it is a sentence of its own */
+    bool stands; /* the first reason states its own impact, so it is printed without a prefix */
     unsigned reason_count, step_count;
     char reasons[CLUSTER_REASONS_MAX][CLUSTER_REASON_BYTES];
     struct cluster_advice steps[CLUSTER_STEPS_MAX]; /* what to do, the most urgent first */
     struct cluster_tally tally;
-    struct cluster_risk *risks; /* owned; one a member, as the map has them; NULL: not judged */
+    struct cluster_risk *risks; /* owned; one per member, in map order; NULL: not assessed */
 };
 
-/* Of a node that stands alone, too: of its disk, and whether it has its data yet. `links` is for
- * the risks alone. */
+/* On a standalone node, checks only local state such as the disk and loading. `links` is used for
+ * the risks, and to detect isolation and TLS failures. */
 void cluster_health(const struct cluster_facts *f, struct env *links,
                     struct cluster_health *ret_health);
-void cluster_health_done(struct cluster_health *h); /* frees what it holds */
-/* Whether the member at that place of the map is there, and everything is served without it. The
- * facts are cluster_look_risky()'s. */
+void cluster_health_done(struct cluster_health *h); /* frees h->risks */
+/* Whether the member at this index of the map is up, and everything would be served without it. `f`
+ * comes from cluster_look_risky(). */
 bool cluster_may_fail(const struct cluster_facts *f, const struct cluster_health *h,
                       unsigned member);
-/* All that in a sentence or two for people: how it is, why, and what to do next. */
+/* Appends a summary of a sentence or two: the state, its reason, and the next step. */
 void cluster_health_say(const struct cluster_facts *f, const struct cluster_health *h,
                         struct buffer *out);
 /* What to do about a keyspace whose transactions wait for one another. */
 void cluster_advise_spread(const struct cluster_keyspace *k, char text[CLUSTER_REASON_BYTES]);
-/* What to do about it (cluster_advice.c): part of cluster_health(). */
+/* Fills in h->steps (cluster_advice.c). Called by cluster_health(). */
 void cluster_advise(const struct cluster_facts *f, struct env *links, struct cluster_health *h);

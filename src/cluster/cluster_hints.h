@@ -1,5 +1,5 @@
-/* Inside cluster_sizes.c and cluster_lags.c: what nodes tell of partitions, in node->parts and in
- * messages. */
+/* Private helpers for the reports that nodes exchange about partitions (cluster_sizes.c,
+ * cluster_lags.c): access to node->parts, and message parsing. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,7 +18,7 @@ static inline uint64_t get(const uint64_t *from)
     return __atomic_load_n(from, __ATOMIC_RELAXED);
 }
 
-/* Whether `count` rows of so many bytes are there; they begin at *ret_rows. */
+/* Consumes a u16 count and that many rows from *body. Returns false if *body is too short. */
 static inline bool take_rows(struct slice *body, size_t row_bytes, unsigned *ret_count,
                              const uint8_t **ret_rows)
 {

@@ -15,7 +15,7 @@ bool cluster_has_homes(const struct cluster_state *s)
     return false;
 }
 
-/* The node that is to lead the partition; 0: it has no owners yet. */
+/* Returns the partition's planned leader, or 0 if it has no owners yet. */
 static uint64_t leader_of(const struct ring_map *map, const uint8_t *plan, unsigned layer,
                           unsigned partition)
 {

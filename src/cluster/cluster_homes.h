@@ -8,11 +8,11 @@
 
 #include "cluster/cluster_state.h"
 
-#define CLUSTER_FOUND_HOME 0x80 /* in a keyspace's place in CLUSTER_FOUND */
+#define CLUSTER_FOUND_HOME 0x80 /* flag in a keyspace's place byte in CLUSTER_FOUND */
 
 bool cluster_has_homes(const struct cluster_state *s);
-/* For a new home in the layer, which need not exist yet: a partition of the node that is to lead
- * fewest homes, and among those one that is the home of fewest keyspaces. */
+/* Chooses a new home in the layer, which need not exist yet. Prefers the partition whose planned
+ * leader leads the fewest homes, then the one that is home to the fewest keyspaces. */
 uint16_t cluster_home_choose(const struct cluster_state *s, unsigned layer);
 /* "keyspace 0 in partition 3, jobs in partition 1"; nothing if there are no homes. */
 void cluster_homes_say(const struct cluster_state *s, struct buffer *out);

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 
-/* The place of the node, or where it would be. */
+/* Returns the node's index, or its insertion point. */
 static unsigned place_of(const struct cluster_hostnames *names, uint64_t node)
 {
     unsigned low = 0, high = names->count;
@@ -31,7 +31,7 @@ const char *cluster_hostname(const struct cluster_hostnames *names, uint64_t nod
     return is_at(names, place, node) ? names->list[place].name : "";
 }
 
-/* Underscores are in names that containers get. */
+/* Allows underscores, because container names have them. */
 static bool name_ok(struct slice name)
 {
     for (size_t i = 0; i < name.len; i++)

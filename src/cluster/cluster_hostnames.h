@@ -1,11 +1,11 @@
-/* Under which names clients reach the nodes: advertise-host of each, where that is a name. A node
- * tells its own to the others behind its load (cluster_loads.c):
+/* The hostnames by which clients reach the nodes: each node's advertise-host, if that is a name. A
+ * node sends its hostname after its load metrics (cluster_loads.c):
  *
- *   u8 length | name, 0: it has none
+ *   u8 length | name, length 0: no hostname
  *
- * Builds without this module tell nothing, and pass over what they are told. What was heard is
- * kept in a file (host/known_peers.h), so that a node knows the names as soon as it has started.
- * Clients are told them where the setting advertise-endpoint says so. */
+ * Older builds neither send nor read this field. Received names are saved in a file
+ * (host/known_peers.h), so they are available right after a restart. The setting advertise-endpoint
+ * decides whether clients get them. */
 #pragma once
 
 #include <stdbool.h>
@@ -19,16 +19,16 @@ struct cluster_hostname {
     char name[RING_HOST_BYTES_MAX + 1];
 };
 
-/* Ascending by node; a zeroed one is empty. */
+/* Sorted by node id. A zeroed struct is an empty list. */
 struct cluster_hostnames {
     struct cluster_hostname *list;
     unsigned count;
 };
 
-/* "": not known, or it has none. */
+/* Returns "" if the node has no known hostname. */
 const char *cluster_hostname(const struct cluster_hostnames *names, uint64_t node);
-/* Anything may be in `name`: what is no name in DNS changes nothing. Empty: the node has none.
- * true: it is news. */
+/* `name` is untrusted: an invalid DNS name is ignored. An empty name means that the node has none.
+ * Returns true if the entry changed. */
 bool cluster_hostname_set(struct cluster_hostnames *names, uint64_t node, struct slice name);
 struct cluster_hostnames cluster_hostnames_copy(const struct cluster_hostnames *names);
 void cluster_hostnames_free(struct cluster_hostnames *names);

@@ -9,7 +9,7 @@
 
 #define NAMES_BYTES (CLUSTER_NAME_BYTES_MAX + 40)
 
-/* Some replica here has found no leader for long. */
+/* Whether any local replica has been leaderless for a long time. */
 static bool is_stuck(const struct cluster_facts *f)
 {
     for (unsigned place = 0; place < cluster_view_places(f->view); place++) {
@@ -50,7 +50,7 @@ bool cluster_isolated_from(const struct cluster_facts *f, unsigned place,
            (leaderless && !cluster_view_quorum(f->view, place));
 }
 
-/* "node n1 and 1 more", whose links do so; false: there are none. */
+/* Names the nodes whose links are in state `tls`: "node n1 and 1 more". Returns false if none. */
 static bool name_those(const struct cluster_facts *f, struct env *links, enum env_tls tls,
                        char names[NAMES_BYTES])
 {

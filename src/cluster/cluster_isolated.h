@@ -1,15 +1,15 @@
-/* A node without a link to any other member that is there: the others go on without it, and what
- * they lead can't be used through it. Gossip still reaches it, so nothing else shows that. */
+/* Detects that this node has no link to any live member. The others continue without it, and its
+ * clients can't use the partitions that they lead. Gossip still works, so it does not show this. */
 #pragma once
 
 #include "cluster/cluster_health.h"
 
-/* The other member is there, and no data goes between the two: for longer than it takes to make a
- * link anew, or to elect a leader. links NULL: false. */
+/* Whether `node` is alive but has had no link to this node for longer than a reconnect or an
+ * election takes. Returns false if `links` is NULL. */
 bool cluster_parted(const struct cluster_facts *f, struct env *links, uint64_t node);
-/* From all that are there. */
+/* Whether cluster_parted() holds for all other live members. */
 bool cluster_isolated(const struct cluster_facts *f, struct env *links);
-/* Of an isolated node: whether its clients can't use the partition. */
+/* For an isolated node: whether its clients can't use the partition. */
 bool cluster_isolated_from(const struct cluster_facts *f, unsigned place,
                            const struct ring_row *row);
 /* "the certificate of node n3 is refused by node n1 and 1 more" */

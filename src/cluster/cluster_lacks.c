@@ -1,5 +1,5 @@
-/* How many writes the replicas of quorum keyspaces lack, and for whom deletes stay on disk: what
- * cluster_lags.c gathered, summed for people. */
+/* Sums up the data of cluster_lags.c for status output: how many writes quorum replicas are
+ * missing, and which node blocks the purge of tombstones. */
 #include <stdio.h>
 
 #include "base/plural.h"

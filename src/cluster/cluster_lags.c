@@ -1,16 +1,16 @@
-/* How far the replicas of quorum keyspaces are behind, and for whom deletes stay on disk: each
- * owner looks at its own replica, and tells the other nodes. What is known here is in node->parts,
- * and shown by commands. Nothing is decided by it.
+/* Tracks how far quorum replicas lag, and which node blocks the purge of tombstones. Each owner
+ * checks its own replica and reports to the other nodes. The results are in node->parts, and are
+ * used only for display.
  *
- * In MESSAGE_CLUSTER_SIZES, behind what cluster_sizes.c has there:
+ * Layout in MESSAGE_CLUSTER_SIZES, after the fields of cluster_sizes.c:
  *
  *   u16 n | n x (u16 partition | u64 node | u64 writes that it lacks)
  *   | u16 k | k x (u16 partition | u64 node that is waited for | u64 ms, wall time: deletes since
  *   then stay on disk)
  *
- * Both are told each second while they are so, and forgotten when they are not told any more. An
- * owner reports its own lag, and that of each absent owner whose state it has heard. An owner that
- * has not heard it, as after a restart, shows what the other owners report. */
+ * A row is sent every second while it applies, and expires when it is no longer sent. An owner
+ * reports its own lag, and that of each unreachable owner whose state it knows. If it does not know
+ * that state, as after a restart, it shows what the other owners report. */
 #include "base/hlc.h"
 #include "base/planted.h"
 #include "cluster/cluster_hints.h"
@@ -19,10 +19,10 @@
 #include "group/quorums.h"
 
 #define COUNT_US  1000000
-#define KEPT_US   60000000 /* who is away for a shorter time holds up nothing that matters */
+#define KEPT_US   60000000 /* a purge that is blocked for less time is not reported */
 #define ROW_BYTES (2 + 8 + 8)
 
-/* NULL: the place is not of a quorum keyspace. */
+/* Returns NULL if place `p` does not belong to a quorum keyspace. */
 const struct ring_row *cluster_lags_row(const struct cluster *c, unsigned p)
 {
     const struct cluster_state *s = cluster_newest(c);
@@ -43,7 +43,7 @@ uint64_t cluster_lags_mask(const struct ring_row *row, uint64_t node)
     return 0;
 }
 
-/* What the replica of a quorum keyspace here lacks. */
+/* Publishes whether the local quorum replica lags or is doubtful. */
 static void look_for_lag(struct cluster_shard *cs, unsigned place, const struct replica *r)
 {
     const struct ring_row *row = cluster_view_row(cs->shard->view, place);
@@ -64,7 +64,8 @@ static void look_for_lag(struct cluster_shard *cs, unsigned place, const struct 
     set(&part->late_news, NODE_LATE_NEWS);
 }
 
-/* Of this node's replica, and of those that are away, as they were heard last. */
+/* Counts the writes missing on the local replica and, by their last known state, on unreachable
+ * owners. */
 static void count_lacks(struct cluster_shard *cs, unsigned place, const struct replica *r)
 {
     const struct cluster_view *view = cs->shard->view;
@@ -111,7 +112,8 @@ static void look_who_keeps(struct cluster_shard *cs, unsigned place, const struc
     if (now_us < since_us + KEPT_US)
         return;
     replica_status(r, &status);
-    uint64_t began_ms = cs->shard->now_ms - (now_us - since_us) / 1000; /* none ever went */
+    /* used if there never was a purge */
+    uint64_t began_ms = cs->shard->now_ms - (now_us - since_us) / 1000;
     set(&part->kept_for, node);
     set(&part->kept_ms, status.purge != 0 ? hlc_wall_ms(status.purge) : began_ms);
     set(&part->kept_us, now_us);
@@ -150,7 +152,7 @@ static void put_row(struct buffer *out, unsigned place, uint64_t node, uint64_t 
     buffer_append_u64(out, figure);
 }
 
-/* By this node's replica, and not only heard of. */
+/* Whether the local replica counted this owner's lag, as opposed to receiving a report. */
 static bool is_counted(const struct node_part *part, unsigned owner)
 {
     return get(&part->lacks_counted) >> owner & 1;
@@ -166,7 +168,7 @@ static unsigned put_lacks(const struct cluster *c, struct buffer *out)
         const struct node_part *part = &node->parts[p];
         const struct ring_row *row = cluster_lags_row(c, p);
         if (cluster_lags_mask(row, c->options.self) == 0)
-            continue; /* it only heard of it */
+            continue; /* only owners report */
         for (unsigned i = 0; i < row->owners.count && count < UINT16_MAX; i++) {
             uint64_t owner = row->owners.list[i].node;
             if (get(&part->lacks[i]) == 0 || !is_fresh(c, &part->lacks_us[i]) ||
@@ -204,8 +206,8 @@ unsigned cluster_lags_put(const struct cluster *c, struct buffer *out)
     return lacks + put_kept(c, out);
 }
 
-/* What an owner says of itself is true of it. What it says of another one is for the nodes that
- * have no count of their own. */
+/* An owner's report of its own lag is always accepted. Its report of another owner is used only by
+ * nodes that have no count of their own. */
 static void lacks_heard(const struct cluster *c, uint64_t from, unsigned p, uint64_t node,
                         uint64_t writes)
 {
@@ -230,20 +232,20 @@ static void kept_heard(const struct cluster *c, unsigned p, uint64_t node, uint6
         return;
     struct node_part *part = &c->shard->node->parts[p];
     if (get(&part->keeps_us) != 0)
-        return; /* this node's replica says it */
+        return; /* the local replica's value takes precedence */
     set(&part->kept_for, node);
     set(&part->kept_ms, since_ms);
     set(&part->kept_us, c->shard->now_us);
 }
 
-/* Anything may be in it. */
+/* The body is untrusted input. */
 void cluster_lags_heard(const struct cluster *c, uint64_t from, struct slice *inout_body)
 {
     const uint8_t *lacks, *kept;
     unsigned lacks_count, kept_count;
     if (!take_rows(inout_body, ROW_BYTES, &lacks_count, &lacks) ||
         !take_rows(inout_body, ROW_BYTES, &kept_count, &kept)) {
-        inout_body->len = 0; /* an earlier version does not tell these */
+        inout_body->len = 0; /* older builds don't send these rows */
         return;
     }
     for (unsigned i = 0; i < lacks_count; i++, lacks += ROW_BYTES)

@@ -1,16 +1,17 @@
-/* Who leads which partition: the owner that ring_leaders() names, so that all lead their share.
- * Each leader hands on what another one is to lead, when that one is well.
+/* Leader balancing. ring_leaders() plans a leader for each partition, so that all nodes lead their
+ * share. Any other leader transfers the leadership to the planned one when that node is healthy.
  *
- * While partitions move, who is to lead is found anew only now and then: nodes see the steps of
- * moves at different times, and would hand leaderships to and fro.
+ * While partitions move, the plan is recomputed only every MOVING_US. Nodes see the steps of a move
+ * at different times, and would otherwise pass leaderships back and forth.
  *
- * A leadership that an operator has pinned (CLUSTER TRANSFER partition node) stays where it is:
- * until a member comes, goes or fails, moves have ended, or somebody else is to lead the partition.
- * Any other that was handed over stays for REST_US at most. Its sender may have an older plan, or a
- * reason that is not known here yet, and must not get it straight back.
+ * A leadership that an operator has pinned (CLUSTER TRANSFER partition node) stays until a member
+ * joins, leaves or fails, moves end, or the planned leader changes. Any other transferred
+ * leadership stays for at most REST_US. Its sender may have an older plan, or a reason that is not
+ * known here yet, and must not get it straight back.
  *
- * Who got it by an election hands it on. Who got it because the one that is to lead is not able to
- * (it stops, its disk or its clock is not well) gives it back when it is. */
+ * A leadership won by election is passed on without that delay. One that was received because the
+ * planned leader is unfit (it is stopping, or has a bad disk or clock) goes back when that node
+ * recovers. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -18,38 +19,38 @@
 #include "cluster/cluster_inner.h"
 #include "ring/leaders.h"
 
-#define BEHIND_MAX 64        /* entries that who gets the leadership may lack */
-#define HEARD_US   1000000   /* it was heard of so lately */
-#define MOVING_US  10000000  /* while partitions move, who is to lead is found so often */
-#define REST_US    MOVING_US /* an unpinned hand-over stays: until the sender has a newer plan */
+#define BEHIND_MAX 64        /* largest lag, in entries, of a transfer's target */
+#define HEARD_US   1000000   /* a transfer's target must have answered within this time */
+#define MOVING_US  10000000  /* interval between plans while partitions move */
+#define REST_US    MOVING_US /* an unpinned transfer lasts until its sender has a newer plan */
 
-struct lead { /* of a partition that is led here */
+struct lead { /* state of a partition that this node leads */
     uint64_t term;
-    uint64_t kept;  /* it was handed over although that node is to lead, and stays; 0: it doesn't */
-    uint64_t event; /* when that was */
-    uint64_t until_us; /* it stays no longer */
+    uint64_t kept;     /* the planned leader that a transfer to this node overrides; 0: none */
+    uint64_t event;    /* cluster_leads.event at the time of the transfer */
+    uint64_t until_us; /* when the override expires */
 };
 
 struct cluster_leads {
-    uint64_t epoch, found_us; /* of the map that `owner` is of, and when it was found */
-    bool moving;              /* partitions were moving in it */
-    uint64_t members;         /* a hash of who was able to lead */
-    uint64_t event;           /* counts what ends a TRANSFER */
+    uint64_t epoch, found_us; /* the plan's map epoch, and when it was computed */
+    bool moving;              /* partitions were moving in that epoch */
+    uint64_t members;         /* hash of the members and their ability to lead */
+    uint64_t event;           /* counts the changes that cancel a CLUSTER TRANSFER */
     unsigned places;
-    uint8_t *owner;    /* by place: which of its owners is to lead */
+    uint8_t *owner;    /* by place: the planned leader's index among the owners */
     struct lead *lead; /* by place */
 };
 
-/* --- who is able --- */
+/* --- eligibility --- */
 
-/* Its disk takes writes, and it does not stop soon. */
+/* Whether the peer is up, can write to its disk, and is not draining. */
 static bool is_able(const struct cluster_peer *peer)
 {
     return peer != NULL && (peer->reach == CLUSTER_ALIVE || peer->reach == CLUSTER_SUSPECT) &&
            !peer->draining && !peer->disk_short && !peer->disk_hung;
 }
 
-/* But for its clock. */
+/* Like cluster_is_well(), but ignores the node's clock. */
 static bool is_ready(const struct cluster_shard *cs, const struct group *g, uint64_t node,
                      uint64_t replica)
 {
@@ -83,7 +84,7 @@ static uint64_t hash_members(const struct cluster_view *view)
     return hash;
 }
 
-/* --- who is to lead --- */
+/* --- the plan --- */
 
 static bool is_moving(const struct cluster_view *view)
 {
@@ -143,9 +144,9 @@ void cluster_lead_free(struct cluster_shard *cs)
     free(cs->leads);
 }
 
-/* --- handing on --- */
+/* --- transfers --- */
 
-/* Whether the leadership stays, though `to` is to lead. */
+/* Whether this node keeps the leadership although `to` is the planned leader. */
 static bool is_kept(struct cluster_shard *cs, struct lead *lead, const struct group *g,
                     const struct ring_replica *to)
 {
@@ -166,7 +167,7 @@ static bool is_kept(struct cluster_shard *cs, struct lead *lead, const struct gr
     return lead->kept != 0;
 }
 
-/* Its log ends where that of the leader does. */
+/* Whether the replica has the leader's whole log. */
 static bool has_all(const struct group *g, uint64_t replica)
 {
     struct group_status status;
@@ -176,9 +177,9 @@ static bool has_all(const struct group *g, uint64_t replica)
            match == status.raft.last_index;
 }
 
-/* Who has all of the log comes first: what another one lacks may have to be read from the disk that
- * does not answer. While it hangs nothing is acknowledged here: then also a node whose clock is off
- * does better, as it leads by the others' time. */
+/* Prefers a replica with the whole log, since missing entries might have to be read from the hung
+ * disk. With a failed disk this node acknowledges nothing, so even a node with a wrong clock is a
+ * better leader: it uses the other nodes' time. */
 bool cluster_lead_away(struct cluster_shard *cs, struct group *g, const struct ring_set *owners,
                        unsigned first)
 {
@@ -201,10 +202,10 @@ bool cluster_lead_on(struct cluster_shard *cs, unsigned place, const struct ring
     struct cluster_leads *l = cs->leads;
     const struct node *node = cs->shard->node;
     if (place >= l->places)
-        return false; /* soon */
+        return false; /* not in the plan yet */
     struct lead *lead = &l->lead[place];
     bool hung = node_disk_failed(node) && !PLANTED(disk_hung_leads);
-    if (row->stage != RING_SETTLED) { /* who leads a move got it for that */
+    if (row->stage != RING_SETTLED) { /* during a move, the move determines the leader */
         struct group_status status;
         group_status(g, &status);
         *lead = (struct lead){.term = status.raft.term};

@@ -1,10 +1,9 @@
-/* What each node is doing (node/load.h), told to the others behind all else in
- * MESSAGE_CLUSTER_SIZES:
+/* Exchanges the nodes' load metrics (node/load.h). They are the last part of MESSAGE_CLUSTER_SIZES:
  *
- *   u8 n | n x i64, the values in their order | its name (cluster/cluster_hostnames.h)
- *   | the sizes of its keyspaces (cluster/cluster_usage.h)
+ *   u8 n | n x i64, the values in their order | the hostname (cluster/cluster_hostnames.h)
+ *   | the sizes of the node's keyspaces (cluster/cluster_usage.h)
  *
- * A later version may tell more of them, an earlier one fewer, or nothing. */
+ * Newer builds may send more values. Older builds send fewer, or nothing. */
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "cluster/cluster_health.h"
@@ -37,7 +36,7 @@ unsigned cluster_loads_put(struct cluster *c, struct buffer *out)
     return 1;
 }
 
-/* Its place, or one of nobody who is still heard. */
+/* Returns the node's slot, else an unused or expired one, else NULL. */
 static struct node_load *place_of(const struct cluster *c, uint64_t node)
 {
     struct node_load *loads = c->shard->node->loads, *free = NULL;
@@ -51,7 +50,7 @@ static struct node_load *place_of(const struct cluster *c, uint64_t node)
     return free;
 }
 
-/* An earlier version says nothing. */
+/* Older builds send no hostname. */
 static void hostname_heard(struct cluster *c, uint64_t from, struct slice rest)
 {
     if (rest.len > 0 && rest.len > rest.data[0] && from != c->options.self)
@@ -59,7 +58,7 @@ static void hostname_heard(struct cluster *c, uint64_t from, struct slice rest)
             cluster_hostname_set(&c->hostnames, from, slice_make(rest.data + 1, rest.data[0]));
 }
 
-/* Anything may be in it. */
+/* The body is untrusted input. */
 void cluster_loads_heard(struct cluster *c, uint64_t from, struct slice body)
 {
     unsigned count = body.len > 0 ? body.data[0] : 0;
@@ -98,7 +97,7 @@ int64_t cluster_load(const struct cluster_facts *f, uint64_t node, enum node_loa
     return load != NULL ? __atomic_load_n(&load->values[field], __ATOMIC_RELAXED) : -1;
 }
 
-/* No sum: two members may count the same write. */
+/* Prints no total, since two members may count the same write. */
 void cluster_conflicts_say(const struct cluster_facts *f, struct buffer *out)
 {
     unsigned count, named = 0;

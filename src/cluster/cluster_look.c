@@ -28,7 +28,7 @@ const char *cluster_look_name(const struct cluster_view *view, uint64_t node)
     return m == NULL ? "?" : m->name;
 }
 
-/* Digits by the number that they are. */
+/* Natural order: runs of digits compare by numeric value. */
 static int compare_names(const char *a, const char *b)
 {
     while (*a != '\0' && *b != '\0') {
@@ -54,7 +54,7 @@ static int compare_named(const void *left, const void *right)
 {
     const struct named *a = left, *b = right;
     int order = compare_names(a->name, b->name);
-    return order != 0 ? order : strcmp(a->name, b->name); /* "n01" and "n1" */
+    return order != 0 ? order : strcmp(a->name, b->name); /* breaks ties such as "n01" and "n1" */
 }
 
 const struct ring_member **cluster_look_sorted(const struct cluster_state *state,
@@ -130,7 +130,7 @@ const char *cluster_look_stage(unsigned ring_stage)
     return names[ring_stage <= RING_REBUILD ? ring_stage : 0];
 }
 
-/* --- who is there --- */
+/* --- reachability --- */
 
 const char *cluster_look_awaited(const struct cluster_view *view)
 {
@@ -162,7 +162,7 @@ bool cluster_look_told(const struct cluster_view *view)
         const struct cluster_peer *peer = cluster_view_peer(view, node);
         enum cluster_reach how = cluster_look_how(view, node);
         heard += (how == CLUSTER_ALIVE || how == CLUSTER_SUSPECT) &&
-                 (peer == NULL || !peer->unlinked); /* the log comes over links */
+                 (peer == NULL || !peer->unlinked); /* the cluster log needs a link */
     }
     return voters->count == 0 || 2 * heard > voters->count;
 }

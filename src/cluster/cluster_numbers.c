@@ -23,7 +23,7 @@ static void setting_name(uint32_t keyspace, char to[CLUSTER_NAME_BYTES_MAX + 1])
     snprintf(to, CLUSTER_NAME_BYTES_MAX + 1, "quorum.%u", keyspace);
 }
 
-/* What stands behind "read=" in the setting; 0: no number up to `most`. */
+/* Returns the number after "name=" in `text`, or 0 if it is missing or above `most`. */
 static uint64_t word_of(const char *text, const char *name, uint64_t most)
 {
     size_t len = strlen(name);
@@ -48,7 +48,7 @@ uint64_t cluster_word(const struct cluster_state *s, uint32_t keyspace, const ch
     return word_of(cluster_state_setting(s, name), word, most);
 }
 
-/* What was given; 0: a majority, whatever the number of replicas. */
+/* Returns READ and WRITE as configured. 0 means a majority, whatever the number of replicas. */
 static struct cluster_numbers given(const struct cluster_state *s, uint32_t keyspace)
 {
     return (struct cluster_numbers){
@@ -108,7 +108,7 @@ void cluster_words_put(struct cluster_state *s, uint32_t keyspace, const struct 
     }
     if (len > 0 && room)
         cluster_put_setting(s, slice_str(name), slice_str(value));
-    else if (len == 0 && (s->features >> WIRE_FEATURE_FLUSHES & 1)) /* older builds leave it */
+    else if (len == 0 && (s->features >> WIRE_FEATURE_FLUSHES & 1)) /* older builds don't drop it */
         cluster_drop_setting(s, slice_str(name));
 }
 
@@ -159,7 +159,7 @@ int cluster_do_quorum_create(struct cluster_state *s, const struct cluster_quoru
     int st = check_feature(s, result);
     if (st == 0)
         st = check_room(s, result);
-    if (st == 0 && cluster_keyspace_name_ok(c->name)) /* else it is refused for that */
+    if (st == 0 && cluster_keyspace_name_ok(c->name)) /* a bad name is refused below */
         st = check((const char *)c->name.data, (int)c->name.len, &n, create.replicas, result);
     if (st == 0)
         st = cluster_do_keyspace_create(s, &create, result);
@@ -192,7 +192,8 @@ int cluster_do_quorum_alter(struct cluster_state *s, const struct cluster_quorum
     n.write = c->write != 0 ? c->write : n.write;
     if (k != NULL)
         st = check_room(s, result);
-    /* Those that have their replicas together keep their numbers, which have to fit, too. */
+    /* The layer's keyspaces share the replica count, so READ and WRITE of each must still fit
+     * it. */
     for (unsigned i = 0; k != NULL && st == 0 && i < s->keyspace_count; i++) {
         const struct cluster_keyspace *other = &s->keyspaces[i];
         struct cluster_numbers theirs = other == k ? n : given(s, other->id);
@@ -244,7 +245,7 @@ unsigned cluster_level_replicas(enum cluster_level level, unsigned replicas)
     }
 }
 
-/* --- for people --- */
+/* --- status text --- */
 
 void cluster_numbers_promise(const struct cluster_numbers *n, char text[CLUSTER_PROMISE_BYTES])
 {

@@ -1,10 +1,9 @@
-/* How many replicas have to answer in a keyspace of MODE QUORUM: N replicas, of which R answer a
- * read and W a write, where a request names no level of its own.
+/* Quorum sizes of a keyspace of MODE QUORUM. Of its N replicas, R must answer a read and W a write,
+ * unless the request has its own level.
  *
- * R and W are a majority of N, unless the owner of the keyspace gave numbers. Those are kept in the
- * cluster's settings, under quorum.ID of the keyspace, as words with a space between: "read=1
- * write=3". A keyspace with SIBLINGS has the word "siblings=1". Words that this build does not know
- * are kept and have no meaning here. */
+ * R and W default to a majority of N. Explicit values are stored in the cluster setting quorum.ID
+ * (the keyspace's id), as space-separated fields: "read=1 write=3". A keyspace with SIBLINGS has
+ * "siblings=1". Unknown fields are preserved and ignored. */
 #pragma once
 
 #include "cluster/cluster_state.h"
@@ -18,9 +17,9 @@ struct cluster_numbers {
 struct cluster_numbers cluster_numbers(const struct cluster_state *s,
                                        const struct cluster_keyspace *k);
 
-/* What a connection or a command asks for instead. */
+/* Consistency level with which a connection or a command overrides R and W. */
 enum cluster_level {
-    CLUSTER_LEVEL_DEFAULT, /* the keyspace's own numbers */
+    CLUSTER_LEVEL_DEFAULT, /* the keyspace's R and W */
     CLUSTER_LEVEL_ONE,
     CLUSTER_LEVEL_TWO,
     CLUSTER_LEVEL_QUORUM,
@@ -28,12 +27,12 @@ enum cluster_level {
     CLUSTER_LEVEL_COUNT
 };
 
-/* By its name in any case; -1: there is none. */
+/* Finds a level by name, ignoring case. Returns -1 if there is none. */
 int cluster_level_find(struct slice name);
 const char *cluster_level_name(enum cluster_level level); /* "quorum" */
-/* Of so many replicas; 0: DEFAULT. It may be more than there are. */
+/* Returns how many of `replicas` the level needs, or 0 for DEFAULT. May exceed `replicas`. */
 unsigned cluster_level_replicas(enum cluster_level level, unsigned replicas);
 
-/* What the numbers promise, in sentences for the owner of the keyspace. */
+/* Describes the consistency guarantees of these quorum sizes in sentences. */
 #define CLUSTER_PROMISE_BYTES 512
 void cluster_numbers_promise(const struct cluster_numbers *n, char text[CLUSTER_PROMISE_BYTES]);

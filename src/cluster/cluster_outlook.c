@@ -15,7 +15,7 @@ static bool has_live_majority(const struct cluster_facts *f, const struct ring_s
     return 2 * live > set->count;
 }
 
-/* node 0: any. */
+/* Whether `node` is in the set and not alive. Node 0 matches any node. */
 static bool misses(const struct cluster_facts *f, const struct ring_set *set, uint64_t node)
 {
     for (unsigned i = 0; i < set->count; i++) {
@@ -42,7 +42,7 @@ bool cluster_outlook_stalled(const struct cluster_facts *f, unsigned place)
     return waits_for(f, place, 0);
 }
 
-/* Nothing shows that a replica of the stalled partition is lost. */
+/* Whether the partition is stalled, with no replica known to be lost. */
 static bool may_be_electing(const struct cluster_facts *f, unsigned place)
 {
     return cluster_outlook_stalled(f, place) &&
@@ -78,8 +78,8 @@ struct cluster_nodes cluster_outlook_unreachable(const struct cluster_facts *f)
 
 /* --- what is lost --- */
 
-/* Of MODE quorum: whether a write at the default level has to reach one of so many survivors, in
- * each keyspace of the layer. */
+/* MODE quorum: whether, in each keyspace of the layer, every write at the default level must have
+ * reached at least one survivor. */
 static bool default_writes_survive(const struct cluster_state *s, unsigned layer,
                                    const struct ring_row *row, unsigned survivors)
 {

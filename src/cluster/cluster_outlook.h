@@ -1,6 +1,5 @@
-/* What a rebuild (cluster_rebuild.h) would do now, as this node sees the cluster. It adds to the
- * cluster log's judgement what only running nodes know: which nodes are heard, and which partitions
- * are stalled.
+/* Predicts what a rebuild (cluster_rebuild.h) would do now. It adds what the cluster log can't
+ * know: which nodes are reachable, and which partitions are stalled.
  *
  * A strong partition is stalled if a majority of its nodes is up, another one is unreachable, and
  * it has had no leader for longer than an election should take. Either the nodes are overloaded and
@@ -14,14 +13,14 @@
 bool cluster_outlook_stalled(const struct cluster_facts *f, unsigned place);
 
 struct cluster_stalls {
-    unsigned count, first; /* partitions; the first one's place */
-    unsigned electing;     /* those of them with no replica that is known to be lost */
+    unsigned count, first; /* stalled partitions; the place of the first */
+    unsigned electing;     /* stalled partitions with no replica known to be lost */
 };
 /* The stalled partitions that wait for this unreachable node; 0: for any. */
 struct cluster_stalls cluster_outlook_stalls(const struct cluster_facts *f, uint64_t node);
 
-/* The members that this node does not hear; the first RING_REPLICAS_MAX of them by name. One that
- * is taken for dead already is listed only if a stalled partition waits for it. */
+/* Returns the first RING_REPLICAS_MAX unreachable members, by name. A member that is already
+ * declared dead is listed only if a stalled partition waits for it. */
 struct cluster_nodes cluster_outlook_unreachable(const struct cluster_facts *f);
 
 /* As cluster_rebuild_loss(), for any place. */

@@ -1,14 +1,14 @@
-/* Replicas of quorum keyspaces on one shard, made what the picture says: whoever is in a set of a
- * partition's row has one, whoever is not has none.
+/* Creates and destroys a shard's quorum replicas to match the view. A node has a replica exactly if
+ * it is in either set of the partition's row.
  *
- * A replica goes on under its id for as long as the map names it. One that was here before its
- * directory was lost or went back in time begins a new life under it, and catches up with the
- * others (replica/replica.h): so nothing has to be proposed, and no partition moves for it.
+ * A replica keeps its id as long as the map lists it. If its data directory was lost or rolled
+ * back, it starts a new incarnation under that id and catches up (replica/replica.h). That needs no
+ * proposal and no move.
  *
- * Who was in a row, and stopped before its rows were cleared, left them here: they go now.
+ * Leftover data is deleted if the node left a partition and stopped before it had cleared it.
  *
- * Nobody leads, so each owner looks whether a move may go on (replica/replica_members.c). The first
- * of them that is heard proposes the next stage, and the others do it when that takes long. */
+ * There is no leader, so each owner checks whether a move can advance (replica/replica_members.c).
+ * The first reachable owner proposes the next stage. The others do so after a delay. */
 #include "base/status.h"
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_look.h"
@@ -28,7 +28,7 @@ static uint64_t own_replica(const struct ring_row *row, uint64_t self)
     return id == 0 && row != NULL ? replica_in(&row->other, self) : id;
 }
 
-/* How many owners that are heard come before this node; UINT_MAX: it is none. */
+/* Returns how many live owners precede this node, or UINT32_MAX if it is not an owner. */
 static unsigned rank_of(const struct cluster_view *view, const struct ring_row *row)
 {
     unsigned rank = 0;
@@ -78,7 +78,7 @@ bool cluster_quorum_look(struct cluster_shard *cs, unsigned place)
         return false;
     quorum_set_first(q, row != NULL && quorum_id(q) == own && cluster_quorum_is_first(view, row));
     if (row == NULL || quorum_id(q) != own) {
-        /* What this picture does not know yet is left alone. */
+        /* Keep a replica that is newer than this view. */
         if (quorum_id(q) <= cluster_state_replica_last(view->state))
             quorums_destroy(gs, place);
         return false;

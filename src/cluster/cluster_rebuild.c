@@ -30,8 +30,8 @@ static bool keeps_majority(const struct cluster_state *s, const struct cluster_n
     return 2 * count_dead(s, lost, set) < set->count;
 }
 
-/* The replicas that survive with their data. In MODE quorum one that lost it catches up under the
- * same id, so the id tells nothing. */
+/* Counts the replicas that survive with their data. A wiped quorum replica catches up under the
+ * same id, so its id does not show whether it has data. */
 static unsigned count_intact(const struct cluster_state *s, const struct cluster_nodes *lost,
                              unsigned layer, const struct ring_set *set)
 {
@@ -51,7 +51,7 @@ static bool commits_alone(const struct cluster_state *s, const struct cluster_no
     return 2 * count_intact(s, lost, layer, set) < set->count;
 }
 
-/* A node that is in the set already keeps the later of its two replicas. false: the set is full. */
+/* If a node is already in `set`, its newer replica is kept. Returns false if the set is full. */
 static bool add_survivors(const struct cluster_state *s, const struct cluster_nodes *lost,
                           const struct ring_set *from, struct ring_set *set)
 {
@@ -70,8 +70,8 @@ static bool add_survivors(const struct cluster_state *s, const struct cluster_no
     return true;
 }
 
-/* false: they don't fit into a set. In CLEANUP a strong replica that leaves is destroyed at once;
- * one of MODE quorum stays until the stage ends. */
+/* Returns false if the survivors don't fit into a set. In CLEANUP a leaving strong replica is
+ * destroyed at once, but a leaving quorum replica stays until the stage ends. */
 static bool find_survivors(const struct cluster_state *s, const struct cluster_nodes *lost,
                            unsigned layer, const struct ring_row *row,
                            struct ring_set *ret_survivors)

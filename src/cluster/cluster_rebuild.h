@@ -1,12 +1,12 @@
 /* Rebuilds partitions that have lost their majority for good from the replicas that survived.
  *
- * 1. CLUSTER_REBUILD names the lost nodes, and the cluster log takes them for dead. Each strong
+ * 1. CLUSTER_REBUILD names the lost nodes, and the cluster log declares them dead. Each strong
  *    partition that has no majority without them enters RING_REBUILD. Its owners are the survivors
  *    under new replica ids; `other` has their former ids. A partition of MODE quorum only loses the
  *    dead replicas from its row. A move goes on among the survivors, so that reads don't wait for a
  *    newcomer to catch up. The log can't see that a replica on a live node is stopped or lost, so
  *    the command also lists the stalled partitions (cluster_outlook.h). Listing one needlessly
- * loses nothing: its survivors are a majority, and have every committed entry.
+ *    loses nothing: its survivors are a majority, and have every committed entry.
  * 2. Each survivor fences its replica: it stores the new id, which the lost nodes don't know
  *    (raft/rebuild.c). It waits until that is durable and all leases that it granted have ended.
  * 3. It then reports how far its log goes, by CLUSTER_SURVEY. The row keeps the best report.
@@ -29,11 +29,11 @@
  * - Nothing is served before every survivor is fenced. From then on no vote, lease or entry of a
  *   lost node counts.
  * - No survivor loses an entry that it knows to be committed.
- * - No acknowledged write is lost if the lost nodes were no majority by themselves, as 1 of 2.
+ * - No acknowledged write is lost if the lost nodes alone were not a majority, such as 1 of 2.
  *
  * Not guaranteed: writes that only the lost nodes had, and the atomicity of transactions with such
  * a write. Lost nodes that still run and reach a majority of a partition among themselves go on
- * serving it until they hear of the decision. */
+ * serving it until they learn of the decision. */
 #pragma once
 
 #include "cluster/cluster_state.h"
@@ -42,15 +42,15 @@
 enum cluster_loss {
     CLUSTER_LOSS_UNTOUCHED, /* it keeps a majority, and is not rebuilt */
     CLUSTER_LOSS_NOTHING,   /* every acknowledged write is on a survivor */
-    CLUSTER_LOSS_WEAK,      /* MODE quorum: so is every write at the default level or above */
+    CLUSTER_LOSS_WEAK,      /* MODE quorum: writes at the default level or above survive */
     CLUSTER_LOSS_LATEST,    /* acknowledged writes may be on the lost nodes only */
     CLUSTER_LOSS_UNCOPIED,  /* only newcomers have data, as far as a move has copied it */
     CLUSTER_LOSS_WIPED,     /* the surviving nodes have lost their replicas, too */
     CLUSTER_LOSS_ALL,       /* no replica survives */
 };
 
-/* Without the `lost` nodes and those that are taken for dead already. *ret_survivors: the replicas
- * that are left, under the ids that they have on their disks. */
+/* Assesses the partition without the `lost` nodes and those already declared dead. *ret_survivors
+ * gets the remaining replicas, with the ids that they have on disk. */
 enum cluster_loss cluster_rebuild_loss(const struct cluster_state *s,
                                        const struct cluster_nodes *lost, unsigned layer,
                                        const struct ring_row *row, bool stalled,

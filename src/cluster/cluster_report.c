@@ -15,7 +15,7 @@
 #include "group/groups.h"
 #include "ring/diff.h"
 
-#define MOVES_SHOWN_MAX  256 /* a cluster makes far fewer at a time */
+#define MOVES_SHOWN_MAX  256 /* far more than a cluster runs at a time */
 #define SENDING_KNOWN_US 5000000
 
 /* --- values --- */
@@ -83,7 +83,7 @@ static struct cluster_facts risky(const struct cluster_report *r)
 
 struct share {
     unsigned owns, leads;
-    uint64_t bytes; /* about */
+    uint64_t bytes; /* approximate */
 };
 
 static struct share *shares(const struct cluster_report *r, const struct cluster_view *view,
@@ -111,7 +111,7 @@ static void put_address(const struct cluster_report *r, const char *name, const 
     put_field(r, name, text);
 }
 
-/* The numbers of those that are on. */
+/* Writes the numbers of the enabled features. */
 static void put_features(const struct cluster_report *r, uint64_t features)
 {
     put_text(r, "features");
@@ -127,7 +127,7 @@ static void put_versions(const struct cluster_report *r, const struct cluster_me
     put_field(r, "protocol", text);
 }
 
-/* What nobody has said, or nothing was measured of, is null. */
+/* Metrics that were not reported or not measured are null. */
 static void put_load(const struct cluster_report *r, uint64_t node)
 {
     static const char *const names[] = {
@@ -228,7 +228,7 @@ static void put_partitions(const struct cluster_report *r, const struct cluster_
     put_field_int(r, "replicas_wanted", cluster_look_wanted(view, 0));
     put_field_int(r, "replicas_least", t->least);
     put_field_int(r, "replicas_most", t->most);
-    /* Of databases 0 to 15, which CLUSTER SLOTS is about. */
+    /* These fields describe databases 0 to 15, which CLUSTER SLOTS covers. */
     put_field_int(r, "in_slots", ring_map_partitions(cluster_state_map(view->state)));
     put_field_bool(r, "slots_led", !view->quorum_first);
 }
@@ -247,7 +247,7 @@ static void put_next(const struct cluster_report *r, const struct cluster_health
     }
 }
 
-/* Who may fail now, or be stopped: any one of them, not two. Others' work needs the rest. */
+/* Lists the members that could fail or be stopped now without an outage, one at a time. */
 static void put_may_fail(const struct cluster_report *r, const struct cluster_view *view,
                          const struct cluster_health *h)
 {
@@ -300,7 +300,7 @@ void cluster_report_backup(const struct cluster_report *r)
     reply_write_bulk(r->out, buffer_slice(&says));
     put_field_bool(r, "failed", cluster_backups_failed(&b));
     put_field_bool(r, "verify_failed", cluster_backups_unsound(&b));
-    put_text(r, "points_say"); /* "": there never was one */
+    put_text(r, "points_say"); /* "" if there never was a recovery point */
     reply_write_bulk(r->out, buffer_slice(&points));
     put_field_int(r, "point_ms", (int64_t)cluster_backups_point_ms(&b));
     put_field_bool(r, "archive_stopped", due_ms != 0 && due_ms < r->facts.wall_ms);
@@ -316,15 +316,15 @@ void cluster_report_tls(const struct cluster_report *r)
     cluster_certificate_say(&r->facts, &certificate);
     cluster_plain_say(&r->facts, r->links, &plain);
     put_map(r, 4);
-    put_text(r, "certificate_says"); /* "": no node has one */
+    put_text(r, "certificate_says"); /* "" if no node has a certificate */
     reply_write_bulk(r->out, buffer_slice(&certificate));
-    put_text(r, "certificate_expires_s"); /* of the first to expire */
+    put_text(r, "certificate_expires_s"); /* the earliest expiry */
     if (first.expires_s < 0)
         put_null(r);
     else
         put_int(r, first.expires_s);
     put_field_bool(r, "certificate_soon", first.soon > 0);
-    put_text(r, "plain_says"); /* "": there are no such links */
+    put_text(r, "plain_says"); /* "" if there are no unencrypted links to report */
     reply_write_bulk(r->out, buffer_slice(&plain));
 }
 
@@ -343,7 +343,7 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
     put_array(r, h->reason_count);
     for (unsigned i = 0; i < h->reason_count; i++)
         put_text(r, h->reasons[i]);
-    /* Without a majority the last one that was known leads nothing any more. */
+    /* Without a majority, the last known leader is stale. */
     const struct cluster_facts *facts = &r->facts;
     bool led = view->log_leader != 0 && cluster_log_acks(facts, 0) &&
                cluster_look_how(view, view->log_leader) < CLUSTER_DEAD;
@@ -358,7 +358,7 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
     put_may_fail(r, view, h);
     BUFFER_AUTO struct buffer builds = {0}, conflicts = {0};
     cluster_builds_say(facts, &builds);
-    put_text(r, "builds_say"); /* "": all run the same */
+    put_text(r, "builds_say"); /* "" if all nodes run the same build */
     reply_write_bulk(r->out, buffer_slice(&builds));
     if (!r->apart) {
         put_text(r, "backup");
@@ -368,7 +368,7 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
     }
     put_warnings(r, h);
     cluster_conflicts_say(facts, &conflicts);
-    put_text(r, "conflicts_say"); /* "": there were none */
+    put_text(r, "conflicts_say"); /* "" if there were no conflicts */
     reply_write_bulk(r->out, buffer_slice(&conflicts));
     if (homes.len > 0) {
         put_text(r, "homes_say");
@@ -394,8 +394,8 @@ static void put_difference(const struct cluster_report *r, const struct cluster_
     }
 }
 
-/* Entries that those to come lack, which the leader of the group knows; -1: it is not here, or not
- * held. */
+/* Returns the largest lag of the incoming replicas, in entries. Only the leader knows it: returns
+ * -1 if this node does not lead, or the shards are not held. */
 static int64_t entries_behind(const struct cluster_report *r, unsigned partition,
                               const struct ring_row *row)
 {
@@ -417,8 +417,8 @@ static int64_t entries_behind(const struct cluster_report *r, unsigned partition
     return most;
 }
 
-/* How far the rows of a move are, as whoever leads the partition said lately; false: none are on
- * their way, or nothing is known. */
+/* Gets a move's transfer progress from the leader's recent report. Returns false if no transfer is
+ * running, or there is no such report. */
 static bool sending(const struct cluster_report *r, unsigned partition, struct node_part *ret_part)
 {
     const struct node_part *part = &r->facts.node->parts[partition];
@@ -439,14 +439,14 @@ static void put_known(const struct cluster_report *r, const char *name, bool kno
         put_null(r);
 }
 
-/* Why the move stands still; "": it does not, as far as is known here. */
+/* Writes why the move is stalled, or "" if no reason is known. */
 static void put_waits_for(const struct cluster_report *r, const struct cluster_view *view,
                           unsigned place, const struct ring_row *row)
 {
     char text[CLUSTER_REASON_BYTES] = "";
     const struct cluster_facts *f = &r->facts;
     bool quorum =
-        cluster_view_quorum(view, place); /* there each stage waits for nodes that leave */
+        cluster_view_quorum(view, place); /* quorum moves also wait for the leaving nodes */
     const struct ring_set *to = row->stage == RING_CLEANUP && !quorum ? &row->owners : &row->other;
     unsigned count = to->count + (quorum && row->stage != RING_CLEANUP ? row->owners.count : 0);
     for (unsigned i = 0; i < count && text[0] == '\0'; i++) {
@@ -490,7 +490,7 @@ static void put_move(const struct cluster_report *r, const struct cluster_view *
     put_waits_for(r, view, partition, row);
 }
 
-/* Moves that are to follow those under way. */
+/* Counts the planned moves that have not started yet. */
 static unsigned moves_to_come(const struct cluster_view *view)
 {
     const struct ring_map *map = cluster_state_map(view->state);

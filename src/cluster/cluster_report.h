@@ -1,5 +1,5 @@
-/* What CLUSTER STATUS and CLUSTER MOVES say, and the status page with them: how the cluster is, as
- * this node sees it, as one value of the clients' protocol. The view has to know the cluster's
+/* Builds the replies of CLUSTER STATUS and CLUSTER MOVES, which the status page also uses. Each is
+ * one RESP value that shows the cluster as this node sees it. The view must have the cluster's
  * members. */
 #pragma once
 
@@ -7,16 +7,16 @@
 #include "wire/reply.h"
 
 struct cluster_report {
-    struct cluster_facts facts; /* without links */
-    struct env *links;          /* for what may fail */
-    bool held;                  /* all shards are: what their groups know is said, too */
-    bool apart; /* STATUS leaves the last backup and TLS out: they are said beside it */
+    struct cluster_facts facts; /* facts.links is NULL */
+    struct env *links;          /* for fault tolerance and link status */
+    bool held;                  /* the caller holds all shards, so their groups can be queried */
+    bool apart; /* omit the backup and TLS fields, which the caller reports separately */
     struct reply *out;
 };
 
-/* The last backup; numbers of what there never was are 0. */
+/* Writes the status of the last backup. Values that were never reported are 0. */
 void cluster_report_backup(const struct cluster_report *r);
-/* Certificates and plain links. */
+/* Writes certificate expiry and unencrypted links. */
 void cluster_report_tls(const struct cluster_report *r);
 
 void cluster_report_status(const struct cluster_report *r, const struct cluster_health *h);

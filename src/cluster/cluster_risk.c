@@ -14,8 +14,8 @@ static void count_one(unsigned *count, unsigned *first, unsigned place)
         *first = place;
 }
 
-/* A partition that is not served as it is stands against everybody's failure; one whose majority
- * needs all that are left of it, against that of each of them. */
+/* A partition that is already unserved counts against every member (`all`). One with a bare
+ * majority counts against each member of that majority. */
 static void risks_of_row(const struct cluster_facts *f, unsigned place, const struct ring_row *row,
                          struct cluster_risk *all, struct cluster_risk *risks)
 {
@@ -37,8 +37,8 @@ static void risks_of_row(const struct cluster_facts *f, unsigned place, const st
     }
 }
 
-/* A member that takes no leaderships, as it stops soon or has just started; 0: nobody but `node`.
- */
+/* Returns a member other than `node` that accepts no leaderships, because it is about to stop or
+ * has just started. Returns 0 if there is none. */
 static uint64_t draining_but(const struct cluster_facts *f, uint64_t node)
 {
     for (unsigned i = 0; i < f->view->peer_count; i++) {
@@ -73,7 +73,8 @@ void cluster_risks(const struct cluster_facts *f, struct cluster_risk *ret_risks
     }
 }
 
-/* Gossip still takes it for alive, so that nothing else says why it does not count; "": nobody. */
+/* Returns the name of a member, other than `but`, that has no link, or "". Gossip still shows it as
+ * alive, so no other output explains why it does not count. */
 static const char *name_unlinked(const struct cluster_facts *f, uint64_t but)
 {
     unsigned count;

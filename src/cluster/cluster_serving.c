@@ -31,7 +31,7 @@ static unsigned fewest_needed(const struct cluster_state *state, unsigned layer)
     return fewest;
 }
 
-/* A majority of the owners is enough, and so are `fewest` of them. */
+/* The partition needs either a majority or `fewest` of its owners to be reachable. */
 static bool is_usable(const struct cluster_facts *f, struct env *links, unsigned place,
                       unsigned fewest)
 {
@@ -64,7 +64,7 @@ static bool partitions_served(const struct cluster_facts *f, struct env *links, 
     return usable == all || (usable > 0 && 2 * reached >= count);
 }
 
-/* Why it refuses commands that another node would take; NULL: it does not. */
+/* Returns why this node refuses commands that another node would accept, or NULL. */
 static const char *own_fault(const struct cluster_facts *f)
 {
     if (node_disk_hung(f->node))

@@ -1,6 +1,6 @@
-/* Which JOIN an address belongs to. Several may be under way at once, and what keeps one node out
- * is no other one's refusal. A name may have many addresses, and two JOINs may name one node: what
- * can't be told apart concerns all of them. */
+/* Maps addresses to JOIN commands. Several JOINs may run at once, and a refusal must fail only the
+ * right one. A name may have many addresses, and two JOINs may name one node. An ambiguous refusal
+ * applies to all matching JOINs. */
 #include "cluster/cluster_inner.h"
 
 void cluster_sought(struct cluster *c, struct slice asked, struct slice address)

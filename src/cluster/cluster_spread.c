@@ -7,7 +7,7 @@
 #include "cluster/cluster_inner.h"
 #include "node/timing.h"
 
-#define ASK_US 250000 /* again, as frames may be lost; far members have answered by then */
+#define ASK_US 250000 /* retry interval for lost frames; enough for distant members to answer */
 
 static void end_here(struct env_task *task, struct shard *on)
 {
@@ -35,7 +35,7 @@ static bool is_there(const struct cluster *c, uint64_t node)
            (env->ops->link == NULL || env->ops->link(env, node) != 0);
 }
 
-/* Those that are there and have not answered; false: there are none. */
+/* Asks the reachable members that have not answered yet. Returns false if there are none. */
 static bool ask_all(struct cluster *c, struct cluster_spread *w)
 {
     struct raft_message pull = {

@@ -1,10 +1,10 @@
-/* Waits until the other members have the cluster log's state of some epoch, so that who has changed
- * something finds it changed at whichever node comes next.
+/* Waits until the other members have the cluster state of a given epoch, so that a client sees its
+ * change on whichever node it uses next.
  *
- * They are sent the state, and asked for one that is newer than the epoch before: who has it
- * answers with it, and its shards go by it from their next turn on. That is an exchange of two
- * messages that every build knows. Members without a link are not waited for, nobody longer than
- * CLUSTER_SPREAD_US: they follow when they are heard. */
+ * Each member is sent the state, and asked for any state newer than epoch - 1. Its answer proves
+ * that it has the state, which its shards use from their next turn on. Every build knows both
+ * messages. The wait skips members without a link, and ends after CLUSTER_SPREAD_US. Such members
+ * catch up once they are reachable. */
 #pragma once
 
 #include "base/list.h"
@@ -15,15 +15,16 @@
 struct shard;
 
 struct cluster_spread {
-    void (*done)(struct cluster_spread *spread); /* on the shard that asked */
-    uint64_t *left;                              /* members that have not said so, until then */
+    void (*done)(struct cluster_spread *spread); /* runs on the calling shard */
+    uint64_t *left; /* members that have not confirmed; valid until `done` returns */
     unsigned left_count;
-    /* the cluster's */
+    /* private */
     uint64_t epoch, ask_us, until_us;
     struct env_task task;
     struct list_node link;
     struct shard *home;
 };
 
-/* This node has that state already. On any shard's thread; the struct lives until done. */
+/* This node must have the state of `epoch` already. `spread` must stay valid until its `done` is
+ * called. Any shard's thread. */
 void cluster_spread(struct shard *s, struct cluster_spread *spread, uint64_t epoch);

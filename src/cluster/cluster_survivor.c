@@ -44,11 +44,12 @@ static void fence_and_report(struct cluster_shard *cs, unsigned place, const str
                              unsigned at, struct group *g, const struct group_status *status)
 {
     uint64_t own = row->owners.list[at].id;
-    /* Ids between the two are of earlier tries; a lower one is left over from another group. */
+    /* Ids between the former id and `own` come from earlier attempts. A lower id is left over from
+     * another group. */
     if (g == NULL || status->state != GROUP_RUNNING || status->id < row->other.list[at].id)
         report(cs, place, row, NULL);
     else if (status->id != own)
-        group_fence(g, own); /* if not now, then next time */
+        group_fence(g, own); /* a failure is retried on the next call */
     else if (raft_fenced(group_raft(g), cs->shard->now_us))
         report(cs, place, row, g);
 }
@@ -58,7 +59,7 @@ static void take_over(const struct ring_row *row, struct group *g)
     struct raft_config config = {.epoch = row->epoch};
     for (unsigned i = 0; i < row->owners.count; i++)
         raft_config_set(&config, row->owners.list[i].id, row->owners.list[i].node, RAFT_VOTER);
-    group_rebuild(g, &config, row->survey.term); /* if not now, then next time */
+    group_rebuild(g, &config, row->survey.term); /* a failure is retried on the next call */
 }
 
 bool cluster_survivor_look(struct cluster_shard *cs, unsigned place, const struct ring_row *row,

@@ -7,9 +7,9 @@
 #include "base/utc.h"
 #include "cluster/cluster_look.h"
 
-#define DATE_CHARS 10 /* of utc_text() */
+#define DATE_CHARS 10 /* length of the date in utc_text() */
 #define SPAN_BYTES 32
-#define NAMES_MAX  8 /* that a line has */
+#define NAMES_MAX  8 /* node names per line */
 
 /* --- certificates --- */
 

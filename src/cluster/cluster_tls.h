@@ -1,29 +1,31 @@
-/* What people are told of TLS: when nodes' certificates expire, and which links do without.
+/* TLS status: certificate expiry of all nodes, and which of this node's links are unencrypted.
  *
- * Each node tells the others when its certificate expires (node/load.h). Of links it knows its own
- * alone. Both also hold for a node that stands alone, which has no links. */
+ * Each node reports its certificate's expiry to the others (node/load.h). The functions also work
+ * on a standalone node, which has no links. */
 #pragma once
 
 #include "cluster/cluster_health.h"
 
-#define CLUSTER_CERTIFICATE_SOON_S (14 * 86400) /* from then on people are asked to renew it */
+#define CLUSTER_CERTIFICATE_SOON_S (14 * 86400) /* advise renewal this long before expiry */
 
-/* The first to expire. */
+/* The certificate that expires first. */
 struct cluster_certificate {
-    uint64_t node;     /* whose; 0: this node's, which stands alone */
-    int64_t expires_s; /* since 1970; -1: no node is known to have one */
-    unsigned soon;     /* nodes whose certificates expire soon, or have */
-    unsigned expired;  /* of these, those that have */
+    uint64_t node;     /* the node that has it; 0: this standalone node */
+    int64_t expires_s; /* Unix time; -1: no node is known to have a certificate */
+    unsigned soon;     /* nodes whose certificates expire soon or have expired */
+    unsigned expired;  /* nodes whose certificates have expired */
 };
 struct cluster_certificate cluster_certificate(const struct cluster_facts *f);
-int64_t cluster_certificate_own(const struct node *node); /* when this node's expires; -1: none */
+int64_t cluster_certificate_own(const struct node *node); /* local expiry time; -1: none */
 
-/* "that of n2 expires first, in 88 days (2027-03-20)"; nothing where there is none. */
+/* Appends text like "that of n2 expires first, in 88 days (2027-03-20)", or nothing if there is no
+ * certificate. */
 void cluster_certificate_say(const struct cluster_facts *f, struct buffer *out);
-/* "renew the certificate of node n2: it expires in 3 days"; false: there is time. */
+/* Writes advice like "renew the certificate of node n2: it expires in 3 days". Returns false if no
+ * certificate expires soon. */
 bool cluster_certificate_step(const struct cluster_facts *f, char text[CLUSTER_REASON_BYTES]);
 
-/* Of the links between this node and another member that is heard; else there is nothing to say. */
+/* Returns the TLS state of the links to `node`; ENV_TLS_FINE unless it is another live member. */
 enum env_tls cluster_tls(const struct cluster_facts *f, struct env *links, uint64_t node);
-/* "between n1 and n2, n3"; nothing where there are none. */
+/* Appends the unencrypted links, if any: "between n1 and n2, n3". */
 void cluster_plain_say(const struct cluster_facts *f, struct env *links, struct buffer *out);

@@ -12,13 +12,13 @@
 
 #define SAY(to, ...) snprintf(to, sizeof(to), __VA_ARGS__)
 
-/* NULL: there are enough. */
+/* Returns NULL if the list is full. */
 static struct cluster_warning *add_warning(struct cluster_warnings *all)
 {
     return all->count < CLUSTER_WARNINGS_MAX ? &all->list[all->count++] : NULL;
 }
 
-/* true: the cluster is too small, and no keyspace can do better. */
+/* Returns true if the cluster is too small for any keyspace to tolerate a failure. */
 static bool warn_members(const struct ring_map *map, struct cluster_warnings *all)
 {
     unsigned count, eligible = 0;
@@ -34,7 +34,7 @@ static bool warn_members(const struct ring_map *map, struct cluster_warnings *al
     return true;
 }
 
-/* Keyspaces of one layer have their replicas in common. */
+/* Warns once per layer, since its keyspaces share their replicas. */
 static void warn_replicas(const struct cluster_view *view, unsigned layer,
                           struct cluster_warnings *all)
 {
@@ -50,7 +50,7 @@ static void warn_replicas(const struct cluster_view *view, unsigned layer,
     if (users > 1)
         SAY(others, " (and %u more)", users - 1);
     if (replicas > 1 && cluster_state_is_quorum(view->state, layer))
-        effect = "leaves no majority of them"; /* requests at level one go on */
+        effect = "leaves no majority of them"; /* requests at level ONE still work */
     SAY(w->text, "keyspace %s%s has %u replica%s, so losing one node %s", name, others, replicas,
         replicas == 1 ? "" : "s", effect);
     SAY(w->remedy.text, "give keyspace %s %u replicas", name, TOLERANT);
@@ -58,7 +58,7 @@ static void warn_replicas(const struct cluster_view *view, unsigned layer,
         users > 1 ? " TOGETHER" : "");
 }
 
-/* A quorum keyspace that has enough replicas, and waits for all of them. */
+/* Warns if a quorum keyspace has enough replicas, but READ or WRITE needs all of them. */
 static void warn_numbers(const struct cluster_view *view, const struct cluster_keyspace *k,
                          struct cluster_warnings *all)
 {
@@ -109,7 +109,7 @@ static unsigned lost_with_zone(const struct cluster_view *view, const char *zone
     return lost;
 }
 
-/* A cluster that is all in one zone is not meant to survive it. */
+/* A single-zone cluster gets no warning: it is not meant to survive the loss of its zone. */
 static void warn_zones(const struct cluster_view *view, struct cluster_warnings *all)
 {
     unsigned count;
@@ -134,7 +134,7 @@ static void warn_zones(const struct cluster_view *view, struct cluster_warnings 
     }
 }
 
-/* What passes by itself: a node that starts or stops, a link that is made again, moves. */
+/* Warns of transient risks: a node that starts or stops, a reconnect, or moves. */
 static void warn_now(const struct cluster_facts *f, const struct cluster_health *h,
                      struct cluster_warnings *all)
 {

@@ -13,7 +13,8 @@
 #include "cluster/cluster_look.h"
 #include "node/timing.h"
 
-#define PROBE_US            UINT64_C(500000) /* frames get lost while links come up */
+/* first timeout; frames get lost while links come up */
+#define PROBE_US            UINT64_C(500000)
 #define PROBE_DOUBLINGS_MAX 4
 
 static void set_trust(struct cluster *c, enum cluster_trust trust)

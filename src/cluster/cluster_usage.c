@@ -63,8 +63,8 @@ void cluster_usage_decode(struct slice bytes, struct node_load *load)
 /* --- the sum --- */
 
 struct sum {
-    struct cluster_usage usage; /* of all replicas that have reported */
-    unsigned replicas;          /* how many those are */
+    struct cluster_usage usage; /* total over the replicas that have reported */
+    unsigned replicas;          /* number of replicas that have reported */
 };
 
 static unsigned partitions_of(const struct ring_map *map, const struct cluster_keyspace *k)
@@ -94,7 +94,7 @@ static void add_node(const struct cluster_facts *f, const struct cluster_keyspac
     }
     const struct node_usage *u = &load->usage[k->place];
     sum->replicas += owned;
-    if (get(&u->incarnation) != k->incarnation) /* it was empty, or has been flushed since */
+    if (get(&u->incarnation) != k->incarnation) /* the keyspace was empty, or was flushed since */
         return;
     sum->usage.keys += get(&u->keys);
     sum->usage.bytes += get(&u->bytes);

@@ -12,7 +12,7 @@
 struct cluster_usage {
     bool known;           /* false: no reachable node with a replica has reported */
     bool estimated;       /* keys are being counted, partitions move, or some reports are missing */
-    uint64_t keys, bytes; /* of one copy of the keyspace */
+    uint64_t keys, bytes; /* size of one copy of the keyspace */
 };
 
 /* A node with all of the keyspace's partitions uses its own numbers. Any other adds up the reports

@@ -1,9 +1,9 @@
-/* Users, the same on all nodes. The cluster log keeps what they are as text, and does not read it:
- * acl/user.h does, on each node. Their bytes are those of acl/users.h,
+/* The cluster's ACL users. The cluster log stores their rules as opaque text, which each node
+ * parses with acl/user.h. The encoding is that of acl/users.h:
  *
  *   u8 format 1 | u16 n | n x (u8 length | name | u16 length | rules), ascending by name
  *
- * and as long as there was no command about users, there are none. */
+ * The buffer is empty until the first command that changes users. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -14,7 +14,7 @@
 #define USERS_FORMAT 1
 #define HEAD_BYTES   3
 
-/* The next user off *left. false: there is none, or the bytes end too soon. */
+/* Consumes the next user from *left. Returns false at the end, or if the bytes are truncated. */
 static bool next(struct slice *left, struct slice *ret_name, struct slice *ret_rules)
 {
     size_t name = left->len > 0 ? left->data[0] : 0;
@@ -95,7 +95,7 @@ static int check(const struct cluster_state *s, uint64_t epoch, struct cluster_r
     return 0;
 }
 
-/* Takes the bytes. */
+/* Takes ownership of `users`, even on failure. */
 static int keep(struct cluster_state *s, struct buffer *users, struct cluster_result *result)
 {
     if (!cluster_users_ok(buffer_slice(users))) {

@@ -1,13 +1,13 @@
-/* What a node waits for that is no member yet, for people. */
+/* Status text: what a node that is not a member yet is waiting for. */
 #include <stdio.h>
 
 #include "cluster/cluster_inner.h"
 
-#define NAMES_BYTES 80 /* with the sentence around them they fit CLUSTER_WAITS_BYTES */
+#define NAMES_BYTES 80 /* small enough for the whole sentence to fit CLUSTER_WAITS_BYTES */
 
 const char cluster_awaited[] = "not all expected nodes have been found yet";
 
-/* "n1, n3"; returns how many others are there. */
+/* Lists the other reachable nodes, as in "n1, n3". Returns their number. */
 static unsigned names(const struct cluster *c, char text[NAMES_BYTES])
 {
     unsigned count = 0;
