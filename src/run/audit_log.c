@@ -14,15 +14,15 @@
 #include "host/log_writer.h"
 
 #define AUDIT_FILE_MODE 0600
-#define CALM_US         1000000 /* trouble is over when it was not seen for so long */
-#define CLOSE_QUIET_MS  1000    /* a stop that waits for longer says so */
+#define CALM_US         1000000 /* a fault is cleared after this long without a recurrence */
+#define CLOSE_QUIET_MS  1000    /* shutdown logs a warning if it waits longer than this */
 
-/* One for the process, as the log is. */
+/* Process-wide state: there is only one audit log. */
 static char *audit_path;
 static int audit_fd = -1;
 static struct log_writer *writer;
-static enum node_audit told;  /* by audit_log_look() */
-static uint64_t told_seen_us; /* when it last was so */
+static enum node_audit told;  /* the state that audit_log_look() last returned */
+static uint64_t told_seen_us; /* when that state was last observed */
 
 static int path_open(void)
 {
@@ -56,7 +56,7 @@ int audit_log_open(const char *path, bool required)
     return 0;
 }
 
-/* On the writer's thread: the file's disk may hang. The descriptor stays the same. */
+/* Runs on the writer's thread, because the disk may hang. The descriptor number is kept. */
 static void reopen(void)
 {
     int fd = path_open();

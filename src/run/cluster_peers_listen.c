@@ -15,7 +15,7 @@
 #include "run/server_private.h"
 #include "run/server_tls.h"
 
-#define VERSION_EVERY_US 1000000 /* a refusal for a version is handed on */
+#define VERSION_EVERY_US 1000000 /* rate limit for reporting version mismatches to the driver */
 #define COPIED_US        60000000
 #define COPIED_SURE_US   8000000
 
@@ -55,12 +55,12 @@ static void run_picture(struct env_task *task, struct shard *s)
     free(p);
 }
 
-/* One at a time: another comes within a second. */
+/* Queues at most one gossip snapshot. Dropping one is harmless: the next comes within a second. */
 static void on_picture(void *ctx, struct gossip_picture *picture)
 {
     struct cluster_peers *p = ctx;
     for (unsigned i = 0; i < picture->count; i++)
-        if (picture->all[i].meta.len > 0) /* else nothing is known yet */
+        if (picture->all[i].meta.len > 0) /* empty until the node's metadata arrives */
             peers_takes_tls(p->peers, picture->all[i].peer.node,
                             cluster_meta_takes_tls(picture->all[i].meta));
     if (atomic_exchange(&p->picture_waits, true)) {
@@ -121,7 +121,7 @@ static void on_removed(void *ctx, uint64_t by)
     post(ctx, run_removed, by, 0);
 }
 
-/* --- what keeps other nodes from this one --- */
+/* --- refused connections --- */
 
 static const char *apart_secret =
     "a node that was dialed has another cluster-secret: it must be the "
@@ -137,7 +137,7 @@ static const char *apart_tls =
 struct apart_task {
     struct env_task task;
     struct shard_thread *home;
-    const char *text; /* NULL: a node that was removed was met */
+    const char *text; /* NULL: the peer is a removed node */
     char address[PEER_ADDRESS_TEXT_BYTES];
 };
 
@@ -159,7 +159,8 @@ static void kept_apart(struct cluster_peers *p, const char *text, struct slice a
     shard_thread_post(t->home, &t->task);
 }
 
-/* Strangers may come as often as they like, and are not believed: only whom this node dialed. */
+/* A wrong secret or cluster counts only on links that this node dialed. Inbound connections are
+ * untrusted, and can come at any rate. */
 static void on_link_refused(void *ctx, uint64_t node, const struct peer_address *address,
                             enum handshake_refusal why, bool by_peer, bool dialed)
 {
@@ -193,8 +194,9 @@ static void on_member_refused(void *ctx, enum member_refusal why, struct slice a
         kept_apart(ctx, text, address);
 }
 
-/* That of a machine that died is taken to run for some seconds: so what another node says counts
- * when it says so for longer. Only soon after the start: later nobody ends us by such words. */
+/* Exits if another process runs with this node's id. A process on a crashed machine looks alive for
+ * a few seconds, so a third node's report must persist for COPIED_SURE_US. Reports count only
+ * shortly after the start, so that they can't stop an established node. */
 static void on_copied(void *ctx, bool there, const struct peer_address *address)
 {
     struct cluster_peers *p = ctx;
@@ -234,7 +236,8 @@ static uint64_t on_clock_ms(void *ctx)
     return node_clock_ms(((struct cluster_peers *)ctx)->server->shared.node);
 }
 
-/* Whoever encodes it may be waiting for that very disk. */
+/* Sets the hung-disk flag here, since the thread that encodes the metadata may be blocked on the
+ * disk. */
 static void on_meta(void *ctx, uint8_t *bytes, size_t len)
 {
     const struct server *server = ((struct cluster_peers *)ctx)->server;
@@ -243,8 +246,8 @@ static void on_meta(void *ctx, uint8_t *bytes, size_t len)
 
 /* --- the port --- */
 
-/* Tries the port of the last start, then that of a second server, then any. A member that names no
- * port at all keeps its peer port, which a firewall may rely on. */
+/* Tries the port of the last start, then the default for a second server, then any. A member with
+ * no configured port keeps its peer port, which a firewall may rely on. */
 static int start_on_free_port(struct cluster_peers *p, struct peers_options *options,
                               char error[CONFIG_ERROR_BYTES])
 {
@@ -287,8 +290,8 @@ int cluster_peers_listen(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES]
                                          .boot = boot,
                                          .process = os_random()};
     options.shards = server->shared.count;
-    /* Shards drop frames while they load. Other nodes may still take this one for a leader: with a
-     * link they would send it writes, and never learn that those were not carried out. */
+    /* Shards drop frames while they load. Other nodes may still consider this one a leader. With a
+     * link they would send it writes, and never learn that those were not executed. */
     options.accept_later = true;
     options.handlers = (struct peers_handlers){.frame = on_frame,
                                                .datagram = on_datagram,

@@ -1,4 +1,4 @@
-/* Inside cluster_peers.h; included by cluster_peers*.c only. */
+/* Internals of cluster_peers.h; included by cluster_peers*.c only. */
 #pragma once
 
 #include <stdatomic.h>
@@ -14,12 +14,12 @@ struct cluster_peers {
     struct seeker *seeker;
     unsigned home;
     char host[HOST_BYTES];
-    struct map64 *removed; /* told of, by the home shard's thread */
+    struct map64 *removed; /* removed nodes that were already passed on; home shard's thread */
     atomic_bool left, picture_waits;
     uint64_t begun_us;
-    uint64_t copied_us; /* first said to be a copy, 0: not */
+    uint64_t copied_us; /* when a duplicate of this node was first reported; 0: never */
     bool copied;
-    uint64_t version_us; /* a refusal for a version was handed on last */
+    uint64_t version_us; /* when a version mismatch was last reported to the driver */
 };
 
 int cluster_peers_listen(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES]);

@@ -6,7 +6,7 @@
 #include "node/metrics.h"
 #include "run/server_tls.h"
 
-#define SHAKES_PART 10 /* of max-clients may be in a handshake */
+#define SHAKES_PART 10 /* at most max-clients / SHAKES_PART handshakes at a time */
 
 const char conn_tls_only[] = "-ERR this port takes TLS only\r\n";
 
@@ -66,7 +66,7 @@ void conn_tls_accept(struct conn_tls *tls, struct loop_socket *socket, struct se
                      const struct settings *s, const char *refusal)
 {
     struct tls_context *context = server_tls_context(certs, TLS_FOR_CLIENTS);
-    CHECK(context != NULL); /* config_check() */
+    CHECK(context != NULL); /* ensured by config_check() */
     tls->port.shakes_max = (unsigned)(s->max_clients / SHAKES_PART) + 1;
     tls_port_accept(&tls->port, socket, context, s->tls == TLS_REQUIRED ? refusal : NULL);
     tls_context_unref(context);

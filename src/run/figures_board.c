@@ -22,30 +22,30 @@
 
 #define ROUND_US   1000000
 #define FILES_US   10000000
-#define FILES_PART 100 /* no more than that part of the time is spent on looking at files */
+#define FILES_PART 100 /* scanning files takes at most 1 / FILES_PART of the time */
 
 enum stage { STAGE_REST, STAGE_ROUND, STAGE_SUMMED };
 
 struct figures_board {
     struct server *server;
     atomic_int stage;
-    struct env_task task; /* while in STAGE_ROUND, at the shard `at` */
+    struct env_task task; /* in STAGE_ROUND it is posted to shard `at` */
     unsigned at;
     struct server_figures *next;            /* owned by the running task, or the main thread */
-    uint64_t round_us, files_us, events_us; /* due then */
-    struct executor_owner owner;            /* of: */
-    struct work walk;                       /* looks at the files */
-    uint64_t walk_us;                       /* when that began */
-    struct figures_files files, walked;     /* as last looked at; the work's */
+    uint64_t round_us, files_us, events_us; /* when each job is next due */
+    struct executor_owner owner;            /* owns `walk` */
+    struct work walk;                       /* the background scan of files */
+    uint64_t walk_us;                       /* when the scan began */
+    struct figures_files files, walked;     /* results of the last scan, and of the running one */
     pthread_mutex_t lock;
-    struct server_figures *shown;  /* with the lock */
-    struct figures_recent recent;  /* likewise */
-    struct cluster_events *events; /* likewise */
+    struct server_figures *shown;  /* guarded by `lock` */
+    struct figures_recent recent;  /* guarded by `lock` */
+    struct cluster_events *events; /* guarded by `lock` */
 };
 
 /* --- the round --- */
 
-/* Only who runs at a shard may read them. */
+/* The node's keyspaces may be read only on a shard. */
 static void copy_keyspaces(const struct node *node, struct server_figures *f)
 {
     char number[4];
@@ -111,9 +111,9 @@ static void begin(struct figures_board *b)
     shard_thread_post(b->server->shared.threads[0], &b->task);
 }
 
-/* --- the end of it, on the main thread --- */
+/* --- publishing, on the main thread --- */
 
-/* The directory itself, and `.` and `..`, are no open files that stay. */
+/* Counts open descriptors, without `.`, `..` and the one that lists the directory. */
 static unsigned count_files(void)
 {
     unsigned count = 0;
@@ -125,7 +125,7 @@ static unsigned count_files(void)
     return count > 3 ? count - 3 : 0;
 }
 
-/* Takes longer the more files there are, and the main thread must not stand still. */
+/* Runs in the background: with many files it would stall the main thread. */
 static void walk_run(struct work *work)
 {
     char path[SNAPSHOT_PATH_MAX];
@@ -167,7 +167,8 @@ static void walk_tick(struct figures_board *b, uint64_t now_us)
     executor_submit(&b->owner, &b->walk);
 }
 
-/* The other members are told, too (node/load.h). Only the main thread writes `recent`. */
+/* Updates the load report for the other members (node/load.h). Reading `recent` needs no lock,
+ * since only the main thread writes it. */
 static void tell(const struct figures_board *b, const struct server_figures *f)
 {
     struct node_load *own = &b->server->shared.node->loads[0];
@@ -269,7 +270,7 @@ void figures_board_done(struct figures_board *b)
     pthread_mutex_unlock(&b->lock);
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 static struct server_figures *figures_make(void)
 {

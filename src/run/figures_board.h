@@ -1,9 +1,9 @@
-/* The node's figures for readers over HTTP, who hold no shard and wait for none.
+/* A snapshot of the node's metrics, which HTTP requests read without waiting for any shard.
  *
- * Once a second a sum goes from shard to shard: each adds its own between two commands. Then the
- * main thread publishes it. When a shard stands still, what was published before stays, and at_us
- * tells how old it is. Files are looked at by a background thread. The main thread also notes the
- * cluster's events each second, whether or not a shard is stalled. */
+ * Once a second a task visits each shard in turn, between two commands, and sums up their metrics.
+ * The main thread then publishes the sum. While a shard is stalled the previous snapshot stays, and
+ * at_us shows its age. A background thread measures the files. The main thread also records the
+ * cluster's events each second, even if a shard is stalled. */
 #pragma once
 
 #include "admin/figures.h"
@@ -13,32 +13,32 @@
 
 struct server;
 
-struct figures_files { /* looked at each ten seconds, or less often where they are many */
-    uint64_t log_bytes, cold_bytes, snapshot_bytes; /* the last: that are nowhere else */
-    uint64_t open, open_max;                        /* descriptors */
+struct figures_files { /* measured every ten seconds, or less often with many files */
+    uint64_t log_bytes, cold_bytes, snapshot_bytes; /* snapshot_bytes excludes shared files */
+    uint64_t open, open_max;                        /* file descriptors */
 };
 
 struct figures_keyspace {
     uint32_t incarnation;
     uint16_t home, number;
     uint64_t ttl_ms;
-    uint64_t bytes; /* of keys and values on this node */
+    uint64_t bytes; /* size of the keys and values on this node */
     uint32_t history_s;
     uint64_t history_bytes; /* on this node */
 };
 
 struct server_figures {
-    uint64_t at_us; /* monotonic; 0: none yet, as the node loads */
+    uint64_t at_us; /* monotonic; 0: no snapshot yet, as the node is loading */
     struct figures node;
     struct group_sum groups;
     struct error_counts errors;
     uint64_t *calls;                                        /* by command id */
     char space[NODE_SPACES][NODE_SPACE_NAME_BYTES_MAX + 1]; /* names of node.db[]; "": none */
-    struct figures_keyspace keyspaces[NODE_SPACES];         /* the same ones */
+    struct figures_keyspace keyspaces[NODE_SPACES];         /* indexed like node.db[] */
     bool counted; /* no shard was loading: all keys are in the sums */
     struct histogram took_ns[FIGURES_CLASSES];
     uint64_t flush_failures;
-    uint64_t free_bytes; /* of the disk */
+    uint64_t free_bytes; /* free disk space */
     struct figures_files files;
 };
 
@@ -47,11 +47,12 @@ struct figures_board;
 struct figures_recent;
 
 struct figures_board *figures_board_create(struct server *server);
-/* The threads of the shards and of the executor have ended. NULL is allowed. */
+/* Call after the shard and executor threads have stopped. NULL is allowed. */
 void figures_board_free(struct figures_board *b);
-void figures_board_tick(struct figures_board *b); /* main thread, some times a second */
-/* What was published last, until it is given back: soon, as the main thread may wait for that. */
+void figures_board_tick(struct figures_board *b); /* main thread, several times a second */
+/* figures_board_look() locks the board and returns the last snapshot. The next two functions also
+ * need that lock. Call figures_board_done() promptly: the main thread may be waiting. */
 const struct server_figures *figures_board_look(struct figures_board *b);
-const struct figures_recent *figures_board_recent(const struct figures_board *b); /* so long, too */
-const struct cluster_events *figures_board_events(const struct figures_board *b); /* likewise */
+const struct figures_recent *figures_board_recent(const struct figures_board *b);
+const struct cluster_events *figures_board_events(const struct figures_board *b);
 void figures_board_done(struct figures_board *b);

@@ -2,7 +2,7 @@
 
 #include "run/figures_board.h"
 
-/* What came since; the counter began anew when it is less than before (CONFIG RESETSTAT). */
+/* Returns the increase since *before, and updates it. A decrease means CONFIG RESETSTAT. */
 static uint64_t grown(uint64_t *before, uint64_t now)
 {
     uint64_t by = now < *before ? now : now - *before;

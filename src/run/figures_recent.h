@@ -1,5 +1,5 @@
-/* What the last minutes were like: a point each RECENT_POINT_US, made of what the counters of
- * server_figures have grown by. Plain value, zeroed is empty; one thread at a time. */
+/* Metrics of the last minutes: one point every RECENT_POINT_US, computed from the increase of the
+ * counters in server_figures. A plain value, empty when zeroed. One thread at a time. */
 #pragma once
 
 #include <stdint.h>
@@ -12,24 +12,24 @@
 struct server_figures;
 
 struct recent_point {
-    uint64_t at_us; /* monotonic: the end of the time that it covers */
+    uint64_t at_us; /* monotonic: the end of the point's interval */
     uint64_t requests_per_s;
     uint64_t errors_per_s; /* rounded up, so that a single error shows */
-    int64_t read_p50_us, read_p99_us, write_p50_us, write_p99_us; /* -1: there were none */
-    int64_t hit_permille; /* of the reads of records, those from memory; -1: there were none */
+    int64_t read_p50_us, read_p99_us, write_p50_us, write_p99_us; /* -1: no samples */
+    int64_t hit_permille; /* share of record reads served from memory; -1: no reads */
 };
 
 struct figures_recent {
-    unsigned first, count; /* a ring, oldest at first */
+    unsigned first, count; /* ring buffer; `first` is the oldest point */
     struct recent_point points[RECENT_POINTS];
-    /* The counters as the last point found them. */
+    /* The counters' values at the last point. */
     uint64_t at_us, requests, errors, hits, misses;
     struct histogram read_ns, write_ns;
 };
 
 void figures_recent_add(struct figures_recent *r, const struct server_figures *now);
 
-/* The i-th from the oldest. */
+/* Returns the i-th oldest point. */
 static inline const struct recent_point *figures_recent_at(const struct figures_recent *r,
                                                            unsigned i)
 {

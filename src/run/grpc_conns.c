@@ -15,23 +15,24 @@
 #include "run/shard_thread.h"
 #include "tls/tls.h"
 
-#define INPUT_BYTES       (64u << 10)  /* of a connection in a turn */
-#define OUTPUT_BYTES      (256u << 10) /* made ahead of the socket */
+#define INPUT_BYTES       (64u << 10)  /* read per connection and turn */
+#define OUTPUT_BYTES      (256u << 10) /* output buffered ahead of the socket */
 #define OUTPUT_KEEP_BYTES 4096
-#define WAIT_US           50000 /* of output that may wait for more */
+#define WAIT_US           50000 /* longest delay of output that http2_may_wait() allows */
 #define TICK_US           1000000
 #define TOKEN_KEY_FILE    "token-key"
-/* Only a call can be told why protected mode refuses it. So a few such connections stay a while. */
+/* A refusal by protected mode can be explained only in the reply to a call. So a few denied
+ * connections stay open briefly. */
 #define DENIED_MAX 16
 #define DENIED_S   2
 
 struct grpc_conn {
     struct loop_socket socket;
     struct grpc_conns *all;
-    struct http2 *http2; /* NULL: nothing has come yet, and a TLS handshake may be under way */
+    struct http2 *http2; /* NULL: no input yet, and a TLS handshake may be running */
     struct list_node link, output_link;
     struct buffer out;
-    struct iovec iov; /* what is left of `out`; empty while that waits */
+    struct iovec iov; /* the unsent part of `out`; empty while `out` is delayed */
     struct env_timer wait;
     struct conn_ends ends;
     unsigned idle_s; /* since its last call or input; if denied, since it was accepted */
@@ -40,13 +41,13 @@ struct grpc_conn {
 
 struct grpc_conns {
     struct shard_thread *thread;
-    struct grpc_port *port; /* NULL: the node loads */
+    struct grpc_port *port; /* NULL while the node loads */
     struct listener_set sockets;
     struct loop_listener listeners[LISTENERS_MAX];
     unsigned listening, denied;
     struct env_timer tick;
     struct list_head conns, output;
-    struct buffer secret; /* until the port is made */
+    struct buffer secret; /* kept until `port` is created */
     struct cluster_token_key token_key;
     uint8_t input[INPUT_BYTES];
 };
@@ -254,9 +255,9 @@ static void stop_listening(struct grpc_conns *all)
     listener_close(&all->sockets);
 }
 
-/* --- all of them --- */
+/* --- the set of connections --- */
 
-/* A connection whose time is over gets a GOAWAY. It is closed a second later if it takes none. */
+/* A connection that times out gets a GOAWAY, and is closed a second later at the latest. */
 static void conn_tick(struct grpc_conn *c, uint64_t timeout_s)
 {
     uint64_t most_s = c->denied ? DENIED_S : timeout_s;
@@ -425,7 +426,7 @@ void grpc_conns_close(struct grpc_conns *all)
         http2_free(c->http2);
         c->http2 = NULL;
     }
-    grpc_port_free(all->port); /* it has sessions of its own */
+    grpc_port_free(all->port); /* the port has sessions of its own */
     all->port = NULL;
 }
 

@@ -12,12 +12,12 @@
 #include "net/os.h"
 #include "run/server_private.h"
 
-#define KNOWN      8 /* logins; the oldest is forgotten */
+#define KNOWN      8 /* cached logins; the oldest is evicted */
 #define HASH_BYTES crypto_generichash_BYTES
 
 struct known {
     uint8_t hash[HASH_BYTES];
-    enum login result; /* LOGIN_NONE: nothing is kept here */
+    enum login result; /* LOGIN_NONE: the slot is empty */
 };
 
 struct http_login {
@@ -41,8 +41,8 @@ void http_login_free(struct http_login *l)
     free(l);
 }
 
-/* Of all that the result depends on: so what is known is forgotten with the rules of that user, not
- * with those of others. */
+/* The cache key covers all that the result depends on. So a change of this user's rules invalidates
+ * the entry, and a change of other users does not. */
 static void hash_login(const struct http_login *l, const struct user *u, struct slice login,
                        bool local, uint8_t ret_hash[HASH_BYTES])
 {
@@ -87,7 +87,7 @@ static enum login look(struct http_login *l, const struct users *users, struct s
     const struct node *node = l->server->shared.node;
     BUFFER_AUTO struct buffer login = {0};
     uint8_t hash[HASH_BYTES];
-    bool open = auth_known(node) && !auth_needed(node); /* there is no password to give */
+    bool open = auth_known(node) && !auth_needed(node); /* no password is configured */
     if (open || text.data == NULL || base64_decode(text, &login) < 0)
         return LOGIN_NONE;
     const uint8_t *colon = login.len > 0 ? memchr(login.data, ':', login.len) : NULL;

@@ -1,10 +1,10 @@
-/* Who may read the pages that are not for everybody (run/server_http.h): a user with a password who
- * may run STATUS, as that is what they show. The list of keyspaces also needs KEYSPACE LIST and
- * KEYSPACE INFO.
+/* Authentication for the restricted HTTP pages (run/server_http.h). They need a user with a
+ * password and the right to run STATUS, whose data they show. The list of keyspaces also needs
+ * KEYSPACE LIST and KEYSPACE INFO.
  *
- * Passwords may be checked by a slow hash, and the thread torc-http has probes to answer. So after
- * a wrong one its machine has to wait (host/login_pause.h); and those that were right are known
- * until a user or the setting `password` is changed. */
+ * A password hash may be slow, and the thread torc-http must also answer probes. So a wrong
+ * password throttles its source address (host/login_pause.h). Correct logins are cached until the
+ * user or the setting `password` changes. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,10 +16,10 @@ struct http_login;
 struct server;
 
 enum login {
-    LOGIN_NONE,    /* or a wrong one */
-    LOGIN_WAITS,   /* it was not looked at */
-    LOGIN_DENIED,  /* a right one, of a user who may not see the pages */
-    LOGIN_LIMITED, /* of one who may see them, but not the list of keyspaces */
+    LOGIN_NONE,    /* no credentials, or wrong ones */
+    LOGIN_WAITS,   /* throttled: the credentials were not checked */
+    LOGIN_DENIED,  /* valid, but the user may not see the pages */
+    LOGIN_LIMITED, /* the user may see the pages, but not the list of keyspaces */
     LOGIN_RIGHT,
 };
 

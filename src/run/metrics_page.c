@@ -19,7 +19,7 @@
 struct page {
     struct server *server;
     struct buffer *out;
-    const char *name; /* of the metric at hand */
+    const char *name; /* the metric being written */
     const struct server_figures *figures;
     struct server_look look;
     struct node_backups backups;
@@ -27,7 +27,7 @@ struct page {
 
 /* --- samples --- */
 
-/* value: an integer, or a float with six decimals. labels: `a="b"`, a format; NULL: none. */
+/* Writes an integer sample. `labels` is a printf format for text like `a="b"`, or NULL. */
 static void sample(struct page *p, uint64_t value, const char *labels, ...)
     __attribute__((format(printf, 3, 4)));
 static void sample(struct page *p, uint64_t value, const char *labels, ...)
@@ -118,7 +118,7 @@ static void write_commands(struct page *p)
             sample(p, p->figures->calls[id], "command=\"%s\"", command_table[id].name);
 }
 
-/* Upper bounds in nanoseconds; histogram_count_to() is right to 1.6 % there. */
+/* Bucket bounds are in nanoseconds. histogram_count_to() is accurate to 1.6 % at them. */
 static void write_command_duration(struct page *p)
 {
     static const struct {
@@ -418,7 +418,7 @@ static void write_siblings(struct page *p)
 
 /* --- backups --- */
 
-/* Nothing where there never was one: so nobody is warned who makes none. */
+/* Omits the sample if the time is 0, so that sites without backups get no alerts. */
 static void sample_moment(struct page *p, uint64_t moment_ms)
 {
     if (moment_ms > 0)

@@ -1,9 +1,8 @@
-/* /metrics: the figures of this node in Prometheus' text format 0.0.4. Which there are is in
- * metrics.def. */
+/* /metrics: this node's metrics in Prometheus text format 0.0.4. metrics.def lists them. */
 #pragma once
 
 #include "base/buffer.h"
 
 struct server;
 
-void metrics_page(struct server *server, struct buffer *out); /* the thread of HTTP */
+void metrics_page(struct server *server, struct buffer *out); /* on the HTTP thread */

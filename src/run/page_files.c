@@ -1,7 +1,6 @@
 #include "run/page_files.h"
 
-/* PAGES is the folder, from CMakeLists.txt, which also has this file compiled anew when one of them
- * changes. */
+/* CMakeLists.txt defines the directory PAGES, and recompiles this file when a page changes. */
 #define EMBED(name, file)                                                                       \
     __asm__(".section .rodata\n"                                                                \
             ".local page_" #name "\n.local page_" #name "_end\n"                                \

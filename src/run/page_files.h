@@ -1,4 +1,4 @@
-/* The files of the status page, src/run/pages, as the build put them into the program. */
+/* The files of the status page (src/run/pages), embedded in the binary. */
 #pragma once
 
 #include <stdint.h>

@@ -22,7 +22,7 @@ bool peer_list_next(const char **at, struct slice *ret_address)
 
 bool peer_list_is_own(const struct server *server, const struct peer_address *address)
 {
-    const struct shard_thread *t = server->shared.threads[0]; /* each listens on all addresses */
+    const struct shard_thread *t = server->shared.threads[0]; /* any thread has all addresses */
     if (peer_address_port(address) != server->listeners.port)
         return false;
     for (unsigned i = 0; i < t->listener_count; i++) {
@@ -43,7 +43,7 @@ static bool names_this_node(const struct server *server, struct slice text)
     if (text.len <= len || memcmp(text.data + text.len - len, port, len) != 0)
         return false;
     if (slice_is_word(slice_make(text.data, text.len - len), server->settings->advertise_host))
-        return true; /* it may not resolve yet */
+        return true; /* the name may not resolve yet */
     int count = peer_address_resolve_all(text, 0, found);
     for (int i = 0; i < count; i++)
         if (peer_list_is_own(server, &found[i]))

@@ -1,5 +1,5 @@
 /* The setting `join` as a list of nodes. A list that has this node's own client address, and
- * others, names the nodes that bootstrap a cluster together: it stands for `expect`.
+ * others, names the nodes that bootstrap a cluster together, and implies `expect`.
  *
  * These nodes compare a hash of their lists (cluster/cluster_birth.c). It ignores order, case and
  * repeats, but not how a host is spelled, since a name may resolve differently on each machine. */
@@ -17,10 +17,10 @@ struct peer_list {
     uint64_t hash;   /* 0: the list bootstraps nothing */
 };
 
-/* Takes the next address off a list. false: there is none. */
+/* Consumes the next address of a list. Returns false at the end. */
 bool peer_list_next(const char **at, struct slice *ret_address);
-/* Whether this server listens for clients there. Any thread. */
+/* Whether this server listens for clients at `address`. Any thread. */
 bool peer_list_is_own(const struct server *server, const struct peer_address *address);
-/* Once the client port is open. May wait for the resolver. ST_INVALID: `error` says why. */
+/* Call once the client port is open. May block on DNS. On ST_INVALID, `error` has the reason. */
 int peer_list_read(const struct server *server, struct peer_list *ret_list,
                    char error[CONFIG_ERROR_BYTES]);

@@ -21,7 +21,7 @@
 struct server_advertise {
     const char *name;
     struct seeker *seeker;    /* NULL: the setting is an address */
-    struct peer_address told; /* to the cluster; len 0: none yet */
+    struct peer_address told; /* last announced to the cluster; len 0: none yet */
     bool refusal_logged;      /* seeker's thread: the record names another machine */
     pthread_mutex_t lock;
     struct peer_address chosen; /* written by the seeker's thread, with the lock */
@@ -29,7 +29,7 @@ struct server_advertise {
 
 /* --- the seeker's thread --- */
 
-/* Addresses of this machine come first, and among equals the current one. */
+/* Prefers an address of this machine, then the current address. */
 static const struct peer_address *best_of(const struct peer_address *found, unsigned count,
                                           const struct peer_address *current)
 {
@@ -69,8 +69,8 @@ static void on_answer(void *ctx, const struct peer_address *found, unsigned coun
 
 /* --- the main thread --- */
 
-/* "pod:7401", "10.0.0.1:7401", "[::1]:7401"; the colons of a bare IPv6 address are no port. One of
- * the node's own ports is redundant but true, and released builds started with it. */
+/* Detects a port, as in "pod:7401", "10.0.0.1:7401" or "[::1]:7401", but not in a bare IPv6
+ * address. The node's own ports are allowed: they are harmless, and released builds accept them. */
 static bool has_other_port(const char *name, const struct settings *s)
 {
     const char *colon = strrchr(name, ':');
@@ -133,8 +133,8 @@ void server_advertise_tick(struct server *server)
     server_cluster_set_host(server, host);
 }
 
-/* The service manager is told READY, as it is by a node that waits for its cluster: else a mistyped
- * name would make `systemctl start`, and the machine's boot, wait for ever without a word. */
+/* Also sends READY to the service manager, as a node does that waits for its cluster. Otherwise a
+ * mistyped name would silently block `systemctl start`, and the machine's boot, forever. */
 static void warn_unknown(const struct server_advertise *a, uint64_t waited_us)
 {
     char state[400];

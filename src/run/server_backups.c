@@ -1,5 +1,5 @@
-/* What `torc backup` reported to a node that stands alone outlives the process: in the cold tier's
- * store, by the names and in the words of cluster/cluster_backups.h. */
+/* Persists the reports of `torc backup` on a standalone node. They are stored in the cold tier,
+ * with the names and format of cluster/cluster_backups.h. */
 #include <stdio.h>
 
 #include "base/status.h"

@@ -87,7 +87,7 @@ static void hook_promise(void *ctx, struct slice bytes)
     order(ctx, ORDER_PROMISE, 0, bytes);
 }
 
-/* For the log: who is of the cluster. */
+/* Logs changes in the number of members. */
 static void tell_members(struct server_cluster *sc, const struct cluster_view *view)
 {
     uint64_t cluster = view->state != NULL ? cluster_state_id(view->state) : 0;
@@ -100,7 +100,7 @@ static void tell_members(struct server_cluster *sc, const struct cluster_view *v
     log_event(LOG_NOTICE, sc->told_members == 0 ? "cluster_entered" : "cluster_members",
               "cluster=%016" PRIx64 " epoch=%" PRIu64 " members=%u self=%s", cluster,
               cluster_state_epoch(view->state), count, self ? "yes" : "not yet");
-    /* The log of a larger cluster passes through two members, too. */
+    /* Skip this notice if the cluster is only growing through two members. */
     if (count == 2 && self && (sc->told_members > 2 || view->peer_count == 2))
         log_event(LOG_NOTICE, "two_nodes",
                   "text=%s, but only if torc status advises it: the copy takes time",
@@ -108,7 +108,7 @@ static void tell_members(struct server_cluster *sc, const struct cluster_view *v
     sc->told_members = count;
 }
 
-/* Members alone: who was only met may never become one. */
+/* Saves only members' addresses: a node that is merely known by gossip may never join. */
 static void keep_addresses(struct server_cluster *sc, const struct cluster_view *view)
 {
     BUFFER_AUTO struct buffer text = {0};
@@ -149,8 +149,8 @@ static void hook_unfit(void *ctx, const char *text)
     server_give_up(server, EXIT_UNFIT);
 }
 
-/* Clients are listened to at 127.0.0.1, and perhaps other loopback addresses, only. Each thread
- * listens to all addresses. */
+/* Whether the client port is bound only to loopback addresses, including 127.0.0.1. Checking one
+ * thread is enough, since each listens on all addresses. */
 static bool clients_here(const struct shard_thread *t)
 {
     bool usual = false;

@@ -1,5 +1,5 @@
-/* Graceful shutdown in a cluster: the node hands its leaderships over, says goodbye, and answers
- * what other nodes have asked. */
+/* Graceful shutdown in a cluster: the node transfers its leaderships, announces that it leaves, and
+ * answers pending requests of other nodes. */
 #include <unistd.h>
 
 #include "base/logger.h"
@@ -10,13 +10,13 @@
 #include "run/server_cluster.h"
 #include "run/server_cluster_private.h"
 
-#define GOODBYE_US  2000000 /* a goodbye may take so long */
-#define STALLED_US  1000000 /* nobody has taken a leadership for so long */
-#define ANSWERED_US 20000   /* since the last answer: it is on its way, and no question is */
+#define GOODBYE_US  2000000 /* longest wait after announcing the leave */
+#define STALLED_US  1000000 /* give up if no leadership was transferred for this long */
+#define ANSWERED_US 20000   /* quiet time, for requests and answers that are still in flight */
 #define POLL_US     5000
 
 struct drain {
-    uint64_t leading; /* left */
+    uint64_t leading; /* leaderships still held */
     bool none;
     bool asked; /* other nodes wait for answers */
 };
@@ -39,12 +39,12 @@ static struct drain drain_all(struct server *server)
     return drain;
 }
 
-/* The goodbye is said when nothing is led here any more: from then on the others don't ask here
- * first. Until it has gone round they may still hand leaderships over, which go back at once. When
- * nobody takes them for a while there is nobody.
+/* The leave is announced once this node leads nothing, and the others then stop trying it first.
+ * Until the announcement has spread they may still transfer leaderships here, which are returned at
+ * once. If no transfer succeeds for STALLED_US, there is presumably no node to take over.
  *
- * What others have asked is answered before the links end: what becomes of a write whose answer
- * does not come, nobody could tell its client. */
+ * Pending requests are answered before the links close. Otherwise the outcome of a write would be
+ * unknown to its client. */
 void server_cluster_leave(struct server *server, uint64_t end_us)
 {
     struct server_cluster *sc = server->cluster;

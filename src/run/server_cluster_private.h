@@ -1,15 +1,15 @@
-/* Inside the server's part in a cluster; included by server_cluster*.c only.
+/* Internals of the server's cluster support; included by server_cluster*.c only.
  *
  *   server_cluster.c          opening and closing, the main thread's work, INFO
  *   server_cluster_driver.c   the driver's options and hooks
- *   server_cluster_recover.c  the return to the cluster at a start
+ *   server_cluster_recover.c  rejoining the cluster after a restart
  *   server_cluster_leave.c    graceful shutdown */
 #pragma once
 
 #include "cluster/cluster.h"
 #include "run/server_private.h"
 
-/* Something that the driver asked the main thread for. */
+/* A request from the driver to the main thread. */
 struct order {
     struct order *next;
     enum { ORDER_IDENTIFY, ORDER_PROMISE, ORDER_ANEW_DONE } what;
@@ -20,7 +20,7 @@ struct order {
 
 struct server_cluster {
     struct server *server;
-    struct cluster_peers *peers; /* NULL: the node has none */
+    struct cluster_peers *peers; /* NULL: the node has no peer port */
     struct known_peers *known;
     bool known_unwritten;
     struct server_views *views;
@@ -28,11 +28,11 @@ struct server_cluster {
     struct machine *machines[NODE_SHARDS_MAX];
     struct mailbox orders;               /* struct order, for the main thread */
     unsigned home;                       /* the shard that has the cluster log */
-    struct slice promise;                /* as read at the start */
-    struct cluster_founding founding;    /* as the settings say */
-    unsigned told_members;               /* of the cluster, in the log; home's thread */
-    uint64_t anew;                       /* the cluster being founded anew; 0: none */
-    uint64_t leaders_us, leader_changes; /* told in the log */
+    struct slice promise;                /* the bootstrap promise, as read at startup */
+    struct cluster_founding founding;    /* from the settings */
+    unsigned told_members;               /* member count last logged; home shard's thread */
+    uint64_t anew;                       /* the cluster that --found-anew is creating; 0: none */
+    uint64_t leaders_us, leader_changes; /* for logging leader changes: time and count */
 };
 
 static inline struct shard_thread *server_cluster_home(const struct server_cluster *sc)

@@ -1,5 +1,5 @@
-/* A node's return to its cluster at a start, once the log is replayed: it looks for the peers that
- * it knew, and recovers the groups of each shard. */
+/* Rejoins the cluster after a restart, once the log is replayed: contacts the known peers, and
+ * recovers each shard's groups. */
 #include <stdio.h>
 
 #include "base/logger.h"
@@ -18,17 +18,17 @@ static bool replica_here(const struct server *server, unsigned place)
     const struct node *node = server->shared.node;
     unsigned shard = node_shard_index(node, (uint16_t)place);
     if (engine_keeps_deleted(node->shard[shard]->engine, (uint16_t)place))
-        return true; /* of a quorum keyspace, which has no group */
+        return true; /* a quorum replica, which has no group */
     struct group *g = groups_find(server->shared.threads[shard]->groups.groups, place);
     struct group_status status = {0};
     if (g != NULL)
         group_status(g, &status);
     return g != NULL && status.state == GROUP_RUNNING &&
-           raft_config_voters(group_config(g)) > 0; /* else it waits for others, in vain */
+           raft_config_voters(group_config(g)) > 0; /* without voters it would wait forever */
 }
 
-/* Founding anew: of what this node had no replica. Where it has any of a layer, all of it counts.
- */
+/* For --found-anew: logs the partitions of which this node has no replica. Layers above 0 are
+ * skipped if it has none of their partitions. */
 static void tell_missing(struct server *server)
 {
     const unsigned partitions = server->shared.node->partitions;
@@ -55,12 +55,12 @@ static void tell_missing(struct server *server)
 
 struct recover_call {
     struct server *server;
-    unsigned next; /* shard */
+    unsigned next; /* the next shard to call */
     int st;
 };
 
-/* The loops run already, for clients who are told that the node loads: so each thread waits in a
- * call for the next one's, and the last has all to itself. */
+/* The event loops are already running, to answer clients while the node loads. So each thread
+ * blocks in a call to the next one, and the last thread has exclusive access to all shards. */
 static void recover(struct shard_thread *t, void *ctx)
 {
     struct recover_call *call = ctx;
@@ -91,7 +91,7 @@ static void take_known(void *ctx, const struct known_peer *peer)
     cluster_hostname_known(sc->cluster, peer->node, peer->hostname);
 }
 
-/* Not those of the cluster that this node was of before it was founded anew. */
+/* Contacts the known peers. After --found-anew it deletes the list, which is the old cluster's. */
 static void peers_begin(struct server_cluster *sc)
 {
     const struct datadir *dir = &sc->server->dir;

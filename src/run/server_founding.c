@@ -1,7 +1,6 @@
-/* What the settings say of founding a cluster: mode, replicas, read-quorum, write-quorum,
- * election-timeout, expect. A node that can't found as it is told does not start. One that is of a
- * cluster already starts with any of them: they may stand in its settings for ever, and its log
- * says what holds. */
+/* Checks the bootstrap settings: mode, replicas, read-quorum, write-quorum, election-timeout,
+ * expect. A node that can't bootstrap as configured does not start. An existing member starts
+ * regardless, so they can stay in its configuration. It logs the values in effect. */
 #include <stdio.h>
 
 #include "base/logger.h"
@@ -28,7 +27,7 @@ int server_founding(const struct server *server, bool promised, struct cluster_f
         return ST_INVALID;
     }
     if (asks && server->peer_list.expect < 2 && !promised && datadir_cluster(&server->dir) == 0) {
-        if (inferred) { /* only a bootstrap implies the mode, so the quorums are bad settings */
+        if (inferred) { /* without a bootstrap, quorum sizes don't imply the mode and are invalid */
             server->settings->mode = MODE_STRONG;
             return config_check(s, error);
         }

@@ -80,7 +80,7 @@ static bool page_file(struct slice path, struct http_answer *a)
 
 static const struct page {
     const char *path;
-    bool for_all; /* else for this machine, and who logs in */
+    bool for_all; /* false: only for local or authenticated clients */
     /* limited: the reader's login is LOGIN_LIMITED. */
     void (*make)(struct server *server, bool limited, struct http_answer *ret_answer);
 } pages[] = {
@@ -89,7 +89,7 @@ static const struct page {
     {"/status.json", false, page_status},
 };
 
-/* What to say to a reader who may not see the page; false: there is nothing to say. */
+/* If the client may not see restricted pages, writes the refusal and returns true. */
 static bool refuse(struct server *server, const struct http_request *request,
                    const struct http_reader *reader, struct http_answer *a, bool *ret_limited)
 {

@@ -1,7 +1,7 @@
-/* What is served over HTTP, where the setting http-address is not empty: probes for everybody, the
- * rest for this machine, and over TLS for who logs in (run/http_login.h). A request is of this
- * machine when it comes over a loopback address and names a loopback host: so other web sites that
- * a browser here has open can't read a page. */
+/* The HTTP pages, served if the setting http-address is not empty. Probes are public. Other pages
+ * need a local request, or TLS and a login (run/http_login.h). A request is local if it comes over
+ * a loopback address and names a loopback host. That keeps other web sites in a local browser from
+ * reading the pages. */
 #pragma once
 
 #include "net/http.h"
@@ -9,6 +9,6 @@
 
 struct server;
 
-/* With the shards' threads started: it answers while the log is replayed, too. */
+/* Call once the shards' threads run. Requests are also answered during log replay. */
 int server_http_start(struct server *server, char error[CONFIG_ERROR_BYTES]);
-void server_http_stop(struct server *server); /* again does no harm */
+void server_http_stop(struct server *server); /* idempotent */

@@ -32,7 +32,7 @@ int server_io_check(struct server *server, char error[CONFIG_ERROR_BYTES])
     unsigned count = server->shared.count;
     if (server->settings->io_backend != IO_URING)
         return 0;
-    for (unsigned i = 0; i < count; i++) /* a thread that runs this has made its ring, or failed */
+    for (unsigned i = 0; i < count; i++) /* wait until each thread has tried to create its ring */
         shard_thread_call(server->shared.threads[i], began, NULL);
     unsigned have = __atomic_load_n(&server->shared.node->io_uring_shards, __ATOMIC_RELAXED);
     if (have == count)

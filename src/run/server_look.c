@@ -6,7 +6,7 @@
 #include "net/os.h"
 #include "run/server_private.h"
 
-/* It holds the view; its `known` says whether the members are. */
+/* Takes a reference to the view, which the caller must release. */
 static void look_begin(struct server *server, struct server_look *ret_look)
 {
     ret_look->view = server_cluster_view(server);
@@ -34,7 +34,7 @@ bool server_look_isolated(struct server *server, char ret_why[CLUSTER_REASON_BYT
 
 void server_look_begin(struct server *server, struct server_look *ret_look)
 {
-    struct env *links = &server->shared.threads[0]->env; /* its link() is for any thread */
+    struct env *links = &server->shared.threads[0]->env; /* link() is thread-safe */
     look_begin(server, ret_look);
     for (unsigned i = 0; i < server->shared.count; i++) {
         int error = atomic_load(&server->shared.threads[i]->flush_error);

@@ -9,7 +9,7 @@
 #include "rocks/tier_rocks.h"
 #include "run/server_private.h"
 
-#define UNUSED_HEAP_PART 32 /* of maxmemory */
+#define UNUSED_HEAP_PART 32 /* trim the heap once maxmemory / UNUSED_HEAP_PART is unused */
 #define KEEPS_KEYS_TEXT                                                                           \
     "with persistence no key is evicted: those that do not fit in maxmemory are read from disk. " \
     "For a cache, start with persistence no"

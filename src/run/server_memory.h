@@ -7,14 +7,15 @@
 struct server;
 struct settings;
 
-/* Once the shards are made, before they are live. Warns of what CONFIG SET would refuse. */
+/* Call after creating the shards, before they are live. Warns of values that CONFIG SET would
+ * refuse. */
 void server_memory_start(struct server *server);
 
-/* On the main thread. The allocator keeps freed memory for seconds, while tables may take new
- * chunks: beyond a small part of maxmemory it is given back at once. */
+/* Returns freed memory to the system once it exceeds a small part of maxmemory. The allocator would
+ * keep it for seconds, while tables allocate new chunks. Main thread. */
 void server_memory_tick(const struct server *server);
 
-/* These two with all shards held. ST_INVALID, and why. */
+/* Both need all shards held. The check fails with ST_INVALID and a reason in `error`. */
 int server_memory_check(const struct server *server, const struct settings *fresh, unsigned setting,
                         char *error, size_t error_bytes);
 void server_memory_changed(struct server *server, const struct settings *s);

@@ -9,8 +9,8 @@
 #include "net/os.h"
 #include "run/server_private.h"
 
-/* A shard that has not turned for so long hangs, unless it runs a script: no other command, flush
- * or sync takes that long. */
+/* A shard without a turn for this long is hung, unless it runs a script. No other command, flush or
+ * sync takes that long. */
 #define ALIVE_US 30000000
 
 bool server_is_alive(struct server *server, char why[SERVER_WHY_BYTES])
@@ -31,7 +31,7 @@ bool server_is_alive(struct server *server, char why[SERVER_WHY_BYTES])
     return true;
 }
 
-/* The start is over, and the stop has not begun. */
+/* Whether startup has finished and shutdown has not begun. */
 static bool is_running(struct server *server, char why[SERVER_WHY_BYTES])
 {
     const struct node *node = server->shared.node;
@@ -113,7 +113,7 @@ bool server_is_serving(struct server *server, char why[SERVER_WHY_BYTES])
     struct cluster_view *view = server_cluster_view(server);
     struct cluster_facts facts = {
         .view = view, .node = server->shared.node, .now_us = os_mono_us()};
-    struct env *links = &server->shared.threads[0]->env; /* its link() is for any thread */
+    struct env *links = &server->shared.threads[0]->env; /* link() is thread-safe */
     bool serving = is_standalone_or_member(server, view, why) &&
                    cluster_serving(&facts, links, why, SERVER_WHY_BYTES);
     cluster_view_unref(view);

@@ -1,12 +1,11 @@
-/* The three probes. Any thread may ask; false: *why is a sentence without its end.
+/* The three probes, for any thread. On false, `why` has the reason, without a final period.
  *
- *   alive    no shard's thread hangs. It looks at nothing outside of the process: only then would a
- *            restart help.
- *   ready    the node has its data, is a member of its cluster, and each of its replicas has once
- *            had all that was committed. It stays ready until it is told to stop, whatever becomes
- *            of the cluster.
+ *   alive    no shard's thread hangs. Nothing outside the process is checked, since a restart
+ *            would not fix it.
+ *   ready    the node has loaded its data, is a member of its cluster, and each of its replicas
+ *            has caught up once. It stays ready until shutdown, whatever happens to the cluster.
  *   serving  it is alive, has its data, is a member, and serves now (cluster/cluster_serving.h). It
- *            need not be ready: after a restart, one partition that is down keeps it from that. */
+ *            need not be ready: after a restart, one partition that is down prevents readiness. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,7 +15,7 @@
 
 struct server;
 
-/* Main thread, now and then. */
+/* Makes readiness permanent once it is reached. Call periodically on the main thread. */
 void server_ready_look(struct server *server);
 
 bool server_is_alive(struct server *server, char why[SERVER_WHY_BYTES]);

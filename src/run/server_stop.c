@@ -1,4 +1,4 @@
-/* Signals while the server ends. A thread waits for them: the main one is busy with the end. */
+/* Signal handling during shutdown. It has its own thread, since the main thread is busy. */
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -12,8 +12,8 @@
 
 #define SIGNALS_TO_CUT 3
 
-/* Signals come to the process, and may come when its server is freed already. */
-static unsigned signals; /* that asked for the end; of whichever thread waits for them */
+/* Static, because a signal may arrive after the server is freed. */
+static unsigned signals; /* stop signals received; owned by the thread that waits for signals */
 
 void server_stop_told(const siginfo_t *signal)
 {
@@ -24,7 +24,7 @@ void server_stop_told(const siginfo_t *signal)
 
 static void cut_short(int signal)
 {
-    log_file_wait(); /* made for handlers, too. NOLINT(bugprone-signal-handler) */
+    log_file_wait(); /* async-signal-safe. NOLINT(bugprone-signal-handler) */
     _exit(EXIT_FAILURE);
 }
 

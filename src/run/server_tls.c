@@ -11,29 +11,29 @@
 #include "base/mem.h"
 #include "run/server_private.h"
 
-#define SAID_MS 3600000 /* that the certificate has expired is said so often */
+#define SAID_MS 3600000 /* interval between log lines about an expired certificate */
 
-/* One of each role that this node has. */
+/* One context per role; NULL if the role is unused. */
 struct contexts {
     struct tls_context *of[TLS_ROLES];
 };
 
 struct server_tls {
-    pthread_mutex_t lock; /* for what follows */
+    pthread_mutex_t lock; /* guards the fields up to reload_failures */
     struct contexts now;
-    struct settings *settings;    /* that `now` was read for; a reference */
-    struct contexts checked;      /* by CONFIG SET, for: */
-    struct settings *checked_for; /* a reference: another one can't come to stand there */
+    struct settings *settings;    /* the settings that `now` was loaded for; a reference */
+    struct contexts checked;      /* loaded by CONFIG SET for `checked_for` */
+    struct settings *checked_for; /* a reference, so that the address can't be reused */
     uint64_t reload_failures;
 
-    /* The main thread's, and of `look` while that runs. */
+    /* Owned by the main thread, or by `look` while it runs. */
     struct executor_owner owner;
     struct work look;
     struct settings *look_for;
     struct contexts found;
     char error[TLS_ERROR_BYTES];
     int look_st;
-    uint64_t look_ms, said_ms; /* when it is due next */
+    uint64_t look_ms, said_ms; /* when the next reload, and the next expiry log line, are due */
 };
 
 static void contexts_drop(struct contexts *c)
@@ -85,7 +85,7 @@ static bool contexts_same(const struct contexts *a, const struct contexts *b)
     return same;
 }
 
-/* With the lock; takes `fresh` over. */
+/* Needs the lock. Takes ownership of `fresh`. */
 static void contexts_use(struct server_tls *tls, struct contexts *fresh)
 {
     contexts_drop(&tls->now);
@@ -109,7 +109,7 @@ struct server_tls_figures server_tls_figures(struct server_tls *tls)
 {
     pthread_mutex_lock(&tls->lock);
     struct server_tls_figures figures = {.reload_failures = tls->reload_failures};
-    for (unsigned i = 0; i < TLS_ROLES; i++) { /* one certificate, but each has its own CAs */
+    for (unsigned i = 0; i < TLS_ROLES; i++) { /* roles share the certificate, but not the CAs */
         int64_t expires_s = tls->now.of[i] != NULL ? tls_context_expires_s(tls->now.of[i]) : 0;
         if (expires_s != 0 && (figures.expires_s == 0 || expires_s < figures.expires_s))
             figures.expires_s = expires_s;
@@ -125,7 +125,7 @@ int server_tls_check(struct server_tls *tls, struct settings *fresh, char *error
 {
     char why[TLS_ERROR_BYTES];
     struct contexts made = {0};
-    if (tls->checked_for == fresh) /* by another of the settings that are set together */
+    if (tls->checked_for == fresh) /* already checked for another setting of this CONFIG SET */
         return 0;
     int st = contexts_load(fresh, &made, why);
     if (st < 0) {
@@ -166,7 +166,7 @@ static void look_done(struct work *work)
 {
     struct server_tls *tls = container_of(work, struct server_tls, look);
     pthread_mutex_lock(&tls->lock);
-    bool current = tls->settings == tls->look_for; /* else CONFIG SET has just read them */
+    bool current = tls->settings == tls->look_for; /* else CONFIG SET has just reloaded */
     bool renewed = current && tls->look_st == 0 && !contexts_same(&tls->found, &tls->now);
     tls->reload_failures += current && tls->look_st < 0;
     if (renewed)
@@ -211,11 +211,11 @@ void server_tls_tick(struct server_tls *tls, uint64_t now_ms)
     executor_submit(&tls->owner, &tls->look);
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 static void no_wake(struct executor_owner *owner)
 {
-} /* the main thread looks by itself */
+} /* the main thread polls */
 
 int server_tls_try(const struct settings *s, char error[CONFIG_ERROR_BYTES])
 {
@@ -226,7 +226,7 @@ int server_tls_try(const struct settings *s, char error[CONFIG_ERROR_BYTES])
         contexts_drop(&made);
         return 0;
     }
-    int setting = config_find(slice_make(why, strcspn(why, ":"))); /* it begins with the name */
+    int setting = config_find(slice_make(why, strcspn(why, ":"))); /* `why` is "setting: ..." */
     if (setting >= 0)
         config_where(s, (unsigned)setting, where);
     snprintf(error, CONFIG_ERROR_BYTES, "%s%s", where, why);

@@ -1,9 +1,9 @@
-/* Users outlive the process: in the cold tier's store, as "users" (acl/users.h). They are read
- * before the first client is taken, so none ever has more rights than it has.
+/* Persists the ACL users in the cold tier, under "users" (acl/users.h). They are loaded before the
+ * first client is accepted, so no client ever gets excess rights.
  *
- * The settings may name users, too (acl/users_file.h). These replace the stored ones at the first
- * start, and at each start after they were edited. A member of a cluster only warns then: its file
- * may be older than what the cluster log says. */
+ * The settings may define users, too (acl/users_file.h). These replace the stored ones at the first
+ * start, and at each start after they were edited. A cluster member only warns instead, since its
+ * file may be older than the cluster log. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,10 +21,10 @@
 #include "run/server_private.h"
 
 #define META_USERS       "users"
-#define META_USERS_EPOCH "users-epoch" /* u64: the stored users are of this epoch, or later */
-#define META_USERS_NAMED "users-named" /* those of the settings, when they were last applied */
+#define META_USERS_EPOCH "users-epoch" /* u64: lower bound of the stored users' epoch */
+#define META_USERS_NAMED "users-named" /* the users from the settings, as last applied */
 
-static pthread_mutex_t now_lock = PTHREAD_MUTEX_INITIALIZER; /* for server->users */
+static pthread_mutex_t now_lock = PTHREAD_MUTEX_INITIALIZER; /* guards server->users */
 
 void server_users_changed(void *ctx, struct users *users)
 {
@@ -206,7 +206,7 @@ static int store_epoch(struct tier *tier, uint64_t epoch)
     return tier->ops->put_meta(tier, slice_str(META_USERS_EPOCH), slice_make(bytes, sizeof(bytes)));
 }
 
-/* From any thread; what was stored last is the latest, whoever comes first. */
+/* Any thread. Calls may arrive out of order: the highest version wins. */
 int server_users_store(void *ctx, uint64_t version, struct slice users)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;

@@ -1,10 +1,9 @@
-/* Notices when the disk of the data directory hangs. The threads that write to it can't: they wait
- * for it. What is written to see whether it answers are the first bytes of torc.lock, whose content
- * means nothing.
+/* A watchdog thread that detects a hung disk under the data directory. The writing threads can't,
+ * because they are blocked. The probe writes the first bytes of torc.lock, whose content is unused.
  *
- * While a shard's thread waits, this one answers new clients in its place (run/stand_in.h): it
- * accepts from the sockets where that thread listens, and the other shards' threads hand it theirs,
- * for most commands need all shards. */
+ * While a shard's thread is blocked, the watchdog answers new clients in its place
+ * (run/stand_in.h). It accepts from that thread's listening sockets. The other shards also pass it
+ * their new clients, because most commands need all shards. */
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -25,8 +24,8 @@
 #include "run/server_private.h"
 #include "run/stand_in.h"
 
-#define STILL_MS       800 /* a shard's thread that ends no turn for so long, */
-#define DISK_SLOW_MS   500 /* while the disk has not answered for so long, waits for the disk */
+#define STILL_MS       800 /* a shard's thread is stalled after this long without a turn */
+#define DISK_SLOW_MS   500 /* a stall is blamed on the disk if a probe has waited this long */
 #define ACCEPTS_A_TURN 16
 
 struct server_watch {
@@ -36,7 +35,7 @@ struct server_watch {
     pthread_t thread;
     atomic_bool stop;
     int given[2];       /* a pipe with the descriptors of clients, from shards' threads */
-    uint64_t looked_ms; /* monotonic */
+    uint64_t looked_ms; /* monotonic time of the last any_still() */
     struct {
         uint64_t turns;
         unsigned still_ms;
@@ -50,7 +49,7 @@ static void probe(void *ctx)
     const struct server_watch *w = ctx;
     uint64_t now_ms = os_mono_ms();
     int fd = w->server->dir.lock_fd;
-    /* An error is an answer: whoever writes what counts meets it, too. */
+    /* An error also shows that the disk responds. Real writes will hit the error themselves. */
     if (pwrite(fd, &now_ms, sizeof(now_ms), 0) > 0)
         (void)!fdatasync(fd);
 }
@@ -82,7 +81,7 @@ static bool needs_password(void *ctx)
     return auth_needed(((struct server_watch *)ctx)->server->shared.node);
 }
 
-/* A login that the audit log is to have is left to a shard's thread, which writes that line. */
+/* Audited logins are left to a shard's thread, which writes the audit line. */
 static bool knows_users(void *ctx)
 {
     const struct server *server = ((struct server_watch *)ctx)->server;
@@ -135,7 +134,7 @@ static void give_back(void *ctx, int fd, const struct conn_talk *talk)
     shard_thread_post(b->thread, &b->task);
 }
 
-/* Of a shard's thread that is well while another one waits. */
+/* Called by a running shard's thread to pass on a new client while another shard is blocked. */
 static void take_over(void *ctx, int fd)
 {
     const struct server_watch *w = ((struct server *)ctx)->watch;
@@ -182,8 +181,8 @@ static void accept_some(struct server_watch *w)
     }
 }
 
-/* Whether some thread has not ended a turn for long. Time in which this one did not run does not
- * count, either. */
+/* Whether any shard has finished no turn for STILL_MS. Time in which the watchdog itself was paused
+ * does not count. */
 static bool any_still(struct server_watch *w, uint64_t now_ms)
 {
     const struct shard_thread_shared *shared = &w->server->shared;
@@ -211,7 +210,7 @@ static void *body(void *argument)
         unsigned waits_ms;
         uint64_t now_ms = os_mono_ms();
         bool hung = disk_watch_look(w->disk, now_ms, &waits_ms), still = any_still(w, now_ms);
-        abandoned_heartbeat(w->server->fronts, os_mono_us()); /* the main thread may wait */
+        abandoned_heartbeat(w->server->fronts, os_mono_us()); /* the main thread may be blocked */
         tell(w, hung);
         if (still && waits_ms == 0)
             disk_watch_ask(w->disk);
@@ -227,7 +226,7 @@ static void *body(void *argument)
     return NULL;
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 static void destroy(struct server_watch *w)
 {

@@ -33,7 +33,7 @@ void shard_memory_configure(struct shard_thread *t, const struct settings *s,
     shard_memory_publish(t);
 }
 
-/* Without eviction only live rows count, so that a delete makes room at once. */
+/* Without eviction only live rows count, so that a delete frees space at once. */
 void shard_memory_publish(struct shard_thread *t)
 {
     struct shard_memory *m = &t->memory;

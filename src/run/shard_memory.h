@@ -14,7 +14,7 @@ struct settings;
 struct shard_thread;
 
 struct shard_memory {
-    uint64_t node_bytes; /* the limit of all shards together; 0: none of this applies */
+    uint64_t node_bytes; /* the limit for all shards together; 0: no limit */
     bool evicts;
     struct engine_evictions evictions;
     _Atomic uint64_t bytes, kept_bytes; /* for the other shards, as of the last turn's end */
@@ -25,9 +25,9 @@ struct shard_memory {
 void shard_memory_configure(struct shard_thread *t, const struct settings *s,
                             uint64_t default_bytes);
 
-/* Before and after the engine's turn, where node_bytes is not 0. */
+/* Call before and after the engine's turn, respectively, if node_bytes is not 0. */
 void shard_memory_limit(struct shard_thread *t);
 void shard_memory_publish(struct shard_thread *t);
 
-/* Writes are refused for lack of memory: logs that, at most once a minute. */
+/* Logs that writes are refused for lack of memory, at most once a minute. */
 void shard_memory_warn(struct shard_thread *t);

@@ -16,20 +16,21 @@
 #include "wire/reply.h"
 #include "wire/resp.h"
 
-#define OUTPUT_BYTES_MAX (64u << 10) /* who does not take its replies is closed */
+#define OUTPUT_BYTES_MAX (64u << 10) /* a client with more unread replies is closed */
 #define TEXT_BYTES_MAX   400
-#define IDS_FROM         (INT64_C(1) << 48) /* no session has such an id */
+#define IDS_FROM         (INT64_C(1) << 48) /* above the ids of all real sessions */
 
 struct client {
     int fd;
     bool authenticated, waits, closing;
-    bool strayed; /* a shard's thread would not know in which state it is */
-    bool heard;   /* its first byte, so it is known whether it speaks TLS */
-    bool secure;  /* it does: nothing of it is read here */
+    bool strayed; /* has state (SELECT, READONLY) that can't be passed back to a shard */
+    bool heard;   /* the first byte has arrived, so `secure` is valid */
+    bool secure;  /* uses TLS, so its input is not read here */
     int64_t id;
-    bool ended; /* it has its last reply, and what it still sends is dropped: a close would take the
-                   reply back */
-    struct resp_command command; /* that waits until it is certain */
+    /* The last reply is sent. Further input is discarded: closing with unread input could lose the
+     * reply. */
+    bool ended;
+    struct resp_command command; /* deferred until the hang is certain, if `waits` */
     struct resp in;
     struct reply out;
 };
@@ -40,7 +41,7 @@ struct stand_in {
     unsigned count, waits_ms;
     int64_t next_id;
     bool certain;
-    struct client *clients[STAND_IN_CLIENTS_MAX]; /* who came first stands first */
+    struct client *clients[STAND_IN_CLIENTS_MAX]; /* oldest first */
 };
 
 /* --- clients --- */
@@ -90,8 +91,8 @@ static void pair(struct client *c, const char *name, const char *value)
     reply_write_bulk(&c->out, slice_str(value));
 }
 
-/* A library that asks for the cluster's slots goes on to another node at CLUSTERDOWN. redis-py 4
- * looks for that word behind the error's code. */
+/* CLUSTERDOWN makes a library that asks for the cluster's slots try another node. redis-py 4 looks
+ * for that word in the text after the error code. */
 static void disk_error(const struct stand_in *s, struct client *c)
 {
     char text[TEXT_BYTES_MAX];
@@ -174,8 +175,8 @@ static void info(const struct stand_in *s, struct client *c)
     reply_write_verbatim(&c->out, slice_str(text));
 }
 
-/* What libraries say when they connect, and take an error to for the end of the connection. The
- * name of a client is lost when it goes back: it is for people. */
+/* Whether this is a setup command that libraries send on connect, and whose failure makes them
+ * disconnect. The client's name is lost when it returns to a shard, but is only informational. */
 static bool is_greeting(struct client *c, const struct slice *args, unsigned argc)
 {
     if (slice_is_word(args[0], "CLIENT") && argc > 2)
@@ -186,12 +187,13 @@ static bool is_greeting(struct client *c, const struct slice *args, unsigned arg
     return select || reads;
 }
 
-/* false: it waits until it is certain that the disk hangs. */
+/* Returns false if the command must wait until the disk is certain to be hung. */
 static bool answer(const struct stand_in *s, struct client *c, const struct slice *args,
                    unsigned argc)
 {
     bool named = argc > 2 &&
-                 slice_is_word(args[argc - 2], "SETNAME"); /* which a shard's thread has to know */
+                 /* the name should reach a shard's thread */
+                 slice_is_word(args[argc - 2], "SETNAME");
     bool greets = slice_is_word(args[0], "HELLO") || slice_is_word(args[0], "AUTH");
     if (greets && !s->certain && !s->handlers.knows_users(s->ctx))
         return false;
@@ -224,7 +226,7 @@ static bool answer(const struct stand_in *s, struct client *c, const struct slic
     return true;
 }
 
-/* All that was read, in order. */
+/* Runs all received commands in order. */
 static void run(const struct stand_in *s, struct client *c)
 {
     enum resp_result result = RESP_COMMAND;
@@ -238,7 +240,7 @@ static void run(const struct stand_in *s, struct client *c)
         if (c->waits)
             return;
     }
-    if (result == RESP_ERROR) { /* most likely it is too long to be read here */
+    if (result == RESP_ERROR) { /* most likely the request exceeds STAND_IN_REQUEST_BYTES */
         disk_error(s, c);
         c->closing = true;
     } else if (result == RESP_MORE) {
@@ -246,9 +248,9 @@ static void run(const struct stand_in *s, struct client *c)
     }
 }
 
-/* --- bytes --- */
+/* --- socket I/O --- */
 
-/* false: it is gone. */
+/* Discards input. Returns false if the client has disconnected. */
 static bool drop(const struct client *c)
 {
     uint8_t bytes[4096];
@@ -256,15 +258,15 @@ static bool drop(const struct client *c)
     return n > 0 || (n < 0 && (errno == EAGAIN || errno == EINTR));
 }
 
-/* Best effort: whoever can't take a short line at once gets none. */
+/* Best effort: the text is lost if the socket can't take it at once. */
 static void refuse(int fd, const char *text)
 {
     if (send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT) < 0)
         log_event(LOG_DEBUG, "client_not_told", "error=%s", strerror(errno));
 }
 
-/* Looks at the first byte: who speaks TLS is left for a shard's thread. false: a plain client where
- * TLS is required, which was told so. */
+/* Peeks at the first byte to detect TLS clients, which are left for a shard's thread. Returns false
+ * after refusing a plaintext client because TLS is required. */
 static bool hear(const struct stand_in *s, struct client *c)
 {
     uint8_t first;
@@ -276,14 +278,14 @@ static bool hear(const struct stand_in *s, struct client *c)
     if (c->secure || tls != TLS_REQUIRED)
         return true;
     refuse(c->fd, conn_tls_only);
-    drop(c); /* a close with unread bytes would take the line back */
+    drop(c); /* closing with unread input could lose the refusal */
     return false;
 }
 
-/* false: it is gone. */
+/* Returns false if the client has disconnected. */
 static bool receive(struct client *c)
 {
-    if (c->closing) /* also before all replies are out: no command is taken any more */
+    if (c->closing) /* accept no more commands, even while replies are pending */
         return drop(c);
     uint8_t *to;
     size_t len;
@@ -294,7 +296,7 @@ static bool receive(struct client *c)
     return n > 0 || (n < 0 && (errno == EAGAIN || errno == EINTR));
 }
 
-/* false: it is gone. */
+/* Returns false if the client must be closed. */
 static bool flush(struct client *c)
 {
     struct iovec iov[8];
@@ -339,9 +341,9 @@ void stand_in_turn(struct stand_in *s, unsigned waits_ms, bool certain, int time
     }
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
-/* What was read and is not answered. false: a part of it was taken in already. */
+/* Appends the unanswered input to `out`. Returns false if the parser has consumed part of it. */
 static bool unanswered(const struct client *c, struct buffer *out)
 {
     if (c->waits) {
@@ -369,7 +371,7 @@ void stand_in_end(struct stand_in *s)
             continue;
         }
         struct conn_talk talk = {c->authenticated, c->out.version, buffer_slice(&input)};
-        if (c->secure || !c->heard) /* it may begin with TLS there */
+        if (c->secure || !c->heard) /* the shard must still be able to start TLS */
             talk = (struct conn_talk){0};
         s->handlers.give_back(s->ctx, c->fd, &talk);
         c->fd = -1;

@@ -1,18 +1,18 @@
-/* Answers clients in place of a shard's thread that waits for the disk.
+/* Answers clients in place of a shard's thread that is blocked on the disk.
  *
- * Clients learn that this node can't serve them, and go elsewhere, instead of waiting in the queue
- * of a listening socket. It speaks enough of the protocol for that: HELLO, AUTH, PING, QUIT and
- * what client libraries say of a connection as they open it (CLIENT SETNAME and SETINFO, SELECT,
- * READONLY) as always, INFO in short; STATUS and CLUSTER STATUS say what is wrong. SENTINEL
- * ends the connection. Any other command gets an error: it was not carried out.
+ * Clients learn that this node can't serve them and go elsewhere, instead of waiting in the listen
+ * queue. HELLO, AUTH, PING, QUIT and the setup commands of client libraries (CLIENT SETNAME and
+ * SETINFO, SELECT, READONLY) get their usual replies. INFO is shortened. STATUS and CLUSTER STATUS
+ * report the fault. SENTINEL closes the connection. Other commands get an error, and are not
+ * executed.
  *
- * A disk may be slow only. So commands wait until the caller is sure (`certain`). When the disk
- * answers again, connections go back to a shard's thread with what waits, which is carried out
- * then. One that would go on there with another database than it asked for is closed instead. Who
- * begins with TLS waits unheard, and is closed when it is certain that the disk hangs.
+ * The disk may only be slow, so commands wait until the caller is `certain` that it hangs. When the
+ * disk recovers, connections return to a shard's thread, which runs their pending commands. A
+ * connection that would lose its selected database is closed instead. TLS connections wait unread,
+ * and are closed once the hang is certain.
  *
- * All functions are for one thread. Nothing waits for a client. At most STAND_IN_CLIENTS_MAX are
- * served; another one takes the place of the one that came first. */
+ * All functions are for one thread, and none blocks on a client. Beyond STAND_IN_CLIENTS_MAX, a new
+ * client evicts the oldest. */
 #pragma once
 
 #include <stdbool.h>
@@ -22,25 +22,26 @@
 #include "run/conn.h"
 
 #define STAND_IN_CLIENTS_MAX   64
-#define STAND_IN_REQUEST_BYTES (64u << 10) /* a longer one is refused unread */
+#define STAND_IN_REQUEST_BYTES (64u << 10) /* a longer request is refused unread */
 
 struct stand_in;
 
 struct stand_in_handlers {
     bool (*needs_password)(void *ctx);
-    /* There are no users but `default`, and no log of logins; its password can be checked by: */
+    /* Whether matches() can check logins: `default` is the only user, and logins are not
+     * audited. */
     bool (*knows_users)(void *ctx);
     bool (*matches)(void *ctx, struct slice password);
-    bool (*clustered)(void *ctx); /* this node is of a cluster */
+    bool (*clustered)(void *ctx); /* this node belongs to a cluster */
     enum config_tls (*tls)(void *ctx);
-    void (*give_back)(void *ctx, int fd, const struct conn_talk *talk); /* takes fd over */
+    void (*give_back)(void *ctx, int fd, const struct conn_talk *talk); /* takes ownership of fd */
 };
 
 struct stand_in *stand_in_create(const struct stand_in_handlers *handlers, void *ctx);
-void stand_in_free(struct stand_in *s); /* closes what is left; NULL is fine */
+void stand_in_free(struct stand_in *s); /* closes the remaining clients; NULL is allowed */
 
-void stand_in_take(struct stand_in *s, int fd); /* a client's; takes it over */
-/* Serves who has sent something, and sleeps for up to timeout_ms when nobody has. `waits_ms`: so
- * long the disk has not answered. */
+void stand_in_take(struct stand_in *s, int fd); /* adds a client; takes ownership of fd */
+/* Serves the clients that have input, or sleeps for up to timeout_ms. `waits_ms` is how long the
+ * disk has not answered. */
 void stand_in_turn(struct stand_in *s, unsigned waits_ms, bool certain, int timeout_ms);
-void stand_in_end(struct stand_in *s); /* the disk answers again */
+void stand_in_end(struct stand_in *s); /* returns the clients once the disk has recovered */

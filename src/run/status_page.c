@@ -28,7 +28,7 @@ static void append_text(struct buffer *out, const char *name, const char *text)
     json_text_append(out, slice_str(text));
 }
 
-/* After a comma; null unless it is known. */
+/* Appends a comma and the field. Its value is null unless `known`. */
 static void append_known(struct buffer *out, const char *name, bool known, uint64_t value)
 {
     if (known)
@@ -37,7 +37,7 @@ static void append_known(struct buffer *out, const char *name, bool known, uint6
         buffer_printf(out, ",\"%s\":null", name);
 }
 
-/* A reply of RESP3 as JSON; it is emptied. */
+/* Appends a RESP3 reply as JSON, and empties the reply. */
 static void append_reply(struct buffer *out, struct reply *reply)
 {
     struct resp_reply value;
@@ -161,7 +161,7 @@ static void append_node(struct server *server, const struct server_look *look,
     buffer_append_str(out, "}");
 }
 
-/* A list for each figure, oldest first; null where there was nothing to measure. */
+/* Appends an array for each metric, oldest first. Intervals without samples are null. */
 static void append_recent(const struct figures_recent *r, uint64_t now_us, struct buffer *out)
 {
     static const struct {

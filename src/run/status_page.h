@@ -1,6 +1,6 @@
-/* /status.json: how the cluster and this node are, for the status page (src/run/pages) and for
- * programs. The judgement is that of `torc status`; `cluster` and `moves` are what CLUSTER STATUS
- * and CLUSTER MOVES reply. */
+/* /status.json: the state of the cluster and this node, for the status page (src/run/pages) and for
+ * programs. Health is assessed as in `torc status`. `cluster` and `moves` are the replies of
+ * CLUSTER STATUS and CLUSTER MOVES. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,5 +9,5 @@
 
 struct server;
 
-/* On the thread of HTTP. Without `keyspaces` the field of that name is null. */
+/* Runs on the HTTP thread. If `keyspaces` is false, that field is null. */
 void status_page(struct server *server, bool keyspaces, struct buffer *out);

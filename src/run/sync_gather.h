@@ -1,8 +1,8 @@
-/* Decides at which turn's end a shard starts the sync that its replicas have asked for.
+/* Decides at which turn's end a shard starts the sync that its replicas have requested.
  *
- * A sync costs as much as dozens of writes, and frames come in bursts. So the shard first polls
- * for more input, and goes on polling while each turn brings frames. It never sleeps meanwhile, and
- * polls no more from SYNC_GATHER_US after the start of the turn that asked. */
+ * A sync costs as much as dozens of writes, and frames come in bursts. So the shard first polls for
+ * more input, without sleeping, as long as each turn brings frames. It stops polling SYNC_GATHER_US
+ * after the start of the turn that requested the sync. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,7 +11,7 @@
 #define SYNC_GATHER_US 500
 
 struct sync_gather {
-    uint64_t due_us; /* 0: no sync is asked for */
+    uint64_t due_us; /* 0: no sync is pending */
     bool more;       /* another turn may bring more to sync */
 };
 
@@ -31,7 +31,7 @@ static inline void sync_gather_frame(struct sync_gather *g)
     g->more = true;
 }
 
-/* At a turn's end, while a sync is pending. true: it starts now. */
+/* Call at a turn's end while a sync is pending. Returns true if the sync should start now. */
 static inline bool sync_gather_over(struct sync_gather *g, uint64_t now_us)
 {
     if (!g->more || now_us >= g->due_us)
