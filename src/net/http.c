@@ -28,12 +28,12 @@ struct reader {
     struct list_node link;
     struct http *http;
     enum stage stage;
-    bool served; /* one of HTTP_READERS_MAX: what it asked for is being sent */
+    bool served; /* its response is being sent, and counts toward HTTP_READERS_MAX */
     bool closing;
     struct peer_address address;
     size_t head_len;
     uint8_t head[HTTP_HEAD_BYTES_MAX];
-    char lines[1024]; /* of the answer, before its content */
+    char lines[1024]; /* the response's status line and headers */
     struct http_answer answer;
     struct iovec iov[2];
 };
@@ -51,7 +51,7 @@ struct http {
     uint8_t drop[DROP_BYTES];
 };
 
-/* --- a reader --- */
+/* --- a connection --- */
 
 static void stage(struct reader *r, enum stage to, unsigned for_ms)
 {
@@ -234,8 +234,8 @@ static void on_late(struct env_timer *timer)
 
 /* --- the server --- */
 
-/* Who has not asked yet, or has its answer, gives way to who comes: else connections that ask
- * nothing would keep probes out. */
+/* At the limit, evicts the oldest connection that is not being answered. Otherwise idle connections
+ * could lock out probes. */
 static bool has_room(struct http *http)
 {
     if (http->count < CONNECTIONS_MAX)
@@ -245,7 +245,7 @@ static bool has_room(struct http *http)
         if (r->closing || r->stage == STAGE_ANSWER)
             continue;
         finish(r);
-        return http->count < 2 * CONNECTIONS_MAX; /* it is closed soon */
+        return http->count < 2 * CONNECTIONS_MAX; /* evicted connections count until they close */
     }
     return false;
 }
@@ -274,7 +274,8 @@ static void on_accepted(struct loop_listener *listener, int fd)
         return;
     }
     struct peer_address from = {.len = sizeof(from.at)};
-    bool known = getpeername(fd, (struct sockaddr *)&from.at, &from.len) == 0; /* else it is gone */
+    /* else disconnected */
+    bool known = getpeername(fd, (struct sockaddr *)&from.at, &from.len) == 0;
     struct reader *r = known && has_room(http) ? mem_zalloc(sizeof(*r)) : NULL;
     if (r == NULL || loop_socket_add(http->loop, &r->socket, fd, &reader_ops) < 0) {
         free(r);
@@ -314,7 +315,7 @@ static void *body(void *argument)
     return NULL;
 }
 
-/* The thread has ended, or never began. */
+/* The thread must have exited, or never have started. */
 static void tear_down(struct http *http)
 {
     for (unsigned i = 0; i < LISTENERS_MAX; i++)

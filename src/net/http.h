@@ -1,15 +1,15 @@
-/* A server of HTTP pages for a few readers: probes, a scraper, people with a browser. Its thread
- * `torc-http` has a loop of its own, so whoever reads here takes no time from clients of the data.
+/* An HTTP server for a few clients: probes, a scraper, browsers. Its thread `torc-http` has its own
+ * event loop, so it does not delay data clients.
  *
  *   accept ─▶ HEAD ─▶ ANSWER ─▶ END ─▶ closed
  *
  * HEAD    receives a request, for up to head_ms
- * ANSWER  sends, for up to answer_ms
- * END     has sent all, and drops what still comes until the reader closes, for up to HTTP_END_MS:
- *         a close with unread bytes would take the answer back
+ * ANSWER  sends the response, for up to answer_ms
+ * END     discards input until the client closes, for up to HTTP_END_MS: closing with unread
+ *         input could lose the response
  *
- * One request a connection. HTTP_READERS_MAX are in ANSWER at a time; further requests get 503. Of
- * twice as many connections the oldest one that is not being answered gives way to the new one. */
+ * One request per connection. At most HTTP_READERS_MAX are in ANSWER; further requests get 503. At
+ * twice that many connections, a new one evicts the oldest that is not being answered. */
 #pragma once
 
 #include <stdbool.h>
@@ -31,30 +31,30 @@ enum http_from { HTTP_FROM_HERE /* over a loopback address */, HTTP_FROM_PLAIN, 
 
 struct http_reader {
     enum http_from from;
-    struct peer_address address; /* of the other end */
+    struct peer_address address; /* the client's address */
 };
 
 struct http_answer {
     unsigned status;      /* 200, 401, 403, 404, 503 */
     const char *type;     /* static: "text/plain" */
-    struct slice content; /* static bytes; data NULL: `made` has it */
-    struct buffer made;   /* taken over */
+    struct slice content; /* a static body; if data is NULL, the body is `made` */
+    struct buffer made;   /* a generated body, which the server frees */
 };
 
 struct http_options {
     const char *addresses; /* as listener_open() takes them */
     unsigned port;
     unsigned head_ms, answer_ms; /* 0: the limits above */
-    /* On the thread torc-http, a request at a time. The answer is all zero. */
+    /* Called on the thread torc-http, one request at a time. *ret_answer starts zeroed. */
     void (*answer)(void *ctx, const struct http_request *request, const struct http_reader *reader,
                    struct http_answer *ret_answer);
-    /* The certificate for who begins with TLS, a reference; NULL: there is none now. `tls` NULL:
-     * never. On the same thread. */
+    /* Returns a new reference to the context for TLS clients, or NULL if there is none now.
+     * Optional. Called on the thread torc-http. */
     struct tls_context *(*tls)(void *ctx);
     void *ctx;
 };
 
 int http_start(const struct http_options *options, struct http **ret_http,
                char error[LISTENER_ERROR_BYTES]);
-unsigned http_port(const struct http *http); /* the one bound */
+unsigned http_port(const struct http *http); /* the bound port */
 void http_stop(struct http *http);           /* NULL is fine */

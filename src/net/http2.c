@@ -8,13 +8,14 @@
 #include "base/mem.h"
 #include "wire/reply.h"
 
-#define WINDOW_BYTES      (16 << 20) /* of the connection */
-#define HEADER_BYTES_MAX  512        /* of a path or a token; a longer one is cut, so it is wrong */
-#define INPUT_BYTES_FIRST 1024       /* at a time, until a call has had a user */
+#define WINDOW_BYTES      (16 << 20) /* the connection's flow-control window */
+#define HEADER_BYTES_MAX  512        /* a longer path or token is truncated, and so invalid */
+#define INPUT_BYTES_FIRST 1024       /* read size until a call has authenticated */
 #define QUEUED_FRAMES_MAX (4 * HTTP2_STREAMS_MAX)
 #define PING_FRAME_BYTES  17
 #define FRAME_TYPE_AT     3
-/* gRPC cancels a call by a reset, and waiting for a lock cancels a watch. */
+/* Stream resets are common: gRPC cancels calls with them, and each wait for a lock cancels a
+ * watch. */
 #define RESETS_BURST 100000
 #define RESETS_PER_S 20000
 
@@ -29,10 +30,10 @@ static const char http1_answer[] = HTTP1_ANSWER("505 HTTP Version Not Supported"
 
 struct stream {
     struct http2 *h;
-    struct grpc_call *call; /* NULL: its headers are not all there, or it is no gRPC */
+    struct grpc_call *call; /* NULL: the headers are incomplete, or the request is not gRPC */
     struct list_node link, ready_link;
     int32_t id;
-    bool responded; /* its headers were submitted */
+    bool responded; /* the response headers were submitted */
 };
 
 struct http2 {
@@ -41,10 +42,10 @@ struct http2 {
     void (*wake)(void *owner);
     void *owner;
     struct list_head streams, ready;
-    size_t preface_bytes; /* that have come */
+    size_t preface_bytes; /* bytes of the client preface received */
     bool not_http2, told, broken, aborted;
 
-    /* The headers of the request that is being read: those of two never interleave. */
+    /* The headers of the request being read. Header blocks never interleave. */
     struct buffer path, token;
     bool is_post, is_grpc, needs_leader;
 };
@@ -55,7 +56,7 @@ static nghttp2_nv header(const char *name, struct slice value)
                         NGHTTP2_NV_FLAG_NO_COPY_NAME};
 }
 
-/* --- what calls ask for --- */
+/* --- callbacks from gRPC calls --- */
 
 static void on_ready(void *stream)
 {
@@ -129,8 +130,8 @@ static ssize_t on_read(nghttp2_session *session, int32_t id, uint8_t *to, size_t
     return st < 0 ? NGHTTP2_ERR_CALLBACK_FAILURE : (ssize_t)len;
 }
 
-/* The status of a call without output goes with the headers. A request that is not gRPC gets an
- * error of HTTP, since its client would take 200 for success. */
+/* A call without output sends its status in the headers. A non-gRPC request gets an HTTP error,
+ * since its client would treat 200 as success. */
 static void respond(struct stream *s)
 {
     const nghttp2_data_provider body = {.source.ptr = s, .read_callback = on_read};
@@ -148,7 +149,7 @@ static void respond(struct stream *s)
     buffer_free(&fields.text);
 }
 
-/* A client that is still sending is told to stop (RFC 9113, 8.1). */
+/* After the response, resets the stream if the client is still sending (RFC 9113, 8.1). */
 static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *user)
 {
     int32_t id = frame->hd.stream_id;
@@ -207,7 +208,7 @@ static void stream_open(struct http2 *h, int32_t id)
     const struct grpc_headers headers = {.path = buffer_slice(&h->path),
                                          .token = buffer_slice(&h->token),
                                          .needs_leader = h->needs_leader};
-    /* Otherwise the library sends nothing of later streams while an earlier one has output. */
+    /* Round-robin. By default, nghttp2 starves later streams while an earlier one has output. */
     const nghttp2_extpri in_turns = {.urgency = NGHTTP2_EXTPRI_DEFAULT_URGENCY, .inc = 1};
     struct stream *s = mem_alloc(sizeof(*s));
     *s = (struct stream){.h = h, .id = id};
@@ -335,7 +336,8 @@ void http2_receive(struct http2 *h, struct slice bytes)
     h->broken |= st < 0;
 }
 
-/* A refused call takes memory until its status is sent, and a few bytes make one. */
+/* Limits unauthenticated input: a few bytes start a call, which holds memory until its refusal is
+ * sent. */
 size_t http2_input_max(const struct http2 *h)
 {
     return h != NULL && grpc_client_is_admitted(h->client) ? SIZE_MAX : INPUT_BYTES_FIRST;
@@ -353,7 +355,7 @@ static void submit_ready(struct http2 *h)
         struct stream *s = list_entry(node, struct stream, ready_link);
         if (!s->responded)
             respond(s);
-        else /* it fails if the stream has not been deferred, and then there is nothing to do */
+        else /* fails harmlessly if the stream was not deferred */
             nghttp2_session_resume_data(h->session, s->id);
     }
 }

@@ -39,7 +39,7 @@ static void spin(struct latch *l, struct waiter *w)
     pthread_mutex_lock(&l->lock);
 }
 
-/* With the lock. */
+/* The caller holds l->lock. Returns false on a timeout. */
 static bool wait_in_line(struct latch *l, uint64_t until_us)
 {
     const struct timespec until = {(time_t)(until_us / 1000000), (long)(until_us % 1000000) * 1000};

@@ -1,4 +1,4 @@
-/* What the files of the loop share: loop.c over epoll, loop_uring.c for streams over io_uring. */
+/* Event loop internals, shared by loop.c (epoll) and loop_uring.c (streams over io_uring). */
 #pragma once
 
 #include <sys/epoll.h>
@@ -12,16 +12,16 @@ struct loop_ring;
 struct loop {
     int epoll_fd, wake_fd;
     atomic_bool asleep;
-    pthread_mutex_t *lock; /* NULL: of one thread */
-    bool hosted;           /* another loop sees what comes */
+    pthread_mutex_t *lock; /* NULL: only one thread uses the loop */
+    bool hosted;           /* another loop polls for this loop's events */
     bool guest_called;
     struct list_head ready;     /* sockets with something to do */
     struct list_head sends;     /* sockets with something to send */
-    struct list_head listeners; /* that have someone to accept */
+    struct list_head listeners; /* listeners with pending connections */
     struct heap timers;
-    struct loop_ring *ring; /* NULL: epoll for all */
-    bool looked;            /* at the ring, since the last turn began */
-    bool called;            /* epoll has something */
+    struct loop_ring *ring; /* NULL: only epoll is used */
+    bool looked;            /* the ring was polled since the last turn began */
+    bool called;            /* epoll has pending events */
     struct loop_times now;
     struct epoll_event events[EVENTS_A_TURN];
 };
@@ -38,19 +38,19 @@ static inline void loop_want_send(struct loop *loop, struct loop_socket *socket)
         list_push_back(&loop->sends, &socket->send_link);
 }
 
-/* From epoll. */
+/* Records an epoll event. */
 void loop_event_note(struct loop *loop, const struct epoll_event *event);
 
 /* --- loop_uring.c: with a ring --- */
 
-/* Receives when something comes. */
+/* Arms a receive on the ring, if the socket can use it. */
 void loop_ring_in(struct loop *loop, struct loop_socket *socket);
-/* Of what came, as much as there is room for. */
+/* Copies up to `len` received bytes to `data`. Returns their number. */
 size_t loop_ring_take(struct loop *loop, struct loop_socket *socket, void *data, size_t len);
 void loop_ring_out(struct loop *loop, struct loop_socket *socket);
-/* Whether the ring knows nothing of a closing socket any more. */
+/* Detaches a closing socket from the ring. Returns true once no operation is in flight. */
 bool loop_ring_leave(struct loop *loop, struct loop_socket *socket);
-/* Hands over what is queued, sleeps for ms at most, and notes what happened. */
+/* Submits the queued operations, sleeps for up to `ms`, and processes the completions. */
 void loop_ring_look(struct loop *loop, int ms);
-/* The same as the beginning of a turn: with what epoll has, and the clock. */
+/* Begins a turn: like loop_ring_look(), but also collects epoll's events and updates the clock. */
 void loop_ring_turn(struct loop *loop, int ms);

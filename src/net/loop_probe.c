@@ -13,10 +13,10 @@
 #include "base/status.h"
 #include "net/loop_ring.h"
 
-#define TRIES       2000 /* of a millisecond each: it hangs */
-#define EXIT_SILENT 255  /* it took all calls, and nothing came */
+#define TRIES       2000 /* waits of 1 ms before the child counts as hung */
+#define EXIT_SILENT 255  /* exit code: the calls succeeded, but the byte did not arrive */
 
-/* One byte from one end of a pair to the other, through the ring. Returns errno, 0 for success. */
+/* Sends one byte over a socket pair through the ring. Returns an errno value, or 0 on success. */
 static int exchange(void)
 {
     struct loop_ring *ring;
@@ -53,7 +53,7 @@ static void wait_a_bit(void)
 
 int loop_probe(char ret_reason[LOOP_PROBE_BYTES])
 {
-    /* Where whoever started this process has it ignored, a child's status is lost. */
+    /* If this process inherited SIGCHLD as ignored, the child's exit status would be lost. */
     struct sigaction before, wanted = {.sa_handler = SIG_DFL};
     sigaction(SIGCHLD, &wanted, &before);
     int status = 0;

@@ -15,8 +15,8 @@
 #define BUFFER_BYTES 8192
 #define GROUP        0
 
-/* From Linux 6.13 on, a call finishes only 20 waiting operations, and not each makes a completion.
- * After a call that brought so many, more may wait. */
+/* Since Linux 6.13, one call runs only 20 pending operations, and not all of them produce a
+ * completion. If a call brings this many completions, more may be pending. */
 #define CALL_COMPLETIONS 16
 
 #ifndef IORING_FEAT_NO_IOWAIT /* Linux 6.15 */
@@ -24,14 +24,14 @@
 #define IORING_ENTER_NO_IOWAIT (1U << 7)
 #endif
 
-/* In the lowest bits of what a completion says; sockets are aligned. */
+/* Stored in the low bits of user_data, which are free because socket pointers are aligned. */
 enum tag { TAG_WATCH, TAG_RECEIVE, TAG_SEND, TAG_CANCEL, TAG_BITS = 7 };
 
 struct loop_ring {
     struct io_uring uring;
     int epoll_fd, wake_fd;
-    unsigned flying; /* all that has a completion to come, but for the watches */
-    unsigned used;   /* buffers that were not given back yet */
+    unsigned flying; /* operations in flight, not counting the watches */
+    unsigned used;   /* buffers not yet released */
     struct io_uring_buf_ring *ring;
     uint8_t *buffers;
 };
@@ -52,7 +52,7 @@ static void mark(struct io_uring_sqe *sqe, void *object, enum tag tag)
     io_uring_sqe_set_data64(sqe, (uintptr_t)object | tag);
 }
 
-/* Tells of each event, and goes on; an eventfd need not be read for that. */
+/* A multishot poll reports every event, even if an eventfd is never read. */
 static void watch(struct loop_ring *r, int *fd)
 {
     struct io_uring_sqe *sqe = entry(r);
@@ -87,7 +87,8 @@ int loop_ring_create(int epoll_fd, int wake_fd, struct loop_ring **ret_ring)
     struct loop_ring *r = mem_zalloc(sizeof(*r));
     r->epoll_fd = epoll_fd;
     r->wake_fd = wake_fd;
-    /* Completions are worked out when this thread asks for them: nothing interrupts it. */
+    /* The kernel defers completion work until this thread asks for it, and never interrupts the
+     * thread. */
     struct io_uring_params params = {.flags = IORING_SETUP_SINGLE_ISSUER |
                                               IORING_SETUP_DEFER_TASKRUN | IORING_SETUP_CLAMP};
     int st = io_uring_queue_init_params(ENTRIES, &r->uring, &params);
@@ -160,7 +161,7 @@ void loop_ring_cancel(struct loop_ring *r, void *socket)
     mark(sqe, NULL, TAG_CANCEL);
 }
 
-/* Unless it is told otherwise, the kernel counts this sleep as waiting for a disk. */
+/* Without IORING_ENTER_NO_IOWAIT, the kernel accounts this sleep as iowait. */
 static int submit_and_sleep(struct io_uring *uring, int ms)
 {
     struct __kernel_timespec time = {.tv_sec = ms / 1000, .tv_nsec = (ms % 1000) * 1000000LL};
@@ -188,7 +189,7 @@ int loop_ring_wait(struct loop_ring *r, int ms)
     return status_from_errno(-st);
 }
 
-/* false: nobody is told of it. */
+/* Returns false if the completion yields no event for the caller. */
 static inline bool note(struct loop_ring *r, const struct io_uring_cqe *cqe,
                         struct loop_ring_event *ret_event)
 {
@@ -211,7 +212,7 @@ static inline bool note(struct loop_ring *r, const struct io_uring_cqe *cqe,
     return true;
 }
 
-/* What found no place in the ring comes with the next wait. */
+/* Completions that overflowed the ring arrive with the next wait. */
 unsigned loop_ring_events(struct loop_ring *r, struct loop_ring_event *events, unsigned max)
 {
     struct io_uring_cqe *cqe;

@@ -1,7 +1,8 @@
-/* Streams over io_uring. Each begins on epoll; the ring takes it over when all that had come was
- * read. From then on epoll tells only of room and of the end, and is not woken by each request.
+/* Streams over io_uring. A stream starts on epoll, and moves to the ring once its pending input is
+ * read. From then on epoll reports only writability and hangups, not each request.
  *
- * A layer (TLS) sends by itself until it is `ringed`, and what it has to say itself also then. */
+ * A layer (TLS) writes to the socket directly until it is `ringed`, and always does so for its own
+ * protocol messages. */
 #include <errno.h>
 #include <string.h>
 
@@ -17,7 +18,7 @@ void loop_ring_in(struct loop *loop, struct loop_socket *socket)
         return;
     if (socket->layer != NULL && !socket->layer->ringed)
         return;
-    if (loop_ring_full(loop->ring)) { /* epoll tells of input meanwhile */
+    if (loop_ring_full(loop->ring)) { /* fall back to epoll for input */
         event.events |= EPOLLIN;
         if (socket->ringed && epoll_ctl(loop->epoll_fd, EPOLL_CTL_MOD, socket->fd, &event) == 0)
             socket->ringed = false;
@@ -84,7 +85,7 @@ static void note_received(struct loop *loop, struct loop_socket *socket,
         socket->held = (uint32_t)event->result;
         socket->buffer = event->buffer;
     }
-    /* What is no byte, and what may be more, is read from the socket itself. */
+    /* After EOF, an error or a full buffer, read the socket directly. */
     if (event->result <= 0 || loop_ring_fills(event->result))
         socket->readable = true;
     if (socket->receiving || socket->closing)
@@ -98,7 +99,7 @@ static void note_sent(struct loop *loop, struct loop_socket *socket, ssize_t res
     if (socket->closing) {
         loop_make_ready(loop, socket);
     } else if (result == -EAGAIN) {
-        socket->writable = false; /* epoll tells when there is room */
+        socket->writable = false; /* until epoll reports EPOLLOUT */
     } else if (layered &&
                (result = socket->layer->took(socket->layer, (size_t)result)) == -EAGAIN) {
         loop_want_send(loop, socket);
@@ -144,7 +145,7 @@ void loop_ring_turn(struct loop *loop, int ms)
 int loop_use_ring(struct loop *loop)
 {
     int st = loop_ring_create(loop->epoll_fd, loop->wake_fd, &loop->ring);
-    if (st == 0) /* the ring sees it by itself */
+    if (st == 0) /* the ring watches wake_fd itself */
         epoll_ctl(loop->epoll_fd, EPOLL_CTL_DEL, loop->wake_fd, NULL);
     return st;
 }

@@ -1,5 +1,5 @@
-/* The operating system's clocks and random numbers, for code outside the cores; any thread. A core
- * gets them through node/env.h. */
+/* The operating system's clocks and random numbers; any thread. The deterministic cores must use
+ * node/env.h instead. */
 #pragma once
 
 #include <stdint.h>

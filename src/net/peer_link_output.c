@@ -1,12 +1,12 @@
-/* What a link has to send: a queue, with what is urgent first and what is late last. */
+/* A link's send queue. Urgent frames go first, and late (low-priority) frames last. */
 #include <stdlib.h>
 
 #include "net/peer_link_private.h"
 
-#define SEAL_BYTES_MAX (1u << 20) /* sealed at a time; a longer record alone */
-/* So much waiting holds up heartbeats longer than they may be. */
+#define SEAL_BYTES_MAX (1u << 20) /* limit per batch of sealing; a longer record goes alone */
+/* A backlog of this size would delay heartbeats too long. */
 #define URGENT_BEHIND_BYTES (512u << 10)
-#define LATE_BEHIND_BYTES   (64u << 10) /* what is late waits while more is queued */
+#define LATE_BEHIND_BYTES   (64u << 10) /* late frames wait while more than this is queued */
 
 void peer_link_want_flush(struct peer_link *link)
 {
@@ -14,8 +14,8 @@ void peer_link_want_flush(struct peer_link *link)
         list_push_back(&link->set->output, &link->output_link);
 }
 
-/* What is urgent goes before the records that are not on their way yet, a handshake's message
- * before all of them: they wait for it. */
+/* Inserts an urgent record before the ordinary unsealed ones. A handshake message goes before all
+ * unsealed records, since they wait for it. */
 static void enqueue_first(struct peer_link *link, struct peer_out *out)
 {
     struct peer_out **at = &link->head;
@@ -47,14 +47,14 @@ static bool has_room(const struct peer_link *link, const struct peer_out *out)
 {
     uint64_t queued = link->long_bytes, max = PEER_LINK_LONG_BYTES;
     if (!peer_out_long(out)) {
-        /* of a part that is on its way some bytes are gone */
+        /* long_bytes still counts the sent bytes of a partly sent record */
         queued = link->queued_bytes > queued ? link->queued_bytes - queued : 0;
         max = link->set->limits.output_bytes_max;
     }
     return queued == 0 || queued + peer_out_bytes(out) <= max;
 }
 
-/* The last part of the frame that begins here. */
+/* Returns the last part of the frame that begins at `out`. */
 static struct peer_out *last_part(struct peer_out *out)
 {
     while (out->kind == SEALED_PART)
@@ -72,7 +72,7 @@ static void enqueue_late(struct peer_link *link, struct peer_out *out)
     peer_link_want_flush(link);
 }
 
-/* The parts of a frame stay together: those of two frames would be taken for one. */
+/* Moves whole frames, since the receiver would merge interleaved parts of two frames. */
 static void take_late(struct peer_link *link)
 {
     while (link->late != NULL && link->queued_bytes < LATE_BEHIND_BYTES) {
@@ -130,7 +130,8 @@ void peer_link_move_packets(struct peer_link *from, struct peer_link *to)
     }
 }
 
-/* What may leave now: all of a queue that stands, but no record before the link does. */
+/* Seals the records that can be sent now, and fills link->iov. Until the link is up, only handshake
+ * messages are sent. */
 static int gather(struct peer_link *link)
 {
     int count = 0;

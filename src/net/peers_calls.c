@@ -1,23 +1,23 @@
-/* Links for member packets alone: a node dials an address to learn who is there, without TLS as it
- * can't know whether that one takes it. Its handshake names no node, which tells such a link from
- * one for data.
+/* Calls: links that carry only membership packets. A node dials an address to discover the node
+ * there. It uses no TLS, since it can't know whether that node supports it. The handshake names no
+ * target node, which distinguishes a call from a data link.
  *
- * The node there may be known by another address: `join` may have a second name of it, or that of a
- * load balancer. So such a link stands beside those for data, and replaces none of them. Whom an
- * address led to is not remembered: behind a load balancer the next call may find another node.
+ * The called node may be known under another address: `join` may name an alias or a load balancer.
+ * So a call never replaces a data link. The node found at an address is not cached, since behind a
+ * load balancer the next call may reach another one.
  *
- * The address may be a client port, which refers the caller to the peer port. A referral has no
- * proof, and needs none: it is followed once, with a new handshake, and to a host that may be
- * dialed anyway. */
+ * The address may be a client port, which refers the caller to the peer port. A referral needs no
+ * authentication: it is followed once, with a new handshake, and only to a host that may be dialed
+ * anyway. */
 #include <stdio.h>
 
 #include "base/status.h"
 #include "net/peers_private.h"
 
-#define UNUSED_US 10000000 /* it is closed when unused for so long */
-#define CALLS_MAX 64       /* dialed ones at a time */
+#define UNUSED_US 10000000 /* idle timeout of a call */
+#define CALLS_MAX 64       /* limit on concurrent outgoing calls */
 
-/* One that was dialed to this address, for whatever node; or a new one. */
+/* Returns any outgoing link to this address, or dials a new one. Returns NULL on failure. */
 struct peer_link *peers_call(struct peers *p, const struct peer_address *address)
 {
     unsigned count = 0;
@@ -90,7 +90,7 @@ bool peers_call_follow(struct peers *p, struct peer_link *link)
     if (!link->dialed || !handshake_for_anyone(&link->handshake) || link->referred || p->stopped ||
         peer_address_parse(slice_str(link->handshake.referred), &to) < 0)
         return false;
-    /* Another machine's loopback is not this one's. */
+    /* A wildcard or a remote machine's loopback address is unusable here: keep the dialed host. */
     if (peer_address_wildcard(&to) ||
         (peer_address_loopback(&to) && !peer_address_loopback(&link->address))) {
         char text[HANDSHAKE_ADDRESS_BYTES];

@@ -1,18 +1,18 @@
-/* A plain link gives way to one with TLS, and nothing that is sent meanwhile is lost, or overtaken
- * by anything but heartbeats and votes.
+/* Upgrades a plaintext link to TLS. No frame is lost, and only heartbeats and votes can overtake
+ * other frames.
  *
- *     dialer                                      who is dialed
- *     `next` is dialed, with TLS
- *                                                 it stands: `in`; the plain one, `in_before`,
- *                                                 is read on
- *     it stands: `out`, which is held; the
- *     plain one, `before`, sends what it has,
- *     and that nothing follows
- *                                                 reads that, and closes it
+ *     dialer                                      acceptor
+ *     dials `next` with TLS
+ *                                                 the new link becomes `in`; the plain one
+ *                                                 becomes `in_before`, and is still read
+ *     `next` becomes `out`, and is held; the
+ *     plain one becomes `before`, and sends
+ *     its queue, then EOF
+ *                                                 reads the EOF, and closes `in_before`
  *     `out` may send
  *
- * To the shards it is one link all the time: what they have asked is still to be answered. When the
- * plain link ends in any other way, they hear that the link broke. */
+ * The shards see one continuous link, so their pending requests stay valid. If the plain link ends
+ * in any other way, they are notified that the link broke. */
 #include <inttypes.h>
 
 #include "base/logger.h"
@@ -56,7 +56,7 @@ bool peers_renewed(struct peers *p, struct peer *peer, struct peer_link *link)
     if (link != peer->next)
         return false;
     peer->next = NULL;
-    if (!peers_is_plain(peer->out) || peer_link_ending(peer->out)) { /* it broke meanwhile */
+    if (!peers_is_plain(peer->out) || peer_link_ending(peer->out)) { /* the plain link broke */
         peers_drop_out(p, peer);
         peer->out = link;
         return false;
@@ -86,13 +86,13 @@ bool peers_renewal_ended(struct peers *p, struct peer *peer, const struct peer_l
 {
     if (link == peer->in_before) {
         peer->in_before = NULL;
-    } else if (link == peer->next) { /* the plain one goes on */
+    } else if (link == peer->next) { /* the plain link stays in use */
         peer->next = NULL;
         p->counters.dials_failed++;
         peers_retry_later(p, peer);
     } else if (link == peer->before) {
         peer->before = NULL;
-        if (peer->out != NULL && peer->out->held) { /* else it broke, and they know */
+        if (peer->out != NULL && peer->out->held) { /* else the shards know that it broke */
             if (end != PEER_LINK_CLOSED || !link->told_end) {
                 peers_node_link(p, peer, false);
                 peers_node_link(p, peer, true);
@@ -117,7 +117,7 @@ void peers_renewal_drop(struct peer *peer)
     }
 }
 
-/* --- where it does not come about --- */
+/* --- links that don't get TLS --- */
 
 bool peers_has_plain(const struct peer *peer)
 {
@@ -125,7 +125,7 @@ bool peers_has_plain(const struct peer *peer)
            peers_is_plain(peer->in_before);
 }
 
-/* Who dials knows whom. A node that is dialed again and again is told of once. */
+/* Logs TLS failures. Only the dialer knows the peer, and logs once for repeated failures. */
 void peers_tls_told(struct tls_port *port, const struct loop_socket *socket, enum tls_event event,
                     const char *why)
 {
@@ -134,7 +134,7 @@ void peers_tls_told(struct tls_port *port, const struct loop_socket *socket, enu
     struct peer *peer = link->dialed ? link->owner : NULL;
     char address[PEER_ADDRESS_TEXT_BYTES], name[CLUSTER_NAME_BYTES_MAX + 1];
     if (event == TLS_OPENED || event == TLS_CLOSED || event == TLS_ASIDE ||
-        strcmp(why, TLS_PORT_GONE) == 0 || /* nobody is there: no fault of a certificate */
+        strcmp(why, TLS_PORT_GONE) == 0 || /* a disconnect is not a certificate fault */
         (peer != NULL ? peer->fails != ENV_TLS_FINE : now_us(p) < p->logged_us + STRANGER_LOG_US))
         return;
     peer_address_format(&link->address, address);

@@ -11,10 +11,10 @@
 #include "base/status.h"
 #include "tls/tls.h"
 
-#define RECEIVE_BYTES    (64u << 10)  /* at a time, of all connections of a port */
-#define RECORD_MORE      256          /* bytes of a record beside its text, at most */
+#define RECEIVE_BYTES    (64u << 10)  /* receive buffer, shared by a port's connections */
+#define RECORD_MORE      256          /* largest overhead of a TLS record */
 #define SEND_BYTES       (64u << 10)  /* encrypted ahead of the socket */
-#define OUTPUT_BYTES_MAX (256u << 10) /* who asks for answers of TLS, and takes none, is closed */
+#define OUTPUT_BYTES_MAX (256u << 10) /* close a peer that leaves this much TLS output unread */
 #define SHAKE_BYTES      4096
 #define SHAKES_MAX       1000
 
@@ -23,20 +23,20 @@ enum stage { STAGE_FIRST, STAGE_SHAKE, STAGE_OPEN, STAGE_FAILED };
 struct tls_socket {
     struct loop_layer layer;
     struct tls_port *port;
-    struct loop_socket *socket; /* NULL: closed, while `work` runs */
+    struct loop_socket *socket; /* NULL: the socket closed while `work` was running */
     struct tls_context *context;
     const char *refusal;
     bool selects_h2;
     enum stage stage;
-    struct tls *tls; /* of `work` while that runs */
-    size_t carried;  /* bytes of the owner that are in the output of `tls` */
+    struct tls *tls; /* owned by `work` while it runs */
+    size_t carried;  /* plaintext bytes that are encrypted but not fully sent */
     int error;       /* errno of STAGE_FAILED */
     struct list_node link;
     struct list_node open_link;
     uint64_t since_us;
     struct work work;
     bool at_work;
-    int shaken; /* what it came to */
+    int shaken; /* result of tls_handshake() in `work` */
 };
 
 static struct tls_socket *of_layer(struct loop_layer *layer)
@@ -54,7 +54,7 @@ static void count_out(struct tls_socket *s)
     s->port->shake_count--;
 }
 
-/* Its owner hears of it at the next receive. */
+/* The socket's owner gets the error from its next receive. */
 static int fail(struct tls_socket *s, int error, enum tls_event event, const char *why)
 {
     count_out(s);
@@ -70,7 +70,8 @@ static void end_late(struct tls_socket *s, const char *why)
     loop_layer_ready(s->port->loop, s->socket);
 }
 
-/* It waits for the other side. Those that are at work are served soon. */
+/* Tracks a handshake that waits for its peer. Handshakes on a worker finish soon, and don't
+ * count. */
 static void count_in(struct tls_socket *s)
 {
     struct tls_port *port = s->port;
@@ -130,14 +131,14 @@ static ssize_t send_output(struct tls_socket *s)
     }
 }
 
-/* What TLS has to say itself. */
+/* Sends TLS's own messages, such as handshakes and alerts. */
 static void send_own(struct tls_socket *s)
 {
     if (tls_output(s->tls).len > 0 && s->carried == 0 && send_output(s) == -EAGAIN)
         s->socket->writable = false;
 }
 
-/* Encrypts the owner's bytes, unless there are some under way. */
+/* Encrypts the owner's bytes, unless earlier ones are still being sent. */
 static ssize_t carry(struct tls_socket *s, const struct iovec *iov, int count)
 {
     if (s->carried > 0 || count == 0)
@@ -178,7 +179,7 @@ static ssize_t layer_send(struct loop_layer *layer, const struct iovec *iov, int
     struct tls_socket *s = of_layer(layer);
     if (s->stage == STAGE_FAILED)
         return -s->error;
-    if (s->stage == STAGE_SHAKE && !s->at_work) /* with which it begins, once it is connected */
+    if (s->stage == STAGE_SHAKE && !s->at_work) /* sends the ClientHello once connected */
         send_output(s);
     if (s->stage != STAGE_OPEN)
         return -EAGAIN;
@@ -192,7 +193,7 @@ static void layer_end(struct loop_layer *layer)
 {
     struct tls_socket *s = of_layer(layer);
     if (s->stage != STAGE_OPEN || s->carried > 0)
-        return; /* who misses a part has to notice */
+        return; /* no close_notify, so that the peer notices the truncation */
     tls_end(s->tls);
     send_own(s);
 }
@@ -205,10 +206,10 @@ static void work_run(struct work *work)
     s->shaken = tls_handshake(s->tls);
 }
 
-/* 0: it is done; -EAGAIN: it needs more. */
+/* Handles a handshake step's result. Returns 0 when done, -EAGAIN if more input is needed. */
 static int shaken(struct tls_socket *s)
 {
-    if (s->stage == STAGE_FAILED) /* it was too late meanwhile */
+    if (s->stage == STAGE_FAILED) /* timed out meanwhile */
         return -s->error;
     send_own(s);
     if (s->shaken == ST_AGAIN) {
@@ -227,7 +228,7 @@ static int shaken(struct tls_socket *s)
     s->port->unchecked |= s->context != s->port->checked;
     s->layer.ringed = true;
     s->port->told(s->port, s->socket, TLS_OPENED, "");
-    if (s->socket->sending) /* it has waited for this */
+    if (s->socket->sending) /* a send waited for the handshake */
         loop_layer_ready(s->port->loop, s->socket);
     return 0;
 }
@@ -280,7 +281,7 @@ static ssize_t refuse_plain(struct tls_socket *s)
     return fail(s, EPROTO, TLS_PLAIN, "");
 }
 
-/* A connection that turns out to be plain needs nothing of this any more. */
+/* Removes the TLS layer from a connection that turns out to be plaintext. */
 static void step_aside(struct tls_socket *s)
 {
     struct loop_socket *socket = s->socket;
@@ -289,11 +290,12 @@ static void step_aside(struct tls_socket *s)
     count_out(s);
     socket->layer = NULL;
     layer_drop(s);
-    if (socket->sending) /* it has waited for this */
+    if (socket->sending) /* a send waited for this decision */
         loop_layer_ready(loop, socket);
 }
 
-/* Bytes of the owner if the connection is plain: then `s` is gone. */
+/* Detects TLS by the first byte. For an accepted plaintext connection, frees `s` and returns the
+ * number of bytes received. */
 static ssize_t receive_first(struct tls_socket *s, void *data, size_t len)
 {
     ssize_t n = receive(s, data, len);
@@ -312,12 +314,12 @@ static ssize_t receive_first(struct tls_socket *s, void *data, size_t len)
     s->tls = tls_create_server(s->context);
     if (s->selects_h2)
         tls_select_h2(s->tls);
-    if (s->refusal == NULL) /* else its time began when it was accepted */
+    if (s->refusal == NULL) /* otherwise the timeout has run since the accept */
         s->since_us = loop_now(s->port->loop).mono_us;
     return shake(s, slice_make(data, (size_t)n));
 }
 
-/* 0: the handshake is done. */
+/* Returns 0 once the handshake is done. */
 static ssize_t receive_shake(struct tls_socket *s)
 {
     while (!s->at_work) {
@@ -334,8 +336,8 @@ static ssize_t receive_shake(struct tls_socket *s)
     return -EAGAIN;
 }
 
-/* Text that is there, and no more than one receive can bring. What stays in `tls` or `kept` is
- * there only if all of `len` was filled: else nobody would ask for it again. */
+/* Reads the available plaintext, up to `len`. Data may stay buffered in `tls` only if `len` was
+ * filled, since otherwise the loop would not call again. */
 static ssize_t receive_open(struct tls_socket *s, uint8_t *data, size_t len)
 {
     struct loop_socket *socket = s->socket;
@@ -347,7 +349,7 @@ static ssize_t receive_open(struct tls_socket *s, uint8_t *data, size_t len)
             have += n;
             continue;
         }
-        if (st == ST_CLOSED) { /* behind text it is told by the next receive */
+        if (st == ST_CLOSED) { /* if there is data, the next receive reports the EOF */
             socket->ended = socket->readable = true;
             return (ssize_t)have;
         }
@@ -387,7 +389,7 @@ static ssize_t layer_receive(struct loop_layer *layer, void *data, size_t len)
     if (s->stage == STAGE_FAILED)
         return -s->error;
     n = receive_open(s, data, len);
-    tls_keep(s->tls); /* the port's buffer is for the next connection */
+    tls_keep(s->tls); /* the next connection reuses the port's buffer */
     send_own(s);
     return tls_output(s->tls).len > OUTPUT_BYTES_MAX ? -EPROTO : n;
 }
@@ -466,7 +468,7 @@ void tls_port_dial(struct tls_port *port, struct loop_socket *socket, struct tls
     struct tls_socket *s = layer_make(port, socket, context);
     s->stage = STAGE_SHAKE;
     s->tls = tls_create_client(context, NULL);
-    tls_handshake(s->tls); /* makes the first message */
+    tls_handshake(s->tls); /* produces the ClientHello */
     s->layer.output = true;
     count_in(s);
 }
