@@ -13,14 +13,14 @@
 #include "tls/tls_chain.h"
 #include "tls/tls_private.h"
 
-#define OUTPUT_KEEP_BYTES 4096        /* an idle connection holds no more */
+#define OUTPUT_KEEP_BYTES 4096        /* largest output buffer that an idle connection keeps */
 #define AHEAD_BYTES       (64u << 10) /* encrypted ahead of a socket */
 
 struct tls {
     SSL *ssl;
     struct tls_context *context;
-    struct slice in;    /* fed, and not used up */
-    struct buffer kept; /* where `in` is, if it was copied */
+    struct slice in;    /* input that is not consumed yet */
+    struct buffer kept; /* backs `in` after tls_keep() */
     bool in_ended;
     struct buffer out;
     size_t out_sent;
@@ -28,13 +28,13 @@ struct tls {
     bool refused;
 };
 
-/* --- what OpenSSL takes for the network --- */
+/* --- the BIO that replaces the socket --- */
 
 static int bio_write(BIO *bio, const char *data, int len)
 {
     struct tls *t = BIO_get_data(bio);
     buffer_append(&t->out, data, (size_t)len);
-    return len; /* never refused: so no SSL_write() is ever repeated */
+    return len; /* always succeeds, so SSL_write() never needs a retry */
 }
 
 static int bio_read(BIO *bio, char *to, int len)
@@ -71,7 +71,7 @@ static void bio_method_make(void)
     BIO_meth_set_ctrl(bio_method, bio_ctrl);
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 static struct tls *create(struct tls_context *context)
 {
@@ -128,7 +128,7 @@ void tls_free(struct tls *t)
     free(t);
 }
 
-/* --- in --- */
+/* --- input --- */
 
 void tls_feed(struct tls *t, struct slice bytes)
 {
@@ -149,7 +149,7 @@ void tls_feed_end(struct tls *t)
     t->in_ended = true;
 }
 
-/* Alerts about certificates (RFC 8446, section 6), as OpenSSL reports those of the other side. */
+/* Whether the error is a certificate alert from the peer (RFC 8446, section 6). */
 static bool is_refusal(unsigned long error)
 {
     int alert =
@@ -158,16 +158,16 @@ static bool is_refusal(unsigned long error)
            alert == SSL_AD_UNKNOWN_CA || alert == TLS13_AD_CERTIFICATE_REQUIRED;
 }
 
-/* Before each call whose result goes to SSL_get_error(), which takes any error in this thread's
- * queue for one of that call. Other users of OpenSSL, such as libcurl, may leave some. Looking is
- * cheaper than clearing. */
+/* Needed before each call whose result goes to SSL_get_error(), which blames that call for any
+ * error in the thread's queue. Other OpenSSL users, such as libcurl, may leave errors there.
+ * Peeking is cheaper than clearing. */
 static void forget_errors(void)
 {
     if (ERR_peek_error() != 0)
         ERR_clear_error();
 }
 
-/* Of a call that did not do all: nothing failed, or the connection is of no use from now on. */
+/* Maps an unsuccessful OpenSSL call to a status. Any status except ST_AGAIN is final. */
 static int outcome(struct tls *t, int result)
 {
     int error = SSL_get_error(t->ssl, result);
@@ -195,7 +195,8 @@ int tls_handshake(struct tls *t)
     return result == 1 ? 0 : outcome(t, result);
 }
 
-/* Asked for each request, behind its text: OpenSSL would make a buffer to find that out. */
+/* Fast path for the read after each request: OpenSSL would allocate a buffer only to find no
+ * input. */
 static bool all_is_read(const struct tls *t)
 {
     return t->in.len == 0 && t->kept.data == NULL && !t->in_ended && SSL_is_init_finished(t->ssl) &&
@@ -211,9 +212,9 @@ int tls_read(struct tls *t, void *to, size_t bytes, size_t *ret_bytes)
     return result == 1 ? 0 : outcome(t, result);
 }
 
-/* --- out --- */
+/* --- output --- */
 
-/* One record of several short pieces. *at and *offset: where it goes on. */
+/* Copies pieces of `iov` into one record, and advances the position *at, *offset. */
 static size_t gather(uint8_t *to, const struct iovec *iov, int count, int *at, size_t *offset)
 {
     size_t len = 0;
@@ -254,7 +255,7 @@ ssize_t tls_write(struct tls *t, const struct iovec *iov, int count, size_t byte
 void tls_end(struct tls *t)
 {
     if (SSL_is_init_finished(t->ssl) && SSL_shutdown(t->ssl) < 0)
-        ERR_clear_error(); /* it was broken already */
+        ERR_clear_error(); /* the connection was already broken */
 }
 
 void tls_binding(const struct tls *t, uint8_t ret_binding[TLS_BINDING_BYTES])
@@ -264,7 +265,7 @@ void tls_binding(const struct tls *t, uint8_t ret_binding[TLS_BINDING_BYTES])
                                      sizeof(label) - 1, (const uint8_t *)"", 0, 1) == 1);
 }
 
-/* Names may have zeros inside, which would end the text: so lengths are compared. */
+/* Compares lengths to reject a name with an embedded NUL. */
 static bool common_name(const X509 *cert, char ret_name[TLS_NAME_BYTES])
 {
     const X509_NAME *subject = X509_get_subject_name(cert);

@@ -11,7 +11,7 @@ static int64_t expiry_s(const X509 *cert)
     return ASN1_TIME_to_tm(X509_get0_notAfter(cert), &at) == 1 ? (int64_t)timegm(&at) : 0;
 }
 
-/* The issuer of `cert` that expires last; NULL: it is not among them. */
+/* Returns the issuer of `cert` that expires last, or NULL if `certs` has none. */
 static X509 *issuer_among(const STACK_OF(X509) * certs, X509 *cert)
 {
     X509 *best = NULL;
@@ -31,7 +31,7 @@ int64_t tls_chain_expires_s(const STACK_OF(X509) * chain, const STACK_OF(X509) *
     int64_t first_s = INT64_MAX;
     for (int i = 0; i < sk_X509_num(chain); i++) {
         X509 *cert = sk_X509_value(chain, i);
-        /* CAs may have signed one another in a circle. */
+        /* The depth is limited, since cross-signed CAs can form a cycle. */
         for (unsigned depth = 0; cert != NULL && depth <= TLS_CHAIN_MAX; depth++) {
             first_s = expiry_s(cert) < first_s ? expiry_s(cert) : first_s;
             cert = X509_self_signed(cert, 0) == 1 ? NULL : issuer_among(cas, cert);

@@ -13,9 +13,8 @@
 
 #define TLS_CHAIN_MAX 10 /* certificates between a node's own and the CA */
 
-/* The earliest expiry, in seconds since 1970, of `chain` (the node's own certificate first) and of
- * those among `cas` that it leads to. Of a CA that was renewed with the same key, the later one
- * counts. */
+/* Returns the earliest expiry, in Unix time, in `chain` (the node's certificate first) and its
+ * issuers among `cas`. For a CA that was renewed with the same key, the later expiry counts. */
 int64_t tls_chain_expires_s(const STACK_OF(X509) * chain, const STACK_OF(X509) * cas);
 
 /* Once for each list, before several threads use it. */

@@ -26,14 +26,14 @@ enum { CERT, KEY, CA, FILES };
 struct tls_context {
     SSL_CTX *ssl;
     struct buffer files[FILES];
-    STACK_OF(X509) * chain; /* its own certificate first */
+    STACK_OF(X509) * chain; /* the leaf certificate first */
     STACK_OF(X509) * cas;
-    STACK_OF(X509_CRL) * lists; /* of revoked certificates */
+    STACK_OF(X509_CRL) * lists; /* revocation lists */
     int64_t expires_s;
     atomic_uint references;
 };
 
-/* What people call the files, and where to read on. */
+/* The setting or flag that names each file, for error messages. */
 static const char *const names[TLS_ROLES][FILES] = {
     [TLS_FOR_CLIENTS] = {"tls-cert-file", "tls-key-file", "tls-ca-cert-file"},
     [TLS_FOR_NODES] = {"tls-cert-file", "tls-key-file", "peer-tls-ca-cert-file"},
@@ -63,7 +63,7 @@ static int read_all(int fd, struct buffer *out)
     return -EFBIG;
 }
 
-/* A pipe would be waited for. */
+/* Reads only regular files, since a pipe could block. */
 static int file_read(const char *name, const char *path, struct buffer *out,
                      char error[TLS_ERROR_BYTES])
 {
@@ -83,17 +83,17 @@ static int file_read(const char *name, const char *path, struct buffer *out,
 
 static int no_password(char *to, int size, int writing, void *ctx)
 {
-    *(bool *)ctx = true; /* it is asked for */
+    *(bool *)ctx = true; /* records that the key needs a password */
     return -1;
 }
 
-/* The next certificate; NULL: there is none, or it can't be read. */
+/* Returns NULL at the end, or if the certificate is malformed. */
 static X509 *next_cert(BIO *text)
 {
     return PEM_read_bio_X509(text, NULL, NULL, NULL);
 }
 
-/* The certificates ended where there is no further one, and not at one that is damaged. */
+/* Whether PEM parsing stopped at the end of the input, and not at a damaged entry. */
 static bool ended_well(void)
 {
     unsigned long last = ERR_peek_last_error();
@@ -193,14 +193,14 @@ static int use_lists(struct tls_context *c, const char *name, const char *path,
     return ST_INVALID;
 }
 
-/* OpenSSL looks where the distribution that built it keeps the CAs. A program that has it linked
- * statically also runs on others. */
+/* OpenSSL knows only the CA path of the distribution that built it, but a static binary also runs
+ * on other distributions. */
 static void use_system_cas(struct tls_context *c)
 {
     static const char *const bundles[] = {
         "/etc/ssl/certs/ca-certificates.crt",                /* Debian, Arch */
         "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* Fedora, RHEL */
-        "/etc/pki/tls/certs/ca-bundle.crt",                  /* older ones, Amazon Linux */
+        "/etc/pki/tls/certs/ca-bundle.crt",                  /* older RHEL, Amazon Linux */
         "/etc/ssl/ca-bundle.pem",                            /* SUSE */
         "/etc/ssl/cert.pem",                                 /* Alpine */
     };
@@ -214,8 +214,8 @@ static void use_system_cas(struct tls_context *c)
 
 /* --- the context --- */
 
-/* Tickets of TLS 1.2 would let who steals their key read what was said before. Called when the
- * version is settled. */
+/* Disables TLS 1.2 tickets: a stolen ticket key would decrypt past traffic. Called once the version
+ * is negotiated. */
 static int on_cert(SSL *ssl, void *ctx)
 {
     if (SSL_version(ssl) < TLS1_3_VERSION)
@@ -223,7 +223,7 @@ static int on_cert(SSL *ssl, void *ctx)
     return 1;
 }
 
-/* A connection's app data is the protocol that it selects, as ALPN writes it; NULL: none. */
+/* A connection's app data is the protocol to select, in ALPN wire format, or NULL. */
 static int on_alpn(SSL *ssl, const uint8_t **ret_name, uint8_t *ret_len, const uint8_t *offered,
                    unsigned offered_len, void *ctx)
 {
@@ -274,7 +274,7 @@ static SSL_CTX *ssl_make(const struct tls_options *o)
     SSL_CTX_set_verify(ssl, verify, o->accept_expired ? on_verify_expired : NULL);
     /* A trusted CA need not be a root. */
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ssl), X509_V_FLAG_PARTIAL_CHAIN);
-    if (o->role == TLS_FOR_NODES) /* certificates for servers are used to call others, too */
+    if (o->role == TLS_FOR_NODES) /* nodes also use their server certificates as clients */
         SSL_CTX_set_purpose(ssl, X509_PURPOSE_ANY);
     if (o->ask != TLS_ASK_NO || o->role == TLS_FOR_NODES) {
         SSL_CTX_set_options(ssl, SSL_OP_NO_TICKET);
@@ -347,7 +347,7 @@ void tls_context_unref(struct tls_context *c)
     sk_X509_CRL_pop_free(c->lists, X509_CRL_free);
     for (unsigned i = 0; i < FILES; i++) {
         if (c->files[i].data != NULL)
-            explicit_bzero(c->files[i].data, c->files[i].cap); /* keys */
+            explicit_bzero(c->files[i].data, c->files[i].cap); /* may hold a private key */
         buffer_free(&c->files[i]);
     }
     free(c);

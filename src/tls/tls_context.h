@@ -1,12 +1,12 @@
-/* What one side of TLS connections shows and whom it trusts: a certificate with its key, and the
- * certificates of authorities (CAs), as they stood in their files at one moment. Each certificate
- * in the CAs' file is trusted, root or not. Revocation lists in it are obeyed (tls/tls_chain.h).
+/* The identity and trust of one TLS endpoint: a snapshot of its certificate, key and CA files.
+ * Every certificate in the CA file is trusted, root or not. Revocation lists in it apply
+ * (tls/tls_chain.h).
  *
- * A context is immutable, so a renewed certificate is a new context, and connections go on with the
- * one that they began with. References are counted: any thread may hold one.
+ * A context is immutable. A renewed certificate makes a new context, and open connections keep the
+ * old one. Contexts are reference-counted, and any thread may hold one.
  *
- * Tickets, by which a client comes back without a full handshake, are given in TLS 1.3 only, and
- * never by who asks for certificates: a session that is resumed skips their check. */
+ * Session tickets are issued only in TLS 1.3, and never if client certificates are requested: a
+ * resumed session would skip their verification. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,32 +18,31 @@
 struct tls_context;
 
 enum tls_role {
-    TLS_FOR_CLIENTS, /* the side of a server that clients call */
+    TLS_FOR_CLIENTS, /* the server side of client connections */
     TLS_FOR_NODES,   /* both sides of a link between nodes */
-    TLS_AS_CLIENT,   /* the side that calls a server */
+    TLS_AS_CLIENT,   /* the client side */
     TLS_ROLES,
 };
 
-/* Whether the other side has to show a certificate that one of the CAs has signed. */
+/* Whether the peer must present a certificate signed by one of the CAs. */
 enum tls_ask { TLS_ASK_NO, TLS_ASK_OPTIONAL, TLS_ASK_YES };
 
 struct tls_options {
     enum tls_role role;
-    const char *cert_file; /* PEM, followed by those that lead to the CA; "": none, as a client */
-    const char *key_file;  /* "": it is in cert_file, too */
-    const char *ca_file;   /* PEM; "": none, and as a client those of the system */
+    const char *cert_file; /* PEM: the leaf, then intermediates; a client may give "" for none */
+    const char *key_file;  /* "": the key is in cert_file */
+    const char *ca_file;   /* PEM; "": none, or the system's CAs for a client */
     enum tls_ask ask;
-    bool accept_expired; /* a certificate of the other side that was good once */
+    bool accept_expired; /* accept a peer certificate whose only fault is its expiry */
 };
 
-/* Reads the files. `error` says which one is of no use, and why. */
+/* Reads the files. On failure, `error` names the file and the reason. */
 int tls_context_load(const struct tls_options *options, struct tls_context **ret_context,
                      char error[TLS_ERROR_BYTES]);
 struct tls_context *tls_context_ref(struct tls_context *context);
 void tls_context_unref(struct tls_context *context); /* NULL is fine */
 
-/* Whether both have read the same bytes. */
+/* Whether both were loaded from identical file contents. */
 bool tls_context_same(const struct tls_context *a, const struct tls_context *b);
-/* When the first certificate of its chain expires, CAs included, in seconds since 1970; 0: it has
- * none. */
+/* Returns the earliest expiry in the chain, CAs included, in Unix time; 0 without a certificate. */
 int64_t tls_context_expires_s(const struct tls_context *context);

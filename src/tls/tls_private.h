@@ -7,5 +7,5 @@
 
 SSL_CTX *tls_context_ssl(const struct tls_context *context);
 const STACK_OF(X509_CRL) * tls_context_lists(const struct tls_context *context);
-/* The reason of the last failure of OpenSSL, NULL if there was none; forgets all of them. */
+/* Returns the reason for OpenSSL's last error, or NULL. Clears the error queue. */
 const char *tls_reason(void);
