@@ -11,7 +11,7 @@
 #include "route/backup_rows.h"
 #include "store/engine_image.h"
 
-#define LOOKED_BYTES_MAX (16u << 20) /* of rows that are read for one page */
+#define LOOKED_BYTES_MAX (16u << 20) /* row bytes scanned for one page */
 
 #define GONE_TEXT                                                                                  \
     "ERR this node has no such image: the backup was ended or not read for long, or the node has " \
@@ -25,51 +25,51 @@ struct image {
     struct backup *of;
     uint16_t place;
     uint32_t generation;
-    uint64_t lsn; /* the log's end when it was made: pages are given out once that is synced */
+    uint64_t lsn; /* the log's end at creation; pages are sent only once it is synced */
     struct engine_image *image;
-    struct read *reader;      /* NULL: nobody */
-    bool reading;             /* a page is on its way */
-    uint64_t next;            /* the number of the page that the walk is at */
-    uint64_t pages;           /* that there were; 0: the last one has not come yet */
-    struct backup_rows *rows; /* what the walk makes of records; the engine's image has it */
-    bool given;               /* it is in of->given */
+    struct read *reader;      /* NULL if no client is reading */
+    bool reading;             /* the engine is reading a page */
+    uint64_t next;            /* the page number that the scan has reached */
+    uint64_t pages;           /* total count; 0 until the last page is read */
+    struct backup_rows *rows; /* encodes the records; owned by the engine's image */
+    bool given;               /* already listed in of->given */
 };
 
 /* An image that was read to its end: another backup may ask for what has changed since. */
 struct given {
     struct given *next;
     uint64_t sequence;   /* engine_image_sequence() */
-    uint32_t generation; /* of the partition: until its rows are replaced */
+    uint32_t generation; /* the partition's; changes when its rows are replaced */
     uint16_t place;
 };
 
-struct backup { /* on one shard */
+struct backup { /* one shard's part of a backup */
     struct backup *next;
     struct front *front;
     uint64_t id, used_us, made_ms;
-    bool claimed;   /* somebody has read of it */
-    bool over;      /* there are no images any more, only what was given */
-    bool ousted;    /* it is over as the disk was short */
-    bool changes;   /* somebody has asked what of it has changed since another one */
+    bool claimed;   /* a client has started to read it */
+    bool over;      /* the images are freed; only `given` remains */
+    bool ousted;    /* ended because disk space was low */
+    bool changes;   /* a client has asked for the changes since another backup */
     uint64_t since; /* the least engine_image_sequence() of its images */
     struct given *given;
     struct list_head images;
 };
 
-/* A page on its way: to the image's shard, and back to the client's. */
+/* A page request. It travels to the image's shard, and back to the client's shard. */
 struct read {
     struct env_task task;
     struct call *call; /* NULL: the client went away */
     struct front *home, *at;
-    uint64_t id, page, since; /* since: another backup; 0: none */
-    uint64_t lsn;             /* of the image */
+    uint64_t id, page, since; /* since: the id of the base backup, or 0 */
+    uint64_t lsn;             /* copy of image.lsn */
     uint16_t place;
     enum backup_part part;
     const char *error;
     struct buffer rows;
     bool last;
-    bool unknown;       /* what has changed since then */
-    bool begins, ended; /* inside backup_read(); and already over there */
+    bool unknown;       /* the changes since the base backup are not known */
+    bool begins, ended; /* backup_read() is still running; the read finished inside it */
 };
 
 uint64_t backup_now_ms(const struct front *f)
@@ -78,7 +78,7 @@ uint64_t backup_now_ms(const struct front *f)
     if (gs == NULL || !cluster_view_clustered(f->shard->view))
         return front_wall_ms(f);
     uint64_t now_ms = groups_heard_ms(gs);
-    /* A node that shares no group with another one never hears a clock, except by gossip. */
+    /* A node that shares no group with another node learns other clocks only by gossip. */
     return now_ms == 0 && f->shard->view->clock_ok ? groups_now_ms(gs) : now_ms;
 }
 
@@ -106,8 +106,8 @@ static struct image *find_image(struct front *f, uint64_t id, uint16_t place)
     return NULL;
 }
 
-/* Names of changed keys are wanted as long as somebody may ask for them: behind the first image
- * that there is, not for those rows that are flushed to make it. */
+/* Makes the engine track changed keys while a later backup may ask for them. Tracking starts after
+ * the oldest image, so it excludes the rows flushed to make that image. */
 static void note_changed(struct front *f)
 {
     uint64_t since = UINT64_MAX;
@@ -133,7 +133,7 @@ static struct backup *create(struct front *f, uint64_t id, uint64_t now_ms)
     return b;
 }
 
-/* One that was not read for longest makes room: whoever wanted it may be long gone. */
+/* At the limit, ends the least recently read backup: its client may be long gone. */
 static void make_room(struct front *f)
 {
     const struct backup *oldest = NULL;
@@ -156,8 +156,8 @@ const char *backup_image_error(int st)
                                 "to take";
 }
 
-/* Who asked for changes will again, and needs them flushed, on all shards: one after the other
- * would take longer. */
+/* Whether a client has recently asked for changes. It will probably ask again, which needs a flush.
+ * All shards then flush at once, which is faster than one after another. */
 static bool changes_wanted(const struct front *f)
 {
     const struct backup *b = f->backups;
@@ -186,7 +186,7 @@ int backup_image(struct front *f, uint64_t id, uint16_t place)
         b = create(f, id, now_ms);
     }
     if (find_image(f, id, place) != NULL)
-        return 0; /* asked again */
+        return 0; /* a repeated request */
     struct image *x = mem_zalloc(sizeof(*x));
     x->of = b;
     x->place = place;
@@ -227,7 +227,8 @@ static void forget(struct backup *b)
     free(b);
 }
 
-/* Its images are gone; what was given stays for a while, of the latest ones. */
+/* Keeps the `given` list of a backup whose images are freed, for the latest BACKUP_GIVEN_MAX
+ * backups. */
 static void keep_given(struct backup *b)
 {
     struct front *f = b->front;
@@ -254,8 +255,8 @@ static const char *gone_text(const struct backup *b)
     return b != NULL && b->ousted ? SHORT_TEXT : GONE_TEXT;
 }
 
-/* It is in no list. `last`: the shard ends, and so do all others: nobody is told. A client that is
- * still there has the address of its read. */
+/* The backup must be unlinked. `last`: all shards are shutting down, so readers get no reply. A
+ * read is not freed while its client still points to it. */
 static void destroy(struct backup *b, bool last)
 {
     struct front *f = b->front;
@@ -299,7 +300,7 @@ static void log_ended(const struct front *f, const char *reason)
     log_event(LOG_WARNING, "backup_ended", "shard=%u reason=%s", f->shard->id, reason);
 }
 
-/* Images keep what a compaction would give back. */
+/* Ends all backups, because images pin disk space that compaction would free. */
 static void oust_all(struct front *f)
 {
     for (struct backup **at = &f->backups; *at != NULL;) {
@@ -331,14 +332,14 @@ void backup_turn_end(struct front *f)
         if (!b->over)
             log_ended(f, "not_read");
         destroy(b, false);
-        at = &f->backups; /* others may have gone with it */
+        at = &f->backups; /* destroy() may have removed other entries */
     }
 }
 
 /* --- pages --- */
 
-/* ST_NOTFOUND: what has changed since the reader's other backup is not known. ST_AGAIN: moved()
- * will come first. */
+/* Starts a scan of the changes since the reader's base backup. Returns ST_NOTFOUND if they are not
+ * known, or ST_AGAIN to wait for moved(). */
 static int begin_changed(struct image *x)
 {
     const struct read *r = x->reader;
@@ -386,7 +387,7 @@ static void end_page(struct image *x)
     x->reading = false;
     r->lsn = x->lsn;
     r->last = engine_image_page(x->image)->last;
-    x->next = r->last ? 0 : r->page + 1; /* 0: from the begin only */
+    x->next = r->last ? 0 : r->page + 1; /* 0: the next read must start over */
     x->pages = r->last ? r->page + 1 : 0;
     engine_image_take_rows(x->image, &r->rows);
     if (r->last && r->part == BACKUP_PART_ROWS && !x->given) {
@@ -401,7 +402,7 @@ static void end_page(struct image *x)
     read_back(r, NULL);
 }
 
-/* The image stands, or a page has come, or neither will be. */
+/* Continues the read when the image is ready, a page has been read, or either has failed. */
 static void go_on(struct image *x)
 {
     const struct engine *e = x->of->front->shard->engine;
@@ -409,7 +410,7 @@ static void go_on(struct image *x)
     int st = engine_image_status(x->image);
     if (r == NULL || st == ST_AGAIN)
         return;
-    /* Rows that a snapshot of the partition took the place of leave the disk. */
+    /* Installing a snapshot of the partition deletes its old rows from disk. */
     if (st == 0 && engine_partition((struct engine *)e, x->place)->generation != x->generation)
         st = ST_CLOSED;
     if (st == 0) {
@@ -430,7 +431,7 @@ static void moved(void *ctx)
     go_on(ctx);
 }
 
-/* --- there and back --- */
+/* --- passing reads between shards --- */
 
 static void read_free(struct read *r)
 {
@@ -438,7 +439,7 @@ static void read_free(struct read *r)
     free(r);
 }
 
-/* The reply; the client is there. */
+/* Writes the reply. The client must still be connected. */
 static void read_end(struct read *r)
 {
     struct call *c = r->call;
@@ -447,7 +448,7 @@ static void read_end(struct read *r)
     } else if (r->unknown) {
         reply_null(c);
     } else {
-        /* Rows that were not flushed may stand in a part of the log that a power cut takes back. */
+        /* Unflushed rows may be in an unsynced part of the log, which a power cut would lose. */
         shard_await(c->shard, r->lsn);
         c->gate = c->shard->turn;
         reply_array(c, 2);
@@ -491,7 +492,7 @@ static void at_image(struct env_task *task, struct shard *on)
     } else if (x->reader != NULL) {
         read_back(r, "ERR another client reads this partition of the backup");
     } else if (r->part == backup_rows_part(x->rows) && x->pages != 0 && r->page >= x->pages) {
-        r->last = true; /* asked for ahead, before the last one had come: it is empty */
+        r->last = true; /* a pipelined request past the last page gets an empty page */
         read_back(r, NULL);
     } else if (r->page != 0 && (r->part != backup_rows_part(x->rows) || r->page != x->next)) {
         read_back(r, "ERR pages are read in their order, from 0 on");

@@ -14,7 +14,7 @@
 #include "route/route.h"
 #include "route/serve_backup.h"
 
-#define HEAD_BYTES (1 + 8) /* of an answer: outcome and node */
+#define HEAD_BYTES (1 + 8) /* an answer starts with outcome and node id */
 
 void backup_places_free(struct backup_places *p)
 {
@@ -22,9 +22,9 @@ void backup_places_free(struct backup_places *p)
     *p = (struct backup_places){0};
 }
 
-/* --- finding them --- */
+/* --- finding the participants --- */
 
-/* Of N owners: what the least W of the layer's keyspaces asks for. */
+/* How many of the N owners must take part: N-W+1, for the smallest W of the layer's keyspaces. */
 static unsigned needed_of(const struct cluster_state *state, unsigned layer, unsigned owners)
 {
     unsigned count, needed = 1;
@@ -150,7 +150,7 @@ static unsigned run_end(const struct backup_places *p, unsigned first)
     return end;
 }
 
-/* Of the items [first, end) of one place; -1: none. */
+/* Returns a failed item that the backup needs among one place's items [first, end), or -1. */
 static int find_needed_failure(const struct backup_places *p, const struct route *r, unsigned first,
                                unsigned end)
 {
@@ -189,10 +189,10 @@ int backup_places_answered(struct backup_places *p, const struct route *r)
 void backup_places_put_seen(struct buffer *out, const struct dots *seen)
 {
     struct dots told = {0};
-    struct dots part = *seen; /* borrows its actors */
+    struct dots part = *seen; /* a shallow copy that shares the actors */
     bool more = !dots_whole(seen);
     if (more && part.count == DOTS_ACTORS_MAX)
-        part.count--; /* room for the actor of BACKUP_DOT_MORE */
+        part.count--; /* leaves a slot for the actor of BACKUP_DOT_MORE */
     dots_copy(&told, &part);
     if (more)
         dots_add(&told, BACKUP_DOT_MORE);
@@ -207,13 +207,13 @@ static struct slice dots_of(const struct route *r, unsigned item)
                                    : slice_make(result.data + HEAD_BYTES, result.len - HEAD_BYTES);
 }
 
-/* Of the owners [first, end) one that has seen what all have; -1: none. They take turns by place.
- */
+/* Returns an owner in [first, end) that has seen the writes of all the others, or -1. The first
+ * candidate rotates with the place. */
 static int choose(const struct backup_places *p, const struct route *r, unsigned first,
                   unsigned end)
 {
     struct dots all = {0};
-    unsigned exact = 0; /* owners that tell all that they hold */
+    unsigned exact = 0; /* owners whose dots list all their writes */
     int chosen = -1;
     for (unsigned pass = 0; pass < 2; pass++)
         for (unsigned n = 0; n < end - first && chosen < 0; n++) {
@@ -225,7 +225,7 @@ static int choose(const struct backup_places *p, const struct route *r, unsigned
                 dots_merge(&all, &own);
                 exact += !dots_has(&own, BACKUP_DOT_MORE);
             } else {
-                /* What an owner can't tell is in its own image only. */
+                /* Writes that an owner's dots omit are sure to be only in its own image. */
                 bool enough = exact + dots_has(&own, BACKUP_DOT_MORE) >= p->items[first].needed;
                 dots_add(&own, BACKUP_DOT_MORE);
                 chosen = enough && dots_cover(&own, &all) ? (int)i : -1;

@@ -14,7 +14,7 @@ struct backup_rows {
     uint64_t made_ms;
     enum backup_part part;
     bool changed, trees;
-    struct buffer key; /* of a write: the transaction's name and the key */
+    struct buffer key; /* scratch for a write: the transaction's name, then the key */
 };
 
 struct backup_rows *backup_rows_create(uint64_t made_ms, bool trees)
@@ -77,7 +77,8 @@ static void put_write(void *ctx, const struct machine_row_write *w)
     backup_row_put(t->out, &row);
 }
 
-/* Rows of transactions: be16 partition | kind | name, and of locks, which say nothing more. */
+/* A transaction row's key is be16 partition | kind | name. Lock rows add no information, and are
+ * skipped. */
 static int put_txn(struct backup_rows *r, struct buffer *out, const struct record_op *op)
 {
     const size_t head = 3;
@@ -96,7 +97,7 @@ static int put_txn(struct backup_rows *r, struct buffer *out, const struct recor
     return 0;
 }
 
-/* The row with the live values of its record. A restore needs no versions. */
+/* Appends the row with only its live siblings. A restore needs no versions. */
 static int put_siblings(const struct backup_rows *r, struct buffer *out, struct backup_row row)
 {
     BUFFER_AUTO struct buffer live = {0}, values = {0};

@@ -17,9 +17,9 @@
 enum lane_state {
     LANE_RUNS,     /* in go() */
     LANE_RESTS,    /* scripts have had their share of the shard's time */
-    LANE_DRAINS,   /* the writes that were proposed before are being applied */
+    LANE_DRAINS,   /* waits until writes proposed earlier are applied */
     LANE_COMMITS,  /* the batch is proposed */
-    LANE_CONFIRMS, /* the batch only read, and there is no lease */
+    LANE_CONFIRMS, /* a read-only batch without a lease waits to confirm leadership */
 };
 
 static const struct sm_state LANE[] = {
@@ -35,13 +35,13 @@ static const struct sm_state LANE[] = {
  * lists are emptied from their front, and only go() frees a lane. */
 struct lane {
     struct front *front;
-    uint64_t name; /* in reach.lanes */
+    uint64_t name; /* its key in reach.lanes */
     uint16_t partition;
     struct sm sm;
     struct list_head queue;   /* ITEM_QUEUED: one item of each connection */
-    struct list_head running; /* ITEM_RUNS: those of the batch, in their order */
+    struct list_head running; /* ITEM_RUNS: the batch's items, in order */
     struct lane_batch batch;
-    bool broken;   /* the last batch was, and the next one has not run yet */
+    bool broken;   /* the last batch hit a conflict, and the next has not run yet */
     bool as_entry; /* the batch is one request, which the replicas run */
     bool first;    /* plain writes and LOCKs wait for the next batch */
     struct group_proposal proposal;
@@ -68,7 +68,8 @@ static struct reach_part *part_of(const struct lane *l)
     return &l->front->reach->parts[l->partition];
 }
 
-/* false: the lane does not run it. A number alone is no reason to switch a feature on. */
+/* Decodes the request. Returns false if the lane will not run it. A numbered request that does not
+ * need the lane stays outside while TYPES is off, so as not to switch that on. */
 static bool item_open(struct serve_item *i, struct lane_request *ret_request)
 {
     struct front *f = i->batch->front;
@@ -88,7 +89,7 @@ static struct serve_item *follower_of(const struct serve_item *i)
     return NULL;
 }
 
-/* NULL: there are no items, or this shard does not lead their group. */
+/* The items' group, or NULL if the list is empty or this shard does not lead it. */
 static struct group *led_group(const struct list_head *items)
 {
     const struct serve_item *first = item_of(list_first(items));
@@ -96,7 +97,7 @@ static struct group *led_group(const struct list_head *items)
     return g != NULL && group_leads(g) ? g : NULL;
 }
 
-/* --- going first --- */
+/* --- priority over plain writes and locks --- */
 
 static void first_begin(struct lane *l)
 {
@@ -129,7 +130,8 @@ bool lane_goes_first(const struct serve_item *i)
 
 /* --- requests that do not run now --- */
 
-/* A receipt names one entry, which a transaction does not have. */
+/* Serves the item outside the lane, as a plain command or a transaction. A receipt names a single
+ * log entry, so it can't use a transaction. */
 static void leave(struct lane *l, struct serve_item *i, struct group *g)
 {
     i->lane.enters = i->lane.needed;
@@ -170,7 +172,8 @@ static void await_types(struct lane *l, struct serve_item *i, bool etcd)
         serve_block(i, &nobody); /* the next tick checks again */
 }
 
-/* The item is the first unfinished one of its connection. */
+/* Parks, redirects or fails an item that could not run. The item must be its connection's first
+ * unfinished one. */
 static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
                       enum lane_outcome outcome)
 {
@@ -267,12 +270,13 @@ static void run_followers(struct lane *l, struct serve_item *i)
     }
 }
 
-/* false: the item has to be a batch by itself: see batch_as_entry(). */
+/* Runs the item and its connection's next requests. Returns false if the item needs a batch of its
+ * own: see batch_as_entry(). */
 static bool run_connection(struct lane *l, struct serve_item *i, struct group *g)
 {
     struct lane_request q;
     enum lane_outcome outcome;
-    CHECK(lane_request_open(l->front, i->request.command, &q)); /* lane_enter() has seen it */
+    CHECK(lane_request_open(l->front, i->request.command, &q)); /* checked by lane_enter() */
     if (!lane_may_run(i, &q))
         serve_busy(i);
     else if (awaits_text(i, &q))
@@ -286,7 +290,8 @@ static bool run_connection(struct lane *l, struct serve_item *i, struct group *g
     return true;
 }
 
-/* st: as of the proposal. A connection goes on when all its items in the list have ended. */
+/* Ends the items with the proposal's status `st`. A connection continues once all its items in the
+ * list have ended. */
 static void end_all(struct list_head *items, int st, const struct group_proposal *p)
 {
     for (struct serve_item *i; (i = item_of(list_pop_front(items))) != NULL;) {
@@ -370,8 +375,8 @@ static void batch_propose(struct lane *l, struct group *g, struct slice command)
         batch_end(l, st);
 }
 
-/* The batch saw all that this leader and earlier ones have answered, and no key of it was locked.
- * So its replies are right if no other leader existed when it ran. */
+/* Ends a read-only batch. It saw every acknowledged write, and none of its keys was locked. So its
+ * replies are correct if no other leader existed when it ran. */
 static void batch_confirm(struct lane *l, struct group *g)
 {
     l->read.done = on_confirmed;
@@ -383,7 +388,8 @@ static void batch_confirm(struct lane *l, struct group *g)
         batch_end(l, ST_AGAIN);
 }
 
-/* The item has just run in the empty batch. drained: no other write is under way. */
+/* Proposes the commands of an item that has just run in the empty batch. drained: no other write is
+ * in flight. */
 static void batch_as_entry(struct lane *l, struct serve_item *i, struct group *g, bool drained)
 {
     BUFFER_AUTO struct buffer entry = {0};
@@ -440,7 +446,7 @@ static void on_drained(struct group_proposal *p, int st, struct slice result)
     go(l, true);
 }
 
-/* Holds back new writes. Those in flight are applied when an entry behind them is. */
+/* Holds back new writes and proposes a tick. Once that is applied, so are all earlier writes. */
 static bool drain(struct lane *l, struct group *g)
 {
     l->proposal.done = on_drained;
@@ -485,7 +491,7 @@ static void go(struct lane *l, bool drained)
             end_all(&l->queue, ST_CLOSED, NULL);
         } else if (wait_us > 0) {
             sm_move(&l->sm, LANE_RESTS);
-            part_of(l)->lane_moved_us = front_now_us(l->front); /* other lanes do */
+            part_of(l)->lane_moved_us = front_now_us(l->front); /* other lanes make progress */
             env->ops->timer(env, &l->timer, front_now_us(l->front) + wait_us);
         } else if (l->broken && !drained && drain(l, g)) {
             return;
@@ -512,12 +518,12 @@ static struct lane *lane_create(struct front *f, uint16_t partition, uint64_t na
     return l;
 }
 
-/* --- the outside --- */
+/* --- public functions --- */
 
 void lane_mark(struct serve_batch *b)
 {
     if (front_now_us(b->front) >= b->due_us)
-        b->last_us = b->due_us;                   /* only what came in time may wait for longer */
+        b->last_us = b->due_us;                   /* a late batch gets no extra time */
     uint64_t marked[(UINT16_MAX + 1) / 64] = {0}; /* partitions, a bit each */
     for (struct serve_item *i = b->items; i < b->items + b->count; i++) {
         i->lane = (struct lane_item){.needed = lane_request_needed(i->request.command)};
@@ -579,8 +585,9 @@ void lane_enter(struct serve_item *i)
     }
     struct lane *busy = map64_get(f->reach->lanes, name);
     struct lane *l = busy != NULL ? busy : lane_create(f, i->request.partition, name);
-    /* Only after a sure release, and once: else first_end() would bring the item back at once, for
-     * ever. A gate that drains names no holder, so it always looks released. */
+    /* Take priority only if the lock is known to be released, and only once. Otherwise first_end()
+     * would bring the item back in an endless loop. A draining gate names no holder, so it always
+     * appears released. */
     if (busy != NULL && i->lane.met_lock && holder == ST_NOTFOUND && !i->lane.went_first &&
         sm_state(&l->sm) != LANE_RESTS) {
         i->lane.went_first = true;
@@ -603,8 +610,8 @@ bool lane_keeps(const struct serve_batch *b, uint64_t now_us)
     return i->lane.enters && now_us < b->last_us && (moves || i->state == ITEM_SHARES);
 }
 
-/* A former leader may not learn for long what became of the batch that is under way. That batch
- * may still be committed, so its requests have to wait. */
+/* A former leader may not learn the outcome of its batch in flight for a long time. That batch may
+ * still commit, so its requests have to wait. */
 void lane_tick(struct reach *r)
 {
     struct list_head moved;

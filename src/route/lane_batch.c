@@ -14,16 +14,16 @@
 #include "route/txn.h"
 #include "route/types_switch.h"
 
-#define ROW_BYTES 80 /* that a row takes in the command besides its key and value, at most */
+#define ROW_BYTES 80 /* a row's largest overhead in the command, beyond key and value */
 
-struct run { /* of one request */
+struct run { /* one run of one request */
     struct overlay_rows rows;
     struct lane_batch *batch;
     const struct lane_request *request;
     enum lane_outcome outcome;
     bool locks;     /* some keys of the partition are locked */
     bool remembers; /* the request is numbered, and its reply is to be kept */
-    unsigned added; /* to batch->stamps */
+    unsigned added; /* rows added to batch->stamps */
 };
 
 /* --- the group's rows --- */
@@ -33,7 +33,7 @@ static struct run *run_of(struct overlay_rows *rows)
     return container_of(rows, struct run, rows);
 }
 
-/* Only the first obstacle counts: from there on a script runs on rows that are made up. */
+/* Only the first obstacle counts: after it, a script no longer sees the real rows. */
 static void stop(struct run *run, enum lane_outcome outcome)
 {
     if (!run->rows.missed)
@@ -47,7 +47,7 @@ static void stop_cold(struct run *run, const struct key *key)
     cold_keys_add(&run->batch->cold, key);
 }
 
-/* 0, or ST_NOTFOUND: the row is absent, or the run is stopped. */
+/* Returns 0, or ST_NOTFOUND if the row is absent or unavailable. The latter stops the run. */
 static int row_look(struct run *run, const struct key *key, bool reads, struct record *ret_record)
 {
     struct lane_batch *b = run->batch;
@@ -183,7 +183,8 @@ static struct request_rows sessions_of(struct run *run)
                                  .partition = (uint16_t)group_id(run->batch->group)};
 }
 
-/* false: the run is stopped, or the request's result is appended. */
+/* Returns false if the request must not run: the run was stopped, or its result has been
+ * appended. */
 static bool number_is_fresh(struct run *run, const struct machine_request *q, struct buffer *result)
 {
     const struct request_rows rows = sessions_of(run);
@@ -239,7 +240,7 @@ static void run_script(struct run *run, const struct machine_item *item)
     run->rows.outer = NULL;
 }
 
-/* The reply is appended. */
+/* Runs one command and appends its reply to `result`. */
 static void run_command(struct run *run, const struct machine_item *item, struct buffer *result)
 {
     if (item->command->flags & CMD_SCRIPT)
@@ -268,15 +269,15 @@ static bool watches_hold(struct run *run)
     for (unsigned n = 0; n < o->conditions; n++) {
         struct machine_condition c;
         struct key key;
-        CHECK(machine_next_condition(&r, &c)); /* lane_request_open() has seen it */
+        CHECK(machine_next_condition(&r, &c)); /* validated by lane_request_open() */
         CHECK(below_key(&run->rows, c.db, c.key, &key) == NULL);
         hold &= version_of(run, &key) == c.stamp;
     }
     return hold;
 }
 
-/* Each command keeps its own limits. Their sum gets the same ones, except where older builds would
- * run the EXEC without them. */
+/* Each command has its own limits. They also apply to the whole EXEC, except where older builds
+ * would run it without them. */
 static void run_exec(struct run *run, struct buffer *result)
 {
     const struct lane_request *q = run->request;
@@ -297,7 +298,7 @@ static void run_exec(struct run *run, struct buffer *result)
     }
 }
 
-/* At least as long as the command of the batch. */
+/* An upper bound on the size of the batch's log command. */
 static uint64_t command_bytes(const struct lane_batch *b, unsigned rows)
 {
     return overlay_bytes(b->writes) + overlay_bytes(b->stamps) + b->requests.len + b->changes.len +
@@ -316,7 +317,7 @@ static void look_typed(void *ctx, const struct key *key)
     typed->found |= group_look(typed->group, key, &record) == 0 && record_typed(&record);
 }
 
-/* Whether the replicas can run its commands: see enum machine_way. */
+/* Whether the replicas can run the request's commands themselves: see enum machine_way. */
 static bool may_be_entry(const struct run *run)
 {
     const struct lane_request *q = run->request;
@@ -331,7 +332,8 @@ static bool may_be_entry(const struct run *run)
     return !typed.found;
 }
 
-/* A command that writes much is better logged as it is: SETBIT or RENAME of a large value, say. */
+/* A command with large writes, such as SETBIT or RENAME of a large value, is logged as a command
+ * instead of as rows. */
 static void check_size(struct run *run, uint64_t put_bytes)
 {
     const struct lane_batch *b = run->batch;
@@ -345,7 +347,7 @@ static void check_size(struct run *run, uint64_t put_bytes)
         stop(run, LANE_NO_ROOM);
 }
 
-/* Keeps the state in which the request has left each key: later ones may replace it. */
+/* Records each key's state after this request, since later requests may overwrite it. */
 static void changes_add(struct run *run)
 {
     struct lane_batch *b = run->batch;
@@ -364,7 +366,7 @@ static void changes_add(struct run *run)
     }
 }
 
-/* The result is appended. If the run is stopped, the batch is as before. */
+/* Appends the request's result. A stopped run leaves the batch unchanged. */
 static void run_request(struct run *run, struct buffer *result)
 {
     struct lane_batch *b = run->batch;
@@ -389,7 +391,7 @@ static void run_request(struct run *run, struct buffer *result)
     if (run->rows.etcd && !b->etcd)
         stop(run, LANE_NO_ETCD);
     else if (run->remembers && !b->types && may_be_entry(run))
-        stop(run, LANE_AS_ENTRY); /* a number alone is no reason to switch a feature on */
+        stop(run, LANE_AS_ENTRY); /* do not switch TYPES on just for a numbered request */
     else if ((run->rows.typed || run->remembers || b->history) && !b->types)
         stop(run, LANE_NO_TYPES);
     if (!run->rows.missed)
@@ -402,7 +404,7 @@ static void run_request(struct run *run, struct buffer *result)
         notices_cut(&b->notices, noted);
     if (!PLANTED(limits_lane_keeps_events))
         b->changes.len = changed;
-    /* What it has read counts when it runs again. */
+    /* The rerun will count these reads. */
     metrics_sub(&metrics->keyspace_hits, metrics->keyspace_hits - hits);
     metrics_sub(&metrics->keyspace_misses, metrics->keyspace_misses - misses);
 }
@@ -456,7 +458,7 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
         result->len = at;
         if (run.outcome != LANE_REFUSED)
             return run.outcome;
-        /* A refusal rests on the rows that it saw, so it is answered with the batch. */
+        /* A refusal depends on the rows that the run read, so it is answered with the batch. */
         buffer_append_u8(result, MACHINE_BAD);
         buffer_printf(result, "-%s\r\n", b->refusal);
         return LANE_RAN;
@@ -538,7 +540,8 @@ static void write_as_command(struct buffer *out, unsigned db, struct slice key,
     machine_write_command(out, db, argv, record_expiry(record) != 0 ? 5 : 3);
 }
 
-/* The rows and requests of MACHINE_ROWS. The bases are those that the batch ran on. */
+/* Encodes the rows and requests of MACHINE_ROWS. Splices are based on the rows that the batch
+ * read. */
 static void write_rows(const struct lane_batch *b, struct buffer *out)
 {
     struct record record, base;
@@ -561,7 +564,7 @@ static void write_rows(const struct lane_batch *b, struct buffer *out)
 
 void lane_batch_command(const struct lane_batch *b, struct buffer *out)
 {
-    struct machine_spaces spaces = {0}; /* without the keyspace's TTL: the rows have theirs */
+    struct machine_spaces spaces = {0}; /* no default TTL: the rows carry their own expiry */
     struct machine_head head = {
         .op = b->types ? MACHINE_ROWS : MACHINE_EXEC,
         .version = 2,

@@ -34,7 +34,7 @@ static void take_caller(struct reader *r, struct lane_request *q)
     q->peer[len] = '\0';
 }
 
-/* false: they make no sense. */
+/* Returns false if the conditions or commands are malformed. */
 static bool take_commands(struct machine *m, struct lane_request *q)
 {
     const struct machine_opened *o = &q->opened;

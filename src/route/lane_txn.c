@@ -11,11 +11,11 @@
 
 struct lane_txn {
     struct front *front;
-    uint64_t name;            /* in reach.lane_txns */
+    uint64_t name;            /* its key in reach.lane_txns */
     struct list_head queue;   /* ITEM_QUEUED: one item of each connection */
-    struct list_head sharing; /* ITEM_SHARES: those of the transaction, in their order */
+    struct list_head sharing; /* ITEM_SHARES: the transaction's items, in order */
     struct txn *txn;
-    bool numbered; /* its one request is */
+    bool numbered; /* the transaction is a single numbered request */
     struct env_timer timer;
 };
 
@@ -32,9 +32,9 @@ static struct serve_item *item_of(struct list_node *node)
     return node != NULL ? list_entry(node, struct serve_item, lane.link) : NULL;
 }
 
-/* --- a transaction begins --- */
+/* --- starting a transaction --- */
 
-/* false: the request belongs in a later transaction. */
+/* Returns false if the request must wait for a later transaction. */
 static bool share_add(struct lane_txn *t, struct share *s, struct serve_item *i,
                       const struct lane_request *q)
 {
@@ -74,11 +74,11 @@ static bool share_add(struct lane_txn *t, struct share *s, struct serve_item *i,
     return true;
 }
 
-/* false: the connection's first request does not fit. */
+/* Returns false if the connection's first request does not fit. */
 static bool share_connection(struct lane_txn *t, struct share *s, struct serve_item *i)
 {
     struct lane_request q;
-    CHECK(lane_request_open(t->front, i->request.command, &q)); /* the lane has seen it */
+    CHECK(lane_request_open(t->front, i->request.command, &q)); /* checked by the lane */
     if ((s->count > 0 && !lane_may_run(i, &q)) || !share_add(t, s, i, &q))
         return false;
     do
@@ -87,7 +87,7 @@ static bool share_connection(struct lane_txn *t, struct share *s, struct serve_i
     return true;
 }
 
-/* The first in the queue may begin. */
+/* Builds a transaction from the queue, whose first item must pass lane_may_run(). */
 static void txn_make(struct lane_txn *t)
 {
     struct front *f = t->front;
@@ -114,10 +114,10 @@ static void txn_make(struct lane_txn *t)
     metrics_add(&f->node->metrics[f->shard->id].lane_transactions, 1);
 }
 
-/* --- and ends --- */
+/* --- ending a transaction --- */
 
-/* The requests from that position on were not carried out. They return to the queue's front, or
- * wait for the one before them of their connection. */
+/* Requeues the requests from `position` on, which were not executed. Each returns to the queue's
+ * front, or waits for its connection's previous request. */
 static void put_back(struct lane_txn *t, unsigned position, bool alone)
 {
     for (struct serve_item *i;
@@ -133,7 +133,7 @@ static void put_back(struct lane_txn *t, unsigned position, bool alone)
     }
 }
 
-/* result: of machine.h. */
+/* `result` has the format of machine/machine.h. */
 static void answer_shared(struct lane_txn *t, struct serve_item *i, struct slice result)
 {
     struct front *f = t->front;
@@ -178,7 +178,7 @@ static void txn_end(struct lane_txn *t)
 
 static void on_done(void *owner);
 
-/* Goes on until a transaction is under way. Frees it when nothing is left. */
+/* Runs transactions until one has to wait. Frees `t` when the queue is empty. */
 static void go(struct lane_txn *t)
 {
     for (struct serve_item *i; (i = item_of(list_first(&t->queue))) != NULL;) {
@@ -220,7 +220,7 @@ void lane_txn_enter(struct serve_item *i, uint64_t lane)
         list_init(&t->queue);
         list_init(&t->sharing);
         map64_put(f->reach->lane_txns, lane, t);
-        /* In the next turn, so that all requests that come in this one share the transaction. */
+        /* Start in the next turn, so that all requests of this turn share the transaction. */
         f->shard->env->ops->timer(f->shard->env, &t->timer, front_now_us(f));
     }
     i->state = ITEM_QUEUED;

@@ -2,17 +2,17 @@
  * kinds:
  *
  * - A request has left a lane (lane.h), as it needs another partition or keyspace.
- * - A request with MACHINE_SPREAD has keys of several partitions, and its connection has lately met
+ * - A request with MACHINE_SPREAD has keys of several partitions, and its connection recently hit
  *   the locks of other transactions. All those of a keyspace go to one partition's leader: that is
- *   the keyspace's lane (relay_spread.c). A connection's next such requests come along.
+ *   the keyspace's lane (relay_spread.c). A connection's next such requests join it.
  *
  * These requests tend to want the same keys. So one transaction of a lane is under way at a time,
  * and those that wait share the next one. Each has its own reply, user and watched keys.
  *
  * - A request that the transaction leaves out is the first of the next one.
- * - If the transaction fails for what may be the fault of one request, each gets its own.
- * - A numbered request has its own, as a transaction has one number.
- * - So has each request in a keyspace with a history, as a transaction gives a key one event. */
+ * - If one request may have caused a failure, each is retried in a transaction of its own.
+ * - A numbered request runs alone, as a transaction has one number.
+ * - So does each request in a keyspace with a history, as a transaction gives a key one event. */
 #pragma once
 
 #include <stdint.h>
@@ -22,7 +22,7 @@
 struct reach;
 struct serve_item;
 
-/* lane: its name. The item is the first unfinished one of its connection, and ends in a later turn.
- */
+/* Queues the item under the lane's name. The item must be its connection's first unfinished one. It
+ * ends in a later turn. */
 void lane_txn_enter(struct serve_item *i, uint64_t lane);
 void lane_txn_free_all(struct reach *r);

@@ -9,7 +9,7 @@
 #include "route/serve.h"
 
 struct long_reply {
-    struct list_node link; /* long_replies.by_age */
+    struct list_node link; /* in long_replies.by_age */
     uint64_t born_ms, salt, number;
     uint64_t until_us;
     size_t len;
@@ -90,7 +90,7 @@ static void recall(const struct long_replies *all, const struct machine_request 
     buffer_append(&i->batch->results, kept->result, kept->len);
 }
 
-/* false: the item is not a numbered try. */
+/* Returns false unless the item is a numbered attempt of a blocking command. */
 static bool try_number(const struct serve_item *i, struct machine_request *ret_number)
 {
     struct lane_request q;

@@ -8,19 +8,19 @@
 #include "route/pubsub_nodes.h"
 #include "route/reach.h"
 
-#define CLOCK_EACH 64  /* messages between two looks at the clock */
-#define RETRY_US   500 /* when subscribers have enough to do */
+#define CLOCK_EACH 64  /* messages between two clock reads */
+#define RETRY_US   500 /* delay when the subscribers' queues are full */
 
 struct piece {
     struct piece *next;
-    size_t len, at; /* the messages before `at` are gone */
+    size_t len, at; /* the messages before `at` are delivered */
     uint8_t bytes[];
 };
 
 struct pubsub_backlog {
     struct piece *first, *last;
     uint64_t bytes;
-    struct env_timer timer; /* another turn comes */
+    struct env_timer timer; /* triggers another turn */
 };
 
 bool pubsub_backlog_any(const struct front *f)
@@ -46,7 +46,7 @@ void pubsub_backlog_add(struct front *f, struct slice messages)
     uint64_t bytes = sizeof(struct piece) + messages.len;
     if (r != NULL && r->backlog == NULL)
         r->backlog = mem_zalloc(sizeof(*r->backlog));
-    struct pubsub_backlog *b = r != NULL ? r->backlog : NULL; /* NULL: it has just joined */
+    struct pubsub_backlog *b = r != NULL ? r->backlog : NULL; /* NULL right after joining */
     if (b == NULL || b->bytes + bytes > PUBSUB_BACKLOG_BYTES_MAX) {
         pubsub_drop(f, pubsub_nodes_count(messages), PUBSUB_HERE);
         return;
@@ -71,7 +71,7 @@ static void first_free(struct pubsub_backlog *b)
     free(piece);
 }
 
-/* false: subscribers have enough to do. */
+/* Delivers messages until end_us. Returns false if the subscribers' queues are full. */
 static bool take(struct front *f, struct pubsub_backlog *b, uint64_t end_us)
 {
     for (unsigned done = 1; b->first != NULL; done++) {
@@ -93,7 +93,7 @@ void pubsub_backlog_turn_end(struct front *f)
     if (likely(!pubsub_backlog_any(f)))
         return;
     bool room = take(f, f->reach->backlog, front_now_us(f) + PUBSUB_SLICE_US);
-    soon(f, room ? 0 : RETRY_US); /* subscribers get in that turn what was taken in this one */
+    soon(f, room ? 0 : RETRY_US); /* the next turn sends what this one has queued */
 }
 
 void pubsub_backlog_free(struct reach *r)

@@ -1,9 +1,9 @@
-/* Messages of other nodes that come quicker than subscribers here can be given them: so after this
- * node stood still, when all that was published meanwhile comes at once.
+/* Buffers messages from other nodes that arrive faster than local subscribers can take them. This
+ * happens after a pause of this node, when everything published meanwhile arrives at once.
  *
- * They wait as they came, which takes a fraction of the memory that they take on their way to
- * subscribers, and go on in the same order, for PUBSUB_SLICE_US a turn. What comes beyond the limit
- * is dropped, counted and logged. */
+ * Messages wait in wire format, which takes far less memory than queuing them for subscribers. They
+ * are delivered in order, for up to PUBSUB_SLICE_US a turn. Messages beyond the limit are dropped,
+ * counted and logged. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,15 +11,15 @@
 
 #include "base/slice.h"
 
-/* Of a shard. The queues of two nodes for this one, as pubsub-peer-bytes is by default. */
+/* Per shard. Holds the send queues of two peers at the default pubsub-peer-bytes. */
 #define PUBSUB_BACKLOG_BYTES_MAX (UINT64_C(128) << 20)
 
 struct front;
 struct reach;
 
-/* Whether any wait: later ones have to wait behind them. */
+/* Whether any messages are waiting. If so, new ones must queue behind them. */
 bool pubsub_backlog_any(const struct front *f);
-/* Messages as route/pubsub_nodes.h draws them, without the format; copied. */
+/* Copies messages laid out as in route/pubsub_nodes.h, without the format byte. */
 void pubsub_backlog_add(struct front *f, struct slice messages);
 void pubsub_backlog_turn_end(struct front *f);
 void pubsub_backlog_free(struct reach *r);

@@ -6,9 +6,9 @@
 #include "route/reach.h"
 #include "wire/message.h"
 
-#define ASK_US         100000  /* a member is asked so often, */
-#define ASK_TURNS      16      /* when there was something for it in so many turns */
-#define STATE_US       1000000 /* its answer holds so long */
+#define ASK_US         100000  /* minimum time between two queries to a member */
+#define ASK_TURNS      16      /* minimum turns with messages between two queries */
+#define STATE_US       1000000 /* how long a member's answer is valid */
 #define HELD_BYTES_MAX (64u << 10)
 
 static void held_send(struct front *f)

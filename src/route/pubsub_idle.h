@@ -1,16 +1,18 @@
-/* Members without subscribers get what is published in batches, up to PUBSUB_HELD_US later.
+/* Members without subscribers ("idle") get published messages in batches, up to PUBSUB_HELD_US
+ * late.
  *
- * A message would else wake each member, which costs more than all the rest of it. They get all the
- * same: who subscribes there misses nothing, and has the first messages a little late. Each member
- * gets each message once and in order, as nothing is held when one begins or ceases to be idle.
+ * Otherwise every message would wake every member, which is most of its cost. Idle members still
+ * get everything: a new subscriber there misses nothing, and only gets its first messages a little
+ * late. Each member gets each message once and in order, because the batch is sent before any
+ * member's idle state changes.
  *
- * A shard that publishes much asks the members whether they have subscribers. Question and answer
- * are bodies of the message `publish`:
+ * A shard that publishes often asks the members whether they have subscribers. Query and answer are
+ * bodies of the message `publish`:
  *
  *   u8 format 4 | u16 shard that asks
  *   u8 format 5 | u8 0: there are none
  *
- * A build that doesn't know them never answers, and gets everything at once. */
+ * A build without these formats never answers, and gets every message without delay. */
 #pragma once
 
 #include <stdbool.h>
@@ -25,9 +27,9 @@
 struct front;
 struct reach;
 
-/* In each turn that has something for the member: whether that is to be held. */
+/* Whether to batch messages for the member. Call in each turn that has some for it. */
 bool pubsub_idle(struct front *f, uint64_t node);
-/* body: as pubsub_nodes.h draws it, with so many messages. */
+/* Adds a body of `count` messages (see pubsub_nodes.h) to the batch. */
 void pubsub_idle_hold(struct front *f, struct slice body, unsigned count);
 void pubsub_idle_message(struct front *f, uint64_t from, struct slice body);
 void pubsub_idle_free(struct reach *r);

@@ -14,12 +14,12 @@
 
 #define FORMAT       1
 #define RECORD_BYTES 9
-/* A message between nodes holds no more, so that what Raft sends waits for little; one that was
- * published may be longer. */
+/* Limits a body, so that it delays Raft's messages only briefly. A single published message may
+ * exceed it. */
 #define BODY_BYTES_MAX (512u << 10)
-/* A frame costs both nodes as much as some ten messages. So where so many turns have published,
- * most of them soon after the one before, those that follow share frames. Twice as many are
- * counted, and a pause halves them. */
+/* A frame costs both nodes as much as about ten messages. So after STREAM_TURNS publishing turns,
+ * each within SOON_US of the last, further turns share frames. The counter goes up to twice that
+ * number, and a pause halves it. */
 #define STREAM_TURNS     16
 #define SOON_US          200
 #define GATHER_US        500
@@ -68,7 +68,7 @@ void pubsub_nodes_send(struct front *f, struct slice body, unsigned messages, bo
     for (unsigned i = 0; i < count; i++) {
         if (members[i].id == r->self || reach_peer(r, members[i].id)->idle != idle)
             continue;
-        if (reach_link(r, members[i].id) == 0) /* which is logged */
+        if (reach_link(r, members[i].id) == 0) /* the lost link is logged elsewhere */
             metrics_add(&f->node->metrics[f->shard->id].pubsub_dropped, messages);
         else if (!groups_tell_behind(f->node->groups[f->shard->id], members[i].id, &m))
             pubsub_drop(f, messages, name_of(r, members[i].id));
@@ -92,7 +92,7 @@ static void leave(struct front *f)
 
 void pubsub_nodes_add(struct front *f, uint8_t kind, struct slice channel, struct slice message)
 {
-    if (pubsub_nodes_older(f) != NULL) /* PUBLISH was refused; events may be wanted all the same */
+    if (pubsub_nodes_older(f) != NULL) /* PUBLISH is refused earlier, but events get here */
         return;
     struct buffer *body = &f->reach->published;
     size_t more = RECORD_BYTES + channel.len + message.len;
@@ -106,7 +106,7 @@ void pubsub_nodes_add(struct front *f, uint8_t kind, struct slice channel, struc
     f->reach->published_count++;
 }
 
-/* It only has a turn run. */
+/* The timer only triggers a turn. */
 static void on_timer(struct env_timer *timer)
 {
 }
@@ -140,7 +140,7 @@ void pubsub_nodes_free(struct reach *r)
     buffer_free(&r->published);
 }
 
-/* false: it is no message. */
+/* Returns false if the message is malformed. */
 static bool take_message(struct slice *left, uint8_t *ret_kind, struct slice *ret_channel,
                          struct slice *ret_message)
 {
@@ -156,7 +156,7 @@ bool pubsub_nodes_next(struct front *f, struct slice *left)
     struct slice rest = *left, channel, message;
     uint8_t kind;
     if (!take_message(&rest, &kind, &channel, &message))
-        rest.len = 0; /* no build sends it */
+        rest.len = 0; /* malformed: discard the rest */
     else if (!pubsub_take(f, (enum topic_kind)kind, channel, message))
         return false;
     *left = rest;

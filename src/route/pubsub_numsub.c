@@ -11,8 +11,8 @@
 #define ASK_HEAD_BYTES    12
 #define ANSWER_HEAD_BYTES 9
 
-struct asked {             /* c->state */
-    struct list_node link; /* reach->numsubs */
+struct asked {             /* stored in call.state */
+    struct list_node link; /* in reach.numsubs */
     struct call *call;
     struct env_timer timer;
     uint64_t id;

@@ -18,7 +18,7 @@ static void refuse(struct route *r, struct route_item *push)
                       "command depends on it, and was not carried out\r\n");
 }
 
-/* Pushes also wait for later writes that are under way. So all go in one round. */
+/* A push also waits for later writes that are in flight, so that all pushes go in one round. */
 bool push_order_allows(struct route *r, unsigned item)
 {
     struct route_item *push = route_item_of(r, item);
@@ -39,7 +39,7 @@ bool push_order_allows(struct route *r, unsigned item)
         return false;
     push->follows = false;
     if (elsewhere)
-        route_set_due(r); /* each round has the whole time */
+        route_set_due(r); /* each round gets the full timeout */
     return true;
 }
 

@@ -11,10 +11,11 @@
 
 struct route;
 
-/* Before the route is sent. awaited: later pushes wait for the item. follows: it is such a push. */
+/* Call before the route is sent. awaited: later pushes wait for the item. follows: the item is a
+ * push that may have to wait. */
 void push_order_set(struct route *r, unsigned item, bool awaited, bool follows);
 
-/* Whether the item, which is not under way, may be sent now. false: it waits, or was refused. */
+/* Whether the unsent item may be sent now. Returns false if it must wait, or was refused. */
 bool push_order_allows(struct route *r, unsigned item);
-/* The route's time is over: refuses the pushes that still wait. */
+/* Refuses the pushes that still wait when the route times out. */
 void push_order_give_up(struct route *r);

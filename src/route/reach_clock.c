@@ -1,9 +1,9 @@
-/* The wall clock by which older builds are told until when a write may begin (rpc_deadline.h). */
+/* The wall clock used for write deadlines with older builds (rpc_deadline.h). */
 #include "command/front_state.h"
 #include "route/reach.h"
 
-#define WALL_SET_MS  100      /* a clock that is slewed changes less in a minute */
-#define WALL_NEWS_US 60000000 /* by then all members have measured the clock again */
+#define WALL_SET_MS  100      /* a larger change is a step: slewing does less in a minute */
+#define WALL_NEWS_US 60000000 /* time for all members to measure a stepped clock again */
 
 uint64_t reach_wall_ms(const struct reach *r)
 {
@@ -27,7 +27,7 @@ static bool changed(const struct reach *r)
 bool reach_clock_steady(struct reach *r)
 {
     uint64_t now_us = front_now_us(r->front);
-    /* Twice: a thread that has to wait between the two clocks sees a change, too. */
+    /* Check twice: preemption between the two clock reads also looks like a step. */
     if (unlikely(changed(r)) && changed(r)) {
         if (r->wall_ahead_ms != 0)
             r->wall_set_us = now_us;

@@ -6,7 +6,7 @@
 #include "route/reach.h"
 #include "route/rpc.h"
 
-#define PING_US 20000 /* pings are lost until the links are up again */
+#define PING_US 20000 /* retry interval: pings are lost until the links are up again */
 
 uint64_t reach_confirm_wait_us_max(const struct reach *r)
 {
@@ -63,7 +63,7 @@ bool reach_confirm_waits(struct reach *r, uint64_t now_us)
         return false;
     const struct ring_set *voters = cluster_state_voters(r->view->state, &epoch);
     if (voters->count == 0)
-        return false; /* no state is known yet: there is nobody to ask */
+        return false; /* no cluster state yet, so no voters to ask */
     if (now_us >= r->confirm.until_us || r->view->removed || is_confirmed(r, voters)) {
         r->confirm.until_us = 0;
         return false;

@@ -8,7 +8,7 @@
  *   2. Commands that depend on the view wait, and the shard pings the voters of the cluster log.
  *      The frame of each answer has the sender's epoch, which makes this node pull a newer state.
  *   3. The view is confirmed when a majority of the voters has answered a ping sent since step 1,
- *      and the view has the highest epoch heard by then.
+ *      and the view has the highest epoch received by then.
  *
  * Not guaranteed: a node that gets no such answers goes on with the view that it has, half of
  * cluster-timeout after step 1. So it serves while it is cut off, and while the cluster log has no
@@ -18,22 +18,22 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Less than CLUSTER_SPREAD_US, for which a change of the cluster waits for a silent node. */
+/* Below CLUSTER_SPREAD_US, the time that a cluster change waits for an unresponsive node. */
 #define REACH_CONFIRM_PAUSE_US 700000
 
 struct reach;
 
 struct reach_confirm {
-    uint64_t ran_us;   /* the shard was last seen running; 0: never */
-    uint64_t until_us; /* the view is distrusted until then; 0: it is not */
+    uint64_t ran_us;   /* when the shard last ran; 0: never */
+    uint64_t until_us; /* the view is distrusted until then; 0: it is trusted */
     uint64_t after_id; /* only answers to later rpcs count */
-    uint64_t epoch;    /* the highest one heard with those answers */
+    uint64_t epoch;    /* the highest epoch received with the answers */
     uint64_t pinged_us;
 };
 
-/* The shard runs. To be called more often than REACH_CONFIRM_PAUSE_US. */
+/* Records that the shard is running. Call at intervals below REACH_CONFIRM_PAUSE_US. */
 void reach_confirm_tick(struct reach *r, uint64_t now_us);
-/* The node has answered that rpc, in the frame that is being read. */
+/* Records that `node` has answered rpc `id`. Call while the answer's frame is being read. */
 void reach_confirm_answered(struct reach *r, uint64_t node, uint64_t id);
 /* Whether a command that was received before now_us has to wait. The caller then asks again. */
 bool reach_confirm_waits(struct reach *r, uint64_t now_us);

@@ -15,59 +15,64 @@ struct shown;
 #define ROUTE_QUEUE_US 60000000
 
 enum route_outcome {
-    ROUTE_DONE,      /* the result is the machine's, without its head */
+    ROUTE_DONE,      /* the result is the state machine's, without its header */
     ROUTE_BROKEN,    /* a condition does not hold: not applied */
     ROUTE_REFUSED,   /* not applied; the result is an error reply */
-    ROUTE_UNREACHED, /* not applied, or a read that was not served: nobody leads, or is reached */
+    ROUTE_UNREACHED, /* not applied or served: no leader exists or is reachable */
     ROUTE_UNCERTAIN, /* a write whose outcome is unknown */
-    ROUTE_PASSED,    /* not applied, but one after it was */
+    ROUTE_PASSED,    /* not applied, but a later item of its partition may be */
     ROUTE_GONE,      /* not applied: the keyspace was dropped */
     ROUTE_REHOMED,   /* not applied: the keyspace has another home */
 };
 
 struct route;
 struct route *route_create(struct front *f);
-/* An item whose bytes the caller then appends to *ret_bytes; ends with route_added(). */
+/* Starts an item. The caller appends its command to *ret_bytes, then calls route_added(). */
 unsigned route_add(struct route *r, uint16_t partition, bool write, struct buffer **ret_bytes);
 void route_added(struct route *r);
-/* The last one, for what is special of it: kind (LOCAL goes nowhere else), index, numbered. Such a
- * write is sent again when its outcome is not known. Valid until another one is added. */
+/* Returns the request added last, for setting its kind, index or numbered. A LOCAL request stays on
+ * this node. A numbered write is resent when its outcome is unknown. The pointer is valid until the
+ * next route_add(). */
 struct route_request *route_last(struct route *r);
-/* The last one, a read of a quorum keyspace, has to show at least that: it is copied. */
+/* Requires the item added last, a read of a quorum keyspace, to see the writes in `shown`. Copies
+ * `shown`. */
 void route_after(struct route *r, const struct shown *shown);
 unsigned route_count(const struct route *r);
 uint64_t route_bytes(const struct route *r);
 bool route_touches(const struct route *r, uint16_t partition);
 /* Whether all items are for the leader of that partition. */
 bool route_only(const struct route *r, uint16_t partition);
-void route_apart(struct route *r); /* no two items are of one partition */
-/* The bytes are sent as they are; any result of the machine, with its head, is ROUTE_DONE. */
+void route_apart(struct route *r); /* declares that no two items share a partition */
+/* Commands are sent unchanged. Every state machine result counts as ROUTE_DONE, and keeps its
+ * header. */
 void route_raw(struct route *r);
-/* Items whose request.index is not 0 go to that node, and to no other one. */
+/* Treats a nonzero request.index as the id of the only node that the item may go to. */
 void route_named(struct route *r);
-/* Its writes may be applied twice: one whose outcome is unknown is sent again. */
+/* Declares the writes idempotent: one whose outcome is unknown is resent. */
 void route_repeats(struct route *r);
-/* Its owner recovers from ROUTE_UNCERTAIN, so a write ends that way once its node is silent. */
+/* Ends a write with ROUTE_UNCERTAIN as soon as its node is unresponsive. For callers that can
+ * recover from that. */
 void route_impatient(struct route *r);
-/* Its items wait in a lane at the leader (lane.h): as long as that moves they are waited for, up to
- * ROUTE_QUEUE_US. */
+/* Declares that the items queue in a lane at the leader (lane.h). While the lane makes progress,
+ * the route waits for up to ROUTE_QUEUE_US. */
 void route_queues(struct route *r);
-/* Its only item is a wait (serve_wait.h): while that is under way, only the slow tick visits it. */
+/* Declares that the only item is a wait (serve_wait.h). While that is in flight, only the slow tick
+ * visits the route. */
 void route_sleeps(struct route *r);
-/* It came from a node that does not reach the leaders: who is not reached from here either is not
- * asked through a third one. It gives up at that time. */
+/* Marks the route as forwarded by a node that can't reach the leaders. It is not forwarded through
+ * a further node, and times out at due_us. */
 void route_passes(struct route *r, uint64_t due_us);
-/* It gives up at that time, if that is sooner than it would. */
+/* Moves the route's deadline to due_us, if that is earlier. */
 void route_hurries(struct route *r, uint64_t due_us);
-/* true: all items are done at once; else done comes later. */
+/* Sends the items. Returns true if all have ended already; otherwise calls `done` later. */
 bool route_go(struct route *r, void (*done)(void *owner), void *owner);
 enum route_outcome route_outcome(const struct route *r, unsigned item);
 struct slice route_result(const struct route *r, unsigned item);
 struct slice route_command(const struct route *r, unsigned item);
 uint16_t route_partition(const struct route *r, unsigned item);
-void route_free(struct route *r); /* also under way: what was sent may still be done */
+void route_free(struct route *r); /* allowed in flight; sent items may still be applied */
 void route_tick(struct reach *r, uint64_t now_us);
-void route_free_all(struct reach *r); /* spare ones too */
+void route_free_all(struct reach *r); /* includes the routes kept for reuse */
 
 /* Appends the error reply for an outcome other than ROUTE_DONE and ROUTE_BROKEN. */
 void route_item_error(const struct route *r, unsigned item, struct reply *reply);

@@ -1,5 +1,5 @@
-/* What becomes of a request that was sent: its answer ends it or has it sent again, and without an
- * answer it times out. route.c has the rules. */
+/* Handles a request after it was sent: an answer ends it or causes a retry, and without an answer
+ * it times out. route.c has the rules. */
 #include "base/planted.h"
 #include "command/blocking/blocking_numbers.h"
 #include "command/front_state.h"
@@ -19,7 +19,7 @@ static void item_again(struct route *r, struct route_item *i, uint64_t wait_us)
     i->due_us = front_now_us(r->reach->front) + wait_us;
 }
 
-/* No answer: what is a read, or numbered, is sent again. */
+/* The outcome is unknown. Resends reads, and numbered or idempotent writes. */
 static void item_unknown(struct route *r, struct route_item *i, uint64_t wait_us)
 {
     i->unsure |= i->request.numbered;
@@ -45,7 +45,7 @@ static void item_done(struct route *r, struct route_item *i, uint64_t asked, str
     }
     if (outcome == MACHINE_STALE && !r->raw) {
         item_again(r, i, RETRY_US);
-        /* The keyspace was flushed, and this node's replica is well: it is asked again. */
+        /* The keyspace was flushed. The local replica is healthy, so the retry goes to it again. */
         if (asked == r->reach->self && route_is_quorum(r->reach, i->request.partition))
             i->tries--;
         return;
@@ -67,7 +67,7 @@ static void item_done(struct route *r, struct route_item *i, uint64_t asked, str
         i->needs_first = true;
         return;
     }
-    if (r->raw) /* with its head */
+    if (r->raw) /* keep the outcome byte */
         result = slice_make(result.data - 1, result.len + 1);
     i->request.result_at = r->results.len;
     i->request.result_len = result.len;
@@ -86,7 +86,7 @@ static void item_moved(struct route *r, struct route_item *i, uint64_t asked, ui
         reach_learn(r->reach->front, i->request.partition, leader);
     if (i->request.after != NULL)
         i->passed_by |= route_owner_bit(r->reach, i->request.partition, asked);
-    /* Of a quorum keyspace any other owner may do it. */
+    /* In a quorum keyspace any other owner can serve the request. */
     bool other = news || route_is_quorum(r->reach, i->request.partition);
     item_again(r, i, other && i->tries < ROUTE_AT_ONCE ? 0 : RETRY_US);
     i->request.leader = news ? leader : 0;
@@ -96,8 +96,9 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
                      enum serve_outcome outcome, uint64_t leader, struct slice result)
 {
     struct route_item *i = route_item_of(r, part->items[n]);
-    /* A partition keeps no long reply, so the repeat may not bring it. A short one is left to the
-     * repeat: a first try that found nothing is not remembered, and its repeat may pop. */
+    /* The first attempt was answered after a retry was sent. Use a long reply: the partition does
+     * not store it, so the retry may not get it. Ignore a short one: an attempt that found nothing
+     * is not recorded, so the retry may still pop an element. */
     if (unlikely(i->first == part)) {
         i->first = NULL;
         if (i->state != ITEM_ENDED && outcome == SERVE_DONE &&
@@ -105,7 +106,7 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
             i->part = part;
     }
     if (i->part != part)
-        return; /* given up meanwhile */
+        return; /* this attempt was abandoned */
     uint64_t asked = part->rpc != NULL ? part->node : r->reach->self;
     switch (outcome) {
     case SERVE_DONE:
@@ -117,7 +118,7 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
         item_moved(r, i, asked, leader);
         return;
     case SERVE_BUSY:
-        i->waited |= leader == asked; /* a last try may come after its deadline */
+        i->waited |= leader == asked; /* sticky: the last attempt may arrive after its deadline */
         item_again(r, i, RETRY_US);
         return;
     case SERVE_REFUSED:
@@ -136,11 +137,11 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
     }
 }
 
-/* An answer that is owed by who is silent: a read is asked elsewhere; a write is uncertain when
- * somebody else leads by now, or the link that it went over broke.
+/* Handles an item whose target is unresponsive. A read is retried elsewhere. A write becomes
+ * uncertain if another node leads by now, or if its link broke.
  *
- * A numbered write is sent again at once, through a third node if need be. That is not done for a
- * pipeline, which may have more replies than a partition keeps. */
+ * A numbered write is resent at once, through a third node if necessary. A pipeline is not, since
+ * it may have more replies than a partition stores. */
 static void item_overdue(struct route *r, struct route_item *i)
 {
     struct route_part *part = i->part;
@@ -158,7 +159,7 @@ static void item_overdue(struct route *r, struct route_item *i)
     }
 }
 
-/* Whether who was asked is there: then it says what has become of the item. */
+/* Whether the item's target is responsive, and can still be expected to report the outcome. */
 static bool word_comes(struct route *r, const struct route_item *i, uint64_t now_us)
 {
     const struct route_part *part = i->part;

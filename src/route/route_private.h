@@ -1,4 +1,4 @@
-/* Inside a route; included by route.c, route_send.c, route_answer.c and push_order.c only. */
+/* Route internals; included only by route.c, route_send.c, route_answer.c and push_order.c. */
 #pragma once
 
 #include <stdlib.h>
@@ -9,75 +9,75 @@
 #include "route/rpc.h"
 #include "route/serve.h"
 
-#define RETRY_US 10000   /* nothing new is known of who leads */
-#define FEW      8       /* items that need no memory of their own in a round */
-#define WORD_US  1000000 /* after its time: who is asked says what was never begun */
+#define RETRY_US 10000   /* retry delay when there is no new leader hint */
+#define FEW      8       /* up to this many items need no allocation in a round */
+#define WORD_US  1000000 /* grace after the deadline, for the target to report unstarted items */
 
 enum item_state { ITEM_WAITS, ITEM_SENT, ITEM_ENDED };
 
 struct route_part;
 
-struct route_after { /* what an item may not miss: its session's, or as sent */
+struct route_after { /* writes that an item must see: its session's, or the set sent */
     struct route_after *next;
     struct shown shown;
 };
 
 struct route_item {
-    struct route_request request; /* leader: who was named for it by the one asked last */
+    struct route_request request; /* request.leader: the hint from the node asked last */
     size_t at;                    /* where its command begins in route.bytes */
-    uint64_t due_us;              /* not sent again before */
+    uint64_t due_us;              /* the earliest time for a retry */
     struct route_part *part;
-    struct route_part *first;  /* to a silent node, which may still answer; it was sent again */
-    const struct shown *after; /* what its session was shown elsewhere */
+    struct route_part *first;  /* an earlier attempt, which a silent node may still answer */
+    const struct shown *after; /* writes that its session has seen elsewhere */
     uint16_t tries;
-    uint8_t passed_by; /* owners that have passed it back (SHOWN_PASS), a bit each */
-    bool gathered;     /* for the round at hand */
-    bool pass;         /* who is asked in this round does not lead, and passes it on */
-    bool waited;       /* the leader had it wait for others' commands, and has not begun it */
+    uint8_t passed_by; /* bitmask of the owners that declined it (SHOWN_PASS) */
+    bool gathered;     /* selected for the current round */
+    bool pass;         /* this round's target is to forward it to the leader */
+    bool waited;       /* it waited behind other commands at the leader, and did not start */
     bool unsure;       /* it was sent, and may have been carried out */
     bool needs_first;  /* only the answer to `first` has its reply */
     bool awaited;      /* a write that later pushes wait for (push_order.h) */
-    bool follows;      /* a push that may have to wait for one */
+    bool follows;      /* a push that may have to wait for an `awaited` write */
     uint8_t state;
 };
 
-struct route_part { /* what is under way to one place */
+struct route_part { /* the items in flight to one node or local shard */
     struct list_node link;
     struct route *route;
-    uint64_t node;  /* or */
-    unsigned shard; /* of this node */
+    uint64_t node;  /* the target node */
+    unsigned shard; /* the target shard, if the node is this one */
     bool pass;
     struct rpc *rpc;
     struct rpc_owner owner;
     struct serve_batch batch;
     unsigned count;
-    unsigned *items; /* few, or of their own */
+    unsigned *items; /* points to `few`, or is allocated */
     unsigned few[FEW];
     struct serve_item serve[];
 };
 
 struct route {
-    struct list_node link; /* reach.routes */
+    struct list_node link; /* in reach.routes */
     struct reach *reach;
     struct buffer items; /* struct route_item */
     struct buffer bytes, results;
     struct list_head parts;
-    struct route_after *afters; /* others may read them until all parts are back */
+    struct route_after *afters; /* other shards may read these until all parts return */
     void (*done)(void *owner);
     void *owner;
-    uint64_t due_us;   /* gives up, */
-    uint64_t last_us;  /* ... also on who is heard and has not answered yet */
-    uint64_t hurry_us; /* route_hurries(); 0: it does not */
+    uint64_t due_us;   /* the deadline */
+    uint64_t last_us;  /* the extended deadline, for targets that are responsive */
+    uint64_t hurry_us; /* set by route_hurries(), or 0 */
     unsigned left;
     bool apart, raw, stepping, gone; /* gone: freed, but other shards still have parts */
-    bool over;                       /* all have ended, and that was told */
+    bool over;                       /* all items have ended, and the owner was notified */
     bool repeats;                    /* its writes may be applied twice */
-    bool impatient;                  /* route_impatient() */
+    bool impatient;                  /* see route_impatient() */
     bool named;                      /* some items name the node that they are for */
     bool queues;                     /* its items wait in a lane at the leader */
-    bool sleeps;                     /* route_sleeps() */
-    bool passed;                     /* it came from a node that does not reach the leaders */
-    bool reorder;                    /* not the first round: order has to be looked at */
+    bool sleeps;                     /* see route_sleeps() */
+    bool passed;                     /* forwarded by a node that can't reach the leaders */
+    bool reorder;                    /* order must be checked, as after the first round */
 };
 
 static inline struct route_item *route_item_of(const struct route *r, unsigned i)
@@ -114,11 +114,11 @@ void route_destroy(struct route *r);
 void route_parts_drop(struct route *r);
 const struct shown *route_after_keep(struct route *r, const struct shown *shown);
 
-/* route_send.c: sends what waits, and tells the owner once all items have ended. */
+/* route_send.c: sends the waiting items, and notifies the owner once all have ended. */
 void route_step_over(struct route *r);
-void route_set_due(struct route *r);                                              /* from now on */
-void route_item_refuse(struct route *r, struct route_item *i, const char *reply); /* it ends */
+void route_set_due(struct route *r); /* restarts the timeout */
+void route_item_refuse(struct route *r, struct route_item *i, const char *reply);
 
-/* route_answer.c: the answer to the nth item of a part. */
+/* route_answer.c: handles the answer to the nth item of a part. */
 void route_item_back(struct route *r, struct route_part *part, unsigned n,
                      enum serve_outcome outcome, uint64_t leader, struct slice result);

@@ -14,9 +14,10 @@
 #include "route/rpc_format.h"
 #include "route/serve.h"
 
-/* Results of one route; reads and scripts beyond are refused, other writes are not. */
+/* Limit on one route's results. Above it, reads and scripts are refused, but other writes are
+ * not. */
 #define RESULT_BYTES_MAX (128u << 20)
-#define PASSED_TRIES_MAX 30 /* of what came from another node: then that one tries elsewhere */
+#define PASSED_TRIES_MAX 30 /* for a forwarded item; then its sender tries elsewhere */
 
 static const char too_many_results[] =
     "-ERR replies of more than 128 MiB in one pipeline are too many to be gathered in a cluster: "
@@ -30,7 +31,7 @@ void route_item_refuse(struct route *r, struct route_item *i, const char *reply)
     route_item_end(r, i, ROUTE_REFUSED);
 }
 
-/* 0: nobody, for now. */
+/* Returns the node to send the item to, or 0 if there is none yet. */
 static uint64_t target_of(const struct route *r, struct route_item *i)
 {
     uint64_t told = i->request.leader;
@@ -61,7 +62,7 @@ static void part_collect(struct route_part *part)
 
 static bool step(struct route *r);
 
-/* Puts it where a tick finds it. */
+/* Puts the route on the list of the normal or the slow tick. */
 static void enlist(struct route *r)
 {
     bool rests = unlikely(r->sleeps) && !list_empty(&r->parts);
@@ -73,7 +74,7 @@ static void enlist(struct route *r)
 void route_step_over(struct route *r)
 {
     if (r->over || r->stepping)
-        return; /* over: an answer came that is not waited for any more */
+        return; /* r->over: a late answer that is no longer needed */
     if (!step(r)) {
         if (unlikely(r->sleeps))
             enlist(r);
@@ -111,7 +112,7 @@ static void on_over(struct rpc_owner *o)
     route_step_over(r);
 }
 
-/* Whether the item may be sent in this round, as far as those before it go. */
+/* Whether sending the item in this round keeps the order within its partition. */
 static bool in_order(struct route *r, unsigned at)
 {
     struct route_item *i = route_item_of(r, at);
@@ -121,14 +122,14 @@ static bool in_order(struct route *r, unsigned at)
         const struct route_item *before = route_item_of(r, n);
         if (before->request.partition == i->request.partition && before->state != ITEM_ENDED &&
             !before->gathered)
-            return false; /* with it, or after it */
+            return false; /* must go with or after the earlier item */
     }
     for (unsigned n = at + 1; n < route_item_count(r) && !r->apart; n++) {
         const struct route_item *after = route_item_of(r, n);
         if (after->request.partition != i->request.partition)
             continue;
         if (after->state == ITEM_SENT)
-            return false; /* wait for what becomes of it */
+            return false; /* wait for the later item's outcome */
         if (after->state == ITEM_ENDED &&
             (after->request.outcome == ROUTE_DONE || after->request.outcome == ROUTE_UNCERTAIN)) {
             route_item_end(r, i, ROUTE_PASSED);
@@ -138,7 +139,7 @@ static bool in_order(struct route *r, unsigned at)
     return true;
 }
 
-/* Makes the incarnations in the item's bytes what they are now; false: it has ended. */
+/* Updates the incarnations in the item's command. Returns false if the item has ended instead. */
 static bool renew(struct route *r, struct route_item *i)
 {
     bool changed;
@@ -151,8 +152,8 @@ static bool renew(struct route *r, struct route_item *i)
     return st == 0;
 }
 
-/* An item with this one's place to go to, or NULL: `targets` are those of all items of the round.
- */
+/* Allocates a part for the items that go to the same node or local shard as round[from]. `targets`
+ * is parallel to `round`. */
 static struct route_part *part_make(struct route *r, const unsigned *round, const uint64_t *targets,
                                     unsigned from, unsigned count)
 {
@@ -190,13 +191,13 @@ static void part_take(struct route_part *part, unsigned at)
     part->items[part->count++] = at;
 }
 
-/* Its word that it has not begun is to come in time. */
+/* The latest start of an item. Leaves the target time to report that it has not started. */
 static uint64_t begin_until_us(const struct route *r)
 {
     return r->queues ? r->last_us - WORD_US : r->due_us;
 }
 
-/* true: it is done already, and gone. */
+/* Returns true if the part has already completed and been freed. */
 static bool part_send(struct route_part *part)
 {
     struct route *r = part->route;
@@ -230,7 +231,7 @@ static bool part_send(struct route_part *part)
     return false;
 }
 
-/* Sends what waits; true: something came back at once. */
+/* Sends the round's items. Returns true if a part completed immediately. */
 static bool send_round(struct route *r, unsigned *round, uint64_t *targets, unsigned count)
 {
     const struct node *node = r->reach->front->node;
@@ -255,7 +256,7 @@ static bool send_round(struct route *r, unsigned *round, uint64_t *targets, unsi
     return back;
 }
 
-/* Where an item of the same partition goes in this round; 0: there is none. */
+/* The target of this round's previous item for the same partition, or 0. */
 static uint64_t target_before(const struct route *r, const struct route_item *i,
                               const unsigned *round, const uint64_t *targets, unsigned count)
 {
@@ -265,7 +266,7 @@ static uint64_t target_before(const struct route *r, const struct route_item *i,
     return 0;
 }
 
-/* What the node may not miss that is asked now. */
+/* Sets request.after to the writes that node `to` must have seen. */
 static void name_after(struct route *r, struct route_item *i, uint64_t to)
 {
     struct shown shown;
@@ -279,7 +280,7 @@ static void name_after(struct route *r, struct route_item *i, uint64_t to)
     i->request.after = route_after_keep(r, &shown);
 }
 
-/* Those that may go now and have somebody to go to. */
+/* Selects the items that may be sent now and have a target. Returns their count. */
 static unsigned gather(struct route *r, unsigned *round, uint64_t *targets)
 {
     uint64_t now_us = front_now_us(r->reach->front);
@@ -297,7 +298,7 @@ static unsigned gather(struct route *r, unsigned *round, uint64_t *targets)
         }
         if (unlikely(i->tries >= ROUTE_AT_ONCE) && i->request.kind != SERVE_LOCAL &&
             route_lost(r->reach, i->request.partition)) {
-            route_item_end(r, i, ROUTE_UNREACHED); /* who is left has been asked */
+            route_item_end(r, i, ROUTE_UNREACHED); /* the live replicas were all asked */
             continue;
         }
         if (unlikely(r->passed && i->tries >= PASSED_TRIES_MAX)) {
@@ -322,7 +323,7 @@ static unsigned gather(struct route *r, unsigned *round, uint64_t *targets)
     return count;
 }
 
-/* true: all have ended. */
+/* Sends rounds until it has to wait. Returns true if all items have ended. */
 static bool step(struct route *r)
 {
     r->stepping = true;
@@ -357,7 +358,7 @@ bool route_go(struct route *r, void (*done)(void *owner), void *owner)
     r->owner = owner;
     if (!r->passed)
         route_set_due(r);
-    for (unsigned n = 0; n < r->left; n++) { /* the bytes stay where they are from here on */
+    for (unsigned n = 0; n < r->left; n++) { /* r->bytes no longer moves */
         struct route_item *i = route_item_of(r, n);
         i->request.command.data = r->bytes.data + i->at;
         i->request.index_due_us = r->due_us - REACH_LAG_US;

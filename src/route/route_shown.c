@@ -11,9 +11,9 @@
 
 struct reach_shown {
     struct shown shown;
-    uint64_t node;      /* answered last, */
-    uint32_t link;      /* ... over that link to it */
-    struct shown other; /* shown before that, and not known to be at that node */
+    uint64_t node;      /* the node that answered last */
+    uint32_t link;      /* the link that carried its answer */
+    struct shown other; /* writes seen earlier, which `node` is not known to have */
     uint64_t news_us;
 };
 
@@ -26,7 +26,7 @@ bool route_shown_names(struct reach *r, const struct route_request *request, uin
                        const struct shown *named, struct shown *ret_shown)
 {
     const struct reach_shown *s = r->parts[request->partition].shown;
-    bool local = request->kind == SERVE_LOCAL; /* which may be behind, but for a token */
+    bool local = request->kind == SERVE_LOCAL; /* may be stale, unless it has a token */
     if (request->write && PLANTED(shown_writes_unnamed))
         return false;
     *ret_shown = named != NULL ? *named : (struct shown){0};
@@ -44,7 +44,7 @@ struct slice route_shown_learn(struct reach *r, uint16_t partition, uint64_t nod
     struct shown shown;
     size_t len = result.len > 0 ? result.data[result.len - 1] : 0;
     if (len + 1 > result.len)
-        return result; /* no node of this build says that */
+        return result; /* malformed */
     struct slice bytes = slice_make(result.data + result.len - 1 - len, len);
     result.len -= len + 1;
     if (!shown_decode(&bytes, &shown))

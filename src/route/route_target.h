@@ -3,26 +3,26 @@
 
 #include "route/route.h"
 
-#define ROUTE_AT_ONCE 3 /* tries without waiting, where somebody else is said to lead */
+#define ROUTE_AT_ONCE 3 /* attempts without delay when redirected to another node */
 
 /* Whether the partition has a leader other than `node`, as far as any shard of this node knows. */
 bool route_other_leads(struct reach *reach, uint16_t partition, uint64_t node);
-/* Whom to ask; 0: nobody, for now. told: who was named by the one asked last, 0: nobody.
- * *ret_pass: somebody else seems to lead, whom this node does not reach: that one is to pass it on.
- */
+/* Returns the node to ask, or 0 if there is none yet. told: the leader hint from the node asked
+ * last, or 0. *ret_pass: the presumed leader is unreachable from here, so the returned node is to
+ * forward the request. */
 uint64_t route_target(struct reach *reach, uint16_t partition, unsigned tries, uint64_t told,
                       bool *ret_pass);
-/* The node's bit in a set of the partition's owners; 0: it is no owner. */
+/* The node's bit in a mask of the partition's owners, or 0 if it is not an owner. */
 uint8_t route_owner_bit(const struct reach *reach, uint16_t partition, uint64_t node);
-/* An owner that answers and is not in the set `asked`; 0: there is none. */
+/* A responsive owner that is not in the mask `asked`, or 0. */
 uint64_t route_owner_left(struct reach *reach, uint16_t partition, uint8_t asked);
-/* Whether a majority of the partition's replicas is on nodes that are taken for dead here: then no
- * leader is to come before one of them is back, and nobody waits for that. Of a quorum keyspace:
- * whether none of them can be reached. */
+/* Whether this node considers a majority of the partition's replicas dead. No leader can be elected
+ * until one returns, so requests do not wait. In a quorum keyspace: whether all replicas are
+ * unreachable. */
 bool route_lost(const struct reach *reach, uint16_t partition);
-/* The place is of a quorum keyspace: nobody leads it. */
+/* Whether the place belongs to a quorum keyspace, and so has no leader. */
 bool route_is_quorum(const struct reach *reach, uint16_t partition);
-/* Others' commands were in its way until time was over. */
+/* Appends the error for a request that timed out behind other clients' commands. */
 void route_error_waited(const struct reach *reach, uint16_t partition, struct reply *reply);
 void route_error(const struct reach *reach, uint16_t partition, enum route_outcome outcome,
                  struct reply *reply);

@@ -1,4 +1,4 @@
-/* Requests that travel to another node, and what comes back: the messages ASK and ANSWER. The other
+/* Sends requests to another node and receives the results: the messages ASK and ANSWER. The server
  * side is rpc_serve.h. */
 #pragma once
 
@@ -19,15 +19,15 @@ struct rpc_owner {
     void (*over)(struct rpc_owner *o);
 };
 struct rpc_terms {
-    uint64_t due_us; /* the sender gives up then: no write is begun later. 0: whenever */
-    bool pass;       /* the node is to pass the requests on to who leads: we don't reach that one */
-    bool queues; /* a script that came in time may wait for others; the node says that it does */
+    uint64_t due_us; /* the sender's deadline: no write starts later. 0: none */
+    bool pass;       /* the node is to forward the requests to a leader that we can't reach */
+    bool queues;     /* a script that arrives in time may queue; the node sends keepalives */
 };
 struct rpc *rpc_send(struct front *f, uint64_t node, const struct route_request *const *requests,
                      unsigned count, const struct rpc_terms *terms, struct rpc_owner *owner);
 void rpc_ping(struct front *f, uint64_t node);
-bool rpc_broken(const struct rpc *x); /* the link that it went over broke */
-bool rpc_queues(const struct rpc *x); /* the node said so a moment ago */
-void rpc_drop(struct rpc *x);         /* no answer is waited for any more */
+bool rpc_broken(const struct rpc *x); /* whether the link that carried it broke */
+bool rpc_queues(const struct rpc *x); /* whether the node recently reported it as queued */
+void rpc_drop(struct rpc *x);         /* stops waiting for the answer */
 void rpc_message(struct front *f, uint64_t from, const struct raft_message *message);
-void rpc_free_all(struct reach *r); /* at the end, with what other shards are at */
+void rpc_free_all(struct reach *r); /* at shutdown; includes requests at other shards */

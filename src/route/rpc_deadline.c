@@ -9,11 +9,11 @@
 #include "route/rpc.h"
 #include "route/rpc_format.h"
 
-#define PASSED       1                    /* a deadline: below every clock */
-#define AHEAD_US_MAX UINT64_C(3600000000) /* of a deadline: longer than any cluster-timeout */
-#define REFRESH_PART 4                    /* of cluster-timeout: a reading is old after that */
-#define AGE_TIMEOUTS 2                    /* and useless after so many */
-#define QUEUE_US     (ROUTE_QUEUE_US - ASK_WORD_US) /* a script may wait so much longer */
+#define PASSED       1                    /* a deadline below every clock reading */
+#define AHEAD_US_MAX UINT64_C(3600000000) /* the farthest deadline: above any cluster-timeout */
+#define REFRESH_PART 4                    /* refreshes of a reading per cluster-timeout */
+#define AGE_TIMEOUTS 2                    /* a reading expires after this many timeouts */
+#define QUEUE_US     (ROUTE_QUEUE_US - ASK_WORD_US) /* extra time for a queued script */
 
 static uint64_t queue_us(const struct raft_message *ask)
 {
@@ -22,7 +22,7 @@ static uint64_t queue_us(const struct raft_message *ask)
 
 /* --- by the wall clock, with older builds --- */
 
-/* 0: no deadline. */
+/* Converts last_us to wall time. Returns 0, meaning no deadline, after a recent clock step. */
 static uint64_t wall_until_ms(struct reach *r, uint64_t last_us)
 {
     uint64_t now_us = front_now_us(r->front);
@@ -31,7 +31,7 @@ static uint64_t wall_until_ms(struct reach *r, uint64_t last_us)
     return reach_wall_ms(r) + (last_us > now_us ? (last_us - now_us) / 1000 : 0);
 }
 
-/* For how long the asker still waits. If that is not known, the longest time. */
+/* How much longer the asker will wait, or the maximum if that is unknown. */
 static uint64_t wall_left_us(struct reach *r, uint64_t from, const struct raft_message *ask)
 {
     uint64_t until_ms = ask->ask.until & ~ASK_UNTIL_FLAGS;
@@ -45,7 +45,7 @@ static uint64_t wall_left_us(struct reach *r, uint64_t from, const struct raft_m
 
 /* --- by the receiver's deadline clock --- */
 
-/* The first shard that gets here draws the offset for all. */
+/* The first shard to get here picks the random offset for all shards. */
 void rpc_deadline_init(struct reach *r)
 {
     struct env *env = r->front->shard->env;
@@ -61,7 +61,7 @@ uint64_t rpc_deadline_clock(const struct reach *r)
            __atomic_load_n(&r->front->group->deadline_offset_us, __ATOMIC_RELAXED);
 }
 
-/* At least so much passes on any node's monotonic clock while `us` pass on another one's. */
+/* The least time that passes on any node's monotonic clock while `us` pass on another node's. */
 static uint64_t at_least_us(const struct reach *r, uint64_t us)
 {
     const struct shard *s = r->front->shard;

@@ -1,18 +1,18 @@
-/* Until when another node may begin the writes of an ASK: never after the asker has given up,
- * however long the message was held up, and whatever happens to wall clocks.
+/* Deadlines for the writes of an ASK. The receiver never starts a write after the asker has given
+ * up, however long the message was delayed, and whatever happens to wall clocks.
  *
  * Each process has a deadline clock: its monotonic clock plus a random offset.
  *
  *   1. Every ANSWER carries a reading of its sender's deadline clock.
- *   2. The asker adds the time from that answer's arrival until it gives up, less what the rates of
- *      clocks may differ. The sum is the deadline. An answer that was delayed makes it earlier.
+ *   2. The asker adds the time from that answer's arrival until its own timeout, minus an allowance
+ *      for clock drift. The sum is the deadline. A delayed answer makes it earlier.
  *   3. The receiver compares the deadline with its own clock. A deadline that is too far ahead was
  *      meant for an earlier process with another offset, and counts as passed.
  *
- * An asker without a reading sends a deadline that has passed. Its writes come back as SERVE_BUSY
- * with a reading, and are sent again. So does an asker whose reading is so old that the allowance
- * for drift would take much of the write's time. Idle members are pinged in turn, which avoids this
- * round trip in clusters of up to about 50 nodes.
+ * An asker sends an expired deadline if it has no reading, or one so old that the drift allowance
+ * would use much of the write's time. Its writes come back as SERVE_BUSY with a reading, and are
+ * resent. Idle members are pinged in turn, which avoids this round trip in clusters of up to about
+ * 50 nodes.
  *
  * Older builds know only a deadline by the asker's wall clock, which every ASK still carries
  * (rpc_format.h). With them there is no deadline for a minute after a wall clock was stepped. */
@@ -28,10 +28,10 @@ void rpc_deadline_init(struct reach *r);
 
 /* --- the asker --- */
 
-/* Writes the deadline into an ASK for that node, whose flags are set. due_us: by this node's
- * monotonic clock. */
+/* Writes the deadline into an ASK for `node`. The ASK's flags must be set first. due_us is on this
+ * node's monotonic clock. */
 void rpc_deadline_put(struct reach *r, uint64_t node, uint64_t due_us, struct raft_message *ask);
-/* An ANSWER of that node has come. clock 0: it is of an older build. */
+/* Records the clock reading in an ANSWER from `node`. Older builds send 0. */
 void rpc_deadline_heard(struct reach *r, uint64_t node, uint64_t clock);
 /* Several times a second: pings the next member whose reading is old. Each shard of each node does
  * this, so the rate must not grow with the cluster, or when answers are slow. */
@@ -43,7 +43,7 @@ uint64_t rpc_deadline_clock(const struct reach *r); /* for an ANSWER; never 0 */
 
 struct rpc_deadline { /* by this node's monotonic clock, as in struct serve_batch */
     uint64_t due_us;  /* no write is begun from then on; at most cluster-timeout from now */
-    uint64_t last_us; /* the same for a script that came in time, and waits for others */
+    uint64_t last_us; /* replaces due_us for a queued script that arrived in time */
 };
 struct rpc_deadline rpc_deadline_take(struct reach *r, uint64_t from,
                                       const struct raft_message *ask);

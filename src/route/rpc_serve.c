@@ -1,13 +1,13 @@
-/* Requests of other nodes: carried out by the groups of this one, and answered.
+/* Runs other nodes' requests on this node's groups, and answers them.
  *
- * A message that comes twice is carried out once, as ids are remembered for as long as a frame may
- * be late: the last REACH_WINDOW of each shard of each node; older ones are dropped, as are those
- * of an earlier life.
+ * A duplicate message is executed only once. Ids are remembered for as long as a frame can be
+ * delayed: the last REACH_WINDOW from each shard of each node. Messages with older ids are dropped,
+ * as are those from the sender's earlier incarnation.
  *
- * One that is late begins no write any more once its sender has given up (rpc_deadline.h).
+ * A late message starts no write after its sender has given up (rpc_deadline.h).
  *
- * Who does not reach a leader has another node pass the requests on. That goes over one node: what
- * is passed on is never passed on again. */
+ * A node that can't reach a leader has another node forward its requests. A request is forwarded at
+ * most once. */
 #include "route/rpc_serve.h"
 
 #include <stdlib.h>
@@ -24,7 +24,7 @@
 #include "route/serve.h"
 #include "wire/version.h"
 
-/* Of an answer; results beyond it can't be sent: a write's outcome is uncertain then. */
+/* Results beyond this size of an answer can't be sent. A write's outcome is then uncertain. */
 #define ANSWER_BYTES_MAX (MESSAGE_BYTES_MAX - (1u << 16))
 
 static const char too_long[] = "-ERR the reply is too long to be sent between nodes\r\n";
@@ -38,23 +38,23 @@ struct incoming_part { /* items of one shard of this node */
 };
 
 struct incoming {
-    struct list_node link; /* reach.incoming */
+    struct list_node link; /* in reach.incoming */
     struct front *front;
     uint64_t from, id;
-    uint16_t shard; /* of the asker */
+    uint16_t shard; /* the asker's shard */
     unsigned count, left;
     struct rpc_deadline deadline;
     uint64_t link_due_us; /* its answer waits for a link until then, also past the deadline */
-    uint64_t told_us;     /* that it waits; 0: the asker does not want to hear it */
+    uint64_t told_us;     /* time of the last keepalive; 0 if the asker wants none */
     bool unsent;
-    struct route *passed; /* NULL: it is carried out by groups of this node */
+    struct route *passed; /* the forwarding route; NULL if served locally */
     uint8_t *body;
-    struct shown *after;       /* of the items, by their order; NULL: none has that */
-    struct serve_item **order; /* of all items, in the parts */
+    struct shown *after;       /* each item's request.after; NULL if no item has one */
+    struct serve_item **order; /* pointers to the parts' items, in request order */
     struct incoming_part *parts[NODE_SHARDS_MAX];
 };
 
-/* Whether the id is new; then it is remembered. */
+/* Returns true and records the id if it is new. */
 static bool first_time(struct reach *r, uint64_t from, unsigned shard, uint64_t id)
 {
     struct reach_peer *p = reach_peer(r, from);
@@ -121,9 +121,9 @@ static void incoming_free(struct incoming *in)
     free(in);
 }
 
-/* Sees which results the room is enough for. A write that took effect is never said to be refused.
- * A read is asked again, unless it would never fit; behind one that has no room none has, lest a
- * later one shows what is older. */
+/* Fits the results of the writes, or of the reads, into *room. An applied write is never reported
+ * as refused. A read that does not fit is retried, unless it could never fit. So are all reads
+ * after it, or a later read could return older data. */
 static void answer_fit(struct incoming *in, bool writes, size_t all, size_t *room)
 {
     bool full = false;
@@ -148,12 +148,13 @@ static void answer_fit(struct incoming *in, bool writes, size_t all, size_t *roo
     }
 }
 
-/* Results of writes go first: they can't be had again. */
+/* Results of writes get space first, because writes can't be repeated. */
 static void answer_items(struct incoming *in)
 {
     struct buffer *body = &in->front->reach->body;
     size_t all = ANSWER_BYTES_MAX - ASK_HEAD_BYTES -
-                 in->count * (ASK_ANSWER_HEAD_BYTES + sizeof(too_long)); /* each may be refused */
+                 /* any item may get this error */
+                 in->count * (ASK_ANSWER_HEAD_BYTES + sizeof(too_long));
     size_t room = all;
     answer_fit(in, true, all, &room);
     answer_fit(in, false, all, &room);
@@ -170,7 +171,8 @@ static void answer_items(struct incoming *in)
     reach_buffer_rest(body);
 }
 
-/* A node that just started may ask before our link to it stands: the answer waits for that. */
+/* A node that has just started may ask before our link to it is up. The answer waits for the
+ * link. */
 static void incoming_answer(struct incoming *in)
 {
     struct reach *r = in->front->reach;
@@ -191,7 +193,7 @@ bool rpc_serve_busy(const struct reach *r)
     return !list_empty(&r->incoming);
 }
 
-/* Tells those who ask for it that their scripts still wait, or run. */
+/* Sends keepalives for queued or running scripts, to the askers that want them. */
 static void tell_queued(struct reach *r)
 {
     if (likely(r->queued == 0))
@@ -226,7 +228,7 @@ static void part_done(struct serve_batch *b)
         incoming_answer(in);
 }
 
-/* Takes what the client was shown before off the command. */
+/* Decodes and strips the command's prefix: the writes that the client has seen. */
 static bool after_take(struct incoming *in, unsigned at, struct route_request *q)
 {
     if (in->after == NULL)
@@ -235,13 +237,13 @@ static bool after_take(struct incoming *in, unsigned at, struct route_request *q
     return (q->write ? shown_decode_stamped : shown_decode)(&q->command, &in->after[at]);
 }
 
-/* Items of the body, counted by shard first. false: it is no body. */
+/* Decodes the body's items into one part per shard. Returns false if the body is malformed. */
 static bool incoming_items(struct incoming *in, struct slice body)
 {
     const struct node *node = in->front->node;
     unsigned counts[NODE_SHARDS_MAX] = {0};
     struct slice at = body;
-    /* Builds without quorum keyspaces know no level: so does that for tests of upgrades. */
+    /* Builds without quorum keyspaces reject levels. Upgrade tests make this build imitate them. */
     bool levels = wire_versions.features >> WIRE_FEATURE_QUORUM & 1;
     for (unsigned i = 0; i < in->count; i++) {
         if (at.len < ASK_ITEM_HEAD_BYTES)
@@ -291,7 +293,7 @@ static bool incoming_items(struct incoming *in, struct slice body)
     return true;
 }
 
-/* --- passed on to who leads --- */
+/* --- forwarding to the leader --- */
 
 static void passed_back(void *owner)
 {
@@ -316,7 +318,7 @@ static void passed_back(void *owner)
     incoming_answer(in);
 }
 
-/* What is asked of a node's own replica or shard is not for others. */
+/* Requests for this node's own replica or shard can't be forwarded. */
 static bool may_pass(const struct incoming *in)
 {
     const struct node *node = in->front->node;
@@ -357,7 +359,7 @@ void rpc_serve_stop(struct reach *r)
     }
 }
 
-/* --- what comes in --- */
+/* --- receiving --- */
 
 static void incoming_begin(struct incoming *in)
 {
@@ -389,7 +391,8 @@ static void answer_busy(struct front *f, uint64_t from, const struct message_ask
     answer_send(f, from, m->shard, m->id, buffer_slice(&body));
 }
 
-/* The message came twice, moments later, or its sender gives ids that it gave before. */
+/* Reports a dropped ASK if its sender seems to reuse old ids. A duplicate that arrives moments
+ * after the original gets no answer. */
 static void answer_dropped(struct front *f, uint64_t from, unsigned shard)
 {
     BUFFER_AUTO struct buffer body = {0};

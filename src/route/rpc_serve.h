@@ -1,4 +1,4 @@
-/* Requests of other nodes, carried out by the groups of this one; see rpc_serve.c. */
+/* Runs other nodes' requests on this node's groups; see rpc_serve.c. */
 #pragma once
 
 #include <stdbool.h>
@@ -10,7 +10,7 @@ struct reach;
 
 void rpc_serve(struct front *f, uint64_t from, const struct raft_message *ask);
 void rpc_serve_tick(struct reach *r);
-/* Whether some are not answered yet. */
+/* Whether any request is still unanswered. */
 bool rpc_serve_busy(const struct reach *r);
-void rpc_serve_stop(struct reach *r); /* what is passed on to others is not waited for */
+void rpc_serve_stop(struct reach *r); /* abandons forwarded requests */
 void rpc_serve_free_all(struct reach *r);

@@ -1,8 +1,8 @@
-/* Limits of many commands that run in one turn, in a lane or at a transaction's coordinator. Each
- * command keeps its own limits (call_collection.h); these are of their sum.
+/* Limits on the total of many commands that run in one turn, in a lane or at a transaction's
+ * coordinator. Each command also has its own limits (call_collection.h).
  *
- * Time is that of the thread's processor, so a busy machine does not count against a run, until
- * that would cause an election (call_stall_us_max()). */
+ * Time is the thread's CPU time, so a busy machine does not count against a run, unless the stall
+ * would cause an election (call_stall_us_max()). */
 #pragma once
 
 #include <stdbool.h>
@@ -22,10 +22,10 @@ struct run_clock {
 /* Reading the thread's clock is slow. Unless `exact`, the count begins only when a run has lasted
  * for some milliseconds, which most never do. */
 struct run_clock run_clock_make(const struct front *f, bool exact);
-/* Whether the run has taken more than that. */
+/* Whether the run has taken longer than `us`. */
 bool run_clock_past(struct run_clock *clock, uint64_t us);
 
-/* After a command of an EXEC, which may have been `refused`. true: the EXEC is to be undone, and
- * `error` has the text of its reply. clock NULL: its time has no limit. */
+/* Call after each command of an EXEC; `refused` has its refusal, if any. Returns true, with the
+ * reply's text in `error`, if the EXEC must be undone. A NULL clock means no time limit. */
 bool run_exec_aborts(const struct refusal *refused, struct run_clock *clock, size_t reply_bytes,
                      char error[REFUSAL_EXEC_BYTES]);

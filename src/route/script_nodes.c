@@ -11,16 +11,16 @@
 #include "wire/message.h"
 #include "wire/version.h"
 
-struct asked {             /* c->state */
-    struct list_node link; /* reach->scripts_asked */
+struct asked {             /* stored in call.state */
+    struct list_node link; /* in reach.scripts_asked */
     struct front *front;
-    struct call *call; /* NULL: script_nodes_seek(), of that text: */
+    struct call *call; /* NULL for script_nodes_seek(), which searches for `sha1` */
     char sha1[EVAL_SHA1_BYTES];
     struct env_timer timer;
     script_then *then;
     uint64_t id;
     struct buffer waiting; /* uint64_t: nodes that have not answered */
-    uint8_t known[];       /* SCRIPT EXISTS: of each name */
+    uint8_t known[];       /* SCRIPT EXISTS: a flag for each argument */
 };
 
 struct served { /* an ask that needs all shards of this node */
@@ -104,7 +104,8 @@ static enum script_ask body_of(const struct call *c, struct buffer *out)
     }
 }
 
-/* To all who may know more; those that are waited for are noted, unless `a` is NULL. */
+/* Sends `m` to all connected members that support it. Unless `a` is NULL, records which ones to
+ * wait for. */
 static void ask_all(struct front *f, const struct raft_message *m, struct asked *a)
 {
     struct reach *r = f->reach;
@@ -135,7 +136,8 @@ static struct raft_message ask_make(struct front *f, enum script_ask ask, struct
     };
 }
 
-/* Asks the other members, and for a text the other shards. false: nobody is waited for. */
+/* Asks the other members, and for a text also the other shards. Returns false if there is no answer
+ * to wait for. */
 static bool begin(struct asked *a, struct front *f, const struct raft_message *m)
 {
     struct reach *r = f->reach;
@@ -211,7 +213,7 @@ void script_nodes_free(struct reach *r)
     }
 }
 
-/* The answer holds a byte for each name that could be one. */
+/* The answer has a byte for each argument with the length of a SHA-1. */
 static void known_add(struct asked *a, struct slice body)
 {
     const struct call *c = a->call;
@@ -221,7 +223,7 @@ static void known_add(struct asked *a, struct slice body)
             a->known[i - 2] |= body.data[at++] != 0;
 }
 
-/* true: nobody else has to be waited for. */
+/* Records an answer. Returns true if no more answers are needed. */
 static bool take(struct asked *a, uint64_t from, struct slice body)
 {
     const struct call *c = a->call;
@@ -301,7 +303,7 @@ static void on_held(struct shard_hold *hold)
     free(v);
 }
 
-/* All shards are held for it, but for a text that is to be kept: one has it then. */
+/* Holds all shards for the request, except for SCRIPT_ASK_LOAD: only this shard stores the text. */
 static void serve(struct front *f, uint64_t from, const struct raft_message *m)
 {
     const unsigned shards = f->node->shards;

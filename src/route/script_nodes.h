@@ -1,13 +1,13 @@
-/* Texts of scripts between the nodes of a cluster, so that EVALSHA works at any of them.
+/* Shares script texts between the nodes of a cluster, so that EVALSHA works on any node.
  *
- * SCRIPT LOAD and SCRIPT FLUSH are answered when the other members have done the same, SCRIPT
- * EXISTS when they have said what they know. EVALSHA of a text that this shard lacks has it looked
- * for at the other shards and members first. Each member to which there is a link is asked once,
- * and waited for up to SCRIPT_WAIT_US. Who has not answered in time is not waited for any more
- * until an answer comes. So a text may be missing there; EVALSHA gets it then.
+ * SCRIPT LOAD and SCRIPT FLUSH reply once the other members have run them too, and SCRIPT EXISTS
+ * once they have answered. If this shard lacks the text for an EVALSHA, it first asks the other
+ * shards and members. Each connected member is asked once, with a timeout of SCRIPT_WAIT_US. After
+ * a timeout, requests do not wait for that member until it answers again. So it may miss a text,
+ * which EVALSHA then fetches.
  *
- * Not guaranteed: that a text is gone everywhere after SCRIPT FLUSH. A member that could not be
- * reached keeps its texts, and gives them to the others.
+ * Not guaranteed: that a text is gone everywhere after SCRIPT FLUSH. A member that was unreachable
+ * keeps its texts, and gives them to the others.
  *
  * The messages are known to builds with WIRE_FEATURE_SCRIPTS; others are not asked. Bodies:
  *
@@ -27,12 +27,14 @@
 struct raft_message;
 struct reach;
 
-/* What the others have to do with EVALSHA, SCRIPT LOAD, EXISTS or FLUSH, once this shard has done
- * its part; `then` replies. known: of SCRIPT EXISTS, a byte for each SHA-1, copied; what others
- * know is added. In EXEC, which can't wait, they are told, and not asked. */
+/* Runs the other nodes' part of EVALSHA or SCRIPT LOAD, EXISTS or FLUSH, after this shard's part.
+ * `then` writes the reply. For SCRIPT EXISTS, `known` has a byte for each SHA-1; it is copied, and
+ * the answers are merged in. An EXEC can't wait, so there LOAD and FLUSH are only sent, and nothing
+ * is queried. */
 void script_nodes(struct call *c, const uint8_t *known, script_then *then);
-/* For a lane: has the text looked for, unless that is under way. This shard keeps what is found. */
+/* For a lane: starts a search for the text, unless one is running. This shard stores the text if it
+ * is found. */
 void script_nodes_seek(struct front *f, struct slice sha1);
-bool script_nodes_seeks(const struct front *f, struct slice sha1); /* still */
+bool script_nodes_seeks(const struct front *f, struct slice sha1); /* true while searching */
 void script_nodes_free(struct reach *r);
 void script_nodes_message(struct front *f, uint64_t from, const struct raft_message *message);

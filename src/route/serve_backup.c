@@ -13,17 +13,17 @@
 #include "route/serve_private.h"
 #include "route/serve_quorum.h"
 
-struct still {             /* a leader that stands still, or whose leadership is looked at again */
-    struct list_node link; /* reach.stills */
+struct still {             /* a replica whose writes are paused for a backup */
+    struct list_node link; /* in reach.stills */
     struct reach *reach;
     struct group_hold hold;
     struct env_timer lapse;
-    struct serve_item *item; /* waits for it; NULL: nobody does */
+    struct serve_item *item; /* the request that waits for the pause, or NULL */
     uint64_t id;
-    uint64_t term, index; /* since it stands still; 0: not yet */
+    uint64_t term, index; /* log position when the pause took effect; 0 before */
     uint16_t place;
     bool images; /* the rows are to be frozen */
-    bool quorum; /* an owner in a keyspace of MODE quorum, and no leader */
+    bool quorum; /* the replica is an owner in a quorum keyspace, not a leader */
 };
 
 uint64_t serve_backup_hold_us(const struct node *node)
@@ -62,7 +62,7 @@ static struct group *group_of(struct reach *r, uint16_t place)
     return gs != NULL ? groups_find(gs, place) : NULL;
 }
 
-/* NULL: the place has none here. */
+/* Returns NULL if this shard has no quorum replica of the place. */
 static struct quorum *quorum_of(const struct reach *r, uint16_t place)
 {
     const struct groups *gs = r->front->node->groups[r->front->shard->id];
@@ -85,7 +85,7 @@ static void still_free(struct still *s)
     free(s);
 }
 
-/* A leader's writes wait in its group, an owner's among the blocked items. */
+/* Resumes writes. A leader's writes wait in its group, a quorum owner's among the blocked items. */
 static void release(struct still *s)
 {
     struct front *f = s->reach->front;
@@ -125,7 +125,7 @@ static void done(struct serve_item *i)
 static void image(struct serve_item *i, struct still *s)
 {
     int st = backup_image(i->batch->front, s->id, s->place);
-    if (st != 0 && s->quorum) /* the backup may go on without it */
+    if (st != 0 && s->quorum) /* the backup may continue without this owner */
         release(s);
     if (st == 0)
         done(i);
@@ -149,7 +149,7 @@ static void on_still(struct group_hold *h, int st)
     }
     if (st != 0 && s->quorum) {
         serve_refuse(i, "TRYAGAIN a replica may lack writes that it acknowledged");
-        release(s); /* the backup may go on without it, and not come back */
+        release(s); /* the backup may skip this owner, and never release it */
     } else if (st != 0) {
         serve_moved(i, serve_group(i));
     } else if (!s->images) {
@@ -171,7 +171,7 @@ static void wait_still(struct serve_item *i, struct group *g, struct still *s)
     struct quorum *q = quorum_of(i->batch->front->reach, s->place);
     s->hold.still = on_still;
     if ((s->quorum ? q == NULL || quorum_hold(q, &s->hold) != 0 : group_hold(g, &s->hold) != 0)) {
-        serve_end(i, SERVE_BUSY); /* it is about to lead */
+        serve_end(i, SERVE_BUSY); /* this node is still becoming leader */
         return;
     }
     s->item = i;
@@ -184,7 +184,7 @@ static void hold(struct serve_item *i, struct group *g, uint64_t id)
     struct reach *r = i->batch->front->reach;
     struct still *s = find(r, i->request.partition);
     if (s != NULL && (s->id != id || s->item != NULL)) {
-        serve_end(i, SERVE_BUSY); /* another backup begins */
+        serve_end(i, SERVE_BUSY); /* another backup is starting */
         return;
     }
     if (s == NULL) {
@@ -216,8 +216,8 @@ static void on_confirmed(struct group_read *read, int st)
     serve_advance(i->batch);
 }
 
-/* The second look. Whoever held the partition until now knows that nothing was written meanwhile by
- * this leader; that there was no other one is what a majority has to say. */
+/* The LOOK step. An unbroken hold proves that this leader has written nothing. A majority must
+ * still confirm that there was no other leader. */
 static void look(struct serve_item *i, struct group *g, struct still *s)
 {
     if (s->quorum) {
@@ -238,7 +238,7 @@ static void look(struct serve_item *i, struct group *g, struct still *s)
     }
 }
 
-/* Planted: nobody asks whether it has stood still since. */
+/* Planted bug: skips the check that the partition has stayed paused. */
 static void step_unseen(struct serve_item *i, struct group *g, enum backup_step step, uint64_t id)
 {
     if (step == BACKUP_LOOK) {
@@ -263,7 +263,7 @@ static void step(struct serve_item *i, enum backup_step step, uint64_t id)
             release(s);
         backup_free(r->front, id);
         done(i);
-        if (waits != NULL) { /* for it to be still */
+        if (waits != NULL) { /* an earlier step still waits for the pause */
             serve_end(waits, SERVE_BUSY);
             serve_advance(waits->batch);
         }
@@ -284,7 +284,8 @@ static void step(struct serve_item *i, enum backup_step step, uint64_t id)
     }
 }
 
-/* An owner that has not heard of a flush has rows that outlive it under their old incarnation. */
+/* Whether this owner has missed a keyspace change. After a missed flush, rows that survive it would
+ * still be under their old incarnation. */
 static bool is_behind(const struct serve_item *i, struct slice rest)
 {
     uint32_t incarnation;

@@ -1,21 +1,21 @@
-/* The steps of BACKUP BEGIN (relay/backup.h) at a partition's leader, each a request like a
+/* The steps of BACKUP BEGIN (relay/backup.h) at a partition's leader. Each is routed like a
  * command:
  *
- *   HOLD   no write becomes an entry from now on; answered once all entries are applied
- *   IMAGE  the rows are frozen as they are
- *   LOOK   writes go on. Answered once a majority has confirmed that this node still led, if
- *          nothing had changed since HOLD
- *   DROP   writes go on, and the image goes
+ *   HOLD   pauses writes; answered once all log entries are applied
+ *   IMAGE  takes a snapshot of the rows
+ *   LOOK   resumes writes. If nothing has changed since HOLD, it is answered once a majority
+ *          has confirmed that this node was still the leader
+ *   DROP   resumes writes, and frees the image
  *
- * In a keyspace of MODE quorum each owner is asked (route/backup_places.h): writes that come to it
- * wait, those that it coordinates end first, and from IMAGE on it takes none of others.
+ * In a keyspace of MODE quorum each owner is asked (route/backup_places.h). New writes wait, and
+ * those that it is coordinating finish first. From IMAGE on it accepts no writes from other owners.
  *
- * A timer of this node ends the hold after serve_backup_hold_us(), whatever becomes of the node
- * that asked for it. Writes that waited for one hold begin before the next one does.
+ * A local timer ends the hold after serve_backup_hold_us(), even if the coordinator fails. Writes
+ * that waited for one hold start before the next hold does.
  *
- * What follows the head of machine/machine.h: u8 step | u64 id | u32 the last incarnation of a
- * keyspace that the coordinator knows; earlier builds leave that out. An answer: u64 node | of an
- * owner, the writes that it has seen (replica/dots.h). */
+ * A request, after the head of machine/machine.h: u8 step | u64 id | u32 the latest keyspace
+ * incarnation that the coordinator knows, which older builds omit. An answer: u64 node | for a
+ * quorum owner, the writes that it has seen (replica/dots.h). */
 #pragma once
 
 #include <stdbool.h>
@@ -23,7 +23,7 @@
 
 #define BACKUP_HOLD_US 100000 /* at the default election timeout */
 
-/* Among an owner's dots: it has had no room for some, and may hold more than they say. */
+/* Marks an owner's dots as incomplete: the set overflowed, so the owner may hold more writes. */
 #define BACKUP_DOT_MORE ((struct dot){.actor = UINT64_MAX, .counter = 1})
 
 struct buffer;
@@ -37,9 +37,9 @@ enum backup_step { BACKUP_HOLD = 1, BACKUP_IMAGE, BACKUP_LOOK, BACKUP_DROP };
 uint64_t serve_backup_hold_us(const struct node *node);
 void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id,
                         uint32_t incarnation);
-/* Whether the item is such a step; then it is begun, or over. */
+/* Starts the item and returns true if it is a backup step. */
 bool serve_backup(struct serve_item *i);
 void serve_backup_stop(struct serve_item *i);
-/* Whether the item is a write to an owner that stands still: then it waits. */
+/* Blocks the item and returns true if it is a write to a paused owner. */
 bool serve_backup_parks(struct serve_item *i);
-void serve_backup_free(struct reach *r); /* all holds end; their items are stopped next */
+void serve_backup_free(struct reach *r); /* ends all holds; the caller then stops their items */

@@ -1,10 +1,10 @@
-/* Batches of requests: on their way to the shard whose groups serve them, there in their order, and
- * back. */
+/* Moves a batch of requests to the shard that serves them, starts them in order, and returns the
+ * batch to its sender. */
 #include "command/front_state.h"
 #include "route/lane_request.h"
 #include "route/serve_private.h"
 
-/* --- back --- */
+/* --- returning to the sender --- */
 
 static void at_home(struct env_task *task, struct shard *on)
 {
@@ -26,7 +26,8 @@ static void over(struct serve_batch *b)
 
 /* --- order --- */
 
-/* Whether it may begin, or has to wait, or ends as one before it did. */
+/* Whether the item may start. If an earlier item of its partition was MOVED or BUSY, ends it with
+ * that outcome. */
 static bool item_ready(struct serve_batch *b, unsigned at)
 {
     struct serve_item *i = &b->items[at];
@@ -36,7 +37,7 @@ static bool item_ready(struct serve_batch *b, unsigned at)
             continue;
         if (before->state != ITEM_ENDED) {
             if (!(before->state == ITEM_PROPOSED && i->request.write) || serve_in_lane(i))
-                return false; /* entries take effect as they were proposed */
+                return false; /* only writes may overlap, as the log keeps their order */
         } else if (before->request.outcome == SERVE_MOVED ||
                    before->request.outcome == SERVE_BUSY) {
             i->request.leader = before->request.leader;
@@ -54,7 +55,7 @@ static void begin_all(struct serve_batch *b)
             serve_begin(&b->items[n]);
 }
 
-/* Something ended. */
+/* Call after an item has ended. Starts the next items, or completes the batch. */
 void serve_advance(struct serve_batch *b)
 {
     if (b->running)
@@ -67,7 +68,7 @@ void serve_advance(struct serve_batch *b)
         over(b);
 }
 
-/* true: all is done already. */
+/* Returns true if all items have already ended. */
 static bool begin(struct serve_batch *b, struct front *f)
 {
     b->front = f;
@@ -111,7 +112,7 @@ static void arrived(struct env_task *task, struct shard *on)
 {
     struct serve_batch *b = container_of(task, struct serve_batch, task);
     struct front *f = b->front = b->group->fronts[on->id];
-    if (!reach_look(f)) { /* its view comes a moment later */
+    if (!reach_look(f)) { /* this shard has no cluster view yet */
         for (unsigned i = 0; i < b->count; i++)
             b->items[i].request.outcome = SERVE_BUSY;
         over(b);
@@ -132,9 +133,9 @@ bool serve_send(struct serve_batch *b, struct front *f)
     return false;
 }
 
-/* --- ended early --- */
+/* --- cancellation and timeouts --- */
 
-/* In their order: those behind one that was not begun end as it did. */
+/* Stops the items in order, so that those after an unstarted item get its outcome. */
 static void stop(struct serve_batch *b)
 {
     for (unsigned n = 0; n < b->count; n++) {
@@ -148,7 +149,7 @@ static void stop(struct serve_batch *b)
 void serve_cancel(struct serve_batch *b)
 {
     if (!list_linked(&b->link))
-        return; /* not begun, or over */
+        return; /* not started, or already finished */
     list_remove(&b->link);
     stop(b);
 }
@@ -162,6 +163,6 @@ void serve_due(struct front *f, uint64_t now_us)
             continue;
         stop(b);
         over(b);
-        spare = all->root.next; /* more may have ended */
+        spare = all->root.next; /* restart: other batches may have ended too */
     }
 }

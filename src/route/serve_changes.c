@@ -22,7 +22,8 @@ void serve_changes_free(struct serve_item *i)
     i->changes = NULL;
 }
 
-/* A replica that has stopped leading may have lost its rows meanwhile, which is no gap. */
+/* A former leader may have lost its rows during the read. That must not be reported as a gap in the
+ * history. */
 static void answer(struct serve_item *i)
 {
     const struct group *g = serve_group(i);
@@ -50,7 +51,7 @@ void serve_changes(struct serve_item *i, struct group *g)
         serve_answer(i, MACHINE_BAD, slice_str("-ERR the request is malformed\r\n"));
         return;
     }
-    CHECK(machine_gate_look(g, &gate) == 0); /* machine_read() has just looked at it */
+    CHECK(machine_gate_look(g, &gate) == 0); /* machine_read() has just read the gate */
     unsigned db = (unsigned)__builtin_ctzll(o.dbs);
     struct item_changes *x = i->changes = mem_alloc(sizeof(*x));
     *x = (struct item_changes){

@@ -18,27 +18,27 @@
 #include "route/route_shown.h"
 
 #define ERROR_BYTES    512
-#define DUE_SPARE_PART 10 /* of cluster-timeout */
+#define DUE_SPARE_PART 10 /* divides cluster-timeout to give a write's safety margin */
 #define NEWS_WAIT_US   50000
 
 struct part { /* one key */
     struct item_quorum *of;
     struct replica_write write;
     struct replica_read read;
-    struct buffer record;   /* that a read found, encoded; empty: none */
-    struct notices notices; /* of a write */
+    struct buffer record;   /* the encoded record that a read found, or empty */
+    struct notices notices; /* a write's notifications */
 };
 
 struct item_quorum {
     struct serve_item *item;
     struct quorum *quorum;
     struct machine_quorum *command;
-    struct machine_rows rows; /* of a read: those that were found, or as this replica has them */
-    struct shown shown;       /* to the client */
-    unsigned need, has, left; /* replicas; keys under way */
-    unsigned asks;            /* `need` as the core takes it */
+    struct machine_rows rows; /* a read's source: the records found, or the local replica */
+    struct shown shown;       /* the writes that the reply reveals to the client */
+    unsigned need, has, left; /* replicas needed; replicas with the write; keys in flight */
+    unsigned asks;            /* `need` converted by serve_asks() */
     int st;
-    struct buffer *replies; /* of a write, one a key */
+    struct buffer *replies; /* a write's replies, one per key */
     struct part parts[];
 };
 
@@ -49,7 +49,7 @@ static struct machine *machine_of(const struct serve_item *i)
 
 /* --- answers --- */
 
-/* Surely not carried out here: another owner may do it. */
+/* Redirects an item that had no effect here to another owner. */
 static void elsewhere(struct serve_item *i)
 {
     if (i->request.kind == SERVE_LOCAL) {
@@ -61,7 +61,7 @@ static void elsewhere(struct serve_item *i)
     serve_end(i, SERVE_MOVED);
 }
 
-/* The replica can't get what the client has seen before. */
+/* Ends the item when this replica can't get the writes that the client has seen. */
 static void behind(struct serve_item *i, const char *text)
 {
     if (i->request.after->flags & SHOWN_PASS)
@@ -74,13 +74,13 @@ static void failed(struct item_quorum *q)
 {
     struct serve_item *i = q->item;
     char text[ERROR_BYTES];
-    if (q->st == ST_CLOSED) { /* flushed meanwhile: the route looks what it is called now */
+    if (q->st == ST_CLOSED) { /* flushed meanwhile: the route retries with the new incarnation */
         serve_outcome(i, MACHINE_STALE);
         return;
     }
     bool answers =
         q->st == ST_UNCERTAIN || q->st == ST_TIMEOUT || q->st == ST_DENIED || q->st == ST_NOTFOUND;
-    if (!answers) { /* it refuses now, or its disk can't be read */
+    if (!answers) { /* the replica refuses requests now, or can't read its disk */
         elsewhere(i);
         return;
     }
@@ -104,7 +104,7 @@ static void failed(struct item_quorum *q)
     serve_refuse(i, text);
 }
 
-/* The write's dot stands for an index. */
+/* The counter of the write's dot takes the place of a log index. */
 static void receipt_add(const struct item_quorum *q)
 {
     const struct serve_item *i = q->item;
@@ -174,12 +174,13 @@ static void on_rows(struct cold_rows *rows, int st)
 {
     struct serve_item *i = container_of(rows, struct serve_item, rows);
     i->rounds += st < 0;
-    i->state = ITEM_WAITS; /* begun anew */
+    i->state = ITEM_WAITS; /* the item starts again */
     serve_quorum_free(i);
     serve_advance(i->batch);
 }
 
-/* As of when the read came: waiting for the others' answers makes it no older. */
+/* The replica's staleness when the read arrived. Time spent waiting for other owners does not
+ * count. */
 static uint64_t behind_us(const struct serve_item *i, const struct replica *r)
 {
     uint64_t behind = PLANTED(level_staleness_hidden) ? 0 : replica_behind_us(r);
@@ -189,7 +190,7 @@ static uint64_t behind_us(const struct serve_item *i, const struct replica *r)
     return behind > waited ? behind - waited : 0;
 }
 
-/* The rows are all there, or the first that is not is fetched. */
+/* Runs the read if all its rows are in memory. Otherwise fetches the first cold one. */
 static void look(struct item_quorum *q)
 {
     struct serve_item *i = q->item;
@@ -217,11 +218,11 @@ static void look(struct item_quorum *q)
     i->state = ITEM_FETCHES;
     i->rows.done = on_rows;
     if (!cold_rows_ask(&i->rows, f->shard->engine, &cold))
-        serve_end(i, SERVE_BUSY); /* it is here now: it comes and goes */
+        serve_end(i, SERVE_BUSY); /* the row is cached again already: retry */
 }
 
-/* The replica holds what the write has to build on now. The write begins anew, so that it passes
- * all checks again, and a backup's hold. */
+/* Restarts a write once the replica has the value that it depends on. The write goes through all
+ * checks again, including a backup's hold. */
 static void write_after_read(struct serve_item *i)
 {
     i->request.after = NULL;
@@ -248,7 +249,8 @@ static void on_read(struct replica_read *read, int st, const struct record *reco
     serve_advance(b);
 }
 
-/* What the request names, if this replica lacks some of it; else NULL. The answer says which. */
+/* Returns request.after if this replica lacks some of those writes, otherwise NULL. Also records
+ * the finding in the answer's flags. */
 static const struct shown *lacked(struct item_quorum *q)
 {
     const struct replica *r = quorum_replica(q->quorum);
@@ -298,7 +300,7 @@ static void run_write(struct replica_write *w, struct version_edit *edit)
         q->command->notices = &p->notices;
     const struct front *f = q->item->batch->front;
     uint64_t now_ms = groups_now_ms(f->node->groups[f->shard->id]);
-    if (edit->present && !edit->changed) /* its reply may show the record */
+    if (edit->present && !edit->changed) /* the reply may reveal the old record */
         version_shown(&edit->record, &q->shown);
     machine_quorum_write(machine_of(q->item), q->command, n, edit, now_ms, &q->replies[n]);
 }
@@ -307,7 +309,7 @@ static void on_written(struct replica_write *w, int st)
 {
     struct part *p = container_of(w, struct part, write);
     struct item_quorum *q = p->of;
-    /* What is uncertain says more than what surely has no effect. */
+    /* ST_UNCERTAIN takes precedence over errors that mean "no effect". */
     if (st != 0 && q->st != ST_UNCERTAIN) {
         q->st = st;
         q->has = w->has;
@@ -319,9 +321,10 @@ static void on_written(struct replica_write *w, int st)
     serve_advance(b);
 }
 
-/* From then on the client may have an error, and write the key again: this write gets no stamp any
- * more. Some time before the asker gives up, as its clock is known here by messages only. That
- * time does not grow with the election timeout: the asker's cluster-timeout may not have. */
+/* The deadline for stamping the write. After it, the client may have received an error and written
+ * the key again. It is a margin before the asker's timeout, because the asker's clock is known only
+ * from messages. The margin does not scale with the election timeout, since the asker's
+ * cluster-timeout may not have. */
 static uint64_t write_due_us(const struct serve_batch *b)
 {
     const struct settings *s = __atomic_load_n(&b->front->node->settings, __ATOMIC_ACQUIRE);
@@ -337,7 +340,7 @@ static bool peer_is_short(const struct cluster_view *view, const struct ring_set
     return false;
 }
 
-/* Whether as many owners have room as the write needs. */
+/* Whether enough owners have free disk space for the write. */
 static bool others_grow(const struct item_quorum *q, bool own_short)
 {
     const struct serve_item *i = q->item;
@@ -367,7 +370,7 @@ static void begin_write(struct item_quorum *q)
         if (!others_grow(q, st == ST_NOSPACE))
             st = ST_NOSPACE;
         else if (st == ST_NOSPACE && i->request.kind != SERVE_LOCAL)
-            st = ST_CLOSED; /* an owner that has room does it */
+            st = ST_CLOSED; /* redirect to an owner with free space */
     }
     if (st != 0) {
         if (st == ST_CLOSED)
@@ -391,7 +394,7 @@ static void begin_write(struct item_quorum *q)
         p->write.done = on_written;
         if (replica_write(r, &p->write) == 0)
             continue;
-        /* Of several keys some may be written already: then it can't be sent elsewhere. */
+        /* Earlier keys may be written already. Then the command can't be retried elsewhere. */
         q->st = n > 0 ? ST_UNCERTAIN : ST_AGAIN;
         q->left--;
     }
@@ -401,7 +404,8 @@ static void begin_write(struct item_quorum *q)
 
 /* --- items --- */
 
-/* The size of the largest set that may count: above REPLICAS until the partition has shrunk. */
+/* The size of the largest owner set that may count for a quorum. It exceeds REPLICAS until the
+ * partition has shrunk. */
 static unsigned owners_most(const struct serve_item *i)
 {
     const struct cluster_view *view = i->batch->front->reach->view;
@@ -422,7 +426,7 @@ static bool meets_minority(const struct cluster_numbers *n, enum cluster_level l
     return 2 * other <= n->replicas && own + other > n->replicas;
 }
 
-/* NULL: there is none. */
+/* Returns NULL if no keyspace has this id. */
 static const struct cluster_keyspace *keyspace_of(const struct cluster_state *s, uint32_t id)
 {
     unsigned count;
@@ -449,8 +453,8 @@ unsigned serve_need(const struct serve_item *i, uint32_t keyspace, uint32_t inca
     return write ? numbers.write : numbers.read;
 }
 
-/* Of an older incarnation: the route looks what it is called now. Of one that this node has not
- * heard of yet: soon. */
+/* Makes the route retry: with the current incarnation if the command's is old, or a little later if
+ * this node does not know it yet. */
 static void other_incarnation(struct serve_item *i, const struct machine_quorum *command)
 {
     const struct cluster_state *s = i->batch->front->reach->view->state;
@@ -489,8 +493,8 @@ static bool may_be_old(const struct serve_item *i, const struct replica *r,
     return meets_minority(&numbers, CLUSTER_LEVEL_DEFAULT, true);
 }
 
-/* The coordinator has checked this. It is checked again because one plain record among siblings, or
- * the reverse, would lose values. */
+/* Refuses a command that does not match the keyspace's SIBLINGS. This repeats the coordinator's
+ * check, because mixing plain and sibling records would lose values. */
 static bool suits_keyspace(struct serve_item *i, const struct machine_quorum *command)
 {
     const struct reach *r = i->batch->front->reach;
@@ -501,7 +505,7 @@ static bool suits_keyspace(struct serve_item *i, const struct machine_quorum *co
     return refusal == NULL;
 }
 
-/* Whether it can be answered now, as far as this replica knows; else it has ended. */
+/* Whether enough replicas seem available for the request. If not, ends the item. */
 static bool may_begin(struct serve_item *i, struct quorum *quorum,
                       const struct machine_quorum *command, unsigned need, unsigned asks)
 {
@@ -524,8 +528,7 @@ static bool may_begin(struct serve_item *i, struct quorum *quorum,
     return false;
 }
 
-/* AT LOCAL: this replica has to have seen what the session's token names, and gets time for that.
- */
+/* AT LOCAL: waits, for a limited time, until this replica has the writes in the session's token. */
 static bool waits_for_token(struct serve_item *i, const struct replica *r)
 {
     static const struct machine_txn nobody;
@@ -536,13 +539,13 @@ static bool waits_for_token(struct serve_item *i, const struct replica *r)
     if (front_now_us(i->batch->front) >= i->request.index_due_us)
         serve_refuse(i, SERVE_BEHIND_TEXT);
     else
-        serve_block(i, &nobody); /* the next tick looks again */
+        serve_block(i, &nobody); /* the next tick checks again */
     return true;
 }
 
-/* A write has to win over what its client has seen. A replica that has all of that has merged its
- * stamps. Any other one waits until it has, or until its own clock has passed them. It never merges
- * the client's stamp, which may be forged. */
+/* A write must get a higher stamp than the writes that its client has seen. A replica that has them
+ * all has merged their stamps into its clock. Any other waits until it has them, or until its clock
+ * passes their stamps. It never merges the client's stamp, which may be forged. */
 static bool waits_for_stamp(struct serve_item *i, struct quorum *quorum)
 {
     static const struct machine_txn nobody;
@@ -563,8 +566,8 @@ static bool waits_for_stamp(struct serve_item *i, struct quorum *quorum)
     return true;
 }
 
-/* AT LOCAL with STALENESS or MAXSTALE: the other owners are asked what they have before that is too
- * long ago, and get a moment to answer when it is. */
+/* AT LOCAL with STALENESS or MAXSTALE: asks the other owners for their progress once their last
+ * reports are half of news_us old. Beyond news_us, the read briefly waits for the answers. */
 static bool waits_for_news(struct serve_item *i, struct quorum *quorum)
 {
     static const struct machine_txn nobody;
@@ -578,7 +581,7 @@ static bool waits_for_news(struct serve_item *i, struct quorum *quorum)
     if (!come || behind <= news_us ||
         (i->blocked_us != 0 && now_us >= i->blocked_us + NEWS_WAIT_US))
         return false;
-    serve_block(i, &nobody); /* the next tick looks again */
+    serve_block(i, &nobody); /* the next tick checks again */
     return true;
 }
 
@@ -592,7 +595,7 @@ static bool waits_for_actor(struct serve_item *i, struct quorum *quorum)
     return true;
 }
 
-/* What this node has is shown for as long as it is here. */
+/* A leaving replica still serves AT LOCAL reads until it is removed. */
 bool serve_quorum_takes(const struct serve_item *i, struct quorum *q)
 {
     const struct replica *r = q != NULL ? quorum_replica(q) : NULL;

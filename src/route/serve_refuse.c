@@ -1,5 +1,5 @@
-/* Why a request for a quorum keyspace is refused. Whoever is missing is named: an operator has to
- * look there. */
+/* Error replies for requests to quorum keyspaces. They name the missing nodes, for the operator to
+ * check. */
 #include "base/buffer.h"
 #include "base/plural.h"
 #include "cluster/cluster_flushes.h"
@@ -21,7 +21,7 @@ static void refuse_with(struct serve_item *i, struct buffer *text)
     serve_refuse(i, (const char *)text->data);
 }
 
-/* " n2, n3"; false: nobody is missing. */
+/* Appends `before` and the missing nodes, as in " n2, n3". Returns false if none is missing. */
 static bool add_missing(const struct serve_item *i, struct quorum *q, const char *before,
                         struct buffer *text)
 {

@@ -11,7 +11,7 @@ struct item_wait {
     struct wait_holder holder;
     struct serve_item *item;
     struct wait *wait;
-    uint64_t name; /* in reach.waits_by_client: of its client and partition */
+    uint64_t name; /* its key in reach.waits_by_client, from client and partition */
     uint64_t due_us;
 };
 
@@ -39,7 +39,7 @@ static void answer(struct serve_item *i)
     serve_advance(i->batch);
 }
 
-/* Judges expiry as the try will. */
+/* Applies the same expiry rule as the blocking command's next attempt will. */
 static int holder_read(struct wait_holder *h, const struct key *key, struct record *ret_record)
 {
     struct group *g = serve_group(container_of(h, struct item_wait, holder)->item);

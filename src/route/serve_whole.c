@@ -1,11 +1,11 @@
-/* Requests that are about all rows of a partition of a quorum keyspace: scans, counts, and a flush
- * that wants to know who has heard of it.
+/* Requests for a whole partition of a quorum keyspace: scans, counts, and the check that the owners
+ * know of a flush.
  *
- * A scan is answered by this replica alone, with what it has by then: like a read of one replica it
- * may miss what only others have yet. One that knows that it lacks writes leaves the scan to
- * another owner. If that leads nowhere the scan is refused, and so it is where fewer owners can be
- * reached than the level asks for: who hears nobody can't know what it lacks. But at level ONE the
- * first replica answers, whatever it lacks. */
+ * This replica answers a scan from its own rows. Like a read of one replica, the scan may miss
+ * writes that only others have. A replica that knows that it lacks writes redirects the scan to
+ * another owner. If none can serve it, the scan is refused. It is also refused if fewer owners are
+ * reachable than the level needs, because an isolated replica can't know what it lacks. At level
+ * ONE the first replica always answers. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -27,15 +27,15 @@ void serve_outcome(struct serve_item *i, enum machine_outcome outcome)
     serve_end(i, SERVE_DONE);
 }
 
-/* false: the keyspace was flushed or dropped since, or this node has not heard of it yet. Then the
- * item has ended, and comes again. */
+/* Whether the incarnation is current. If it was flushed or dropped, or this node does not know it
+ * yet, ends the item so that the route retries. */
 static bool stands(struct serve_item *i, uint32_t incarnation)
 {
     const struct cluster_state *s = i->batch->front->reach->view->state;
     if (incarnation > cluster_state_keyspace_last(s))
         serve_end(i, SERVE_BUSY);
     else if (cluster_state_dropped(s, incarnation))
-        serve_outcome(i, MACHINE_STALE); /* the route looks what it is called now */
+        serve_outcome(i, MACHINE_STALE); /* the route retries with the new incarnation */
     else
         return true;
     return false;
@@ -55,7 +55,7 @@ void serve_heard_free(struct serve_item *i)
     i->heard = NULL;
 }
 
-/* All owners that can be reached have heard of the flush, and more than half are. */
+/* On success, all reachable owners know of the flush, and they are a majority. */
 static void on_heard(struct replica_read *read, int st, const struct record *record)
 {
     struct serve_item *i = container_of(read, struct item_heard, read)->item;
@@ -68,7 +68,8 @@ static void on_heard(struct replica_read *read, int st, const struct record *rec
     serve_advance(b);
 }
 
-/* Of several keyspaces that were flushed the last one tells: who has heard of it knows of all. */
+/* Checks only the latest incarnation: an owner that knows of that flush knows of the earlier
+ * ones. */
 static void ask_heard(struct serve_item *i, struct quorum *q, const struct machine_opened *o)
 {
     struct replica *r = quorum_replica(q);
@@ -92,7 +93,7 @@ static void ask_heard(struct serve_item *i, struct quorum *q, const struct machi
     serve_end(i, SERVE_BUSY);
 }
 
-/* While more than half of the client's time is left. */
+/* Whether more than half of the client's timeout is left. */
 static bool is_early(const struct serve_item *i)
 {
     const struct front *f = i->batch->front;
@@ -100,8 +101,9 @@ static bool is_early(const struct serve_item *i)
     return front_now_us(f) + half_us < i->batch->due_us;
 }
 
-/* The rows of all keyspaces stand together: a client sees those of its own. A replica that lacks
- * some answers all the same: after a split that is when people look. */
+/* Scans the writes that lost a conflict. All keyspaces share ROW_KEYSPACE_LOST, so the range is
+ * limited to the client's. A replica that lacks writes still answers, since users run this right
+ * after a network partition. */
 static void scan_lost(struct serve_item *i, const struct machine_scan *asked, enum machine_op op,
                       uint32_t incarnation, uint64_t now_ms)
 {
@@ -120,14 +122,14 @@ static void scan_lost(struct serve_item *i, const struct machine_scan *asked, en
     serve_scan_begin(i, scan, op, ROW_KEYSPACE_LOST, now_ms);
 }
 
-/* By the first bytes (machine/machine.h), as nearly all requests are for keys. */
+/* Checks only the op byte (machine/machine.h), because nearly all requests are for keys. */
 static bool is_whole(struct slice command)
 {
     uint8_t op = command.len > 1 ? command.data[1] : 0;
     return op == MACHINE_SCAN || op == MACHINE_COUNT || op == MACHINE_CLOSE;
 }
 
-/* Whether the replica may answer a scan; else the item has ended. */
+/* Whether the replica may answer a scan. If not, ends the item. */
 static bool is_whole_here(struct serve_item *i, struct quorum *q, uint32_t keyspace,
                           uint32_t incarnation)
 {
@@ -140,13 +142,13 @@ static bool is_whole_here(struct serve_item *i, struct quorum *q, uint32_t keysp
         serve_too_few(i, q, reach.needed, &reach);
         return false;
     }
-    /* To be level with replicas that have forgotten writes says nothing. */
+    /* Being in sync with replicas that have lost writes proves nothing. */
     enum replica_hope hope = replica_hope(r, serve_asks(i, need), &reach);
     if (likely(hope == REPLICA_NOW && replica_was_level(r) && !replica_lacks(r)) ||
         PLANTED(level_scan_lacking))
         return true;
     if (hope != REPLICA_WAITS && front_now_us(i->batch->front) >= i->batch->due_us) {
-        serve_end(i, SERVE_BUSY); /* the asker may have time, but no reading (rpc_deadline.h) */
+        serve_end(i, SERVE_BUSY); /* the asker may just lack a clock reading (rpc_deadline.h) */
         return false;
     }
     if (hope == REPLICA_WAITS || !is_early(i)) {
@@ -170,7 +172,7 @@ bool serve_whole(struct serve_item *i)
     enum machine_op op;
     uint32_t keyspace, incarnation;
     if (!serve_quorum_takes(i, q) || !machine_bytes_open(i->request.command, &o))
-        return false; /* it ends as others do then */
+        return false; /* serve_quorum() handles these cases */
     if (o.op == MACHINE_CLOSE && o.dbs != 0) {
         ask_heard(i, q, &o);
         return true;

@@ -1,7 +1,8 @@
-/* A transaction as its owner sees it (txn.h), and the loop that runs the steps of txn.c.
+/* The public functions of a transaction (txn.h), and the loop that runs the steps of txn.c.
  *
- * A step names the next one in `then`, which runs when a route or the timer is back, or at once if
- * the step has set `ready`. The owner is called, or an orphan freed, only after the loop. */
+ * A step stores the next one in `then`. That runs when the route completes or the timer fires, or
+ * at once if the step has set `ready`. The owner is called, or an orphan freed, only after the
+ * loop. */
 #include "route/txn_private.h"
 
 #include <stdlib.h>
@@ -96,7 +97,7 @@ bool txn_go(struct txn *t, void (*done)(void *owner), void *owner)
     t->ready = true;
     t->starting = true;
     drive(t);
-    /* The caller owns it, so drive() has not freed it. */
+    /* The caller still owns `t`, so drive() has not freed it. */
     t->starting = false; /* NOLINT(clang-analyzer-unix.Malloc) */
     return t->settled;
 }

@@ -1,8 +1,8 @@
-/* Inside of txn*.c:
+/* Internals shared by txn*.c:
  *
  *   txn_driver.c  the lifetime of a transaction, and the loop that runs its steps
- *   txn.c         its course: locks, commands, intents, the decision
- *   txn_steps.c   what its partitions are asked in each step, and what they answer */
+ *   txn.c         the protocol: locks, commands, intents, the decision
+ *   txn_steps.c   encodes each step's requests to the partitions, and decodes their answers */
 #pragma once
 
 #include "base/buffer.h"
@@ -11,33 +11,33 @@
 #include "route/txn.h"
 #include "route/txn_overlay.h"
 
-struct txn_part { /* a partition */
+struct txn_part { /* a participating partition */
     uint16_t partition;
-    unsigned first, count; /* of the overlay's rows */
-    unsigned item;         /* of the route at hand */
-    bool sent;             /* it may have locks */
-    bool asked;            /* by the route at hand */
+    unsigned first, count; /* its range of the overlay's rows */
+    unsigned item;         /* its index in the current route */
+    bool sent;             /* the transaction may hold locks there */
+    bool asked;            /* the current route has a request for it */
 };
 
 struct txn {
-    struct list_node link; /* reach.txns */
+    struct list_node link; /* in reach.txns */
     struct front *front;
     struct buffer bytes, result, parts; /* parts: struct txn_part */
     struct txn_overlay overlay;
-    struct caller *caller;  /* of scripts */
+    struct caller *caller;  /* the user whose rights apply to scripts */
     struct buffer requests; /* struct txn_request, if it is shared */
     struct machine_txn id;
-    uint64_t time; /* a stamp: the commands' */
-    uint64_t late; /* a stamp: of a partition for which one of this node's clock was too old */
+    uint64_t time; /* the stamp at which the commands run */
+    uint64_t late; /* the stamp of a partition that rejected this node's stamp as too old */
     uint64_t due_us;
     unsigned tries;
     unsigned misses;    /* runs that missed rows */
-    unsigned home;      /* of the parts */
-    unsigned conflicts; /* tries that met a lock, */
-    uint16_t contended; /* the last of them in this partition */
+    unsigned home;      /* index in `parts` */
+    unsigned conflicts; /* attempts that hit a lock */
+    uint16_t contended; /* the partition of the last conflict */
     bool blind;
-    bool in_order;  /* this try locks one partition after the other, and waits at each */
-    bool broken;    /* a condition did not hold: only this is still to be kept, at home */
+    bool in_order;  /* this attempt locks the partitions one by one, and waits at each */
+    bool broken;    /* a condition failed; it only remains to record that at home */
     bool uncertain; /* a COMMIT may have been applied */
     bool apart, contends;
     uint64_t yields; /* txn_set_yields(): the database's bit, until the first run is over */
@@ -47,7 +47,7 @@ struct txn {
     bool ready, driving, settled;
     enum txn_outcome outcome;
     void (*done)(void *owner);
-    void *owner; /* NULL, orphan: it was freed */
+    void *owner; /* the argument of `done`; unused once txn_free() has set `orphan` */
     bool starting, orphan;
 };
 
@@ -66,28 +66,31 @@ static inline const struct txn_request *txn_requests(const struct txn *t)
     return (const struct txn_request *)(const void *)t->requests.data;
 }
 
-void txn_start(struct txn *t); /* the first step of each try */
+void txn_start(struct txn *t); /* the first step of each attempt */
 
-/* By the rows of the overlay; home too. */
+/* Builds `parts` from the overlay's rows, and chooses the home. */
 void txn_parts_make(struct txn *t);
-/* After a run: all partitions so far are locked, and home stays. Those of new rows are added.
- * Returns whether a partition that is locked already has a key that lacks its lock. */
+/* After a run, adds the partitions of new rows. All earlier partitions must be locked. The home
+ * does not change. Returns true if an earlier partition has a key that still needs its lock. */
 bool txn_parts_extend(struct txn *t);
 bool txn_part_has(const struct txn *t, const struct txn_part *part,
                   bool (*is)(const struct txn_row *row));
-bool txn_row_lacks_lock(const struct txn_row *row); /* or the record that comes with it */
+bool txn_row_lacks_lock(const struct txn_row *row); /* also true if its record is missing */
 bool txn_row_lacks_node(const struct txn_row *row);
 
-/* A step is one route: it begins, each partition is added, and it is sent. */
+/* A step is one route: call this, then txn_step_add() for each partition, then txn_step_send(). */
 void txn_step_begin(struct txn *t);
-/* false: it is longer than it may be. */
+/* Returns false if the request would exceed txn_part_bytes_max(). */
 bool txn_step_add(struct txn *t, struct txn_part *part, enum machine_op op, uint8_t flags);
 void txn_step_send(struct txn *t, void (*then)(struct txn *t));
-/* What the partition said; MACHINE_BAD also when it did not. *ret_result: what follows. */
+/* Returns the partition's outcome, or MACHINE_BAD if it gave none. *ret_result gets the rest of the
+ * result. */
 enum machine_outcome txn_answer_of(const struct txn *t, const struct txn_part *part,
                                    struct slice *ret_result);
-/* The first of those asked that did not say MACHINE_DONE, the worst of them. */
+/* Returns the first asked partition with MACHINE_BROKEN or MACHINE_BAD, otherwise the first without
+ * MACHINE_DONE, or NULL. */
 struct txn_part *txn_first_failed(const struct txn *t);
-/* The records that came with the locks, and the result of MACHINE_NODES. false: malformed. */
+/* These decode the records that came with the locks, and the result of MACHINE_NODES. They return
+ * false if it is malformed. */
 bool txn_take_records(struct txn *t, const struct txn_part *part, struct slice result);
 bool txn_take_nodes(struct txn *t, const struct txn_part *part, struct slice result);

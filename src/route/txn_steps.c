@@ -6,8 +6,8 @@
 #include "base/planted.h"
 #include "command/front_state.h"
 
-/* Home is the lowest partition that the commands name keys of, without those that scripts find:
- * that of a numbered request is the same whatever is watched when it is sent again. */
+/* The home is the lowest partition of the commands' declared keys. Watched keys and keys that
+ * scripts discover do not count, so a resent numbered request gets the same home. */
 void txn_parts_make(struct txn *t)
 {
     buffer_clear(&t->parts);
@@ -88,7 +88,7 @@ void txn_step_begin(struct txn *t)
         txn_part_of(t, i)->asked = false;
 }
 
-/* Whether the step names the row, and as what. */
+/* Whether the step's request includes the row. *ret_key gets the row's entry. */
 static bool row_named(const struct txn *t, const struct txn_row *row, enum machine_op op,
                       struct machine_txn_key *ret_key)
 {
@@ -120,8 +120,8 @@ static bool row_named(const struct txn *t, const struct txn_row *row, enum machi
     }
 }
 
-/* What the home partition keeps of a numbered request: the result as a group's machine writes it.
- */
+/* Builds the record that the home partition stores for a numbered request. The result has the state
+ * machine's format. */
 static void request_of(const struct txn *t, struct machine_request *q, struct buffer *said)
 {
     *q = t->overlay.opened.request;

@@ -4,9 +4,9 @@
  *   all members know it  such commands are sent; entries still have the bytes of older builds
  *   it is on             heads, nodes and MACHINE_ROWS may be logged
  *
- * Whoever is about to log a typed row asks types_switch_on(), after the commands have run. So a
- * command that fails or writes no collection leaves the way back to an older build open, unless it
- * has a number: only MACHINE_ROWS can record that.
+ * Code about to log a typed row calls types_switch_on(), after the commands have run. So a
+ * command that fails or writes no collection still allows a downgrade, unless it is numbered: only
+ * MACHINE_ROWS can record that.
  *
  * WIRE_FEATURE_ETCD is switched on in the same way, before a head of etcd's store is logged. */
 #pragma once
@@ -17,12 +17,12 @@ struct reach;
 
 #define TYPES_ERROR_BYTES 256
 
-bool types_known(const struct reach *r); /* by all members */
+bool types_known(const struct reach *r); /* whether all members support the feature */
 bool types_on(const struct reach *r);
 bool types_etcd_on(const struct reach *r);
-/* `etcd`, here and below: WIRE_FEATURE_ETCD too. true: it can't be switched on, and `error` has the
- * text of an error reply. */
+/* Returns true, with an error reply's text in `error`, if the feature can't be switched on. `etcd`,
+ * here and below, also requires WIRE_FEATURE_ETCD. */
 bool types_refused(const struct reach *r, bool etcd, char error[TYPES_ERROR_BYTES]);
-/* 0: it is on. ST_AGAIN: the cluster log is being asked; call again later. ST_VERSION: as
- * types_refused(). */
+/* Returns 0 if the feature is on, ST_VERSION if types_refused(), or ST_AGAIN while the change is
+ * being proposed: call again later. */
 int types_switch_on(struct reach *r, bool etcd, char error[TYPES_ERROR_BYTES]);
