@@ -39,16 +39,16 @@ struct begin {
     struct call *call; /* NULL: the client is gone */
     struct front *front;
     struct env_timer timer;
-    struct shard_hold hold; /* alone */
+    struct shard_hold hold; /* used on a standalone node */
     struct route *route;
     enum backup_step step;
-    struct cluster_view *view; /* by which places were found; then that of when all stood still */
+    struct cluster_view *view; /* the view that `places` came from; after HOLD, a fresh one */
     struct cluster_proposal look;
-    uint64_t epoch; /* of the second look at the cluster log; 0: not yet */
+    uint64_t epoch; /* the cluster log's epoch at the final check; 0 before */
     struct backup_places places;
     uint64_t id, due_us, held_us, still_us, moment_ms;
     bool partial;
-    bool final; /* final: another try would fare no better */
+    bool final; /* do not retry */
     char why[BACKUP_WHY_BYTES];
 };
 
@@ -66,7 +66,7 @@ static void begin_free(struct begin *x)
     free(x);
 }
 
-/* What is under way ends first: then nobody stands still, and no image is left. */
+/* A running attempt finishes first, so that it resumes all writes and frees its images. */
 static void on_cancel(struct call *c)
 {
     struct begin *x = c->pending->impl;
@@ -81,8 +81,8 @@ static void fail(struct begin *x, const char *why)
     snprintf(x->why, sizeof(x->why), "%s", why);
 }
 
-/* During a whole restore a backup would have only a part of the keys, and look whole. Ends the
- * tries. A restore of selected keys goes into a server in use, whose other keys need backups. */
+/* Fails the backup without retries during a full restore: it would lack keys but seem complete. A
+ * restore of selected keys does not count, because its target is in use and still needs backups. */
 static bool is_restoring(struct begin *x, const struct cluster_view *view)
 {
     struct node_backups b = cluster_backups(x->front->node, view);
@@ -93,7 +93,7 @@ static bool is_restoring(struct begin *x, const struct cluster_view *view)
     return true;
 }
 
-/* Nothing is held, and there are no images. */
+/* Retries, or replies with the error. The attempt's holds and images are already released. */
 static void attempt_over(struct begin *x)
 {
     struct env *env = x->front->shard->env;
@@ -140,8 +140,8 @@ static void reply_keyspace(struct call *c, const char *name, uint32_t space, uns
         reply_int(c, history_s);
 }
 
-/* Only those that were given: a restore leaves the others as its target has them. The target
- * keeps its name, too, so that a copy does not pass for the original. */
+/* Lists only explicitly set settings: a restore leaves the others unchanged. The cluster's name is
+ * omitted, so that a copy is not mistaken for the original. */
 static void reply_settings(struct call *c, const struct cluster_view *view)
 {
     unsigned count = 0;
@@ -201,7 +201,7 @@ static void reply_alone(struct call *c, const struct begin *x)
     reply_settings(c, NULL);
 }
 
-/* How many images the node has: that are to be read, or any. */
+/* Counts the node's images; with `reads`, only those that the backup will read. */
 static unsigned images_of(const struct begin *x, uint64_t node, bool reads)
 {
     unsigned count = 0;
@@ -267,7 +267,7 @@ static void succeed(struct begin *x)
     call_resume(c);
 }
 
-/* --- a node alone --- */
+/* --- a standalone node --- */
 
 static int images_alone(struct begin *x)
 {
@@ -337,7 +337,8 @@ static bool keyspaces_same(const struct cluster_state *a, const struct cluster_s
     return same;
 }
 
-/* Until this shard's view has what the cluster log said. */
+/* Waits until this shard's view reaches x->epoch, then checks that keyspaces and owners are
+ * unchanged. */
 static void look_view(struct env_timer *timer)
 {
     struct begin *x = container_of(timer, struct begin, timer);
@@ -350,7 +351,7 @@ static void look_view(struct env_timer *timer)
         env->ops->timer(env, timer, front_now_us(f) + VIEW_WAIT_US);
         return;
     }
-    if (is_restoring(x, f->reach->view)) { /* it began during this try */
+    if (is_restoring(x, f->reach->view)) { /* a restore began during this attempt */
         ask(x, BACKUP_DROP);
         return;
     }
@@ -376,7 +377,7 @@ static void on_looked(struct cluster_proposal *p, int st, const struct cluster_r
     look_view(&x->timer);
 }
 
-/* What the cluster log answers to a command that it surely refuses: its epoch. */
+/* Gets the cluster log's current epoch, by proposing a command that is always refused. */
 static void look_again(struct begin *x)
 {
     BUFFER_AUTO struct buffer bytes = {0};
@@ -396,7 +397,7 @@ static void keep_view(struct begin *x)
     x->view = cluster_view_ref(x->front->reach->view);
 }
 
-/* Measures the try so far. false: holds may have lapsed, so it is given up. */
+/* Updates still_us. Returns false if holds may have expired, so the attempt must be dropped. */
 static bool in_time(struct begin *x)
 {
     uint64_t most_us = serve_backup_hold_us(x->front->node);
@@ -431,7 +432,7 @@ static void on_step(void *owner)
     switch (x->step) {
     case BACKUP_HOLD:
         reach_look(f);
-        if (!keyspaces_same(x->view->state, f->reach->view->state)) { /* some may not be held */
+        if (!keyspaces_same(x->view->state, f->reach->view->state)) { /* may lack holds */
             fail(x, CHANGED);
             ask(x, BACKUP_DROP);
             return;
@@ -475,7 +476,8 @@ static void ask(struct begin *x, enum backup_step step)
         route_added(x->route);
         route_last(x->route)->index = p->quorum ? p->node : 0;
     }
-    /* Half of the hold for each step: the rest is left for going on without a silent owner. */
+    /* HOLD and IMAGE time out after half the hold, which leaves time to continue without an
+     * unresponsive owner. */
     bool still = step == BACKUP_HOLD || step == BACKUP_IMAGE;
     uint64_t most_us = still && !PLANTED(backup_released_unseen) ? serve_backup_hold_us(f->node) / 2
                                                                  : timing_wait_us(f->node, DROP_US);
@@ -484,7 +486,7 @@ static void ask(struct begin *x, enum backup_step step)
         on_step(x);
 }
 
-/* Why there can't be one, whenever it is tried. */
+/* Returns an error that rules out a backup and is not retried, or NULL. */
 static const char *obstacle(const struct begin *x, char text[BACKUP_WHY_BYTES])
 {
     const struct reach *r = x->front->reach;
@@ -505,7 +507,7 @@ static const char *obstacle(const struct begin *x, char text[BACKUP_WHY_BYTES])
     return NULL;
 }
 
-/* --- tries --- */
+/* --- attempts --- */
 
 static void attempt(struct env_timer *timer)
 {

@@ -1,58 +1,56 @@
-/* FLUSHDB and FLUSHALL of a cluster: a new incarnation of the keyspaces in the cluster log; then
- * every group is told that the older ones are closed, and only then it is answered: so no write
- * that is acknowledged later was made into what is gone.
+/* FLUSHDB and FLUSHALL in a cluster. The cluster log gives the keyspaces a new incarnation. Then
+ * every group closes the older ones, and only then does the client get its reply. So no write
+ * acknowledged after the reply goes into a flushed incarnation.
  *
- * Keyspaces of MODE QUORUM have no group that closes anything. Their replicas refuse what is of an
- * incarnation that they know to be gone. So the answer waits until more than half of the owners of
- * each partition know it, and all that can be reached: then nothing that is acknowledged by a
- * majority later can be lost with it.
+ * Keyspaces of MODE QUORUM have no groups. Their replicas refuse requests for an incarnation that
+ * they know was flushed. So the reply waits until a majority of each partition's owners, and all
+ * reachable ones, know of the flush. It then can't delete a write that a majority acknowledges
+ * later.
  *
- * Replicas that have not heard of the flush, as they are cut off, go on writing into the old
- * incarnation. To tell what they wrote before the flush from what came later, the flush has a STAMP
- * in the cluster log:
+ * Replicas that are cut off miss the flush, and keep writing to the old incarnation. To separate
+ * their writes before the flush from those after it, the flush has a STAMP in the cluster log:
  *
- *   1. It is above all stamps that any node can have given when the flush was asked for: the
- *      proposer's time, and as much more as a clock may be ahead of it. That is 41 s, unless
- *      max-clock-skew says otherwise.
- *   2. All that has a stamp up to that is gone for good, wherever it is and whenever it comes. So
- *      the flush also takes what a node that is cut off writes in its first 41 s.
- *   3. A record whose SET or DEL has a later stamp stands in the new incarnation, with the dots and
- *      stamps that it has. There it is merged as any record that comes late
- *      (replica/replica_flushed.c). Which keyspace an old incarnation was of is told by its number
- *      (cluster/cluster_flushes.h).
+ *   1. It is above every stamp that any node can have issued when the flush was requested: the
+ *      proposer's time plus the most that a clock may be ahead. That margin is 41 s with the
+ *      default max-clock-skew.
+ *   2. Every record up to that stamp is deleted for good, on any node and whenever it arrives. So
+ *      the flush also deletes what a cut-off node writes in the 41 s after it.
+ *   3. A record whose SET or DEL has a later stamp moves to the new incarnation with its dots and
+ *      stamps. It is merged there like any late record (replica/replica_flushed.c). An old
+ *      incarnation's number identifies its keyspace (cluster/cluster_flushes.h).
  *
- * To know in time costs nothing more: such a replica can't hold anything later, and lets its rows
- * go unread. Only who hears of the flush after its stamp, and has written since, looks through
- * them.
+ * A replica that learns of the flush before its stamp can't hold later records, so it drops its
+ * rows unread. A replica scans them only if it learns of the flush after the stamp, and has written
+ * since.
  *
- * The other way would be to leave the incarnation as it is, and to take all up to the stamp for
- * deleted. Then each read, scan and count would have to look at stamps until the last of these rows
- * is purged, DBSIZE could not be known at once, and all clocks would run 41 s ahead after each
- * flush, as what is written behind it needs a later stamp.
+ * The alternative is to keep the incarnation, and treat all records up to the stamp as deleted. But
+ * each read, scan and count would have to check stamps until those rows are purged, and DBSIZE
+ * would not be known at once. All clocks would also run 41 s ahead after each flush, since new
+ * writes need a later stamp.
  *
- * An INCR or EXPIRE onto a value from before the flush goes with that, and an INCR onto nothing,
- * too: as with a DEL that its node had not heard of. When a node's clock is further ahead than
- * max-clock-skew, and it is alone with that, what it wrote before a flush may outlive it. A machine
- * that boots while it is cut off stamps by the time from before (groups_stamp_ms()): all that it
- * writes until it hears another node goes.
+ * The flush also deletes the result of an INCR or EXPIRE on a flushed value, and of an INCR on a
+ * missing key, just as a DEL unknown to their node would. If a single node's clock is ahead by more
+ * than max-clock-skew, its writes from before a flush may survive. A machine that boots while cut
+ * off stamps with the time from before the boot (groups_stamp_ms()), so the flush deletes all that
+ * it writes until it reaches another node.
  *
- * A node that does not know the time, as its clock and those of others differ or it has heard none
- * yet, gives the flush no stamp: then it takes all that is written before its node hears of it.
+ * A flush without a stamp deletes everything that a node writes before it learns of the flush. A
+ * proposer gives no stamp if it does not know the time: its clock disagrees with the others, or it
+ * has not received theirs yet.
  *
- * Stamps are WIRE_FEATURE_FLUSHES. Once that is on no older build can join, and a FLUSHDB is no
- * decision about that: the setting flush-stamps is. Until it says yes, and all members know the
- * feature, a flush has no stamp, and takes all that is written before its node hears of it.
+ * Stamps also need WIRE_FEATURE_FLUSHES. Once that is on, no older build can join. So a FLUSHDB
+ * switches it on only if the setting flush-stamps is yes, and all members support it.
  *
- * KEYSPACE ALTER ... PARTITIONS is a flush whose new incarnation has another home. A command that
- * meets the closed incarnation can't be renewed then, as it was sent to the wrong partition: it
- * gets TRYAGAIN (machine_renew()). So that later commands don't, the answer also waits until the
+ * KEYSPACE ALTER ... PARTITIONS is a flush whose new incarnation has another home. A command for
+ * the closed incarnation can't be renewed then, because it went to the wrong partition: it gets
+ * TRYAGAIN (machine_renew()). To spare later commands that error, the reply also waits until the
  * other members know of the change.
  *
- * KEYSPACE ... HISTORY goes the same way, with MACHINE_HISTORY for the groups.
+ * KEYSPACE ... HISTORY takes the same steps, and sends MACHINE_HISTORY to the groups.
  *
- * The end of all sessions goes the same way: the cluster log switches on the feature that it needs,
- * or says that it is on, then each group ends its own (machine/requests.h). Keyspaces of MODE
- * QUORUM take no numbered requests. */
+ * So does BACKUP ENDSESSIONS: the cluster log switches on the required feature, or confirms that it
+ * is on. Then each group ends its sessions (machine/requests.h). Keyspaces of MODE QUORUM take no
+ * numbered requests. */
 #include "relay/flush.h"
 
 #include <stdlib.h>
@@ -77,7 +75,7 @@
 #define UNBEGUN_TEXT "TRYAGAIN the cluster log did not answer in time: nothing was flushed"
 #define UNKNOWN_TEXT \
     "UNCERTAIN the cluster log did not answer in time: the flush may or may not take effect"
-/* It is in the cluster log: whatever fails from then on does not undo it. */
+/* Once the flush is in the cluster log, no failure undoes it. */
 #define UNCONFIRMED_TEXT                                                                        \
     "UNCERTAIN the flush is decided and takes effect, but not all partitions have confirmed it" \
     " in time: until they do, reads there may show keys from before"
@@ -90,20 +88,20 @@
     "again"
 
 struct flush {
-    bool sessions; /* they are to end that were begun before, and nothing is flushed */
+    bool sessions; /* ends the sessions begun before before_ms, and flushes nothing */
     uint64_t before_ms;
-    bool rehomes, history;        /* history: it is switched, and nothing is flushed */
-    struct cluster_spread spread; /* only for these two */
-    /* Proposed once the feature is on that it needs; code 0: nothing else is to be proposed. */
+    bool rehomes, history;        /* history: changes HISTORY, and flushes nothing */
+    struct cluster_spread spread; /* only with `rehomes` or `history` */
+    /* The command to propose once its feature is on. Code 0: none. */
     struct cluster_command then;
     struct call *call; /* NULL: the client is gone */
     struct front *front;
     struct cluster_proposal proposal;
     bool proposed;          /* the cluster log has not answered yet, or `spread` has not ended */
-    uint64_t epoch;         /* of its answer */
-    struct env_timer timer; /* until the view of this shard has that */
+    uint64_t epoch;         /* from the cluster log's answer */
+    struct env_timer timer; /* polls until this shard's view reaches `epoch` */
     uint64_t due_us;
-    uint64_t dbs;        /* a bit each */
+    uint64_t dbs;        /* bitmask of databases */
     struct route *route; /* to the groups */
 };
 
@@ -121,10 +119,10 @@ static void on_cancel(struct call *c)
     struct flush *x = c->pending->impl;
     x->call = NULL;
     if (!x->proposed)
-        flush_free(x); /* else when the cluster log has answered */
+        flush_free(x); /* otherwise freed when the cluster log answers */
 }
 
-/* The reply is written. */
+/* The caller has written the reply. */
 static void flush_end(struct flush *x)
 {
     struct call *c = x->call;
@@ -166,7 +164,7 @@ static void on_closed(void *owner)
     flush_end(x);
 }
 
-/* Tells all groups of strong keyspaces. */
+/* Adds a MACHINE_SESSIONS request for each group of the strong keyspaces. */
 static void sessions_end(struct flush *x)
 {
     struct front *f = x->front;
@@ -184,14 +182,15 @@ static void sessions_end(struct flush *x)
     }
 }
 
-/* Tells all groups what this shard's view says, which may be newer than the command. */
+/* Adds a request for each group, with the HISTORY of this shard's view. That may be newer than the
+ * command. */
 static void history_tell(struct flush *x)
 {
     struct front *f = x->front;
     unsigned db = (unsigned)__builtin_ctzll(x->dbs);
     const struct machine_head head = route_layer_head(f, MACHINE_HISTORY, x->dbs);
     const struct history h = history_of(f->shard, db);
-    bool strong = h.keyspace != 0 && !(f->reach->quorum & x->dbs); /* else it was dropped */
+    bool strong = h.keyspace != 0 && !(f->reach->quorum & x->dbs); /* false if it was dropped */
     for (unsigned p = 0; strong && p < f->node->partitions; p++) {
         struct buffer *out;
         route_add(x->route,
@@ -204,7 +203,8 @@ static void history_tell(struct flush *x)
     x->dbs = 0;
 }
 
-/* Tells all groups of the databases. Replicas of MODE QUORUM are asked who has heard of it. */
+/* Sends the change to all groups of the databases. In MODE QUORUM, checks that the replicas know of
+ * the flush. */
 static void flush_close(struct flush *x)
 {
     struct front *f = x->front;
@@ -222,12 +222,12 @@ static void flush_close(struct flush *x)
         if (head.dbs != 0)
             route_layer_add(x->route, f, 0, f->node->partitions, true, &head, NULL);
     }
-    route_repeats(x->route); /* what is closed already stays so */
+    route_repeats(x->route); /* closing is idempotent */
     if (route_count(x->route) == 0 || route_go(x->route, on_closed, x))
         on_closed(x);
 }
 
-/* Until this shard's view has what the cluster log said. */
+/* Waits until this shard's view reaches x->epoch, then notifies the groups. */
 static void flush_look(struct env_timer *timer)
 {
     struct flush *x = container_of(timer, struct flush, timer);
@@ -247,12 +247,13 @@ static void propose(struct flush *x, const struct cluster_command *command)
 {
     BUFFER_AUTO struct buffer bytes = {0};
     x->proposed = true;
-    x->proposal.done = on_decided; /* never from inside */
+    x->proposal.done = on_decided; /* never called from within cluster_propose() */
     cluster_command_encode(&bytes, command);
     cluster_propose(x->front->shard, &x->proposal, buffer_slice(&bytes));
 }
 
-/* The feature may be refused, as a member has joined that does not know it. */
+/* Proposes x->then. `stamp` is false if the feature was refused because an older member has joined;
+ * the flush then has no stamp. */
 static void begin_now(struct flush *x, bool stamp)
 {
     struct cluster_command then = x->then;
@@ -268,9 +269,9 @@ static void on_decided(struct cluster_proposal *p, int st, const struct cluster_
 {
     struct flush *x = container_of(p, struct flush, proposal);
     x->proposed = false;
-    bool on = st == 0 && (result->st == 0 || result->st == ST_EXISTS); /* if it was a feature */
+    bool on = st == 0 && (result->st == 0 || result->st == ST_EXISTS); /* for a feature proposal */
     if (x->then.code != 0 && st == 0 && (on || !(x->rehomes || x->history))) {
-        begin_now(x, on); /* also when the client is gone: it has asked for it */
+        begin_now(x, on); /* even if the client is gone */
     } else if (x->call == NULL) {
         flush_free(x);
     } else if (st == ST_CLOSED) {
@@ -305,7 +306,7 @@ static struct flush *begin(struct call *c, const struct cluster_command *command
     return x;
 }
 
-/* Whether keyspaces of MODE QUORUM are among them, and the feature is on or may be switched on. */
+/* Whether `dbs` includes a quorum keyspace, and flush stamps are on or may be switched on. */
 static bool has_stamp(const struct reach *r, uint64_t dbs)
 {
     bool may = (r->features >> WIRE_FEATURE_FLUSHES & 1) != 0 &&

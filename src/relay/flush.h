@@ -1,5 +1,5 @@
-/* What the cluster log decides and every group is then told: FLUSHDB, FLUSHALL, HISTORY, and the
- * end of all sessions before a restore; see flush.c. */
+/* Changes that the cluster log decides and every group then applies: FLUSHDB, FLUSHALL, HISTORY,
+ * and ending all sessions before a restore; see flush.c. */
 #pragma once
 
 #include <stdint.h>
@@ -12,5 +12,5 @@ void route_flush(struct call *c);
 /* KEYSPACE ALTER ... PARTITIONS, for a pending call: flushes the strong keyspace, whose next
  * incarnation has this home (ring/slot.h). */
 void route_flush_rehome(struct call *c, const struct cluster_keyspace *k, uint16_t home);
-/* KEYSPACE ... HISTORY, for a pending call. It is answered when all partitions have the switch. */
+/* KEYSPACE ... HISTORY, for a pending call. Replies once all partitions have applied the change. */
 void route_flush_history(struct call *c, const struct cluster_keyspace *k, uint32_t seconds);

@@ -3,5 +3,6 @@
 
 struct front_group;
 
-/* The node may be of a cluster, by its shards' views. Before the first front. */
+/* Installs cluster routing, which applies once the shards' views show a cluster. Call before the
+ * first front is created. */
 void relay_install(struct front_group *group);

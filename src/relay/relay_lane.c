@@ -1,5 +1,6 @@
-/* Which commands on collections go to the lane of their partition (lane.h), seen from their
- * client's node. Reads do not: the leader runs them on its rows. relay_script.c has the scripts. */
+/* Decides, at the client's node, which collection commands go to their partition's lane
+ * (route/lane.h). Reads do not: the leader runs them on its rows. For scripts see
+ * relay_script.c. */
 #include "base/planted.h"
 #include "command/atomic/multi.h"
 #include "relay/relay_private.h"
@@ -7,8 +8,8 @@
 #include "types/dump.h"
 #include "wire/version.h"
 
-/* A command of older builds stays an entry while there can be no collection. If this node hears of
- * the first one late, the entry is answered MACHINE_TYPED. */
+/* Whether the command can't be a plain log entry. A command that older builds know stays one while
+ * no collection can exist. If this node's view is out of date, the entry gets MACHINE_TYPED. */
 static bool is_no_entry(const struct reach *r, const struct command *cmd, const struct slice *argv)
 {
     enum machine_way way = machine_way_of(cmd);

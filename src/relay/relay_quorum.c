@@ -1,7 +1,7 @@
-/* What is different for a client in keyspaces of MODE QUORUM: commands that need a strong one are
- * refused before anything is sent, and so is a level that the keyspace has too few replicas for.
- * Commands on siblings are refused here in all other keyspaces, so no Raft log ever has one.
- * After a start or a pause commands wait until the view is confirmed (route/reach_confirm.h). */
+/* Checks at the client's node for keyspaces of MODE QUORUM. A command is refused before it is sent
+ * if it needs a strong keyspace, or a level with more replicas than the keyspace has. Sibling
+ * commands are refused in all other keyspaces, so they never reach a Raft log. After a start or a
+ * pause, commands wait until the view is confirmed (route/reach_confirm.h). */
 #include "call/strong.h"
 #include "relay/relay_private.h"
 

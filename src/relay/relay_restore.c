@@ -1,4 +1,4 @@
-/* CONFLICTS RESTORE: writes what lost against a concurrent write again. */
+/* CONFLICTS RESTORE: repeats a write that lost to a concurrent one. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -46,7 +46,7 @@ static void on_restored(void *owner)
         call_resume(c);
 }
 
-/* As the client would: SET key value [PXAT milliseconds], or DEL key. */
+/* Sends an ordinary SET key value [PXAT milliseconds], or DEL key. */
 void relay_restore(struct call *c, const struct lost *lost)
 {
     const struct front *f = c->front;

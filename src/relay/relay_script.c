@@ -1,9 +1,9 @@
-/* Scripts at their client's node. Most are sent to the lane of their keys' partition (lane.h),
- * together with the connection's requests beside them. The others are transactions, here (txn.h) or
- * in the keyspace's lane (relay_spread.c).
+/* Routes scripts at the client's node. Most go to the lane of their keys' partition (route/lane.h),
+ * together with the connection's adjacent requests. The others run as transactions, here
+ * (route/txn.h) or in the keyspace's lane (relay_spread.c).
  *
- * A script may use any key. So requests travel with it only if they are for its partition, where
- * the lane keeps their order; all others wait for it, and it waits for them. */
+ * A script may use any key. So other requests are sent with it only if they are for its partition,
+ * where the lane keeps their order. It never overlaps with the connection's other requests. */
 #include "acl/user.h"
 #include "base/mem.h"
 #include "command/access/audit.h"
@@ -15,10 +15,11 @@
 #include "route/types_switch.h"
 #include "wire/version.h"
 
-#define TEXT_SENT_BYTES_MAX 1024 /* EVALSHA of a longer text travels as it is */
-/* Replies wait for all that travels together. So a connection sends as many scripts at a time as
- * take WINDOW_US, judged by its last ones. A shared transaction takes about ten rounds even for one
- * script. If those filled half of the window's time, the window would stay at one. */
+#define TEXT_SENT_BYTES_MAX 1024 /* EVALSHA of a text up to this size is sent as EVAL */
+/* Requests that are sent together are answered together. So a connection sends as many scripts at a
+ * time as take WINDOW_US, estimated from its last ones. A shared transaction takes about ten rounds
+ * even for one script, so it gets WINDOW_SPREAD_US: if these rounds took half of the time, the
+ * window would stay at one script. */
 #define WINDOW_US        1000000
 #define WINDOW_SPREAD_US 5000000
 #define WINDOW_FIRST     4
@@ -32,7 +33,7 @@ static bool has_feature(const struct session *s, enum wire_feature feature)
 
 static void sought(struct call *c, const uint8_t *known)
 {
-    /* The command runs again, and sees. */
+    /* The command runs again, and checks for the text itself. */
 }
 
 static void seek(struct call *c)
@@ -47,14 +48,14 @@ bool relay_text_sought(struct session *s, struct call *c)
     return !s->script_sought || !dispatch_before(s, c, seek);
 }
 
-/* --- where it runs --- */
+/* --- where a script runs --- */
 
 const struct caller *relay_limited_caller(const struct caller *caller)
 {
     return caller != NULL && !caller->user->unrestricted ? caller : NULL;
 }
 
-/* Whether a lane may run the script, if its keys are of one partition. */
+/* Whether a lane may run the script, provided that its keys are in one partition. */
 static bool fits_lane(const struct session *s, const struct call *c)
 {
     const struct front *f = s->front;
@@ -89,7 +90,7 @@ static void request_add(struct relay *y, const struct call *c, uint16_t partitio
     BUFFER_AUTO struct buffer caller = {0};
     struct machine_head head;
     struct buffer *out;
-    /* A number stands for the command as it was sent, also in a transaction. */
+    /* A numbered request must keep the client's exact command, as it does in a transaction. */
     if (!lane || (text.len <= TEXT_SENT_BYTES_MAX && s->request_number == 0)) {
         argv[0] = slice_str(reads ? "EVAL_RO" : "EVAL");
         argv[1] = text;

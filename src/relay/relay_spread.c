@@ -1,9 +1,10 @@
-/* Transactions that wait for one another, at their client's node.
+/* Routes contended transactions at the client's node.
  *
- * A transaction that meets the lock of another one does not wait for it. It goes to its keyspace's
- * lane (lane_txn.h), where many share one. So do its connection's next ones, for CONTENDED_US.
- * The same holds for scripts that a connection pipelines: each would wait for the one before it.
- * Those with a number or an audit, of several databases, or without a declared key stay here. */
+ * A transaction that hits another one's lock does not wait. It goes to its keyspace's lane
+ * (route/lane_txn.h), where many requests share one transaction. So do its connection's next
+ * transactions, for CONTENDED_US. Pipelined scripts go there too, since each would otherwise wait
+ * for the previous one. A transaction stays here if it is numbered or audited, uses several
+ * databases, or declares no key. */
 #include "command/atomic/multi.h"
 #include "relay/relay_private.h"
 #include "ring/slot.h"
@@ -19,7 +20,8 @@ uint16_t relay_spread_partition(const struct session *s)
                                 partitions);
 }
 
-/* The reply to a command may show that a watched key is absent no more (watch_absent.c). */
+/* A single command stays here while a watched key is absent, since its reply may show that the key
+ * now exists (watch_absent.c). */
 bool relay_may_spread(const struct session *s, const struct call *c)
 {
     bool exec = c->command->does == DO_exec;
@@ -42,7 +44,7 @@ void relay_spread_add(struct relay *y, struct slice bytes, const struct caller *
     BUFFER_AUTO struct buffer rights = {0};
     struct machine_opened o;
     struct buffer *out;
-    CHECK(machine_bytes_open(bytes, &o)); /* made here */
+    CHECK(machine_bytes_open(bytes, &o)); /* this node encoded them */
     lane_request_write_caller(&rights, s->front, relay_limited_caller(caller));
     const struct machine_head head = {
         .op = o.op,

@@ -1,10 +1,11 @@
-/* What commands took that went to the leaders of their partitions: the time until their replies
- * were here. Each of those that were sent together counts for all of it, as it was waited for. */
+/* The latency of commands sent to partition leaders: the time until their replies arrived. Commands
+ * sent together are each charged the full time, since each reply waited that long. */
 #include "command/stats/timing.h"
 #include "machine/machine_item.h"
 #include "relay/relay_private.h"
 
-/* The first request of a command has its words, of several partitions only a part of them. */
+/* Decodes the command's arguments from its first request. That has only some of them if the command
+ * spans partitions. */
 static bool words_of(const struct relay *y, const struct relay_answer *answer,
                      struct machine_item *ret_item)
 {

@@ -5,14 +5,14 @@
 #include "machine/machine.h"
 #include "route/route.h"
 
-/* Whether the database of the call is known here: else it is replied. */
+/* Whether this node knows the call's database. If not, replies with an error. */
 bool route_layer_known(struct call *c);
-/* A route whose items are each of another partition. */
+/* Creates a route with at most one item per partition. */
 struct route *route_layer_create(struct front *f);
 struct machine_head route_layer_head(const struct front *f, enum machine_op op, uint64_t dbs);
-/* Items for `count` partitions from `first` on, in the layer that the head's databases are of. scan
- * NULL: none. */
+/* Adds items for `count` partitions from `first` on, in the layer of the head's databases. `scan`
+ * may be NULL. */
 void route_layer_add(struct route *r, const struct front *f, unsigned first, unsigned count,
                      bool write, const struct machine_head *head, const struct machine_scan *scan);
-/* The first item that is not done; -1: all are. */
+/* Returns the first item whose outcome is not ROUTE_DONE, or -1. */
 int route_layer_failed(const struct route *r);

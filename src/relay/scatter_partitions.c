@@ -1,7 +1,7 @@
-/* Scans and counts of a cluster: a read at the leader of each partition.
+/* Scans and counts in a cluster: a read at the leader of each partition.
  *
- * Each partition's rows are of one point in time, linearizable as a read; those of different
- * partitions, and of different rounds, are not of the same one. */
+ * Each partition's read is linearizable, and shows one point in time. Different partitions and
+ * different rounds do not share a snapshot. */
 #include "relay/scatter_partitions.h"
 
 #include <stdlib.h>
@@ -19,14 +19,14 @@
 #define ROW_BYTES_MIN     8 /* lengths of key and value */
 
 struct partitions {
-    struct route *route;     /* of this round; the rows' bytes are in its results */
-    struct engine_row *rows; /* of all parts */
+    struct route *route;     /* the current round; its results hold the rows' bytes */
+    struct engine_row *rows; /* one array for all parts */
     struct scatter_part *parts;
 };
 
 /* --- results --- */
 
-/* How many rows a result says it has, and can have. */
+/* The row count in a result's header, capped at what its length can hold. */
 static uint64_t rows_said(struct slice result)
 {
     if (result.len < RESULT_HEAD_BYTES)
@@ -36,7 +36,7 @@ static uint64_t rows_said(struct slice result)
     return said < most ? said : most;
 }
 
-/* The rows of one partition, into part->rows. 0, ST_LIMIT, ST_PROTOCOL. */
+/* Decodes one partition's rows into part->rows. Returns 0, ST_LIMIT or ST_PROTOCOL. */
 static int part_read(struct slice result, bool keys_only, struct scatter_part *part)
 {
     if (result.len < RESULT_HEAD_BYTES)
@@ -109,7 +109,7 @@ static void round_free(struct partitions *x)
     *x = (struct partitions){0};
 }
 
-/* A strong keyspace has no levels, and members that know of none lead some of its partitions. */
+/* Sends no level for a strong keyspace: its leaders may run older builds, which reject levels. */
 static uint8_t level_of(const struct call *c)
 {
     return c->front->reach->quorum >> c->db & 1 ? c->level : CLUSTER_LEVEL_DEFAULT;

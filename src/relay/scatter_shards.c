@@ -1,10 +1,10 @@
-/* Scans and counts of a node that stands alone: over its shards, each of which looks at its rows on
- * its own thread.
+/* Scans and counts on a standalone node. Each shard reads its rows on its own thread.
  *
- * A shard's share is a task there and back, with one part, or with one for each partition of its
- * that was asked for. When all shares are back on the home shard, the parts are answered. Released,
- * the shares go once more to their shards, as the engine's scans are freed where they were made.
- * When the client goes away meanwhile, that is done as soon as all shares are back. */
+ * A share is one shard's work: a task that goes to that shard and returns to the client's (home).
+ * It has one part for the whole shard, or one for each requested partition. The results are
+ * delivered when all shares have returned. On release the shares visit their shards again, because
+ * a scan must be freed on the thread that created it. If the client disconnects, the release waits
+ * until all shares have returned. */
 #include "relay/scatter_shards.h"
 
 #include <stdlib.h>
@@ -18,13 +18,13 @@ struct share {
     struct env_task task;
     struct shards *of;
     unsigned shard;
-    unsigned waits; /* for so many parts; of its shard's thread */
-    uint64_t lsn;   /* what another shard found is in the log below it */
+    unsigned waits; /* unfinished parts; used on its shard's thread */
+    uint64_t lsn;   /* the log position that covers what another shard has read */
 };
 
 struct part {
     struct share *share;
-    int partition; /* -1: all of the shard */
+    int partition; /* -1: the whole shard */
     int st;
     union {
         struct engine_scan scan;
@@ -37,7 +37,7 @@ struct shards {
     struct shard *home;
     uint64_t now_ms;
     bool released;
-    unsigned left; /* shares, and one while they are being sent */
+    unsigned left; /* outstanding shares, plus one while sending */
     unsigned share_count, part_count;
     struct share *shares;
     struct scatter_part *found;
@@ -54,7 +54,7 @@ static void send(struct share *share, struct shard *from, unsigned to,
         from->env->ops->post(from->env, to, &share->task, true);
 }
 
-/* To all shards; `back` runs at home when all are back, perhaps from inside. */
+/* Runs `run` on each share's shard. Calls `back` if all shares return before this function does. */
 static void send_all(struct shards *x, void (*run)(struct env_task *task, struct shard *on),
                      void (*back)(struct shards *x))
 {
@@ -98,7 +98,7 @@ static void release(struct scatter *s)
     struct shards *x = s->asked;
     x->released = true;
     if (x->left > 0)
-        return; /* until all are back */
+        return; /* all_answered() calls this again */
     if (s->counts)
         all_freed(x);
     else
@@ -199,7 +199,7 @@ static void share_start(struct env_task *task, struct shard *on)
 {
     struct share *share = container_of(task, struct share, task);
     struct shards *x = share->of;
-    unsigned left = share->waits; /* with the last part the share may be home, and all freed */
+    unsigned left = share->waits; /* a copy: starting the last part may free the share */
     for (unsigned i = 0; left > 0; i++) {
         if (x->parts[i].share != share)
             continue;
@@ -220,7 +220,7 @@ static void part_add(struct shards *x, struct part *part, unsigned shard)
     part->share = &x->shares[i];
 }
 
-/* A part for each shard, or for each of the partitions. */
+/* Starts one part per shard, or one per requested partition. */
 static void ask(struct scatter *s)
 {
     struct shard *home = s->call->shard;

@@ -1,7 +1,7 @@
-/* Commands for other shards of a node that stands alone: see shards.c. */
+/* Commands for other shards of a standalone node: see shards.c. */
 #pragma once
 
 struct front_group;
 
-/* Also the scans and counts of such a node (scatter_shards.c). Before the first session. */
+/* Also installs scans and counts (scatter_shards.c). Call before the first session is created. */
 void shards_install(struct front_group *group);

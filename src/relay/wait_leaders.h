@@ -1,9 +1,9 @@
-/* Waits of blocked clients in a cluster: each is a read in a route of its own, which the leader of
- * its partition answers late (serve_wait.h).
+/* Waits of blocked clients in a cluster. Each is a long poll of its partition's leader, sent as a
+ * read in its own route (route/serve_wait.h).
  *
- * The leader answers after WAIT_LEADERS_US at most, and the client then sends the wait again. That
- * bounds what a lost message or a leader that was cut off can delay, and how long a wait outlives
- * its client: a cancelled wait is not withdrawn from another shard. */
+ * The leader answers within WAIT_LEADERS_US, and the client's shard then sends the wait again. That
+ * bounds the delay from a lost message or a cut-off leader. It also bounds how long a wait outlives
+ * its client, since a cancelled wait is not withdrawn from another shard. */
 #pragma once
 
 #include "command/blocking/blocking.h"

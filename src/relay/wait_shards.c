@@ -11,15 +11,16 @@
 #include "base/mem.h"
 
 struct trip {
-    struct list_node link;  /* home's blocking.trips */
+    struct list_node link;  /* in the home shard's blocking.trips */
     struct wait_call *call; /* NULL: cancelled */
-    unsigned away;          /* tasks */
+    unsigned away;          /* tasks that have not returned */
 
     struct front_group *group;
     struct shard *home, *owner;
     struct env_task task, cancel;
 
-    struct wait *wait; /* the owner's while the task is away, as are: */
+    /* While `task` is in flight, only the owner may use this field and those below. */
+    struct wait *wait;
     struct wait_holder holder;
     bool cancelled;
 };
@@ -91,7 +92,7 @@ static void cancel_arrived(struct env_task *task, struct shard *on)
         waits_remove(t->wait);
         holder_woken(&t->holder);
     }
-    /* The cancel still counts as away, so the trip lives. NOLINTNEXTLINE(clang-analyzer-*) */
+    /* `away` still counts the cancel, so `t` is valid. NOLINTNEXTLINE(clang-analyzer-*) */
     pass(&t->cancel, cancel_back, t->owner, t->home);
 }
 
@@ -126,7 +127,7 @@ static uint32_t keyspace(const struct front *f, unsigned db)
     return node_keyspace(f->node, db);
 }
 
-/* No shard runs any more. */
+/* Called after all shards have stopped. */
 static void free_all(struct front *f)
 {
     list_foreach_safe (node, spare, &f->blocking.trips) {

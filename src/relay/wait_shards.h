@@ -1,5 +1,5 @@
 /* Waits of blocked clients on a standalone node: each goes to the shard that owns its keys, and
- * stays there until a key has news or the client cancels it. */
+ * stays there until a key wakes it or the client cancels it. */
 #pragma once
 
 #include "command/blocking/blocking.h"
