@@ -1,6 +1,5 @@
-/* ACL: users and their rules, in the form that Redis 7.0 gives its replies. acl_change.c changes
- * them.
- */
+/* The ACL subcommands that inspect users and their rules, with the replies of Redis 7.0.
+ * acl_change.c has those that change users. */
 #include <stdlib.h>
 
 #include "acl/rights.h"
@@ -15,12 +14,12 @@
 #define PASSWORD_BITS     256
 #define PASSWORD_BITS_MAX 4096
 #define LOG_COUNT         10
-#define SHOWN_BYTES       128 /* of what a client named */
+#define SHOWN_BYTES       128 /* the most of an argument that an error quotes */
 
-/* --- showing --- */
+/* --- listing --- */
 
-/* A copy with the setting `password` in it, where it counts for everybody: as Redis shows
- * requirepass. */
+/* Copies the user for display. If the setting `password` applies to all connections, the default
+ * user's copy includes it, as Redis does with requirepass. */
 static struct user *user_shown(const struct call *c, const struct user *u)
 {
     BUFFER_AUTO struct buffer text = {0}, rule = {0};
@@ -65,7 +64,7 @@ static void reply_flags(struct call *c, const struct user *u, bool local)
         reply_text(c, "nopass");
     if (u->sanitize || u->skip_sanitize)
         reply_text(c, u->sanitize ? "sanitize-payload" : "skip-sanitize-payload");
-    if (local) /* the setting `password` counts for connections from this machine */
+    if (local) /* the setting `password` is valid for connections from this machine */
         reply_text(c, "local-password");
 }
 
@@ -170,9 +169,9 @@ void cmd_acl_cat(struct call *c)
             reply_text(c, command_table[i].name);
 }
 
-/* --- asking --- */
+/* --- DRYRUN and GENPASS --- */
 
-/* false: the user may not run it, and the reply says why. */
+/* Returns false, and replies with the reason, if the user may not run `asked`. */
 static bool is_allowed(struct call *c, const struct user *u, const struct call *asked)
 {
     const struct command *cmd = asked->command;
@@ -200,7 +199,7 @@ static bool is_allowed(struct call *c, const struct user *u, const struct call *
     return false;
 }
 
-/* false: there is no such command, and the reply says so. */
+/* Returns false, and replies with an error, for an unknown command or a wrong argument count. */
 static bool is_command(struct call *c, struct call *asked)
 {
     struct slice line = asked->argc > 0 ? asked->argv[0] : slice_str("");
@@ -216,7 +215,7 @@ static bool is_command(struct call *c, struct call *asked)
     return false;
 }
 
-/* Of AT, RECEIPT and REQ the command inside is looked at, too, as when they are run. */
+/* For AT, RECEIPT and REQ, also checks the wrapped command, as a real run does. */
 void cmd_acl_dryrun(struct call *c)
 {
     struct slice name = call_arg(c, 2);
@@ -291,7 +290,7 @@ static int latest_first(const void *a, const void *b)
     return x->at_us != y->at_us ? (x->at_us > y->at_us ? -1 : 1) : 0;
 }
 
-/* Of all shards, which are held. What is the same on several counts together. */
+/* Lists the denials of all shards, newest first. All shards are held. */
 void cmd_acl_log(struct call *c)
 {
     int64_t count = LOG_COUNT;

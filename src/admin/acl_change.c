@@ -1,8 +1,7 @@
-/* ACL SETUSER, DELUSER and LOAD: users and their rules are changed. What they are is in
- * acl/users.h.
+/* ACL SETUSER, DELUSER and LOAD: the commands that change users (acl/users.h).
  *
- * A node that stands alone changes them with all shards held, and answers once they are stored. In
- * a cluster a change is a command to its log. */
+ * A standalone node changes users with all shards held, and replies once they are stored. In a
+ * cluster a change is a command to the cluster log. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -22,9 +21,9 @@
 
 #define FOLLOW_LOOK_US 200
 #define FOLLOW_US_MAX  1000000
-#define LOAD_MS_MAX    60000 /* two nodes that load different files undo each other's changes */
+#define LOAD_MS_MAX    60000 /* bounds ACL LOAD: two nodes may keep undoing each other's loads */
 
-struct change {        /* c->state, until it is stored */
+struct change {        /* the call's state while the users are being stored */
     struct call *call; /* NULL: the client is gone */
     int64_t deleted;   /* DELUSER's reply; -1: OK */
 };
@@ -47,7 +46,7 @@ static void on_stored(void *owner, int st)
     struct change *change = owner;
     struct call *c = change->call;
     if (c != NULL) {
-        c->state = NULL; /* it is not the call's to free */
+        c->state = NULL; /* freed below, not by the call */
         reply_changed(c, st, change->deleted);
         call_resume(c);
     }
@@ -60,7 +59,8 @@ static void change_cancel(struct call *c)
     c->state = NULL;
 }
 
-/* On a node alone, with all shards held. Takes the users. deleted: as in struct change. */
+/* Installs and stores the users on a standalone node, with all shards held. Takes ownership of
+ * `users`. deleted: as in struct change. */
 static void publish(struct call *c, struct users *users, int64_t deleted)
 {
     struct front_group *group = c->front->group;
@@ -80,7 +80,8 @@ static void publish(struct call *c, struct users *users, int64_t deleted)
     call_suspend(c, change_cancel);
 }
 
-/* The users are as this shard's view of the cluster has them. false: replied. */
+/* Refreshes the users from this shard's view. While the node is loading, replies with an error and
+ * returns false. */
 static bool may_begin(struct call *c)
 {
     const struct relay_ops *relay = c->front->group->relay;
@@ -93,11 +94,13 @@ static bool may_begin(struct call *c)
 
 /* --- in a cluster: its log has the users, and each shard follows (route/reach.c) --- */
 
-/* OK says that every connection of this node goes by the change, as each shard hears of it by
- * itself, and that all other members that can be reached have it. A change that came behind another
- * one, which this node had not heard of, is made again when it has. */
+/* Waits for a change to spread. Each shard learns of it separately, so the OK waits until all local
+ * shards apply it, and all reachable members have it. A change based on outdated users is retried
+ * once this node has caught up. */
 struct following {
-    struct call *call; /* first, so that cluster_change() sees that the call goes on; NULL: gone */
+    /* Must be first, so that cluster_change() sees that the call continues. NULL: the client is
+     * gone. */
+    struct call *call;
     struct env_timer timer;
     struct cluster_spread spread;
     struct front *front;
@@ -126,7 +129,7 @@ static void on_spread(struct cluster_spread *spread)
                   cluster_look_name(w->front->shard->view, spread->left[i]),
                   (unsigned long long)w->epoch);
     if (c != NULL) {
-        c->state = NULL; /* it is not the call's to free */
+        c->state = NULL; /* freed below, not by the call */
         reply_changed(c, 0, w->deleted);
         call_resume(c);
     }
@@ -148,7 +151,7 @@ static void on_look(struct env_timer *timer)
         return;
     }
     if (c != NULL) {
-        c->state = NULL; /* it is not the call's to free */
+        c->state = NULL; /* freed below, not by the call */
         if (w->again)
             c->command->handler(c);
         else
@@ -171,7 +174,8 @@ static void follow_cancel(struct call *c)
 static void follow(struct call *c, const struct cluster_result *result, int64_t deleted, bool more)
 {
     struct env *env = c->shard->env;
-    bool again = result->st == ST_AGAIN || result->st == ST_EXISTS; /* it is on by now */
+    /* EXISTS: feature is already on */
+    bool again = result->st == ST_AGAIN || result->st == ST_EXISTS;
     if (result->st < 0 && !again) {
         cluster_reply_refusal(c, 0, result);
         return;
@@ -214,8 +218,8 @@ static void on_prepared(struct call *c, const struct cluster_result *result)
         follow(c, result, -1, false);
 }
 
-/* What the command needs before: the feature, and that the log has the users which this node had
- * when it stood alone. false: it is given again behind that, or refused. */
+/* Whether the feature is on, and the cluster log has the users from this node's standalone time. If
+ * not, proposes the missing step and reruns the command afterwards, or replies with an error. */
 static bool is_prepared(struct call *c, const struct cluster_view *view)
 {
     BUFFER_AUTO struct buffer text = {0};
@@ -237,7 +241,8 @@ static bool is_prepared(struct call *c, const struct cluster_view *view)
     return false;
 }
 
-/* Older builds take rules about all commands of Redis, but not about newer ones of Torc's own. */
+/* Refuses rules that older members can't parse. They accept all Redis commands, but not the newer
+ * Torc-specific ones. */
 static bool all_can_read(struct call *c, const struct cluster_view *view, struct slice rules)
 {
     static const struct {
@@ -305,9 +310,10 @@ static void drop_in_cluster(struct call *c, const struct users *rest, cluster_th
         cluster_change_judged(c, &command, then);
 }
 
-/* --- both --- */
+/* --- standalone and in a cluster --- */
 
-/* Whether somebody is left who may change users; else replies, and drops these. */
+/* Refuses a change that leaves no user able to change users: replies with an error, releases
+ * `users` and returns false. */
 static bool keeps_admin(struct call *c, struct users *users)
 {
     if (users_changeable(users) || !users_changeable(c->front->users))
@@ -334,7 +340,7 @@ static bool name_allowed(struct call *c)
     return false;
 }
 
-/* The user with the rules of the command; NULL: replied. */
+/* Returns a copy of the user with the command's rules applied, or NULL after an error reply. */
 static struct user *changed_user(struct call *c)
 {
     char error[USER_ERROR_BYTES];
@@ -447,7 +453,7 @@ void cmd_acl_load(struct call *c)
     const struct node_hooks *hooks = &c->node->hooks;
     char error[CONFIG_ERROR_BYTES];
     struct users *users;
-    if (hooks->users_read == NULL) { /* users are always as they are stored */
+    if (hooks->users_read == NULL) { /* no users file, so nothing to reload */
         reply_ok(c);
         return;
     }

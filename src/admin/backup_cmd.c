@@ -1,5 +1,6 @@
-/* BACKUP: what `torc backup` asks for. It is carried out where groups are known: relay/backup.h.
- * Here are only CLUSTER, and REPORT: how a backup went, for the metrics and status of all nodes. */
+/* The BACKUP commands that `torc backup` sends. BEGIN, READ and END are implemented in
+ * relay/backup.c. This file has CLUSTER, and REPORT, which records a backup's outcome for the
+ * metrics and status of all nodes. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +13,7 @@
 #include "command/pending.h"
 #include "command/relay_ops.h"
 
-#define EVERY_MS_MAX 86400000 /* between two points of an archive */
+#define EVERY_MS_MAX 86400000 /* the longest interval between two points of an archive */
 
 static void backup(struct call *c)
 {
@@ -46,12 +47,13 @@ static void reply_id(struct call *c, uint64_t id)
     reply_text(c, text);
 }
 
-/* Nodes are named, too: of one that stood alone before, the backups go on. */
+/* Replies with the ids of the cluster and its nodes. The node ids let a cluster continue the
+ * backups of a formerly standalone node. */
 void cmd_backup_cluster(struct call *c)
 {
     const struct cluster_view *view = c->shard->view;
     unsigned count = 0;
-    if (view == NULL) { /* it never can be in one */
+    if (view == NULL) { /* this node can never be in a cluster */
         reply_array(c, 0);
         return;
     }
@@ -71,7 +73,7 @@ void cmd_backup_cluster(struct call *c)
         reply_id(c, members[i].id);
 }
 
-/* --- REPORT on a node alone --- */
+/* --- REPORT on a standalone node --- */
 
 struct storing {
     struct work work;
@@ -115,7 +117,7 @@ static void tell_node(struct call *c, enum node_backups_report report, const cha
 {
     struct env *env = c->shard->env;
     cluster_backups_keep(c->node, report, slice_str(text));
-    if (c->node->hooks.backups_store == NULL) { /* nothing is kept */
+    if (c->node->hooks.backups_store == NULL) { /* no persistence */
         reply_ok(c);
         return;
     }
@@ -177,7 +179,7 @@ static void report_made(struct call *c, struct node_backups *b)
     tell(c, b, NODE_BACKUPS_MADE);
 }
 
-/* One that was read and found whole (CHECKED), or also restored for a trial (VERIFIED). */
+/* Records that a backup was read and found intact (CHECKED), or also test-restored (VERIFIED). */
 static void report_sound(struct call *c, struct node_backups *b)
 {
     uint64_t moment_ms;
@@ -214,8 +216,8 @@ static void report_point(struct call *c, struct node_backups *b, bool archived)
     tell(c, b, archived ? NODE_BACKUPS_ARCHIVED : NODE_BACKUPS_MARKED);
 }
 
-/* No other point is to be expected. failed: status and alerts say so at once; else they never do.
- * Where no archive was expected, neither changes anything. */
+/* Records that archiving has stopped. Status and alerts report that at once if `failed`, and
+ * otherwise never. Does nothing if no archive was running. */
 static void report_ended(struct call *c, struct node_backups *b, bool failed)
 {
     if (b->values[NODE_BACKUPS_EVERY_MS] == 0) {
@@ -245,7 +247,7 @@ static void report_restoring(struct call *c, struct node_backups *b)
         tell_restore(c, b, said[0], said[1], c->argc == 6);
 }
 
-/* Another restore that has begun meanwhile stays unfinished. */
+/* Ends only the restore with this id. One that began later stays marked as unfinished. */
 static void report_restored(struct call *c, struct node_backups *b)
 {
     uint64_t id;

@@ -1,13 +1,13 @@
 /* The rounds of CHANGES BEGIN and CHANGES READ, at the client's node.
  *
- * A call is made of rounds (command/scan/changes_round.h). The first round of a READ asks all
- * partitions of the cursor, each for an equal share of the count and the bytes. Further rounds give
- * what is left to those that have more. An answer is taken whole, or dropped whole and asked for
- * again.
+ * A call consists of rounds (command/scan/changes_round.h). The first round of a READ asks all
+ * partitions of the cursor, each for an equal share of the count and the bytes. Later rounds divide
+ * the remaining budget among the partitions that have more events. An answer is either used whole,
+ * or dropped and requested again.
  *
- * A flush writes no event. A partition whose next event is of a later incarnation, or that has none
- * and has closed the reader's, holds the reader there. When all do, the call reports one `flush`.
- */
+ * A flush writes no event. The reader stops in a partition whose next event has a later
+ * incarnation, or that has no more events and has closed the reader's incarnation. Once it has
+ * stopped in all partitions, the call reports one `flush`. */
 #include <stdlib.h>
 
 #include "acl/rights.h"
@@ -21,9 +21,9 @@
 #define REPLY_BYTES     (8u << 20)
 #define SHARE_BYTES_MIN 4096
 #define SHARE_BYTES_MAX (1u << 20)
-#define ROUNDS_MAX      4       /* of a call that has events */
-#define ROUND_US        1000000 /* a partition without a leader holds up the others so long */
-#define FILTERED_US     1000000 /* a call passes over events that are filtered for so long */
+#define ROUNDS_MAX      4       /* for a call that has already found events */
+#define ROUND_US        1000000 /* the longest that a leaderless partition delays a round */
+#define FILTERED_US     1000000 /* the longest that a call spends skipping filtered events */
 
 #define GONE_ADVICE     ": begin a new cursor, and read the keys again"
 
@@ -32,7 +32,7 @@ static bool has_more(const struct reading *x)
     return count_in(x, HISTORY_MORE, HISTORY_LARGE) > 0;
 }
 
-/* --- the end --- */
+/* --- ending a call --- */
 
 static void answers_free(struct reading *x)
 {
@@ -64,7 +64,7 @@ static void on_cancel(struct call *c)
         reading_free(x);
 }
 
-/* The reply is written. */
+/* The caller has written the reply. */
 static void finish(struct reading *x)
 {
     struct call *c = x->call;
@@ -93,7 +93,7 @@ static void finish_read(struct reading *x, bool flush)
 
 /* --- asking --- */
 
-/* Whether the database keeps a history that may be read here; else that is replied. */
+/* Whether the database is a strong keyspace known to this node. If not, replies with an error. */
 bool changes_may_read(struct call *c)
 {
     const struct machine_spaces *spaces = spaces_of(c->front);
@@ -109,7 +109,7 @@ bool changes_may_read(struct call *c)
     return false;
 }
 
-/* Rights may be taken away while a call blocks. false: an error has been replied. */
+/* Rights may be revoked while a call blocks. Returns false after an error reply. */
 static bool is_permitted(const struct reading *x)
 {
     struct call *c = x->call;
@@ -137,7 +137,7 @@ static bool is_history_here(const struct shard *s, uint32_t id)
     return false;
 }
 
-/* false: the call has ended. */
+/* Ends the call with an error and returns false if the cursor's history can't be read. */
 static bool check_history(struct reading *x)
 {
     struct call *c = x->call;
@@ -160,8 +160,8 @@ static bool check_history(struct reading *x)
     return false;
 }
 
-/* Only one partition may answer with more than its share, so that a round stays small. It is the
- * first in turn that needs it, or else the first. */
+/* Only one partition may exceed its share, so that a round stays small. It is the first one from
+ * cursor->turn on with HISTORY_LARGE, or else the round's first. */
 static void parts_choose(struct reading *x)
 {
     const struct changes_cursor *cursor = &x->cursor;
@@ -226,7 +226,7 @@ static void take_events(struct reading *x, uint16_t partition, struct history_an
         struct found found = {.partition = partition, .number = reader_u64(&a->events)};
         struct slice row = reader_bytes(&a->events);
         struct history_event e;
-        CHECK(history_event_decode(row, &e)); /* history_answer_decode() has seen it */
+        CHECK(history_event_decode(row, &e)); /* validated by history_answer_decode() */
         if (!s->unrestricted && !rights_shows_key(s->user, x->call->command, e.key))
             continue;
         found.id = found.number - e.position;
@@ -264,8 +264,9 @@ static void take_answers(struct reading *x)
     answers_free(x);
 }
 
-/* FROM NOW needs one incarnation: a snapshot may still show the older one of two. Of earlier
- * positions the newest counts, as the keyspace was flushed by then. */
+/* Completes CHANGES BEGIN. FROM NOW needs all partitions in one incarnation, or the client's
+ * snapshot might still show the older one. An earlier start uses the newest incarnation, since the
+ * keyspace had been flushed by then. */
 static void begun(struct reading *x)
 {
     unsigned silent = count_in(x, HISTORY_SILENT, HISTORY_SILENT);
@@ -318,7 +319,7 @@ static void read_on(struct reading *x)
     bool may_go_on = empty ? blocks || now_us - x->begin_us < FILTERED_US
                            : !flush && !is_full(x) && x->rounds < ROUNDS_MAX;
     if (may_go_on && has_more(x))
-        changes_ask_in(x, 0); /* other clients have their turn */
+        changes_ask_in(x, 0); /* yields to other clients */
     else if (blocks)
         changes_rest(x);
     else
@@ -355,7 +356,7 @@ static void on_round(struct changes_round *round)
         read_on(x);
 }
 
-/* --- the start --- */
+/* --- starting a call --- */
 
 struct reading *changes_create(struct call *c)
 {

@@ -6,8 +6,8 @@
 #include "call/handlers.h"
 
 #define COUNT_MAX     100000
-#define BLOCK_MS_MAX  (INT64_MAX / 4000) /* a longer wait is as long */
-#define FROM_AHEAD_MS 60000              /* clocks differ: FROM may be so far in the future */
+#define BLOCK_MS_MAX  (INT64_MAX / 4000) /* a longer BLOCK means no limit */
+#define FROM_AHEAD_MS 60000              /* how far FROM may be in the future, for clock skew */
 
 static bool parse_from(struct call *c, int i, struct reading *x)
 {
@@ -38,7 +38,7 @@ static bool parse_filter(struct call *c, int i, struct changes_cursor *cursor)
     return true;
 }
 
-/* i: where the numbers of PART are; 0: it was not given. */
+/* i: the index of PART's first number in argv, or 0 without PART. */
 static bool choose_partitions(struct call *c, int i, struct changes_cursor *cursor)
 {
     const struct machine_spaces *spaces = spaces_of(c->front);

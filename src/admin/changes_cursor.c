@@ -7,7 +7,7 @@
 #include "base/mem.h"
 
 #define CURSOR_FORMAT  1
-#define TEXT_BYTES_MAX (1u << 20) /* more than the most partitions and the longest key take */
+#define TEXT_BYTES_MAX (1u << 20) /* above the size of any valid cursor */
 
 void changes_cursor_encode(struct buffer *out, const struct changes_cursor *cursor)
 {

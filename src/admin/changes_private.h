@@ -18,7 +18,7 @@ struct found { /* an event of the reply */
     uint16_t partition;
     bool last;
     uint64_t number, id;
-    size_t at, len; /* of its row, in reading.rows */
+    size_t at, len; /* its row's range in reading.rows */
 };
 
 struct reading {
@@ -32,12 +32,12 @@ struct reading {
 
     struct changes_round round;
     bool asking, in_handler, ended;
-    bool polls, blocked;    /* it counts in front.changes_pollers; in blocked_clients */
-    bool paced;             /* when the timer fires, the round still needs its turn */
-    unsigned rounds;        /* since all partitions were asked */
+    bool polls, blocked;    /* counted in front.changes_pollers and blocked_clients, respectively */
+    bool paced;             /* when the timer fires, poll_delay_us() still applies */
+    unsigned rounds;        /* rounds since all partitions were last asked */
     uint8_t *states;        /* enum history_state, for each partition of the cursor */
-    uint32_t *incarnations; /* that they named */
-    bool passed;            /* over events that are not shown, in the last round */
+    uint32_t *incarnations; /* the incarnation that each partition reported */
+    bool passed;            /* the last round moved the cursor, if only past filtered events */
     struct buffer found, rows;
     struct env_timer timer;
     struct wait_call wait;
@@ -76,14 +76,15 @@ static inline struct shard_metrics *metrics_of(const struct reading *x)
 /* --- changes.c --- */
 
 struct reading *changes_create(struct call *c);
-/* Runs the call, and frees it at its end. With `sound` false an error has been replied already. */
+/* Runs the call, and frees `x` when it ends. `sound` is false if the caller has already replied
+ * with an error. */
 void changes_run(struct reading *x, bool sound);
 bool changes_may_read(struct call *c);
 void changes_ask(struct reading *x); /* starts a round */
 
 /* --- changes_wait.c --- */
 
-bool changes_admit_poller(struct reading *x); /* false: an error has been replied */
+bool changes_admit_poller(struct reading *x); /* returns false after an error reply */
 void changes_ask_first(struct reading *x);
 void changes_ask_in(struct reading *x, uint64_t us);
 void changes_rest(struct reading *x); /* asks again when there may be new events */

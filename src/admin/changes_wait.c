@@ -1,20 +1,20 @@
 /* How CHANGES READ waits between its rounds.
  *
- * BLOCK repeats the call until it has an event. A cursor of one partition waits for that
- * partition's head in between (command/blocking/waits.h). A wider one pauses, longer while nothing
- * comes: a wait in each of 256 partitions would cost more than the rounds do.
+ * BLOCK repeats the call until it has an event. In between, a cursor of one partition waits on that
+ * partition's head row (command/blocking/waits.h). A wider cursor polls with backoff, because a
+ * wait in each of 256 partitions would cost more than the rounds do.
  *
- * A shard spaces the polls of its readers by what they cost, so many readers poll less often. It
+ * A shard spaces its readers' polls by their cost, so each polls less often when there are many. It
  * refuses more than POLLERS_MAX blocked readers of several partitions. */
 #include "admin/changes_private.h"
 
 #define PAUSE_US_MIN      20000
 #define PAUSE_US_MAX      100000
-#define PAUSE_SHARE       16      /* a pause is this part of the time without events */
-#define WAIT_US           1000000 /* then a waiting reader looks for a flush, and at its client */
+#define PAUSE_SHARE       16      /* a pause is the time without events divided by this */
+#define WAIT_US           1000000 /* how often a waiting reader checks for a flush or disconnect */
 #define POLLERS_MAX       256
-#define POLL_GAP_US       40     /* behind a poll; about five times its CPU time in a cluster */
-#define POLL_PART_US      10     /* ... and for each of its partitions */
+#define POLL_GAP_US       40     /* gap after a poll; about five times its CPU time in a cluster */
+#define POLL_PART_US      10     /* additional gap for each polled partition */
 #define POLL_DELAY_US_MAX 800000 /* so that a reader sees CLIENT UNBLOCK within a second */
 
 void changes_rest_end(struct reading *x)
@@ -35,7 +35,8 @@ void changes_ask_in(struct reading *x, uint64_t us)
     x->front->shard->env->ops->timer(x->front->shard->env, &x->timer, due_us);
 }
 
-/* How long the poll waits for its turn. A call that times out earlier takes none. */
+/* Reserves the shard's next poll slot, and returns the delay until then. A call that times out
+ * earlier reserves none. */
 static uint64_t poll_delay_us(struct reading *x)
 {
     struct front *f = x->front;
@@ -105,7 +106,7 @@ void changes_rest(struct reading *x)
 
 void changes_ask_first(struct reading *x)
 {
-    /* Else a reader that keeps up would ask all leaders as fast as they answer. */
+    /* Without a pause, a reader that keeps up would poll all leaders as fast as they answer. */
     if (x->until_us != 0 && x->cursor.rests && x->cursor.count > 1)
         poll_in(x, PAUSE_US_MIN);
     else

@@ -6,22 +6,23 @@
 #include "call/handlers.h"
 #include "command/session_state.h"
 
-#define NODE_REDIS_ADDS_UP 6 /* from this version on */
+#define NODE_REDIS_ADDS_UP 6 /* the first version of node-redis that sums over masters */
 
 static bool begins(const char *text, const char *with)
 {
     return text != NULL && strncmp(text, with, strlen(with)) == 0;
 }
 
-/* A node has one role for it, and a client that was given one address only has no other to ask for
- * the map again when that node dies. */
+/* node-redis is given another node as its master. It allows a node only one role, and a client with
+ * a single address could not refresh the slot map if that node died. */
 static bool is_node_redis(const struct session *s)
 {
     return begins(s->lib_name, "node-redis") && s->lib_version != NULL &&
            atoi(s->lib_version) >= NODE_REDIS_ADDS_UP;
 }
 
-/* Before version 5 redis-py does not say its name; it asks for INFO right before the slots. */
+/* Before version 5 redis-py does not send its name, but it sends INFO right before asking for
+ * slots. */
 static bool is_redis_py(const struct session *s)
 {
     return begins(s->lib_name, "redis-py") ||

@@ -1,29 +1,28 @@
-/* Clients of Redis Cluster that count or list keys by asking every master and adding up.
+/* Supports Redis Cluster clients that count or list keys by asking every master and adding up.
  *
- * Any node of Torc answers for all keys, and must: plain clients talk to one. On the wire the data
- * connections of a cluster client are the same as a plain client's, so they can't be told apart
- * when DBSIZE, KEYS or SCAN comes. What can be told is who asks for the map of slots:
+ * Every Torc node must answer for all keys, because plain clients talk to only one. A cluster
+ * client's data connections look like a plain client's, so DBSIZE, KEYS and SCAN can't distinguish
+ * them. But a client can be recognized when it asks for the slot map:
  *
- * - Libraries that add up are told of one master for all slots, with the others as its replicas. It
- *   speaks for all, so sums and lists are right. It passes on what others lead. Each library is
- *   known by what it says of itself. Not those that don't soon ask for the map again when a node is
- *   silent (go-redis, older ones of node-redis and Lettuce): one dead node would stop all that they
- *   do.
- * - redis-cli --cluster asks each node for the map and for its keys on one connection: a connection
- *   that begins with CLUSTER NODES is answered DBSIZE for the slots that CLUSTER NODES gives to
- *   this node.
- * - All others are told which node leads which slots. */
+ * - Libraries that add up get one master for all slots, with the other nodes as its replicas. That
+ *   node answers for all keys, so sums and lists are right, and it forwards commands to the
+ *   leaders. Libraries are recognized by how they identify themselves. This excludes those that are
+ *   slow to refresh the map when a node is unresponsive (go-redis, older versions of node-redis and
+ *   Lettuce): one dead node would block them completely.
+ * - redis-cli --cluster asks each node for the map and for its keys on one connection. So on a
+ *   connection that begins with CLUSTER NODES, DBSIZE counts only the slots that CLUSTER NODES
+ *   assigns to this node.
+ * - All other clients get the real leader of each slot. */
 #pragma once
 
 #include "command/cluster_call.h"
 
 struct session;
 
-/* The master of all slots for the client that sends this command, which is then one of `candidates`
- * that can serve: the same one whenever the client asks, while that is so. 0: it is to know who
- * leads what. */
+/* Returns the node to show this client as the master of all slots, or 0 to show the real leaders.
+ * The client gets the same one of `candidates` each time, as long as that node can serve. */
 uint64_t cluster_client_master(const struct call *c, const struct cluster_view *view,
                                const uint64_t *candidates, unsigned count);
 
-/* Before the first CLUSTER NODES of a connection is answered. */
+/* Call before answering a connection's first CLUSTER NODES. */
 void cluster_client_asked_nodes(struct session *s);

@@ -1,12 +1,12 @@
-/* CLUSTER ACCEPTLOSS: partitions whose data is on no node any more get new owners and begin anew,
- * empty; until then whatever needs all keys is refused.
+/* CLUSTER ACCEPTLOSS: partitions whose data is lost on all nodes get new owners and restart empty.
+ * Until then, commands that need all keys are refused.
  *
- * Nothing is given up that may still be there: ALL takes those of which no member that is heard has
- * a replica with data. One that a minority of its replicas is left of has to be named, at a node
- * that has one and knows at first hand that it finds no leader. The replies then name CLUSTER
- * REBUILD, which keeps that replica's data.
+ * ALL covers only the partitions for which no reachable member has data. A partition with a
+ * surviving minority of replicas must be named explicitly, at a node that has one of them and
+ * itself finds no leader. The replies then recommend CLUSTER REBUILD, which keeps that replica's
+ * data.
  *
- * Without FORCE it lists only. */
+ * Without FORCE the command only lists the partitions. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -24,8 +24,7 @@ static bool is_wanted(const struct cluster_facts *f, unsigned place, bool named)
     return cluster_row_gone(f, place, row) || (named && cluster_row_stuck(f, place, row));
 }
 
-/* The places from *ret_from to *ret_to that the argument names; false: replied that it names none.
- */
+/* Parses the argument into an inclusive range of places. Returns false after an error reply. */
 static bool parse(struct call *c, const struct cluster_view *view, int64_t *ret_from,
                   int64_t *ret_to)
 {
@@ -42,8 +41,8 @@ static bool parse(struct call *c, const struct cluster_view *view, int64_t *ret_
 
 /* --- listing --- */
 
-/* Whether the owner may have had data of it. After founding anew this node owns all, also what it
- * never had. */
+/* Whether the owner may have had data of the place. After bootstrapping a new cluster, this node
+ * also owns places that it never stored. */
 static bool had(const struct cluster_facts *f, unsigned place, uint64_t owner)
 {
     return owner != f->view->self ||
@@ -79,7 +78,7 @@ static void reply_lost(struct call *c, const struct cluster_facts *f, unsigned p
     }
 }
 
-/* Whether a replica on a node that is heard would be dropped with the partition. */
+/* Whether recreating the partition would drop a replica on a reachable node. */
 static bool has_survivor(const struct cluster_facts *f, unsigned place)
 {
     const struct ring_row *row = cluster_view_row(f->view, place);
@@ -92,7 +91,7 @@ static bool has_survivor(const struct cluster_facts *f, unsigned place)
     return !cluster_row_gone(f, place, row);
 }
 
-/* What to do when nothing can be given up. */
+/* The advice for the operator when no partition is listed as lost. */
 static const char *next_of_none(const struct cluster_facts *f, int64_t from, int64_t to)
 {
     for (int64_t p = from; p <= to; p++) {
@@ -136,12 +135,12 @@ static void list(struct call *c, const struct cluster_facts *f, int64_t from, in
                       "one of their owners can be started again, do that instead");
 }
 
-/* --- giving up --- */
+/* --- FORCE --- */
 
 struct candidates {
     const struct ring_member *members;
     unsigned count;
-    unsigned *owned; /* partitions, by member; UINT_MAX: it takes none */
+    unsigned *owned; /* each member's partition count; UINT32_MAX if it is not eligible */
 };
 
 static struct candidates find_candidates(const struct cluster_facts *f)
@@ -174,7 +173,8 @@ static unsigned in_zone(const struct candidates *all, const struct cluster_nodes
     return in;
 }
 
-/* Who has the least, of other zones if there are any. What is uneven then, moves even out. */
+/* Picks the members with the fewest partitions, in different zones if possible. Later moves fix any
+ * imbalance. */
 static struct cluster_nodes choose(struct candidates *all, unsigned replicas)
 {
     struct cluster_nodes nodes = {0};

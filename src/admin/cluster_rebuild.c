@@ -1,8 +1,8 @@
-/* CLUSTER REBUILD [node ...] [FORCE]: partitions that have no majority without these nodes go on
- * with the replicas that survived, and the nodes are removed (cluster/cluster_rebuild.h).
+/* CLUSTER REBUILD [node ...] [FORCE]: partitions that have no majority without these nodes continue
+ * with their surviving replicas, and the nodes are removed (cluster/cluster_rebuild.h).
  *
- * Without FORCE it only lists what would be rebuilt and what may be lost; without names, for the
- * nodes that are unreachable. FORCE needs the names, and is refused while one of them is heard. */
+ * Without FORCE it only lists what would be rebuilt and what may be lost; the nodes default to the
+ * unreachable ones. FORCE needs the names, and is refused while any of these nodes may be alive. */
 #include <stdio.h>
 
 #include "admin/cluster_change.h"
@@ -19,7 +19,7 @@ static bool is_forced(struct call *c)
     return c->argc > 2 && call_arg_is(c, c->argc - 1, "force");
 }
 
-/* false: an error was replied. */
+/* Returns false after an error reply. */
 static bool parse(struct call *c, const struct cluster_view *view, struct cluster_nodes *ret_lost)
 {
     struct cluster_nodes lost = {0};
@@ -46,7 +46,7 @@ static bool parse(struct call *c, const struct cluster_view *view, struct cluste
 
 /* --- listing --- */
 
-/* Partitions by enum cluster_loss. */
+/* Counts the partitions for each enum cluster_loss. */
 static void count_losses(const struct cluster_facts *f, const struct cluster_nodes *lost,
                          unsigned counts[CLUSTER_LOSS_ALL + 1])
 {
@@ -148,7 +148,7 @@ static void list(struct call *c, const struct cluster_view *view, const struct c
 
 static void force(struct call *c);
 
-/* Else replied why not. */
+/* Returns false after an error reply. */
 static bool may_force(struct call *c, const struct cluster_view *view,
                       const struct cluster_nodes *lost)
 {
@@ -177,7 +177,7 @@ static bool may_force(struct call *c, const struct cluster_view *view,
 
 static void stepped(struct call *c, const struct cluster_result *result)
 {
-    if (result->st < 0 && result->st != ST_EXISTS) /* the feature is on by now */
+    if (result->st < 0 && result->st != ST_EXISTS) /* ST_EXISTS: the feature is already on */
         cluster_reply_refusal(c, 0, result);
     else if (cluster_state_epoch(c->shard->view->state) < result->epoch)
         reply_error(c, "TRYAGAIN this node lags behind the cluster log: nothing was rebuilt");
@@ -185,9 +185,9 @@ static void stepped(struct call *c, const struct cluster_result *result)
         force(c);
 }
 
-/* The next command on the way to the feature. A dead node can't be upgraded, so the log records
- * that it knows the feature; if its older build comes back, it finds the feature on and exits.
- * false: replied that a live member has to be upgraded. */
+/* Builds the next command needed to switch the feature on. A dead node can't be upgraded, so the
+ * log records that it supports the feature; if its older build returns, it finds the feature on and
+ * exits. Returns false after an error reply if a live member needs an upgrade. */
 static bool feature_step(struct call *c, const struct cluster_view *view,
                          const struct cluster_nodes *lost, struct cluster_command *ret_command)
 {
@@ -230,7 +230,8 @@ static void begun(struct call *c, const struct cluster_result *result)
     reply_status(c, text);
 }
 
-/* `bytes` holds them. Those beyond the limit stay stalled, and status asks for another rebuild. */
+/* The result's storage is `bytes`. Places beyond CLUSTER_PLACES_MAX stay stalled, and the status
+ * asks for another rebuild. */
 static struct cluster_places stalled_places(struct call *c, struct buffer *bytes)
 {
     struct cluster_facts facts = cluster_look_facts(c);

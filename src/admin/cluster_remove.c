@@ -1,9 +1,9 @@
-/* CLUSTER REMOVE and CLUSTER REPLACE: a member is taken for dead, at the word of whoever runs the
- * cluster.
+/* CLUSTER REMOVE and CLUSTER REPLACE: the operator declares a member dead.
  *
- * Never while others are away, so that something would have no majority left; and unless FORCE is
- * said not while it is alive. Gossip notices the end of a process some seconds later, the links to
- * it close at once. So where there is no link the command waits until gossip has judged. */
+ * This is refused if other nodes are down, so that a partition or the cluster log would lose its
+ * majority. Without FORCE it is also refused while the member is alive. When a process dies its
+ * links close at once, but gossip needs some seconds to notice. So if there is no link, the command
+ * waits for gossip's verdict. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -16,7 +16,7 @@
 #include "ring/slot.h"
 
 #define JUDGED_EVERY_US 20000
-#define JUDGED_US_MAX   8000000 /* gossip takes some 3 s; more on a machine that is busy */
+#define JUDGED_US_MAX   8000000 /* gossip takes about 3 s; longer on a busy machine */
 #define COMMAND_BYTES   (2 * CLUSTER_NAME_BYTES_MAX + 20)
 
 struct removal {
@@ -27,8 +27,8 @@ struct removal {
     struct cluster_command command;
 };
 
-/* The first partition that has a majority now, as this node hears the others, and would have none
- * without the node. -1: none; the number of partitions: the cluster log. */
+/* Returns the first partition that has a majority in this node's view, and would lose it without
+ * `node`. The partition count stands for the cluster log. Returns -1 if there is none. */
 static int lost_without(const struct call *c, uint64_t node)
 {
     struct cluster_facts now = cluster_look_facts(c), then = cluster_look_risky(c);
@@ -45,7 +45,7 @@ static int lost_without(const struct call *c, uint64_t node)
     return -1;
 }
 
-/* Else replied why not. */
+/* Whether all majorities survive without `node`. If not, replies with an error. */
 static bool may_lose(struct call *c, const struct cluster_view *view, uint64_t node)
 {
     const char *name = cluster_look_name(view, node);
@@ -88,7 +88,7 @@ static bool is_in_doubt(const struct call *c, uint64_t node)
     return cluster_look_how(facts.view, node) == CLUSTER_ALIVE && cluster_unlinked(&facts, node);
 }
 
-/* "CLUSTER REMOVE n3": as it may be said again. */
+/* Formats the command for the operator to repeat, such as "CLUSTER REMOVE n3". */
 static void command_text(const struct cluster_view *view, const struct cluster_command *command,
                          char text[COMMAND_BYTES])
 {
@@ -101,7 +101,7 @@ static void command_text(const struct cluster_view *view, const struct cluster_c
                  cluster_look_name(view, command->mark.node));
 }
 
-/* Proposes, or replies why the node is not taken for dead. */
+/* Proposes the removal, or replies with the reason for refusing it. */
 static void decide(struct call *c, const struct cluster_command *command, uint64_t node)
 {
     char again[COMMAND_BYTES];
@@ -137,7 +137,7 @@ static void on_timer(struct env_timer *timer)
     }
     if (c != NULL)
         decide(c, &r->command, r->node);
-    bool over = c != NULL && *(struct removal **)c->state == r; /* else the change goes on */
+    bool over = c != NULL && *(struct removal **)c->state == r; /* false if a proposal is pending */
     free(r);
     if (over)
         call_resume(c);

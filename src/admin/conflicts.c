@@ -1,9 +1,9 @@
-/* CONFLICTS: what lost against a concurrent write in a keyspace of MODE QUORUM, and RESTORE, which
- * writes such a value again. The rows are the partitions' (replica/lost.h); they are read as a scan
- * reads keys, a batch at a time.
+/* CONFLICTS lists the writes that lost to a concurrent write in a keyspace of MODE QUORUM.
+ * CONFLICTS RESTORE writes such a value again. The partitions store these writes as rows
+ * (replica/lost.h), which are scanned in batches.
  *
- * The conflicts of a key have numbers, from 1, which is the latest. They stay the same until
- * another split has ended. */
+ * A key's conflicts are numbered from 1, the latest. The numbers are stable until another network
+ * partition heals. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,29 +21,29 @@
 #include "ring/slot.h"
 #include "route/reach.h"
 
-#define SHOWN_MAX       1000u /* the latest */
+#define SHOWN_MAX       1000u /* only the latest conflicts are listed */
 #define BATCH_ROWS      256
 #define BATCH_BYTES_MAX (UINT64_C(64) << 20)
 
 struct conflict {
     uint64_t stamp, n;
-    size_t at, len; /* of the row's value */
+    size_t at, len; /* the range of the row's value in listing.bytes */
 };
 
-/* c->state: one block that grows. */
+/* The call's state: a single allocation that grows. */
 struct listing {
-    struct slice key; /* of the call's arguments; data NULL: all */
-    uint64_t restore; /* its number; 0: they are listed */
+    struct slice key; /* points into the call's arguments; NULL data means all keys */
+    uint64_t restore; /* the number of the conflict to restore; 0 to list them */
     uint8_t last[LOST_KEY_BYTES];
     bool has_last, arrived, over;
-    uint64_t n; /* of the key that the last row was of */
+    uint64_t n; /* conflicts found so far for the last row's key */
     unsigned count;
     struct conflict list[2 * SHOWN_MAX];
     size_t len, cap;
     uint8_t bytes[];
 };
 
-/* --- what is found --- */
+/* --- collecting conflicts --- */
 
 static int latest_first(const void *a, const void *b)
 {
@@ -51,7 +51,7 @@ static int latest_first(const void *a, const void *b)
     return x->stamp != y->stamp ? (x->stamp > y->stamp ? -1 : 1) : (x->n > y->n) - (x->n < y->n);
 }
 
-/* The others go, and with them their bytes. */
+/* Sorts the conflicts, and drops all but the latest SHOWN_MAX along with their bytes. */
 static void keep_latest(struct call *c)
 {
     struct listing *l = c->state;
@@ -97,7 +97,7 @@ static void take_row(struct call *c, const struct engine_row *row)
 static struct lost conflict_read(const struct listing *l, unsigned i)
 {
     struct lost lost = {0};
-    lost_read(slice_make(l->bytes + l->list[i].at, l->list[i].len), &lost); /* it was, before */
+    lost_read(slice_make(l->bytes + l->list[i].at, l->list[i].len), &lost); /* already validated */
     return lost;
 }
 
@@ -114,7 +114,7 @@ static void reply_conflict(struct call *c, const struct lost *lost, uint64_t n)
     reply_field_int(c, "n", (int64_t)n);
     reply_text(c, "value");
     if (r->flags & RECORD_TOMBSTONE)
-        reply_null(c); /* a delete lost */
+        reply_null(c); /* the losing write was a delete */
     else
         reply_bulk(c, r->value);
     reply_field(c, "written", text);
@@ -148,7 +148,7 @@ static void next_rows(struct call *c);
 static void on_rows(struct call *c, int st, const struct call_rows *rows)
 {
     struct listing *l = c->state;
-    if (st < 0) { /* more than the limit of bytes, or the disk */
+    if (st < 0) { /* over the byte limit, or a disk error */
         l->over = true;
         reply_scan_error(c, st);
         return;
@@ -164,7 +164,7 @@ static void on_rows(struct call *c, int st, const struct call_rows *rows)
         next_rows(c);
 }
 
-/* Where a batch is there at once, the next one is asked for here, so that the stack stays flat. */
+/* Loops over batches that complete synchronously, to avoid recursion. */
 static void next_rows(struct call *c)
 {
     struct listing *l;
@@ -195,7 +195,7 @@ static void next_rows(struct call *c)
         call_scan(c, &scan, on_rows);
         l = c->state;
     } while (l->arrived && !l->over);
-    l->arrived = true; /* what comes later goes on by itself */
+    l->arrived = true; /* after an asynchronous batch, on_rows() continues the scan */
 }
 
 /* --- the command --- */

@@ -7,7 +7,7 @@
 #include "call/handlers.h"
 #include "ring/slot.h"
 
-#define SHOWN_BYTES 64 /* of a name that is none */
+#define SHOWN_BYTES 64 /* the most of an unknown name that an error quotes */
 
 static void reply_none(struct call *c, struct slice name)
 {
@@ -33,7 +33,7 @@ int keyspace_find_alone(struct call *c)
 
 /* --- options --- */
 
-/* Of two values none is surely the one that was meant. */
+/* Refuses an option that is given twice, since it is ambiguous. */
 static bool is_repeated(struct call *c, int i, unsigned *inout_given)
 {
     static const char *const names[] = {"REPLICAS",   "MODE",  "TTL", "TOGETHER", "READ",   "WRITE",

@@ -38,8 +38,8 @@ static bool ids_left(struct call *c)
     return left;
 }
 
-/* SELECT takes names and numbers, so a name of digits and a number must not be two keyspaces.
- * db: the keyspace that is to get the number; -1: a new one. */
+/* SELECT takes names and numbers, so a number must not equal another keyspace's all-digit name. db:
+ * the keyspace that is to get the number, or -1 for a new one. */
 static bool number_is_free(struct call *c, int db, unsigned number)
 {
     char digits[NUMBER_TEXT_MAX];
@@ -76,7 +76,7 @@ static bool history_fits_alone(struct call *c, const struct keyspace_options *o)
         reply_error(c, "ERR HISTORY needs persistence, and this node keeps nothing on disk");
     else if (o->history_s > 0 && c->node->keyspaces.next_id + UINT64_C(2) > ROW_KEYSPACE_IDS)
         reply_error(c, IDS_TEXT);
-    else if (o->history_s >= 0 && /* for the gates and heads */
+    else if (o->history_s >= 0 && /* needs space for the gate and head rows */
              !shard_has_room(c->shard, (histories + 1) * SHARD_WRITE_BYTES * c->node->partitions))
         reply_error(c, "%s",
                     shard_room_lack(c->shard) == ST_NOSPACE ? DISKFULL_TEXT : NOT_EXTENDED_TEXT);

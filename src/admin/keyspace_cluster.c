@@ -11,7 +11,7 @@
 #include "route/reach.h"
 #include "wire/version.h"
 
-#define FOLLOWS_MAX 3 /* replicas that may be wanted before there are members for them */
+#define FOLLOWS_MAX 3 /* REPLICAS up to this value may exceed the member count */
 
 static unsigned members_for_data(const struct cluster_view *view)
 {
@@ -22,8 +22,8 @@ static unsigned members_for_data(const struct cluster_view *view)
     return eligible;
 }
 
-/* Of a keyspace of MODE quorum that asks for no number: as many as keyspace 0 has, but not more
- * than there are members, and as many as READ and WRITE want. 0: the cluster's log says it. */
+/* REPLICAS for a new quorum keyspace. The default is that of keyspace 0, lowered to the member
+ * count if READ and WRITE allow. Returns 0 to let the cluster log choose. */
 static uint8_t quorum_replicas(const struct call *c, const struct keyspace_options *o)
 {
     const struct cluster_view *view = c->shard->view;
@@ -39,7 +39,7 @@ static void history_in_cluster(struct call *c, const struct cluster_keyspace *k,
 {
     const struct cluster_state *s = c->shard->view->state;
     if (o->history_s == 0 && !(cluster_state_features(s) >> WIRE_FEATURE_HISTORY & 1))
-        reply_ok(c); /* there never was one, and older members do not know the command */
+        reply_ok(c); /* no history ever existed, and older members do not know the command */
     else if (cluster_changeable(c))
         c->front->group->relay->history(c, k, (uint32_t)o->history_s);
 }
@@ -49,7 +49,7 @@ static void history_behind_create(struct call *c, const struct cluster_result *r
     const struct cluster_keyspace *k =
         cluster_state_keyspace(c->shard->view->state, call_arg(c, 2));
     struct keyspace_options o;
-    CHECK(keyspace_options_parse(c, &o)); /* as before */
+    CHECK(keyspace_options_parse(c, &o)); /* already validated */
     if (k == NULL) {
         reply_error(c, "UNCERTAIN the keyspace was created, but has no history yet: run KEYSPACE "
                        "ALTER with HISTORY");
@@ -145,11 +145,11 @@ static void create(struct call *c, const struct keyspace_options *o)
 static void create_behind_feature(struct call *c, const struct cluster_result *result)
 {
     struct keyspace_options o;
-    if (result->st < 0 && result->st != ST_EXISTS) { /* it is on by now */
+    if (result->st < 0 && result->st != ST_EXISTS) { /* ST_EXISTS: the feature is already on */
         cluster_reply_refusal(c, 0, result);
         return;
     }
-    CHECK(keyspace_options_parse(c, &o)); /* as before */
+    CHECK(keyspace_options_parse(c, &o)); /* already validated */
     create(c, &o);
 }
 
@@ -159,8 +159,9 @@ static void switch_on(struct call *c, uint8_t feature, cluster_then_fn *then)
     cluster_change_judged(c, &command, then);
 }
 
-/* A keyspace of MODE QUORUM, or with a home, may need a layer of its own, too. A build that knows
- * the former's feature knows that of layers: so nothing is switched on in vain, for good. */
+/* A keyspace of MODE QUORUM, or with a home, may also need its own layer. Every build with either
+ * feature supports layers too. So this step can't be refused after the first feature was
+ * irreversibly switched on. */
 static void layers_behind_feature(struct call *c, const struct cluster_result *result)
 {
     if (result->st < 0 && result->st != ST_EXISTS)
@@ -310,7 +311,7 @@ static void change_behind_numbers(struct call *c, const struct cluster_result *r
         cluster_reply_refusal(c, 0, result);
         return;
     }
-    CHECK(keyspace_options_parse(c, &o)); /* as before */
+    CHECK(keyspace_options_parse(c, &o)); /* already validated */
     create_or_alter(c, c->shard->view, &o);
 }
 
@@ -330,7 +331,7 @@ static void change_behind_siblings(struct call *c, const struct cluster_result *
         cluster_reply_refusal(c, 0, result);
         return;
     }
-    CHECK(keyspace_options_parse(c, &o)); /* as before */
+    CHECK(keyspace_options_parse(c, &o)); /* already validated */
     change_with_numbers(c, c->shard->view, &o);
 }
 
@@ -343,8 +344,9 @@ static bool try_on_copy(struct cluster_state *copy, const struct cluster_command
     return ret_result->st >= 0;
 }
 
-/* A feature stays on for good. So if the command needs one that is off, all steps are first tried
- * on a copy of the state, and a refusal there is the reply. `features` has a bit for each. */
+/* A feature can't be switched off again. So if the command needs one that is off, all steps are
+ * first tried on a copy of the state. If one is refused, replies with that error and returns false.
+ * `features` is a bitmask. */
 static bool is_worth_features(struct call *c, const struct cluster_view *view, uint64_t features,
                               const struct cluster_command *command)
 {
@@ -383,7 +385,7 @@ static bool may_create(struct call *c, const struct cluster_view *view,
     return is_worth_features(c, view, features, &command);
 }
 
-/* What is refused here switches no feature on. */
+/* The checks that run before any feature is switched on. */
 static bool may_begin(struct call *c, const struct cluster_view *view,
                       const struct keyspace_options *o)
 {

@@ -12,7 +12,7 @@ struct info {
     unsigned wanted, possible;
     uint32_t history_s;
     uint16_t home, number;
-    struct cluster_numbers numbers; /* replicas 0: it is strong */
+    struct cluster_numbers numbers; /* numbers.replicas is 0 for a strong keyspace */
 };
 
 static const char *mode_of(const struct info *info)
@@ -49,7 +49,7 @@ static struct info of_cluster(const struct cluster_view *view, const struct clus
                          .numbers = cluster_numbers(view->state, k)};
 }
 
-/* Of a strong keyspace there are none. */
+/* Replies with READ or WRITE, which are null for a strong keyspace. */
 static void reply_number(struct call *c, const char *name, unsigned number)
 {
     reply_text(c, name);
@@ -80,7 +80,7 @@ static void reply_optional(struct call *c, const struct info *info)
     reply_field_int(c, "home", slot_home_partition(info->home));
 }
 
-/* DETAILS, or the name alone. */
+/* Replies with one entry of LIST: the name, or a map with DETAILS. */
 static void reply_listed(struct call *c, const struct info *info)
 {
     if (c->argc == 2) {
@@ -198,7 +198,7 @@ void cmd_keyspace_info(struct call *c)
     }
     if (db < 0)
         return;
-    c->db = (unsigned)db; /* whose keys are counted, as far as one replica knows */
+    c->db = (unsigned)db; /* count this keyspace's keys, from one replica of each partition */
     c->level = CLUSTER_LEVEL_ONE;
     call_count(c, node_keyspace(c->node, c->db), on_counted);
 }

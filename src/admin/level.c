@@ -1,6 +1,6 @@
-/* CONSISTENCY: how many replicas answer this connection's requests in keyspaces of MODE QUORUM. In
- * others, and on a node that stands alone, it changes nothing, so programs need not ask where they
- * are. AT says it for one command (command/dispatch.c). */
+/* CONSISTENCY: how many replicas must answer this connection's requests in keyspaces of MODE
+ * QUORUM. In other keyspaces and on a standalone node it is accepted without effect, so programs
+ * can always send it. AT sets the level for one command (command/dispatch.c). */
 #include "call/handlers.h"
 #include "cluster/cluster_numbers.h"
 #include "command/session_state.h"

@@ -1,4 +1,4 @@
-/* SUBSCRIBE, PUBLISH and their relatives, in the form that Redis 7.0 gives their replies. */
+/* SUBSCRIBE, PUBLISH and related commands, with the replies of Redis 7.0. */
 #include "command/pubsub/pubsub.h"
 #include "base/glob.h"
 #include "base/mem.h"
@@ -9,11 +9,11 @@
 #include "command/session_state.h"
 #include "route/reach.h"
 
-#define NAMES_A_LOOK 64 /* between two looks at the clock */
+#define NAMES_A_LOOK 64 /* names processed between two clock reads */
 
 /* --- subscribing --- */
 
-/* How many a client has, as the replies count them: sharded channels for themselves. */
+/* The client's subscription count for replies. Sharded channels are counted separately. */
 static uint32_t count_of(const struct session *s, enum topic_kind kind)
 {
     if (kind == TOPIC_SHARD)
@@ -21,7 +21,8 @@ static uint32_t count_of(const struct session *s, enum topic_kind kind)
     return pubsub_count(s, TOPIC_CHANNEL) + pubsub_count(s, TOPIC_PATTERN);
 }
 
-/* One a name; it comes also when the client wants no replies. name NULL: there was none. */
+/* Sends the confirmation for one name, even if the client has muted replies. `name` is NULL if
+ * there was nothing to unsubscribe from. */
 static void confirm(struct call *c, const char *what, const struct slice *name, uint32_t count)
 {
     struct reply *r = c->reply;
@@ -47,7 +48,7 @@ static bool name_fits(struct call *c, enum topic_kind kind, struct slice name)
     return name.len <= longest;
 }
 
-/* Not before all members pass messages on. */
+/* Replies with an error and returns true if this node was removed, or a member lacks pub/sub. */
 static bool refused_in_cluster(struct call *c)
 {
     struct front *f = c->front;
@@ -63,7 +64,7 @@ static bool refused_in_cluster(struct call *c)
     return true;
 }
 
-/* Whether the node may keep as many more; else it replies. */
+/* Whether the new subscriptions are within the node's limits. If not, replies with an error. */
 static bool fits(struct call *c, enum topic_kind kind)
 {
     if (refused_in_cluster(c))
@@ -87,20 +88,20 @@ static bool fits(struct call *c, enum topic_kind kind)
     return true;
 }
 
-/* A command that takes or leaves names, one after the other; thousands of them in several turns. */
+/* The progress of a subscribe or unsubscribe command. Thousands of names take several turns. */
 struct naming {
-    struct pubsub_rest rest; /* the first */
+    struct pubsub_rest rest; /* must be first */
     void (*one)(struct session *s, enum topic_kind kind, struct slice name);
     enum topic_kind kind;
-    int next; /* argument */
-    bool all; /* no names: all that there are */
+    int next; /* index of the next argument */
+    bool all; /* no names were given: unsubscribe from all */
 };
 
-/* The next name. false: there is none. */
+/* Returns false if no name is left. */
 static bool next_name(const struct call *c, const struct naming *n, struct slice *ret_name)
 {
     if (n->all && pubsub_count(c->session, n->kind) > 0)
-        *ret_name = pubsub_first(c->session, n->kind); /* there until the turn's end */
+        *ret_name = pubsub_first(c->session, n->kind); /* valid until the turn ends */
     else if (!n->all && n->next < c->argc)
         *ret_name = call_arg(c, n->next);
     else
@@ -110,7 +111,7 @@ static bool next_name(const struct call *c, const struct naming *n, struct slice
 
 static void naming_go_on(struct call *c);
 
-/* false: the rest comes in the next turn. */
+/* Returns false if the command continues in the next turn. */
 static bool naming_run(struct call *c, struct naming *n)
 {
     struct slice name;
@@ -203,9 +204,9 @@ void cmd_spublish(struct call *c)
 
 /* --- PUBSUB --- */
 
-/* The names are collected over several turns, if there are many, and replied together. */
+/* Collects the names, over several turns if there are many, for a single reply. */
 struct listing {
-    struct pubsub_rest rest; /* the first */
+    struct pubsub_rest rest; /* must be first */
     enum topic_kind kind;
     struct pubsub_walk walk;
     uint64_t count;
@@ -219,7 +220,7 @@ static void listing_cancel(struct call *c)
 
 static void listing_go_on(struct call *c);
 
-/* false: the rest comes in the next turn. */
+/* Returns false if the command continues in the next turn. */
 static bool listing_run(struct call *c, struct listing *l)
 {
     struct slice name;
@@ -265,7 +266,7 @@ static void list(struct call *c, enum topic_kind kind)
 
 static void count(struct call *c, enum topic_kind kind)
 {
-    if (c->front->clustered && c->pending != NULL) { /* EXEC says what is known here */
+    if (c->front->clustered && c->pending != NULL) { /* an EXEC gets only local counts */
         c->front->group->relay->pubsub_numsub(c, kind);
         return;
     }

@@ -14,10 +14,10 @@
 #define DOWN_FLAGS ",s_down,o_down,disconnected"
 
 struct master {
-    struct sentinel_address at; /* if it is down: this node's */
+    struct sentinel_address at; /* this node's own address if the master is down */
     bool up;
-    uint64_t node;                     /* 0: this node is standalone, or names none */
-    const struct ring_member *members; /* of the cluster; none without `node` */
+    uint64_t node;                     /* 0 if this node is standalone, or knows no master */
+    const struct ring_member *members; /* the cluster's members; NULL if `node` is 0 */
     unsigned count;
 };
 
