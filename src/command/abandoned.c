@@ -8,8 +8,8 @@
 #include "command/session_state.h"
 #include "node/timing.h"
 
-/* An idle shard has several turns a second, so a longer gap is a stall. The clock is read afresh:
- * the stall may have begun in the middle of this turn. */
+/* An idle shard has several turns a second, so a longer gap is a stall. Reads the real clock, not
+ * the turn's cached time, because the stall may have begun during this turn. */
 static void count_stall(struct front *f)
 {
     uint64_t now_us = front_now_us(f);

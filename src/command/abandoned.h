@@ -7,11 +7,11 @@
  * - Its client has closed the connection, and has sent nothing for cluster-timeout.
  * - The node is in a cluster, or its whole process was paused since the client last sent. A
  *   standalone node that is only busy (a long script, a slow disk, CLIENT PAUSE) drops nothing: no
- *   other node takes writes in its place, and a client that does not wait would never be told.
+ *   other node takes writes in its place, and a client that does not wait would see no error.
  *
  * All further commands of such a session get an error (admit.c): a client that closed only its
  * sending side still reads. A client that sends and closes at once loses nothing on a node that
- * runs, however long its pipeline takes.
+ * does not stall, however long its pipeline takes.
  *
  * Not guaranteed: anything about a close that has not reached this machine, or about a command that
  * had been admitted when the stall began. */
@@ -23,14 +23,14 @@ struct front;
 struct front_group;
 struct session;
 
-/* Several times a second, from threads that execute no commands: the process is not paused.
- * Without these calls every stall counts as a pause. */
+/* Records that the process is not paused. Call several times a second from threads that execute no
+ * commands. Without these calls every stall counts as a pause. */
 void abandoned_heartbeat(struct front_group *group, uint64_t now_us);
-/* At the end of each turn: the shard runs. */
+/* Call at the end of each turn, to record that the shard is running. */
 void abandoned_turn_end(struct front *f);
-/* The session's commands may be held up without a stall: the next look asks its host. */
+/* Makes the next abandoned_look() check the connection. For delays that are not a shard stall. */
 void abandoned_suspect(struct session *s);
-/* Before the session executes commands. Sets s->abandoned. */
+/* Updates s->abandoned. Call before the session executes commands. */
 void abandoned_look(struct session *s);
 /* The error for a command of an abandoned session. Logs the first one. */
 const char *abandoned_refusal(struct session *s);

@@ -5,10 +5,10 @@
 #include "command/reserve.h"
 #include "command/session_state.h"
 
-#define WRITE_DELAY_US_MAX 10000    /* of a writer under back-pressure */
-#define WRITE_RETRY_US     1000     /* when no write may be executed at all */
-#define DELETE_WAIT_US     10000000 /* for room on a full disk */
-#define PRESSURE_FULL      1000     /* engine_pressure(): none may */
+#define WRITE_DELAY_US_MAX 10000    /* longest delay of a write under back-pressure */
+#define WRITE_RETRY_US     1000     /* retry interval while no write may run */
+#define DELETE_WAIT_US     10000000 /* how long a delete waits for space on a full disk */
+#define PRESSURE_FULL      1000     /* the engine_pressure() at which no write may run */
 #define DISKFULL_TEXT                                                                              \
     "DISKFULL no space left for writes; reads go on, and writes resume when there is free space: " \
     "deletes free some, and so do expired keys after ten minutes, unless a "                       \
@@ -33,20 +33,22 @@ enum verdict {
 };
 /* Whether the command may be executed on this connection now. */
 enum verdict admit_command(struct session *s, struct request *q, struct call *c);
-/* Lengths of keys and values: refused before anything is done, also when queued. */
+/* Checks the lengths of keys and values before the command runs or is queued by MULTI. */
 bool admit_lengths(struct session *s, const struct request *q, struct call *c);
-/* The same for a command that a script calls. keys_fit: none is too long. */
+/* admit_lengths() for a command that a script calls. keys_fit: no key is too long. */
 #define ADMIT_TEXT_BYTES 128
 bool admit_lengths_fit(const struct front *f, const struct command *cmd, const struct slice *argv,
                        int argc, bool keys_fit, char error[ADMIT_TEXT_BYTES]);
-/* On a node alone a script may have to wait, like a write. */
+/* On a standalone node a script may have to wait, like a write. */
 enum verdict admit_script(struct session *s, struct call *c);
-/* Room for the arguments. Asked again when the shards are held. Who writes more than its arguments
- * asks for the rest: call_has_room(), cmd_exec(). */
+/* Checks that there is space to write the arguments. Called again once the shards are held. A
+ * command that writes more must check for the rest itself: call_has_room(), cmd_exec(). */
 enum verdict admit_write(struct session *s, struct call *c);
-/* NULL, or why the disk takes no `bytes` of a request that has run, and so can't wait. */
+/* Returns NULL if the disk has space for `bytes`, else the error text. For a request that has
+ * already run, and so can't wait. */
 const char *admit_room_refusal(struct call *c, enum reserve_need need, uint64_t bytes);
-/* Why `bytes` can't be written now, as an error text. NULL: they can, when *ret_wait_us is 0, else
- * after that time it has to be asked again. `waited`: it has waited because of pressure already.
- * A full store does not refuse a script, or an EXEC that may be a move: reserve_refusal() does. */
+/* Returns the error text if `bytes` can't be written, else NULL. With NULL, a nonzero *ret_wait_us
+ * means that the caller must wait that long and check again. `waited`: the write was already
+ * delayed by back-pressure. On a full store, scripts and EXECs that may be moves are left to
+ * reserve_refusal(). */
 const char *admit_write_refusal(struct call *c, uint64_t bytes, bool waited, uint64_t *ret_wait_us);

@@ -5,10 +5,11 @@
 #include "command/gather.h"
 #include "node/shard_loan.h"
 
-/* So often a command waits for a busy shard before it stops the shard's thread. */
+/* How many times a command waits for a busy shard before it stops that shard's thread. */
 #define PINGS_MAX 4
 
-/* COPY and MOVE: the key may have another shard in the other database, if either has a home. */
+/* The shards of the target key of COPY or MOVE. They may differ from the source's if either
+ * database has a home partition. */
 static uint64_t other_db_shards(const struct call *c)
 {
     uint64_t mask = 0;
@@ -57,7 +58,7 @@ static struct shard_hold *park(struct session *s)
 
 static void hold_shards(struct session *s, uint64_t others)
 {
-    CHECK(others != 0); /* so on_hold() comes later */
+    CHECK(others != 0); /* ensures that on_hold() runs asynchronously */
     metrics_add(&s->front->node->metrics[s->shard->id].shard_holds, 1);
     shard_acquire(s->shard, park(s), others | UINT64_C(1) << s->shard->id);
 }
@@ -68,7 +69,7 @@ void dispatch_hold_end(struct session *s)
     shard_release(&s->hold);
 }
 
-/* Whether it takes about as long as reading its arguments and writing its reply. */
+/* Whether the command costs about as much as reading its arguments and writing its reply. */
 static bool is_quick(const struct command *cmd)
 {
     if (cmd->group == GROUP_STRING)
@@ -103,14 +104,14 @@ void dispatch_prefetch_shards(struct session *s)
     }
 }
 
-/* false: the command is executed again. */
+/* Returns false if the command must be executed again. */
 static bool borrow_shards(struct session *s, uint64_t lenders)
 {
     if (s->shards_busy != 0 && !s->holding) {
         hold_shards(s, s->shards_busy);
         return false;
     }
-    timing_end(s->front); /* a wait is no part of earlier commands */
+    timing_end(s->front); /* don't charge the wait to earlier commands */
     uint64_t busy = shard_borrow_all(s->shard, lenders);
     if (busy != 0 && !s->holding && s->pings++ < PINGS_MAX)
         shard_ping(s->shard, park(s), (unsigned)__builtin_ctzll(busy));
@@ -129,10 +130,10 @@ bool dispatch_shards_gain(struct session *s, struct call *c, bool all)
         shard_return(home);
     uint64_t lenders = s->holding ? needed & ~s->hold.mask : needed;
     if ((lenders & ~home->loans) != 0) {
-        if (s->gather != NULL) /* which is sent first */
+        if (s->gather != NULL) /* the gathered commands must be sent first */
             return false;
         if (all || s->front->clustered || !shard_may_borrow(home)) {
-            if (!s->holding) /* else it lets go first: shards are held in ascending order */
+            if (!s->holding) /* else release first: shards are acquired in ascending order */
                 hold_shards(s, needed);
             return false;
         }

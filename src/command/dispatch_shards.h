@@ -1,4 +1,4 @@
-/* How a command gets at other shards than its session's, on a node with several.
+/* How a command accesses shards other than its session's own.
  *
  * - Keys of one other shard: a quick command borrows it if that takes no waiting. Otherwise the
  *   command is sent there (relay/shards.c).
@@ -12,18 +12,19 @@
 
 #include "command/session_state.h"
 
-/* The shards of the command's keys, a bit each. */
+/* Bitmask of the shards of the command's keys. */
 uint64_t dispatch_key_shards(const struct call *c);
 
-/* Whether a command on keys of that other shard runs here. The shard is borrowed then. */
+/* Tries to borrow `shard`, so that a command on its keys can run here. Returns true on success. */
 bool dispatch_borrows(const struct session *s, const struct command *cmd, unsigned shard);
 
 /* Prefetches the keys of the session's batch in the shards that it has, or can borrow. */
 void dispatch_prefetch_shards(struct session *s);
 
-/* Gets the shards that the command needs, or all, and sets c->held. false: the command is to be
- * executed again, and the session may be parked. */
+/* Acquires the shards that the command needs, or all, and sets c->held. Returns false if the
+ * command must be executed again; the session may then be parked. */
 bool dispatch_shards_gain(struct session *s, struct call *c, bool all);
 
-/* After a command that ran with s->holding. The home shard may be another's from here on. */
+/* Releases the shards after a command that ran with s->holding. From then on, another thread may
+ * hold the session's own shard. */
 void dispatch_hold_end(struct session *s);

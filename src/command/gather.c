@@ -43,7 +43,7 @@ void gather_home_done(struct gather *g, const struct call *c)
 
 /* --- replies --- */
 
-/* Those that are there, in order. false: one is missing. */
+/* Passes the available replies to the session, in order. Returns false if one is still missing. */
 static bool take_replies(struct gather *g)
 {
     struct session *s = g->session;
@@ -66,7 +66,7 @@ static bool take_replies(struct gather *g)
     return g->taken == count;
 }
 
-/* false: some replies are missing. */
+/* Returns false if some replies are still missing. */
 static bool finish(struct gather *g)
 {
     struct session *s = g->session;
@@ -77,7 +77,7 @@ static bool finish(struct gather *g)
     reply_free(&g->home);
     g->ops->end(g);
     if (unlikely(s->block != NULL))
-        blocking_replied(s, mark); /* a try is gathered alone */
+        blocking_replied(s, mark); /* a blocking try is the only command in its gather */
     uint64_t most = s->reply.pending_max;
     if (s->reply.exceeded || (most > 0 && reply_pending(&s->reply) > most)) {
         session_over_output(s);

@@ -1,18 +1,17 @@
 /* Commands of a session that run elsewhere: on another shard of this node (relay/shards.c), or at
  * the leaders of their partitions in a cluster (relay/relay.c).
  *
- * Of what a session executes in one turn, all that runs elsewhere is gathered and sent together.
- * The session executes nothing more until all of it is answered, so its commands on a key stay in
- * order, and what is under way is bounded. What the session's own shard answers while others are
- * gathered is kept beside them: replies leave in the order of the commands.
+ * A session's remote commands of one turn are gathered and sent together. The session pauses until
+ * all are answered. This keeps its commands on a key in order, and bounds the work in flight.
+ * Replies of local commands in between are buffered, so all replies leave in command order.
  *
  *   dispatch.c    take() for each command ─▶ gather_add()
  *                 gather_send() at the end of the session's turn, which parks the session
- *   transport     gather_back() when answers have come
- *   gather.c      reply() for each command in order, then end(), and the session goes on
+ *   transport     gather_back() when answers arrive
+ *   gather.c      reply() for each command in order, then end(), and the session resumes
  *
- * A command that can't run beside those that were gathered has them sent first (gather_first()),
- * and is executed again from its start. */
+ * A command that can't run concurrently with the gathered ones sends them first (gather_first()),
+ * and is then executed again from its start. */
 #pragma once
 
 #include <stdbool.h>
@@ -24,55 +23,59 @@
 
 struct gather_command {
     const struct command *command;
-    uint64_t home_end; /* at home: where its reply ends in gather.home */
-    uint32_t item;     /* elsewhere: the transport's number for it */
+    uint64_t home_end; /* local command: where its reply ends in gather.home */
+    uint32_t item;     /* remote command: its number in the transport */
     bool at_home, muted;
 };
 
-struct gather { /* a transport embeds it in what it keeps of its own */
+struct gather { /* embedded in the transport's own state */
     const struct gather_ops *ops;
     struct front *front;
     struct session *session; /* NULL: the client is gone */
     struct buffer commands;  /* struct gather_command; the transport frees it */
-    size_t taken;            /* commands whose replies the session has */
+    size_t taken;            /* how many replies were passed to the session */
     struct reply home;
-    uint64_t home_gate; /* the turn that replies at home wait for; 0: none */
+    uint64_t home_gate; /* the turn whose commit the local replies wait for; 0: none */
     bool full;          /* to be sent before the next command */
-    bool paused;        /* for output to be sent: the replies that are missing come then */
+    bool paused;        /* the remaining replies wait until output has been sent */
 };
 
 struct gather_ops {
-    /* What is to be done with the command at hand. */
+    /* Decides whether the current command runs here, is gathered, or waits. */
     enum verdict (*take)(struct session *s, struct call *c);
-    /* true: all is answered at once; else gather_back() is called later. */
+    /* Returns true if all commands were answered at once. Otherwise gather_back() is called
+     * later. */
     bool (*send)(struct gather *g);
-    /* Writes the reply of a command to the session. false: it is not there yet. */
+    /* Writes a command's reply to the session. Returns false if it has not arrived yet. */
     bool (*reply)(struct gather *g, const struct gather_command *command);
-    /* There is room for the replies that are missing. NULL: all come at once. */
+    /* Called when the output can take the remaining replies. NULL if replies always come
+     * together. */
     void (*resume)(struct gather *g);
-    /* All is answered, or the client is gone. Frees it, now or once nothing is under way. */
+    /* Called when all is answered or the client is gone. Frees `g` once nothing is in flight. */
     void (*end)(struct gather *g);
 
-    /* Of the shard; NULL: nothing is to be done then. */
+    /* Per-shard hooks, which may be NULL. */
     void (*turn_end)(struct front *f);
-    void (*tick)(struct front *f, uint64_t now_us); /* of front.timer */
+    void (*tick)(struct front *f, uint64_t now_us); /* called when front.timer fires */
     void (*free)(struct front *f);
 };
 
-/* For transports: makes it the session's. Memory of g->commands is used again. */
+/* For transports: initializes `g` and attaches it to the session. Reuses the memory of
+ * g->commands. */
 void gather_begin(struct gather *g, const struct gather_ops *ops, struct session *s);
-/* The command at hand is answered by the transport; returns VERDICT_GATHERED. */
+/* Adds the current command, which the transport will answer. Returns VERDICT_GATHERED. */
 enum verdict gather_add(struct gather *g, const struct call *c, uint32_t item);
-/* Answers have come: the session gets its replies, and goes on when it has all. */
+/* Call when answers arrive. Passes the replies to the session, which resumes once it has all. */
 void gather_back(struct gather *g);
 
-/* For dispatch.c: replies of this shard meanwhile. */
+/* For dispatch.c: these buffer the replies of local commands while others are gathered. */
 struct reply *gather_home_reply(struct gather *g);
 void gather_home_done(struct gather *g, const struct call *c);
 
-/* true: all is answered; else the session is parked. */
+/* Sends the gathered commands. Returns true if all were answered at once; else parks the
+ * session. */
 bool gather_send(struct session *s);
-/* true: the command at hand waits for what was gathered before it. */
+/* Sends any gathered commands. Returns true if the current command must wait for their answers. */
 static inline bool gather_first(struct session *s)
 {
     return unlikely(s->gather != NULL) && !gather_send(s);

@@ -1,5 +1,5 @@
-/* Commands that end later: the call stays on the heap, and its session waits, until call_resume().
- * When the client goes away first, whoever suspended the call is told by `cancel`. */
+/* Asynchronous commands. The call stays on the heap, and its session waits, until call_resume(). If
+ * the client disconnects first, the `cancel` callback runs instead. */
 #include "command/pending.h"
 
 #include <stdlib.h>

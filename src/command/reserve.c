@@ -34,7 +34,7 @@ void reserve_weigh(struct reserve_weight *w, const struct command *cmd, const st
     int64_t grown_bytes = new.bytes - old.bytes;
     enum reserve_need need = reserve_need_of(cmd);
     if (need == RESERVE_ADDS && after != NULL) {
-        /* What XADD trims gives no credit: a producer would pass now and then. */
+        /* Trimming by XADD earns no credit, or a producer would sometimes be admitted. */
         w->grown_bytes += grown_bytes > 0 ? grown_bytes : 0;
         w->adds |= grown_bytes > 0 || !has_ttl(before) || !has_ttl(after);
         return;
@@ -64,7 +64,8 @@ enum reserve_need reserve_need(const struct reserve_weight *w)
 
 void reserve_ask(struct node *node)
 {
-    if (!__atomic_load_n(&node->freed, __ATOMIC_RELAXED)) /* its cache line stays shared */
+    /* read first, to keep the cache line shared */
+    if (!__atomic_load_n(&node->freed, __ATOMIC_RELAXED))
         __atomic_store_n(&node->freed, true, __ATOMIC_RELAXED);
 }
 

@@ -1,4 +1,4 @@
-/* Which requests go on when the store is full: those of the workers that would empty it.
+/* Which requests are admitted when the store is full: those of queue workers, which drain it.
  *
  *   deletes    (CMD_FREES) always
  *   moves      (CMD_MOVES) while the node has a reserve
@@ -14,7 +14,7 @@
  * run/server_room.h bounds the reserve on a disk. Without persistence the moves of each shard may
  * add RESERVE_MEMORY_BYTES beyond maxmemory.
  *
- * Only the node that runs a request decides this. No replica does when it applies an entry. */
+ * Only the node that runs a request decides this. Replicas apply entries without this check. */
 #pragma once
 
 #include "call/call.h"
@@ -24,12 +24,13 @@
 #define RESERVE_RESULT_BYTES  (1 << 20)
 #define RESERVE_MEMORY_BYTES  (4 << 20)
 
-enum reserve_need { RESERVE_DELETES, RESERVE_MOVES, RESERVE_ADDS }; /* ascending */
+/* in order of increasing need */
+enum reserve_need { RESERVE_DELETES, RESERVE_MOVES, RESERVE_ADDS };
 
 struct reserve_weight {
-    bool measures;          /* set before the run; else every addition counts as RESERVE_ADDS */
-    enum reserve_need most; /* of the commands that have put a row */
-    bool adds;              /* an addition was more than a renewal */
+    bool measures;          /* set before the run; if false, every addition is RESERVE_ADDS */
+    enum reserve_need most; /* the highest need among the commands that put a row */
+    bool adds;              /* an addition did more than renew a key with a TTL */
     bool unlocks;           /* a key with a TTL was deleted */
     uint64_t taken;         /* keys and elements that were removed or moved */
     int64_t grown_bytes;
@@ -47,20 +48,22 @@ static inline enum reserve_need reserve_most(enum reserve_need a, enum reserve_n
     return a > b ? a : b;
 }
 
-/* The command replaces the record of a key, not of a node. NULL: the key is absent. */
+/* Accounts for one write of a key (not a tree node). `before` or `after` is NULL if the key is
+ * absent. */
 void reserve_weigh(struct reserve_weight *w, const struct command *cmd, const struct key *key,
                    const struct record *before, const struct record *after);
 enum reserve_need reserve_need(const struct reserve_weight *w);
-/* A delete or a move was asked for: server_room_tick() may release what is kept for them. */
+/* Signals that a delete or move was requested, so that server_room_tick() may release reserved
+ * space. */
 void reserve_ask(struct node *node);
-/* Takes a move's growth from the disk's reserve, until server_room_tick() measures that again. */
+/* Subtracts a move's growth from the disk's reserve, until server_room_tick() measures it again. */
 void reserve_charge(struct node *node, const struct reserve_weight *w);
 
 /* --- on a standalone node --- */
 
 /* Whether the store is full, or about to be: the value for `measures`. */
 bool reserve_is_near(const struct call *c);
-/* NULL, or the error for a script or EXEC that has run and would log `bytes`. A move is charged.
- * needs_memory: a full memory refuses it, unless it is a move. */
+/* Returns NULL, or the error for a script or EXEC that has run and would log `bytes`. Charges a
+ * move to the reserve. needs_memory: refuse the request if memory is full, unless it is a move. */
 const char *reserve_refusal(struct call *c, const struct reserve_weight *w, uint64_t bytes,
                             bool needs_memory);

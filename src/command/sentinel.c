@@ -51,7 +51,7 @@ bool sentinel_is_up(const struct front *f, const struct ring_member *m)
     return m->state != RING_REMOVING && cluster_reaches(&facts, f->shard->env, m->id);
 }
 
-/* It is about to stop or leave, has just started, or may refuse some commands. */
+/* Whether the member is about to stop or leave, has just started, or may refuse some commands. */
 static bool is_last_resort(const struct front *f, const struct ring_member *m,
                            const struct cluster_peer *peer)
 {
@@ -59,7 +59,7 @@ static bool is_last_resort(const struct front *f, const struct ring_member *m,
            (peer->clock_known && llabs(peer->clock_ahead_ms) > settings_of(f)->max_clock_skew);
 }
 
-/* A boot number is the wall time of the start. Of equal members the lowest id wins. */
+/* A boot number is the wall time of the member's start. Ties go to the lowest id. */
 static const struct ring_member *longest_running(const struct front *f)
 {
     const struct cluster_view *view = f->shard->view;
@@ -91,7 +91,7 @@ const struct ring_member *sentinel_master(const struct front *f)
     return serves(f) ? longest_running(f) : NULL;
 }
 
-/* false: subscribers have no room for it now. */
+/* Returns false if the pub/sub queue is full. */
 static bool publish(struct front *f, const struct sentinel_address *from,
                     const struct sentinel_address *to)
 {
@@ -135,7 +135,7 @@ static bool is_guest(const struct session *s)
     return !settings_of(s->front)->sentinel_login && session_needs_auth(s);
 }
 
-/* Beside SENTINEL, what libraries send on their connections to a Sentinel. */
+/* Admits SENTINEL, and the other commands that client libraries send to a Sentinel. */
 bool sentinel_admits_guest(const struct session *s, const struct call *c)
 {
     if (!is_guest(s))
@@ -147,7 +147,7 @@ bool sentinel_admits_guest(const struct session *s, const struct call *c)
     case DO_client_setinfo:
     case DO_unsubscribe:
         return true;
-    case DO_subscribe: /* go-redis adds the second channel, which stays silent */
+    case DO_subscribe: /* go-redis also subscribes to +replica-reconf-done, which stays silent */
         for (int i = 1; i < c->argc; i++)
             if (!sentinel_guest_hears(s, c->argv[i]) &&
                 !slice_equal(c->argv[i], slice_str("+replica-reconf-done")))

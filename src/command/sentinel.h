@@ -1,12 +1,12 @@
 /* Each node also acts as a Redis Sentinel, so that plain clients find a node that serves.
  *
  * Any node serves all keys, so the "master" is only the node that such clients use. It is the
- * member that has been running longest, among those that this node reaches and knows no fault of.
+ * member that has been running longest, among those that are reachable and have no known fault.
  * That needs no state and no agreement: nodes with the same view name the same master, and a
  * restarted node does not take the clients back. Nodes may disagree for a while, which is harmless.
  *
  * A node that does not serve (cluster/cluster_serving.h) names no master, and clients ask the next.
- * Each node tells only its own subscribers of a change, as a Sentinel does. */
+ * Each node notifies only its own subscribers of a change, as a Sentinel does. */
 #pragma once
 
 #include "acl/rights.h"
@@ -20,14 +20,14 @@ struct sentinel_address {
     unsigned port; /* 0: no address */
 };
 
-/* Takes the first name off the rest of the setting sentinel-names. false: there is none. */
+/* Iterates over the names in the setting sentinel-names. Returns false at the end. */
 bool sentinel_name_next(const char **inout_rest, struct slice *ret_name);
 
-/* These three are for a node that knows its cluster's state. */
+/* The next three functions require that the node has its cluster's state. */
 struct sentinel_address sentinel_address_of(const struct front *f, const struct ring_member *m);
 /* Whether clients may be sent to the member, as far as this node knows. */
 bool sentinel_is_up(const struct front *f, const struct ring_member *m);
-/* NULL: this node does not serve. */
+/* Returns NULL if this node is not serving. */
 const struct ring_member *sentinel_master(const struct front *f);
 
 /* Publishes +switch-master if the master is no longer at *inout_last. Called periodically, on one
@@ -37,7 +37,7 @@ void sentinel_announce(struct front *f, struct sentinel_address *inout_last);
 
 /* Whether the setting sentinel-login lets a connection run the command without a login. */
 bool sentinel_admits_guest(const struct session *s, const struct call *c);
-/* The same for the messages of a channel. */
+/* Whether sentinel-login lets a connection receive the channel's messages without a login. */
 bool sentinel_guest_hears(const struct session *s, struct slice channel);
 /* The command was refused for lack of a login. If it is SENTINEL, that is logged once: most
  * libraries only report that they found no master. */

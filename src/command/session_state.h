@@ -1,5 +1,5 @@
-/* A session as the files see it that take, admit and run its commands, and handlers that look at
- * the connection (CMD_SESSION). Others use session.h. */
+/* The internals of a session, for the files that parse, admit and run its commands, and for
+ * handlers that use the connection (CMD_SESSION). Others use session.h. */
 #pragma once
 
 #include "acl/caller.h"
@@ -9,12 +9,13 @@
 #include "store/cold_keys.h"
 #include "wire/resp.h"
 
-/* Commands parsed, and their keys prefetched, ahead of being executed: no more than these, and no
- * more than pipelined-commands-max. */
+/* How many commands are parsed, and their keys prefetched, ahead of execution. The setting
+ * pipelined-commands-max may lower this. */
 #define BATCH_COMMANDS 32
-/* Turns not yet committed that replies wait for, each on its own; more share the last. */
+/* How many uncommitted turns a session's replies can wait for separately. More share the last
+ * gate. */
 #define GATES 16
-/* An idle session gives its buffers back after so long. */
+/* A session that is idle this long frees its buffers. */
 #define IDLE_TRIM_US          2000000
 #define CLIENT_NAME_BYTES_MAX 512
 #define SESSION_ADDRESS_BYTES 64
@@ -23,11 +24,11 @@ enum session_wait {
     WAIT_NONE,
     WAIT_FETCH,   /* cold keys */
     WAIT_HOLD,    /* other shards */
-    WAIT_FORWARD, /* answers from elsewhere */
-    WAIT_PENDING, /* the command ends later */
+    WAIT_FORWARD, /* answers from other shards or nodes */
+    WAIT_PENDING, /* an asynchronous command */
     WAIT_DELAY,   /* back-pressure */
     WAIT_PAUSE,   /* CLIENT PAUSE; front_unpause() ends it */
-    WAIT_PUBLISH, /* room for messages, or until all who get one are found */
+    WAIT_PUBLISH, /* pub/sub queue space, or the end of pattern matching */
     WAIT_KEYS,    /* a blocking command: blocking.h */
 };
 
@@ -37,15 +38,16 @@ struct request { /* a command taken from the parser */
     struct resp_command args;
     const struct command *command; /* NULL: unknown */
     int key_first, key_count;      /* in front->keys */
-    bool keys_fit;                 /* none is too long */
-    uint8_t level;                 /* of AT one, two ...: enum cluster_level */
-    /* It is in the audit log, and so is the one inside: it may be executed again. */
+    bool keys_fit;                 /* no key is too long */
+    uint8_t level;                 /* enum cluster_level, from AT ONE, AT TWO, ... */
+    /* The command, or the one it wraps, is already in the audit log. A rerun must not log it
+     * again. */
     bool noted, inner_noted;
-    bool shown; /* to monitors */
+    bool shown; /* already sent to monitors */
 };
 
 struct session_gate {
-    uint64_t offset; /* bytes of output from here on wait for ... */
+    uint64_t offset; /* output from this offset on waits until `turn` has committed */
     uint64_t turn;
 };
 
@@ -76,72 +78,73 @@ struct session {
 
     enum session_wait wait;
     uint64_t due_us;
-    uint64_t unknown_since_us; /* waits so long for its cluster to be known; 0: it does not */
+    uint64_t unknown_since_us; /* when it began to wait for the cluster's state; 0: not waiting */
     struct fetch *fetch;
-    struct gather *gather;     /* commands that run elsewhere, until all are answered */
-    unsigned fetch_rounds;     /* of the command at hand: its keys push one another out of memory */
-    struct cold_keys cold;     /* of the command at hand: what it met on disk only */
-    uint64_t shards_wanted;    /* ... of the shards that are not its keys' */
-    uint64_t shards_busy;      /* ... those that it could not borrow */
-    unsigned pings;            /* ... how often it has waited for one of these */
-    bool wants_node;           /* ... a script has called a command with CMD_ALL */
-    struct call_script script; /* ... */
+    struct gather *gather;  /* commands that run elsewhere, until all are answered */
+    unsigned fetch_rounds;  /* fetches for the current command, whose keys may evict each other */
+    struct cold_keys cold;  /* the cold rows that the current command needs */
+    uint64_t shards_wanted; /* shards that the command needs besides those of its keys */
+    uint64_t shards_busy;   /* shards that the command could not borrow */
+    unsigned pings;         /* how many times the command has waited for a busy shard */
+    bool wants_node;        /* the current script has called a command with CMD_ALL */
+    struct call_script script; /* state kept across reruns of the current command */
     bool keys_counted;         /* KEYSPACE ALTER runs again, after its keys were counted */
-    bool script_sought;        /* ... the text that it names, at other nodes */
-    int fetch_error;           /* why the keys of the command at hand could not be read */
-    uint16_t script_window;    /* in a cluster: scripts that may travel together; 0: none did yet */
-    uint64_t contended_until_us;   /* in a cluster: its transactions go to their keyspace's lane */
-    uint64_t script_txn_reply_end; /* in `reply`: of the last script that was a transaction here */
+    bool script_sought;        /* other nodes were already asked for this EVALSHA's text */
+    int fetch_error;           /* why the current command's keys could not be read */
+    uint16_t script_window;    /* in a cluster: how many scripts to send together; 0: not set yet */
+    uint64_t contended_until_us; /* until then, its transactions go to their keyspace's lane */
+    /* offset in `reply` after the last script that ran here as a transaction */
+    uint64_t script_txn_reply_end;
     struct shard_hold hold;
     struct call_pending *pending;
-    struct block *block; /* the command at hand may block; NULL: it does not */
+    struct block *block; /* NULL unless the current command may block */
     bool running;        /* in session_run() */
-    bool holding;        /* the command at hand has the shards it needs */
-    bool forwards; /* it met a cold key of a borrowed shard: its next commands go to their shards */
-    bool closing;  /* after what is queued was sent */
-    bool dead;     /* freed; only the hold is waited for */
-    bool killed;   /* the host was told to close */
+    bool holding;        /* the current command holds the shards it needs */
+    bool forwards; /* a borrowed shard had a cold key, so the next commands are forwarded instead */
+    bool closing;  /* close once the queued output is sent */
+    bool dead;     /* session_free() was called; destroyed once the pending hold is granted */
+    bool killed;   /* the host was asked to close the connection */
     bool ended;    /* no more input comes */
     bool abandoned, abandoned_logged; /* abandoned.h: its commands are refused */
-    unsigned stalls_seen;             /* ... front->stalls at the last look */
+    unsigned stalls_seen;             /* front->stalls at the last abandoned_look() */
     bool protocol_error;
-    bool write_slowed; /* the command at hand has waited its delay */
+    bool write_slowed; /* the current command has had its back-pressure delay */
 
     /* what commands read and change */
     uint64_t id;
     unsigned db;
-    uint32_t space; /* born of the keyspace with a name that it uses; 0: db is SELECT's number */
+    uint32_t space; /* the `born` id of the named keyspace in use; 0: db is SELECT's number */
     const struct user *user; /* in front->users; `default` until it logs in */
     bool authenticated;
-    bool unrestricted; /* ... its user may do everything, and nobody wants to know what it does */
+    bool unrestricted; /* logged in with all rights, and not audited */
     bool internal;     /* permit_internal() */
     bool of_etcd_port; /* the server chose its keyspace: permit_etcd_port() */
     /* Decided by a cluster state that may be outdated (unconfirmed.h): */
     bool provisional_login, certificate_refused;
-    uint16_t provisional_number; /* given to SELECT; 0: none */
+    uint16_t provisional_number; /* the number passed to SELECT; 0: none */
     bool peer_local, no_evict, no_touch;
     uint8_t level;   /* CONSISTENCY: enum cluster_level */
-    bool counts_own; /* DBSIZE is of the slots that this node serves (cluster_client.h) */
+    bool counts_own; /* DBSIZE counts only the slots that this node serves (cluster_client.h) */
     enum reply_mode reply_mode;
-    struct multi *multi; /* MULTI was said */
+    struct multi *multi; /* NULL outside MULTI */
     struct list_head watches;
     struct list_head versions; /* struct watch_version */
-    struct map *version_names; /* the same, by name; NULL: none */
-    unsigned versions_absent;  /* of keys that were not there, and were not seen since */
+    struct map *version_names; /* `versions` indexed by name, or NULL */
+    unsigned versions_absent;  /* watched keys that were absent, and were not seen since */
     unsigned watch_count;
     uint64_t watch_bytes;
-    /* SESSION: begun at 0: none is named; number: of the REQ at hand, 0: none */
+    /* The id set by SESSION (born_ms 0: none), and the current REQ's number (0: none). */
     uint64_t request_born_ms, request_salt, request_number;
-    struct request_needs *request_needs; /* alone.c's; NULL: none yet */
-    uint64_t *touched;                   /* in a cluster: places asked, a bit each; NULL: none */
-    uint64_t *token;           /* SESSION TOKEN: by place, the index to be seen; NULL: none */
-    struct shown_places shown; /* the same of quorum keyspaces */
+    struct request_needs *request_needs; /* owned by alone.c; NULL until first used */
+    uint64_t *touched;                   /* in a cluster: bitmap of the places used, or NULL */
+    uint64_t *token; /* SESSION TOKEN: by place, the log index that reads must see; or NULL */
+    struct shown_places shown; /* like `token`, for quorum keyspaces */
     const struct command *last_command;
     uint64_t created_us, active_us;
-    uint64_t soft_since_us;              /* above the soft output limit since then; 0: below */
+    uint64_t soft_since_us;              /* when the output went above the soft limit; 0: below */
     char *name, *lib_name, *lib_version; /* NULL: none */
     struct pubsub_client *pubsub;        /* pubsub.h; NULL: it never subscribed */
-    bool subscribed;                     /* to something now */
+    bool subscribed;                     /* has at least one subscription */
     bool monitors;                       /* it has sent MONITOR: monitor.h */
     struct list_node monitor_link;
     int fd;
@@ -155,19 +158,19 @@ static inline bool session_has_room(const struct session *s)
     return s->ops->has_room == NULL || s->ops->has_room(s->host);
 }
 
-void session_wake(struct session *s); /* what it waited for has happened */
+void session_wake(struct session *s); /* resumes a parked session */
 void session_park(struct session *s, enum session_wait wait);
 void session_delay(struct session *s, uint64_t us);
-void session_over_output(struct session *s); /* counts and logs that it is closed for that */
-void session_kill(struct session *s);        /* close at once, what is queued unsent */
+void session_over_output(struct session *s); /* counts and logs a close at the output limit */
+void session_kill(struct session *s);        /* closes at once, and drops queued output */
 void session_gate_add(struct session *s, uint64_t offset, uint64_t turn);
 void session_reset(struct session *s);                     /* RESET */
 void session_touch(struct session *s, unsigned partition); /* for SESSION TOKEN */
-void session_touch_all(struct session *s, uint64_t dbs);   /* of the databases: a bit each */
-/* Frees what session_free() had to leave for a hold to come. */
+void session_touch_all(struct session *s, uint64_t dbs); /* all partitions of the dbs in the mask */
+/* Finishes a session_free() that had to wait for a pending hold. */
 void session_destroy(struct session *s);
 bool session_needs_auth(const struct session *s);
-/* Whose output limits it has. */
+/* The client class whose output limits apply to the session. */
 static inline enum config_client_class session_class(const struct session *s)
 {
     return s->subscribed || s->monitors ? CLIENT_PUBSUB : CLIENT_NORMAL;
@@ -175,18 +178,18 @@ static inline enum config_client_class session_class(const struct session *s)
 #define REMOVED_TEXT \
     "this node was removed from its cluster: stop it, and empty its data directory to join again"
 
-/* The keyspace that it uses was dropped: what asks for its keys is refused. */
+/* The error for commands on keys after the session's keyspace was dropped. */
 #define SPACE_GONE_TEXT                                                                 \
     "NOKEYSPACE the keyspace that this connection uses was dropped: SELECT or KEYSPACE" \
     " USE another"
 bool session_space_gone(const struct session *s);
-/* For CLIENT LIST: the number of its keyspace, or the place of one that has none. */
+/* For CLIENT LIST: the number of the session's keyspace (see db_number_shown()). */
 unsigned session_db_shown(const struct session *s);
-/* CLIENT SETNAME, HELLO SETNAME: empty takes the name away. false: refused, the reply is written.
- */
+/* For CLIENT SETNAME and HELLO SETNAME. An empty name clears it. Returns false after replying with
+ * an error. */
 bool session_set_name(struct call *c, struct slice name);
 
-/* The request at hand, of a numbered one. */
+/* The identity of the current numbered request. */
 #define session_request(s)               \
     ((struct machine_request){           \
         .born_ms = (s)->request_born_ms, \

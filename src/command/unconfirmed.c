@@ -14,7 +14,7 @@ enum cluster_trust unconfirmed_trust(const struct front *f)
     if (node_loading(f->node))
         return f->group->begins_clustered ? CLUSTER_STARTING : CLUSTER_CONFIRMED;
     if (f->reach == NULL && cluster_view_clustered(f->shard->view))
-        return CLUSTER_STARTING; /* the shard has yet to follow its first view */
+        return CLUSTER_STARTING; /* the shard has not applied its first view yet */
     return (enum cluster_trust)f->trust;
 }
 
@@ -53,7 +53,8 @@ bool unconfirmed_waits(struct session *s, const struct call *c)
     return true;
 }
 
-/* No newer state has a keyspace with an invalid name. Each number is a valid name. */
+/* Whether a newer state might have this keyspace: the name is unknown here, but valid. Every number
+ * is a valid name. */
 static bool may_have_missed(const struct call *c, struct slice name)
 {
     return node_space_name_ok(name) && db_by_name(c->shard, name) < 0;
@@ -71,7 +72,7 @@ bool unconfirmed_refuses(struct session *s, struct call *c)
 {
     if (c->shard->view->cluster == 0 || c->shard->view->removed || !selects_unknown(c))
         return false;
-    if (cluster_look(c) != NULL) /* else it has replied: not even the stored state is read yet */
+    if (cluster_look(c) != NULL) /* NULL: the stored state is not loaded yet; error replied */
         reply_error(c,
                     "CLUSTERDOWN this node knows no such keyspace, but may have missed changes of "
                     "the cluster: try again, or use another node");

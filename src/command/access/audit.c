@@ -7,7 +7,7 @@
 #include "base/utc.h"
 #include "command/access/permit.h"
 
-#define HASH_BYTES 16 /* shown of a key's */
+#define HASH_BYTES 16 /* how much of a key's hash is logged */
 
 bool (*audit_sink)(struct slice line, bool needed);
 
@@ -47,7 +47,7 @@ static void line_begin(const struct front *f, const char *peer, struct slice use
         buffer_printf(line, ",\"rights_age_s\":%llu", (unsigned long long)permit_rights_age_s(f));
 }
 
-/* false: it is required, and dropped. */
+/* Writes the line. Returns false if it was dropped although audit-log-required is set. */
 static bool line_end(const struct front *f, struct buffer *line, bool allowed)
 {
     bool needed = allowed && f->settings->audit_log_required;
@@ -107,7 +107,7 @@ static void add_names(struct buffer *line, const struct front *f, const struct c
     for (int i = 2; cmd->does == DO_acl_deluser && i < argc; i++)
         add_name(line, n++, "users", user_shown(f, argv[i], false), false);
     for (int i = 2; cmd->does == DO_config_set && i < argc; i += 2)
-        if (config_find(argv[i]) >= 0) /* else it may be anything */
+        if (config_find(argv[i]) >= 0) /* an unknown name might be a secret */
             add_name(line, n++, "settings", argv[i], false);
     if (cmd->does == DO_keyspace_create || cmd->does == DO_keyspace_alter ||
         cmd->does == DO_keyspace_drop)
@@ -204,7 +204,7 @@ void audit_called(const struct call *outer, struct audit_calls *calls, const str
         return;
     }
     add_command(&fields, outer->front, cmd, argv, argc);
-    if (full) { /* a refusal is not to hide behind what was allowed */
+    if (full) { /* always log a denial, so that allowed calls cannot hide it */
         note_called(outer, buffer_slice(&fields), false);
         return;
     }

@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "command/session_state.h"
 
-#define LOOKED_AT 10 /* the latest, for the same */
+#define LOOKED_AT 10 /* how many recent entries are searched for a duplicate */
 
 void denials_init(struct denials *denials)
 {

@@ -1,6 +1,6 @@
-/* What users were refused, and logins that failed: ACL LOG. Each shard has its own list, and ACL
- * LOG merges them. The same again within a minute is counted, not listed. At most DENIALS_MAX are
- * kept, the latest. */
+/* Denied commands and failed logins, for ACL LOG. Each shard has its own list, and ACL LOG merges
+ * them. A repeat within a minute only raises the existing entry's count. The latest DENIALS_MAX
+ * entries are kept. */
 #pragma once
 
 #include <stdbool.h>
@@ -10,7 +10,7 @@
 #include "base/slice.h"
 
 #define DENIALS_MAX             128
-#define DENIAL_OBJECT_BYTES_MAX 1024 /* of a key; the rest is not kept */
+#define DENIAL_OBJECT_BYTES_MAX 1024 /* longer keys are truncated */
 #define DENIAL_SAME_US          60000000
 
 struct front;
@@ -21,27 +21,28 @@ enum denial_where { DENIED_PLAINLY, DENIED_IN_MULTI, DENIED_IN_SCRIPT };
 
 struct denial {
     struct list_node link; /* front->denials */
-    uint64_t count, at_us; /* monotonic: of the last time */
+    uint64_t count, at_us; /* at_us: monotonic time of the latest occurrence */
     uint8_t reason, where;
-    char *user, *client; /* who, and from which connection */
-    char *object;        /* the command, key or channel; of a login AUTH, HELLO or TLS */
+    char *user, *client; /* the user's name, and a description of the connection */
+    char *object;        /* the command, key or channel; for a login: AUTH, HELLO or TLS */
     size_t object_len;
 };
 
-struct denials {           /* of a shard */
+struct denials {           /* one per shard */
     struct list_head list; /* newest first */
     unsigned count;
 };
 
 void denials_init(struct denials *denials);
 void denials_clear(struct denials *denials);
-bool denial_same(const struct denial *a, const struct denial *b); /* but for when and from where */
+/* Whether the two are duplicates: equal except for the client, and within DENIAL_SAME_US. */
+bool denial_same(const struct denial *a, const struct denial *b);
 
 struct denial_what {
     enum denial_reason reason;
     enum denial_where where;
     struct slice user, object;
 };
-/* Counts it in the shard's metrics, too. s NULL: of a script that runs away from its client's home.
- */
+/* Records a denial, also in the shard's metrics. `s` is NULL for a script that does not run on its
+ * client's shard. */
 void denials_add(struct front *f, const struct session *s, const struct denial_what *what);

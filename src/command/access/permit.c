@@ -36,7 +36,7 @@ uint64_t permit_rights_age_s(const struct front *f)
     return f->rights_since_us == 0 ? 0 : (front_now_us(f) - f->rights_since_us) / 1000000;
 }
 
-/* What a user may do may have been taken back meanwhile. */
+/* Whether this node's copy of the rights is too old to trust: they may have been revoked since. */
 static bool is_stale(const struct front *f, const struct command *cmd, const struct slice *argv,
                      int argc, char error[PERMIT_TEXT_BYTES])
 {
@@ -53,7 +53,7 @@ static bool is_stale(const struct front *f, const struct command *cmd, const str
     return true;
 }
 
-/* Of SORT. */
+/* Which of SORT's options BY and GET comes first. */
 static const char *first_pattern(const struct slice *argv, int argc)
 {
     int i = 2;
@@ -68,7 +68,7 @@ static bool may_run(const struct user *u, const struct slice *argv, int argc)
     return rights_check(u, command_resolve(argv, argc), argv, argc, &arg) == RIGHTS_YES;
 }
 
-/* Whether the user could get into that keyspace at the client port. */
+/* Whether the user could select that keyspace on the client port. */
 static bool may_choose(const struct front *f, const struct user *u, struct slice name)
 {
     const struct slice use[] = {slice_str("keyspace"), slice_str("use"), name};
@@ -169,7 +169,7 @@ const char *permit_called(const struct call *outer, struct audit_calls *calls,
                  "in the command arguments";
 }
 
-/* --- who a connection is --- */
+/* --- a connection's user --- */
 
 static bool is_open(const struct front *f, const struct user *u)
 {
@@ -248,12 +248,12 @@ static void follow(struct session *s, const struct users *users, struct session 
     if (stays && subscriptions_allowed(s) && monitor_allowed(s))
         return;
     if (s == self)
-        s->closing = true; /* after its reply */
+        s->closing = true; /* close after the reply is sent */
     else
         session_kill(s);
 }
 
-/* What other threads are told. */
+/* Publishes the state of the users to other threads. */
 static void tell_node(const struct front *f, struct users *users)
 {
     const struct user *u = users->preset;

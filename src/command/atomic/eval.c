@@ -8,15 +8,16 @@
 #include "command/atomic/eval_private.h"
 #include "command/pubsub/pubsub.h"
 
-/* In a cluster: a shard that stands still for long loses its leaderships. */
-#define CLUSTER_TURN_NS 20000000 /* of a turn's scripts: then no further one begins in it */
-#define CLUSTER_REST    4        /* ... nor for a quarter of what they took beyond that */
-/* What is missing reads as absent in one run, and in another one as 0: each of both ends some
- * scripts early. */
+/* In a cluster, a shard that stalls for long loses its leaderships. So scripts are throttled. */
+#define CLUSTER_TURN_NS 20000000 /* script time in a turn after which no further script starts */
+#define CLUSTER_REST    4        /* scripts then pause for the excess time divided by this */
+/* A run that has missed a row continues, to discover more rows. Missing rows read as absent in some
+ * runs and as 0 in others, since either guess ends some scripts early. This limits the 0s per
+ * run. */
 #define GUESSES_MAX 4096
 #define WRITES_TEXT "ERR the script writes more than " TEXT_OF(ATOMIC_MEBIBYTES_MAX) " MiB at once"
 
-/* --- life --- */
+/* --- creation and freeing --- */
 
 struct eval_group *eval_group_create(void)
 {
@@ -88,7 +89,7 @@ static unsigned kind_of(const struct command *cmd)
            (cmd->flags & CMD_READONLY ? EVAL_READ_ONLY : 0);
 }
 
-/* EVAL's numkeys. false: replied. */
+/* Parses EVAL's numkeys. Returns false after replying with an error. */
 static bool key_count(struct call *c, int *ret_keys)
 {
     int64_t keys;
@@ -106,7 +107,7 @@ static bool key_count(struct call *c, int *ret_keys)
     return true;
 }
 
-/* The error in e->reply is a refusal. Returns what run_script() does then. */
+/* Records the error in e->reply as a refusal. Returns the status for run_script(). */
 static int refused(struct eval *e, struct overlay_rows *rows, enum refusal_kind kind)
 {
     CHECK(e->reply.len >= 3);
@@ -137,7 +138,7 @@ static int refuse_time(const struct call *c, struct eval *e, struct overlay_rows
     return refused(e, rows, REFUSAL_SCRIPT_TIME);
 }
 
-/* st: of script_compile() or script_run(). Returns what run_script() does. */
+/* Maps the status of script_compile() or script_run() to the status for run_script(). */
 static int judge_end(const struct call *c, struct eval *e, struct overlay_rows *rows, int st)
 {
     switch (st) {
@@ -159,7 +160,7 @@ static int judge_end(const struct call *c, struct eval *e, struct overlay_rows *
     }
 }
 
-/* A script of an EXEC may run to its end several times. Its calls are written at the first time,
+/* A script in an EXEC may run to completion several times. Its calls are audited the first time,
  * when a refusal can still undo the EXEC, and later only if they differ. */
 static bool audit_once(const struct call *c, const struct eval *e)
 {
@@ -174,8 +175,9 @@ static bool audit_once(const struct call *c, const struct eval *e)
     return same || audit_calls_write(c, calls);
 }
 
-/* Runs the script that c is on the rows; its reply is in e->reply. Unless it returns 0, the writes
- * are to be undone. ST_DENIED: it has not run, and c has the reply or is to run again. */
+/* Runs the call's script on `rows`, and leaves its reply in e->reply. Unless this returns 0, the
+ * caller must undo the writes. ST_DENIED: the script did not run, and `c` has an error reply or
+ * must run again. */
 static int run_script(struct call *c, struct eval *e, unsigned kind, struct overlay_rows *rows)
 {
     struct eval_run context = {.eval = e,
@@ -183,7 +185,7 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
                                .now_ms = c->now_ms,
                                .db = c->db,
                                .read_only = (kind & EVAL_READ_ONLY) != 0,
-                               /* EXEC has room for all, which asking again would give back. */
+                               /* EXEC has reserved space; a second check would release it. */
                                .admitted = c->script == NULL || c->in_exec,
                                .guesses = prng_u64(&e->guesses) & 1 ? GUESSES_MAX : 0};
     char sha1[SCRIPT_SHA1_BYTES];
@@ -236,11 +238,12 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     return st;
 }
 
-/* Room in the log for all that was written. false: replied. */
+/* Checks that the log has space for the script's writes. Returns false after replying with an
+ * error. */
 static bool has_room(struct call *c, const struct overlay_rows *rows)
 {
     uint64_t bytes = overlay_rows_bytes(rows->overlay);
-    if (bytes == 0 || c->in_exec) /* EXEC asked for all in it */
+    if (bytes == 0 || c->in_exec) /* EXEC has checked for all its commands */
         return true;
     if (bytes > ATOMIC_BYTES_MAX) {
         call_refuse(c, REFUSAL_SCRIPT_WRITE_BYTES, WRITES_TEXT);
@@ -270,7 +273,8 @@ static void count_error(struct call *c, struct slice reply)
     errors_count(&c->front->errors, slice_make(reply.data + 1, reply.len - 1));
 }
 
-/* An EVALSHA of an EXEC may need other shards for its text. */
+/* Passes the call's misses on to `rows`. An EVALSHA in an EXEC may need other shards for its
+ * text. */
 static void pass_misses(const struct call *c, struct overlay_rows *rows)
 {
     rows->missed |= c->status != 0;
@@ -282,7 +286,7 @@ static void run_in_exec(struct call *c)
 {
     struct overlay_rows *rows = container_of(c->place, struct overlay_rows, place);
     bool counts = rows->place.counts_errors;
-    rows->place.counts_errors = false; /* its calls reply to the script */
+    rows->place.counts_errors = false; /* replies of called commands go to the script */
     if (counts)
         c->place = NULL; /* so that reply_error() counts NOSCRIPT and the like */
     if (eval_on_rows(c, rows, c->notices) && counts && !overlay_rows_refused(rows))
@@ -296,7 +300,7 @@ void eval_run(struct call *c)
         run_in_exec(c);
         return;
     }
-    if (unlikely(pubsub_waits(c))) /* it may publish */
+    if (unlikely(pubsub_waits(c))) /* the script may publish */
         return;
     struct eval *e = eval_of(c->front);
     struct overlay_rows rows;
@@ -329,7 +333,7 @@ uint64_t eval_wait_us(const struct front *f)
     if (likely(rest_us <= f->shard->now_us))
         return 0;
     uint64_t now_us = front_now_us(f);
-    return rest_us > now_us ? rest_us - now_us : 1; /* a later turn it is in any case */
+    return rest_us > now_us ? rest_us - now_us : 1; /* always wait at least until the next turn */
 }
 
 void eval_sha1(const struct call *c, char ret_sha1[EVAL_SHA1_BYTES])
@@ -405,7 +409,7 @@ void eval_rehearse(struct eval_rehearsal *r, const struct command *command,
         run_script(&sub, e, kind_of(command), &r->rows);
         pass_misses(&sub, &r->rows);
     } else if (command->does == DO_script_load) {
-        eval_load(&sub); /* for an EVALSHA behind it */
+        eval_load(&sub); /* a later EVALSHA in the transaction may need it */
     } else if (command->first > 0 && !(command->flags & CMD_SESSION)) {
         struct eval_run run = {
             .eval = e, .rows = &r->rows, .now_ms = sub.now_ms, .db = db, .admitted = true};

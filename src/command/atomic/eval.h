@@ -1,12 +1,12 @@
-/* Scripts on a node that stands alone: EVAL and its kin, and the texts that they name. What a
- * cluster's transactions need of them is below.
+/* EVAL and its variants, and the cache of script texts. This comment describes a standalone node;
+ * the functions for clusters are further below.
  *
- * A script runs at the shard of its declared keys (relay/shards.c); if they are of several shards,
- * at its client's, with these held as for EXEC. It runs on a write buffer above the rows
- * (overlay_rows.h). What it wrote is put when it has ended, as one log record; a refusal
- * (refusal.h) leaves nothing. Its own errors keep what it wrote before, as in Redis. When it asks
- * for a row that is on disk only, or for one of a shard that is not held, it runs again from its
- * start once that is at hand: nobody sees that it ran before. */
+ * A script runs on the shard of its declared keys (relay/shards.c). If they span shards, it runs on
+ * its client's shard and holds theirs, as EXEC does. It writes to a buffer above the rows
+ * (overlay_rows.h), which becomes one log record at the end. A refusal (refusal.h) discards the
+ * buffer. A script's own error keeps its earlier writes, as in Redis. If a script needs a cold row
+ * or a shard that is not held, it restarts once that is available. The aborted run has no
+ * effect. */
 #pragma once
 
 #include "call/call.h"
@@ -16,15 +16,15 @@
 #define EVAL_SHA1_BYTES 40
 #define NOSCRIPT_TEXT   "NOSCRIPT No matching script. Please use EVAL."
 
-struct eval; /* of a front: the interpreter and the texts */
+struct eval; /* a front's interpreter and script texts */
 struct eval_group;
 
 struct eval_group *eval_group_create(void); /* what the shards of a node share */
 void eval_group_free(struct eval_group *group);
 void eval_free(struct eval *e); /* NULL is allowed */
 
-/* EVAL, EVALSHA, and those that only read. If the call has a place, that is its EXEC's write
- * buffer, and c->notices takes what the script publishes. */
+/* Runs EVAL, EVALSHA or their _RO variants. If the call has a place, that is its EXEC's write
+ * buffer, and c->notices collects what the script publishes. */
 void eval_run(struct call *c);
 /* Whether the call's reply goes to a script, a rehearsal or a cluster's coordinator, and so not
  * straight to a client. */
@@ -32,57 +32,57 @@ bool eval_reply_is_indirect(const struct call *c);
 
 /* --- texts: eval_texts.c --- */
 
-bool eval_load(struct call *c); /* SCRIPT LOAD. false: replied, why not */
-/* Of the script that c is; data NULL: an EVALSHA of a text that this shard lacks. */
+bool eval_load(struct call *c); /* SCRIPT LOAD. Returns false after replying with an error */
+/* The text of the call's script. `data` is NULL for an EVALSHA whose text this shard lacks. */
 struct slice eval_text(const struct call *c);
-/* At any shard, which are all held. data NULL: there is none. */
+/* Searches all shards, which must be held. `data` is NULL if none has the text. */
 struct slice eval_text_find(struct front *f, struct slice sha1);
 void eval_text_keep(struct front *f, struct slice text, bool loaded);
-void eval_texts_drop(struct front *f); /* of all shards, which are held */
+void eval_texts_drop(struct front *f); /* on all shards, which must be held */
 
-/* Of all shards, which are held: INFO. */
+/* Totals for INFO. All shards must be held. */
 struct eval_figures {
     uint64_t scripts, text_bytes, memory_bytes;
 };
 void eval_figures(const struct call *c, struct eval_figures *ret_figures);
 
-/* --- in a cluster: at the leader of its keys' partition (route/lane.h), else as a transaction
- * at its client's node (route/txn.h) --- */
+/* --- in a cluster: a script runs at the leader of its keys' partition (route/lane.h), or else as a
+ * transaction on its client's node (route/txn.h) --- */
 
 struct overlay_rows;
-/* How long the next script has to wait; 0: it may begin. Scripts that took long are followed by
- * turns without any, in which the shard answers other nodes: else it would lose its leaderships. */
+/* How long the next script must wait; 0 if it may start. After slow scripts the shard runs some
+ * turns without scripts, to answer other nodes. Otherwise it would lose its leaderships. */
 uint64_t eval_wait_us(const struct front *f);
-/* Counts other long work of this turn towards that wait: call_place.spent_ns. */
+/* Counts other slow work of this turn (call_place.spent_ns) towards eval_wait_us(). */
 void eval_count_ns(struct front *f, uint64_t took_ns);
-/* The SHA-1 of its text; also SCRIPT LOAD's. */
+/* The SHA-1 of the call's script. Also works for SCRIPT LOAD. */
 void eval_sha1(const struct call *c, char ret_sha1[EVAL_SHA1_BYTES]);
-/* Runs the script that c is. false: rows are missing, nothing was replied. What
- * it published, and its events, are added to *said. A refusal takes back what the script wrote, and
- * stays in the rows. */
+/* Runs the call's script on `rows`, and adds its messages and events to *said. Returns false,
+ * without a reply, if rows are missing. A refusal undoes the script's writes, and is left in
+ * rows->refusal. */
 bool eval_on_rows(struct call *c, struct overlay_rows *rows, struct notices *said);
 
-/* PUBLISH of a running script: it leaves once what the script wrote stands, as the script may run
- * again. false: an error was replied. kind: enum topic_kind. */
+/* PUBLISH from a script. The message is held until the script's writes commit, since the script may
+ * run again. `kind` is an enum topic_kind. Returns false after replying with an error. */
 bool eval_publish(struct call *c, uint8_t kind, struct slice channel, struct slice message);
 
 /* --- KEYS and SCAN of a running script: eval_keys.c --- */
 
-/* Replies the names of all keys that match, as they are at this moment. scan: as SCAN does, behind
- * the cursor 0. type: only keys with this record_type(); -1: all. */
+/* Replies with the names of all keys that match now. `scan` selects SCAN's reply format, with
+ * cursor 0. `type` filters by record_type(); -1 means any. */
 void eval_keys(struct call *c, struct slice pattern, int type, bool scan);
 
-/* --- in a transaction of a node alone --- */
+/* --- in a transaction on a standalone node --- */
 
-/* An EXEC with scripts or collections may first run on the write buffer as a whole, to learn which
- * rows it needs (multi_exec.c). */
-struct eval_rehearsal; /* EXEC's */
+/* A rehearsal is a dry run of a whole EXEC on a write buffer. It finds the rows that the EXEC's
+ * scripts and collections need (multi_exec.c). */
+struct eval_rehearsal;
 struct eval_rehearsal *eval_rehearse_begin(struct call *c, const uint32_t *ids,
                                            const uint16_t *homes);
 void eval_rehearse(struct eval_rehearsal *r, const struct command *command,
                    const struct slice *argv, int argc, unsigned db);
 const struct refusal *eval_rehearse_refusal(const struct eval_rehearsal *r); /* NULL: none */
-/* Frees it. false: EXEC is refused, or c->status says why it has to run again. *ret_bytes: no more
- * than this is written to the log. */
+/* Frees the rehearsal. Returns false if the EXEC is refused, or must run again as c->status says.
+ * *ret_bytes is an upper bound on the bytes that the EXEC logs. */
 bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes,
                        struct reserve_weight *ret_weight);

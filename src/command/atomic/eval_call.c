@@ -10,7 +10,7 @@
 #include "command/dispatch.h"
 #include "command/pubsub/pubsub.h"
 
-/* A run goes on for so long once a row was missing, only to learn which others it will ask for. */
+/* How long a run continues after a missed row, only to discover other rows that it needs. */
 #define LEARN_NS    1000000
 #define NOT_ALLOWED "ERR This Redis command is not allowed from script"
 
@@ -34,7 +34,7 @@ static struct slice error_reply(struct eval *e, const char *text)
     return buffer_slice(&e->contiguous);
 }
 
-/* Replaces what the command has replied. Returns true, as eval_call_command() does then. */
+/* Replaces the command's reply with a refusal. Returns true, for eval_call_command() to return. */
 static bool refuse(struct eval_run *run, enum refusal_kind kind, const char *text)
 {
     eval_called_clear(run->eval);
@@ -72,10 +72,11 @@ static bool lists_keys(const struct command *cmd)
     return cmd->does == DO_keys || cmd->does == DO_scan;
 }
 
-/* Why scripts don't call it, though Redis' may. NULL: they do. */
+/* Returns the error for a command that Redis allows in scripts but Torc does not; otherwise
+ * NULL. */
 static const char *not_there(const struct command *cmd, const struct call *outer)
 {
-    bool away = outer->script == NULL; /* in a cluster: no connection is at hand */
+    bool away = outer->script == NULL; /* in a cluster, where a script has no connection */
     const uint32_t never = CMD_ASYNC | CMD_KEYSPACES | (away ? CMD_ALL : 0);
     bool plain = cmd->does == DO_ping || cmd->does == DO_echo || cmd->does == DO_time ||
                  cmd->does == DO_select || cmd->does == DO_publish || cmd->does == DO_spublish;
@@ -92,7 +93,7 @@ static const char *not_there(const struct command *cmd, const struct call *outer
     return NULL;
 }
 
-/* NULL: a script may make the call. *ret_own: it could in Redis. */
+/* Returns NULL if the call is allowed, or the error text. *ret_own: Redis would have allowed it. */
 static const char *call_error(const struct eval_run *run, const struct command *cmd,
                               const struct script_call *call, bool *ret_own)
 {
@@ -118,8 +119,8 @@ static const char *call_error(const struct eval_run *run, const struct command *
     return why;
 }
 
-/* The keys of the command, in e->keys; they are at hand, or will be in the next run. false: they
- * can't be used, and *ret_why says why. */
+/* Builds the command's keys in e->keys, and requests them for this run or the next. Returns false,
+ * with the error in *ret_why, if they can't be used. */
 static bool keys_make(struct eval_run *run, struct call *sub, bool *ret_fit, const char **ret_why)
 {
     struct eval *e = run->eval;
@@ -143,8 +144,8 @@ static bool keys_make(struct eval_run *run, struct call *sub, bool *ret_fit, con
     return true;
 }
 
-/* Whether the node can write at all: asked up to the first addition. As in Redis, that one decides
- * whether a full memory concerns the script. */
+/* Returns the error text if the node cannot write. Called for each write up to the first that adds
+ * data. As in Redis, that write decides whether maxmemory applies to the script. */
 static const char *write_refusal(struct eval_run *run, struct call *sub)
 {
     uint64_t bytes = 0, wait_us;
@@ -219,7 +220,7 @@ bool eval_call_command(struct eval_run *run, struct call *sub)
     }
     if (e->scratch.cap > SHARD_BATCH_BYTES_MAX)
         buffer_free(&e->scratch);
-    if (unlikely(sub->status == ST_COLD) && run->rows->missed) /* a node: nothing was replied */
+    if (unlikely(sub->status == ST_COLD) && run->rows->missed) /* cold tree node: no reply */
         return false;
     if (run->rows->ids != NULL || run->rows->repeats) /* a rehearsal, or a rerun */
         return true;
@@ -253,10 +254,10 @@ static struct slice call_reply(struct eval_run *run, struct call *sub)
     uint64_t spent_ns = place->spent_ns;
     if (monitor_is_on(e->front))
         monitor_calls_add(&e->monitored, sub);
-    if (sub->command->flags & CMD_NODES) /* it has what is left of the script's time */
+    if (sub->command->flags & CMD_NODES) /* the command gets the script's remaining time */
         place->spent_ns = now_ns(run) - run->begin_ns;
     bool replied = eval_call_command(run, sub);
-    place->spent_ns = spent_ns; /* a script counts its time itself */
+    place->spent_ns = spent_ns; /* run_script() counts the script's total time */
     if (unlikely(e->called.exceeded))
         refuse(run, REFUSAL_SCRIPT_CALL_BYTES,
                "ERR the command's reply is longer than a script can take");
@@ -273,7 +274,7 @@ static int call_refused(struct eval_run *run, struct slice *ret_reply)
         return refusal->kind == REFUSAL_TIME ? ST_TIMEOUT : ST_CLOSED;
     buffer_clear(&e->unavailable);
     buffer_printf(&e->unavailable, "%s script: ", refusal->text);
-    refusal->kind = REFUSAL_NONE; /* the script's end decides */
+    refusal->kind = REFUSAL_NONE; /* pcall may catch it; if not, judge_end() refuses */
     return 0;
 }
 
@@ -331,7 +332,7 @@ static int on_call(void *context, const struct script_call *call, struct slice *
     return 0;
 }
 
-/* Held back until the script has ended. */
+/* Buffers a redis.log() line until the script has ended. */
 static void on_log(void *context, enum script_level level, struct slice text)
 {
     const struct eval_run *run = context;

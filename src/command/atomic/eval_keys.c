@@ -1,14 +1,14 @@
-/* KEYS and SCAN in scripts, on a node alone: what a list of keys says (key_lists.h), and what the
- * script itself has written. */
+/* KEYS and SCAN in scripts on a standalone node. Merges a key list (key_lists.h) with the script's
+ * own writes. */
 #include "call/key_lists.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/overlay_rows.h"
 #include "script/script.h"
 
-struct names { /* as they are replied */
+struct names { /* the matching names, encoded as RESP */
     struct buffer *out;
     uint64_t count;
-    int type; /* that is asked for; -1: any */
+    int type; /* the type to match; -1: any */
 };
 
 static void add(struct names *n, struct slice name, uint8_t type)
@@ -53,7 +53,7 @@ static void add_written(struct call *c, struct overlay_rows *rows, const struct 
         if (key_list_matches(list, &key) && record_live(&record, c->now_ms))
             add(n, key.bytes, record_type(&record));
     if (n->out->len > SCRIPT_REPLY_BYTES_MAX)
-        c->reply->exceeded = true; /* reply_raw() does not look: the script gets an error */
+        c->reply->exceeded = true; /* reply_raw() checks no limit; the script gets an error */
 }
 
 /* The reply waits for all writes that it may show. */
@@ -82,7 +82,7 @@ void eval_keys(struct call *c, struct slice pattern, int type, bool scan)
     int st = key_lists_get(&rows->outer->script->lists, c->shard, node_keyspace(c->node, c->db),
                            pattern, &list);
     if (st == ST_AGAIN) {
-        rows->missed = rows->found = true; /* the script runs again when it is there */
+        rows->missed = rows->found = true; /* the script runs again once the list is collected */
         reply_head(c, scan, 0);
     } else if (st == ST_LIMIT) {
         call_refuse(c, REFUSAL_SCRIPT_KEY_LISTS,

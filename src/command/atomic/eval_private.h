@@ -19,14 +19,15 @@ struct eval {
     struct script *script;
     struct script_texts texts;
     struct overlay *overlay;
-    struct reply called; /* what the command replied that the script called */
+    struct reply called; /* the reply of the command that the script called */
     struct buffer contiguous, scratch, keys, reply;
-    struct buffer unavailable; /* what the reply contains if the last such error is not caught */
-    uint64_t turn, turn_ns;    /* what scripts took in that turn */
-    uint64_t rest_us;          /* none begins in a turn before it: eval_wait_us() */
+    /* the last REFUSAL_UNAVAILABLE, as it appears in the reply if the script does not catch it */
+    struct buffer unavailable;
+    uint64_t turn, turn_ns; /* turn_ns: time spent on scripts in `turn` */
+    uint64_t rest_us;       /* no script starts in a turn before this time: eval_wait_us() */
     struct prng guesses;
-    struct buffer log;      /* held back until the script has ended, as are: */
-    struct notices notices; /* events, and what it publishes */
+    struct buffer log;      /* redis.log() lines, held until the script ends */
+    struct notices notices; /* events and messages, held until the script ends */
     struct audit_calls audited;
     struct monitor_calls monitored;
 };
@@ -35,26 +36,26 @@ struct eval_run { /* the context of the interpreter's callbacks */
     struct eval *eval;
     struct overlay_rows *rows;
     uint64_t now_ms;
-    uint64_t begin_ns; /* as if its earlier runs had come right before this one */
+    uint64_t begin_ns; /* start time, moved back by the duration of earlier runs */
     unsigned db;
     bool read_only, admitted, hurried;
-    unsigned guesses; /* so often a row that was missed reads as 0, not as absent */
+    unsigned guesses; /* how many more missed rows read as 0 instead of absent */
 };
 
-struct eval *eval_of(struct front *f); /* made when it is first needed */
+struct eval *eval_of(struct front *f); /* creates it on first use */
 
 /* --- eval_texts.c --- */
 
-uint64_t eval_texts_max(const struct front *f); /* bytes, of a shard */
+uint64_t eval_texts_max(const struct front *f); /* in bytes, per shard */
 bool eval_sha1_read(struct slice given, char ret_sha1[EVAL_SHA1_BYTES]);
-/* The text that EVALSHA names. NULL: replied, or to be run again. */
+/* The text that EVALSHA names. Returns NULL if an error was replied or the call must run again. */
 const struct script_text *eval_text_named(struct call *c, struct eval *e,
                                           char ret_sha1[EVAL_SHA1_BYTES]);
 
 /* --- eval_call.c: what a script calls --- */
 
 extern const struct script_host eval_host;
-/* Runs the command. false: a row or shard was missed, and nothing was replied. */
+/* Runs the command. Returns false, without a reply, if a row or shard was unavailable. */
 bool eval_call_command(struct eval_run *run, struct call *sub);
 void eval_called_clear(struct eval *e); /* frees what the last command replied */
-void eval_log_write(struct eval *e);    /* what was held back while the script ran */
+void eval_log_write(struct eval *e);    /* writes the buffered redis.log() lines */

@@ -1,4 +1,4 @@
-/* Texts of scripts at the shards of a node: what EVALSHA names, SCRIPT LOAD, EXISTS and FLUSH. */
+/* Script texts across a node's shards, for EVALSHA and for SCRIPT LOAD, EXISTS and FLUSH. */
 #include "command/atomic/eval_private.h"
 #include "command/front_state.h"
 #include "command/session_state.h"
@@ -13,7 +13,7 @@ bool eval_sha1_read(struct slice given, char ret_sha1[EVAL_SHA1_BYTES])
 {
     if (given.len != EVAL_SHA1_BYTES)
         return false;
-    for (size_t i = 0; i < EVAL_SHA1_BYTES; i++) { /* without branches: each EVALSHA does it */
+    for (size_t i = 0; i < EVAL_SHA1_BYTES; i++) { /* branchless tolower(), for EVALSHA's speed */
         unsigned c = given.data[i];
         ret_sha1[i] = (char)(c | (unsigned)(c - 'A' < 26) << 5);
     }
@@ -26,8 +26,8 @@ static const struct script_text *find_at(struct front *f, unsigned shard, const 
     return e != NULL ? script_texts_find(&e->texts, sha1) : NULL;
 }
 
-/* A text that this shard lacks, from the others; they are held, or will be in the next run. In a
- * cluster it was looked for before (route/script_nodes.h). */
+/* Copies a missing text from another shard. If the shards are not held, requests them for the next
+ * run. In a cluster the text is searched for earlier (route/script_nodes.h). */
 static const struct script_text *text_of_others(struct call *c, struct eval *e, const char *sha1)
 {
     for (unsigned i = 0; i < c->node->shards; i++)

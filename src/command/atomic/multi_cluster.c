@@ -14,7 +14,7 @@ static enum multi_place refuse(struct session *s, struct call *c, const char *te
     return MULTI_REFUSED;
 }
 
-/* Takes notice of a partition; false: there was another one. */
+/* Stores the first partition seen in *at. Returns false if `partition` differs from it. */
 static bool only_one(int *at, unsigned partition)
 {
     if (*at < 0)
@@ -82,7 +82,7 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
         return refuse(s, c, "EXECABORT Transaction discarded because it is longer than %s",
                       "cluster-command-bytes-max");
     if (m->scripts && !declared)
-        return MULTI_GROUPS; /* which keys they use is not known yet */
+        return MULTI_GROUPS; /* the scripts' keys are not known yet */
     if (at < 0)
         return MULTI_HOME;
     uint64_t dbs = multi_dbs(s, spaces);

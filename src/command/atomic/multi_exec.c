@@ -1,8 +1,8 @@
 /* EXEC: finds the keys of the queued commands, and runs them.
  *
- * EXEC is one command with the keys of all that are queued: they are all resident, and all their
- * shards held, before the first is executed; then nothing can fail half way, and what they write is
- * one log record. A row that is on disk only is never taken for absent.
+ * EXEC acts as one command with the keys of all queued commands. All keys are in memory, and their
+ * shards held, before the first command runs. So nothing can fail halfway, and the writes form
+ * one log record. A row that is on disk only is never treated as absent.
  *
  * Some commands learn only while they run which rows they need, or that they are refused
  * (refusal.h). With one of these, all commands run once on a write buffer, and each row is put
@@ -29,7 +29,7 @@
 #include "command/stats/monitor.h"
 #include "store/engine.h"
 
-#define COUNT_ROUNDS_MAX 16 /* how often keys are counted for one EXEC */
+#define COUNT_ROUNDS_MAX 16 /* attempts to count keys for DBSIZE in one EXEC */
 
 static void multi_key_add(struct multi *m, const struct call *c, const struct spaces *at,
                           unsigned db, struct slice bytes)
@@ -66,7 +66,7 @@ void multi_spaces_follow(struct spaces *at, const struct queued *q)
     } else if (q->command->does == DO_swapdb) {
         int a = db_by_argument(at->shard, q->argv[1]), b = db_by_argument(at->shard, q->argv[2]);
         const uint32_t *history = at->shard->node->keyspaces.history;
-        if (a < 0 || b < 0 || (history[a] | history[b]) != 0) /* refused */
+        if (a < 0 || b < 0 || (history[a] | history[b]) != 0) /* the SWAPDB will be refused */
             return;
         uint32_t id = at->id[a];
         uint16_t home = at->home[a];
@@ -80,7 +80,7 @@ void multi_spaces_follow(struct spaces *at, const struct queued *q)
     }
 }
 
-/* The key of COPY and MOVE that is in another database. */
+/* Adds the target key of a COPY or MOVE to another database. */
 static void other_db_key(struct multi *m, const struct call *c, const struct spaces *at,
                          const struct queued *q)
 {
@@ -92,7 +92,7 @@ static void other_db_key(struct multi *m, const struct call *c, const struct spa
 static void multi_count_add(struct multi *m, const struct spaces *at)
 {
     if (at->fresh[at->db])
-        return; /* counted from its first key on */
+        return; /* a newly flushed keyspace always has a known count */
     for (unsigned i = 0; i < m->counted_count; i++)
         if (m->counted[i] == at->id[at->db])
             return;
@@ -136,8 +136,8 @@ void multi_keys(struct session *s, struct call *c, bool *ret_all)
     *ret_all = m->all;
 }
 
-/* All keys are resident, but those of keyspaces that the transaction itself empties.
- * *ret_longest: the longest of their values. */
+/* Whether all keys are in memory, except those in keyspaces that the transaction itself flushes.
+ * *ret_longest is the length of their longest value. */
 static bool all_resident(struct call *c, uint64_t *ret_longest)
 {
     uint64_t longest = 0;
@@ -155,8 +155,8 @@ static bool all_resident(struct call *c, uint64_t *ret_longest)
     return true;
 }
 
-/* The numbers that DBSIZE will say are known on all shards, or were asked for often enough: others
- * may be writing, and make them unknown again before the shards are held. */
+/* Whether all shards know the counts for DBSIZE. Gives up and returns true after COUNT_ROUNDS_MAX
+ * tries, since concurrent writes may invalidate the counts before the shards are held. */
 static bool all_counted(struct call *c, struct multi *m)
 {
     for (unsigned i = 0; i < m->counted_count * c->node->shards; i++) {
@@ -188,8 +188,9 @@ static void abort_refused(struct call *c, const struct refusal *refusal)
     abort_with(c, text);
 }
 
-/* Runs all on a write buffer, to find which rows they will need. false: EXEC runs again when these
- * are there, or it is aborted. *ret_bytes: as written_bytes_bound(). */
+/* Runs all commands on a write buffer, to find the rows they need. Returns false if EXEC was
+ * aborted, or must run again once rows are loaded. *ret_bytes: an upper bound on the bytes
+ * logged. */
 static bool rehearse(struct call *c, const struct multi *m, uint64_t *ret_bytes,
                      struct reserve_weight *ret_weight)
 {
@@ -205,7 +206,7 @@ static bool rehearse(struct call *c, const struct multi *m, uint64_t *ret_bytes,
         multi_spaces_follow(&at, q);
         for (unsigned db = 0; db < NODE_SPACES; db++) {
             if (at.fresh[db])
-                at.id[db] = next_id++; /* one without rows */
+                at.id[db] = next_id++; /* an unused id, which has no rows */
             at.fresh[db] = false;
         }
     }
@@ -221,8 +222,8 @@ static bool is_counter(const struct queued *q)
     return does == DO_incr || does == DO_decr || does == DO_incrby || does == DO_decrby;
 }
 
-/* No more than this is written: what writes blindly writes its arguments, what reads may write the
- * longest value there can be by then. */
+/* An upper bound on the bytes logged. A blind write logs its arguments. A read-modify-write may log
+ * the longest value that can exist at that point. */
 static uint64_t written_bytes_bound(const struct call *c, const struct multi *m, uint64_t longest)
 {
     uint64_t values_max = call_value_bytes_max(c), total = 0;
@@ -234,7 +235,7 @@ static uint64_t written_bytes_bound(const struct call *c, const struct multi *m,
         for (int a = 1; a < q->argc; a++)
             arguments += q->argv[a].len;
         total += arguments + ((uint64_t)q->argc + 1) * SHARD_WRITE_BYTES;
-        if (is_counter(q)) /* an integer, whatever there was */
+        if (is_counter(q)) /* writes only an integer, whatever the old value */
             continue;
         uint64_t made = refusal_extended_bytes(q->command, q->argv, q->argc);
         longest = (made > longest ? made : longest) + arguments;
@@ -281,15 +282,15 @@ static void exec_one(struct call *c, struct queued *q)
     struct call sub = call_of(c, q);
     show(c->session, q);
     bool spaces = (q->command->flags & CMD_KEYSPACES) != 0;
-    if (spaces) /* the map has log records of its own */
+    if (spaces) /* the keyspace map has its own log records */
         shard_atomic_end(c->shard);
     struct reply_mark mark = reply_mark(c->reply);
     timing_run(&sub);
     if (spaces)
         shard_atomic_begin(c->shard);
-    if (unlikely(c->notices != NULL)) /* in order with what EXEC publishes */
+    if (unlikely(c->notices != NULL)) /* keeps events in order with EXEC's messages */
         notices_send(f, c->notices, c->shard->turn);
-    if (unlikely(sub.status == ST_COLD)) { /* multi_keys() has not named all of its rows */
+    if (unlikely(sub.status == ST_COLD)) { /* multi_keys() missed one of the command's rows */
         reply_truncate(c->reply, mark);
         reply_error(&sub, "ERR the command needs a row that is on disk only: it had no effect");
     }
@@ -315,7 +316,7 @@ void multi_reply(struct session *s, struct slice results)
     };
     metrics_add(&f->node->metrics[s->shard->id].transactions, 1);
     watch_clear(s);
-    s->multi = NULL; /* commands look at it */
+    s->multi = NULL; /* the commands must not see an open MULTI */
     reply_array(&c, (uint64_t)m->count);
     for (int i = 0; i < m->count; i++) {
         struct queued *q = &m->queue[i];
@@ -344,7 +345,7 @@ void multi_reply(struct session *s, struct slice results)
     multi_discard(s);
 }
 
-/* Whether so many bytes can be written as one log record. If not, `error` is the reply. */
+/* Whether `bytes` can be written as one log record. If not, `error` is the reply. */
 static bool has_room(struct call *c, uint64_t bytes, const struct reserve_weight *weight,
                      char error[REFUSAL_EXEC_BYTES])
 {
@@ -360,7 +361,8 @@ static bool has_room(struct call *c, uint64_t bytes, const struct reserve_weight
     return why == NULL;
 }
 
-/* After a row was missed it goes on, to learn which others it needs. */
+/* Runs the queue on the write buffer. Continues after a missed row, to discover other needed
+ * rows. */
 static void run_buffered(struct call *c, struct multi *m, struct overlay_rows *rows,
                          struct notices *said)
 {
@@ -460,7 +462,7 @@ void cmd_exec(struct call *c)
     }
     metrics_add(&c->node->metrics[c->shard->id].transactions, 1);
     watch_clear(s);
-    s->multi = NULL; /* commands look at it */
+    s->multi = NULL; /* the commands must not see an open MULTI */
     reply_array(c, (uint64_t)m->count);
     shard_atomic_begin(c->shard);
     c->script->rehearsed = refusable;

@@ -5,26 +5,26 @@
 
 struct queued {
     const struct command *command;
-    struct slice *argv; /* one block with the bytes */
+    struct slice *argv; /* one allocation that also holds the arguments' bytes */
     int argc;
-    uint64_t audited; /* a hash of the calls of a script that the audit log has; 0: none */
+    uint64_t audited; /* hash of the script's calls that were already audited; 0: none */
 };
 
 struct multi {
     struct queued *queue;
     int count, cap;
-    int ran; /* commands that EXEC has run to their end before it missed a row */
+    int ran; /* commands that EXEC completed before it missed a row */
     uint64_t bytes;
     bool spoiled, writes, grows, takes, all, scripts;
     bool unkeyed;                  /* a command is not multi_is_keyed() */
-    struct call_key *keys;         /* of all, for EXEC */
-    uint32_t counted[NODE_SPACES]; /* keyspaces that DBSIZE is asked about, for EXEC */
+    struct call_key *keys;         /* the keys of all commands, for EXEC */
+    uint32_t counted[NODE_SPACES]; /* the keyspaces of queued DBSIZE commands */
     unsigned counted_count, count_rounds;
     int key_count, key_cap;
     char exec_word[sizeof("exec")]; /* multi_show_at_end() */
 };
 
-struct spaces { /* what the commands queued so far make of the keyspace map */
+struct spaces { /* the keyspace map as the commands so far would leave it */
     uint32_t id[NODE_SPACES];
     uint16_t home[NODE_SPACES];
     bool fresh[NODE_SPACES]; /* emptied by the transaction */

@@ -50,7 +50,7 @@ static void weigh(struct call *c, const struct key *key, const struct record *af
         reserve_weigh(weight, c->command, key, place_read(c, key, &before) == 0 ? &before : NULL,
                       after);
     else if (unlikely(weight->measures) && !(c->command->flags & CMD_NODES))
-        weight->measures = false; /* a key whose keyspace id looks like that of nodes */
+        weight->measures = false; /* a user's key with a keyspace id in the tree nodes' range */
 }
 
 static void place_delete(struct call *c, const struct key *key)
@@ -75,7 +75,7 @@ static void place_put(struct call *c, const struct key *key, const struct record
     overlay_put(rows->overlay, key, record);
 }
 
-/* Of COPY and MOVE. */
+/* Builds the target key of COPY and MOVE. */
 static struct key place_key(struct call *c, unsigned db, struct slice bytes)
 {
     struct overlay_rows *rows = rows_of(c);
@@ -112,7 +112,7 @@ const struct call_place_ops overlay_place_ops = {
     .refuse = place_refuse,
 };
 
-/* --- of a node that stands alone --- */
+/* --- on a standalone node --- */
 
 static bool shard_reach(struct overlay_rows *rows, unsigned shard)
 {
@@ -208,7 +208,7 @@ void overlay_rows_reach_all(struct overlay_rows *rows, bool sessions)
     struct session *s = rows->outer->session;
     if (sessions && s != NULL) {
         s->wants_node = true;
-        rows->outer->held &= ~s->shard->loans; /* a lender's thread goes on with its sessions */
+        rows->outer->held &= ~s->shard->loans; /* a borrowed shard still runs its sessions */
     }
     for (unsigned i = 0; i < rows->outer->node->shards; i++)
         shard_reach(rows, i);
@@ -237,8 +237,9 @@ void overlay_rows_settle(struct overlay_rows *rows)
     struct notices *notices = c->notices;
     struct record record;
     struct key key;
-    c->notices = NULL; /* the commands have told of it */
-    /* A tree that was made and deleted again leaves nodes, but no head that would ask for this. */
+    c->notices = NULL; /* the commands have already emitted their events */
+    /* Writing a head upgrades the directory, but a tree that was created and deleted leaves only
+     * nodes. */
     if (unlikely(rows->typed))
         shard_upgrade_directory(c->shard);
     shard_atomic_begin(c->shard);

@@ -1,10 +1,9 @@
-/* Commands on a write buffer above rows: scripts, and transactions that have some in them.
+/* Runs commands on a write buffer above the rows, for scripts and transactions.
  *
- * The rows below are those of this node (here), of a group (route/lane_batch.c), or what a
- * cluster's transaction knows of its keys (txn_overlay.c). A row that can't be looked at yet reads
- * as absent, and `missed` is set: from there on commands run only to learn which rows they will ask
- * for. What they wrote and replied is to be dropped, and all runs again once the rows are at hand.
- */
+ * The underlying rows are this node's (overlay_rows.c), a group's (route/lane_batch.c), or those
+ * that a cluster transaction has read (txn_overlay.c). A row that is not yet available reads as
+ * absent and sets `missed`. From then on, commands run only to discover which rows they need. The
+ * caller must drop their writes and replies, and run them again once the rows are available. */
 #pragma once
 
 #include "command/reserve.h"
@@ -15,12 +14,12 @@ struct overlay_rows;
 
 struct overlay_below {
     int (*read)(struct overlay_rows *rows, const struct key *key, struct record *ret_record);
-    /* A node of a collection. It gets no reach(): its head was reached and read, and guards it. A
-     * node that is not at hand sets `missed`, and the handler's run ends with ST_COLD. */
+    /* Reads a tree node. It needs no reach(), because its head was reached and read, and guards it.
+     * An unavailable node sets `missed`, and the handler's run ends with ST_COLD. */
     int (*read_node)(struct overlay_rows *rows, const struct key *key, struct record *ret_record);
-    /* The key is going to be used: it may have to be got hold of first. */
+    /* Declares that the key will be used, so that its shard or lock can be acquired. */
     void (*reach)(struct overlay_rows *rows, unsigned db, const struct key *key);
-    /* NULL, or why the database's keys can't be used. */
+    /* Builds a key. Returns NULL, or the error text if the database can't be used. */
     const char *(*key)(struct overlay_rows *rows, unsigned db, struct slice bytes,
                        struct key *ret_key);
 };
@@ -30,40 +29,40 @@ struct overlay_rows {
     const struct overlay_below *below;
     struct overlay *overlay;
     struct call *outer; /* the client's command */
-    uint64_t seed;      /* of a script's random numbers */
+    uint64_t seed;      /* seeds a script's random numbers */
     bool missed;
-    bool repeats;        /* an earlier run of the EXEC has counted and logged the command at hand */
-    bool needs_memory;   /* for reserve_refusal() */
-    bool typed;          /* a head or node of a collection was put, even if that was undone */
-    bool etcd;           /* the same for a head of etcd's store */
-    bool found;          /* of what was missed something had not been asked for before */
-    const uint32_t *ids; /* keyspaces by database, in a transaction that changes them; or NULL */
-    const uint16_t *homes;  /* theirs, if there are ids */
-    struct refusal refusal; /* the first one: no further command runs, and the request is undone */
+    bool repeats;           /* an earlier run of the EXEC has counted and logged this command */
+    bool needs_memory;      /* for reserve_refusal() */
+    bool typed;             /* a head or node of a collection was put, even if that was undone */
+    bool etcd;              /* like `typed`, for the head of etcd's store */
+    bool found;             /* this run missed something that no earlier run had requested */
+    const uint32_t *ids;    /* keyspaces by database, in a transaction that changes them; or NULL */
+    const uint16_t *homes;  /* homes by database, if `ids` is set */
+    struct refusal refusal; /* the first refusal, which stops and undoes the request */
     struct reserve_weight weight;
 };
 
 extern const struct call_place_ops overlay_place_ops;
 
-/* After a missed row the commands run on rows that are made up, so only REFUSAL_TIME is kept. */
+/* Records the first refusal. After a miss, commands run on guessed rows, so only REFUSAL_TIME
+ * counts. */
 void overlay_rows_refuse(struct overlay_rows *rows, enum refusal_kind kind, struct slice text);
 static inline bool overlay_rows_refused(const struct overlay_rows *rows)
 {
     return unlikely(rows->refusal.kind != REFUSAL_NONE);
 }
 
-/* --- of a node that stands alone --- */
+/* --- on a standalone node --- */
 
-/* What was missed is in outer->cold and outer->shards_wanted. ids: see above; scratch: the
- * handlers'. */
+/* Misses are recorded in outer->cold and outer->shards_wanted. For `ids`, see struct overlay_rows.
+ * `scratch` is the handlers' scratch buffer. */
 void overlay_rows_init(struct overlay_rows *rows, struct call *outer, struct overlay *overlay,
                        const uint32_t *ids, struct buffer *scratch);
-/* All shards have to be at hand. */
-void overlay_rows_reach_all(struct overlay_rows *rows,
-                            bool sessions); /* these too, not only keys */
-/* The status that has the outer command run again. */
+/* Requests all shards. `sessions`: the command needs their sessions as well as their keys. */
+void overlay_rows_reach_all(struct overlay_rows *rows, bool sessions);
+/* Sets and returns the status that makes the outer command run again. */
 int overlay_rows_again(struct overlay_rows *rows);
 /* Bytes that the log needs for what overlay_rows_settle() writes. */
 uint64_t overlay_rows_bytes(const struct overlay *o);
-/* All that was written goes to the rows, as one log record. */
+/* Applies the buffered writes to the rows, as one log record. */
 void overlay_rows_settle(struct overlay_rows *rows);

@@ -6,7 +6,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 
-#define TEXT_BYTES 256 /* of a text beside its own bytes, about */
+#define TEXT_BYTES 256 /* approximate memory overhead per text */
 
 void script_texts_init(struct script_texts *t)
 {
@@ -57,7 +57,7 @@ const struct script_text *script_texts_add(struct script_texts *t,
     struct script_text *text = (struct script_text *)script_texts_find(t, sha1);
     if (text != NULL && (text->loaded || !loaded))
         return text;
-    if (text != NULL) { /* EVAL's becomes one that stays */
+    if (text != NULL) { /* SCRIPT LOAD pins a text that EVAL has cached */
         if (t->loaded_bytes + cost(text) > bytes_max)
             return NULL;
         text->loaded = true;

@@ -1,9 +1,9 @@
-/* Texts of scripts that a shard knows, by SHA-1.
+/* A shard's cache of script texts, by SHA-1.
  *
- * Each shard keeps its own, so no lock is needed. A text that EVALSHA names and this shard lacks is
- * looked for at the others, which are held for it once. Texts of EVAL, and copies, go when there is
- * no room, those first that were not used for longest; those of SCRIPT LOAD stay until SCRIPT
- * FLUSH, and are refused when there is no room for them. */
+ * Each shard has its own, so no lock is needed. If EVALSHA names a text that this shard lacks, the
+ * other shards are held once to copy it. When the cache is full, such copies and texts from EVAL
+ * are evicted in LRU order. Texts from SCRIPT LOAD stay until SCRIPT FLUSH, and are refused if they
+ * don't fit. */
 #pragma once
 
 #include <stdbool.h>
@@ -15,25 +15,25 @@
 #include "script/script.h"
 
 struct script_text {
-    struct list_node link; /* those used last are at the end */
+    struct list_node link; /* LRU order, most recent last */
     char sha1[SCRIPT_SHA1_BYTES];
-    struct slice text; /* behind it */
+    struct slice text; /* stored right after this struct */
     bool loaded;       /* by SCRIPT LOAD */
 };
 
 struct script_texts {
-    struct map *by_sha1; /* NULL: there was none yet */
+    struct map *by_sha1; /* NULL until the first text is added */
     struct list_head used, loaded;
     uint64_t bytes, loaded_bytes;
 };
 
 void script_texts_init(struct script_texts *t);
 void script_texts_clear(struct script_texts *t); /* also frees its memory */
-/* NULL: not here. Valid until the next one is added. */
+/* Returns NULL if the text is not cached. The result is valid until the next script_texts_add(). */
 const struct script_text *script_texts_find(struct script_texts *t,
                                             const char sha1[SCRIPT_SHA1_BYTES]);
-/* The text, which is kept if it fits. bytes_max: of all of this shard's. NULL: it was to be loaded,
- * and there is no room. */
+/* Caches the text and returns its entry. bytes_max limits this shard's cache. Returns NULL if
+ * `loaded` is set and the text does not fit. */
 const struct script_text *script_texts_add(struct script_texts *t,
                                            const char sha1[SCRIPT_SHA1_BYTES], struct slice text,
                                            bool loaded, uint64_t bytes_max);

@@ -1,6 +1,7 @@
-/* A session in a blocking command has a struct block. Events only note what has happened and wake
- * the session; blocking_execute() decides what follows. The exception is an end without a try under
- * way, which is replied at once, so that CLIENT PAUSE does not delay a timeout. */
+/* A session in a blocking command has a struct block. Event handlers only record what happened and
+ * wake the session; blocking_execute() decides the next step. There is one exception: if the
+ * command ends while no try is running, the reply is written at once, so that CLIENT PAUSE does not
+ * delay a timeout. */
 #include "command/blocking/blocking.h"
 #include "command/pending.h"
 
@@ -17,10 +18,10 @@
 #include "command/relay_ops.h"
 
 #define FAILED_WAIT_PAUSE_US 250000
-#define TIMEOUT_MS_MAX       (UINT64_MAX / 4000) /* a longer one is as long */
-#define REPLY_HEAD_BYTES     64                  /* enough to judge any reply but a line of marks */
+#define TIMEOUT_MS_MAX       (UINT64_MAX / 4000) /* a longer timeout counts as infinite */
+#define REPLY_HEAD_BYTES     64                  /* classifies any reply but a line of marks */
 
-enum { TRY_NONE = -1, TRY_ALL = -2 }; /* else the index of a key */
+enum { TRY_NONE = -1, TRY_ALL = -2 }; /* other values are the index of a key */
 
 struct block_wait { /* for the keys of one partition */
     struct wait_call call;
@@ -29,9 +30,9 @@ struct block_wait { /* for the keys of one partition */
 };
 
 struct block_key {
-    enum wait_news news;     /* that no try has followed yet */
+    enum wait_news news;     /* the wait's result, until a try acts on it */
     struct stream_id after;  /* XREAD's mark */
-    struct block_wait *wait; /* NULL: none is under way for it */
+    struct block_wait *wait; /* NULL: the key has no active wait */
 };
 
 struct block {
@@ -41,19 +42,19 @@ struct block {
     struct blocking_args args;
     struct blocking_words words;
     uint64_t since_us;
-    uint64_t until_us; /* monotonic; UINT64_MAX: for ever */
+    uint64_t until_us; /* monotonic deadline; UINT64_MAX: none */
     struct env_timer timer;
     enum blocking_end end;
 
-    int trying;                    /* the try that is under way, or parked before it has run */
-    struct machine_request number; /* of that try; 0: it has none */
+    int trying;                    /* the running or parked try: a key's index, or TRY_* */
+    struct machine_request number; /* the current try's request number; 0: none */
     bool tried;                    /* a try was answered */
-    bool blocked;                  /* each key was tried, and had nothing */
-    bool unnumbered;               /* the next try goes without a number */
+    bool blocked;                  /* every key was tried and found empty */
+    bool unnumbered;               /* send the next try without a request number */
     bool wait_failed;
 
-    const struct wait_transport *transport; /* of its last waits, */
-    uint32_t keyspace;                      /* and the incarnation that they name */
+    const struct wait_transport *transport; /* used by the latest waits */
+    uint32_t keyspace;                      /* the incarnation that the waits refer to */
     struct block_key keys[];
 };
 
@@ -95,7 +96,7 @@ static void wait_free(struct block_wait *wait, const struct wait *w, enum wait_n
     free(wait);
 }
 
-/* After a failure the keys are tried, and that tells the client what is wrong. */
+/* After a failed wait the keys are tried again, and that try reports the error to the client. */
 static void on_wait_done(struct wait_call *call, const struct wait *w)
 {
     struct block_wait *wait = container_of(call, struct block_wait, call);
@@ -143,7 +144,8 @@ static void wait_send(struct block *b, const struct call *c, unsigned first)
                        wait_create(b->args.kind, group, b->since_us, rows, count));
 }
 
-/* true: the waits under way are for other rows than the database has now, and were cancelled. */
+/* Cancels the active waits and returns true if the database's incarnation or transport has
+ * changed. */
 static bool waits_follow_keyspace(struct block *b)
 {
     struct session *s = b->session;
@@ -168,7 +170,7 @@ static void wait_for_keys(struct block *b, const struct call *c)
             wait_send(b, c, i);
 }
 
-/* --- the end --- */
+/* --- ending a command --- */
 
 void blocking_free(struct session *s)
 {
@@ -193,7 +195,8 @@ static bool is_client_gone(const struct block *b)
     return s->front->draining || s->killed || (b->tried && s->ops->ended(s->host));
 }
 
-/* The reply is written. Inside session_run() the caller goes on to the next command. */
+/* Ends the command after its reply is written. Inside session_run(), the caller advances the
+ * batch. */
 static void finish(struct block *b)
 {
     struct session *s = b->session;
@@ -211,7 +214,8 @@ static void write_error(struct session *s, const char *text)
     errors_count(&s->front->errors, slice_str(text));
 }
 
-/* For an error that ends a wait. The last try has counted as a call that did not fail. */
+/* Replies with an error that ends a wait. Counts the failure, since the last try counted as a
+ * success. */
 static void write_failure(struct session *s, const char *text)
 {
     s->front->stats[s->batch[s->batch_at].command->id].failed++;
@@ -261,8 +265,9 @@ static void take_marks(struct block *b, struct slice reply)
         stream_read_take_mark(&reply, &b->keys[i].after);
 }
 
-/* Whether the try has found nothing. Once the client is blocked, a key of another type counts as
- * empty, and a wait reports a stream or group that is gone. A move's WRONGTYPE is its target's. */
+/* Whether the try found nothing. Once the client is blocked, a key of another type counts as empty,
+ * and the wait reports a deleted stream or group. But a move's WRONGTYPE is an error, since it
+ * concerns the target. */
 static bool found_nothing(struct block *b, struct slice reply)
 {
     static const char *const nulls[] = {"*-1\r", "$-1\r", "_\r"};
@@ -279,7 +284,8 @@ static bool found_nothing(struct block *b, struct slice reply)
            (reply_begins(reply, "-WRONGTYPE ") || reply_begins(reply, "-NOGROUP "));
 }
 
-/* Returns the try's session to the shard. true: the try was refused for it, and is repeated. */
+/* Returns the try's request session to the shard's pool. Returns true if the partition refused that
+ * session, so that the try must be repeated without a number. */
 static bool settle_number(struct block *b, struct slice reply)
 {
     struct machine_request used = b->number;
@@ -298,7 +304,7 @@ void blocking_replied(struct session *s, struct reply_mark mark)
     CHECK(b->trying != TRY_NONE);
     reply_copy_since(&s->reply, mark, REPLY_HEAD_BYTES + marks * (STREAM_ID_TEXT_MAX + 1), &head);
     struct slice reply = buffer_slice(&head);
-    timing_end(s->front); /* it points to the try's words */
+    timing_end(s->front); /* the timing state points to the try's arguments */
     bool again = settle_number(b, reply), lost = blocking_number_lost(reply);
     bool empty = found_nothing(b, reply) || (PLANTED(blocking_nil_hides_pop) && has_to_end(b));
     if (again || lost || empty || s->reply.muted)
@@ -322,7 +328,8 @@ void blocking_replied(struct session *s, struct reply_mark mark)
         finish_empty(b);
 }
 
-/* Runs the try with its own number, and with a reply also if the client wants none. */
+/* Runs the try with its own request number, and with replies on even if the client has muted
+ * them. */
 static bool run_try(struct block *b, struct call *c)
 {
     struct session *s = b->session;
@@ -355,12 +362,12 @@ static void try_keys(struct block *b, const struct call *whole)
     if (!run_try(b, &c))
         return;
     if (s->gather != NULL)
-        gather_send(s); /* which calls blocking_replied(), now or later */
+        gather_send(s); /* calls blocking_replied(), now or later */
     else
         blocking_replied(s, mark);
 }
 
-/* Chooses the next try. false: there is none, as the session is parked or the command is over. */
+/* Chooses the next try. Returns false if the session was parked or the command is over. */
 static bool choose_try(struct block *b, const struct call *c)
 {
     struct session *s = b->session;
@@ -395,7 +402,7 @@ static bool choose_try(struct block *b, const struct call *c)
     return true;
 }
 
-/* At most one try a turn. After an empty one the wait begins in the same turn. */
+/* Runs at most one try per turn. After an empty try, the wait begins in the same turn. */
 bool blocking_execute(struct session *s, struct call *c)
 {
     CHECK(s->gather == NULL);
@@ -409,9 +416,10 @@ bool blocking_execute(struct session *s, struct call *c)
     return b == NULL;
 }
 
-/* --- the beginning --- */
+/* --- starting a command --- */
 
-/* A pop on several partitions would be a transaction. */
+/* Whether to try the keys one at a time, since a pop on several partitions would be a
+ * transaction. */
 static bool tries_keys_apart(const struct call *c, const struct blocking_args *args)
 {
     if (!c->front->clustered || c->command->group == GROUP_STREAM)
@@ -496,7 +504,8 @@ void blocking_tick(struct session *s)
         reply_trim(&s->reply);
 }
 
-/* FLUSHDB, SWAPDB and the founding of a cluster write no key. */
+/* Restarts the waits after FLUSHDB, SWAPDB or cluster bootstrap. These write no key, and so would
+ * wake no waiter. */
 static void follow_keyspaces(struct front *f)
 {
     struct front_blocking *blocking = &f->blocking;

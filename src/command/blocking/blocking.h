@@ -2,17 +2,17 @@
  *
  *     try ──▶ a reply ──▶ the command is over
  *      ▲ └──▶ nothing ──▶ wait for the keys (waits.h) ──▶ timeout: nil
- *      └───────────────────────┘ a key has news
+ *      └───────────────────────┘ a key is ready
  *
  * A try is an ordinary run of the command's handler, which never blocks. The command stays at the
  * head of its session's batch and is executed again for each step. So each try passes the checks of
- * rights and of CLIENT PAUSE, and counts as a call. Waiting is in no log and in no timing.
+ * rights and of CLIENT PAUSE, and counts as a call. Waiting is neither logged nor timed.
  *
  * The first try names all keys. Only a pop on several partitions of a cluster tries them one at a
- * time, in the order given. A later try names one key that has news.
+ * time, in the order given. A later try names one key that is ready.
  *
  * Guarantees
- * - A try under way is awaited and answered, also past the timeout, CLIENT UNBLOCK and a stop of
+ * - A running try is awaited and answered, even after the timeout, CLIENT UNBLOCK or a stop of
  *   the node. So nil never hides a pop.
  * - No try begins after the node has begun to stop, and none but the first after the client's
  *   socket has ended. The connection is closed, and its later commands are dropped.
@@ -24,30 +24,31 @@
 
 #define BLOCKING_KEYS_MAX 4096
 
-/* A wait on its way to the shard of its keys, which are of one partition. */
+/* A wait that is sent to the shard of its keys. All the keys are in one partition. */
 struct wait_call {
     unsigned db;
-    uint64_t client;   /* its session's id */
-    uint64_t limit_us; /* the client needs it no longer than this */
-    /* Perhaps inside send(), and perhaps without any news. w NULL: it has failed. */
+    uint64_t client;   /* the session's id */
+    uint64_t limit_us; /* time left until the client's timeout */
+    /* May run inside send(), and may report no ready key. `w` is NULL if the wait failed. */
     void (*done)(struct wait_call *call, const struct wait *w);
-    void *transport; /* what the transport keeps of it */
+    void *transport; /* private to the transport */
 };
 
 struct wait_transport { /* relay/wait_shards.c, relay/wait_leaders.c */
-    void (*send)(struct front *f, struct wait_call *call, struct wait *w); /* takes w */
+    void (*send)(struct front *f, struct wait_call *call, struct wait *w); /* then owns w */
     void (*cancel)(struct wait_call *call);                                /* done will not run */
-    uint32_t (*keyspace)(const struct front *f, unsigned db); /* the incarnation that it names */
-    uint64_t (*log_now_ms)(struct front *f); /* for numbered tries; NULL: they have no numbers */
-    void (*free)(struct front *f);           /* what is still under way; standalone only */
+    uint32_t (*keyspace)(const struct front *f, unsigned db); /* the incarnation to wait on */
+    uint64_t (*log_now_ms)(struct front *f); /* for numbered tries; NULL: tries are unnumbered */
+    void (*free)(struct front *f);           /* frees waits in flight; standalone only */
 };
 
 #define UNBLOCKED_TEXT "UNBLOCKED client unblocked via CLIENT UNBLOCK"
 
-/* Why a blocked command ends without an element. A later one overrides an earlier one. */
+/* Why a blocked command ends without an element. A higher value overrides a lower one. */
 enum blocking_end { BLOCKING_GOES_ON, BLOCKING_TIMEOUT, BLOCKING_ERROR, BLOCKING_CLOSE };
 
-/* For a call inside REQ, AT or RECEIPT. true: it may block, and an error was replied. */
+/* For a call inside REQ, AT or RECEIPT. If it could block, replies with an error and returns
+ * true. */
 bool blocking_refused(struct call *c, const char *carrier);
 
 /* --- for dispatch.c and gather.c --- */
@@ -55,13 +56,14 @@ bool blocking_refused(struct call *c, const char *carrier);
 /* For an admitted command with CMD_BLOCKING outside MULTI. After VERDICT_RUN s->block is set,
  * unless the arguments ask for no blocking or are malformed. */
 enum verdict blocking_begin(struct session *s, struct call *c);
-bool blocking_execute(struct session *s, struct call *c);         /* true: the command is over */
-void blocking_replied(struct session *s, struct reply_mark mark); /* by a try, behind the mark */
-void blocking_free(struct session *s); /* it was refused, or its client is gone */
+bool blocking_execute(struct session *s, struct call *c); /* true: the command is over */
+/* Handles the reply of a try, which starts at `mark`. */
+void blocking_replied(struct session *s, struct reply_mark mark);
+void blocking_free(struct session *s); /* when the command is refused, or the client is gone */
 
 /* --- events --- */
 
-/* CLIENT UNBLOCK, with the session's shard held. false: it is not blocked. */
+/* CLIENT UNBLOCK. The session's shard must be held. Returns false if the session is not blocked. */
 bool blocking_unblock(struct session *s, enum blocking_end end);
 bool blocking_is_blocked(const struct session *s);
 void blocking_tick(struct session *s); /* each second */

@@ -13,6 +13,6 @@ struct machine_request blocking_number_take(struct front *f, uint64_t now_ms);
 /* The try was answered, so its session is idle again. */
 void blocking_number_return(struct front *f, struct machine_request used);
 
-/* These two read a try's error reply. */
-bool blocking_number_refused(struct slice reply); /* for its session: it has had no effect */
-bool blocking_number_lost(struct slice reply);    /* it may have had one, whose reply is gone */
+/* These two classify a try's error reply. */
+bool blocking_number_refused(struct slice reply); /* session refused; the try had no effect */
+bool blocking_number_lost(struct slice reply);    /* reply lost; the try may have taken effect */

@@ -34,7 +34,7 @@ static int rows_get(struct tree_rows *rows, const void *owner, struct slice byte
 
 static int rows_check(struct tree_rows *rows)
 {
-    return 0; /* a look follows three paths from a root at most */
+    return 0; /* no limit is needed: a check follows at most three paths from a root */
 }
 
 static const struct tree_rows_ops rows_ops = {.get = rows_get, .check = rows_check};
@@ -48,7 +48,8 @@ static struct wait_offer group_offer(struct collection *stream, struct slice nam
                                    type_stream_span(stream, stream_range_after(group.last)).count};
 }
 
-/* The try reports a store that is gone or damaged. It takes a key of another type as empty. */
+/* A missing or damaged store wakes all waiters, so that their tries report it. A key of another
+ * type counts as empty. */
 static struct wait_offer etcd_offer(const struct record *record)
 {
     struct head head;

@@ -13,7 +13,9 @@
 #include "command/blocking/wait_look.h"
 #include "command/front_state.h"
 
-#define FETCHES_MAX 16 /* in a row; then the waiters' tries have to fetch */
+#define FETCHES_MAX                                                               \
+    16 /* consecutive fetches; then the waiters are woken to fetch for themselves \
+        */
 
 struct wait_queue {
     struct waits *of;
@@ -25,10 +27,10 @@ struct wait_queue {
     struct heap waiters; /* struct wait_row, by since_us */
 
     struct stream_id lowest; /* no waiter's `after` is below it */
-    uint64_t elements;       /* at the last check */
-    uint64_t promised;       /* of these, so many are about to be taken by woken clients */
-    uint64_t last_woken;     /* waiters, at once */
-    bool written, overdue;   /* since the last check */
+    uint64_t elements;       /* the element count at the last check */
+    uint64_t promised;       /* elements that woken clients are expected to take */
+    uint64_t last_woken;     /* how many waiters the last wake-up woke */
+    bool written, overdue;   /* since the last check: the key was written; the timer fired */
     unsigned fetches;
     struct cold_rows cold;
     struct env_timer timer;
@@ -40,7 +42,7 @@ struct waits {
     struct shard_watcher watcher;
     struct map64 *queues;     /* by the key's hash */
     struct list_head changed; /* struct wait_queue */
-    struct list_head woken;   /* struct wait, whose holders are yet to be told */
+    struct list_head woken;   /* struct wait, whose holder->woken() is still to be called */
 };
 
 static struct slice copy_to(uint8_t **to, struct slice bytes)
@@ -175,7 +177,7 @@ static void queue_add(struct wait_queue *q, struct wait_row *row)
 
 /* --- waking --- */
 
-/* false: another row has woken its wait already. */
+/* Returns false if another row has already woken the same wait. */
 static bool row_wake(struct waits *waits, struct wait_row *row, enum wait_news news)
 {
     heap_remove(&row->queue->waiters, &row->node);
@@ -233,7 +235,7 @@ static void wake_takers(struct wait_queue *q, uint64_t elements)
         queue_check_in(q, WAITS_AGAIN_US);
 }
 
-/* false: rows are being fetched. */
+/* Returns false while rows are being fetched. */
 static bool queue_look(struct wait_queue *q, struct wait_offer *ret_offer, uint64_t *ret_expire_ms)
 {
     struct shard *shard = q->of->shard;
@@ -255,7 +257,7 @@ static void queue_check(struct wait_queue *q)
     struct wait_offer offer;
     uint64_t expire_ms, now_ms = q->of->shard->now_ms;
     if (q->cold.left > 0 || !queue_look(q, &offer, &expire_ms))
-        return; /* on_fetched() goes on */
+        return; /* on_fetched() checks again */
     if (offer.elements == 0)
         queue_stop_timer(q);
     if (offer.all != WAIT_NOTHING)
@@ -265,7 +267,8 @@ static void queue_check(struct wait_queue *q)
     else
         wake_takers(q, offer.elements);
     if (q->kind == WAIT_FOR_GROUP && offer.elements == 0 && expire_ms != 0) {
-        uint64_t ms = expire_ms > now_ms ? expire_ms - now_ms : 0; /* expiry writes nothing */
+        /* An expiry is not a write, so it takes a timer to detect it. */
+        uint64_t ms = expire_ms > now_ms ? expire_ms - now_ms : 0;
         queue_check_in(q, (ms < UINT32_MAX ? ms + 1 : UINT32_MAX) * UINT64_C(1000));
     }
     q->written = q->overdue = false;
@@ -301,7 +304,7 @@ void waits_turn_end(struct front *f)
     while (unlikely(waits != NULL) && !list_empty(&waits->changed)) {
         for (struct list_node *node; (node = list_pop_front(&waits->changed)) != NULL;)
             queue_check(list_entry(node, struct wait_queue, changed));
-        tell_woken(waits); /* which may add waits */
+        tell_woken(waits); /* the callbacks may add waits */
     }
 }
 

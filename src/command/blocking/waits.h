@@ -22,7 +22,7 @@
 struct front;
 struct wait_queue;
 
-/* The numbers of both enums are sent between nodes. */
+/* The values of both enums are sent between nodes. */
 enum wait_kind {
     WAIT_FOR_LIST = 1,
     WAIT_FOR_ZSET = 2,
@@ -36,7 +36,7 @@ enum wait_news {
     WAIT_NOTHING = 0,
     WAIT_READY = 1,    /* a try may find something, or an error */
     WAIT_NO_KEY = 2,   /* WAIT_FOR_GROUP only: the key holds no stream */
-    WAIT_NO_GROUP = 3, /* ... the stream has no such group */
+    WAIT_NO_GROUP = 3, /* WAIT_FOR_GROUP only: the stream has no such group */
 };
 
 struct wait_row {
@@ -44,15 +44,15 @@ struct wait_row {
     struct stream_id after;
     enum wait_news news; /* the result */
 
-    struct wait *wait; /* these three are waits.c's */
+    struct wait *wait; /* this and the next two fields are private to waits.c */
     struct wait_queue *queue;
     struct heap_node node;
 };
 
-struct wait_holder { /* embedded in what adds a wait */
-    /* The key's live record: 0, ST_NOTFOUND or ST_COLD. */
+struct wait_holder { /* embedded in the owner of a wait */
+    /* Reads the key's live record. Returns 0, ST_NOTFOUND or ST_COLD. */
     int (*read)(struct wait_holder *h, const struct key *key, struct record *ret_record);
-    /* A row has news, and the wait was removed. Never called inside waits_add(). */
+    /* Called once a row has a result and the wait has been removed. Never inside waits_add(). */
     void (*woken)(struct wait_holder *h);
 };
 
@@ -61,7 +61,7 @@ struct wait {
     struct slice group;
     uint64_t since_us; /* wall time at which its client blocked */
 
-    struct wait_holder *holder; /* NULL: it is not added */
+    struct wait_holder *holder; /* NULL unless the wait is registered */
     struct list_node link;
     unsigned count;
     struct wait_row rows[];
@@ -71,8 +71,8 @@ struct wait {
 struct wait *wait_create(enum wait_kind kind, struct slice group, uint64_t since_us,
                          const struct wait_row *rows, unsigned count);
 
-/* On the shard's own thread. A wait is added once. */
+/* Registers a wait, at most once. Call on the shard's own thread. */
 void waits_add(struct front *f, struct wait *w, struct wait_holder *holder);
-void waits_remove(struct wait *w); /* does nothing if it is not added */
+void waits_remove(struct wait *w); /* does nothing if the wait is not registered */
 void waits_turn_end(struct front *f);
 void waits_free(struct front *f); /* removes all waits, and wakes none */

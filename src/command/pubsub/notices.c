@@ -13,8 +13,10 @@
 #define BYTES_KEPT    65536
 #define CHANNEL_EXTRA 32
 
-/* --- what waits: u8 kind, then of an event u32 keyspace | u32 length | key, of a message
- * u32 length | channel | u32 length | message, for monitors u32 length | lines --- */
+/* Each buffered item is a u8 kind, followed by:
+ *   event    u32 keyspace | u32 length | key
+ *   message  u32 length | channel | u32 length | message
+ *   monitor  u32 length | lines */
 
 static uint32_t number_take(struct slice *left)
 {
@@ -42,7 +44,7 @@ void notices_monitor(struct notices *n, struct slice lines)
 {
     if (lines.len == 0)
         return;
-    if (n->bytes.len + lines.len > NOTICES_BYTES_MAX / 2) { /* the rest is for events */
+    if (n->bytes.len + lines.len > NOTICES_BYTES_MAX / 2) { /* keep half for events */
         n->dropped++;
         return;
     }
@@ -72,7 +74,7 @@ void notices_free(struct notices *n)
 
 /* --- sending --- */
 
-/* Of the keyspace as commands call it; NULL: it is gone, or not one of keys. */
+/* The keyspace's name or number as clients know it. NULL if it was dropped or is internal. */
 static const char *space_name(const struct node *node, uint32_t keyspace,
                               char number[NODE_NUMBER_BYTES])
 {
@@ -95,7 +97,7 @@ static void event_send(struct front *f, uint32_t classes, enum event event, uint
     if (classes & EVENTS_BY_KEY) {
         buffer_printf(&channel, "__keyspace@%s__:", space);
         buffer_append_slice(&channel, key);
-        if (channel.len <= CHANNEL_BYTES_MAX) /* nobody can be subscribed to a longer one */
+        if (channel.len <= CHANNEL_BYTES_MAX) /* a longer channel can have no subscribers */
             pubsub_tell(f, TOPIC_CHANNEL, buffer_slice(&channel), slice_str(name), turn);
     }
     if (classes & EVENTS_BY_EVENT) {
@@ -138,14 +140,14 @@ void notices_send(struct front *f, struct notices *n, uint64_t turn)
 void notices_send_by(const struct call *c, struct notices *n)
 {
     struct call from = *c;
-    from.in_exec = true; /* it waits for nothing */
+    from.in_exec = true; /* so that publishing never parks the session */
     send(&from, n, c->shard->turn);
 }
 
 /* --- commands --- */
 
-/* Whether a key is new is known of those that are in memory: also what writes without reading has
- * them fetched then. */
+/* The `new` event depends on whether a key existed, so even blind writes must fetch their keys.
+ * Returns false if a key is cold. */
 static bool keys_known(struct call *c)
 {
     bool all = true;
@@ -164,8 +166,8 @@ void notices_run(struct call *c, void (*run)(struct call *c))
     size_t mark = notices_mark(n);
     bool writes = (c->command->flags & CMD_WRITE) != 0 ||
                   (c->command->does == DO_exec && multi_writes(c->session));
-    bool may_wait =
-        writes && c->wrap == WRAP_NONE && c->pending == NULL; /* that is not run again */
+    /* Wrapped and asynchronous calls cannot be run again, so they must not be parked. */
+    bool may_wait = writes && c->wrap == WRAP_NONE && c->pending == NULL;
     if (c->place == NULL && ((may_wait && pubsub_waits(c)) || !keys_known(c)))
         return;
     run(c);
@@ -175,7 +177,7 @@ void notices_run(struct call *c, void (*run)(struct call *c))
         notices_send(c->front, n, c->place == NULL ? c->shard->turn : 0);
 }
 
-/* --- of a shard --- */
+/* --- per shard --- */
 
 uint32_t notices_wanted(const struct front *f)
 {

@@ -1,17 +1,17 @@
-/* What subscribers are told once it stands: events of keys (keyspace notifications), and messages
- * that a script publishes. In a cluster, monitors are shown a script's calls in the same way.
+/* Notifications that are held until their command commits: keyspace events, and messages that a
+ * script publishes. In a cluster, a script's MONITOR lines are held in the same way.
  *
  * An event is a message to two channels, `__keyspace@DB__:KEY` with the event's name and
- * `__keyevent@DB__:EVENT` with the key. Handlers say call_event(); where it goes is the call's
- * `notices`, NULL while the setting notify-keyspace-events wants no events. They are sent by
+ * `__keyevent@DB__:EVENT` with the key. Handlers use call_event(), which adds it to the call's
+ * `notices`. That is NULL while notify-keyspace-events is off. Events are sent by:
  *
- *   a node alone           dispatch_call(), EXEC after each of its commands, eval_run()
+ *   a standalone node      dispatch_call(), EXEC after each of its commands, eval_run()
  *   a partition's group    the leader that proposed the entry, when it applies it (machine.c)
  *   several partitions     the coordinator, when the transaction has committed (route/txn.c)
  *   a quorum keyspace      the replica that the client asked, with its answer (serve_quorum.c)
  *
- * and `expired` by who has the key: notices_expiry.c. So an event comes at most once. It does not
- * come when who would send it fails before, or when the queue of messages is full. */
+ * One node that stores the key sends `expired` (notices_expiry.c). So delivery is at most once. An
+ * event is lost if its sender fails first, or if the message queue is full. */
 #pragma once
 
 #include <stdbool.h>
@@ -26,11 +26,11 @@ struct front;
 void notices_message(struct notices *n, uint8_t kind, struct slice channel, struct slice message);
 /* Lines for monitors (monitor.h). */
 void notices_monitor(struct notices *n, struct slice lines);
-/* Adds what `from` has, and empties that. */
+/* Moves all items of `from` to the end of `n`. */
 void notices_move(struct notices *n, struct notices *from);
-/* Sends all, and empties it. turn: of the shard, is committed before; 0: all of it stands. */
+/* Sends all items and clears `n`. Delivery waits for the shard's `turn` to commit; 0: no wait. */
 void notices_send(struct front *f, struct notices *n, uint64_t turn);
-/* Of a client's command, in this turn. */
+/* Like notices_send(), on behalf of a client's command in the current turn. */
 void notices_send_by(const struct call *c, struct notices *n);
 void notices_clear(struct notices *n);
 void notices_free(struct notices *n);
@@ -38,12 +38,12 @@ void notices_free(struct notices *n);
 /* Runs a command whose call has notices, and sends them unless it is to run again. */
 void notices_run(struct call *c, void (*run)(struct call *c));
 
-/* --- of a shard --- */
+/* --- per shard --- */
 
-/* The events that are wanted: of the cluster, where it says so, else of this node's settings. */
+/* The enabled event classes: the cluster-wide setting if there is one, else this node's. */
 uint32_t notices_wanted(const struct front *f);
-void notices_follow(struct front *f); /* they may be others now */
-/* Sends what came from groups and from keys whose time was over. */
+void notices_follow(struct front *f); /* call when notices_wanted() may have changed */
+/* Sends the events from groups and from expired keys. */
 void notices_turn_end(struct front *f);
 
 /* --- notices_expiry.c --- */

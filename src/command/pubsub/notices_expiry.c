@@ -1,14 +1,14 @@
-/* The event `expired`: from upkeep that finds a key in memory whose time is over, or from the write
- * that takes its place. Of a key that is on disk only there is none.
+/* The `expired` event. It is raised when upkeep finds an expired key in memory, or when a write
+ * replaces one. A key that is only on disk gets no event.
  *
- * All replicas of a partition see that a key is over, and one tells it:
+ * All replicas of a partition see a key expire, but only one sends the event:
  *
- *   a node alone       unless that was before its start: it may have told it then
- *   a group            who led it at that time of its log, and still does (group_led_at())
+ *   a standalone node  unless the key expired before its start, and may have had its event then
+ *   a group            the leader at that log time, if it still leads (group_led_at())
  *   a quorum keyspace  the first owner that was up at that time, and still is (quorum_first_at())
  *
- * Rows of a group expire by the time in its log, which stands still while nothing is written. So
- * its leader has an entry bring the time when somebody waits for the event. */
+ * A group's rows expire by the time in its log, which does not advance without writes. So while
+ * the event is enabled, the leader appends an entry to advance the time. */
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
 #include "group/groups.h"
@@ -32,7 +32,7 @@ static bool was_first_owner(const struct front *f, uint16_t partition, uint64_t 
     return q != NULL && quorum_first_at(q, ms);
 }
 
-/* put_stamp: of the record that took its place; 0: upkeep has found it. */
+/* put_stamp is the stamp of the record that replaced the key, or 0 if upkeep found it. */
 static void on_over(struct engine_expiry *x, const struct key *key, uint64_t expire_ms,
                     uint64_t put_stamp)
 {

@@ -8,15 +8,15 @@
 #include "base/mem.h"
 
 #define LIST_MIN     2
-#define WORK_PATTERN 64     /* of looking at one, beside what matching takes at most */
-#define WORK_SLICE   100000 /* between two looks at the clock: some ten microseconds, mostly */
+#define WORK_PATTERN 64     /* fixed cost per pattern, added to the worst case of matching */
+#define WORK_SLICE   100000 /* work between two clock reads; usually tens of microseconds */
 
 struct entry {
-    uint64_t id;             /* in ascending order, also where a pattern is gone */
-    struct pattern *pattern; /* atomic; NULL: gone */
+    uint64_t id;             /* ascending within a list, including removed entries */
+    struct pattern *pattern; /* atomic; NULL: removed */
 };
 
-struct list { /* immutable but for what is appended or goes */
+struct list { /* immutable, except that entries are appended or set to NULL */
     struct lookup_waste_link waste;
     uint32_t cap, len; /* len: atomic */
     struct entry entries[];
@@ -25,7 +25,7 @@ struct list { /* immutable but for what is appended or goes */
 struct stem {
     struct lookup_waste_link waste;
     struct list *list; /* atomic */
-    uint32_t live;     /* the owner's */
+    uint32_t live;     /* number of patterns; owner thread only */
     uint32_t len;
     uint8_t bytes[];
 };
@@ -66,7 +66,7 @@ void patterns_free(struct patterns *p)
 
 /* --- changes --- */
 
-/* The same patterns with room for as many again. */
+/* Replaces the stem's list with a compacted copy that can hold twice its live patterns. */
 static void list_renew(struct stem *stem, struct lookup_waste *waste)
 {
     struct list *old = stem->list;
@@ -110,7 +110,7 @@ void patterns_add(struct patterns *p, struct pattern *pattern, struct lookup_was
     stem->live++;
 }
 
-/* The first entry whose id is not below. */
+/* The index of the first entry whose id is at least `id`. */
 static uint32_t list_from(const struct list *list, uint32_t len, uint64_t id)
 {
     uint32_t low = 0;
@@ -143,7 +143,7 @@ void patterns_remove(struct patterns *p, struct pattern *pattern, struct lookup_
     }
 }
 
-/* --- looking --- */
+/* --- matching --- */
 
 static bool is_over(struct patterns_look *look, uint64_t work)
 {
@@ -151,7 +151,7 @@ static bool is_over(struct patterns_look *look, uint64_t work)
     if (look->over == NULL || look->work < WORK_SLICE)
         return false;
     if (look->over(look))
-        return true; /* and the next one asks at once */
+        return true; /* `work` is not reset, so the next call checks at once */
     look->work = 0;
     return false;
 }
@@ -165,7 +165,7 @@ static bool list_match(const struct list *list, struct patterns_look *look)
             continue;
         if (glob_match(pattern->text, look->name, false))
             look->found(look, pattern);
-        /* No more than that: mostly much less. */
+        /* Charge the worst case. Matching usually costs much less. */
         if (is_over(look, WORK_PATTERN + pattern->text.len * look->name.len / 8)) {
             look->id = pattern->id + 1;
             return false;

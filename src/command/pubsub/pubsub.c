@@ -12,29 +12,29 @@
 
 #define FULL_RETRY_US 500
 #define TOPICS_FIRST  2
-#define MESSAGE_EXTRA 256  /* of a message in a queue, beside its bytes */
-#define WASTE_MAX     4096 /* topics and the like; then all shards are held, to free them */
-#define EXEC_MATCH_US \
-    50000 /* the same where PUBLISH can't wait: what is not found is not counted */
+#define MESSAGE_EXTRA 256  /* memory overhead of a queued message */
+#define WASTE_MAX     4096 /* above this channels_waste(), all shards are held for a sweep */
+/* Matching time per turn if PUBLISH can't wait. Its reply omits receivers found later. */
+#define EXEC_MATCH_US 50000
 
-/* A message whose topics are looked for, or that waits to go to them. */
+/* A message that is being matched against topics, or waits to be delivered. */
 struct publish {
     struct patterns_look look;
-    struct list_node link; /* pubsub->outbox */
+    struct list_node link; /* pubsub->matching or pubsub->outbox */
     struct front *front;
     struct shared_bytes *block;      /* the channel and the message, as subscribers get them */
-    struct pubsub_client *publisher; /* its later messages come behind this one; NULL: it is gone */
+    struct pubsub_client *publisher; /* its later messages wait for this one; NULL: it is gone */
     uint64_t hash, turn, own, end_us;
     int64_t receivers;
     uint8_t kind;
     struct slice message;        /* in the block */
-    bool nodes;                  /* to other nodes, too */
-    bool taken;                  /* no client of this node published it */
-    bool begun, matched, waited; /* waited: for the reply */
+    bool nodes;                  /* also send to the other nodes */
+    bool taken;                  /* an event, or a message from another node */
+    bool begun, matched, waited; /* waited: the publisher is parked for the receiver count */
     uint64_t serial;
-    unsigned shard; /* that is looked at */
+    unsigned shard; /* the shard being searched */
     unsigned shards;
-    struct delivery *to[]; /* by shard; NULL: nobody there */
+    struct delivery *to[]; /* by shard; NULL: no subscribers there */
 };
 
 static const struct pubsub *pubsub_of(const struct front *f, unsigned shard)
@@ -42,7 +42,7 @@ static const struct pubsub *pubsub_of(const struct front *f, unsigned shard)
     return f->group->fronts[shard]->pubsub;
 }
 
-/* --- looking for topics --- */
+/* --- matching topics --- */
 
 static void topic_add(struct publish *p, struct topic *t)
 {
@@ -91,7 +91,7 @@ static void match_shards(struct publish *p)
     p->matched = true;
 }
 
-/* Goes on until all shards were looked at, or the time is over. */
+/* Continues matching until all shards are searched, or until end_us. */
 static void match(struct publish *p, uint64_t end_us)
 {
     struct pubsub *b = p->front->pubsub;
@@ -101,8 +101,8 @@ static void match(struct publish *p, uint64_t end_us)
     b->work = p->look.work;
 }
 
-/* The time for patterns is one for all that is published in a turn. waits: whether its publisher
- * may wait for the rest. */
+/* The deadline for pattern matching, shared by all messages of a turn. `waits`: the publisher can
+ * wait for matching to finish in later turns. */
 static uint64_t slice_end_us(struct pubsub *b, bool waits)
 {
     if (b->slice_begin_us == 0)
@@ -215,7 +215,7 @@ static uint64_t serial_next(struct front *f)
     return __atomic_add_fetch(&f->group->pubsub_serial, 1, __ATOMIC_SEQ_CST);
 }
 
-/* Gives each shard its part. */
+/* Passes the message to the other nodes and to each shard with subscribers, and frees `p`. */
 static void hand_out(struct publish *p)
 {
     struct front *f = p->front;
@@ -241,7 +241,7 @@ static void hand_out(struct publish *p)
     publish_free(p);
 }
 
-/* Takes note of what every part of the message counts, once its topics are known. */
+/* After matching: gives each delivery its serial number, and charges it to its shard's inbox. */
 static void matched(struct publish *p, uint64_t serial)
 {
     for (unsigned i = 0; i < p->shards; i++) {
@@ -255,7 +255,7 @@ static void matched(struct publish *p, uint64_t serial)
     }
 }
 
-/* The publisher gets its reply, or may publish on. */
+/* Wakes the publisher, which waits for its reply or to publish its next message. */
 static void tell_publisher(struct publish *p)
 {
     struct pubsub_client *client = p->publisher;
@@ -269,7 +269,7 @@ static void tell_publisher(struct publish *p)
         session_wake(client->session);
 }
 
-/* Messages whose patterns take long to compare hold up each other, and no others. */
+/* Messages that are slow to match delay each other, but no other messages. */
 static void matching_run(struct pubsub *b)
 {
     struct list_node *node;
@@ -288,14 +288,14 @@ static void matching_run(struct pubsub *b)
     }
 }
 
-/* In order: what waits holds up those behind it. */
+/* Sends in order: a message that waits for a commit blocks the later ones. */
 static void outbox_run(struct pubsub *b)
 {
     struct list_node *node;
     while ((node = list_first(&b->outbox)) != NULL) {
         struct publish *p = list_entry(node, struct publish, link);
         if (p->turn > b->front->shard->committed_turn)
-            return; /* the publisher's reply waits for the same, so a turn comes */
+            return; /* no timer is needed: the publisher's reply waits for the same commit */
         b->outbox_bytes -= p->block->len + MESSAGE_EXTRA;
         hand_out(p);
     }
@@ -319,8 +319,8 @@ static bool any_clients(const struct node *node)
     return clients > 0;
 }
 
-/* What other shards may be looking at is freed while they are held. Not when all clients are gone:
- * the node may be about to end. */
+/* Frees unused topics with all shards held, since they may be reading them. Skipped if there are no
+ * clients, as the node may be shutting down. */
 static void sweep(struct pubsub *b, bool loading)
 {
     const struct node *node = b->front->node;
@@ -381,7 +381,7 @@ static void waiting_wake(struct pubsub *b)
         session_wake(list_entry(node, struct session, wait_link));
 }
 
-/* What its publisher wrote before is committed then. */
+/* The turn whose commit covers the publisher's earlier writes; 0: none is pending. */
 static uint64_t turn_of(const struct call *c)
 {
     const struct session *s = c->session;
@@ -390,7 +390,7 @@ static uint64_t turn_of(const struct call *c)
     return s->gate_count == 0 ? 0 : s->gates[(s->gate_first + s->gate_count - 1) % GATES].turn;
 }
 
-/* The publisher itself has it before its reply. */
+/* If the publisher is subscribed itself, delivers the message to it before its reply. */
 static void to_self(struct call *c, struct publish *p)
 {
     struct session *s = c->session;
@@ -408,7 +408,7 @@ static void to_self(struct call *c, struct publish *p)
     buffer_clear(&b->head);
 }
 
-/* It was looked for in slices, while the session waited. */
+/* Whether this is the rerun of a PUBLISH whose matching finished while the session was parked. */
 static bool was_published(struct session *s, int64_t *ret_receivers)
 {
     if (likely(s == NULL || s->pubsub == NULL) || s->pubsub->receivers < 0)
@@ -459,14 +459,14 @@ bool pubsub_publish(struct call *c, enum topic_kind kind, struct slice channel,
     if (unlikely(was_published(s, ret_receivers)))
         return true;
     if (unlikely(s != NULL && s->pubsub != NULL && s->pubsub->publish != NULL)) {
-        session_park(s, WAIT_PUBLISH); /* behind what its EXEC published */
+        session_park(s, WAIT_PUBLISH); /* wait for the messages of its earlier EXEC */
         c->parked = true;
         return false;
     }
     if (unlikely(pubsub_waits(c)))
         return false;
-    if (unlikely(c->session == NULL &&
-                 pubsub_full(f))) { /* of a script that is over: nobody waits */
+    /* A finished script has no session to park, so its message is dropped. */
+    if (unlikely(c->session == NULL && pubsub_full(f))) {
         pubsub_drop(f, 1, PUBSUB_HERE);
         *ret_receivers = 0;
         return true;
@@ -502,7 +502,7 @@ bool pubsub_publish(struct call *c, enum topic_kind kind, struct slice channel,
     return false;
 }
 
-/* Of nobody who waits for it. They stay in order. */
+/* Publishes an event or another node's message, for which no client waits. These stay in order. */
 static void send_unasked(struct front *f, enum topic_kind kind, struct slice channel,
                          struct slice message, uint64_t turn, bool nodes)
 {
@@ -548,7 +548,7 @@ void pubsub_tell(struct front *f, enum topic_kind kind, struct slice channel, st
         send_unasked(f, kind, channel, message, turn, nodes);
 }
 
-/* --- the shard's part --- */
+/* --- per-shard setup, teardown and turn end --- */
 
 void pubsub_create(struct front *f)
 {
@@ -600,9 +600,9 @@ void pubsub_turn_end(struct front *f, bool loading)
     b->slice_begin_us = b->work = 0;
     if (unlikely(!list_empty(&b->matching)))
         matching_run(b);
-    b->slice_begin_us = b->work = 0; /* of the next turn's commands */
+    b->slice_begin_us = b->work = 0; /* a new time slice for the next turn's commands */
     if (unlikely(__atomic_load_n(&b->arrivals, __ATOMIC_SEQ_CST) != NULL))
-        arrivals_take(b); /* first: their publishers may have been answered before this turn */
+        arrivals_take(b); /* before the outbox: their publishers may already have their replies */
     if (unlikely(!list_empty(&b->outbox)))
         outbox_run(b);
     if (unlikely(b->inbox != NULL))

@@ -1,22 +1,20 @@
-/* Messages from publishers to the subscribers of a node.
+/* Delivers published messages to the subscribers of a node.
  *
- * In a cluster each message goes to the other nodes as well (route/pubsub_nodes.h), which do the
- * same with it.
+ * In a cluster each message also goes to the other nodes (route/pubsub_nodes.h), which deliver it
+ * in the same way. A message passes these stages:
  *
- *   PUBLISH       finds the topics on all shards (channels.h), and so how many get it
- *   outbox        the message waits until what its publisher wrote before is committed
- *   arrivals      of each other shard that has subscribers, before the publisher is answered
- *   inbox         of a shard: its subscribers get the messages one after the other
+ *   PUBLISH       finds the matching topics on all shards (channels.h), and counts the receivers
+ *   outbox        it waits until the publisher's earlier writes are committed
+ *   arrivals      it is queued at each other shard with subscribers, before PUBLISH is answered
+ *   inbox         each shard delivers its messages to its subscribers, in order
  *
- * Guarantees: a subscription gets what is published after the reply to it, and nothing that was
- * published before it; what one connection publishes comes in order; nothing comes behind the reply
- * to UNSUBSCRIBE. A client that publishes what it is itself subscribed to has the message before
- * the reply, as in Redis 7.0.
+ * Guarantees: a subscription gets messages published after the reply to SUBSCRIBE, and none from
+ * before it subscribed. One connection's messages arrive in order. No message follows the reply to
+ * UNSUBSCRIBE. A subscribed publisher gets its own message before the reply, as in Redis 7.0.
  *
- * Nothing here takes a turn for itself: patterns are compared, subscribers served, and the names of
- * a long SUBSCRIBE taken, for up to PUBSUB_SLICE_US a turn each. The messages that wait for a
- * shard's subscribers are limited: while there are more, publishers wait. A subscriber that does
- * not read is closed by its output limit. */
+ * No step monopolizes a turn: pattern matching, delivery and a long SUBSCRIBE each get up to
+ * PUBSUB_SLICE_US per turn. Each shard's queue is bounded, and publishers wait while it is full. A
+ * subscriber that does not read is closed at its output limit. */
 #pragma once
 
 #include "call/call.h"
@@ -24,113 +22,114 @@
 #include "wire/reply.h"
 
 #define PUBSUB_HERE            "subscribers here"
-#define PUBSUB_NAME_BYTES      64 /* of a node's name in the log */
+#define PUBSUB_NAME_BYTES      64 /* limit on a node's name in log lines */
 
 #define PUBSUB_SLICE_US        2000
-#define PUBSUB_QUEUE_BYTES_MAX (UINT64_C(16) << 20) /* a shard's; one message may be longer */
-/* The same with messages of other nodes: more wait as they came (route/pubsub_backlog.h). */
+#define PUBSUB_QUEUE_BYTES_MAX (UINT64_C(16) << 20) /* per shard; one message may exceed it */
+/* The queue limit for messages from other nodes. Further ones wait in route/pubsub_backlog.h. */
 #define PUBSUB_TAKEN_BYTES_MAX (UINT64_C(32) << 20)
-/* The same with events, whose writers don't always wait. Beyond it they are dropped. */
+/* The queue limit for events, whose writers can't always wait. Further events are dropped. */
 #define PUBSUB_UNASKED_BYTES_MAX (UINT64_C(64) << 20)
 
 struct delivery;
 struct publish;
 
-/* What a connection has that subscribed, or waits to publish. */
+/* The state of a connection that has subscribed, or waits to publish. */
 struct pubsub_client {
     struct subscriber subscriber;
     struct session *session; /* NULL: gone; its subscriptions are being removed */
     struct list_node link;   /* pubsub->leaving */
     struct reply held;       /* messages that came while a reply was half written */
-    struct publish *publish; /* its last one whose patterns are being compared; NULL: none */
-    int64_t receivers;       /* of that one, once it is known and waited for; -1: none is */
+    struct publish *publish; /* its latest message that is still being matched, or NULL */
+    int64_t receivers;       /* the result for a parked PUBLISH, once known; else -1 */
 };
 
-/* A command with thousands of names goes on in the next turn: begins its c->state. */
+/* Continues a command with thousands of names in the next turn. Must be the start of c->state. */
 struct pubsub_rest {
     struct list_node link; /* pubsub->rests */
     struct call *call;
     void (*go_on)(struct call *c);
-    void (*cancel)(struct call *c); /* the client is gone; NULL: nothing is to be freed */
+    void (*cancel)(struct call *c); /* called if the client disconnects; may be NULL */
 };
 
-struct pubsub { /* of one shard */
+struct pubsub { /* one per shard */
     struct front *front;
     struct channels channels;
-    struct list_head matching; /* struct publish: patterns are being compared */
-    unsigned matching_taken;   /* of them, from other nodes: those that come stay behind */
-    struct list_head outbox;   /* struct publish: where it goes is known */
-    uint64_t outbox_bytes;     /* of both */
+    struct list_head matching; /* struct publish, still being matched against patterns */
+    unsigned matching_taken;   /* how many in `matching` are `taken`; new ones queue behind them */
+    struct list_head outbox;   /* struct publish, fully matched */
+    uint64_t outbox_bytes;     /* total of `matching` and `outbox` */
     struct list_head rests;    /* struct pubsub_rest */
     struct delivery *inbox, *inbox_last;
-    uint64_t inbox_bytes;      /* atomic: also of what is on its way here */
-    struct list_head waiting;  /* sessions that publish when there is room */
+    uint64_t inbox_bytes;      /* atomic; includes messages in flight to this shard */
+    struct list_head waiting;  /* sessions that wait for queue space to publish */
     struct list_head leaving;  /* struct pubsub_client */
-    struct subscription mark;  /* where the first of the inbox is in its topic */
-    struct buffer head;        /* of the messages for that topic */
+    struct subscription mark;  /* cursor in a topic's subscriptions, while a delivery is paused */
+    struct buffer head;        /* RESP prefix of the messages for the current topic */
     struct delivery *arrivals; /* from other shards, the newest first; atomic */
-    struct env_task bell;      /* gives the shard a turn for them */
+    struct env_task bell;      /* wakes the shard to process `arrivals` */
     bool rung;                 /* `bell` is in its mailbox; atomic */
-    struct env_timer timer;    /* the next turn comes at once */
-    struct shard_hold hold;    /* no shard looks for topics: their waste is freed */
+    struct env_timer timer;    /* forces another turn: pubsub_soon() */
+    struct shard_hold hold;    /* holds all shards while unused topics are freed */
     bool holding;
-    uint64_t dropped, dropped_us; /* since the last line of the log about that; when that was */
+    uint64_t dropped, dropped_us; /* drops since the last log line, and that line's time */
     char dropped_to[PUBSUB_NAME_BYTES];
-    uint64_t slice_begin_us; /* since then patterns are compared in this turn; 0: none were */
-    uint64_t work;           /* of that, since the clock was looked at */
+    uint64_t slice_begin_us; /* when pattern matching began in this turn; 0: not yet */
+    uint64_t work;           /* matching work since the last clock read */
 };
 
 void pubsub_create(struct front *f);
 void pubsub_free(struct front *f);
 void pubsub_turn_end(struct front *f, bool loading);
 
-/* Sends the message. false: the session was parked, or an error replied: the handler returns. From
- * EXEC and where there is no session it never waits. */
+/* Sends the message. Returns false if the session was parked or an error was replied; the handler
+ * must then return. Never parks inside EXEC or without a session. */
 bool pubsub_publish(struct call *c, enum topic_kind kind, struct slice channel,
                     struct slice message, int64_t *ret_receivers);
-/* More wait for subscribers than may: whoever can wait does, before it makes more. */
+/* Whether a queue is over its limit. Publishers that can wait must then do so. */
 bool pubsub_full(const struct front *f);
-/* Whether a command has to wait before it makes messages: its session was parked. */
+/* Parks the session and returns true if the command must wait for queue space before it
+ * publishes. */
 bool pubsub_waits(struct call *c);
-/* Checks the lengths of PUBLISH and SPUBLISH. false: the call is refused. */
+/* Checks the argument lengths of PUBLISH and SPUBLISH. Returns false after refusing the call. */
 bool pubsub_message_fits(struct call *c);
-/* A message that no client asked for: where there is no room it is dropped, and counted. It goes
- * once that turn of the shard is committed; 0: at once. */
+/* Publishes a server-generated message once the shard's `turn` has committed, or at once if that is
+ * 0. If the queue is full, the message is dropped and counted. */
 void pubsub_tell(struct front *f, enum topic_kind kind, struct slice channel, struct slice message,
                  uint64_t turn);
-/* One that was published on another node. false: more waits than may, and it was not taken. */
+/* Accepts a message that was published on another node. Returns false if the queue is full. */
 bool pubsub_take(struct front *f, enum topic_kind kind, struct slice channel, struct slice message);
-/* So many messages were dropped, as too many wait: counts them, and logs that once a second. to: a
- * node's name, or PUBSUB_HERE. */
+/* Counts messages dropped because of a full queue, and logs them once a second. `to` is a node's
+ * name, or PUBSUB_HERE. */
 void pubsub_drop(struct front *f, uint64_t messages, const char *to);
 
-/* Of the session; NULL: it never subscribed. */
+/* Returns the session's pub/sub state, and creates it on first use. */
 struct pubsub_client *pubsub_client(struct session *s);
 void pubsub_subscribe(struct session *s, enum topic_kind kind, struct slice name);
 void pubsub_unsubscribe(struct session *s, enum topic_kind kind, struct slice name);
-/* All that it has, without a word: RESET, or it goes. */
+/* Removes all of the session's subscriptions without replies, on RESET or disconnect. */
 void pubsub_leave(struct session *s);
-/* The reply that was half written is whole. */
+/* Sends the held messages. Call once the half-written reply is complete. */
 void pubsub_release_held(struct session *s);
-/* Whether the command may take longer than a slice; then it has a c->pending. */
+/* Whether the command may take longer than PUBSUB_SLICE_US. Such a command gets a c->pending. */
 bool pubsub_takes_long(const struct session *s, const struct call *c);
-/* The handler returns, and go_on() is called in the next turn in which the client has room for
- * replies. What was replied so far may leave. */
+/* Suspends the command; the handler must return. go_on() runs in the next turn in which the
+ * client's output has space. The reply so far may be sent meanwhile. */
 void pubsub_next_turn(struct call *c, struct pubsub_rest *rest, void (*go_on)(struct call *c),
                       void (*cancel)(struct call *c));
-/* Of one kind. */
+/* How many subscriptions of that kind the session has. */
 uint32_t pubsub_count(const struct session *s, enum topic_kind kind);
-struct slice pubsub_first(const struct session *s, enum topic_kind kind); /* there is one */
+struct slice pubsub_first(const struct session *s, enum topic_kind kind); /* one must exist */
 
-/* Subscribers, and topics that have any, over all shards of the node. Where there are many topics,
- * one of several shards counts for each. */
+/* Counts over all shards of the node. With many topics, pubsub_topics() is approximate: it counts a
+ * topic once for each shard that has it. */
 uint64_t pubsub_subscribers(const struct front *f, enum topic_kind kind, struct slice name);
 uint64_t pubsub_topics(const struct front *f, enum topic_kind kind);
 uint64_t pubsub_subscriptions(const struct front *f);
-uint64_t pubsub_patterns(const struct front *f); /* one of several shards counts for each */
-/* The next topic of a walk that begins with zeros, each of them once. Other turns may come between:
- * topics that come and go then are met or not. The name is valid in this turn. false: that was all.
- */
+uint64_t pubsub_patterns(const struct front *f); /* counts a pattern once per shard that has it */
+/* An iterator for pubsub_next(), which yields each topic once and returns false at the end. Zero it
+ * to start. A walk may span turns; topics added or removed meanwhile may be missed. The name is
+ * valid only in the current turn. */
 struct pubsub_walk {
     unsigned shard;
     size_t at;

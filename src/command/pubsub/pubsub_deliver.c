@@ -13,8 +13,8 @@
 #include "command/sentinel.h"
 
 #define SHARE_BYTES_MIN 1024 /* shorter messages are copied into each queue */
-#define CLOCK_EACH      64   /* subscribers served between two looks at the clock */
-#define NAMES_AT_ONCE   256  /* of one command */
+#define CLOCK_EACH      64   /* subscribers served between two clock reads */
+#define NAMES_AT_ONCE   256  /* a command with more names may span turns */
 #define OUTPUT_RETRY_US 1000
 #define TOPICS_EXACT    10000
 #define DROPPED_LOG_US  1000000
@@ -66,7 +66,7 @@ void pubsub_head(struct pubsub *b, enum topic_kind kind, const struct topic *t)
     }
 }
 
-/* Also to those who want no replies: it is none. */
+/* Writes even if replies are muted, since a message is not a reply. */
 void pubsub_write(struct reply *r, struct slice head, struct shared_bytes *block)
 {
     bool share = block->len >= SHARE_BYTES_MIN;
@@ -82,7 +82,7 @@ void pubsub_write(struct reply *r, struct slice head, struct shared_bytes *block
         reply_share(r, block);
 }
 
-/* A command that ends later may have written a part of its reply, or take it back. */
+/* Messages are held during an asynchronous command, whose reply may be partial or get truncated. */
 static struct reply *reply_of(struct session *s)
 {
     if (likely(s->wait != WAIT_PENDING))
@@ -118,7 +118,7 @@ static void deliver_to(struct pubsub *b, const struct delivery *d,
 
 /* --- the inbox --- */
 
-/* Goes on behind the mark. false: the time is over. */
+/* Delivers to the topic's subscribers, resuming after b->mark. Returns false if time ran out. */
 static bool deliver_topic(struct pubsub *b, const struct delivery *d, struct topic *t,
                           uint64_t end_us)
 {
@@ -212,7 +212,7 @@ void pubsub_unsubscribe(struct session *s, enum topic_kind kind, struct slice na
     look_subscribed(s);
 }
 
-/* false: the time is over. */
+/* Removes the client's subscriptions. Returns false if time ran out. */
 static bool client_leave(struct pubsub *b, struct pubsub_client *client, uint64_t end_us)
 {
     struct subscriber *s = &client->subscriber;
@@ -245,7 +245,7 @@ void pubsub_leave(struct session *s)
         pubsub_forget_publisher(client);
     client->session = NULL;
     if (client_leave(s->front->pubsub, client, 0))
-        client_free(client); /* most have few */
+        client_free(client); /* the usual case: few subscriptions */
     else
         list_push_back(&s->front->pubsub->leaving, &client->link);
 }
@@ -324,7 +324,7 @@ void pubsub_next_turn(struct call *c, struct pubsub_rest *rest, void (*go_on)(st
     list_push_back(&b->rests, &rest->link);
     if (!c->suspended)
         call_suspend(c, rest_cancel);
-    c->pending->output_start = s->reply.written; /* nothing of it is taken back */
+    c->pending->output_start = s->reply.written; /* the reply so far is final */
     tell_host(s);
     pubsub_soon(b, 0);
 }
@@ -346,7 +346,7 @@ void pubsub_rests_run(struct pubsub *b)
     }
 }
 
-/* --- figures, over all shards --- */
+/* --- statistics over all shards --- */
 
 void pubsub_drop(struct front *f, uint64_t messages, const char *to)
 {
@@ -409,7 +409,7 @@ int64_t pubsub_receivers(struct front *f, enum topic_kind kind, struct slice cha
         x.look.length = 0;
         x.look.id = 0;
         if (!patterns_match(&f->group->fronts[i]->pubsub->channels.patterns, &x.look))
-            break; /* as many as there was time for */
+            break; /* out of time: return the count so far */
     }
     b->work = x.look.work;
     return x.receivers;
@@ -431,7 +431,7 @@ uint64_t pubsub_patterns(const struct front *f)
     return count;
 }
 
-/* A topic of several shards is that of the first one. */
+/* Whether a lower-numbered shard also has the topic, and so has reported it already. */
 static bool is_elsewhere(const struct front *f, unsigned below, const struct topic *t)
 {
     for (unsigned i = 0; i < below; i++)

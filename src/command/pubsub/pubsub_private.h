@@ -10,9 +10,9 @@ struct delivery {
     struct delivery *next;
     struct shared_bytes *block;
     struct slice channel, message; /* in the block */
-    uint64_t serial;               /* subscriptions made since then don't get it */
-    uint64_t own;                  /* the session that has it already; 0: none */
-    uint64_t bytes;                /* as the shard's inbox counts it */
+    uint64_t serial;               /* subscriptions made after this serial number don't get it */
+    uint64_t own;                  /* id of the publisher, if it has its copy already; else 0 */
+    uint64_t bytes;                /* the amount charged to inbox_bytes */
     uint32_t cap, count, at;
     uint8_t kind;
     struct topic *topics[]; /* pinned */
@@ -20,25 +20,25 @@ struct delivery {
 
 void delivery_put(struct delivery **first, struct delivery **last, struct delivery *d);
 void delivery_free(struct delivery *d); /* NULL is allowed */
-/* The server ends: its topics may be gone already. */
+/* Frees deliveries at shutdown without unpinning their topics, which may already be freed. */
 void deliveries_drop(struct delivery *first);
 
-/* Subscribers get what is in the inbox, for the time of a slice. */
+/* Delivers the inbox to subscribers, for up to PUBSUB_SLICE_US. */
 void pubsub_deliver(struct pubsub *b);
-/* Commands with many names go on. */
+/* Resumes the commands suspended by pubsub_next_turn(). */
 void pubsub_rests_run(struct pubsub *b);
-/* Removes subscriptions of those who are gone, for so long. */
+/* Removes the subscriptions of departed clients, for up to `us`. */
 void pubsub_leaving_run(struct pubsub *b, uint64_t us);
-/* Who published has gone. */
+/* Detaches a departing client from its messages that are still being matched. */
 void pubsub_forget_publisher(struct pubsub_client *client);
-/* Who would get such a message, of those that are found by then. */
+/* Counts the subscribers that would get a message on the channel. Stops counting at end_us. */
 int64_t pubsub_receivers(struct front *f, enum topic_kind kind, struct slice channel,
                          uint64_t end_us);
-/* At a turn's end, when messages were dropped: says so once a second. */
+/* Logs dropped messages, at most once a second. Called at the end of a turn. */
 void pubsub_dropped_log(struct pubsub *b);
-/* Another turn comes then, also when nothing happens. */
+/* Schedules a turn within `us`, even if the shard is idle. */
 void pubsub_soon(struct pubsub *b, uint64_t us);
 
-/* b->head: what stands before the block of a message for this topic. */
+/* Sets b->head to the RESP prefix that precedes a message's block for this topic. */
 void pubsub_head(struct pubsub *b, enum topic_kind kind, const struct topic *t);
 void pubsub_write(struct reply *r, struct slice head, struct shared_bytes *block);

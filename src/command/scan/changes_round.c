@@ -15,11 +15,11 @@ struct trip_read {
     struct changes_part *part;
 };
 
-struct trip { /* to one shard and back */
+struct trip { /* a round trip to one shard */
     struct env_task task;
     struct changes_round *round;
     struct shard *owner;
-    uint64_t lsn; /* what it has found is in the log below that */
+    uint64_t lsn; /* the events found are logged below this position */
     unsigned count, left;
     struct trip_read reads[];
 };
@@ -70,7 +70,8 @@ static void trip_arrived(struct env_task *task, struct shard *on)
 {
     struct trip *t = container_of(task, struct trip, task);
     unsigned db = t->round->db;
-    /* A node that has just founded a cluster answers nothing: the next round asks its groups. */
+    /* A node that has just bootstrapped a cluster returns nothing. The next round asks its
+     * groups. */
     const struct history h =
         cluster_view_clustered(on->view) ? (struct history){0} : history_of(on, db);
     t->left = t->count + 1;
@@ -94,7 +95,7 @@ static void ask_shards(struct changes_round *round)
     unsigned counts[NODE_SHARDS_MAX] = {0};
     for (const struct changes_part *p = round->parts; p < end; p++)
         counts[node_shard_index(node, p->partition)]++;
-    round->trips = 1; /* until all have been sent */
+    round->trips = 1; /* an extra count, dropped once all trips are sent */
     for (unsigned shard = 0; shard < node->shards; shard++) {
         if (counts[shard] == 0)
             continue;
@@ -109,7 +110,7 @@ static void ask_shards(struct changes_round *round)
     trips_count_down(round);
 }
 
-/* --- the outside --- */
+/* --- public functions --- */
 
 void changes_round_go(struct changes_round *round)
 {

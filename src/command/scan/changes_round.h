@@ -1,4 +1,4 @@
-/* One round of CHANGES: a question to each of some partitions (call/history_read.h), and their
+/* One round of CHANGES: one request each to a set of partitions (call/history_read.h), and their
  * answers. In a cluster they go to the leaders; on a standalone node one task goes to each shard.
  *
  * A round belongs to the thread of its front's shard. */
@@ -10,8 +10,8 @@ struct front;
 
 struct changes_part {
     uint16_t partition;
-    struct history_ask ask; /* its text stays until the round is over */
-    struct buffer answer;   /* empty: there was none in time */
+    struct history_ask ask; /* ask.text must stay valid until the round is over */
+    struct buffer answer;   /* empty if no answer arrived in time */
 };
 
 struct changes_round {
@@ -20,15 +20,16 @@ struct changes_round {
     unsigned db;
     struct changes_part *parts;
     unsigned count;
-    uint64_t due_us; /* a partition without a leader is given up then; 0: as for any command */
-    void (*done)(struct changes_round *round); /* perhaps inside changes_round_go() */
+    uint64_t due_us; /* deadline for leaderless partitions; 0: the usual command timeout */
+    void (*done)(struct changes_round *round); /* may run inside changes_round_go() */
 
     struct route *route;
-    unsigned trips; /* that are not back */
+    unsigned trips; /* requests to shards that are still in flight */
 };
 
-/* The answers are the caller's to free. On a standalone node the turn in which done() runs is
- * committed only when the events that they show are. */
+/* The caller frees the answers. On a standalone node, the turn in which done() runs commits only
+ * after the returned events have. */
 void changes_round_go(struct changes_round *round);
-/* Of a round under way. true: done() will not run. Else it does, when the other shards are back. */
+/* Cancels a running round. Returns true if done() will not run. Otherwise it runs once the other
+ * shards have answered. */
 bool changes_round_cancel(struct changes_round *round);

@@ -9,7 +9,7 @@
 #include "command/atomic/multi.h"
 #include "wire/resp_quote.h"
 
-#define CARRIED_AT_MAX 5 /* AT LOCAL MAXSTALE n STALENESS command */
+#define CARRIED_AT_MAX 5 /* last index of a wrapped command: AT LOCAL MAXSTALE n STALENESS cmd */
 
 struct parcel { /* lines in an inbox */
     struct parcel *earlier;
@@ -22,7 +22,7 @@ struct monitor_inbox {
     uint64_t bytes;        /* atomic */
     bool overflowed;       /* atomic: lines were left out */
     struct env_task task;
-    struct list_head sessions; /* only its own shard uses them */
+    struct list_head sessions; /* the monitors; used only by the inbox's own shard */
 };
 
 /* --- inboxes --- */
@@ -126,7 +126,7 @@ void cmd_monitor(struct call *c)
     reply_ok(c);
     if (s->monitors)
         return;
-    if (list_empty(&inbox->sessions)) /* it may have been set after the last monitor was closed */
+    if (list_empty(&inbox->sessions)) /* the flag may have been set after the last monitor closed */
         __atomic_store_n(&inbox->overflowed, false, __ATOMIC_RELAXED);
     s->monitors = true;
     list_push_back(&inbox->sessions, &s->monitor_link);
@@ -214,7 +214,7 @@ static const struct command *carried_by(const struct call *c)
 
 void monitor_request(struct session *s, struct request *q, const struct call *c)
 {
-    if (q->shown || s->block != NULL) /* a blocked command is older than the monitor */
+    if (q->shown || s->block != NULL) /* a command that is blocked predates the monitor */
         return;
     q->shown = true;
     enum command_does does = c->command->does;
@@ -226,7 +226,7 @@ void monitor_request(struct session *s, struct request *q, const struct call *c)
         if (exec || !(c->command->flags & CMD_IN_MULTI))
             return;
     }
-    /* Only commands on keys can be carried. Others will be refused, and may have a password. */
+    /* Only commands on keys can be wrapped. Others will be refused, and may contain a password. */
     if (!carries || (cmd != NULL && cmd->first > 0 && !(cmd->flags & CMD_ADMIN)))
         monitor_command(s, c->command, c->argv, c->argc);
 }

@@ -4,7 +4,8 @@
 #include "base/status.h"
 #include "node/node.h"
 
-#define BACK_EVENTS_MAX 4096 /* in one call. Forwards there is only what was written meanwhile */
+/* Events read backwards per call. Forward reads need no limit, as they cover only new writes. */
+#define BACK_EVENTS_MAX 4096
 #define SCAN_ROWS_MIN   16
 #define SCAN_ROWS_MAX   2048
 #define SCAN_BYTES_MAX  (1u << 20)
@@ -41,7 +42,8 @@ static void note(struct history_recent *r, bool back, const struct history_event
     map64_put(r->expiries, hash, (void *)(uintptr_t)(e->expire_ms + 1));
 }
 
-/* Takes the next event's row. false: it is gone, or a gap, so events before it prove nothing. */
+/* Processes the next event's row. Returns false if it is missing or a gap, which makes earlier
+ * events unreliable. */
 static bool take(struct history_recent *r, bool back, struct slice row)
 {
     struct history_event e;
@@ -61,7 +63,7 @@ static bool take(struct history_recent *r, bool back, struct slice row)
     return true;
 }
 
-/* The value is empty if there is no row. false: the row is cold. */
+/* Gets the row's value, empty if there is no row. Returns false if the row is cold. */
 static bool peek(const struct history_recent *r, struct key key, struct slice *ret_value)
 {
     struct record row;
@@ -111,7 +113,7 @@ void history_recent_fetch(struct history_recent *r, uint64_t from_ms)
 {
     uint8_t start[HISTORY_NAME_BYTES], end[HISTORY_NAME_BYTES];
     bool back = goes_back(r, from_ms);
-    uint64_t rows = SCAN_ROWS_MIN + r->high - r->low; /* so it doubles each time */
+    uint64_t rows = SCAN_ROWS_MIN + r->high - r->low; /* doubles with each scan */
     rows = rows < SCAN_ROWS_MAX ? rows : SCAN_ROWS_MAX;
     rows = back && r->low < rows ? r->low : rows;
     uint64_t first = back ? r->low - rows : r->high;

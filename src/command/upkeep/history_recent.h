@@ -21,20 +21,22 @@ struct history_recent {
     uint16_t place;
     void (*fetched)(struct history_recent *r, int st);
 
-    uint32_t id;            /* of the history; 0: nothing was read yet */
+    uint32_t id;            /* the history's id; 0: nothing was read yet */
     uint64_t low, high;     /* the events in [low, high) were read */
-    uint64_t low_ms;        /* no event below `low` is later */
+    uint64_t low_ms;        /* upper bound on the times of the events below `low` */
     uint64_t read_back;     /* how many events were read backwards */
     struct map64 *expiries; /* by the hash of a key: the expiry in its last event, plus one */
     struct engine_scan scan;
 };
 
-/* Reads events in memory. 0: all from that time on are known now. ST_AGAIN: call again in a later
- * turn. ST_COLD: call history_recent_fetch() first. The history's head must be in memory, or the
- * result is ST_AGAIN. */
+/* Reads events that are in memory. Returns:
+ *   0         all events since from_ms are known
+ *   ST_AGAIN  call again in a later turn; also returned while the history's head is cold
+ *   ST_COLD   call history_recent_fetch() first */
 int history_recent_read(struct history_recent *r, uint32_t id, uint64_t from_ms);
 /* Reads some events from disk. `fetched` may run before this returns. */
 void history_recent_fetch(struct history_recent *r, uint64_t from_ms);
-/* Valid after a read from the row's time has returned 0, until the partition's next write. */
+/* Valid after history_recent_read() from due->expire_ms returned 0, until the partition's next
+ * write. */
 bool history_recent_is_stale(const struct history_recent *r, const struct history_due *due);
 void history_recent_free(struct history_recent *r); /* also cancels a fetch */

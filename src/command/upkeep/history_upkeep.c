@@ -1,6 +1,6 @@
-/* A timer drives the passes. A partition that needs a fetch, a scan or a proposal keeps its job
- * until that has ended; the end only arms the timer, and the next tick looks at the partition
- * again. */
+/* A timer drives the passes over the partitions. A partition that needs a fetch, scan or proposal
+ * keeps its job until that completes. Completion only arms the timer, and the next tick checks the
+ * partition again. */
 #include "command/upkeep/history_upkeep.h"
 
 #include <stdlib.h>
@@ -19,14 +19,14 @@
 #define JOBS           16
 #define PASS_EVERY_US  200000
 #define TICK_PLACES    512
-#define JOB_WAITS_MAX  16 /* then the partition is left to the next pass */
-#define DUE_ROWS_FIRST 16 /* of a scan; most find only the row that is due next */
+#define JOB_WAITS_MAX  16 /* after this many waits, the partition is left to the next pass */
+#define DUE_ROWS_FIRST 16 /* size of the first scan; most need only the row that is due next */
 #define DUE_ROWS_MAX   512
 #define DUE_BYTES_MAX  (1u << 20)
 
-struct step { /* what a job waits for in its group */
+struct step { /* a proposal or barrier that a job waits for */
     struct group_proposal proposal;
-    struct job *job; /* NULL: it is not under way */
+    struct job *job; /* NULL unless the step is in flight */
 };
 
 enum { STEP_COMMAND, STEP_STALE, STEP_BARRIER, STEPS };
@@ -41,10 +41,10 @@ struct job {
     struct step steps[STEPS];
     struct history_recent recent;
     /* Expiry, for one database after the other: */
-    uint64_t dbs;     /* those that are left, a bit each */
-    uint64_t from_ms; /* nothing was due before it when this began, */
-    uint64_t at_ms;   /* ... and in the first of `dbs` nothing is now */
-    uint32_t id;      /* of the history that was scanned */
+    uint64_t dbs;     /* bitmask of the remaining databases */
+    uint64_t from_ms; /* lower bound on the due times when the job began */
+    uint64_t at_ms;   /* where the scan of the first database in `dbs` continues */
+    uint32_t id;      /* id of the history that was scanned */
     bool scanned, more;
     int st;
 };
@@ -55,9 +55,9 @@ struct history_upkeep {
     struct env_timer timer;
     struct job jobs[JOBS];
     bool passing, behind; /* behind: the next pass follows at once */
-    unsigned place;       /* the next of the pass */
-    uint64_t pass_us;     /* when the next one begins */
-    uint64_t on;          /* databases with a history, a bit each */
+    unsigned place;       /* the next place to visit in this pass */
+    uint64_t pass_us;     /* when the next pass begins */
+    uint64_t on;          /* bitmask of the databases with a history */
     uint64_t bytes[NODE_SPACES], counting[NODE_SPACES];
 };
 
@@ -87,7 +87,7 @@ static bool has_other_job(const struct job *j)
     return false;
 }
 
-/* --- a job waits --- */
+/* --- asynchronous steps of a job --- */
 
 static void job_wake(struct job *j, int st)
 {
@@ -170,7 +170,7 @@ static void job_propose(struct job *j, unsigned which, enum machine_op op, unsig
                group_propose(group_of(j->of, j->place), &step->proposal, buffer_slice(&bytes)));
 }
 
-/* --- size and switch --- */
+/* --- measuring histories, and switching them on or off --- */
 
 /* The databases that have a history in the job's partition, by the view. */
 static uint64_t dbs_of(const struct job *j)
@@ -187,7 +187,7 @@ static uint64_t dbs_of(const struct job *j)
     return dbs;
 }
 
-struct heads { /* databases, a bit each */
+struct heads { /* bitmasks of databases */
     uint64_t missing, with_due;
 };
 
@@ -210,7 +210,7 @@ static struct heads heads_look(struct job *j, uint64_t dbs, bool counts)
     return found;
 }
 
-/* A database whose entry in the gate is not what the view says, and is older; -1: none. */
+/* Returns a database whose gate entry differs from the view and is older, or -1. */
 static int differing_db(const struct job *j, const struct machine_gate *gate, uint64_t dbs)
 {
     const struct shard *s = j->of->shard;
@@ -284,7 +284,7 @@ static void due_scan(struct job *j, uint32_t id)
     j->scan = (struct engine_scan){
         .keyspace = id + ROW_KEYSPACE_NODES,
         .partition = j->place,
-        .start = history_due_from(j->place, j->at_ms, start), /* behind the deleted rows */
+        .start = history_due_from(j->place, j->at_ms, start), /* skips the deleted rows */
         .end = history_due_from(j->place, UINT64_MAX, end),
         .has_start = true,
         .has_end = true,
@@ -353,7 +353,8 @@ static void expire_in_group(struct job *j, unsigned db, uint64_t count)
     due_propose(j, STEP_COMMAND, db, count);
 }
 
-/* The job's first database has been scanned, and if a row is due, its recent events were read. */
+/* Expires the due rows of the job's first database. That database must have been scanned and, if a
+ * row is due, its recent events read. */
 static void due_take(struct job *j, uint64_t now_ms)
 {
     unsigned db = (unsigned)__builtin_ctzll(j->dbs);
@@ -373,7 +374,7 @@ static void due_take(struct job *j, uint64_t now_ms)
     engine_scan_free(&j->scan);
 }
 
-/* The barrier keeps writes from coming between the check for stale rows and its commands. */
+/* The barrier ensures that no write comes between the check for stale rows and the proposals. */
 static void on_barrier(struct group_proposal *p, int st, struct slice result)
 {
     struct job *j = container_of(p, struct step, proposal)->job;
@@ -382,7 +383,7 @@ static void on_barrier(struct group_proposal *p, int st, struct slice result)
     on_step_done(p, st, result);
 }
 
-/* Reads the events since the first scanned row fell due. false: the job goes on in a later tick. */
+/* Reads the events since the first scanned row fell due. Returns false if the job must wait. */
 static bool recent_read(struct job *j)
 {
     uint64_t from_ms = due_at(j, 0).expire_ms;
@@ -404,7 +405,7 @@ static void job_expire(struct job *j, struct group *g, uint64_t dbs)
     struct node_part *part = &s->node->parts[j->place];
     uint64_t now_ms = g != NULL ? group_now_ms(g) : s->now_ms;
     uint64_t term = g != NULL ? raft_term(group_raft(g)) : 0;
-    if (part->due_term != term) /* a snapshot may have brought rows since */
+    if (part->due_term != term) /* a snapshot may have added due rows since that term */
         part->due_ms = 0;
     part->due_term = term;
     if (j->from_ms == UINT64_MAX && part->due_ms <= now_ms) {
@@ -452,8 +453,8 @@ static uint64_t rounds_max(const struct job *j)
     return JOB_WAITS_MAX + j->recent.read_back / (DUE_ROWS_MAX / 2);
 }
 
-/* A read of an expired key unsettles the group for one commit. That must not end a job, or under
- * such reads no job would get through the events of a backlog. */
+/* Whether the job may act as the leader. A read of an expired key makes group_settled() false for
+ * one commit. That must not end a job, or under such reads no job would finish a backlog. */
 static bool job_leads(const struct job *j, const struct group *g)
 {
     if (g == NULL || group_settled(g))
@@ -482,9 +483,11 @@ static void job_move(struct job *j)
     bool leads = job_leads(j, g) && !has_other_job(j);
     if (leads)
         job_switch(j, dbs, heads.missing);
+    /* Skip histories without due rows: a scan makes puts maintain an ordered index for a while. */
     if (leads && !j->waits && j->st == 0)
-        job_expire(j, g, heads.with_due); /* a scan makes puts keep an ordered index for a while */
-    if (!j->waits && (j->dbs == 0 || j->st != 0 || !leads)) /* else a scan has ended at once */
+        job_expire(j, g, heads.with_due);
+    /* Keep the job if its scan has completed synchronously. */
+    if (!j->waits && (j->dbs == 0 || j->st != 0 || !leads))
         job_end(j, leads && j->st == 0);
 }
 
@@ -523,7 +526,7 @@ static void on_tick(struct env_timer *timer)
     if (!x->passing && (x->behind || front_now_us(x->front) >= x->pass_us))
         pass_begin(x);
     for (struct job *j = x->jobs; j < x->jobs + JOBS; j++) {
-        if (j->used && !j->waits && places == 0) /* the node is founding a cluster */
+        if (j->used && !j->waits && places == 0) /* the node is bootstrapping a cluster */
             job_end(j, false);
         if (j->used && !j->waits)
             job_move(j);

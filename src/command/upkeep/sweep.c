@@ -1,6 +1,6 @@
-/* A timer drives the sweep. Each tick takes every job as far as it can go without waiting. A scan,
- * a fetch or a proposal that ends only notes its result, and the end of that turn arms the timer.
- */
+/* A timer drives the sweep. Each tick advances every job as far as it can without waiting. A
+ * completed scan, fetch or proposal only records its result, and the end of that turn arms the
+ * timer. */
 #include "command/upkeep/sweep.h"
 
 #include <stdlib.h>
@@ -16,47 +16,49 @@
 #include "machine/sweep_step.h"
 #include "store/cold_rows.h"
 
-#define JOBS               16 /* objects under way at once: in a cluster each step is a commit */
-#define QUEUE_OBJECTS      65536
-#define TICK_MOVES         256 /* a tick ends after so many moves, or after SWEEP_STEP_NODES nodes */
-#define REST_TIMES         19  /* as long as a tick took */
-#define BEHIND_US          10000000 /* when an object has been queued for so long, it rests less */
-#define APPLY_NODE_US      1        /* about what a node costs when a group applies its step */
+/* objects swept concurrently, since in a cluster each step is a commit */
+#define JOBS          16
+#define QUEUE_OBJECTS 65536
+/* job moves per tick; a tick also ends after SWEEP_STEP_NODES nodes */
+#define TICK_MOVES         256
+#define REST_TIMES         19       /* the pause after a tick, as a multiple of its duration */
+#define BEHIND_US          10000000 /* the sweep pauses less once an object is queued this long */
+#define APPLY_NODE_US      1        /* estimated time per tree node when a group applies a step */
 #define RETRY_US           100000
-#define RETRIES_MAX        600 /* then the object is left to the next pass */
+#define RETRIES_MAX        600 /* after this many, the object is left to the next pass */
 #define PASS_FIRST_US      2000000
 #define PASS_EVERY_US      600000000
-#define PASS_SHORT_US      10000000 /* while the disk is short of space */
+#define PASS_SHORT_US      10000000 /* pass interval while the disk is short of space */
 #define PASS_PAGE_OBJECTS  256
-#define NODE_ROW_BYTES     (NODES_KEY_BYTES + 48) /* in the table, beside its entries */
+#define NODE_ROW_BYTES     (NODES_KEY_BYTES + 48) /* a tree node's overhead in the table */
 #define NODES_PREFIX_BYTES (NODES_KEY_BYTES - SWEEP_NUMBER_BYTES)
 
 struct queued {
     struct sweep_object object;
     uint64_t at_us;
-    uint64_t bytes; /* of its nodes in memory, about; 0: it is not known to be garbage */
+    uint64_t bytes; /* estimated memory of its tree nodes; 0: not known to be garbage */
 };
 
 enum job_state {
     JOB_NONE,
     JOB_MARKS,
-    JOB_LISTS,   /* it is dead: the next nodes are to be found */
-    JOB_DELETES, /* those in `numbers` */
+    JOB_LISTS,   /* the object is dead; scan for its next nodes */
+    JOB_DELETES, /* delete the nodes in `numbers` */
 };
 
 struct job {
     struct sweep *sweep;
     enum job_state state;
-    bool waits; /* for one of the three below */
+    bool waits; /* waiting for `rows`, `scan` or `proposal` */
     struct cold_rows rows;
     struct engine_scan scan;
     struct group_proposal proposal;
     bool proposed;
     struct sweep_object object;
-    uint64_t bytes;        /* as it was queued with */
-    uint64_t next_number;  /* the nodes below it are deleted */
-    struct buffer numbers; /* be64 each */
-    bool more;             /* nodes behind these */
+    uint64_t bytes;        /* copied from struct queued */
+    uint64_t next_number;  /* the node number at which the next scan starts */
+    struct buffer numbers; /* the nodes to delete, as be64 numbers */
+    bool more;             /* more nodes follow those in `numbers` */
     uint64_t retry_us;
     unsigned retries;
 };
@@ -64,9 +66,9 @@ struct job {
 struct pass {
     bool running, waits;
     uint64_t due_us, ended_us;
-    unsigned place, db;                  /* where it is, */
-    uint32_t incarnation;                /* ... what that database was at the last scan, */
-    uint8_t last[NODES_OWNER_KEY_BYTES]; /* ... and the last row that it found there */
+    unsigned place, db;                  /* the current position */
+    uint32_t incarnation;                /* the incarnation of `db` at the last scan */
+    uint8_t last[NODES_OWNER_KEY_BYTES]; /* the last row that the scan found */
     bool has_last;
     struct engine_scan scan;
 };
@@ -77,14 +79,14 @@ struct sweep {
     struct engine_heads heads;
     struct env_timer timer;
     uint64_t rest_until_us;
-    struct queued *queue; /* a ring; NULL: it was never needed */
+    struct queued *queue; /* a ring buffer; NULL until first used */
     unsigned first, count;
-    bool overflowed; /* since the last pass began */
+    bool overflowed; /* the queue has overflowed since the last pass began */
     struct job jobs[JOBS];
     unsigned jobs_used, job_next;
     struct pass pass;
-    unsigned tick_nodes; /* listed or deleted in this tick */
-    uint64_t apply_us;   /* what the proposals of this tick will take */
+    unsigned tick_nodes; /* tree nodes listed or deleted in this tick */
+    uint64_t apply_us;   /* estimated time to apply this tick's proposals */
 };
 
 static struct shard_metrics *metrics_of(const struct sweep *x)
@@ -137,7 +139,8 @@ static struct queued dequeue(struct sweep *x)
 {
     CHECK(x->count > 0);
     struct queued q = x->queue[x->first];
-    x->first = --x->count > 0 ? (x->first + 1) % QUEUE_OBJECTS : 0; /* 0: it touches less memory */
+    /* An empty queue restarts at 0, to touch less memory. */
+    x->first = --x->count > 0 ? (x->first + 1) % QUEUE_OBJECTS : 0;
     return q;
 }
 
@@ -231,7 +234,8 @@ static void job_step(struct job *j, enum sweep_kind kind, struct slice argument)
     /* A mark writes its argument twice. */
     uint64_t bytes = 2 * argument.len + (nodes + UINT64_C(2)) * SHARD_WRITE_BYTES;
     int st = shard_may_write(x->shard, bytes);
-    if (st == 0 || st == ST_NOMEM || !x->shard->node->durable) /* there it frees the memory */
+    /* Full memory must not block a step, since without persistence the step frees memory. */
+    if (st == 0 || st == ST_NOMEM || !x->shard->node->durable)
         job_stepped(j, sweep_step_run(x->shard, &step));
     else
         job_retry(j);
@@ -242,7 +246,7 @@ static void on_fetched(struct cold_rows *rows, int st)
     struct job *j = container_of(rows, struct job, rows);
     j->waits = false;
     if (st != 0)
-        job_end(j); /* the tier has reported it */
+        job_end(j); /* the cold tier has reported the error */
 }
 
 /* As engine_look(). After ST_COLD the job waits for the row. */
@@ -253,7 +257,7 @@ static int job_look(struct job *j, const struct key *key, struct record *ret_rec
     return j->waits ? ST_COLD : engine_look(e, key, ret_record);
 }
 
-/* false: the job waits, or has ended. */
+/* Reads the object's 'O' row. Returns false if the job now waits, or has ended. */
 static bool job_owner(struct job *j, struct nodes_owner *ret_owner)
 {
     uint8_t bytes[NODES_OWNER_KEY_BYTES];
@@ -269,7 +273,8 @@ static bool job_owner(struct job *j, struct nodes_owner *ret_owner)
     return false;
 }
 
-/* Most objects of a pass are live. They cost no write. */
+/* Checks for garbage before marking, so that live objects, the majority in a pass, cost no
+ * write. */
 static void job_mark(struct job *j)
 {
     const struct shard *s = j->sweep->shard;
@@ -343,11 +348,11 @@ static void job_list(struct job *j)
 static void job_delete(struct job *j)
 {
     struct nodes_owner owner;
-    if (job_owner(j, &owner)) /* the step reads that row */
+    if (job_owner(j, &owner)) /* the step needs the 'O' row in memory */
         job_step(j, j->more ? SWEEP_NODES : SWEEP_LAST_NODES, buffer_slice(&j->numbers));
 }
 
-/* When it can move next; UINT64_MAX: not by itself. */
+/* When the job can next advance. UINT64_MAX: it waits for a callback or for work. */
 static uint64_t job_due_us(const struct job *j)
 {
     if (j->state == JOB_NONE)
@@ -415,7 +420,7 @@ static void pass_scan(struct sweep *x, uint32_t incarnation)
     p->scan = (struct engine_scan){
         .keyspace = incarnation + ROW_KEYSPACE_NODES,
         .partition = (int)p->place,
-        .start = slice_make(p->last, sizeof(p->last)), /* these rows are the keyspace's last */
+        .start = slice_make(p->last, sizeof(p->last)), /* 'O' rows sort last, so no end is needed */
         .has_start = true,
         .start_exclusive = goes_on,
         .keys_only = true,
@@ -429,7 +434,8 @@ static void pass_scan(struct sweep *x, uint32_t incarnation)
     engine_scan(x->shard->engine, &p->scan);
 }
 
-/* It leaves the queue to the objects that are known to be garbage. */
+/* When the pass can next advance. It pauses while the queue is long, to leave space for known
+ * garbage. */
 static uint64_t pass_due_us(const struct sweep *x)
 {
     const struct pass *p = &x->pass;
@@ -465,7 +471,8 @@ static void pass_move(struct sweep *x)
 
 /* --- ticks --- */
 
-/* Jobs move in turn, so a huge object does not hold up the others. false: none could. */
+/* Advances one job, round-robin so that a huge object does not delay the others. Returns false if
+ * no job is ready. */
 static bool move_one(struct sweep *x, uint64_t now_us)
 {
     for (unsigned n = 0; n < JOBS; n++) {

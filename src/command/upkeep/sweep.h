@@ -3,11 +3,11 @@
  *
  * Each shard sweeps the partitions that it leads, or on a standalone node all of its own:
  *
- *   1. An object is queued when the engine sees its head go. The queue is only a hint: it is
+ *   1. An object is queued when the engine removes its head. The queue is only a hint: it is
  *      bounded, is not stored, and misses heads that were on disk only. So every ten minutes a pass
- *      queues all objects, by their rows (types/nodes.h); more often while the disk is short.
+ *      queues all objects, by their rows (types/nodes.h); more often when disk space is low.
  *   2. If no live head names the object, a step marks it dead (machine/sweep_step.h). From then on
- *      nobody reads or writes its nodes.
+ *      no command reads or writes its nodes.
  *   3. Further steps delete the nodes that a scan finds, and with the last of them the object's
  *      row. So after a crash or an election the next pass finds the remaining nodes.
  *
@@ -19,10 +19,11 @@
 struct front;
 struct front_group;
 
-/* Fronts call it through a table, so that a program that does not sweep needs no groups. */
+/* Fronts call the sweep through this table, so that programs without a sweep need not link
+ * groups. */
 struct sweep_ops {
     void (*turn_end)(struct front *f);
     void (*free)(struct front *f);
 };
 
-void sweep_install(struct front_group *group); /* before the first front */
+void sweep_install(struct front_group *group); /* call before creating the first front */
