@@ -15,7 +15,7 @@
 
 /* --- actors --- */
 
-/* Where the actor is, or would be. */
+/* Returns the actor's index, or its insertion point. */
 static unsigned actor_place(const struct dots *d, uint64_t actor)
 {
     unsigned from = 0, to = d->count;
@@ -35,7 +35,8 @@ static struct dots_actor *actor_find(const struct dots *d, uint64_t actor)
     return i < d->count && d->actors[i].actor == actor ? &d->actors[i] : NULL;
 }
 
-/* NULL: there are too many. The caller gives a new one its first dot. */
+/* Finds or adds the actor. Returns NULL if there are too many. The caller must add a dot to a new
+ * actor. */
 static struct dots_actor *actor_make(struct dots *d, uint64_t actor)
 {
     unsigned i = actor_place(d, actor);
@@ -77,7 +78,7 @@ static void range_remove(struct dots_actor *a, unsigned at, unsigned count)
     memmove(&a->ranges[at], &a->ranges[at + count], (a->count - at) * sizeof(*a->ranges));
 }
 
-/* false: there was no room for all of them, and the highest is forgotten. */
+/* Returns false if the actor had too many ranges, so that the highest was dropped. */
 static bool range_insert(struct dots_actor *a, unsigned at, struct dots_range range)
 {
     bool full = a->count == DOTS_RANGES_MAX;
@@ -98,7 +99,7 @@ static bool range_insert(struct dots_actor *a, unsigned at, struct dots_range ra
     return !full;
 }
 
-/* All up to `counter` were seen: ranges that it reaches are no longer beyond it. */
+/* Marks all dots up to `counter` as seen, and absorbs the ranges that become contiguous. */
 static void raise_counter(struct dots_actor *a, uint64_t counter)
 {
     if (counter <= a->counter)
@@ -113,7 +114,7 @@ static void raise_counter(struct dots_actor *a, uint64_t counter)
         range_remove(a, 0, reached);
 }
 
-/* false: as range_insert(). */
+/* Returns false if a range was dropped. */
 static bool add_range(struct dots_actor *a, struct dots_range range)
 {
     if (range.first <= a->counter + 1) {
@@ -196,7 +197,8 @@ bool dots_cover(const struct dots *a, const struct dots *b)
     return true;
 }
 
-/* Of [first, last] those that the actor has not. ours: NULL is an actor without dots. */
+/* Counts the dots in [first, last] that the actor lacks. `ours` is NULL for an actor without
+ * dots. */
 static uint64_t range_missing(const struct dots_actor *ours, uint64_t first, uint64_t last)
 {
     if (ours != NULL && first <= ours->counter)
@@ -269,7 +271,7 @@ bool dots_whole(const struct dots *d)
     for (unsigned i = 0; i < d->count; i++)
         if (d->actors[i].counter < d->actors[i].forgot_to)
             return false;
-    return d->count < DOTS_ACTORS_MAX; /* else an actor may have had no room */
+    return d->count < DOTS_ACTORS_MAX; /* at the limit, an actor may have been dropped */
 }
 
 bool dots_roomy(const struct dots *d)
@@ -286,7 +288,7 @@ void dots_recall(struct dots *d)
         d->actors[i].forgot_to = 0;
 }
 
-/* --- bytes --- */
+/* --- encoding --- */
 
 void dots_encode(struct buffer *out, const struct dots *d)
 {
@@ -316,7 +318,7 @@ static bool take_range(struct slice *in, uint64_t before, struct dots_range *ret
     return true;
 }
 
-/* Also when it returns false, *a is one that dots_free() can free. */
+/* Even on failure, dots_free() can free *a. */
 static bool take_actor(struct slice *in, struct dots_actor *a)
 {
     uint64_t ranges;

@@ -8,14 +8,14 @@
 #include "base/mem.h"
 #include "base/planted.h"
 
-#define HEAD_BYTES 24 /* of a key, as latest_next() reads it */
-#define ACTORS_MAX 16 /* of a block; the next one has a new block */
+#define HEAD_BYTES 24 /* header size of a key for latest_next() */
+#define ACTORS_MAX 16 /* per block; a further actor starts a new block */
 
 struct block {
     struct list_node link;   /* latest.blocks */
-    struct list_node pooled; /* latest_pool.blocks; not linked: the last one of its list */
-    uint64_t bytes;          /* as the pool counts it */
-    struct dots begin;       /* all that was seen before */
+    struct list_node pooled; /* in latest_pool.blocks, unless it is its list's last block */
+    uint64_t bytes;          /* size charged to the pool */
+    struct dots begin;       /* the dots seen before the block's first key */
     uint64_t actors[ACTORS_MAX];
     unsigned actors_count;
     struct buffer keys;
@@ -89,7 +89,7 @@ static struct block *block_begin(struct latest *l, const struct dots *seen)
     return b;
 }
 
-/* ACTORS_MAX: there is no room for it. */
+/* Returns the actor's index in the block, adding it if needed; ACTORS_MAX if the table is full. */
 static unsigned actor_number(struct block *b, uint64_t actor)
 {
     unsigned i = 0;
@@ -106,7 +106,7 @@ void latest_add(struct latest *l, const struct dots *seen, const struct key *key
     if (l->pool == NULL)
         return;
     struct block *b = newest(l);
-    size_t bytes = HEAD_BYTES + key->bytes.len; /* at most */
+    size_t bytes = HEAD_BYTES + key->bytes.len; /* an upper bound */
     unsigned actor = b != NULL ? actor_number(b, record->actor) : ACTORS_MAX;
     if (actor == ACTORS_MAX || (b->keys.len > 0 && b->keys.len + bytes > l->pool->block_bytes)) {
         b = block_begin(l, seen);

@@ -1,4 +1,4 @@
-/* Parts to bytes and back: see parts.h. */
+/* Encodes and decodes parts: see parts.h. */
 #include "replica/parts.h"
 
 #include <stdlib.h>
@@ -37,7 +37,7 @@ static size_t format_total(char to[NUMBER_TEXT_MAX], const struct parts *p)
     return number_format_i64(to, parts_total(p, &beyond));
 }
 
-/* --- to bytes --- */
+/* --- encoding --- */
 
 #define DOT_BYTES_MAX         (8 + VARINT_BYTES_MAX)
 #define BASE_BYTES_MAX        (8 + DOT_BYTES_MAX)
@@ -63,8 +63,7 @@ static void put_base(struct buffer *out, const struct version_base *b)
     put_dot(out, (struct dot){b->actor, b->counter});
 }
 
-/* The dots of the parts beside the record's own, ascending. Returns how many; out NULL: only that.
- */
+/* Appends the parts' dots except `own`, ascending, and returns their count. `out` may be NULL. */
 static unsigned put_dots(struct buffer *out, const struct parts *p, struct dot own)
 {
     struct dot expiry = {p->expiry.actor, p->expiry.counter};
@@ -128,7 +127,7 @@ void parts_write(const struct parts *p, struct record *r, struct buffer *scratch
     }
 }
 
-/* --- and back --- */
+/* --- decoding --- */
 
 bool parts_take_dot(struct slice *in, struct dot *ret_dot)
 {
@@ -203,7 +202,7 @@ static bool take_sums(struct slice *in, struct parts *p)
     return true;
 }
 
-/* Also when it returns false, *p is one to free. The dots in front are not compared with it. */
+/* The caller frees *p, even on failure. The leading dots are not checked against the parts. */
 static bool take_parts(struct slice in, struct parts *p)
 {
     uint8_t flags;
@@ -215,7 +214,8 @@ static bool take_parts(struct slice in, struct parts *p)
     return take_sums(&in, p) && in.len == 0;
 }
 
-/* A base is a write; only a DEL that an expiry or the floor made can be without one. */
+/* Whether the parts are consistent with the record. A base must have a dot, unless it is a DEL made
+ * by an expiry or the floor. */
 static bool sound_parts(const struct record *r, const struct parts *p)
 {
     char text[NUMBER_TEXT_MAX];

@@ -15,10 +15,9 @@ void replay_done(struct replay *p)
     dots_free(&p->seen);
 }
 
-/* A state that follows may have more dots than the records before it: those of records that were
- * beaten on arrival. Who lacks one of them is content with the record that beat it, which is
- * listed.
- */
+/* A state with `follows` may have more dots than the records before it: those of records that were
+ * already superseded on arrival. An owner that lacks such a dot only needs the superseding record,
+ * whose key is listed. */
 void replay_state(struct replay *p, struct slice state)
 {
     struct replica_kept kept = {0};
@@ -39,7 +38,7 @@ void replay_record(struct replay *p, const struct key *key, const struct record 
     version_add(record, &p->seen);
 }
 
-/* The state is that of the rows, which can be ahead of a log that has lost its end. */
+/* The replica's state comes from the rows, which can be ahead of a log that has lost its tail. */
 void replay_take(struct replica *r, struct replay *p)
 {
     if (p->lists && p->id == r->id && !p->seen.forgot && dots_cover(&p->seen, &r->seen))

@@ -11,7 +11,7 @@
 #include "replica/lost.h"
 #include "replica/replica_private.h"
 
-#define ROUND_GAP_US 60000000 /* between rounds of the floor, while there is anything to purge */
+#define ROUND_GAP_US 60000000 /* between floor rounds, while there is anything to purge */
 
 static void lists_init(struct replica *r)
 {
@@ -22,8 +22,8 @@ static void lists_init(struct replica *r)
     looks_init(r);
 }
 
-/* What the replica had heard of in the former cluster, and its node has forgotten by a power cut,
- * nobody will tell it again. */
+/* Forgets the former cluster's epoch and flushes. If the node lost them in a power cut, the new
+ * cluster would never send them again. */
 static void former_forget(struct replica *r, uint64_t epoch)
 {
     r->behind = r->unaware = false;
@@ -64,7 +64,7 @@ int replica_create(const struct replica_start *start, struct replica **ret_repli
     r->resumed = true; /* unless a new actor begins below */
     if (PLANTED(quorum_doubt_not_kept))
         r->doubtful = false;
-    r->purges = PURGE_ROUNDS; /* nobody knows what was deleted before */
+    r->purges = PURGE_ROUNDS; /* there may be tombstones from before the start */
     r->round_us = r->ops->now_us(r->ctx) + REPLICA_TELL_US;
     r->recall.needed |= start->forgets;
     if (home != r->home)
@@ -73,12 +73,12 @@ int replica_create(const struct replica_start *start, struct replica **ret_repli
         former_forget(r, start->epoch);
     r->fresh |= past == REPLICA_LOST && start->state.len == 0;
     if (past == REPLICA_LOST && start->state.len == 0)
-        r->life = (uint32_t)r->ops->random(r->ctx) >> 8; /* none that others may know of */
+        r->life = (uint32_t)r->ops->random(r->ctx) >> 8; /* avoid reusing a known incarnation */
     if (past != REPLICA_SAFE)
         replica_life_begin(r, past == REPLICA_LOST, start->reserved);
     else if (start->forgets) {
         replica_actor_begin(r);
-        replica_state_keep(r); /* stands in the log before the first record */
+        replica_state_keep(r); /* log the new actor before its first record */
     } else if (start->anew) {
         replica_state_keep(r);
     }
@@ -117,7 +117,7 @@ void replica_free(struct replica *r)
     free(r);
 }
 
-/* --- what all parts use --- */
+/* --- shared helpers --- */
 
 void replica_saw(struct replica *r, const struct key *key, const struct record *record)
 {
@@ -132,8 +132,8 @@ void replica_unlist(struct replica *r)
     r->follows = false;
 }
 
-/* Their records are here or were beaten, and so are those of dots that had no room before. Of these
- * the latest keys don't tell. */
+/* Adds dots whose records are stored here or superseded. They may include dots that `seen` dropped
+ * earlier, which the latest keys don't cover. */
 void replica_saw_all(struct replica *r, const struct dots *dots)
 {
     if (r->seen.forgot)
@@ -163,7 +163,7 @@ int replica_get(struct replica *r, const struct key *key, struct record *ret_rec
     return 0;
 }
 
-/* --- time --- */
+/* --- log progress and timers --- */
 
 void replica_written(struct replica *r, uint64_t puts)
 {
@@ -227,7 +227,7 @@ uint64_t replica_due_us(const struct replica *r)
     return due_us;
 }
 
-/* --- looking --- */
+/* --- status --- */
 
 bool replica_there(const struct replica *r, unsigned owner)
 {
@@ -241,16 +241,16 @@ const struct replica_figures *replica_figures(const struct replica *r)
 
 void replica_told_space(struct replica *r, uint32_t keyspace)
 {
-    flushed_look(r); /* kept with it */
+    flushed_look(r); /* so that the saved state includes the flush */
     if (keyspace <= r->space || PLANTED(quorum_flush_forgotten))
         return;
     r->space = keyspace;
-    replica_state_keep(r); /* before it is told */
+    replica_state_keep(r); /* save it before it is confirmed to other owners */
 }
 
 enum replica_space replica_space(const struct replica *r, const struct key *key)
 {
-    /* What was listed of a keyspace goes with it. */
+    /* Ledger rows are flushed or dropped with the keyspace that they refer to. */
     uint32_t keyspace =
         key->keyspace == ROW_KEYSPACE_LOST ? lost_incarnation(key->bytes) : key->keyspace;
     return r->ops->space == NULL || PLANTED(quorum_flushed_taken) ? REPLICA_SPACE_THERE

@@ -1,26 +1,30 @@
 /* One replica of a partition of a quorum keyspace: a state machine without I/O, clock or thread.
  *
- * No replica leads. Each takes writes and reads from clients and is their COORDINATOR: it asks the
- * other owners of the partition and answers when enough of them have the write, or have shown what
- * they hold. What a replica missed it gets later from the others, deletes included.
+ * There is no leader. Each replica accepts writes and reads from clients and is their COORDINATOR:
+ * it asks the partition's other owners, and answers when enough of them have stored the write or
+ * returned their record. A replica later fetches the writes and deletes that it missed. It is IN
+ * DOUBT while it may lack writes that it acknowledged, and SURE otherwise.
  *
- * The caller (src/group/quorum.c) owns rows, log, network and timers, and owes this:
- * - What put() and keep() were given stands in the log in that order. replica_written() says that
- * all of it was written to the log, replica_durable() that it is as durable as the setting
- * promises. Nothing that rests on a write leaves the replica before: the core itself holds it back.
- * - Only the core writes rows of the partition, and all that was put is there after a start, unless
- *   the start says CUT or LOST.
- * - Stamps come from one clock: above all stamps that it gave or merged before, also over restarts.
+ * The caller (src/group/quorum.c) owns rows, log, network and timers, and must ensure this:
+ * - The data of put() and keep() is logged in call order. replica_written() reports that it is in
+ *   the log, and replica_durable() that it is as durable as the fsync setting promises. Until then
+ *   the core holds back everything that depends on it.
+ * - Only the core writes rows of the partition. All puts survive a restart, unless
+ *   replica_start.past is CUT or LOST.
+ * - Stamps come from one clock. Each is above all stamps that the clock issued or merged before,
+ *   even across restarts.
  *
- * Guarantees (QUORUM = more than half of the owners; checked by the workload `replica` of the
- * simulator): a write answered with need = QUORUM survives the loss of any minority; of two such
- * writes to a key, one after the other, the later one stays; a read at QUORUM shows all that was
- * answered or shown at QUORUM before it began, or something newer; when messages arrive again, the
- * owners become equal, and what was deleted stays so.
+ * Guarantees (QUORUM = more than half of the owners; checked by the simulator's workload
+ * `replica`):
+ * - A write acknowledged with need = QUORUM survives the loss of any minority.
+ * - Of two such writes to a key, one after the other, the later one wins.
+ * - A read at QUORUM returns everything that was acknowledged or read at QUORUM before it began, or
+ *   something newer.
+ * - Once messages arrive again, the owners converge, and deleted keys stay deleted.
  *
  * Callbacks of writes and reads run inside replica_written(), replica_durable(), replica_message(),
  * replica_tick() and the end of a fetch, never inside the call that began them. They may begin
- * others, but not free the replica. */
+ * other requests, but must not free the replica. */
 #pragma once
 
 #include <stdbool.h>
@@ -34,13 +38,13 @@
 #include "store/record.h"
 #include "wire/message.h"
 
-#define REPLICA_OPEN_MAX 65536u /* writes under way of one partition; beyond: ST_AGAIN */
-#define REPLICA_LATE_MAX 1024u  /* messages that wait for a row from disk; beyond: dropped */
-/* Answers that wait for the log, which can take long when a disk hangs; beyond they are dropped,
- * and asked for again. */
+#define REPLICA_OPEN_MAX 65536u /* writes in flight per partition; more get ST_AGAIN */
+#define REPLICA_LATE_MAX 1024u  /* messages that wait for a row from disk; more are dropped */
+/* Limits on answers that wait for the log, which can take long when a disk hangs. Further answers
+ * are dropped, and the coordinator asks again. */
 #define REPLICA_ANSWERS_MAX      65536u
 #define REPLICA_ANSWER_BYTES_MAX (UINT64_C(64) << 20)
-#define REPLICA_RESEND_US        250000 /* who has not answered for so long is sent the same again */
+#define REPLICA_RESEND_US        250000 /* an unanswered request is resent after this time */
 #define REPLICA_TELL_US          1000000
 #define REPLICA_PAGE_BYTES       262144
 
@@ -50,191 +54,196 @@ struct replica;
 
 /* --- what the caller provides --- */
 
-/* Rows read from disk: embedded in the core's objects. */
+/* A read of one row from disk. The core embeds it in its own objects. */
 struct replica_fetch {
-    void (*done)(struct replica_fetch *fetch, int st); /* never from inside fetch() */
-    void *impl;                                        /* the caller's */
+    void (*done)(struct replica_fetch *fetch, int st); /* never called from inside fetch() */
+    void *impl;                                        /* private to the caller */
 };
 
-/* The records of the partition at one moment, in the order of keyspace and key: for a replica that
- * lacks some, or to be compared. */
+/* A scan over a snapshot of the partition, ordered by keyspace and key. It serves another replica's
+ * catch-up, or a comparison. */
 struct replica_walk {
-    const struct dots *lacks_beyond; /* only records with a dot that is not in here */
-    struct slice from;  /* u32 keyspace (big endian) | key: it begins there; empty: at the first */
-    bool gives;         /* it fails while flushes do, as another owner can be asked */
-    bool compares;      /* it may take its time */
-    uint64_t bytes_max; /* of a page, about */
-    /* A page was added to *out, as record_op_encode() writes them; `more`: next() brings another.
-     */
+    const struct dots *lacks_beyond; /* skip records whose dots are all in this set */
+    struct slice from;  /* start at u32 keyspace (big endian) | key; empty: the first row */
+    bool gives;         /* for a catch-up: fail if flushes fail, as another owner can be asked */
+    bool compares;      /* for a comparison, which is not urgent */
+    uint64_t bytes_max; /* approximate page size */
+    /* Called when a page was appended to *out, encoded by record_op_encode(). With `more`,
+     * replica_ops.walk() reads the next page. */
     void (*page)(struct replica_walk *walk, int st, bool more);
     struct buffer *out;
-    void *impl; /* the caller's; NULL: not begun */
+    void *impl; /* private to the caller; NULL: not begun */
 };
 
-/* The incarnation of a keyspace that a record's key names, as this node has heard of it. */
+/* What this node knows about the keyspace incarnation in a record's key. */
 enum replica_space {
     REPLICA_SPACE_THERE,
-    REPLICA_SPACE_GONE, /* flushed or dropped, for good: its records are no more */
-    REPLICA_SPACE_NEW,  /* not heard of yet */
+    REPLICA_SPACE_GONE, /* flushed or dropped: its records are permanently gone */
+    REPLICA_SPACE_NEW,  /* not known to this node yet */
 };
 
-/* What came of a comparison of the owners' rows (replica_scrub.h). */
+/* The result of a comparison of the owners' rows (replica_scrub.h). */
 struct replica_compared {
     bool whole;         /* all rows were compared; else it ended early */
     bool all;           /* no owner was left out */
-    uint64_t rows;      /* so many */
-    uint64_t mended;    /* records that an owner had lost, or had otherwise than a majority */
-    unsigned wrong;     /* owners where some were mended, */
-    uint64_t wrong_id;  /* ... the last of them */
-    unsigned unread;    /* owners that can't read their rows: compared up to there at most, */
-    uint64_t unread_id; /* ... the last of them */
-    unsigned bad;       /* owners of either kind, each counted once */
-    uint64_t unjudged;  /* records that owners have otherwise, and no majority has the same */
+    uint64_t rows;      /* number of rows compared */
+    uint64_t mended;    /* repaired records: missing at an owner, or different from the majority */
+    unsigned wrong;     /* number of owners that needed repairs */
+    uint64_t wrong_id;  /* the last owner that needed repairs */
+    unsigned unread;    /* number of owners that dropped out with unreadable rows */
+    uint64_t unread_id; /* the last owner with unreadable rows */
+    unsigned bad;       /* owners in `wrong` or `unread`, each counted once */
+    uint64_t unjudged;  /* records that differ between owners, with no majority */
 };
 
 enum replica_access {
     REPLICA_READS, /* for a client: it counts as a read */
-    REPLICA_LOOKS, /* for the replicas themselves */
-    REPLICA_PEEKS, /* the same, and only at what is in memory */
+    REPLICA_LOOKS, /* an internal lookup, for replication */
+    REPLICA_PEEKS, /* an internal lookup in memory only */
 };
 
-/* Keys that the core made of messages have no hash: the caller derives it. */
+/* Keys that the core decoded from messages have no hash, so these functions must compute it. */
 struct replica_ops {
-    enum replica_space (*space)(void *ctx, uint32_t keyspace); /* NULL: all are there */
-    /* Flushes that later records outlive (replica_flushed.c); NULL: there are none. Of the latest
-     * one that this node has heard of the incarnation that it began, 0: none; and of the latest one
-     * before which this replica may hold such records. */
+    enum replica_space (*space)(void *ctx, uint32_t keyspace); /* NULL: all keyspaces exist */
+    /* For keyspace flushes that later records survive (replica_flushed.c); NULL: there are none.
+     * Returns the incarnation that the latest known flush began, or 0. *ret_outlived gets the
+     * incarnation of the latest flush that records of this replica may survive. */
     uint32_t (*flushed)(void *ctx, uint32_t *ret_outlived);
-    /* Where a record of a gone incarnation stands now, if its base has that stamp; 0: nowhere. */
+    /* Returns the new incarnation for a record of a flushed one, given the stamp of its base.
+     * Returns 0 if the record does not survive. */
     uint32_t (*outlived)(void *ctx, uint32_t keyspace, uint64_t stamp);
-    /* Whether so many bytes of rows may be put; NULL: always. Those of messages were let in. */
+    /* Whether `bytes` more of rows fit; NULL: always. Rows in messages are already admitted. */
     bool (*room)(void *ctx, uint64_t bytes);
-    /* ST_OK, for deletes and expired records too, valid until the next put or turn; ST_NOTFOUND;
-     * ST_COLD: it has to be fetched. */
+    /* Returns ST_OK, also for tombstones and expired records; ST_NOTFOUND; or ST_COLD if the row
+     * has to be fetched. The record is valid until the next put or turn. */
     int (*get)(void *ctx, const struct key *key, enum replica_access how,
                struct record *ret_record);
     void (*put)(void *ctx, const struct key *key, const struct record *record);
     void (*fetch)(void *ctx, const struct key *key, struct replica_fetch *fetch);
     void (*fetch_cancel)(void *ctx, struct replica_fetch *fetch);
-    /* A record of the key that is not in memory may be on disk with this stamp or a later one. */
+    /* For a key that is not in memory: whether its record on disk may have this stamp or a later
+     * one. */
     bool (*later)(void *ctx, const struct key *key, uint64_t stamp);
-    uint64_t (*freezes)(
-        void *ctx); /* how many freezes there were: only those bring records there */
-    /* The replica's own state, in place of what was kept before. */
+    /* Returns the number of table freezes. Records reach the cold tier only after a freeze. */
+    uint64_t (*freezes)(void *ctx);
+    /* Saves the replica's own state, replacing the previous one. */
     void (*keep)(void *ctx, struct slice state);
-    uint64_t (*stamp)(void *ctx);  /* the next one */
-    uint64_t (*now_ms)(void *ctx); /* by which values live or are over */
-    /* No stamp that was given or merged by then (as of now_us) is above this one; 0: not known yet.
-     * NULL: `reserved` has to do, which may be far ahead of the time. */
+    uint64_t (*stamp)(void *ctx);  /* issues the next stamp */
+    uint64_t (*now_ms)(void *ctx); /* the wall time that decides expiry */
+    /* Returns an upper bound on the stamps issued or merged by then_us (a time of now_us()), or 0
+     * if not known yet. NULL: replica_start.reserved is used, which may be far in the future. */
     uint64_t (*before)(void *ctx, uint64_t then_us);
-    uint64_t (*now_us)(void *ctx); /* monotonic; of the turn will do */
+    uint64_t (*now_us)(void *ctx); /* monotonic; may be cached for a turn */
     uint64_t (*random)(void *ctx);
-    /* 0; ST_RANGE: too far ahead to be true; ST_AGAIN: not yet, the reservation must be moved. */
+    /* Merges a stamp into the clock. Returns 0; ST_RANGE if it is implausibly far ahead; or
+     * ST_AGAIN if the clock's reservation must be extended first. */
     int (*merge)(void *ctx, uint64_t stamp);
-    void (*send)(void *ctx, const struct raft_message *message); /* head included; may be lost */
+    /* Sends a message whose header is already filled in. Delivery is not guaranteed. */
+    void (*send)(void *ctx, const struct raft_message *message);
     /* Whether another owner's node can be reached, as far as is known; NULL: always. */
     bool (*there)(void *ctx, uint64_t replica);
-    /* Deletes, and what had expired by then, may be forgotten up to this stamp. May be NULL. */
+    /* Allows purging tombstones and expired records up to this stamp. May be NULL. */
     void (*purge)(void *ctx, uint64_t stamp);
-    /* A write of the keyspace has lost against a concurrent one. For how long it is listed
-     * (replica_lost.c), in a row of so many bytes; 0: it is not. NULL: none is. */
+    /* A write to the keyspace lost against a concurrent one, and needs a ledger row of `bytes`
+     * (replica_lost.c). Returns the row's TTL in ms, or 0 to add no row. NULL: no ledger. */
     uint64_t (*lost)(void *ctx, uint32_t keyspace, uint64_t bytes);
-    uint64_t (*node)(void *ctx, uint64_t replica); /* where an owner is; NULL: its own id will do */
-    /* Whether the cluster takes that node for dead, for good; NULL: never. */
+    uint64_t (*node)(void *ctx, uint64_t replica); /* an owner's node; NULL: use the replica id */
+    /* Whether the cluster considers that replica's node permanently dead; NULL: never. */
     bool (*gone)(void *ctx, uint64_t replica);
-    /* So many bytes of rows are to go to another owner: when they may. NULL: at once. Those of a
-     * walk come when they may. */
+    /* Rate limit: returns when `bytes` of rows may be sent to another owner; NULL: at once. The
+     * pages of a walk are already paced. */
     uint64_t (*pace_us)(void *ctx, uint64_t bytes);
-    /* It has rows to look up for another owner: replica_give() is to be called when there is time
-     * for that, not from inside this call. NULL: it does so at once. */
+    /* Requests a call of replica_give() when there is time, but not from inside this call. NULL:
+     * the core calls it at once. */
     void (*gives)(void *ctx);
-    void (*walk)(void *ctx, struct replica_walk *walk); /* begins, or brings the next page */
+    void (*walk)(void *ctx, struct replica_walk *walk); /* starts a scan, or reads its next page */
     void (*walk_end)(void *ctx, struct replica_walk *walk);
     /* Whether that owner's build can compare its rows with others; NULL: always. */
     bool (*compares)(void *ctx, uint64_t replica);
-    /* A comparison that this replica led is over; NULL: nobody wants to know. */
+    /* Reports the result of a comparison that this replica led. May be NULL. */
     void (*compared)(void *ctx, const struct replica_compared *result);
 };
 
 enum replica_past {
-    REPLICA_NEW,  /* one of the first owners; never ran before: it has no rows */
-    REPLICA_SAFE, /* all that it ever put or kept is there */
-    REPLICA_CUT,  /* the end of its log may be gone, but nothing that was durable; and only what was
-                   * durable was answered (fsync always) */
-    REPLICA_LOST, /* the same, and it may have answered what is gone. Without a state: all of it is
-                   * gone, or it begins as a newcomer of a partition that others have had */
+    REPLICA_NEW,  /* an initial owner that never ran before, and has no rows */
+    REPLICA_SAFE, /* all of its puts and saved states have survived */
+    /* The log may have lost its unsynced tail, but no acknowledged write (fsync always). */
+    REPLICA_CUT,
+    /* Like CUT, but acknowledged writes may be lost. Without a saved state, the replica has lost
+     * everything or is joining an existing partition. */
+    REPLICA_LOST,
 };
 
 struct replica_start {
     const struct replica_ops *ops;
     void *ctx;
-    uint32_t place; /* of the partition: messages' group */
+    uint32_t place; /* the partition's place, sent as `group` in messages */
     uint64_t id;    /* of this replica */
-    uint64_t epoch; /* of the row of the map that these are from: */
+    uint64_t epoch; /* epoch of the map row that has `owners`, `other` and `stage` */
     struct ring_set owners, other;
     uint8_t stage;
-    uint64_t home; /* of the directory: under another one than before it is LOST, whatever `past` */
+    uint64_t home; /* identifies the data directory; if it has changed, `past` counts as LOST */
     enum replica_past past;
-    bool forgets;          /* there may be records that neither `state` nor `replay` tell of */
-    bool anew;             /* its node founds a cluster anew, of what it has */
-    uint64_t reserved;     /* past CUT, LOST: no stamp that it gave or merged is above this one */
-    struct slice state;    /* as it was kept last; empty: none, past is NEW or LOST */
-    struct replay *replay; /* of its log; loses its keys, which are of `latest`. May be NULL */
-    uint64_t timeout_us;   /* a write or read that takes longer ends */
-    uint64_t round_gap_us; /* between rounds of the floor; 0: a minute */
-    struct latest_pool *latest; /* for the keys of what others may miss; outlives it; NULL: none */
+    bool forgets;       /* `state` and `replay` may lack the dots of some records */
+    bool anew;          /* the node bootstraps a new cluster from its existing data */
+    uint64_t reserved;  /* with CUT or LOST: upper bound on the stamps issued or merged before */
+    struct slice state; /* the last saved state; if empty, `past` is NEW or LOST */
+    /* The result of log replay, or NULL. The replica takes over its keys, which must be in the pool
+     * `latest`. */
+    struct replay *replay;
+    uint64_t timeout_us;        /* timeout of a write or read */
+    uint64_t round_gap_us;      /* interval of floor rounds (replica_floor.c); 0: a minute */
+    struct latest_pool *latest; /* pool for recent keys, or NULL; must outlive the replica */
 };
 
-/* ST_PROTOCOL, ST_VERSION: the state kept can't be read. */
+/* Returns ST_PROTOCOL or ST_VERSION if the saved state is unreadable. */
 int replica_create(const struct replica_start *start, struct replica **ret_replica);
-/* Whose state that is; 0: it can't be read. */
+/* Returns the replica id in a saved state, or 0 if it is unreadable. */
 uint64_t replica_state_id(struct slice state);
-/* A replica whose life has just begun is silent: it takes part once what it kept is synced,
- * whatever the setting, and replica_begin() has said so. That can come again, when others know of
- * writes that this one has lost. */
+/* A new incarnation of a replica is silent: it takes no part until the caller has synced its state,
+ * whatever the fsync setting, and has called replica_begin(). A running replica becomes silent
+ * again if other owners know of writes that it has lost. */
 bool replica_silent(const struct replica *r);
 /* Whether the first write after a start should wait a moment, for the other owners to confirm that
  * the replica may keep its actor. Asks them. A write that does not wait takes a new actor. */
 bool replica_actor_waits(struct replica *r);
-/* What it has is an old copy, from before deletes that nobody remembers: it is to begin anew, with
- * nothing. */
+/* Whether the replica's data is an old copy that predates purged deletes. The caller must then
+ * restart the replica empty. */
 bool replica_outdated(const struct replica *r);
-/* It has lost everything, and so have all others: what the partition held is nowhere. */
+/* Whether this replica and all others have lost all data of the partition. */
 bool replica_blank(const struct replica *r);
 void replica_begin(struct replica *r);
-void replica_free(
-    struct replica *r); /* writes and reads under way are forgotten, not called back */
+void replica_free(struct replica *r); /* drops pending writes and reads without calling them back */
 
-/* --- who takes part (replica_members.c) --- */
+/* --- membership (replica_members.c) --- */
 
-/* The row of the map since that epoch; this replica is in one of its sets. An older one is ignored.
- */
+/* Applies the map row of `epoch`, which must include this replica. Ignores an older epoch. */
 void replica_members(struct replica *r, uint64_t epoch, const struct ring_row *row);
-/* It is about to go: the new owners have all, and are to be asked. */
+/* Whether this replica is leaving: the new owners have all data, and should get the requests. */
 bool replica_leaves(const struct replica *r);
-/* The row may go to that stage now, as far as this replica knows. */
+/* Whether the move may go to another stage (*ret_next), as far as this replica knows. */
 bool replica_may_step(const struct replica *r, enum ring_stage *ret_next);
 
-/* How many replicas are needed is a number, up to REPLICA_ALL, or REPLICA_MAJORITY, or both. While
- * a partition moves so many are needed of the old set, of the new one, or of each. */
+/* A `need` is a replica count up to REPLICA_ALL, the flag REPLICA_MAJORITY, or both. While a
+ * partition moves, it applies to the old set, the new set, or each of them. */
 #define REPLICA_ALL      0xffu
 #define REPLICA_MAJORITY 0x100u
 
 struct replica_reach {
-    unsigned there, owners, needed; /* of the set that lacks some */
-    bool doubt; /* replica_hope(): some that can be reached are in doubt; else they are too few */
+    /* reachable, total and required replicas of the set that is short */
+    unsigned there, owners, needed;
+    bool doubt; /* set by replica_hope(): some reachable replicas are in doubt */
 };
-/* Whether this replica alone is so many: what it holds may be answered at once. */
+/* Whether this replica alone satisfies `need`, so that a local read can be answered at once. */
 bool replica_suffices(const struct replica *r, unsigned need);
-/* Whether so many can be reached. */
+/* Whether enough replicas for `need` are reachable. */
 bool replica_reach(const struct replica *r, unsigned need, struct replica_reach *ret_reach);
-/* The same of those that surely have all that they ever answered, as they said last: only they
- * count for reads of several replicas, and for writes that build on what there is
- * (replica_doubt.c). */
+/* replica_hope() is like replica_reach(), but excludes replicas that last reported being in doubt.
+ * These don't count for multi-replica reads or read-modify-writes (replica_doubt.c). */
 enum replica_hope {
     REPLICA_NOW,
-    REPLICA_SOON,  /* those that can be reached are catching up with one another */
-    REPLICA_WAITS, /* that takes long, or takes others that can't be reached */
+    REPLICA_SOON,  /* the reachable replicas are catching up with one another */
+    REPLICA_WAITS, /* catching up is slow, or needs unreachable replicas */
 };
 enum replica_hope replica_hope(const struct replica *r, unsigned need,
                                struct replica_reach *ret_reach);
@@ -242,33 +251,36 @@ enum replica_hope replica_hope(const struct replica *r, unsigned need,
 /* --- writes --- */
 
 struct replica_write {
-    /* Set by the caller, who keeps it until done(), or replica_write_cancel(). */
-    struct key key; /* its bytes likewise */
-    unsigned need;  /* replicas that must have it, this one counted; REPLICA_MAJORITY */
-    bool looks;     /* run() has to see what the key holds here, from disk if need be */
-    bool builds;    /* and its result depends on that (INCR, EXPIRE) */
-    /* By now_us(): whoever sent it has given up then, and may have written the key again. So it
-     * gets no stamp any more. 0: never. */
+    /* Set by the caller. The struct must stay valid until done() or replica_write_cancel(). */
+    struct key key; /* its bytes must stay valid, too */
+    unsigned need;  /* required replicas, including this one; or REPLICA_MAJORITY */
+    bool looks;     /* run() needs the local record, from disk if necessary */
+    bool builds;    /* the new record depends on the old one (INCR, EXPIRE) */
+    /* Deadline by now_us(); 0: none. After it the write gets no stamp, because its sender has given
+     * up and may have written the key again. */
     uint64_t due_us;
-    /* Makes the change, by the functions of version_edit. May run again, on a newer record: only
-     * what it did last counts. */
+    /* Makes the change with the version_edit functions. May run again on a newer record, and only
+     * the last run counts. */
     void (*run)(struct replica_write *w, struct version_edit *edit);
-    /* 0: `has` replicas have it, or something newer. ST_UNCERTAIN: too few answered in time, it may
-     * still win. ST_AGAIN: surely no effect; another replica may do it. ST_IO and others: the row
-     * could not be read. */
-    void (*done)(struct replica_write *w, int st); /* ST_CLOSED: its keyspace is gone */
+    /* `st` is one of:
+     * - 0: `has` replicas have the write, or something newer.
+     * - ST_UNCERTAIN: too few answered in time. The write may still take effect.
+     * - ST_AGAIN: the write had no effect, and may be retried at another replica.
+     * - ST_CLOSED: the keyspace is gone.
+     * - ST_IO and others: the row could not be read. */
+    void (*done)(struct replica_write *w, int st);
     unsigned has;
     struct version_base version; /* 0: nothing was changed */
-    /* the replica's */
-    bool late;     /* since due_us */
-    bool gave_way; /* to writes that ask for fewer replicas */
+    /* Private to the replica: */
+    bool late;     /* due_us has passed */
+    bool gave_way; /* ended early to unblock writes that need fewer replicas */
     struct list_node link;
     struct replica_open *open;
 };
 
-/* ST_AGAIN: refused, done() will not be called: too much is under way, or the replica may have
- * forgotten what the write builds on, or writes with later stamps than it can give now. Writes to
- * one key run in the order of the calls. */
+/* Writes to one key run in call order. Returns ST_AGAIN, without calling done(), if too many writes
+ * are in flight. It also does if the replica may have lost the record that the write depends on, or
+ * writes with later stamps than it can issue now. */
 int replica_write(struct replica *r, struct replica_write *w);
 void replica_write_cancel(struct replica *r, struct replica_write *w); /* the outcome is unknown */
 
@@ -276,104 +288,107 @@ void replica_write_cancel(struct replica *r, struct replica_write *w); /* the ou
 
 struct replica_read {
     struct key key; /* its bytes live until done() */
-    unsigned need;  /* replicas that are asked, this one counted; REPLICA_MAJORITY */
-    /* record NULL: nothing there; else judged by the caller (record_live()), valid inside the call.
-     * ST_TIMEOUT: too few answered. ST_DENIED: too few can, as others may have lost what they had,
-     * and that won't change soon. */
+    unsigned need;  /* replicas to read, including this one; or REPLICA_MAJORITY */
+    /* `record` is NULL if there is none. It is valid during the call, and the caller checks
+     * record_live(). ST_TIMEOUT: too few replicas answered. ST_DENIED: too many are in doubt, and
+     * that won't change soon. */
     void (*done)(struct replica_read *read, int st, const struct record *record);
-    /* Set by the caller, too. Nothing is read: it ends when all that can be reached, and as many as
-     * are needed, have heard of the key's keyspace. With need 0 nothing is read either: it ends
-     * once what is held here by now is as durable as an answer has to be. */
+    /* Set by the caller. Reads nothing, but waits until all reachable replicas, and at least
+     * `need`, know the key's keyspace. A `need` of 0 also reads nothing: it waits until the local
+     * puts so far are durable enough to be answered. */
     bool heard;
-    /* Set by the caller, too; NULL: nothing. What is shown is not older than what was shown with
-     * these dots, as far as it can be found: at a replica that has seen them all, else at all that
-     * can be reached. If shown_required() these have to be a majority, else it is ST_NOTFOUND. */
+    /* Set by the caller, or NULL: the dots that the client has seen. If possible the result is no
+     * older: it comes from a replica that has all of them, or else from all reachable replicas.
+     * With shown_required() those must be a majority, or the read gets ST_NOTFOUND. */
     const struct shown *after;
-    /* the replica's */
+    /* Private to the replica: */
     struct list_node link;
     struct replica_look *look;
 };
 int replica_read(struct replica *r, struct replica_read *read); /* ST_AGAIN: ask another replica */
 void replica_read_cancel(struct replica *r, struct replica_read *read);
-/* What is held here, at once: 0, ST_NOTFOUND, ST_COLD. */
+/* Reads the local record without waiting. Returns 0, ST_NOTFOUND or ST_COLD. */
 int replica_get(struct replica *r, const struct key *key, struct record *ret_record);
 
 /* --- events --- */
 
-/* From another owner; anything may be in it. */
+/* Handles a message from another owner. It may be malformed. */
 void replica_message(struct replica *r, const struct raft_message *message);
-void replica_written(struct replica *r, uint64_t puts); /* all up to this number */
-void replica_durable(struct replica *r, uint64_t puts); /* likewise; not more than written */
-/* Some things rest on the disk, whatever the setting: up to which put the log is to be synced; 0:
- * nothing waits. And that it was. */
+void replica_written(struct replica *r, uint64_t puts); /* the first `puts` puts are in the log */
+void replica_durable(struct replica *r, uint64_t puts); /* `puts` must not exceed those written */
+/* Some state must be synced whatever the fsync setting. Returns the put up to which the caller must
+ * sync the log, or 0. replica_synced() reports that sync. */
 uint64_t replica_sync_wanted(const struct replica *r);
 void replica_synced(struct replica *r, uint64_t puts);
-uint64_t replica_puts(const struct replica *r); /* how many put() and keep() it called */
-/* Looks up rows for another owner, about as much as `looks` of them take in memory. Returns how
- * much of that it has used; 0: it had nothing to do any more. */
+uint64_t replica_puts(const struct replica *r); /* counts the calls of put() and keep() */
+/* Looks up rows for another owner, with a budget of about `looks` in-memory lookups. Returns how
+ * much of the budget it used, or 0 if there was nothing to do. */
 unsigned replica_give(struct replica *r, unsigned looks);
 void replica_tick(struct replica *r);
 void replica_set_timeout(struct replica *r, uint64_t timeout_us); /* as in replica_start */
-uint64_t replica_due_us(const struct replica *r); /* when it wants a tick at the latest */
-/* The table was frozen: what the replica has to remember goes into the log again. */
+uint64_t replica_due_us(const struct replica *r); /* deadline for the next replica_tick() */
+/* Logs the replica's state again. Call it after the table was frozen. */
 void replica_keep(struct replica *r);
 
-/* It has yet to move records that outlive a flush: rows of incarnations that are gone are to stay.
- */
+/* Whether the replica must still move records that survive a keyspace flush. Until then the caller
+ * must keep the rows of flushed incarnations. */
 bool replica_moves(struct replica *r);
 
-/* Has the rows of all owners compared that can be reached, and mended where some are lost; ops say
- * what came of it. false: not now, or another owner is to lead it, the first one that is there. */
+/* replica_compare() starts to compare and repair the rows of all reachable owners, and
+ * replica_ops.compared gets the result. Both functions return false if that is not possible now, or
+ * if this is not the first reachable owner. */
 bool replica_may_compare(const struct replica *r);
 bool replica_compare(struct replica *r);
-bool replica_compares(const struct replica *r); /* it leads one */
+bool replica_compares(const struct replica *r); /* whether it is leading a comparison */
 
-/* --- looking --- */
+/* --- status --- */
 
 struct replica_status {
     uint64_t id, actor;
     uint32_t life;
-    bool sure;      /* nothing that it answered can be missing here */
-    uint64_t purge; /* deletes up to here are known to all */
+    bool sure;      /* no write that it acknowledged can be missing */
+    uint64_t purge; /* all owners know the deletes up to this stamp */
     unsigned open, reads, late;
-    bool recalls;     /* replica_seen() lacks dots of records that are here, for now */
-    unsigned owners;  /* with those that come and leave */
-    unsigned there;   /* of them can be reached, this one counted */
-    uint64_t dropped; /* messages that could not be, or were not for this replica */
+    bool recalls;     /* replica_seen() still lacks dots of some local records */
+    unsigned owners;  /* including joining and leaving owners */
+    unsigned there;   /* reachable owners, including this one */
+    uint64_t dropped; /* messages that were invalid, or not for this replica */
 };
 void replica_status(const struct replica *r, struct replica_status *ret_status);
 const struct dots *replica_seen(const struct replica *r);
-/* Nothing that it has acknowledged can be missing here, and nothing that outlives a flush is yet to
- * be moved. */
+/* Whether the replica's answers count: it is not in doubt, and has no records left to move after a
+ * keyspace flush. */
 bool replica_answers(const struct replica *r);
-/* Others have writes that have not come here for a second or more, or that this one may have lost:
- * what it shows may be old. */
+/* Whether local reads may be stale: the replica has lacked writes of other owners for a second or
+ * more, or may have lost writes. */
 bool replica_lacks(const struct replica *r);
-/* Since its start it has been level with a majority, itself counted. */
+/* Whether the replica has caught up with a majority, including itself, since its start. */
 bool replica_was_level(const struct replica *r);
-/* How long ago it had, at the latest, all that each other owner had; UINT64_MAX: not known. */
+/* Returns an upper bound on the replica's lag behind the other owners; UINT64_MAX: unknown. */
 uint64_t replica_behind_us(const struct replica *r);
-/* Asks the other owners what they have, as they seldom say so while nothing is written: once they
- * have answered it is less. false: one of them can't, or this one has lost writes. */
+/* Asks the other owners for their dots, which they rarely send while idle. The answers lower
+ * replica_behind_us(). Returns false if an owner is unreachable, or this one may have lost
+ * writes. */
 bool replica_ask_news(struct replica *r);
 
-/* Whether an owner has that version of a key or a later one, and how many writes to the partition
- * it lacks: another one of those that are here, this one of those that others told of. As it last
- * said. */
+/* Whether owner `id` has this version of a key or a later one, by its last report. */
 bool replica_known(const struct replica *r, uint64_t id, const struct record *record);
-/* Whether it held just that version then: it had it, and had seen nothing that is not here. */
+/* Whether owner `id` held exactly this version at its last report: it had seen the version, and
+ * nothing that is missing here. */
 bool replica_holds(const struct replica *r, uint64_t id, const struct record *record);
 #define REPLICA_MISSING_UNKNOWN UINT64_MAX
+/* Counts the partition's writes that owner `id` lacks. Another owner's last report is compared with
+ * this replica, and this replica with the others' reports. */
 uint64_t replica_missing(const struct replica *r, uint64_t id);
-/* The owner for whom all keep their deletes on disk, as it can't be reached or does not confirm
- * them; 0: nobody, or another replica is to say it, the first one that is there. */
+/* Returns the owner that blocks the purge of tombstones, because it is unreachable or does not
+ * confirm them. Returns 0 if there is none, or if this is not the first reachable owner. */
 uint64_t replica_purge_awaits(const struct replica *r);
 
-struct replica_figures { /* since it was made */
+struct replica_figures { /* counted since replica_create() */
     uint64_t repairs;    /* reads that brought replicas up to date before they were answered */
-    uint64_t conflicts;  /* records that came here behind a later one of another replica */
-    uint64_t caught_up;  /* records that it had missed */
+    uint64_t conflicts;  /* records that arrived after a newer one from another replica */
+    uint64_t caught_up;  /* missed records received by catch-up */
 };
 const struct replica_figures *replica_figures(const struct replica *r);
-/* All that was put is durable: what replica_get() shows may be answered. */
+/* Whether all puts are durable, so that a result of replica_get() may be sent to a client. */
 bool replica_settled(const struct replica *r);

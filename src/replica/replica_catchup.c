@@ -1,13 +1,13 @@
-/* How a replica gets what it missed: while it was away, while messages were lost, or because it
- * lost the end of its log.
+/* Catch-up: a replica fetches the writes that it missed through downtime, lost messages, or the
+ * loss of its log's tail.
  *
- * Owners tell one another which dots they have seen, once a second while that changes, then ever
- * less often, and when one asks for it (replica_lag.c). Who still lacks some of them a second later
- * asks the teller for the records, page after page (replica_give.c). The sender's dots of the
- * moment when the first page was asked for come with the last one, and count as seen here once all
- * pages were taken: not before, as some of their records may be in pages still to come.
+ * Owners announce their dots to one another: once a second while the dots change, then with
+ * backoff, and on request (replica_lag.c). A replica that still lacks some of them a second later
+ * asks that owner for the records, page by page (replica_give.c). The last page carries the
+ * sender's dots as of the first request. They count as seen here only after all pages are applied,
+ * because their records may be in any page.
  *
- * While the partition moves they tell it more often, and at once where a stage waits for it
+ * While the partition moves, owners announce more often, and at once if a stage waits for that
  * (replica_members.c). */
 #include "base/bytes.h"
 #include "base/check.h"
@@ -15,24 +15,23 @@
 #include "base/status.h"
 #include "replica/replica_private.h"
 
-/* A page that has not come is asked for again; the first one sooner, as who is asked may not know
- * of this replica yet. After so many tries another owner is asked. */
+/* A missing page is requested again. The first one is retried sooner, as the sender may not know
+ * this replica yet. After TRIES_MAX requests another owner is asked. */
 #define ASK_US       1000000
 #define ASK_FIRST_US 50000
 #define TRIES_MAX    10
-#define WAITS_MAX    300 /* times ASK_US: so long it has the giver wait for its next question */
-#define TELL_GAP_US \
-    60000000 /* while nothing changes, owners are told ever less often, up to this */
-#define REFUSED_US   1000000 /* after a record that can't be taken yet; doubled each time */
+#define WAITS_MAX    300      /* keep-alives per page, one every ASK_US */
+#define TELL_GAP_US  60000000 /* longest interval between announcements */
+#define REFUSED_US   1000000  /* backoff after a refused record; doubles each time */
 #define DOUBT_ASK_US 100000
 #define TELL_MOVE_US 50000
-#define TELL_SOON_US 5000 /* while others wait for it */
+#define TELL_SOON_US 5000 /* announcement interval while a move waits for this replica */
 
 enum { DOTS_SURE = 1, DOTS_ASKS = 2 }; /* bits of q_dots.sure */
 
-/* --- which dots there are --- */
+/* --- announcing dots --- */
 
-/* Who can be reached again has missed what he was told meanwhile. */
+/* An owner that is reachable again has missed announcements, so the backoff is reset. */
 static void look_who_is_there(struct replica *r)
 {
     for (unsigned i = 0; i < r->slots; i++) {
@@ -43,7 +42,7 @@ static void look_who_is_there(struct replica *r)
     }
 }
 
-/* What this replica says that it has seen it must not lose any more. */
+/* Sends the pending announcement once it is durable: a replica must not lose announced dots. */
 void catchup_durable(struct replica *r)
 {
     struct raft_message m = {.code = MESSAGE_Q_DOTS};
@@ -72,8 +71,9 @@ static void tell(struct replica *r, uint64_t now_us)
     if (now_us < tell_due_us(r) || r->telling.len > 0)
         return;
     r->told_us = now_us;
-    /* In the next stage nobody answers one that has left. The others begin that stage once it has
-     * told: so what it has under way ends first. Reads of this very replica may go on coming. */
+    /* A leaving replica first finishes its requests: its announcement starts the next stage, in
+     * which it gets no answers. The wait is limited, as reads aimed at this replica may keep
+     * arriving. */
     r->tells_again = replica_leaves(r) && r->opens_count + r->looks_count > 0 &&
                      now_us < r->hurry_us + r->timeout_us;
     if (r->tells_again)
@@ -94,17 +94,18 @@ void catchup_ask(struct replica *r)
 {
     r->news = true;
     r->told_us = 0;
-    r->tell_gap_us = REPLICA_TELL_US; /* now_us() may be less than a longer gap */
+    r->tell_gap_us = REPLICA_TELL_US; /* with told_us 0, a longer gap could still exceed now_us() */
 }
 
-/* This replica has all that the owner had, who was asked or spoke since its present life began. */
+/* Records that this replica has all writes that the owner had at some time during this replica's
+ * current incarnation. */
 static void caught_up(struct replica *r, struct replica_owner *owner, uint8_t caught)
 {
     owner->caught = caught > owner->caught ? caught : owner->caught;
-    r->doubtful = !replica_sure(r); /* once over it stays so, whoever the members are then */
+    r->doubtful = !replica_sure(r); /* an ended doubt stays ended, even if the members change */
     r->fresh &= r->doubtful;
     if (!r->doubtful)
-        r->told_us = 0; /* others hear of it at once */
+        r->told_us = 0; /* announce the end of the doubt at once */
 }
 
 void catchup_dots(struct replica *r, unsigned from, const struct raft_message *m, bool knows)
@@ -125,7 +126,7 @@ void catchup_dots(struct replica *r, unsigned from, const struct raft_message *m
         members_told(r, from, (m->q_dots.sure & DOTS_SURE) != 0, &theirs);
     if (m->q_dots.sure & DOTS_ASKS) {
         r->told_us = 0;
-        r->tell_gap_us = REPLICA_TELL_US; /* now_us() may be less than a longer gap */
+        r->tell_gap_us = REPLICA_TELL_US; /* with told_us 0, a longer gap could exceed now_us() */
     }
     if (r->tell_gap_us > REPLICA_TELL_US && !dots_cover(&theirs, &r->seen))
         r->tell_gap_us = REPLICA_TELL_US;
@@ -134,11 +135,11 @@ void catchup_dots(struct replica *r, unsigned from, const struct raft_message *m
         dots_free(&owner->told);
         owner->even_us = r->ops->now_us(r->ctx);
         if (r->doubtful && knows && (m->q_dots.sure & DOTS_SURE) && owner->caught != CAUGHT_SURE) {
-            caught_up(r, owner, CAUGHT_SURE); /* it would send nothing that is not here */
+            caught_up(r, owner, CAUGHT_SURE); /* a stream would bring nothing new */
             replica_state_keep(r);
         }
     } else if (owner->told.count > 0 && !dots_cover(&r->seen, &owner->told)) {
-        dots_free(&theirs); /* those told of before are still missing: they say since when */
+        dots_free(&theirs); /* earlier dots are still missing: keep them and their told_us */
     } else {
         dots_free(&owner->told);
         owner->told = theirs;
@@ -146,7 +147,7 @@ void catchup_dots(struct replica *r, unsigned from, const struct raft_message *m
     }
 }
 
-/* --- rows that come --- */
+/* --- incoming rows --- */
 
 static void stream_end(struct replica *r)
 {
@@ -172,8 +173,8 @@ static void stream_ask(struct replica *r, uint64_t now_us)
     replica_send(r, s->from, &m);
 }
 
-/* The last page waits for rows from disk, or memory has no room for another: the giver is to keep
- * the stream meanwhile. Not for ever, as it gives to one owner at a time. */
+/* Sends a keep-alive and returns true while the current page waits for the disk, or another page
+ * would not fit in memory. Keep-alives are limited, as the sender serves one owner at a time. */
 static bool stream_waits(struct replica *r, uint64_t now_us)
 {
     struct replica_stream *s = &r->stream;
@@ -208,7 +209,7 @@ static uint64_t stream_due_us(const struct replica_stream *s)
     return s->asked_us + (wait_us < ASK_US ? wait_us : ASK_US);
 }
 
-/* All pages were taken. */
+/* Called when all pages are applied. */
 static void stream_done(struct replica *r)
 {
     r->refused_us = 0;
@@ -221,7 +222,7 @@ static void stream_done(struct replica *r)
                   s->sure == Q_ROWS_SURE    ? CAUGHT_SURE
                   : s->sure == Q_ROWS_EMPTY ? CAUGHT_EMPTY
                                             : CAUGHT_DOUBTFUL);
-    /* Others may have no more than this one: they are about to tell. */
+    /* Wait for the other owners' announcements: they may have nothing more to send. */
     r->catchup_us = r->ops->now_us(r->ctx) + DOUBT_ASK_US;
     stream_end(r);
     replica_state_keep(r);
@@ -235,13 +236,13 @@ static void on_fetched(struct replica_fetch *fetch, int st)
     buffer_clear(&r->scratch);
     r->stream.applies = false;
     if (st != 0)
-        stream_end(r); /* begun anew later */
+        stream_end(r); /* a new stream starts later */
     else
         stream_apply(r);
     replica_deliver(r);
 }
 
-/* The rest of the page, up to a record whose row has to be fetched first. */
+/* Applies the rest of the page. Pauses at a record whose row has to be fetched first. */
 static void stream_apply(struct replica *r)
 {
     struct replica_stream *s = &r->stream;
@@ -267,7 +268,7 @@ static void stream_apply(struct replica *r)
         }
         r->figures.caught_up += taken == TAKEN_NEWER;
         if (taken == TAKEN_REFUSED) {
-            stream_end(r); /* a clock is off, or has to be reserved: tried again ever later */
+            stream_end(r); /* a clock is off or needs a new reservation: retry with backoff */
             r->refused_us = r->refused_us == 0                ? REFUSED_US
                             : 2 * r->refused_us < TELL_GAP_US ? 2 * r->refused_us
                                                               : TELL_GAP_US;
@@ -310,7 +311,7 @@ void catchup_rows(struct replica *r, unsigned from, const struct raft_message *m
     stream_apply(r);
 }
 
-/* --- time --- */
+/* --- timers --- */
 
 static void stream_cancel(struct replica *r)
 {
@@ -330,8 +331,8 @@ void catchup_forget(struct replica *r, unsigned member)
         stream_cancel(r);
 }
 
-/* Who is to be asked next, or r->slots. While this replica may have lost writes, all that count and
- * were not doubtful themselves; else who told of writes that have not come since. */
+/* Returns the slot to catch up from next, or r->slots. That is an owner whose announced writes are
+ * overdue. A replica in doubt also asks each owner that counts, until that owner is CAUGHT_SURE. */
 static unsigned next_source(struct replica *r, uint64_t now_us)
 {
     bool sure = replica_sure(r);

@@ -1,9 +1,9 @@
-/* What can be asked while replicas are in doubt: after a power cut a replica may lack what it
- * answered, until it has caught up with others (replica_sure()). Each says in its messages whether
- * it is, so nobody waits for answers that can't come. */
+/* Which requests can be served while replicas are in doubt. After a power cut a replica may lack
+ * writes that it acknowledged, until it has caught up (replica_sure()). Each message says whether
+ * its sender is in doubt, so coordinators don't wait for answers that can't come. */
 #include "replica/replica_private.h"
 
-#define PATIENCE_US 1000000 /* so long others are taken to be catching up, and are waited for */
+#define PATIENCE_US 1000000 /* how long to wait for replicas in doubt to catch up */
 
 void doubt_heard(struct replica *r, struct replica_owner *owner, bool doubtful)
 {
@@ -39,7 +39,7 @@ static uint32_t gone(const struct replica *r)
     return members;
 }
 
-/* Doubts end as replica_sure() has it: by catching up with enough sure ones, or with all. */
+/* As in replica_sure(), a doubt ends by catching up with enough sure owners, or with all owners. */
 bool doubt_ends(const struct replica *r, uint32_t there, uint32_t sure, unsigned need,
                 uint64_t since_us)
 {

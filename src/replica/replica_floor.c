@@ -1,29 +1,32 @@
-/* The floor: a stamp up to which every owner knows every write. Deletes at or below it may leave
- * the disk, as nobody can bring back what they deleted.
+/* The floor: a stamp up to which every owner knows every write. Tombstones at or below it may be
+ * purged, as no replica can bring back the deleted values.
  *
- * The first owner moves it in rounds, while all owners can be reached:
+ * The first owner raises it in rounds, while all owners are reachable:
  *
- *   1. it takes a stamp G, and sends it to all. Each takes notice of G, so that it never stamps
- * below it again, and answers with the dots that it has seen
- *   2. all of these dots together go to all. Who has them all, surely and synced, says so
- *   3. when all have said so, `agreed` becomes G, and `purge` becomes what `agreed` was before
+ *   1. It sends a stamp G to all owners. Each merges G into its clock, so that it never stamps
+ *      below G again, and answers with its dots.
+ *   2. It sends the union of these dots to all owners. Each confirms once it has synced all of them
+ *      and is not in doubt.
+ *   3. When all have confirmed, `agreed` becomes G, and `purge` becomes the previous `agreed`.
  *
- * A delete needs two rounds because records have parts: who has not seen it may add to the former
- * value under a stamp above the first G. The next round brings those dots to all.
+ * A delete needs two rounds because records have parts: a replica that has not seen the delete may
+ * add to the old value with a stamp above the first G. The next round brings those dots to all
+ * owners.
  *
- * While the partition moves the floor stays: a newcomer has yet to hear of deletes.
+ * The floor does not rise while the partition moves: a new owner must still receive the deletes.
  *
- * Both stamps travel in each message (`known`), and are adopted before the message is looked at:
- * two replicas with different floors would merge the same records differently. */
+ * Each message carries both stamps (`known`), and the receiver adopts them first. Two replicas with
+ * different floors would merge the same records differently. */
 #include "base/hlc.h"
 #include "base/planted.h"
 #include "base/status.h"
 #include "replica/replica_private.h"
 
-#define ASK_US     1000000 /* who has not answered is asked again */
+#define ASK_US     1000000 /* resend interval for owners that have not answered */
 #define GIVE_UP_US 30000000
-/* Without rounds; something may have expired since. With the two rounds that follow that makes ten
- * minutes, for which other keyspaces keep expired rows, too. A full disk waits for it. */
+/* After this idle time rounds start again, as records may have expired. With the two rounds that
+ * makes ten minutes, which is how long other keyspaces keep expired rows. A full disk waits that
+ * long for the space. */
 #define QUIET_US UINT64_C(480000000)
 
 void floor_free(struct replica *r)
@@ -31,7 +34,7 @@ void floor_free(struct replica *r)
     dots_free(&r->round.all);
 }
 
-/* --- who moves it --- */
+/* --- the round's leader --- */
 
 static bool is_first(const struct replica *r)
 {
@@ -81,7 +84,8 @@ static void round_ask(struct replica *r, uint64_t now_us)
 static void round_begin(struct replica *r, uint64_t now_us)
 {
     struct replica_round *f = &r->round;
-    /* Not above the time: what expires below it has expired for everybody. */
+    /* The stamp is not ahead of the wall clock, so what expires below it has expired at all
+     * owners. */
     uint64_t now = hlc_stamp(r->ops->now_ms(r->ctx), 0);
     if (r->ops->merge(r->ctx, now) != 0 || now <= r->agreed)
         return;
@@ -89,12 +93,12 @@ static void round_begin(struct replica *r, uint64_t now_us)
     *f = (struct replica_round){
         .on = true, .id = r->ops->random(r->ctx) | 1, .stamp = now, .begun_us = now_us};
     replica_state_keep(r);
-    f->put = r->puts; /* with the clock as it is now */
+    f->put = r->puts; /* this put also saves the current clock */
     dots_copy(&f->all, &r->seen);
     round_ask(r, now_us);
 }
 
-/* All owners have answered the step at hand. */
+/* Advances the round if all owners have answered its current step. */
 static void round_step(struct replica *r, uint64_t now_us)
 {
     struct replica_round *f = &r->round;
@@ -138,7 +142,7 @@ uint64_t replica_purge_awaits(const struct replica *r)
     return r->purges == 0 ? 0 : away != 0 ? away : !replica_sure(r) ? r->id : r->awaited;
 }
 
-/* This owner's own answer, when it stands on disk. */
+/* Counts the leader's own answer, once its state is synced. */
 static void answer_own(struct replica *r, uint64_t now_us)
 {
     struct replica_round *f = &r->round;
@@ -191,12 +195,12 @@ void floor_asked(struct replica *r, unsigned from, const struct raft_message *m)
     r->promised = q->stamp > r->promised ? q->stamp : r->promised;
     if (r->promise.round != q->round || r->promise.covers != covers) {
         if (!covers || (dots_cover(&r->seen, &all) && replica_sure(r))) {
-            replica_state_keep(r); /* its stamp, or the dots, stand in the log behind all rows */
+            replica_state_keep(r); /* logs the promised stamp and the dots, after all rows */
             r->promise = (struct replica_promise){
                 .round = q->round, .covers = covers, .to = from, .put = r->puts};
         }
     } else if (r->synced >= r->promise.put) {
-        answer(r, from, q->round, covers); /* it was lost */
+        answer(r, from, q->round, covers); /* the previous answer was lost */
     }
     dots_free(&all);
 }
@@ -218,7 +222,7 @@ void floor_agreed(struct replica *r, unsigned from, const struct raft_message *m
     round_step(r, r->ops->now_us(r->ctx));
 }
 
-/* --- time --- */
+/* --- syncs and timers --- */
 
 uint64_t replica_sync_wanted(const struct replica *r)
 {
@@ -236,7 +240,7 @@ void replica_synced(struct replica *r, uint64_t puts)
     if (promised)
         answer(r, r->promise.to, r->promise.round, r->promise.covers);
     if (purges && r->ops->purge != NULL)
-        r->ops->purge(r->ctx, r->purge); /* the rows go once a start would know the floor */
+        r->ops->purge(r->ctx, r->purge); /* purge only once the floor survives a restart */
     if (r->round.on)
         answer_own(r, r->ops->now_us(r->ctx));
 }

@@ -1,35 +1,33 @@
-/* What outlives a flush: records of the former incarnation whose base has a later stamp than the
- * flush. They were written where nobody had heard of it yet (relay/flush.c), and stand in the new
- * incarnation under the dots and stamps that they have.
+/* Records that survive a keyspace flush: those of the former incarnation whose base has a later
+ * stamp than the flush. They were written on nodes that did not know of the flush yet
+ * (relay/flush.c). They move to the new incarnation with their dots and stamps.
  *
- * A replica that has heard of the flush takes such a record there when it arrives, but does not
- * answer its coordinator, as ever when a keyspace is gone. One that hears of the flush late walks
- * through its rows of former incarnations, and merges what outlives it into the new one, as if it
- * had just arrived. Until that is done
+ * A replica that knows of the flush moves such a record on arrival. It does not answer the
+ * coordinator, as always when a keyspace is gone. A replica that learns of the flush late scans its
+ * rows of former incarnations, and merges the survivors into the new one. Until that is done:
  *
- *   - these rows stay, and a stream that gives them to others ends with it: whoever asks anew finds
- *     each record where it stands then. So nobody counts one as seen that it was not given
- *   - the replica takes no part in rounds of the floor: a delete in the new incarnation that all
- *     have forgotten could not beat what comes there late. For the same reason none does that holds
- *     records of an incarnation which its node has not heard of
- *   - its rows are not compared, unless some can't be read: then a comparison reports that
- *   - the replica answers as if in doubt (replica_answers()): it can't tell yet what a key holds.
- *     To a plain write it says that a record has beaten it which is as late as any here can be. So
- *     the write is stamped anew, above what is moved there afterwards.
+ *   - The old rows stay. An outgoing catch-up stream ends with the move, and the next stream finds
+ *     each record at its new key. So no owner counts a record as seen without receiving it.
+ *   - The replica takes no part in floor rounds: a purged tombstone in the new incarnation could
+ *     not supersede a record that is moved there later. That also applies to a replica with records
+ *     of an incarnation that its node does not know yet.
+ *   - Its rows are not compared, unless some are unreadable: then a comparison reports that.
+ *   - It answers as if in doubt (replica_answers()), since it does not know yet what a key holds.
+ *     It reports a plain write as superseded, with the highest stamp that a local record can have.
+ *     So the write is restamped above all records that are moved later.
  *
- * What is moved is let in as deletes are, also while the disk is short: the rows from which it was
- * moved go afterwards. A flush that is heard of meanwhile waits until the walk has come to its end,
- * and begins another one only if something here outlives it.
+ * Like deletes, moved records are admitted even when disk space is low, since the old rows are
+ * dropped afterwards. A further flush waits for the end of the scan, and starts another scan only
+ * if local records survive it.
  *
- * What is to be moved is remembered (replica_state.c), and begun anew after a crash: what was moved
- * before is merged once more, and changes nothing.
+ * A pending move is saved (replica_state.c), and restarts after a crash. Merging a record twice
+ * changes nothing.
  *
- * The rows from which it was moved can stay on disk for long. Later nobody may look at them: what
- * stood in them may have been deleted since, and the delete forgotten. So neither the next flush
- * moves them again, nor are they given to others. A node may forget by a power cut that it has
- * heard of a flush. What was moved by then could not be told from what it would write into the
- * former incarnation: its replica takes no part until the node hears of the flush again
- * (replica_is_behind()). */
+ * The old rows can stay on disk for a long time, but must not be used again: their keys may have
+ * been deleted since, and the tombstones purged. So they are neither moved by the next flush nor
+ * sent to other owners. A node may forget a flush in a power cut. Its new writes to the former
+ * incarnation would then be indistinguishable from rows already moved. So its replica takes no part
+ * until the node learns of the flush again (replica_is_behind()). */
 #include <string.h>
 
 #include "base/bytes.h"
@@ -39,7 +37,7 @@
 
 #define RETRY_US 1000000 /* after an error */
 
-/* --- where a record stands --- */
+/* --- a record's new incarnation --- */
 
 bool flushed_keeps(const struct replica *r, const struct key *key, uint64_t stamp)
 {
@@ -54,11 +52,11 @@ bool flushed_follow(const struct replica *r, struct key *key, const struct recor
         PLANTED(quorum_outlived_lost))
         return false;
     key->keyspace = r->ops->outlived(r->ctx, key->keyspace, stamp);
-    key->hash = 0; /* another one: the caller derives it */
+    key->hash = 0; /* the hash depends on the keyspace; replica_ops recompute it */
     return true;
 }
 
-/* --- the rows here --- */
+/* --- moving the local rows --- */
 
 static void walk_end(struct replica *r)
 {
@@ -72,7 +70,7 @@ static void walk_end(struct replica *r)
     buffer_free(&f->ops);
 }
 
-/* The next walk begins there. */
+/* Sets the position where the next scan starts. */
 static void from_set(struct replica *r, uint32_t keyspace, struct slice key)
 {
     uint8_t start[4];
@@ -85,7 +83,7 @@ static void from_set(struct replica *r, uint32_t keyspace, struct slice key)
 static void begin(struct replica *r, uint32_t to)
 {
     r->flushed.to = to;
-    r->flushed.most = r->ops->stamp(r->ctx); /* above all that is here */
+    r->flushed.most = r->ops->stamp(r->ctx); /* above all local stamps */
     r->flushed.at_us = 0;
     r->owner[r->self].doubt_us = r->ops->now_us(r->ctx);
 }
@@ -101,13 +99,13 @@ static void moved(struct replica *r)
         begin(r, f->next);
     f->next = 0;
     f->again = false;
-    replica_unlist(r); /* it has the keys by which they stood before */
+    replica_unlist(r); /* `latest` has the keys under their old incarnation */
     give_end(r);
-    replica_state_keep(r); /* behind all that was moved */
+    replica_state_keep(r); /* logged after all moved records */
     r->flushed.put = r->puts;
 }
 
-/* From the record on that it has come to. */
+/* Stops the scan, and schedules a retry from the current record. */
 static void again_later(struct replica *r, int st)
 {
     struct replica_flushed *f = &r->flushed;
@@ -120,8 +118,8 @@ static void again_later(struct replica *r, int st)
     f->at_us = r->ops->now_us(r->ctx) + RETRY_US;
 }
 
-/* `last`: of the page, NULL: it was empty. Nothing is to be moved of an incarnation that is there:
- * the rest of it is left out. */
+/* Requests the next page. `last` is this page's last key, or NULL if it was empty. Skips the rest
+ * of a live incarnation, which has nothing to move. */
 static void page_next(struct replica *r, const struct key *last)
 {
     struct replica_flushed *f = &r->flushed;
@@ -151,7 +149,7 @@ static void on_fetched(struct replica_fetch *fetch, int st)
     replica_deliver(r);
 }
 
-/* The rest of the page, up to a record beside which a row has to be fetched first. */
+/* Moves the rest of the page. Pauses at a record whose target row has to be fetched first. */
 static void page_go(struct replica *r)
 {
     struct replica_flushed *f = &r->flushed;
@@ -165,7 +163,7 @@ static void page_go(struct replica *r)
             again_later(r, ST_CORRUPT);
             return;
         }
-        if (op.key.keyspace >= f->to) { /* rows come in this order */
+        if (op.key.keyspace >= f->to) { /* rows are sorted by incarnation */
             moved(r);
             return;
         }
@@ -234,13 +232,13 @@ bool flushed_sift(const struct replica *r, struct buffer *ops)
     return true;
 }
 
-/* --- when --- */
+/* --- scheduling --- */
 
 void flushed_look(struct replica *r)
 {
     struct replica_flushed *f = &r->flushed;
     uint32_t outlived = 0, last = r->ops->flushed != NULL ? r->ops->flushed(r->ctx, &outlived) : 0;
-    if (unlikely(f->to != 0 && f->most == 0)) /* it goes on with that since the start */
+    if (unlikely(f->to != 0 && f->most == 0)) /* a move was resumed after a restart */
         f->most = r->ops->stamp(r->ctx);
     if (likely(last <= f->moved) || last <= f->to || last <= f->next)
         return;
@@ -250,7 +248,7 @@ void flushed_look(struct replica *r)
         return;
     }
     if (outlived <= f->moved) {
-        f->moved = last; /* remembered with what is kept next, before the flush is confirmed */
+        f->moved = last; /* saved with the next state, before the flush is confirmed */
         return;
     }
     begin(r, last);

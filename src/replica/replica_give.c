@@ -1,15 +1,15 @@
-/* Rows for an owner that lacks some of them, page after page. It has said what it has seen.
+/* Serves another owner's catch-up: given its dots, sends the rows that it lacks, page by page.
  *
- * After a short absence they are those of the keys that came here since (latest.h), as they are
- * when the page is made: a later record beats the one that was missed, so it stands for it. Their
- * rows are mostly in memory. Where that list does not go back so far, all rows are walked through,
- * as they were when the first page was asked for. That also serves who begins with nothing.
+ * After a short absence the rows are found by the latest keys (latest.h), and are mostly in memory.
+ * A page has each key's current record, which is the missed one or supersedes it. If the list does
+ * not reach back far enough, all rows are scanned, as of the first request. That also serves an
+ * owner that starts empty.
  *
- * With the last page go the dots that were seen here when the first one was asked for.
+ * The last page carries this replica's dots as of the first request.
  *
- * A page can take any time: it waits for those of other partitions and for the rate, and a walk may
- * read long before it finds a row that is wanted. Who asks in vain would begin anew, and never get
- * to the end. So it is sent an empty page meanwhile, and the one that is being made gets the next
+ * A page can take arbitrarily long: it waits for other partitions and the rate limit, and a scan
+ * may read many rows before it finds a wanted one. Without an answer the receiver would restart the
+ * stream, and never finish. So it gets an empty page meanwhile, and the pending page takes the next
  * number. */
 #include <limits.h>
 
@@ -17,9 +17,9 @@
 #include "base/status.h"
 #include "replica/replica_private.h"
 
-#define GIVEN_US   15000000 /* a stream that nobody asks on is ended */
-#define EMPTY_US   2000000  /* an empty page goes when none has for so long */
-#define COLD_LOOKS 4        /* to give a row from disk takes as long as so many from memory */
+#define GIVEN_US   15000000 /* idle timeout of a stream */
+#define EMPTY_US   2000000  /* after this time without a page, an empty one is sent */
+#define COLD_LOOKS 4        /* cost of a row from disk, in in-memory lookups */
 
 void give_end(struct replica *r)
 {
@@ -87,7 +87,7 @@ static void page_made(struct replica *r, bool more)
     give_durable(r);
 }
 
-/* --- all rows --- */
+/* --- rows from a full scan --- */
 
 static void on_page(struct replica_walk *walk, int st, bool more)
 {
@@ -98,9 +98,10 @@ static void on_page(struct replica_walk *walk, int st, bool more)
         page_made(r, more);
 }
 
-/* --- those of the latest keys --- */
+/* --- rows of the latest keys --- */
 
-/* A row that was put again since has another entry, with its own dot. */
+/* Whether to send `held` for this entry. A row that was overwritten since is sent for its later
+ * entry instead. */
 static bool is_lacking(const struct replica_giving *g, const struct latest_key *key,
                        const struct record *held)
 {
@@ -130,7 +131,8 @@ static void on_fetched(struct replica_fetch *fetch, int st)
         keys_go_on(r);
 }
 
-/* Adds the row of the next key to the page. false: it is fetched first, or can't be read. */
+/* Adds the next key's row to the page. Returns false if it must be fetched first, or is
+ * unreadable. */
 static bool key_give(struct replica *r, unsigned *looks)
 {
     struct replica_giving *g = &r->giving;
@@ -159,7 +161,7 @@ static bool key_give(struct replica *r, unsigned *looks)
     return true;
 }
 
-/* A page is of no more keys than a block has: who takes it does so in one go. */
+/* A page covers at most one block of keys, because the receiver applies it in one go. */
 unsigned replica_give(struct replica *r, unsigned looks_max)
 {
     struct replica_giving *g = &r->giving;
@@ -184,7 +186,7 @@ unsigned replica_give(struct replica *r, unsigned looks_max)
     return looks;
 }
 
-/* --- what is asked for --- */
+/* --- requests --- */
 
 static void page_begin(struct replica *r, uint64_t now_us)
 {
@@ -198,7 +200,7 @@ static void page_begin(struct replica *r, uint64_t now_us)
     else if (g->at < g->keys.len)
         keys_go_on(r);
     else
-        page_made(r, false); /* it lacks nothing, and need not wait to hear that */
+        page_made(r, false); /* the receiver lacks nothing: answer without queueing */
 }
 
 static void give_begin(struct replica *r, unsigned from, const struct message_q_want *q,
@@ -228,8 +230,8 @@ static void give_begin(struct replica *r, unsigned from, const struct message_q_
     page_begin(r, now_us);
 }
 
-/* An earlier page than the present one was empty, or has arrived: else no later one would have been
- * asked for. So an empty one may stand for it. */
+/* Handles a request on the current stream. An earlier page can be resent as empty: it either was
+ * empty, or has arrived, since a later one was requested. */
 static void want_again(struct replica *r, const struct message_q_want *q, uint64_t now_us)
 {
     struct replica_giving *g = &r->giving;
@@ -238,7 +240,7 @@ static void want_again(struct replica *r, const struct message_q_want *q, uint64
     if (q->page < g->page || (PLANTED(quorum_lost_page_empty) && q->page == g->page && g->sent)) {
         empty_send(r, q->page);
     } else if (q->page == g->page && g->sent) {
-        give_send(r); /* it was lost */
+        give_send(r); /* the page was lost */
     } else if (q->page == g->page && now_us >= g->page_us + EMPTY_US) {
         empty_send(r, g->page++);
         g->page_us = now_us;
@@ -259,7 +261,7 @@ void give_want(struct replica *r, unsigned from, const struct raft_message *m)
     }
     bool gives = g->on && !(g->sent && !g->more) && now_us < g->used_us + GIVEN_US;
     if (q->page != 0 || (gives && g->to != from))
-        return; /* asked again later */
+        return; /* the requester retries later */
     give_end(r);
     give_begin(r, from, q, now_us);
 }
@@ -270,9 +272,10 @@ void give_forget(struct replica *r, unsigned member)
         give_end(r);
 }
 
-/* --- time --- */
+/* --- timers --- */
 
-/* What all others have seen nobody will ask for, unless a start makes them forget it. */
+/* Drops the latest keys that all other owners have seen. They need these again only if they lose
+ * data in a restart. */
 static void trim(struct replica *r)
 {
     const struct dots *owners[MEMBERS_MAX];

@@ -1,10 +1,11 @@
-/* What replicas lack, as far as is known here: for people, and for who looks for a level one. */
+/* Replication lag as this replica knows it: for status output, and to choose an up-to-date
+ * replica. */
 #include "base/planted.h"
 #include "replica/replica_private.h"
 
-#define NEWS_US 20000 /* others are asked no more often */
+#define NEWS_US 20000 /* minimum interval between requests for the other owners' dots */
 
-/* What an owner told that it has seen, and has not come here in time. */
+/* Whether writes that the owner announced are overdue here. */
 static bool is_late(const struct replica *r, const struct replica_owner *owner)
 {
     return owner->told.count > 0 && r->ops->now_us(r->ctx) >= owner->told_us + MISSED_US &&
@@ -29,7 +30,7 @@ bool replica_was_level(const struct replica *r)
     return replica_enough(r, level, REPLICA_MAJORITY);
 }
 
-/* When all that the owner had was here; 0: never yet. */
+/* Returns the latest time up to which this replica has all of the owner's writes; 0: none. */
 static uint64_t even_us(const struct replica *r, const struct replica_owner *owner)
 {
     bool come = owner->told.count > 0 && dots_cover(&r->seen, &owner->told);
@@ -65,7 +66,7 @@ bool replica_ask_news(struct replica *r)
     return true;
 }
 
-/* Here each owner's account is of nearly the same writes: the longest one counts. */
+/* Counts overdue writes. The owners announce nearly the same ones, so this takes the maximum. */
 static uint64_t missing_here(const struct replica *r)
 {
     uint64_t most = 0;

@@ -1,25 +1,26 @@
-/* The lives (incarnations) of a replica and of the other members.
+/* The incarnations (`life`) of a replica and of the other members.
  *
- * A life ends when its replica may have lost what it answered. What such a life said does not count
- * any more, whenever it arrives; and records get a new actor, so that no dot names two of them.
+ * An incarnation ends when its replica may have lost acknowledged writes. Its messages no longer
+ * count, whenever they arrive. New records get a new actor, so that no dot names two records.
  *
- * A start with a whole log resumes the actor. But an older copy of the data directory looks whole,
- * too, and would repeat dots that others ignore as known. So a resumed actor writes only after all
- * other owners have told their dots, and none knows a later one of it. Otherwise the first write
- * takes a new actor. Taking one at every start would be simpler, but an actor that has written
- * stays in the clock (DOTS_ACTORS_MAX) and in each counter that it added to (VERSION_PARTS_MAX). */
+ * A start with an intact log resumes the actor. But an older copy of the data directory looks
+ * intact, too, and would repeat dots that others ignore as known. So a resumed actor writes only
+ * after all other owners have sent their dots, and none has a later dot of that actor. Otherwise
+ * the first write takes a new actor. Taking one at every start would be simpler, but an actor that
+ * has written stays in the clock (DOTS_ACTORS_MAX) and in each counter that it added to
+ * (VERSION_PARTS_MAX). */
 #include "base/planted.h"
 #include "replica/replica_private.h"
 
 #define LIFE_JUMP_MASK 0xffff
-#define CONFIRM_US     500000 /* so long writes wait for owners that can be reached */
+#define CONFIRM_US     500000 /* how long writes wait for reachable owners to confirm the actor */
 
 bool replica_counts(const struct replica *r, unsigned owner, uint32_t life)
 {
     return life != 0 && (life == r->owner[owner].life || PLANTED(quorum_old_life_counts));
 }
 
-/* No dot names two records: nobody knows how far the former actor came. */
+/* Takes a new actor. The former actor's last counter is unknown, and a dot must never be reused. */
 void replica_actor_begin(struct replica *r)
 {
     uint64_t random = r->ops->random(r->ctx) >> (64 - DOTS_ACTOR_RANDOM_BITS);
@@ -70,37 +71,38 @@ struct dot replica_next_dot(struct replica *r)
 {
     if (r->resumed && unconfirmed(r) != 0) {
         replica_actor_begin(r);
-        r->unkept = true; /* a start before it is kept resumes the former one, which is as safe */
+        /* a restart before the save resumes the former actor, which is safe too */
+        r->unkept = true;
     }
     r->resumed = false;
     return (struct dot){r->actor, r->count + 1};
 }
 
-/* A member has begun a new life: what it said in the former one is void. */
+/* Adopts a member's new incarnation, and discards what the former one reported. */
 void replica_life_adopt(struct replica *r, struct replica_owner *owner, uint32_t life)
 {
     owner->life = life;
-    owner->doubtful = false; /* it says so, if it is */
+    owner->doubtful = false; /* its own messages report a doubt */
     dots_free(&owner->heard);
     dots_free(&owner->kept);
     owner->known = false;
-    if (r->telling.len > 0) { /* the new life is to hear what is here now, not before */
+    if (r->telling.len > 0) { /* the new incarnation must get current dots, not these older ones */
         buffer_clear(&r->telling);
         r->told_us = 0;
     }
     members_unmark(r);
 }
 
-/* What was answered so far may be lost: all that follows is another replica's, as it were. */
+/* Begins a new incarnation, because writes of the previous one may be lost. */
 void replica_life_begin(struct replica *r, bool doubtful, uint64_t lost_to)
 {
     if (r->actor == 0 || !PLANTED(quorum_actor_reused))
         replica_actor_begin(r);
     r->resumed = false;
-    /* One that lost its end, or was put in place of it as an older copy, does not know how many
-     * lives its former self has had. None of them may be taken for this one. */
+    /* After losing its log's tail or being restored from an older copy, a replica does not know its
+     * last incarnation number. A random jump avoids reusing one. */
     r->life += doubtful ? 1 + (r->actor >> 8 & LIFE_JUMP_MASK) : 1;
-    /* A doubt that was there before stays: it was not over when the log lost its end. */
+    /* An earlier doubt remains: it had not ended when the log lost its tail. */
     r->lost_to = r->doubtful && r->lost_to > lost_to ? r->lost_to : lost_to;
     r->doubtful = (r->doubtful || doubtful) && !PLANTED(quorum_doubtful_reads);
     for (unsigned i = 0; i < r->slots; i++)
@@ -108,7 +110,7 @@ void replica_life_begin(struct replica *r, bool doubtful, uint64_t lost_to)
     replica_life_adopt(r, &r->owner[r->self], r->life);
     r->owner[r->self].doubt_us = r->ops->now_us(r->ctx);
     buffer_clear(&r->known);
-    list_foreach (node, &r->looks) /* what they found here counts no more */
+    list_foreach (node, &r->looks) /* the local results of pending reads no longer count */
         list_entry(node, struct replica_look, link)->sure = false;
     r->silent = true;
     scrub_end(r);

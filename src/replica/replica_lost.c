@@ -1,26 +1,26 @@
-/* The conflict ledger: what lost against a concurrent write is listed, so that a person can look at
- * it and write it again.
+/* The conflict ledger lists records that lost against a concurrent write, so that a person can
+ * review them and write them again.
  *
- * Two records meet here that began with different SETs or DELs. One of them is held, the other has
- * arrived; the one with the later base stays. The other one is listed, unless
+ * A conflict needs a local and an incoming record that began with different SETs or DELs. The one
+ * with the later base wins. The loser is listed, except in these cases:
  *
- *   - an owner is known to have seen both. Then the later write was made by who knew the earlier
- *     one, or the two have met at that owner before, and it has looked at them
- *   - the later one is less than a second old. So it was made while its writer and this replica
- *     could talk: two clients wrote at the same moment, or one after the other. But an older loser
- *     that so few have that a read of a majority could miss it is listed: the split has just ended
- *   - nothing is lost by it: both say the same, or the loser has expired
+ *   - An owner is known to have seen both. Then the later write was made with knowledge of the
+ *     earlier one, or that owner has already checked the pair.
+ *   - The winner is less than a second old, so its writer could reach this replica: two clients
+ *     wrote at the same moment, or one after the other. But an older loser is still listed if so
+ *     few owners have it that a majority read could miss it: a network split has just ended.
+ *   - Nothing is lost: both have the same value, or the loser has expired.
  *
- * So each pair of writes that the two sides of a split made is listed by the first replica at which
- * they meet, whichever it is. The row goes into the log before the record that replaces the loser.
+ * So each pair of writes from the two sides of a split is listed by the first replica that has
+ * both. The ledger row is logged before the record that replaces the loser.
  *
- * What an owner has seen it says once a second, and with some of the records that it sends: with
- * all of them while another owner does not answer. So who was held up for seconds, and then gets
- * them all at once, can tell which were written knowingly. Of the first moments it can tell that
- * only where one replica has written both.
+ * An owner sends its dots once a second, and with some of its records. While another owner does not
+ * answer, it sends them with every record. So a replica that stalled for seconds, and then receives
+ * all records at once, can tell which were concurrent. For the first moments of the stall it can
+ * tell only if one replica wrote both.
  *
- * The design had the dot that a write replaces in each message instead. That is not known for keys
- * on disk, and says nothing about a replica that missed several writes. */
+ * Messages could instead carry the dot that a write replaces. But that dot is unknown for keys on
+ * disk, and does not help a replica that missed several writes. */
 #include "base/hlc.h"
 #include "base/planted.h"
 #include "base/status.h"
@@ -28,11 +28,11 @@
 #include "replica/replica_private.h"
 
 #define APART_MS  1000
-#define HIDDEN_MS 2000  /* by then owners that have a record have said so */
-#define SAY_US    50000 /* between records that say what their sender has seen */
-#define SILENT_US 20000 /* each does once an owner has not answered for so long */
+#define HIDDEN_MS 2000  /* within this time, owners that have a record have announced it */
+#define SAY_US    50000 /* interval between records that carry the sender's dots */
+#define SILENT_US 20000 /* if an owner is silent this long, every record carries the dots */
 
-/* --- who has seen what --- */
+/* --- the other owners' dots --- */
 
 void lost_heard(struct replica *r, unsigned from, struct slice seen)
 {
@@ -47,7 +47,7 @@ void lost_heard(struct replica *r, unsigned from, struct slice seen)
     dots_free(&theirs);
 }
 
-/* A record is about to be sent to all. */
+/* Whether a reachable owner is slow to answer. Called before a record is sent to all owners. */
 static bool any_silent(struct replica *r, uint64_t now_us)
 {
     bool silent = false;
@@ -55,14 +55,14 @@ static bool any_silent(struct replica *r, uint64_t now_us)
         struct replica_owner *owner = &r->owner[i];
         if (i == r->self || owner->id == 0 || (!owner->there && !replica_there(r, i)))
             continue;
-        silent |= !owner->there; /* it is just back */
+        silent |= !owner->there; /* it has just become reachable again */
         silent |= owner->asked_us != 0 && now_us >= owner->asked_us + SILENT_US;
         owner->asked_us = owner->asked_us != 0 ? owner->asked_us : now_us;
     }
     return silent;
 }
 
-/* Only what the log has: after a crash this replica must not have said more than it knows. */
+/* Sends dots only if all puts are logged, so that a crash can't lose dots that were reported. */
 struct slice lost_say(struct replica *r, bool old)
 {
     uint64_t now_us = r->ops->now_us(r->ctx);
@@ -75,7 +75,7 @@ struct slice lost_say(struct replica *r, bool old)
     return buffer_slice(&r->saying);
 }
 
-/* Who wrote the record had made all its earlier writes before: no message has to say that. */
+/* If the owner wrote the record, it has seen all earlier writes of that actor, too. */
 static void hear_writer(struct replica_owner *owner, const struct record *record)
 {
     struct version_base base = version_base(record);
@@ -83,7 +83,7 @@ static void hear_writer(struct replica_owner *owner, const struct record *record
         dots_close(&owner->heard, base.actor, base.counter);
 }
 
-/* The owner has seen the write that the record began with. */
+/* Whether the owner has seen the record's base write. */
 static bool has_base(const struct replica_owner *owner, const struct record *record)
 {
     struct version_base base = version_base(record);
@@ -99,7 +99,7 @@ static bool is_apart(const struct record *record, uint64_t now_ms)
     return hlc_wall_ms(version_base(record).stamp) + APART_MS <= now_ms;
 }
 
-/* What the record's writer has seen is known as of about when it wrote. */
+/* Whether the dots of the record's writer are known from about the time of the write. */
 static bool is_writer_heard(const struct replica *r, const struct record *record)
 {
     for (unsigned i = 0; i < r->slots; i++) {
@@ -112,7 +112,7 @@ static bool is_writer_heard(const struct replica *r, const struct record *record
     return false;
 }
 
-/* A read of a majority need not meet one of so many. */
+/* Whether a majority read could miss all of these holders. */
 static bool is_few(const struct replica *r, unsigned holders)
 {
     return holders < (r->members + 1) / 2;
@@ -129,7 +129,7 @@ static bool is_hidden(const struct replica *r, const struct record *loser, bool 
     return is_few(r, holders);
 }
 
-/* The same of something on disk. */
+/* Whether a majority read could miss some record that is on disk here. */
 static bool disk_hides(const struct replica *r)
 {
     unsigned holders = 1;
@@ -187,7 +187,7 @@ static void list(struct replica *r, const struct key *key, const struct record *
                       .partition = (uint16_t)r->place};
     lost_key(bytes, key->keyspace, key->bytes, loser);
     if (r->ops->get(r->ctx, &row, REPLICA_PEEKS, &held) == 0)
-        return; /* another replica was first */
+        return; /* another replica has already listed it */
     lost_write(
         &value,
         &(struct lost){.node = writer_of(r, loser->actor), .key = key->bytes, .record = *loser});
@@ -206,7 +206,7 @@ static void list(struct replica *r, const struct key *key, const struct record *
     take_tell(r, &row, &record);
 }
 
-/* Whether somebody who finds the winner misses nothing of the loser. */
+/* Whether replacing the loser with the winner loses no information. */
 static bool says_the_same(const struct record *loser, const struct record *winner, uint64_t now_ms)
 {
     if (loser->flags & RECORD_TOMBSTONE)

@@ -1,39 +1,40 @@
-/* Who takes part in a partition, also while it moves to other nodes.
+/* The members of a partition, also while it moves to other nodes.
  *
- * The row of the map names two sets of replicas while it moves. All of both are MEMBERS: they get
- * all writes, and catch up with one another as ever. Which set COUNTS, for writes, reads, read
- * repair and the end of doubts, depends on the stage:
+ * During a move the map row names two sets of replicas. The replicas of both are MEMBERS: they get
+ * all writes, and catch up with one another as usual. The stage decides which set COUNTS for
+ * writes, reads, read repair and the end of doubts:
  *
  *   settled, write both   the owners
- *   read new              as many as are needed in each of both sets
- *   cleanup               the new set, which the row calls owners from now on
+ *   read new              both sets; each must satisfy the request's `need`
+ *   cleanup               the new set, which the row now calls owners
  *
- * So a newcomer needs no export: it begins with nothing, and gets all by catching up.
+ * So a new replica needs no export: it starts empty and catches up.
  *
- * Each stage has an EPOCH. A record that arrives is taken whatever the epoch of its sender. But a
- * replica does not answer to requests of an older epoch than its own, and answers count only where
- * both sides go by the same one. What is under way is asked anew when the epoch changes.
+ * Each stage has an EPOCH. An incoming record is stored whatever its sender's epoch. But a replica
+ * does not answer requests from an older epoch, and an answer counts only if both sides have the
+ * same epoch. Pending requests are resent when the epoch changes.
  *
- * A stage may end when all members that are there have said, in the stage's own epoch, which writes
- * they have seen, and the new set has all of those. By then the members refuse requests of the
- * stage before. So a write that it acknowledged is among those that were told, and none can follow:
+ * A stage may end when all reachable members have announced their dots in its epoch, and the new
+ * set has all of these writes. By then the members refuse requests from the previous stage. So the
+ * announced dots include every write that the previous stage acknowledged, and no more can follow:
  *
- *   from write both   the newcomers have what the owners have, so that nobody waits for them
- *   from read new     the new set has all that the old one acknowledged by itself
- *   from cleanup      and what only a leaving replica had, which can be destroyed then. That one
- *                     begins no requests any more, and tells once those under way have ended
+ *   after write both   the new replicas have the owners' data, so no request waits for them
+ *   after read new     the new set has all writes that only the old set acknowledged
+ *   after cleanup      it also has the writes that only a leaving replica had, so that replica
+ *                      can be destroyed. A leaving replica begins no requests, and announces
+ *                      its dots once its pending requests have ended
  *
- * Each stage also waits for every replica that leaves, reachable or not. A replica that is cut off
- * goes on answering requests that need less than a majority, by the row that it knows. As long as
- * it counts for the others, too, a read and a write that together need more than all replicas have
- * one in common. A replica that stays counts in both sets, so it is not waited for.
+ * Each stage also waits for every leaving replica, reachable or not. A replica that is cut off
+ * keeps answering requests that need less than a majority, by its old map row. As long as it counts
+ * for the others, too, a read and a write with R + W > N have a replica in common. A replica that
+ * stays counts in both sets, so it is not waited for.
  *
- * While both sets count, and the new one is not there, the move goes back a stage. Who is taken for
- * dead by the cluster is not waited for.
+ * If the new set is unreachable while both sets count, the move goes back a stage. A node that the
+ * cluster considers dead is not waited for.
  *
- * Not guaranteed: with fsync everysec a power cut of a majority of the old set, at the moment of a
- * step, can make them forget that they refuse older requests. A node that is removed while it is
- * only cut off goes on answering requests that need less than a majority. */
+ * Not guaranteed: with fsync everysec, a majority of the old set that loses power during a stage
+ * change can forget to refuse older requests. A node that is removed while it is only cut off keeps
+ * answering requests that need less than a majority. */
 #include <string.h>
 
 #include "base/check.h"
@@ -42,14 +43,14 @@
 
 _Static_assert(MEMBERS_MAX <= 32, "a bit each");
 
-#define MARKS_US 10000000 /* then members are to tell anew */
+#define MARKS_US 10000000 /* after this time, members must announce their dots again */
 
 static unsigned size_of(uint32_t set)
 {
     return (unsigned)__builtin_popcount(set);
 }
 
-/* --- how many are enough --- */
+/* --- quorum sizes --- */
 
 static unsigned needed(uint32_t set, unsigned need)
 {
@@ -114,9 +115,9 @@ bool replica_is_behind(const struct replica *r)
                          r->ops->space(r->ctx, r->space) == REPLICA_SPACE_NEW);
 }
 
-/* Nothing that this replica answered can be missing here: of each set one of those that it has
- * caught up with has what a majority had. Or nobody else is left to ask; but where all have lost
- * everything, nobody knows what is missing. */
+/* Whether no write that this replica acknowledged can be missing here. In each set it must have
+ * caught up with enough sure owners to overlap every majority, or with all remaining owners. The
+ * latter is not enough if all of them have lost everything. */
 bool replica_sure(const struct replica *r)
 {
     uint32_t sure = 0, any = 1u << r->self, had = r->fresh ? 0 : any;
@@ -153,7 +154,7 @@ bool replica_blank(const struct replica *r)
     return r->doubtful && r->fresh;
 }
 
-/* --- who they are --- */
+/* --- the member slots --- */
 
 static uint32_t bits_of(const struct replica *r, const struct ring_set *set)
 {
@@ -197,7 +198,7 @@ static void slots_add(struct replica *r, const struct ring_set *set)
     }
 }
 
-/* `known` lists lives by this: both sides of a link agree on it when they go by one epoch. */
+/* `known` lists incarnations in this order, which is equal at all replicas with the same epoch. */
 static void order_by_id(struct replica *r)
 {
     r->members = 0;
@@ -246,7 +247,7 @@ void replica_members(struct replica *r, uint64_t epoch, const struct ring_row *r
     buffer_clear(&r->telling);
     floor_members(r);
     scrub_end(r);
-    replica_state_keep(r); /* before anybody hears that this replica goes by it */
+    replica_state_keep(r); /* save the epoch before other owners see it in use */
     opens_members(r);
     looks_members(r);
 }
@@ -280,7 +281,7 @@ void members_told(struct replica *r, unsigned i, bool sure, const struct dots *s
     uint64_t now_us = r->ops->now_us(r->ctx);
     if (r->stage == RING_SETTLED || !sure)
         return;
-    /* A dot that was replaced before anybody else saw it may be forgotten by a start. */
+    /* Marks expire: a restart may lose a dot that was overwritten before another owner saw it. */
     if (r->marks_count > 0 && now_us >= r->marks_us + MARKS_US)
         members_unmark(r);
     if (r->marks_count == 0)
@@ -294,7 +295,7 @@ void members_told(struct replica *r, unsigned i, bool sure, const struct dots *s
     dots_copy(&owner->said, seen);
 }
 
-/* It has all that was told, and has said so. */
+/* Whether the owner has announced that it has all dots of r->marks. */
 static bool is_level(const struct replica *r, const struct replica_owner *owner)
 {
     return owner->marked && dots_cover(&owner->said, &r->marks);

@@ -3,11 +3,11 @@
  *
  * `known`, at the beginning of each message:
  *
- *   u32 life of the sender | u64 agreed | u64 purge | u8 n, 128 more: it is in doubt
- *   | n x u32 life, of the members by id
+ *   u32 sender's incarnation | u64 agreed | u64 purge | u8 n, plus 128 if the sender is in doubt
+ *   | n x u32 incarnation, of the members in id order
  *
- * Sender and receiver know the same members when they go by the same epoch. Else only the sender's
- * own life is read. */
+ * Sender and receiver have the same members if they have the same epoch. Otherwise only the
+ * sender's own incarnation is read. */
 #include "base/bytes.h"
 #include "base/planted.h"
 #include "base/status.h"
@@ -25,7 +25,7 @@ int replica_owner_of(const struct replica *r, uint64_t id)
     return -1;
 }
 
-/* All that a replica sends and takes. */
+/* All message types that a replica sends and receives. */
 #define MESSAGES(X)     \
     X(Q_WRITE, q_write) \
     X(Q_WROTE, q_wrote) \
@@ -74,7 +74,8 @@ void replica_send(struct replica *r, unsigned owner, struct raft_message *m)
     r->ops->send(r->ctx, m);
 }
 
-/* What others know of lives: of ours too, when this replica came back as it was long ago. */
+/* Adopts later incarnations from a message. A later one of this replica means that its data is an
+ * old copy. Returns true if the caller must save the state. */
 static bool lives_adopt(struct replica *r, const uint8_t *lives)
 {
     bool changed = false, forgot = false;
@@ -94,7 +95,8 @@ static bool lives_adopt(struct replica *r, const uint8_t *lives)
     return changed && !forgot;
 }
 
-/* `known` of a message; `same`: of this replica's own epoch. false: malformed. */
+/* Applies a message's `known`. `same`: the sender has this replica's epoch. Returns false if it is
+ * malformed or refused. */
 static bool known_adopt(struct replica *r, struct replica_owner *from, bool same,
                         struct slice bytes, uint32_t *ret_life)
 {
@@ -115,8 +117,8 @@ static bool known_adopt(struct replica *r, struct replica_owner *from, bool same
     uint64_t agreed = bytes_get_u64(bytes.data + 4), purge = bytes_get_u64(bytes.data + 12);
     if (purge > agreed || r->ops->merge(r->ctx, agreed) != 0)
         return false;
-    /* Who took part in the rounds has agreed to all that is purged. So this is an old copy, with
-     * values that were deleted and forgotten since. */
+    /* A replica that took part in the floor rounds has agreed to every purge. So this one is an old
+     * copy, with values whose tombstones have been purged since. */
     if (purge > r->agreed && r->remembers && !PLANTED(quorum_copy_taken)) {
         r->outdated = r->silent = true;
         return false;
@@ -134,7 +136,8 @@ static bool known_adopt(struct replica *r, struct replica_owner *from, bool same
     return true;
 }
 
-/* Whether a message by this epoch was sent by who has heard of this replica's present life. */
+/* Whether the sender knew this replica's current incarnation. The message must be from this
+ * epoch. */
 static bool knows_life(const struct replica *r, struct slice known)
 {
     for (unsigned i = 0; i < r->members && !PLANTED(quorum_told_before); i++)
@@ -156,9 +159,10 @@ static struct slice known_of(const struct raft_message *m)
     }
 }
 
-/* A write that was sent to a former life can be of any age. Who began with nothing can't tell that
- * it was deleted since; and the floor may yet pass that delete, by what the former life has said.
- * So it takes writes only from who knows of its present life. */
+/* A replica that started empty accepts writes only from senders that know its current incarnation.
+ * A write sent to a former one can be of any age, and its key may have been deleted since. This
+ * replica can't know that, and the floor may pass the delete on the former incarnation's
+ * promise. */
 static bool is_for_this_life(struct replica *r, const struct raft_message *m)
 {
     if (!r->fresh || (m->term == r->epoch && knows_life(r, m->q_write.known)))
@@ -225,15 +229,16 @@ void replica_message(struct replica *r, const struct raft_message *m)
         r->dropped++;
         return;
     }
-    /* Who has begun a new life may have forgotten what the former one says. One that has lost all
-     * may have taken a number that is too low: it hears of that soon, and takes a higher one. */
+    /* Drop messages from the sender's earlier incarnation, whose data may be lost. A sender that
+     * lost everything may have picked too low a number. It soon learns that, and picks a higher
+     * one. */
     if (r->silent || life < r->owner[from].life) {
         r->tell_gap_us = REPLICA_TELL_US;
         r->dropped++;
         return;
     }
     r->owner[from].asked_us = 0;
-    flushed_look(r); /* before it answers for what it has */
+    flushed_look(r); /* notice a keyspace flush before answering from local rows */
     buffer_clear(&r->scratch);
     message_in(r, (unsigned)from, life, m);
     if (PLANTED(quorum_floor_not_first)) {

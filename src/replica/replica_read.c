@@ -1,15 +1,15 @@
 /* The coordinator of reads at more than one replica.
  *
- * It tells other owners which record it holds and asks for theirs. When `need` have answered,
- * itself counted, the records are merged. If fewer than `need` have the result, they get it first
- * (read repair): so what one read has shown, a later one shows too.
+ * It sends other owners the version of its record, and asks for their records. When `need` replicas
+ * have answered, including itself, it merges the records. If fewer than `need` have the result, it
+ * is sent to them first (read repair). So a later read never returns anything older.
  *
- * Who may have lost what it answered does not count, and says so; that may be the coordinator. What
- * it held then is no answer either once its doubt has ended: it looks again.
+ * A replica in doubt reports that, and does not count. If the coordinator itself was in doubt, it
+ * reads its record again when the doubt ends.
  *
- * A read may name what its client was shown before, at another replica (replica/shown.h). Then all
- * owners are asked. One answer from a replica that has seen all of that is enough. Otherwise a
- * majority is, once the other reachable owners have answered or had a tenth of the timeout. */
+ * A read may name the dots that its client has seen at another replica (replica/shown.h). Then all
+ * owners are asked. One answer from a replica with all these dots is enough. Otherwise a majority
+ * is enough, once the other reachable owners have answered or a tenth of the timeout has passed. */
 #include <stdlib.h>
 
 #include "base/hash.h"
@@ -21,8 +21,8 @@
 
 #define LOOKS_MAX     65536u
 #define CHAINS        64u
-#define LATE_US       20000 /* then all owners are asked, not only as many as are needed */
-#define PATIENCE_PART 10    /* of the timeout */
+#define LATE_US       20000 /* after this time all owners are asked, not only `need` */
+#define PATIENCE_PART 10    /* slow owners are awaited for the timeout divided by this */
 
 uint64_t look_versions(const struct record *record)
 {
@@ -37,7 +37,7 @@ void looks_init(struct replica *r)
     list_init(&r->looked);
 }
 
-/* Answers find it by a new id from now on. */
+/* Registers the read under a new request id. */
 static void look_name(struct replica_look *l)
 {
     struct replica *r = l->r;
@@ -95,7 +95,7 @@ static void look_end(struct replica_look *l, int st)
     list_push_back(&l->r->looked, &l->stage);
 }
 
-/* `record` is the newest now; its slices may be anywhere but in l->best. */
+/* Makes a copy of `record` the newest one seen. Its slices must not point into l->best. */
 static void best_set(struct replica_look *l, const struct record *record)
 {
     buffer_clear(&l->best);
@@ -111,7 +111,7 @@ static const struct record *best_of(const struct replica_look *l)
     return l->best.len > 0 ? &l->record : NULL;
 }
 
-/* This replica, if what it held counts. */
+/* Returns this replica's bit if its own record counts as an answer, else 0. */
 static uint32_t look_self(const struct replica_look *l)
 {
     return (uint32_t)(l->need <= 1 || l->heard || (l->sure && replica_answers(l->r))) << l->r->self;
@@ -147,7 +147,7 @@ static void look_ask(struct replica_look *l)
     }
 }
 
-/* Nobody else is there who has not answered. */
+/* Whether all reachable owners have answered. */
 static bool all_answered(const struct replica_look *l)
 {
     const struct replica *r = l->r;
@@ -158,8 +158,8 @@ static bool all_answered(const struct replica_look *l)
     return true;
 }
 
-/* Owners that have not answered by now count as unreachable. With SHOWN_MORE no owner can say that
- * it has everything, so none is worth a long wait. */
+/* Whether the wait for slow owners is over, so that they count as unreachable. With SHOWN_MORE no
+ * owner can confirm that it has everything, so the wait is short. */
 static bool look_waited(const struct replica_look *l, bool majority)
 {
     const struct replica *r = l->r;
@@ -168,7 +168,7 @@ static bool look_waited(const struct replica_look *l, bool majority)
            l->begun_us + (hasty ? LATE_US : r->timeout_us / PATIENCE_PART);
 }
 
-/* Who has answered has what was named, as far as it can be found. */
+/* Whether the answers include the writes in `after`, as far as these can be found. */
 static bool look_has(const struct replica_look *l, uint32_t answers)
 {
     const struct replica *r = l->r;
@@ -184,7 +184,7 @@ static bool look_has(const struct replica_look *l, uint32_t answers)
            (all_answered(l) || look_waited(l, majority));
 }
 
-/* So many can't answer, and that does not change soon. */
+/* Whether fewer than `need` replicas can answer, now or soon. */
 static bool too_few(const struct replica_look *l, unsigned need)
 {
     const struct replica *r = l->r;
@@ -199,7 +199,7 @@ static bool too_few(const struct replica_look *l, unsigned need)
 
 static void look_counts(const struct replica_look *l, uint32_t *ret_answers, uint32_t *ret_same);
 
-/* What was named can't be found from here: no majority can answer, or none did in time. */
+/* Whether the writes in `after` can't be found: no majority can answer, or none did in time. */
 static bool look_lacks(const struct replica_look *l)
 {
     uint32_t answers, same;
@@ -212,7 +212,7 @@ static bool look_lacks(const struct replica_look *l)
            !look_has(l, answers);
 }
 
-/* It ends, as too few can answer. */
+/* Ends the read and returns true if too few replicas can answer. */
 static bool look_hopeless(struct replica_look *l)
 {
     if (l->heard || l->repairs)
@@ -233,7 +233,7 @@ static void on_fetched(struct replica_fetch *fetch, int st)
     struct replica *r = l->r;
     l->fetching = false;
     if (l->ended)
-        return; /* its time was over, and it waits to be told so */
+        return; /* the read has timed out, and only its callback is pending */
     if (st != 0)
         look_end(l, st);
     else
@@ -266,11 +266,11 @@ static void look_begin(struct replica_look *l)
     if (st != 0 && st != ST_NOTFOUND)
         look_end(l, st);
     else if (replica_enough(r, look_self(l), l->need) && !l->names)
-        look_end(l, 0); /* once it is durable */
+        look_end(l, 0); /* the callback waits until the record is durable */
     else
         look_ask(l);
     if (l->names && !l->ended && !look_hopeless(l))
-        look_count(l); /* nobody else may be there */
+        look_count(l); /* there may be no other reachable owner to wait for */
 }
 
 int replica_read(struct replica *r, struct replica_read *read)
@@ -310,7 +310,8 @@ void replica_read_cancel(struct replica *r, struct replica_read *read)
 
 /* --- answers --- */
 
-/* Who has answered lately enough, and of them who has the newest record: a bit each. */
+/* Returns two bit sets: the owners whose answers still count, and those of them that have
+ * `best`. */
 static void look_counts(const struct replica_look *l, uint32_t *ret_answers, uint32_t *ret_same)
 {
     const struct replica *r = l->r;
@@ -337,23 +338,24 @@ static void repair_send(struct replica_look *l)
             replica_send(r, i, &m);
 }
 
-/* The floor has risen since the read began. One answer may then hold a sibling that was replaced
- * meanwhile, and a later one no trace of that: merged, they would bring the sibling back. */
+/* Whether the floor has risen during a read of siblings. One answer may then hold a sibling that
+ * was replaced meanwhile, and a later answer no trace of that. Merging them would bring the sibling
+ * back. */
 static bool spans_floor(const struct replica_look *l)
 {
     return l->purge != l->r->purge && l->best.len > 0 && siblings_record(&l->record) &&
            !PLANTED(siblings_look_spans_floor);
 }
 
-/* It also begins again when the doubt of this replica has ended since it looked: the replica has
- * caught up, and may hold more. */
+/* Restarts the read and returns true if it spans a floor change, or if this replica's doubt has
+ * ended meanwhile. After catching up, the replica may hold a newer record. */
 static bool look_again(struct replica_look *l)
 {
     bool caught_up = !l->sure && replica_answers(l->r);
     if (l->repairs || l->heard || !(caught_up || spans_floor(l)))
         return false;
     look_unname(l);
-    look_name(l); /* answers to the first question may still come */
+    look_name(l); /* answers under the old id may still arrive */
     memset(l->of, 0, sizeof(l->of));
     buffer_clear(&l->best);
     l->changed = false;
@@ -373,7 +375,7 @@ static void look_count(struct replica_look *l)
     if (!l->repairs && (!replica_enough(r, answers, l->need) || !look_has(l, answers)))
         return;
     if (!l->repairs && l->best.len > 0) {
-        /* Held here, too, before it counts. */
+        /* Store the result locally before this replica counts as having it. */
         enum taken taken = replica_take(r, &l->key, &l->record);
         if (taken == TAKEN_COLD)
             take_late(r, buffer_slice(&l->best));
@@ -395,7 +397,8 @@ static void look_count(struct replica_look *l)
     }
 }
 
-/* Another record: false: it can't be. */
+/* Merges an owner's record into `best`. Returns false if it is invalid, or the result is too
+ * large. */
 static bool best_merge(struct replica_look *l, unsigned from, struct slice bytes)
 {
     struct replica *r = l->r;
@@ -442,7 +445,7 @@ void looks_value(struct replica *r, unsigned from, uint32_t life, const struct r
         if (!best_merge(l, from, m->q_value.op))
             return;
     } else if (m->q_value.state == Q_VALUE_SAME) {
-        l->of[from].same = !l->changed; /* the same as was asked with */
+        l->of[from].same = !l->changed; /* the owner has the version that the request named */
     } else {
         l->of[from].same = l->best.len == 0;
     }
@@ -457,11 +460,11 @@ void looks_wrote(struct replica *r, unsigned from, uint32_t life, const struct r
     if (l == NULL || l->ended || !l->repairs)
         return;
     l->of[from].life = life;
-    l->of[from].same = true; /* or something newer */
+    l->of[from].same = true; /* the owner has `best`, or something newer */
     look_count(l);
 }
 
-/* --- the end --- */
+/* --- completion and timers --- */
 
 void looks_ended(struct replica *r)
 {
@@ -479,7 +482,7 @@ void looks_ended(struct replica *r)
     }
 }
 
-/* What was answered by the former members does not count. */
+/* Resends all reads after a membership change. Earlier answers no longer count. */
 void looks_members(struct replica *r)
 {
     list_foreach (node, &r->looks) {
@@ -510,7 +513,7 @@ void looks_tick(struct replica *r, uint64_t now_us)
         if (l->ended || look_hopeless(l))
             continue;
         if (l->heard)
-            l->sent_us = 0; /* who has not heard of a keyspace will within milliseconds */
+            l->sent_us = 0; /* resend at once: owners learn of a keyspace within milliseconds */
         if (replica_space(r, &l->key) == REPLICA_SPACE_GONE) {
             look_end(l, ST_CLOSED);
         } else if (now_us >= l->begun_us + r->timeout_us) {

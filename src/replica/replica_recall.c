@@ -1,17 +1,18 @@
-/* A start can find that what the replica remembers is older than its records: the log was cut
- * behind a flush, and what there is to remember could not be kept since. Dots of records that are
- * here are missing in `seen` then. Nobody would be told of them, so an owner that lacks such a
- * record would never ask for it, and the floor could pass a delete that only this replica has.
- * The same holds after a start when dots had no room before it, or have none in the replay.
+/* Rebuilds the partition clock from the local records.
  *
- * So all records are walked through, and their dots are added again. Until that is done this
- * replica takes no part in rounds of the floor. It is remembered over starts (STATE_RECALLS in
- * replica_state.c). */
+ * After a start, the saved state can be older than the records: the log was truncated after a table
+ * flush, and the state could not be saved since. Then `seen` lacks dots of local records. These
+ * would never be announced, so no owner would ask for the records, and the floor could pass a
+ * delete that only this replica has. Dots are also missing if they were dropped at a limit, before
+ * the start or during the replay.
+ *
+ * So all records are scanned, and their dots are added again. Until then this replica takes no part
+ * in floor rounds. A pending scan survives restarts (STATE_RECALLS in replica_state.c). */
 #include "base/status.h"
 #include "replica/replica_private.h"
 
 #define RETRY_US 1000000  /* after an error */
-#define LACKS_US 10000000 /* for a catch-up to bring back dots that had no room */
+#define LACKS_US 10000000 /* how long to wait for a catch-up to restore dropped dots */
 
 static void recall_end(struct replica *r)
 {
@@ -35,7 +36,7 @@ static void on_page(struct replica_walk *walk, int st, bool more)
             st = ST_CORRUPT;
     }
     buffer_clear(&c->ops);
-    replica_unlist(r); /* it does not have the keys of these dots */
+    replica_unlist(r); /* `latest` lacks the keys of these dots */
     if (st == 0 && more) {
         r->ops->walk(r->ctx, walk);
         return;
@@ -50,9 +51,10 @@ static void on_page(struct replica_walk *walk, int st, bool more)
     replica_state_keep(r);
 }
 
-/* Dots that had no room mostly come back by a catch-up. Behind a hole that stays, as of a write
- * that a power cut took, only a walk can show that none is missing. It waits for room: so a walk
- * that runs out of room again has added ranges, and walks don't repeat without progress. */
+/* Schedules a scan if dropped dots stay missing. A catch-up usually restores them. But above a
+ * permanent gap, such as a write lost in a power cut, only a scan can show that none is missing.
+ * The scan waits until `seen` has free capacity, so it makes progress even if it hits the limit
+ * again. */
 static void look_for_forgotten(struct replica *r, uint64_t now_us)
 {
     struct replica_recall *c = &r->recall;

@@ -1,5 +1,5 @@
-/* What each owner does while rows are compared (replica_scrub.h): it reads them, answers for a
- * range, and takes records that it has lost. */
+/* Each owner's part in a comparison (replica_scrub.h): it reads its rows, answers for a range, and
+ * restores the records that it has lost. */
 #include "replica/replica_scrub.h"
 
 #include <stdlib.h>
@@ -11,11 +11,11 @@
 #include "base/status.h"
 
 #define KEYSPACE_BYTES 4
-#define CUT_BYTES      (4 * SCRUB_PAGE_BYTES) /* more is not sent at a time */
-#define IDLE_US        90000000               /* a leader that asks nothing for so long is gone */
+#define CUT_BYTES      (4 * SCRUB_PAGE_BYTES) /* an answer is cut at about this size */
+#define IDLE_US        90000000               /* timeout for a leader that sends no requests */
 #define HASH_STEP      UINT64_C(0x9e3779b97f4a7c15)
 
-/* --- the rows here --- */
+/* --- local rows --- */
 
 struct replica_scrub *scrub_new(struct replica *r, uint64_t id, unsigned leader)
 {
@@ -66,7 +66,7 @@ static void set(struct buffer *to, struct slice bytes)
     buffer_append_slice(to, bytes);
 }
 
-/* Right behind that key. */
+/* Sets `to` to the position right after the key. */
 static void set_behind(struct buffer *to, const struct key *key)
 {
     uint8_t keyspace[KEYSPACE_BYTES];
@@ -97,7 +97,8 @@ bool scrub_next(const struct replica *r, struct slice *left, struct slice to,
     return true;
 }
 
-/* false: what was read is no record of the partition. Those of the ledger end it. */
+/* Validates newly read rows. Returns false if one is not a record of the partition. The first
+ * ledger row ends the scan. */
 static bool check_rows(struct replica_scrub *x)
 {
     if (x->checked == x->rows.len)
@@ -142,7 +143,7 @@ static void go(struct replica_scrub *x)
         part_go(x);
 }
 
-/* damaged: else they may be read at another time. */
+/* Leaves the comparison after a read error. The error is transient unless `damaged`. */
 static void unreadable(struct replica_scrub *x, bool damaged)
 {
     struct replica *r = x->r;
@@ -176,7 +177,7 @@ void scrub_look(struct replica_scrub *x, struct slice from)
 {
     static const struct dots none;
     struct replica *r = x->r;
-    BUFFER_AUTO struct buffer start = {0}; /* `from` may be in x */
+    BUFFER_AUTO struct buffer start = {0}; /* a copy, as `from` may point into x */
     buffer_append_slice(&start, from);
     walk_end(x);
     set(&x->start, buffer_slice(&start));
@@ -221,7 +222,7 @@ void scrub_drop(struct replica_scrub *x, struct slice to)
     memmove(x->rows.data, x->rows.data + dropped, x->rows.len);
 }
 
-/* Of what lives, as it is by the floor: what all owners must have the same. */
+/* Counts and hashes the live rows, settled by the floor. These must be equal at all owners. */
 void scrub_digest(const struct replica_scrub *x, struct slice to, uint64_t expired_ms,
                   uint64_t *ret_rows, uint64_t *ret_hash)
 {
@@ -249,7 +250,7 @@ void scrub_digest(const struct replica_scrub *x, struct slice to, uint64_t expir
 
 /* --- answers --- */
 
-/* The range as far as it was read; `whole`: all of it. */
+/* Answers for the part of the range that was read. `whole`: all of it was read. */
 static void answer_page(struct replica_scrub *x, bool whole)
 {
     struct replica *r = x->r;
@@ -285,7 +286,7 @@ static void part_go(struct replica_scrub *x)
     struct slice to = buffer_slice(&x->to), end = buffer_slice(&x->end);
     if (x->page == 0 || x->reads)
         return;
-    scrub_drop(x, buffer_slice(&x->from)); /* they may have been read for an earlier range */
+    scrub_drop(x, buffer_slice(&x->from)); /* drop rows left from an earlier range */
     bool whole = x->last || (to.len > 0 && slice_compare(end, to) >= 0);
     if (!whole && x->rows.len < CUT_BYTES)
         scrub_read(x);
@@ -311,7 +312,8 @@ static void mend_done(struct replica_scrub *x, enum q_scrub_state state)
         answer(x->r, x->leader, x->id, x->mend.page, state);
 }
 
-/* The row is put again where what is held now is the same: the disk may have it otherwise. */
+/* Merges a repair record. It is put even if the local version is equal, as the bytes on disk may
+ * differ. */
 static void mend_put(struct replica_scrub *x, const struct record_op *op, const struct record *held)
 {
     struct replica *r = x->r;
@@ -348,8 +350,8 @@ static void mend_go(struct replica_scrub *x)
         struct record_op op;
         struct record held;
         bool sane = scrub_next(r, &left, slice_make(NULL, 0), &op);
-        /* With a later floor what it lacks may have been deleted, and forgotten, since: also where
-         * it has looked at its rows again, as messages may be late. */
+        /* If the floor has risen, the missing record may have been deleted and purged since.
+         * Messages may be late, so this holds even after a new snapshot. */
         bool old = mend->purge != r->purge && !PLANTED(quorum_scrub_floor);
         if (!sane || old || r->ops->merge(r->ctx, op.record.stamp) != 0) {
             mend_done(x, Q_SCRUB_AGAIN);
@@ -386,13 +388,13 @@ static void mend_asked(struct replica_scrub *x, const struct message_q_scrub *q)
     if (x->mend.page != q->page)
         scrub_mend(x, q->page, q->purge, q->ops);
     else if (!x->mend.on)
-        answer(x->r, x->leader, x->id, q->page, x->mend.state); /* it was lost */
+        answer(x->r, x->leader, x->id, q->page, x->mend.state); /* resend a lost answer */
 }
 
 /* --- messages --- */
 
-/* Whether this replica takes part in a comparison that the other one leads. Of two that lead the
- * first one stays. */
+/* Whether this replica may join a comparison that `from` leads. Of two leaders, the one with the
+ * lower id wins. */
 static bool may_follow(const struct replica *r, unsigned from)
 {
     const struct replica_scrub *x = r->scrub;
@@ -448,7 +450,7 @@ void scrub_answered(struct replica *r, unsigned from, const struct raft_message 
         scrub_lead_answered(x, from, m);
 }
 
-/* --- time --- */
+/* --- timers --- */
 
 void scrub_tick(struct replica *r, uint64_t now_us)
 {

@@ -1,16 +1,17 @@
-/* Which owner has lost what: one range of keys, as all owners who take part have it. */
+/* Compares the owners' rows in one key range, and finds the records that each owner has lost. */
 #include "base/planted.h"
 #include "replica/replica_scrub.h"
 
-/* For one owner, and one record more: that fits a message. The next comparison finds the rest. */
+/* Limit on one owner's repairs. With one record more, they still fit into a message. The next
+ * comparison finds the rest. */
 #define MEND_BYTES_MAX (4u << 20)
 
-/* A key, as one owner has it. */
+/* A cursor over one owner's rows. */
 struct held {
     struct record_op op;
-    bool next;            /* op is the owner's next one */
-    bool here;            /* and of the key that is looked at: */
-    struct record record; /* what is left of it by the floor */
+    bool next;            /* `op` is read ahead, and not consumed yet */
+    bool here;            /* the owner has a record of the current key */
+    struct record record; /* the current key's record, settled by the floor */
     struct buffer scratch;
 };
 
@@ -37,8 +38,8 @@ static int key_order(const struct key *a, const struct key *b)
     return slice_compare(a->bytes, b->bytes);
 }
 
-/* The record of an owner; NULL: none that counts. Whose rows are the leader's has what lives there.
- */
+/* Returns the owner's record of the current key, or NULL. An owner that answered SAME has the
+ * leader's record, if that is live. */
 static const struct record *record_of(const struct range *g, unsigned owner)
 {
     const struct held *h = &g->held[g->has[owner].same ? g->self : owner];
@@ -47,7 +48,7 @@ static const struct record *record_of(const struct range *g, unsigned owner)
     return counts ? &h->record : NULL;
 }
 
-/* All that any owner has there, merged. false: nothing. */
+/* Merges all owners' records of the current key. Returns false if there are none. */
 static bool merge_all(struct range *g, struct record *ret_best)
 {
     bool any = false;
@@ -63,8 +64,8 @@ static bool merge_all(struct range *g, struct record *ret_best)
     return any;
 }
 
-/* Of those who have the same write: what all of them have, or a majority of all owners. NULL:
- * neither. */
+/* Returns the correct copy of version `best`: the one that all its holders, or a majority of all
+ * owners, agree on. Returns NULL if there is none. */
 static const struct record *rightful(const struct range *g, const struct record *best)
 {
     const struct record *found = best;
@@ -95,7 +96,8 @@ static bool lacks(const struct range *g, unsigned owner, const struct record *ri
     return shows && (version_known(right, g->has[owner].seen) || PLANTED(quorum_scrub_unseen));
 }
 
-/* Takes the next key of all owners. *ret_key: of one of them. false: there is none. */
+/* Advances to the lowest remaining key. *ret_key points into an owner's rows. Returns false at the
+ * end. */
 static bool next_key(struct range *g, struct slice to, struct key *ret_key)
 {
     const struct key *first = NULL;

@@ -1,17 +1,17 @@
-/* The comparison of the owners' rows, led (replica_scrub.h): range after range. */
+/* Leads a comparison of the owners' rows, range by range (replica_scrub.h). */
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "base/status.h"
 #include "replica/replica_scrub.h"
 
-#define ASK_US    1000000  /* a message may be lost */
-#define ANSWER_US 60000000 /* who has not answered then takes no part any more */
-#define AGAIN_MAX 20       /* the floor may rise so often before a range is done with */
+#define ASK_US    1000000  /* resend interval */
+#define ANSWER_US 60000000 /* an owner that takes longer to answer is left out */
+#define AGAIN_MAX 20       /* how often a range may restart because the floor rose */
 
 enum phase {
-    PHASE_READS, /* a page of its own rows */
-    PHASE_ASKS,  /* for the others' there */
+    PHASE_READS, /* the leader reads a page of its own rows */
+    PHASE_ASKS,  /* it waits for the other owners' answers for that range */
     PHASE_MENDS,
 };
 
@@ -26,10 +26,10 @@ struct scrub_lead {
     enum phase phase;
     uint64_t page, begun_us, asked_us, expired_ms;
     unsigned again;
-    struct buffer from, to;         /* the range at hand */
-    uint64_t rows, hash;            /* of it, here */
-    struct buffer until;            /* it is judged up to there */
-    struct peer peers[MEMBERS_MAX]; /* by slot; its own is never asked */
+    struct buffer from, to;         /* the current range */
+    uint64_t rows, hash;            /* the leader's digest of the range */
+    struct buffer until;            /* end of the part of the range that all answers cover */
+    struct peer peers[MEMBERS_MAX]; /* by slot; the leader's own slot gets no messages */
     struct replica_compared result;
 };
 
@@ -61,7 +61,7 @@ static bool is_peer(const struct replica_scrub *x, unsigned i)
     return x->lead->peers[i].in && i != x->r->self;
 }
 
-/* To all who have not answered yet. */
+/* Sends the step to all owners that have not answered yet. */
 static void tell(struct replica_scrub *x, enum q_scrub_step step)
 {
     struct scrub_lead *l = x->lead;
@@ -87,7 +87,7 @@ static void tell(struct replica_scrub *x, enum q_scrub_step step)
     }
 }
 
-/* It is over: x is gone when this returns. */
+/* Ends the comparison, reports its result, and frees x. */
 static void end(struct replica_scrub *x, bool whole)
 {
     struct replica *r = x->r;
@@ -125,7 +125,8 @@ static void enter(struct replica_scrub *x, enum phase phase)
     x->lead->begun_us = x->r->ops->now_us(x->r->ctx);
 }
 
-/* The floor has risen: what is forgotten by now can't be told from what was lost. */
+/* Restarts the range from a new snapshot. The floor has risen, so purged records could appear
+ * lost. */
 static void look_again(struct replica_scrub *x)
 {
     if (x->lead->again++ >= AGAIN_MAX) {
@@ -153,7 +154,7 @@ static void ask(struct replica_scrub *x)
     tell(x, Q_SCRUB_PAGE);
 }
 
-/* All before `until` is done with. */
+/* Moves on to the range that starts at `until`. */
 static void advance(struct replica_scrub *x)
 {
     struct scrub_lead *l = x->lead;
@@ -172,7 +173,7 @@ static void advance(struct replica_scrub *x)
     scrub_lead_go(x);
 }
 
-/* The end of what all have sent. */
+/* Sets `until` to the lowest end of the ranges that the owners sent. */
 static void set_until(struct scrub_lead *l)
 {
     struct slice until = buffer_slice(&l->to);
@@ -224,7 +225,7 @@ static void compare(struct replica_scrub *x)
     set_until(l);
     if (same)
         advance(x);
-    else if (scrub_is_old(x)) /* each message brings the highest floor */
+    else if (scrub_is_old(x)) /* the answers carried the other owners' floors */
         look_again(x);
     else
         judge(x);
@@ -270,7 +271,8 @@ void scrub_lead_go(struct replica_scrub *x)
 
 /* --- answers --- */
 
-/* All of them are records, none is from before the range, and it goes on behind them. */
+/* Whether all rows are valid records, the first is not before the range, and `end` is past the
+ * range's start. */
 static bool is_sane(const struct replica_scrub *x, struct slice rows, struct slice end)
 {
     struct slice from = buffer_slice(&x->lead->from), first = rows;
@@ -323,7 +325,7 @@ void scrub_lead_answered(struct replica_scrub *x, unsigned from, const struct ra
     scrub_lead_go(x);
 }
 
-/* --- time --- */
+/* --- timers --- */
 
 void scrub_lead_tick(struct replica_scrub *x, uint64_t now_us)
 {
@@ -343,7 +345,7 @@ uint64_t scrub_lead_due_us(const struct replica_scrub *x)
     return x->lead->phase == PHASE_READS ? UINT64_MAX : x->lead->asked_us + ASK_US;
 }
 
-/* --- the beginning --- */
+/* --- starting --- */
 
 static bool takes_part(const struct replica *r, unsigned i)
 {
@@ -372,13 +374,13 @@ bool replica_compare(struct replica *r)
 {
     if (replica_compares(r) || !replica_may_compare(r))
         return false;
-    scrub_end(r); /* another one led it while this one could not be reached */
+    scrub_end(r); /* leave a comparison begun while this replica was unreachable */
     struct replica_scrub *x = scrub_new(r, r->ops->random(r->ctx) | 1, r->self);
     struct scrub_lead *l = x->lead = mem_zalloc(sizeof(*l));
     for (unsigned i = 0; i < r->slots; i++)
         l->peers[i].in = takes_part(r, i);
     enter(x, PHASE_READS);
-    tell(x, Q_SCRUB_PAGE); /* page 0: so that all look at about the same moment */
+    tell(x, Q_SCRUB_PAGE); /* page 0: all owners take their snapshots at about the same time */
     scrub_look(x, slice_make(NULL, 0));
     return true;
 }

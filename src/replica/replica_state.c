@@ -1,18 +1,17 @@
-/* What a replica remembers.
+/* Saves and loads a replica's state.
  *
- * Kept state (little endian, varint = LEB128):
+ * Encoding (little endian, varint = LEB128):
  *
  *   u8 format 1 | u8 flags (1: doubtful, 2: fresh, 4: recalls, 8: keyspace, 16: moved, 32: follows)
  *   | u64 id | u64 actor | u32 life | u64 lost_to | u64 agreed | u64 purge | u64 promised
  *   | u64 epoch | u64 home | u8 n | n x (u64 member | u32 life | u8 caught)
  *   | u32 keyspace, if flagged | u32 moved | u32 to, if flagged | dots (replica/dots.h)
  *
- * Follows: see struct replica. Moved, to: as in struct replica_flushed. There are none before
- * WIRE_FEATURE_FLUSHES is on.
+ * For `follows` see struct replica. `moved` and `to` are from struct replica_flushed, and are
+ * absent until WIRE_FEATURE_FLUSHES is on.
  *
- * That keyspace is the latest incarnation that others were told this replica has heard of: so a
- * flush that was confirmed is not forgotten, though this node's map may be older after a power cut.
- */
+ * `keyspace` is the latest incarnation that this replica has confirmed to others. So a confirmed
+ * flush is not forgotten, even if this node's map is older after a power cut. */
 #include "base/bytes.h"
 #include "base/status.h"
 #include "replica/replica_private.h"
@@ -67,7 +66,7 @@ void replica_state_keep(struct replica *r)
     r->ops->keep(r->ctx, buffer_slice(out));
 }
 
-/* What follows the owners. */
+/* The fields after the member list. */
 struct state_tail {
     uint32_t space, moved, to;
     struct slice dots;

@@ -1,7 +1,7 @@
-/* What other owners send: records to keep, and questions what is held here.
+/* Handles the write and read requests of other owners.
  *
- * An answer rests on what the log holds, so it leaves when that is durable. Where a row has to be
- * read from disk first, the message waits for it, and is then taken as if it had just come. */
+ * An answer is sent once the puts before it are durable. If a row has to be read from disk first,
+ * the message waits for it, and is then handled again from the start. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -13,7 +13,7 @@
 
 /* --- answers --- */
 
-/* true: one more is dropped, as if lost on the way. */
+/* Returns true if the queue is full. The new answer is then dropped, as if lost in transit. */
 static bool answers_full(struct replica *r)
 {
     bool full =
@@ -34,7 +34,7 @@ static void answer_short(struct replica *r, unsigned to, uint16_t code, uint64_t
         (struct replica_short){.put = r->puts, .id = id, .code = code, .to = (uint8_t)to};
 }
 
-/* `held`: goes with it; NULL: nothing does. */
+/* Queues an answer. `held` is the record to send with it, or NULL. */
 static void answer_add(struct replica *r, unsigned to, const struct raft_message *m,
                        const struct key *key, const struct record *held)
 {
@@ -55,7 +55,7 @@ static void answer_add(struct replica *r, unsigned to, const struct raft_message
 void take_tell(struct replica *r, const struct key *key, const struct record *record)
 {
     struct raft_message m = {.code = MESSAGE_Q_WRITE};
-    m.q_write.id = ++r->last_id; /* nobody waits for the answers */
+    m.q_write.id = ++r->last_id; /* no request has this id, so the answers are ignored */
     for (unsigned i = 0; i < r->slots; i++)
         if (r->owner[i].id != 0 && i != r->self)
             answer_add(r, i, &m, key, record);
@@ -124,8 +124,8 @@ struct late {
     struct replica_fetch fetch;
     struct key key;
     unsigned from;
-    struct raft_message message; /* code 0: only to be taken, its record is in q_write.op */
-    struct buffer bytes;         /* of its slice */
+    struct raft_message message; /* code 0: merge the record in q_write.op, and send no answer */
+    struct buffer bytes;         /* a copy of the message's key or operation */
 };
 
 static void late_free(struct late *late)
@@ -153,7 +153,7 @@ static void on_fetched(struct replica_fetch *fetch, int st)
     replica_deliver(r);
 }
 
-/* Copies what the message needs. Too many wait: it is dropped, as if lost on the way. */
+/* Copies the message and fetches its row. If too many wait, drops it as if lost in transit. */
 static void late_add(struct replica *r, unsigned from, const struct raft_message *m,
                      const struct key *key)
 {
@@ -170,9 +170,9 @@ static void late_add(struct replica *r, unsigned from, const struct raft_message
         m->code == MESSAGE_Q_READ ? &late->message.q_read.key : &late->message.q_write.op;
     buffer_append_slice(&late->bytes, *bytes);
     if (m->code == MESSAGE_Q_READ)
-        late->message.q_read.after.len = 0; /* not kept: it is answered as any other */
+        late->message.q_read.after.len = 0; /* not copied: answer as for a read without `after` */
     else
-        late->message.q_write.seen.len = 0; /* taken already */
+        late->message.q_write.seen.len = 0; /* already processed */
     *bytes = buffer_slice(&late->bytes);
     if (m->code == MESSAGE_Q_READ) {
         late->key.bytes = *bytes;
@@ -225,7 +225,7 @@ void take_free(struct replica *r)
     free(r->shorts);
 }
 
-/* Requests by an older row of the map are not answered: who counts has changed since. */
+/* Requests from an older epoch are not answered, because the quorum sets have changed. */
 static bool is_old(const struct replica *r, const struct raft_message *m)
 {
     return m->term < r->epoch && !PLANTED(quorum_fence_open);
@@ -244,14 +244,16 @@ bool replica_op(const struct replica *r, struct slice *ops, struct record_op *re
            ret_op->record.value.len <= VALUE_BYTES_MAX && version_check(&ret_op->record) == 0;
 }
 
-/* Nothing is put for it, so that the log does not tell a start of it. */
+/* Marks the record as seen without a put. Log replay won't find its dots, so the state must be
+ * saved. */
 static void saw_only(struct replica *r, const struct key *key, const struct record *record)
 {
     r->unkept = true;
     replica_saw(r, key, record);
 }
 
-/* Nobody is told that it was taken: its coordinator is to hear that the keyspace is gone. */
+/* Handles a record whose keyspace is gone. It is never acknowledged: its coordinator must learn
+ * that the keyspace is gone. */
 static enum taken take_gone(struct replica *r, const struct key *key, const struct record *record)
 {
     struct key now = *key;
@@ -261,7 +263,7 @@ static enum taken take_gone(struct replica *r, const struct key *key, const stru
     }
     if (version_known(record, &r->seen))
         return TAKEN_GONE;
-    scrub_end(r); /* who sent it has it elsewhere */
+    scrub_end(r); /* the sender still has the record in the old incarnation */
     enum taken taken = take_merge(r, &now, record);
     return taken == TAKEN_COLD || taken == TAKEN_REFUSED ? taken : TAKEN_GONE;
 }
@@ -300,7 +302,7 @@ enum taken take_merge(struct replica *r, const struct key *key, const struct rec
     if (merged == VERSION_TOO_LARGE)
         return TAKEN_REFUSED;
     if (merged == VERSION_FIRST && !version_known(&held, &r->seen))
-        r->follows = false; /* its dot was forgotten, and may come back without a put */
+        r->follows = false; /* the dot of `held` was dropped, and may return without a put */
     if (st == 0 && merged != VERSION_NONE)
         lost_look(r, key, &held, record);
     if (merged == VERSION_OTHER || merged == VERSION_MIXED) {
@@ -314,17 +316,17 @@ enum taken take_merge(struct replica *r, const struct key *key, const struct rec
     return TAKEN_BEATEN;
 }
 
-/* As all take it who know of this floor. */
+/* Returns the record's base after applying the current floor. */
 static struct version_base settled_base(struct replica *r, const struct record *record)
 {
     struct record left = *record;
     return version_base(version_settle(&left, r->purge, &r->scratch) ? &left : record);
 }
 
-/* A replica that may have lost writes, or has yet to move some (replica_flushed.c), answers as if
- * it had one of the highest stamp that they can have: also beside a later record that it holds, as
- * the other may be later still. To a record with parts it says nothing, as these are only good on
- * the right base. Siblings depend on no base. */
+/* A replica may have lost writes, or still have to move some (replica_flushed.c). It then answers
+ * as if it held a record with the highest stamp that these can have. It does so even if its local
+ * record is newer than the write, as a missing one may be newer still. It does not answer a record
+ * with parts, which are valid only on the right base. Siblings depend on no base. */
 static void answer_write(struct replica *r, unsigned from, const struct message_q_write *write,
                          const struct key *key, const struct record *theirs,
                          const struct record *held)
@@ -339,7 +341,7 @@ static void answer_write(struct replica *r, unsigned from, const struct message_
     bool later = theirs->stamp > r->lost_to && theirs->stamp > r->flushed.most;
     m.q_wrote.stamp = sure || later ? 0 : doubt_lost_to(r);
     if (m.q_wrote.stamp == UINT64_MAX)
-        return; /* it is sent again */
+        return; /* the coordinator resends the write */
     if (held != NULL) {
         struct version_base mine = settled_base(r, held), other = settled_base(r, theirs);
         if (version_compare(&mine, &other) <= 0)
@@ -360,9 +362,9 @@ void take_write(struct replica *r, unsigned from, const struct raft_message *m)
         r->dropped++;
         return;
     }
-    /* Who took part in the floor knows it. So this replica began with nothing since, and the
-     * message is from before. What it says may have been deleted and forgotten: what is left comes
-     * as rows. */
+    /* Every replica that agreed to the floor has seen this record. So this replica has started
+     * empty since, and the message is older. Its key may have been deleted and purged. If not,
+     * catch-up brings the record. */
     if (op.record.stamp <= r->purge && !version_known(&op.record, &r->seen)) {
         r->dropped++;
         return;
@@ -370,7 +372,7 @@ void take_write(struct replica *r, unsigned from, const struct raft_message *m)
     lost_heard(r, from, m->q_write.seen);
     enum taken taken = replica_take(r, &op.key, &op.record);
     if (taken == TAKEN_GONE)
-        return; /* the coordinator hears of it from the cluster, and begins anew */
+        return; /* the coordinator learns from the cluster that the keyspace is gone, and retries */
     if (taken == TAKEN_REFUSED) {
         r->dropped++;
         return;
@@ -386,7 +388,7 @@ void take_write(struct replica *r, unsigned from, const struct raft_message *m)
         struct raft_message gone = {.code = MESSAGE_Q_WROTE};
         gone.q_wrote.id = m->q_write.id;
         gone.q_wrote.beaten = 1;
-        gone.q_wrote.stamp = r->purge; /* by a delete that all know of */
+        gone.q_wrote.stamp = r->purge; /* superseded by a delete that is already purged */
         answer_add(r, from, &gone, NULL, NULL);
     } else if (taken == TAKEN_NEWER || st != 0)
         answer_write(r, from, &m->q_write, &op.key, &op.record, NULL);
@@ -394,7 +396,7 @@ void take_write(struct replica *r, unsigned from, const struct raft_message *m)
         answer_write(r, from, &m->q_write, &op.key, &op.record, &held);
 }
 
-/* --- what is held --- */
+/* --- reads --- */
 
 void take_read(struct replica *r, unsigned from, const struct raft_message *m)
 {

@@ -1,20 +1,20 @@
 /* The coordinator of writes.
  *
- * Of a key one record is under way at a time. What comes to the key meanwhile waits, and goes out
- * as the next record, under one dot: so a hot key costs one record a round trip, and writes to one
- * key take effect in their order.
+ * Each key has one record in flight at a time. Further writes to the key wait, and together become
+ * the next record, under one dot. So a hot key costs one record per round trip, and writes to one
+ * key take effect in order.
  *
  *   stamp: run() makes the record ─▶ put ─▶ written: to the other owners ─▶ `need` have it: done
  *
- * A write can be beaten by an older one, when this node's clock is behind and it has missed that
- * one. The owners that know say so. When `need` of them have answered, all they have shown is
- * merged here, so the next stamp is above each write that was answered by a majority before this
- * one began. The commands run again, once. What beats the record then is concurrent, and it counts
- * as had. Siblings are never stamped again: nothing beats them, and a second run would add the
- * value twice.
+ * A write can lose against an earlier one, if this node's clock is behind and it has missed that
+ * write. Owners that have the earlier write report it. When `need` owners have answered, their
+ * records are merged here. So the next stamp is above each write that a majority acknowledged
+ * before this one began. The commands then run again, once. Any write that still wins is
+ * concurrent, and its holder counts as having this write. Siblings are never restamped: they can't
+ * lose, and a second run would add the value twice.
  *
- * A record that too few answer holds up all writes to its key, also those that ask for fewer
- * replicas. So it gives way to them after a while: see open_give_way(). */
+ * A record with too few answers blocks all writes to its key, even those that need fewer replicas.
+ * So it gives way to them after a while: see open_give_way(). */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -26,9 +26,9 @@
 #include "replica/siblings.h"
 
 #define CHAINS_MIN    8u
-#define GIVE_WAY_PART 5 /* of the timeout */
+#define GIVE_WAY_PART 5 /* a record gives way after the timeout divided by this */
 
-/* --- the table of keys under way --- */
+/* --- the table of keys in flight --- */
 
 void opens_init(struct replica *r)
 {
@@ -126,7 +126,7 @@ static struct replica_open *open_new(struct replica *r, const struct key *key)
     return o;
 }
 
-/* It waits no more for a row, or for others. */
+/* Cancels a pending read from disk or from other owners. */
 static void open_stop(struct replica_open *o)
 {
     if (o->read.look != NULL)
@@ -184,8 +184,8 @@ static void open_end(struct replica_open *o, int st)
 static void open_stamp(struct replica_open *o);
 static void open_send(struct replica_open *o, bool all);
 
-/* Its keyspace is no more: whoever asked for it begins anew. But an INCR that outlives that would
- * count twice. */
+/* Returns the status for a write whose keyspace is gone. ST_CLOSED makes the caller retry. But an
+ * INCR that survives the flush would then count twice. */
 static int open_gone(const struct replica_open *o)
 {
     bool stays = o->builds && o->id != 0 && flushed_keeps(o->r, &o->key, o->base.stamp);
@@ -218,10 +218,11 @@ static void on_read(struct replica_read *read, int st, const struct record *reco
     if (st != 0)
         open_end(o, o->id != 0 ? ST_UNCERTAIN : ST_AGAIN);
     else
-        open_stamp(o); /* what was read is held here now */
+        open_stamp(o); /* the read has stored its result locally */
 }
 
-/* Reads the key from other owners, and then runs the commands again. false: it has done so. */
+/* Reads the key from other owners, and then runs the commands again. Returns false if the key was
+ * already read for this record. */
 static bool open_read(struct replica_open *o, unsigned need, const struct shown *after)
 {
     if (o->asked)
@@ -229,22 +230,21 @@ static bool open_read(struct replica_open *o, unsigned need, const struct shown 
     o->asked = true;
     o->read = (struct replica_read){.key = o->key, .need = need, .after = after, .done = on_read};
     o->fetching = replica_read(o->r, &o->read) == 0;
-    o->read.after = NULL; /* it was copied */
+    o->read.after = NULL; /* replica_read() has copied it */
     if (!o->fetching)
         open_end(o, o->id != 0 ? ST_UNCERTAIN : ST_AGAIN);
     return true;
 }
 
-/* INCR and EXPIRE find no live value here. Others may have one: it is read as the write asks for.
- */
+/* For an INCR or EXPIRE that finds no live local value: reads the key from `need` replicas, which
+ * may have one. Returns false if no read is needed. */
 static bool open_ask(struct replica_open *o)
 {
     return o->builds && o->need > 1 && !PLANTED(quorum_builds_unasked) &&
            open_read(o, o->need, NULL);
 }
 
-/* Runs the commands on what is held here, and puts what comes of it under the next dot and stamp.
- */
+/* Runs the commands on the local record, and puts the result under the next dot and stamp. */
 static void open_stamp(struct replica_open *o)
 {
     struct replica *r = o->r;
@@ -310,7 +310,7 @@ static void open_stamp(struct replica_open *o)
         open_send(o, true);
 }
 
-/* The writes in o->writes, none of which has begun. */
+/* Starts a record for the writes in o->writes, none of which has run yet. */
 static void open_begin(struct replica_open *o)
 {
     struct replica *r = o->r;
@@ -336,8 +336,8 @@ int replica_write(struct replica *r, struct replica_write *w)
     if (r->silent || replica_is_behind(r) || r->writes_count >= REPLICA_OPEN_MAX ||
         (w->builds && !replica_answers(r)))
         return ST_AGAIN;
-    /* It may have forgotten a write of so high a stamp: another owner makes later ones, when this
-     * node's clock is too far off to do so. */
+    /* The new stamp must be above all writes that this replica may have lost. If this node's clock
+     * is too far off for that, another owner has to coordinate. */
     if (w->need > 1 && !replica_sure(r) && r->ops->merge(r->ctx, doubt_lost_to(r)) != 0)
         return ST_AGAIN;
     struct replica_open *o = PLANTED(quorum_key_not_queued) ? NULL : open_find(r, &w->key);
@@ -366,12 +366,12 @@ void replica_write_cancel(struct replica *r, struct replica_write *w)
     r->writes_count--;
 }
 
-/* --- what is held is sent, and counted --- */
+/* --- sending the record, and counting answers --- */
 
 static void on_fetched_to_send(struct replica_fetch *fetch, int st)
 {
     struct replica_open *o = container_of(fetch, struct replica_open, fetch);
-    o->fetching = false; /* sent by the next tick */
+    o->fetching = false; /* the next tick sends the record */
 }
 
 static void open_send(struct replica_open *o, bool all)
@@ -383,8 +383,8 @@ static void open_send(struct replica_open *o, bool all)
         open_fetch(o, on_fetched_to_send);
     if (st != 0)
         return;
-    /* Another write may have come between. Then that one goes out, and has beaten ours here. An
-     * earlier base is the same one, a DEL that the floor has passed since. */
+    /* Another write may have superseded ours here, and is then sent instead. A lower base is still
+     * ours: a DEL that the floor has passed since. */
     struct version_base base = version_base(&held);
     if (version_compare(&base, &o->base) > 0)
         o->beaten = true;
@@ -401,7 +401,7 @@ static void open_send(struct replica_open *o, bool all)
             replica_send(r, i, &m);
 }
 
-/* Who has it, a bit each. */
+/* Returns the bit set of the replicas that have the record. */
 static uint32_t open_has(const struct replica_open *o)
 {
     const struct replica *r = o->r;
@@ -466,7 +466,7 @@ void opens_wrote(struct replica *r, unsigned from, uint32_t life, const struct r
         struct slice ops = m->q_wrote.op;
         struct record_op op;
         if (r->ops->merge(r->ctx, m->q_wrote.stamp) != 0)
-            return; /* asked again: the clock's reservation may have moved by then */
+            return; /* the write is resent; the clock's reservation may be extended by then */
         if (ops.len > 0 && !replica_op(r, &ops, &op))
             return;
         lost_heard(r, from, m->q_wrote.seen);
@@ -483,9 +483,9 @@ void opens_wrote(struct replica *r, unsigned from, uint32_t life, const struct r
     open_count(o);
 }
 
-/* --- the end --- */
+/* --- completion and timers --- */
 
-/* What waited for the key goes out as one record. */
+/* Starts one record for all writes queued on the key, or frees `o` if there are none. */
 static void open_next(struct replica_open *o)
 {
     if (list_empty(&o->waiting)) {
@@ -506,7 +506,7 @@ void opens_ended(struct replica *r)
         int st = o->st;
         list_init(&told);
         list_splice_back(&told, &o->writes);
-        open_next(o); /* first: a callback may write the key again, behind what waits */
+        open_next(o); /* before the callbacks, whose new writes must follow the queued ones */
         for (struct list_node *at; (at = list_pop_front(&told)) != NULL;) {
             struct replica_write *w = list_entry(at, struct replica_write, link);
             w->open = NULL;
@@ -528,7 +528,8 @@ void opens_members(struct replica *r)
     }
 }
 
-/* A late record gives way to what waits for its key. */
+/* Ends the record and returns true if it has timed out or its keyspace is gone. That unblocks the
+ * key. */
 static bool open_late(struct replica_open *o, uint64_t now_us)
 {
     struct replica *r = o->r;
@@ -543,7 +544,7 @@ static bool open_late(struct replica_open *o, uint64_t now_us)
     return true;
 }
 
-/* What the writes ask for to which these replicas are enough; 0: they are to none. */
+/* Returns the highest `need` of these writes that the replicas in `has` satisfy, or 0. */
 static unsigned need_met(const struct replica *r, const struct list_head *writes, uint32_t has)
 {
     unsigned need = 0;
@@ -555,8 +556,8 @@ static unsigned need_met(const struct replica *r, const struct list_head *writes
     return need;
 }
 
-/* Those who have answered would do for some write of the record, or for one that waits behind it.
- * Then they do for the record, and its writes that ask for more end uncertain. */
+/* Lowers a slow record's `need` if the answers so far would satisfy one of its writes, or a queued
+ * write. Its writes that need more replicas end with ST_UNCERTAIN. */
 static void open_give_way(struct replica_open *o, uint64_t now_us)
 {
     struct replica *r = o->r;
@@ -587,7 +588,7 @@ void opens_tick(struct replica *r, uint64_t now_us)
         if (open_late(o, now_us) || o->id == 0 || o->fetching || o->put > r->written)
             continue;
         open_give_way(o, now_us);
-        open_count(o); /* when members changed nobody else may be needed */
+        open_count(o); /* after a membership change, no further answer may be needed */
         if (!o->ended && !o->fetching && o->put <= r->written)
             open_send(o, false);
     }

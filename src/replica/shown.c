@@ -10,13 +10,14 @@
 
 _Static_assert(SHOWN_ACTORS_MAX <= COUNT_MASK, "flags are above it");
 
-/* The upper half alone is mostly the replica's id, which all its lives have. */
+/* Folds an actor to 32 bits. The upper half alone is mostly the replica id, which all incarnations
+ * share. */
 static uint32_t half(uint64_t actor)
 {
     return (uint32_t)(actor >> 32 ^ actor);
 }
 
-/* Its place; s->count: it is not there. */
+/* Returns the actor's index, or s->count if it is absent. */
 static unsigned find(const struct shown *s, uint32_t actor)
 {
     unsigned at = 0;

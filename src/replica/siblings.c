@@ -62,7 +62,7 @@ static void set_free(struct set *s)
 /* The next statement has to be set_init(), set_take() or set_read(). */
 #define SET_AUTO __attribute__((cleanup(set_free)))
 
-/* Appends a part like this one, without values. */
+/* Appends a copy of `like`, without its values. */
 static struct part *set_add(struct set *s, const struct part *like)
 {
     struct part *p = &s->parts[s->count++];
@@ -79,7 +79,7 @@ static void set_add_value(struct set *s, struct value value)
     s->parts[s->count - 1].count++;
 }
 
-/* What follows from the parts. */
+/* The record header and sizes, derived from the parts. */
 struct summary {
     struct record head; /* without `value` and `versions` */
     size_t values, value_bytes;
@@ -127,7 +127,7 @@ bool siblings_take(struct slice *packed, struct sibling *ret_sibling)
     return true;
 }
 
-/* Of equal values the one that lives longest comes first. */
+/* Sorts by value, and equal values by descending expiry. */
 static int sibling_order(const void *left, const void *right)
 {
     const struct sibling *a = left, *b = right;
@@ -156,7 +156,7 @@ int siblings_live(struct slice packed, uint64_t now_ms, struct buffer *out)
     return (int)kept;
 }
 
-/* --- bytes --- */
+/* --- encoding --- */
 
 static bool take_part(struct set *s, struct dot last, struct slice *in, struct slice *packed)
 {
@@ -178,7 +178,7 @@ static bool take_part(struct set *s, struct dot last, struct slice *in, struct s
     return true;
 }
 
-/* The record may come from outside. *s is to be freed also when this fails. */
+/* Decodes an untrusted record. The caller frees *s, even on failure. */
 static bool set_take(struct set *s, const struct record *r)
 {
     struct slice in = r->versions, packed = r->value;
@@ -187,7 +187,7 @@ static bool set_take(struct set *s, const struct record *r)
     set_init(s, 0, 0);
     if (!parts_take_dots(&in, &kind, &vector.others))
         return false;
-    size_t parts = in.len / PART_BYTES_MIN, values = in.len; /* at most */
+    size_t parts = in.len / PART_BYTES_MIN, values = in.len; /* upper bounds */
     set_init(s, parts < VERSION_MERGED_MAX ? parts : VERSION_MERGED_MAX,
              values < MERGED_VALUES_MAX ? values : MERGED_VALUES_MAX);
     for (struct dot dot; parts_vector_take(&vector, &dot);)
@@ -244,8 +244,8 @@ static void put_values(struct buffer *out, const struct set *s)
     }
 }
 
-/* The record replaces all that is in *scratch, so a batch of writes needs room for two records
- * only. Values may be in there: then it is made in a new buffer. */
+/* Encodes the record, replacing the contents of *scratch. So a batch of writes needs memory for
+ * only two records. Values may point into a nonempty *scratch, so then a new buffer is used. */
 static struct record set_write(const struct set *s, const struct summary *sum,
                                struct buffer *scratch)
 {
@@ -402,7 +402,7 @@ enum version_merged siblings_merge(const struct record *first, const struct reco
 
 /* --- writing --- */
 
-/* Moves *at past the parts of lower actors. NULL: this actor has none. */
+/* Returns the actor's part, or NULL. Advances *at past the parts of lower actors. */
 static struct part *part_of(const struct set *s, unsigned *at, uint64_t actor)
 {
     while (*at < s->count && s->parts[*at].last.actor < actor)
@@ -419,15 +419,15 @@ static void part_replace(struct part *p, uint64_t counter, uint64_t stamp)
     }
 }
 
-/* Drops the values that the context names. false: it names writes that this replica lacks, whose
- * values would stay when they arrive. These are added to e->lacks. */
+/* Drops the values that the context names. Returns false if it names writes that this replica
+ * lacks, whose values would stay when they arrive. These are added to e->lacks. */
 static bool set_replace(struct set *s, struct version_edit *e, struct siblings_context context)
 {
     bool known = true;
     unsigned at = 0;
     for (struct dot dot; siblings_context_take(&context, &dot);) {
         struct part *p = part_of(s, &at, dot.actor);
-        /* An earlier write of this batch is in the row, but nobody can have read it. */
+        /* An earlier write of this batch is in the row, but no client can have read it. */
         bool unwritten = dot.actor == e->write.actor && dot.counter >= e->write.counter;
         bool held = p != NULL && p->last.counter >= dot.counter;
         if (unwritten || !(held || dots_has(e->seen, dot) || PLANTED(siblings_context_unchecked))) {

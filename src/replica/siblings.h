@@ -1,6 +1,6 @@
 /* Records of a keyspace with SIBLINGS: all concurrent values of a key, as a dotted version vector
  * set (Almeida et al., "Scalable and Accurate Causality Tracking for Eventually Consistent Stores",
- * 2014). A value goes only by a write whose context names it, by its time to live, or by a flush.
+ * 2014). A value is removed only by a write whose context names it, by its TTL, or by a flush.
  *
  * The record has one PART for each actor that wrote the key, on the zero base:
  * - last: the actor's latest counter on this key, deletes included. These are the record's dots.
@@ -8,26 +8,27 @@
  * - stamp: of the latest write that changed the part, by any actor.
  * - its values above `gone`. Writes that waited for the key together share a counter.
  *
- *   versions  u8 2 | varint n | n x (u64 actor | varint last), beside the record's own dot
- *             | each part, actors ascending: u64 stamp | varint gone | varint v | v x varint
- * counter value     all values in that order: varint expire_ms (0: never) | varint length | bytes
+ *   versions  u8 2 | varint n | n x (u64 actor | varint last), without the record's own dot
+ *             | each part, actors ascending:
+ *               u64 stamp | varint gone | varint v | v x varint counter
+ *   value     all values in that order: varint expire_ms (0: never) | varint length | bytes
  *
  * The record's own dot and stamp are those of the part with the greatest (stamp, actor). It expires
  * with its last value, and is a tombstone if it has none. So the store needs to know nothing of
  * siblings, and whatever copies `value` copies them all.
  *
  * Merging takes the greater last, gone and stamp of each actor, and all values above `gone`. The
- * floor removes the values that had expired by then, and the parts without values that have not
- * changed since. Slices and *scratch are as in version.h. */
+ * floor removes the values that had expired by its time, and the empty parts that have not changed
+ * since. Slices and *scratch are as in version.h. */
 #pragma once
 
 #include "replica/siblings_context.h"
 #include "replica/version.h"
 
-/* What a write may leave. Expired values count until they are replaced or the floor passes them.
- * Merging drops nothing, so a record may reach these limits once for each actor. */
+/* Limits on a record after a write. Expired values count until they are replaced or the floor
+ * passes them. Merging drops nothing, so a record may reach these limits once for each actor. */
 #define SIBLINGS_VALUES_MAX 64u
-#define SIBLINGS_BYTES_MAX  (1u << 20) /* of all values together, also of a single one */
+#define SIBLINGS_BYTES_MAX  (1u << 20) /* total size of the values, even if there is only one */
 
 static inline bool siblings_record(const struct record *r)
 {
@@ -41,8 +42,8 @@ struct sibling {
     uint64_t expire_ms; /* 0: never */
 };
 
-/* Takes the first value off a record's `value`, which may come from outside. false: there is none
- * left, or it is malformed (packed->len > 0). */
+/* Consumes the first value of a record's `value`, which may be untrusted. Returns false at the end,
+ * or if it is malformed (packed->len > 0). */
 bool siblings_take(struct slice *packed, struct sibling *ret_sibling);
 /* Replaces *out by an array of struct sibling: the values of `packed` that are live at now_ms.
  * They are sorted by their bytes.

@@ -1,4 +1,4 @@
-/* Contexts to text and back: see siblings_context.h. A vector has exactly one spelling. */
+/* Formats and parses contexts: see siblings_context.h. A vector has exactly one spelling. */
 #include "replica/siblings_context.h"
 
 #include <string.h>
@@ -26,7 +26,7 @@ static uint32_t checksum(uint32_t keyspace, struct slice key, struct slice vecto
     return crc32c(sum, vector.data, vector.len);
 }
 
-/* --- to text --- */
+/* --- formatting --- */
 
 /* Writes the lowest digits of the value. */
 static void put_hex(char *to, uint64_t value, unsigned digits)
@@ -63,9 +63,10 @@ void siblings_context_format(struct buffer *out, uint32_t keyspace, struct slice
     put_hex((char *)out->data + from, checksum(keyspace, key, vector), CHECKSUM_DIGITS);
 }
 
-/* --- and back --- */
+/* --- parsing --- */
 
-/* Takes what stands before the first `end`, and `end` itself; without one, all that is left. */
+/* Returns the text before the first `end`, and consumes both. Without an `end`, returns all of
+ * *in. */
 static struct slice take_until(struct slice *in, char end)
 {
     const uint8_t *at = in->len > 0 ? memchr(in->data, end, in->len) : NULL;

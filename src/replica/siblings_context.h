@@ -29,9 +29,9 @@ void siblings_context_format(struct buffer *out, uint32_t keyspace, struct slice
 /* Appends the vector alone, without checksum and slash. */
 void siblings_vector_format(struct buffer *out, const struct record *r);
 
-/* `text` may be anything. ST_INVALID: it is no context. ST_LIMIT: it is longer than any context.
+/* Parses untrusted text. ST_INVALID: it is not a context. ST_LIMIT: it is longer than any context.
  * ST_CORRUPT: it belongs to another key or keyspace, or was changed. */
 int siblings_context_parse(struct slice text, uint32_t keyspace, struct slice key,
                            struct siblings_context *ret_context);
-/* Takes the first dot off the context; false: there is none left. */
+/* Consumes the context's first dot. Returns false if none is left. */
 bool siblings_context_take(struct siblings_context *context, struct dot *ret_dot);

@@ -1,7 +1,7 @@
 /* Versions of records: see version.h.
  *
- * Nearly all records are plain and are compared by what they are. Only records with parts are
- * decoded, and only what changed is written anew. */
+ * Nearly all records are plain, and are compared by their own stamp and dot. Only records with
+ * parts are decoded, and they are encoded again only if they change. */
 #include "replica/version.h"
 
 #include "base/hlc.h"
@@ -91,7 +91,7 @@ bool version_value_known(const struct record *r, const struct dots *seen)
     for (unsigned i = 0; i < p.count; i++)
         if (!dots_has(seen, p.sums[i].dot))
             return false;
-    /* Who has seen a part has its base. */
+    /* A replica that has seen a part also has its base. */
     return p.count > 0 || dots_has(seen, (struct dot){p.base.actor, p.base.counter});
 }
 
@@ -128,7 +128,7 @@ struct version_base version_expired(const struct record *r)
 
 /* --- below the floor --- */
 
-/* The base as it counts with this floor: a DEL at or below it is as none. */
+/* Returns the base after applying the floor: a DEL at or below it becomes the zero base. */
 static struct version_base settled_base(const struct record *r, uint64_t floor)
 {
     bool deleted;
@@ -136,8 +136,8 @@ static struct version_base settled_base(const struct record *r, uint64_t floor)
     return deleted && base.stamp <= floor ? (struct version_base){0} : base;
 }
 
-/* Nothing is left of it below the floor. What was added to an expired value does not matter,
- * however late: all owners know that it has expired. */
+/* Whether the floor purges the whole record. Additions to an expired value don't matter, however
+ * late: all owners know that it has expired. */
 static bool ended(const struct record *r, uint64_t floor)
 {
     if (r->flags & RECORD_TOMBSTONE)
@@ -166,7 +166,7 @@ bool version_settle(struct record *r, uint64_t floor, struct buffer *scratch)
 
 /* --- merging --- */
 
-/* Which of two records have something that the other lacks: bits. */
+/* Flags that say which of two records has something that the other lacks. */
 enum { FROM_FIRST = 1, FROM_OTHER = 2 };
 
 static unsigned newer(const struct version_base *first, const struct version_base *other)
@@ -175,7 +175,7 @@ static unsigned newer(const struct version_base *first, const struct version_bas
     return order > 0 ? FROM_FIRST : order < 0 ? FROM_OTHER : 0;
 }
 
-/* Of each actor the later sum. */
+/* Keeps each actor's later sum. Returns FROM_ flags. */
 static unsigned merge_sums(const struct parts *a, const struct parts *b, struct parts *into)
 {
     const struct parts_sum *x = a->sums, *x_end = x + a->count;
@@ -201,7 +201,7 @@ static unsigned merge_sums(const struct parts *a, const struct parts *b, struct 
     return from;
 }
 
-/* Both have parts, on the same base. */
+/* Merges two records that have parts on the same base. */
 static enum version_merged merge_parts(const struct record *first, const struct record *other,
                                        struct version_base base, struct buffer *scratch,
                                        struct record *ret_record)
@@ -231,7 +231,7 @@ static enum version_merged merge_parts(const struct record *first, const struct 
     return VERSION_MIXED;
 }
 
-/* Above 0: the first wins as it is, below: the other. 0: both have something to give. */
+/* Returns > 0 if `first` wins, < 0 if `other` wins, and 0 if their parts must be merged. */
 static int compare(const struct record *first, const struct record *other, uint64_t floor)
 {
     if (first == NULL || other == NULL)
@@ -242,7 +242,7 @@ static int compare(const struct record *first, const struct record *other, uint6
     int order = version_compare(&a, &b);
     if (order != 0)
         return order;
-    /* A plain one is the base of the other. */
+    /* With equal bases, a plain record is only the base of the other one. */
     return version_plain(other) ? 1 : version_plain(first) ? -1 : 0;
 }
 

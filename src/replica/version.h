@@ -1,4 +1,4 @@
-/* Versions of a record in a quorum keyspace: which of two wins, and what a command makes of one.
+/* Versions of a record in a quorum keyspace: which of two wins, and how commands change them.
  *
  * Each record has a BASE: dot and stamp of the SET or DEL that it began with. Of two records under
  * a key the one with the greater base (stamp, actor, counter) wins, compared as numbers. A record
@@ -15,8 +15,8 @@
  *
  *   u8 kind | varint n | n x (u64 actor | varint counter) | rest
  *
- * The n dots are those of the record beside its own; readable without knowing the kind. Kind 1 is
- * parts, kind 2 is siblings (siblings.h). Of kind 1 the rest is
+ * The n dots are the record's dots other than its own. They can be read without knowing the kind.
+ * Kind 1 is parts, kind 2 is siblings (siblings.h). For kind 1 the rest is
  *
  *   u8 flags (1: the base is a DEL or nothing, 2: there is an expiry)
  *   | u64 stamp, u64 actor, varint counter of the base
@@ -24,20 +24,21 @@
  *   | varint s | [i64 the base's number, when there are sums and it is a SET]
  *   | s x (u64 actor | varint counter | i64 sum), actors ascending
  *
- * A number is its base's and all sums. When two sides of a split have added so much that it leaves
- * 64 bits, it shows the last one on that side, and additions that go further are refused.
+ * A counter's value is the base's number plus all sums. If additions on two sides of a network
+ * split overflow 64 bits, the value is clamped, and further additions in that direction are
+ * refused.
  *
  * Floor: a stamp up to which all replicas know all writes. A DEL at or below it counts as no
- * record, and parts on it as parts on nothing (the zero base), also while one replica still has it
- * and another has not. A record whose latest write and expiry are both at or below it counts as no
- * record, too. So nobody may write onto a record that had expired at the time of a floor promised
- * before: `now_ms` of an edit is at least the time of that floor.
+ * record, and its parts move to the zero base. That holds even while only some replicas have purged
+ * it. A record whose latest write and expiry are both at or below it counts as no record, too. So
+ * no write may build on a record that had expired at the time of a promised floor: `now_ms` of an
+ * edit is at least the time of that floor.
  *
- * Time: merging looks at none but the floor. For readers, and as a base for INCR, an expired record
- * is a DEL: see version_expired().
+ * Time: merging depends on no time except the floor. For readers, and as a base for INCR, an
+ * expired record is a DEL: see version_expired().
  *
- * Slices of a record that is returned are in *scratch or where they were. They are valid until the
- * next call with the same scratch. Records passed to that call may have slices there. */
+ * Slices of a returned record point into *scratch or into the input. They are valid until the next
+ * call with the same scratch. Records passed to that call may have slices there. */
 #pragma once
 
 #include <stdbool.h>
@@ -48,8 +49,8 @@
 #include "replica/shown.h"
 #include "store/record.h"
 
-#define VERSION_PARTS_MAX  255u  /* sums of one record; beyond, INCR asks for a SET */
-#define VERSION_MERGED_MAX 4096u /* after merging; beyond, those of the highest actors are lost */
+#define VERSION_PARTS_MAX  255u  /* sums per record; beyond this, INCR fails until a SET */
+#define VERSION_MERGED_MAX 4096u /* sums after a merge; the highest actors' sums are dropped */
 
 enum version_kind { VERSION_PARTS = 1, VERSION_SIBLINGS = 2 };
 
@@ -57,35 +58,35 @@ struct version_base {
     uint64_t stamp, actor, counter;
 };
 
-/* 0, or why bytes from outside can't be a record here: ST_PROTOCOL, ST_VERSION (a later kind). All
- * functions below take only records that passed it, or that they made. */
+/* Validates an untrusted record. Returns 0, ST_PROTOCOL, or ST_VERSION for an unknown kind. All
+ * functions below take only records that passed this check, or that they made. */
 int version_check(const struct record *r);
 
 struct version_base version_base(const struct record *r);
 int version_compare(const struct version_base *a, const struct version_base *b); /* <0, 0, >0 */
 bool version_plain(const struct record *r);
-/* A counter that began on a DEL, on nothing, or on what had expired. The dot of its base may then
- * be that of the expired record. */
+/* Whether the record is a counter that began on a deleted, absent or expired key. Its base may then
+ * have the dot of the expired record. */
 bool version_on_delete(const struct record *r);
-/* Same dots: the same record. */
+/* Whether both records have the same dots, and so are the same version. */
 bool version_same(const struct record *a, const struct record *b);
 
-/* The dots that the record stands for. */
-bool version_known(const struct record *r, const struct dots *seen); /* all of them */
-/* All that its value was made of; its time to live may have been changed since. */
+/* Whether `seen` has all dots of the record. */
+bool version_known(const struct record *r, const struct dots *seen);
+/* Whether `seen` has all writes that make up the value. Changes of the TTL are ignored. */
 bool version_value_known(const struct record *r, const struct dots *seen);
 void version_add(const struct record *r, struct dots *seen);
-void version_shown(const struct record *r, struct shown *shown); /* to a reader */
+void version_shown(const struct record *r, struct shown *shown); /* adds r's dots and stamp */
 
-/* What is left of a record with this floor; false: nothing. */
+/* Settles the record: removes what this floor has purged. Returns false if nothing is left. */
 bool version_settle(struct record *r, uint64_t floor, struct buffer *scratch);
 
 enum version_merged {
-    VERSION_NONE,      /* nothing is left of either */
-    VERSION_FIRST,     /* the first as it is (settled): the other brings nothing new */
-    VERSION_OTHER,     /* the other as it is (settled) */
-    VERSION_MIXED,     /* has something of both */
-    VERSION_TOO_LARGE, /* siblings that don't fit into one record: the first as it is */
+    VERSION_NONE,      /* the floor has purged both records */
+    VERSION_FIRST,     /* the result is `first`, settled: `other` adds nothing */
+    VERSION_OTHER,     /* the result is `other`, settled */
+    VERSION_MIXED,     /* the result has parts of both */
+    VERSION_TOO_LARGE, /* the siblings don't fit into one record; the result is `first` */
 };
 /* Either may be NULL: no record. *ret_record may be one of them. */
 enum version_merged version_merge(const struct record *first, const struct record *other,
@@ -94,11 +95,10 @@ enum version_merged version_merge(const struct record *first, const struct recor
 
 /* --- what commands do --- */
 
-/* Begins with what a key holds and collects changes; all of them together are one write, under one
- * dot and stamp. */
+/* Collects changes to a key's record. Together they are one write, with one dot and stamp. */
 struct version_edit {
-    struct record record; /* as it is now; live or not: see version_edit_live() */
-    bool present;         /* there is one at all */
+    struct record record; /* the current record; may be dead: see version_edit_live() */
+    bool present;         /* a record exists, live or not */
     bool changed;
     uint64_t now_ms;
     struct version_base write; /* dot and stamp that changes are made under */
@@ -108,24 +108,24 @@ struct version_edit {
     struct shown lacks;      /* dots that contexts named, and that the replica has not seen */
 };
 
-/* `held`: what the replica has, settled; NULL: nothing. The stamp of `write` is above all that the
- * replica has seen. A now_ms later than its time counts as its time. */
+/* `held` is the settled local record, or NULL. The stamp of `write` must be above all that the
+ * replica has seen. now_ms is capped at that stamp's time. */
 void version_edit_begin(struct version_edit *e, const struct record *held,
                         struct version_base write, uint64_t now_ms, struct buffer *scratch);
-bool version_edit_live(const struct version_edit *e); /* a GET would show e->record */
-/* expire_ms 0: never. With a time that is over it is a DEL. */
+bool version_edit_live(const struct version_edit *e); /* whether GET would return e->record */
+/* expire_ms 0: never. An expiry in the past deletes the key. */
 void version_edit_set(struct version_edit *e, struct slice value, uint64_t expire_ms);
 void version_edit_delete(struct version_edit *e);
-/* ST_INVALID: the value is no number; ST_RANGE: the total, or what this actor added in all, would
- * leave 64 bits; ST_LIMIT: too many parts. No effect then. */
+/* Fails without effect. ST_INVALID: the value is not a number. ST_RANGE: the total or this actor's
+ * sum would overflow 64 bits. ST_LIMIT: too many parts. */
 int version_edit_add(struct version_edit *e, int64_t by, int64_t *ret_total);
-/* 0: never. ST_NOTFOUND: there is no live value. A time that is over is a DEL. */
+/* expire_ms 0: never. An expiry in the past deletes the key. ST_NOTFOUND: no live value. */
 int version_edit_expire(struct version_edit *e, uint64_t expire_ms);
-/* The same for what nobody asked for: it gives way to any EXPIRE or PERSIST, also to those that
- * this replica lacks yet. */
+/* Like version_edit_expire(), for a default TTL. Any EXPIRE or PERSIST overrides it, even one that
+ * has not reached this replica yet. */
 int version_edit_expire_default(struct version_edit *e, uint64_t expire_ms);
 
-/* The DEL that an expired record amounts to: stamped at its expiry, or one tick after its base or
- * the EXPIRE that set it, whichever is latest, with the base's dot. Both sides of a split come to
- * the same. */
+/* Returns the DEL that is equivalent to an expired record. It has the base's dot. Its stamp is the
+ * expiry time, or one tick after the base or the EXPIRE, whichever is latest. Both sides of a
+ * network split compute the same DEL. */
 struct version_base version_expired(const struct record *r);

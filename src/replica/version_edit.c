@@ -1,4 +1,4 @@
-/* What commands make of a record: see version.h. */
+/* How commands change a record: see version.h. */
 #include "base/hlc.h"
 #include "base/mem.h"
 #include "base/number.h"
@@ -25,7 +25,7 @@ bool version_edit_live(const struct version_edit *e)
     return e->present && record_live(&e->record, e->now_ms);
 }
 
-/* The record is the write's from now on. */
+/* Gives the record this write's dot and stamp. */
 static void changed(struct version_edit *e)
 {
     e->record.stamp = e->write.stamp;
@@ -58,7 +58,7 @@ void version_edit_delete(struct version_edit *e)
     changed(e);
 }
 
-/* The base was made by this very write. Nobody else has it, so it is changed itself. */
+/* Whether this write made the base. No other replica has it yet, so it can be changed in place. */
 static bool base_is_new(const struct version_edit *e)
 {
     return e->changed && version_plain(&e->record);
@@ -66,7 +66,7 @@ static bool base_is_new(const struct version_edit *e)
 
 /* --- INCR --- */
 
-/* What an INCR adds to: a record that is over is the DEL that it amounts to. */
+/* Loads the parts that an INCR adds to. An expired record counts as its equivalent DEL. */
 static int begin_sum(const struct version_edit *e, struct parts *p)
 {
     if (!version_edit_live(e)) {
@@ -127,7 +127,7 @@ int version_edit_add(struct version_edit *e, int64_t by, int64_t *ret_total)
         st = add_sum(&p, &e->write, by);
     if (st != 0)
         return st;
-    /* A merged total can be outside 64 bits. What leads back is allowed. */
+    /* A merged total can exceed 64 bits. Additions towards the valid range are allowed. */
     int beyond;
     int64_t total = parts_total(&p, &beyond);
     if ((beyond > 0 && by > 0) || (beyond < 0 && by < 0))
@@ -159,7 +159,7 @@ static int expire(struct version_edit *e, uint64_t expire_ms, bool by_default)
     if (!plain) {
         p.expiry = e->write;
         if (by_default)
-            p.expiry.stamp = p.base.stamp + 1; /* what is asked for comes behind it */
+            p.expiry.stamp = p.base.stamp + 1; /* so that any explicit expiry wins */
         parts_write(&p, &e->record, e->scratch);
     }
     return 0;
