@@ -23,9 +23,9 @@ static uint64_t lowest_match(const struct group *g, uint64_t limit)
     return pinned < limit ? pinned : limit;
 }
 
-/* Lets entries go whose rows are flushed, but those that followers need, up to a cap: who is
- * further behind gets a snapshot. What follows one that is being sent is kept for longer, or it
- * would have to be sent again. */
+/* Drops the entries whose rows are flushed. Entries that followers need are kept up to a size
+ * limit, and a follower that is further behind gets a snapshot. Entries after a snapshot in transit
+ * have a higher limit, or another snapshot would have to follow. */
 void group_compact(struct group *g)
 {
     uint64_t flushed = group_engine_partition(g)->flushed_index, base = g->log.state.base_index,

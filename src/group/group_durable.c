@@ -1,5 +1,5 @@
-/* Which part of a replica's log is durable. The Raft core is told once its entries and votes are
- * written and, where that is required, synced. */
+/* Tracks which part of a replica's log is durable. Notifies the Raft core once its entries and
+ * votes are written and, where required, synced. */
 #include "base/planted.h"
 #include "group/group_private.h"
 
@@ -13,13 +13,13 @@ void group_written(struct group *g, const struct log_record *record, uint64_t en
         .seq = w->unwritten_seq, .lsn = end_lsn, .config = w->unwritten_config};
     w->unwritten_seq = 0;
     w->unwritten_config = false;
-    if (w->marks_count == GROUP_MARKS_MAX) /* the last two become one, durable a little later */
+    if (w->marks_count == GROUP_MARKS_MAX) /* merge with the last mark, which delays it a little */
         mark.config |= w->marks[--w->marks_count].config;
     w->marks[w->marks_count++] = mark;
     groups_busy(g->of, g);
 }
 
-/* A group of one is as durable as its node's policy says; all others sync before they answer. */
+/* A single-member group follows the node's fsync policy. Other groups sync before they answer. */
 bool group_must_sync(const struct group *g)
 {
     const struct raft_config *config = raft_config(g->raft);
@@ -29,8 +29,8 @@ bool group_must_sync(const struct group *g)
            config->members[0].id != g->log.state.replica;
 }
 
-/* A configuration, and what precedes it, counts when it is synced, whatever the policy: who shrank
- * a group to one gives the others up then, and a log without it needs them. */
+/* A configuration and the entries before it must be synced, whatever the policy. After a group
+ * shrinks to one member the others are dropped, but a log that lost this entry would need them. */
 static bool config_unsynced(const struct group *g, uint64_t synced_lsn)
 {
     const struct group_work *w = g->work;
@@ -76,7 +76,7 @@ void group_holders(const struct group *g, uint64_t index, unsigned *ret_holders,
         if (id != g->log.state.replica) {
             holders += raft_progress(g->raft, id, &match, &heard_us) == 0 && match >= index;
         } else if (index <= g->log.state.base_index) {
-            holders++; /* flushed, behind a sync */
+            holders++; /* the entry is flushed, and a sync precedes every flush */
         } else {       /* batches are synced whole */
             uint64_t lsn = group_log_entry(&g->log, index)->lsn;
             holders += lsn != 0 && lsn < env->ops->synced_lsn(env);

@@ -1,5 +1,5 @@
-/* Leaders that stand still for a moment: nothing new becomes an entry, and what is one is applied.
- * Then the rows stay as they are, whoever reads them. It is for the caller to end that soon. */
+/* A hold pauses a leader: it appends no new entries, and applies the existing ones. Its rows then
+ * stay unchanged for all readers. The caller must release the hold soon. */
 #include "base/status.h"
 #include "group/quorum_private.h"
 
@@ -27,7 +27,8 @@ void group_release(struct group *g, struct group_hold *h)
     groups_busy(g->of, g);
 }
 
-/* 0, ST_AGAIN, ST_CLOSED */
+/* Returns 0 if the held group is quiescent, ST_AGAIN if not yet, and ST_CLOSED if the hold is
+ * lost. */
 static int still(const struct group *g, struct group_hold *h)
 {
     struct raft_status status;

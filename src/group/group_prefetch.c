@@ -6,7 +6,7 @@
 #include "raft/prefetch.h"
 
 #define ENTRIES_MAX     (2 * GROUP_PREFETCH_MAX)
-#define ENTRY_BYTES_MAX 512 /* the processor follows a longer one by itself */
+#define ENTRY_BYTES_MAX 512 /* the hardware prefetcher loads the rest of a longer entry */
 #define HASHES_MAX      128
 
 static void state_at(const struct group *g, unsigned depth)
@@ -33,7 +33,7 @@ void group_prefetch_state(struct group *const *groups, unsigned count)
             state_at(groups[i], depth);
 }
 
-/* Returns how many hashes it has added. The entry is not checked yet. */
+/* Collects the key hashes of an entry that is not validated yet. Returns their count. */
 static unsigned entry_hashes(const struct group *g, struct slice data, unsigned room,
                              uint64_t *ret_hashes)
 {

@@ -8,7 +8,8 @@ struct group;
 
 #define GROUP_PREFETCH_MAX 16 /* groups at once */
 
-/* What a step of each touches. */
+/* Prefetches the state that a step of each group touches. */
 void group_prefetch_state(struct group *const *groups, unsigned count);
-/* After that: the committed entries that they apply next, and the rows of their commands. */
+/* Prefetches the committed entries that the groups apply next, and the rows of their commands. Call
+ * it after group_prefetch_state(). */
 void group_prefetch_rows(struct group *const *groups, unsigned count);

@@ -10,7 +10,7 @@
 #include "group/group_private.h"
 #include "node/node.h"
 
-#define ADOPTED_TERM 1 /* that what was written without a group counts as */
+#define ADOPTED_TERM 1 /* the term assigned to writes made before the group existed */
 
 static int core_create(struct group *g, bool fresh)
 {
@@ -34,14 +34,14 @@ static int core_create(struct group *g, bool fresh)
     int st = 0;
     group_log_config(&g->log, &start.config);
     if (start.commit > group_log_last(&g->log))
-        st = ST_CORRUPT; /* what was committed is not all there */
+        st = ST_CORRUPT; /* committed entries are missing from the log */
     if (st == 0)
         st = raft_create(&start, &g->raft);
     if (st == 0)
         st = group_log_restore(&g->log, g->raft);
     if (st != 0)
         return st;
-    g->commit = g->applied; /* the core says how far it goes on */
+    g->commit = g->applied; /* the core reports any higher commit index */
     /* A quorum keyspace may have been at this place before. */
     engine_keep_deleted(g->shard->engine, g->partition, TIER_PURGE_ALL);
     heap_update(&g->of->due, &g->due, raft_due_us(g->raft));
@@ -65,16 +65,16 @@ int group_found(struct group *g, uint64_t replica, const struct raft_config *con
     return 0;
 }
 
-/* What was written plainly: index and rows as they are; the state in the log stands behind the
- * records of all of it, so whoever finds the state has those too. The rest of the log's rules holds
- * but for one: what precedes the base may not be flushed yet. Those records are needed by the
- * engine until it is, and a snapshot waits for that (group_snapshot.c). */
+/* Starts a group from a standalone node's rows and index. The group's state is logged after all
+ * standalone writes, so a replay that finds the state has those too. Unlike in other groups, writes
+ * before the log's base may be unflushed. The engine needs their records until the flush, and a
+ * snapshot waits for it (group_snapshot.c). */
 int group_adopt(struct group *g, uint64_t replica, const struct raft_config *config)
 {
     CHECK(replica != 0);
     struct engine_partition *p = group_engine_partition(g);
     struct shard *s = g->shard;
-    uint64_t stamp = hlc_stamp(s->now_ms, 0); /* by which its rows lived until now */
+    uint64_t stamp = hlc_stamp(s->now_ms, 0); /* the time that has decided expiry so far */
     g->log.state = (struct group_log_state){.replica = replica, .birth = g->of->options.birth};
     group_log_set_base(&g->log, p->index, ADOPTED_TERM, stamp, config);
     g->log.state.term = ADOPTED_TERM;
@@ -92,8 +92,9 @@ int group_adopt(struct group *g, uint64_t replica, const struct raft_config *con
     return 0;
 }
 
-/* A snapshot was installed, and the log does not say so: the rows are what counts. A log that has
- * its last entry too goes on behind it (5.1): what stands there may have been acknowledged. */
+/* Recovers a snapshot that was installed but not recorded in the log: the rows take precedence. A
+ * log that has the snapshot's last entry keeps its later entries, which may have been acknowledged
+ * (dissertation 5.1). */
 static int open_installed(struct group *g)
 {
     struct group_log_state meta = g->log.state;
@@ -109,12 +110,12 @@ static int open_installed(struct group *g)
     return 0;
 }
 
-/* Alone from now on (groups_set_anew()), unless it is already. */
+/* Makes this replica its group's only member (groups_set_anew()), unless that is already done. */
 static void open_anew(struct group *g)
 {
     const struct groups *gs = g->of;
     uint64_t replica = gs->anew + g->id;
-    struct raft_config config = {0}; /* of epoch 0: any picture knows better */
+    struct raft_config config = {0}; /* epoch 0, so any cluster view supersedes it */
     if (g->log.state.replica == replica && g->log.state.birth == gs->options.birth)
         return;
     raft_config_set(&config, replica, gs->options.node, RAFT_VOTER);
@@ -124,7 +125,7 @@ static void open_anew(struct group *g)
 int group_open(struct group *g)
 {
     struct engine_partition *p = group_engine_partition(g);
-    bool anew = g->of->anew != 0 && g->log.state.term != 0; /* 0: it waited to be added */
+    bool anew = g->of->anew != 0 && g->log.state.term != 0; /* term 0: it was never added */
     bool former = g->log.state.birth == g->of->options.birth || anew;
     if (PLANTED(wiped_votes_as_former))
         former = true;
@@ -140,9 +141,9 @@ int group_open(struct group *g)
     if (st == 0)
         st = group_log_check(&g->log);
     if (st == 0 && p->index < g->log.state.base_index)
-        st = ST_CORRUPT; /* rows that the log no longer has are not there */
+        st = ST_CORRUPT; /* the rows lack entries that the log has already dropped */
     if (st == 0 && p->index > group_log_last(&g->log))
-        st = ST_CORRUPT; /* the log was synced before the rows were written */
+        st = ST_CORRUPT; /* rows can't be ahead of the log, which is synced first */
     p->actor = NODE_ACTOR_GROUP;
     g->applied = p->index;
     g->applied_stamp = p->stamp;

@@ -39,8 +39,8 @@ static void act_role(struct group *g)
     bool leads = status.role == RAFT_LEADER;
     if (leads && !g->leads) {
         g->of->counters.elections++;
-        groups_wall_judge(g->of); /* who voted was heard */
-        g->clock_index = 0;       /* its first entry brings the time: reads wait for it */
+        groups_wall_judge(g->of); /* the votes have brought the voters' clock readings */
+        g->clock_index = 0;       /* reads wait for the leader's first stamped entry */
         g->clock_wanted = false;
     }
     if (!leads)
@@ -135,15 +135,15 @@ static void act(struct group *g, const struct raft_action *a)
     }
 }
 
-/* What a frame brought came before its steps' common time, and so did all that a pass found to do;
- * but a read may be asked for in a callback. */
+/* Steps in a batch share one clock reading, taken after their frame arrived or their work was
+ * queued. A read needs a fresh one, as a callback may have issued it later. */
 static uint64_t step_now_us(const struct group *g, enum raft_event_type type)
 {
     if (PLANTED(lease_by_turn_begin))
         return g->shard->now_us;
     if (g->of->step_us != 0 && type != RAFT_READ)
         return g->of->step_us;
-    return g->shard->env->ops->now_mono_us(g->shard->env); /* the turn may be old by now */
+    return g->shard->env->ops->now_mono_us(g->shard->env); /* the turn's time may be stale */
 }
 
 int group_step(struct group *g, struct raft_event *event)
@@ -158,9 +158,9 @@ int group_step(struct group *g, struct raft_event *event)
         act(g, &actions->list[i]);
     g->of->stepping = false;
     uint64_t due_us = raft_due_us(g->raft);
-    if (g->due.position == 0 || due_us < g->due.key) /* later ones are seen when this one comes */
+    if (g->due.position == 0 || due_us < g->due.key) /* a later deadline is set lazily */
         heap_update(&g->of->due, &g->due, due_us);
-    if (actions->count > 0 && event->type != RAFT_PERSISTED) /* that one begins a pass */
+    if (actions->count > 0 && event->type != RAFT_PERSISTED) /* PERSISTED already runs in a pass */
         groups_busy(g->of, g);
     return st;
 }

@@ -1,16 +1,15 @@
-/* After a start the replicas apply again what was not flushed: up to millions of entries, for some
- * seconds. Their logs are complete meanwhile, so by Raft they could lead at once; but a leader
- * answers nobody before it has applied all that was committed before its term. So the node says
- * that it takes no leaderships until that is done (node->applying, told by
- * cluster/cluster_gossip.c). An election may still give it some: then nobody else could have them.
- */
+/* After a start the replicas reapply their unflushed entries. There can be millions, which takes
+ * some seconds. Their logs are complete, so Raft would let them lead at once. But a leader serves
+ * no request until it has applied all entries committed before its term. So the node declines
+ * leaderships until then (node->applying, gossiped by cluster/cluster_gossip.c). It may still win
+ * elections that no other node could win. */
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "group/group_private.h"
 #include "node/node.h"
 
-#define FEW 100 /* entries of all groups of the shard: they are applied at once */
+#define FEW 100 /* a shard with at most this many unapplied entries counts as caught up */
 
 void groups_catchup_begin(struct groups *gs)
 {
@@ -37,7 +36,7 @@ void groups_catchup_end(struct groups *gs)
     __atomic_sub_fetch(&gs->shard->node->applying, 1, __ATOMIC_RELAXED);
 }
 
-/* What a new leader cut off its end is not waited for. */
+/* Does not wait for entries that a new leader has truncated. */
 static bool is_done(const struct groups *gs, const struct group *g)
 {
     uint64_t last = group_log_last(&g->log);

@@ -9,8 +9,8 @@
  * 4. An end releases its replicas when the bond is broken, when the other end's epoch changes, and
  *    when pulses stop or come too late for leases. Binding again costs a few rounds of heartbeats.
  *
- * Messages may be lost, repeated or reordered. A shard whose log has no room takes no part, just as
- * it sends and answers no heartbeats. */
+ * Messages may be lost, repeated or reordered. A shard whose log is full takes no part, just as it
+ * sends and answers no heartbeats. */
 #include <stdlib.h>
 
 #include "base/planted.h"
@@ -19,19 +19,19 @@
 #include "raft/bond.h"
 
 #define PULSES_PER_TIMEOUT 3
-#define LAPSES_MAX         2 /* checks in a row without a lease; a short stall wakes no group */
-#define UNWANTED_US        1000000 /* a pair that neither end needs is kept for so long */
-#define PAIRS_MAX          16384   /* beyond, groups keep their heartbeats */
+#define LAPSES_MAX         2       /* tolerated checks in a row without a lease, for short stalls */
+#define UNWANTED_US        1000000 /* how long to keep a pair that neither end needs */
+#define PAIRS_MAX          16384   /* beyond this limit, groups keep their heartbeats */
 
 struct groups_pair {
     struct raft_bond bond;
     uint64_t node;
-    uint16_t shard, shards; /* of that node; shards is known while the pair is sound */
+    uint16_t shard, shards; /* the remote shard; its node's shard count, valid while sound() */
     unsigned lapses;
     uint64_t epoch, their_epoch;
-    uint64_t their_round;      /* to acknowledge */
-    uint64_t wanted_until_us;  /* by a leader here */
-    uint64_t invited_until_us; /* by the other end */
+    uint64_t their_round;      /* the last pulse received, which the next one acknowledges */
+    uint64_t wanted_until_us;  /* until when a local leader needs the pair */
+    uint64_t invited_until_us; /* until when the other end needs the pair */
 };
 
 static uint64_t interval_us(const struct groups *gs)
@@ -44,13 +44,13 @@ static uint64_t new_epoch(struct groups *gs)
     return gs->shard->env->ops->random(gs->shard->env) | 1;
 }
 
-/* Pulses go both ways, soon enough for a lease: replicas may join. */
+/* Whether replicas may join the bond: pulses go both ways, in time for a lease. */
 static bool sound(const struct groups *gs, const struct groups_pair *pair)
 {
     return !pair->bond.broken && gs->shard->now_us < pair->bond.lease_us;
 }
 
-/* A bound follower's election could be due before the next check. */
+/* Whether a bound follower's election could be due before the next check. */
 static bool silent(const struct groups *gs, const struct groups_pair *pair)
 {
     const struct raft_limits *l = &gs->options.limits;
@@ -60,7 +60,7 @@ static bool silent(const struct groups *gs, const struct groups_pair *pair)
 
 /* --- pairs --- */
 
-/* Where that pair is, or would be. */
+/* Returns the pair's index, or its insertion point. */
 static unsigned position(const struct groups *gs, uint64_t node, unsigned shard)
 {
     unsigned low = 0, high = gs->pair_count;
@@ -82,7 +82,7 @@ static struct groups_pair *find(const struct groups *gs, uint64_t node, unsigned
     return pair != NULL && pair->node == node && pair->shard == shard ? pair : NULL;
 }
 
-/* NULL: there are too many. */
+/* Returns NULL if there are too many pairs. */
 static struct groups_pair *find_or_add(struct groups *gs, uint64_t node, unsigned shard)
 {
     struct groups_pair *pair = find(gs, node, shard);
@@ -98,7 +98,8 @@ static struct groups_pair *find_or_add(struct groups *gs, uint64_t node, unsigne
     return pair;
 }
 
-/* The node's shard for that group. While unknown it is the first, whose pulses bring the count. */
+/* Returns the node's shard for the group. While its shard count is unknown, returns shard 0, whose
+ * pulses bring the count. */
 static unsigned shard_of(const struct groups *gs, uint64_t node, uint32_t group)
 {
     for (unsigned i = position(gs, node, 0); i < gs->pair_count && gs->pairs[i]->node == node; i++)

@@ -1,11 +1,11 @@
-/* Which of a shard's partitions has its replicas' rows compared next: one at a time, each about
- * every node->scrub_every_us, or soon when it is asked for. And what is noted of the result. Those
- * of MODE quorum take turns with the others. */
+/* Schedules the comparisons of replicas (scrubs), and records their results. A shard compares one
+ * partition at a time: each about every node->scrub_every_us, or soon on request. Quorum partitions
+ * and Raft groups share one rotation. */
 #include "group/quorum_private.h"
 #include "node/metrics.h"
 
-#define LOOK_US  500000  /* for a partition whose turn it is */
-#define AGAIN_US 5000000 /* after one that could not be ended */
+#define LOOK_US  500000  /* interval of checks for a partition that is due */
+#define AGAIN_US 5000000 /* delay after an incomplete comparison */
 
 static void set(uint64_t *to, uint64_t value)
 {
@@ -17,12 +17,13 @@ static struct node_part *part_of(const struct groups *gs, uint32_t partition)
     return &gs->shard->node->parts[partition];
 }
 
-/* After the first one with a difference the replica that was mended is compared, too. */
+/* The first comparison that finds a difference schedules another, to check the repaired replica. */
 void groups_scrub_note(struct groups *gs, uint32_t partition, const struct scrub_found *found)
 {
     struct node_part *part = part_of(gs, partition);
     bool before = metrics_read(&part->scrub_wrong) > 0, again = found->wrong > 0 && !found->stays;
-    /* One that took no part now may be what differed before: the tries that are left go on. */
+    /* An absent replica may be the one that differed before. Then the earlier result and the
+     * remaining tries stay. */
     if (found->wrong > 0 || found->all || !before) {
         set(&part->scrub_wanted, again && !before ? NODE_SCRUB_TRIES : 0);
         set(&part->scrub_wrong, found->wrong);
@@ -41,10 +42,10 @@ void groups_scrub_over(struct groups *gs, bool whole)
     gs->scrub_more = whole;
 }
 
-/* --- which is next --- */
+/* --- choosing the next partition --- */
 
 struct choice {
-    uint32_t first, next; /* the lowest, and the lowest behind the last one that was compared */
+    uint32_t first, next; /* the lowest candidate, and the lowest after the last one compared */
     unsigned count;
 };
 
@@ -60,7 +61,8 @@ static void consider(const struct groups *gs, struct choice *c, uint32_t place)
     c->next = place > gs->scrub_group && place < c->next ? place : c->next;
 }
 
-/* Of those that are asked for, or of all. false: there is none. */
+/* Picks the next partition; with `asked`, only among requested ones. Returns false if there is
+ * none. */
 static bool choose(const struct groups *gs, bool asked, struct choice *c)
 {
     uint32_t at = 0;
@@ -76,7 +78,7 @@ static bool choose(const struct groups *gs, bool asked, struct choice *c)
     return c->count > 0;
 }
 
-/* Its time has come: from now on it is as if somebody had asked for it. */
+/* Marks the next partition as requested when its periodic comparison is due. */
 static void ask_for_next(struct groups *gs)
 {
     uint64_t every_us = metrics_read(&gs->shard->node->scrub_every_us), now_us = gs->shard->now_us;
@@ -111,7 +113,7 @@ void groups_scrub_turn(struct groups *gs)
     if (now_us < gs->scrub_look_us)
         return;
     if (gs->scrub_leads && g == NULL && !quorum_scrub_leads(quorums_find(gs, gs->scrub_group)))
-        groups_scrub_over(gs, false); /* it ended without a word, as the partition has moved */
+        groups_scrub_over(gs, false); /* the partition moved, so no result was reported */
     if (gs->scrub_leads || now_us < gs->scrub_next_us)
         return;
     gs->scrub_look_us = now_us + LOOK_US;

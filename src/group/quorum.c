@@ -1,4 +1,4 @@
-/* What the core of a replica asks of the world (replica/replica.h). */
+/* Implements struct replica_ops (replica/replica.h) on a shard. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -7,11 +7,11 @@
 #include "node/config.h"
 #include "replica/siblings.h"
 
-/* A row on its way to a replica. */
+/* A pending read of a row from disk. */
 struct fetch {
     struct cold_rows rows;
     struct quorum *q;
-    struct list_node link; /* quorums.fetched: it was in memory after all */
+    struct list_node link; /* in quorums.fetched, if the row was in memory after all */
     struct replica_fetch *fetch;
 };
 
@@ -37,9 +37,9 @@ static int on_get(void *ctx, const struct key *key, enum replica_access how,
     return how == REPLICA_READS ? engine_get(e, &k, ret_record) : engine_look(e, &k, ret_record);
 }
 
-/* No node whose clock is right has given a later stamp by now than this one. A record with a later
- * one is of a clock that was wrong, and as old as any: a flush takes it that is heard of before its
- * own stamp has passed. */
+/* Returns the highest stamp that a correct clock can have issued by now. A higher one comes from a
+ * wrong clock, and its record may be of any age. So a flush deletes that record if the node learns
+ * of the flush before the flush's stamp has passed. */
 static uint64_t given_by_now(const struct quorum *q)
 {
     const struct node *node = quorum_shard(q)->node;
@@ -48,16 +48,16 @@ static uint64_t given_by_now(const struct quorum *q)
     return now_ms == 0 ? UINT64_MAX : hlc_stamp(now_ms + (uint64_t)settings->max_clock_skew, 0);
 }
 
-/* The latest flush that a record with this stamp outlives. */
+/* Returns the latest flush that a record with this stamp survives. */
 static uint32_t outlived_by(const struct quorum *q, uint64_t stamp)
 {
     uint64_t given = given_by_now(q);
     return q->of->options.of->flushed(quorum_shard(q), q->place, stamp < given ? stamp : given);
 }
 
-/* Once for each flush that this node hears of, before anything later is put. So a node that hears
- * of it in time has nothing to look for, nor has one that was down, if no other keyspace of the
- * layer is written meanwhile. */
+/* Checks whether local records survive a newly learned flush. It runs before any further put, so a
+ * node that learns of the flush in time needs no scan. Neither does a node that was down, unless
+ * another keyspace of the layer is written meanwhile. */
 static void flushes_look(struct quorum *q)
 {
     const struct groups_cluster *of = q->of->options.of;
@@ -71,8 +71,8 @@ static void flushes_look(struct quorum *q)
     q->moved.gone = 0;
     q->flushed = of->flushed(s, q->place, UINT64_MAX);
     q->outlived = outlived_by(q, q->highest);
-    /* Those that came before the flush was heard of stand where they are to, but for a later one.
-     */
+    /* Records that arrived before their incarnation was known only have to move for a later
+     * flush. */
     uint32_t later = outlived_by(q, q->ahead.highest);
     if (later > q->ahead.first && later > q->outlived)
         q->outlived = later;
@@ -108,7 +108,7 @@ static uint32_t on_outlived(void *ctx, uint32_t keyspace, uint64_t stamp)
     if (of == NULL || of->outlived == NULL)
         return 0;
     flushes_look(q);
-    if (q->moved.gone != keyspace) { /* rows come keyspace by keyspace */
+    if (q->moved.gone != keyspace) { /* cached, as rows are sorted by keyspace */
         q->moved.gone = keyspace;
         q->moved.now = of->outlived(s, q->place, keyspace, &q->moved.stamp);
     }
@@ -117,7 +117,8 @@ static uint32_t on_outlived(void *ctx, uint32_t keyspace, uint64_t stamp)
     return stands ? q->moved.now : 0;
 }
 
-/* As for deletes (quorums_message()): what is left of a short disk is for what makes room. */
+/* Admits moved rows like deletes (quorums_message()): writes that free space may use the disk's
+ * reserve. */
 static bool on_room(void *ctx, uint64_t bytes)
 {
     struct quorum *q = ctx;
@@ -148,7 +149,7 @@ static void on_put(void *ctx, const struct key *key, const struct record *record
 
 struct key quorum_state_key(const struct quorum *q, uint8_t bytes[QUORUM_STATE_KEY_BYTES])
 {
-    bytes_put_u16(bytes, (uint16_t)q->place); /* the same key in two places would be one row */
+    bytes_put_u16(bytes, (uint16_t)q->place); /* without this, all places would share one row */
     struct slice name = slice_make(bytes, QUORUM_STATE_KEY_BYTES);
     return (struct key){.bytes = name,
                         .hash =
@@ -157,7 +158,8 @@ struct key quorum_state_key(const struct quorum *q, uint8_t bytes[QUORUM_STATE_K
                         .partition = (uint16_t)q->place};
 }
 
-/* Behind the number of the put, which says what the state covers. */
+/* Stores the state as a row. Its prefix is the number of this put, which shows what the state
+ * covers. */
 static void on_keep(void *ctx, struct slice state)
 {
     struct quorum *q = ctx;
@@ -167,7 +169,7 @@ static void on_keep(void *ctx, struct slice state)
     BUFFER_AUTO struct buffer value = {0};
     buffer_append_u64(&value, engine_partition(s->engine, (uint16_t)q->place)->index + 1);
     buffer_append_slice(&value, state);
-    /* Its stamp tells a start how far the clock was. */
+    /* A restart recovers the clock from this record's stamp. */
     struct record record = {.value = buffer_slice(&value),
                             .actor = NODE_ACTOR_GROUP,
                             .counter = s->quorum_clock.last >= q->frozen ? QUORUM_STATE_BOUND : 0,
@@ -263,7 +265,7 @@ static int on_merge(void *ctx, uint64_t stamp)
     struct shard *s = quorum_shard(q);
     if (stamp > s->quorum_clock.last && unlikely(groups_stamp_ms(q->of) == 0) &&
         !groups_clock_any(q->of))
-        return ST_AGAIN; /* it is of this node's own clock: who sends one is heard first */
+        return ST_AGAIN; /* no other node is in contact, so the stamp is from the local clock */
     int st = hlc_merge(&s->quorum_clock, stamp, s->wall_ms, quorum_skew_ms(s->node));
     if (unlikely(st == ST_AGAIN))
         node_stamp_want(s->node, stamp);
@@ -350,7 +352,7 @@ static bool on_gone(void *ctx, uint64_t replica)
     return of != NULL && of->gone != NULL && of->gone(quorum_shard(q), quorum_node_of(q, replica));
 }
 
-/* --- the core's --- */
+/* --- the table of operations --- */
 
 const struct replica_ops quorum_ops = {
     .get = on_get,

@@ -1,15 +1,16 @@
-/* The stamps of quorum keyspaces: where they go on after a start, and whether one can be given now.
+/* The clock of quorum keyspaces: where it resumes after a start, and whether it can issue a stamp
+ * now.
  *
- * A node that lost power may have forgotten its last stamps. What it had reserved is above all of
- * them, but up to 20 s ahead of the time, and by hours where its clock was once wrong. A write that
- * was stamped above that would win over later ones of other nodes. So the clock goes on from what
- * is left in the log, and by the time.
+ * A node that lost power may have forgotten its last stamps. Its clock reservation is above all of
+ * them. But the reservation is up to 20 s in the future, or hours if the clock was once wrong. A
+ * write stamped above it would win over later writes of other nodes. So the clock resumes from the
+ * stamps in the log and from the wall time.
  *
- * Of two writes that several replicas have acknowledged the later one is to win all the same. Until
- * this node has caught up it may have forgotten the earlier one: so it stamps such a write above
- * all that it can have forgotten (replica/replica_doubt.c). That is not later than the start, but
- * for what right clocks differ. The time of the start is known as soon as other nodes have been
- * heard, and before that this node makes no such writes. */
+ * Of two writes that several replicas acknowledged, the later one must still win. Until this node
+ * has caught up, it may have lost the earlier one. So it stamps such a write above all stamps that
+ * it can have lost (replica/replica_doubt.c). Their bound is the time of the start, plus the skew
+ * of correct clocks. That time is known once messages from other nodes arrive, and until then this
+ * node makes no such writes. */
 #include "base/hlc.h"
 #include "base/planted.h"
 #include "base/status.h"
@@ -17,11 +18,11 @@
 #include "log/identity.h"
 #include "node/config.h"
 
-#define STAMPS_MIN      4096                /* a turn may take so many */
-#define STAMPS_LOST_MAX (UINT64_C(1) << 20) /* that a shard gives between two syncs of the log */
+#define STAMPS_MIN      4096                /* the stamps that one turn may use */
+#define STAMPS_LOST_MAX (UINT64_C(1) << 20) /* bound on a shard's stamps between two log syncs */
 
-/* The time as far as this node can tell alone: not above its wall clock, which may be hours ahead,
- * nor above what it had reserved when it lost power, less what is always left of that. */
+/* Estimates the time without other nodes. The wall clock may be hours ahead, so it is capped at the
+ * last reservation, minus the half of it that is always unused. */
 static uint64_t alone(const struct shard *s)
 {
     uint64_t now = hlc_stamp(s->env->ops->now_wall_ms(s->env), 0);
@@ -37,7 +38,7 @@ void quorum_clock_begin(struct quorums *qs)
     qs->replayed = clock->last;
     if (s->node->log_past != IDENTITY_LOG_WHOLE && clock->last < alone(s))
         clock->last = alone(s);
-    /* Tables were frozen during the replay, too, and the log may have lost states by that. */
+    /* The replay froze tables too, so the log may have lost saved states. */
     qs->frozen = clock->last > s->node->hlc_floor ? clock->last : s->node->hlc_floor;
 }
 
@@ -49,11 +50,11 @@ uint64_t quorum_before(void *ctx, uint64_t then_us)
     uint64_t then_ms, replayed = q->of->quorums->replayed;
     if (!groups_clock_then(q->of, then_us, &then_ms))
         return 0;
-    /* It has merged stamps of nodes whose clocks were ahead, and its own may be behind. */
+    /* Twice the skew: the node may have merged stamps of fast clocks, and its own may be slow. */
     uint64_t margin = hlc_stamp(2 * (uint64_t)settings->max_clock_skew, 0);
     uint64_t bound = hlc_stamp(then_ms, 0) + margin;
     if (replayed > bound + margin)
-        return replayed + margin; /* right clocks give no such stamp, so all were set back */
+        return replayed + margin; /* too high for correct clocks, so all clocks were set back */
     /* A replayed stamp may include the margin of an earlier start, and margins must not add up.
      * While it was ahead of the clocks, later stamps only counted on from it. */
     return replayed + STAMPS_LOST_MAX > bound ? replayed + STAMPS_LOST_MAX : bound;
@@ -84,7 +85,7 @@ int quorum_may_write(struct quorum *q, uint64_t bytes)
 {
     struct shard *s = quorum_shard(q);
     if (q->of->clock.bad)
-        return ST_CLOSED; /* what it stamps would win over later writes, or be refused */
+        return ST_CLOSED; /* its stamps would win over later writes, or be refused */
     uint64_t next = hlc_stamp(groups_stamp_ms(q->of), 0), last = s->quorum_clock.last;
     if (next < last || next > s->quorum_clock.reserved)
         next = last;

@@ -1,17 +1,18 @@
 /* Which replica of a partition reports that a key has expired: the first owner that is up.
  *
- * Each node judges that by its own view, so two nodes may disagree for a moment. An event is rather
- * lost than sent twice: a replica reports only keys that expire while it surely has the duty.
+ * Each node decides that by its own view, so two nodes may disagree for a moment. Losing an event
+ * is better than sending it twice. So a replica reports only keys that expire while it is certain
+ * to have the duty.
  *
- *   - It begins HANDOVER_MS after it gets the duty, when the former one has heard of that, too.
- *   - After a pause in which others may have taken the node for dead, it begins again.
- *   - A record that had expired long before it arrived was missed here, so another replica may have
- *     had the duty then. */
+ *   - It begins HANDOVER_MS after it gets the duty. By then its predecessor knows of the change.
+ *   - It waits again after a pause in which other nodes may have declared it dead.
+ *   - It skips a record that expired long before it arrived. This replica missed the write, so
+ *     another one may have had the duty then. */
 #include "group/quorum_private.h"
 #include "node/timing.h"
 
 #define HANDOVER_MS 1000
-#define DEAD_US     4000000 /* gossip takes no node for dead sooner (member/facts.c) */
+#define DEAD_US     4000000 /* gossip declares no node dead sooner (member/facts.c) */
 
 static bool was_paused(const struct quorum *q)
 {

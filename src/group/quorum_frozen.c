@@ -1,17 +1,16 @@
-/* Whether a record that a replica has on disk can be later than one that it gets. Mostly it can't,
- * and the row need not be read: what comes replaces it.
+/* Decides whether a record on disk can be newer than an incoming one. Usually it can't, and the
+ * incoming record replaces it without a read.
  *
- * All that is on disk was in a table that was frozen. Of each freeze the highest stamp so far is
- * remembered, and the engine tells by which freeze a key came there last (engine_filter.h). What
- * was frozen before the start has no later stamp than the state that the replica kept then, or than
- * what was replayed. */
+ * Every record on disk came from a frozen table. The highest stamp so far is recorded at each
+ * freeze, and the engine knows the last freeze that had a given key (engine_filter.h). For records
+ * frozen before the start, the bound comes from the replica's saved state and the replay. */
 #include <string.h>
 
 #include "group/quorum_private.h"
 #include "store/engine_filter.h"
 
-/* What is on disk by now was put before the state was kept, and has no later stamp than that; or
- * after it, and was replayed. */
+/* A record on disk was either put before the state was saved, and is within `bound`, or was put
+ * later and replayed. */
 uint64_t quorum_frozen_before(const struct quorum *q, uint64_t bound, bool whole)
 {
     const struct quorums *qs = q->of->quorums;
@@ -20,7 +19,7 @@ uint64_t quorum_frozen_before(const struct quorum *q, uint64_t bound, bool whole
     return bound > qs->replayed ? bound : qs->replayed;
 }
 
-/* After a start the clock can be behind what is on disk. */
+/* After a start, the clock can be behind the stamps on disk. */
 static uint64_t frozen_now(const struct quorums *qs)
 {
     uint64_t last = qs->of->shard->quorum_clock.last;
@@ -30,12 +29,12 @@ static uint64_t frozen_now(const struct quorums *qs)
 void quorum_frozen_note(struct quorums *qs, uint64_t freezes)
 {
     qs->frozen = frozen_now(qs);
-    if (qs->frozen_count == QUORUM_FREEZES_MAX) /* the next one stands for the first */
+    if (qs->frozen_count == QUORUM_FREEZES_MAX) /* drop the oldest entry: the next one covers it */
         memmove(qs->frozen_by, qs->frozen_by + 1, --qs->frozen_count * sizeof(qs->frozen_by[0]));
     qs->frozen_by[qs->frozen_count++] = (struct quorum_freeze){freezes, qs->frozen};
 }
 
-/* The stamps of what was frozen by then. */
+/* Returns an upper bound on the stamps of the first `freezes` frozen tables. */
 static uint64_t frozen_by(const struct quorum *q, uint64_t freezes)
 {
     const struct quorums *qs = q->of->quorums;
@@ -52,7 +51,8 @@ static uint64_t lower(uint64_t stamp, uint64_t most)
     return stamp < most ? stamp : most;
 }
 
-/* After a power cut these are what had been reserved, ahead of the time, until that is known. */
+/* After a power cut the bounds come from the clock's reservation, which is in the future. Lowers
+ * them once the real time is known. */
 static void lower_all(struct quorum *q)
 {
     struct quorums *qs = q->of->quorums;
@@ -77,7 +77,7 @@ bool quorum_later(void *ctx, const struct key *key, uint64_t stamp)
     const struct quorums *qs = q->of->quorums;
     const struct engine *e = quorum_shard(q)->engine;
     if (engine_freezes(e) == qs->freezes && stamp > qs->frozen)
-        return false; /* nearly always */
+        return false; /* the common case */
     if (!qs->frozen_known)
         lower_all(q);
     struct key k = quorum_key(q, key);

@@ -1,13 +1,13 @@
-/* When the replicas of a shard may look up rows for others (replica/replica_give.c).
+/* Schedules the row lookups for other replicas' catch-up (replica/replica_give.c).
  *
- * A node that returns asks in all partitions at once, and the rows are looked up on the thread that
- * serves clients. So replicas take turns, a turn of the shard does little of it, and none begins a
- * page while another one waits for the rate. While the shard has commands of clients to run it
- * also rests between two such turns. */
+ * A returning node asks in all partitions at once, and the lookups run on the thread that serves
+ * clients. So replicas are served round-robin, with a small budget per turn of the shard. No
+ * replica begins a page while another page waits for the rate limit. While the shard runs client
+ * commands, it also pauses the lookups after each such turn. */
 #include "group/quorum_private.h"
 
-#define TURN_LOOKS 128u /* rows in memory */
-#define REST_US    24u  /* for each: some 40,000 rows a second, and a tenth of the thread's time */
+#define TURN_LOOKS 128u /* budget per turn, in in-memory lookups */
+#define REST_US    24u  /* pause per lookup: about 40,000 rows/s, and 10% of the thread */
 
 void quorum_gives(void *ctx)
 {

@@ -1,11 +1,10 @@
-/* How much of the conflict ledger a partition keeps (replica/replica_lost.c). Keyspaces have no
- * switch of their own for it, as the design had: the limit bounds what it costs, and conflict-keep
- * 0 ends it for all. */
+/* Limits the size of a partition's conflict ledger (replica/replica_lost.c). There is no switch per
+ * keyspace: the limit bounds the cost, and conflict-keep 0 turns the ledger off for all. */
 #include "base/status.h"
 #include "group/quorum_private.h"
 
 #define COUNT_ROWS     4096
-#define COUNT_BYTES    (UINT64_C(4) << 20) /* looked at together */
+#define COUNT_BYTES    (UINT64_C(4) << 20) /* bytes per scan */
 #define COUNT_AGAIN_US 60000000
 
 static void on_counted(struct engine_scan *scan, int st);
@@ -45,7 +44,8 @@ static void on_counted(struct engine_scan *scan, int st)
         l->bytes = l->counted;
 }
 
-/* At the first conflict since the start, and when the last count may be out of date. */
+/* Measures the ledger: at the first conflict since the start, and when the last count may be
+ * stale. */
 static void count_again(struct quorum *q)
 {
     struct quorum_ledger *l = &q->ledger;

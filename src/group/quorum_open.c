@@ -1,5 +1,5 @@
-/* How a replica of a quorum keyspace starts: from the state that it kept and the replay of the log,
- * or empty if it is new or that state is lost. */
+/* How a replica of a quorum keyspace starts: from its saved state and the log replay, or empty if
+ * it is new or that state is lost. */
 #include <stdlib.h>
 
 #include "base/logger.h"
@@ -8,7 +8,8 @@
 #include "group/quorum_private.h"
 #include "node/timing.h"
 
-#define LOST_ACTOR (UINT64_C(1) << 63) /* with the id of a replica: no actor of a record */
+/* Combined with a replica id, marks that replica as lost. No record has such an actor. */
+#define LOST_ACTOR (UINT64_C(1) << 63)
 
 void quorum_seen_free(struct quorum_seen *seen)
 {
@@ -17,7 +18,7 @@ void quorum_seen_free(struct quorum_seen *seen)
     free(seen);
 }
 
-/* Whether another replica has what this one is to have. While both sets count newcomers do. */
+/* Whether another replica has this partition's data. From RING_READ_NEW on, both sets have it. */
 static bool has_others(const struct quorum *q)
 {
     bool both = q->row.stage == RING_READ_NEW || q->row.stage == RING_CLEANUP;
@@ -36,7 +37,7 @@ void quorum_begin_anew(struct quorum *q)
     quorum_busy(q);
 }
 
-/* What it remembered can't be read: it begins with nothing, and gets all from the others. */
+/* The saved state is unreadable, so the replica starts empty and catches up from the others. */
 static void damaged(struct quorum *q, int st)
 {
     quorum_begin_anew(q);
@@ -46,8 +47,8 @@ static void damaged(struct quorum *q, int st)
                             : "no other node has its rows: it is not served");
 }
 
-/* Whether state and replay together have seen all that was ever put. Not where the log was cut
- * behind a flush, and the state could not be kept since: the disk was full, or the node stopped. */
+/* Whether the saved state and the replay together cover all puts. They don't if the log was
+ * truncated after a table flush, and a full disk or a stop prevented saving the state since. */
 static bool is_whole(const struct quorum *q, uint64_t kept, const struct quorum_seen *seen)
 {
     const struct engine_partition *p =
@@ -55,7 +56,8 @@ static bool is_whole(const struct quorum *q, uint64_t kept, const struct quorum_
     return kept + 1 >= (seen != NULL ? seen->first : p->index + 1);
 }
 
-/* Only the first owners of a partition begin with nothing and have missed nothing. */
+/* Whether this is one of the partition's initial owners. Only these start empty and lack
+ * nothing. */
 static bool is_first(const struct quorum *q)
 {
     for (unsigned i = 0; q->row.first && i < q->row.owners.count; i++)
@@ -64,21 +66,22 @@ static bool is_first(const struct quorum *q)
     return false;
 }
 
-/* No stamp that the replica gave or merged is above this one, whatever is left of its clock. */
+/* Returns an upper bound on the stamps that the replica issued or merged, even if its clock is
+ * lost. */
 static uint64_t reserved(const struct quorum *q, struct slice state)
 {
     const struct shard *s = quorum_shard(q);
     uint64_t ahead = hlc_stamp(s->wall_ms + QUORUM_AHEAD_MS, 0);
     if (state.len == 0 && !q->lost)
-        return 0; /* a newcomer */
+        return 0; /* a new replica has issued no stamps */
     uint64_t last = s->quorum_clock.last, floor = s->node->hlc_floor;
     if (s->node->log_past != IDENTITY_LOG_WHOLE && floor > last)
         last = floor;
     return q->lost && ahead > last ? ahead : last;
 }
 
-/* state: as it was kept by the put `kept`, empty: none; bound: no record before has a later stamp,
- * 0: not known. */
+/* `state` was saved by put number `kept`, or is empty. `bound` is an upper bound on the stamps of
+ * earlier records, or 0 if unknown. */
 static void replica_open(struct quorum *q, uint64_t kept, uint64_t bound, struct slice state)
 {
     static const enum replica_past pasts[] = {[IDENTITY_LOG_LOST] = REPLICA_LOST,
@@ -111,9 +114,9 @@ static void replica_open(struct quorum *q, uint64_t kept, uint64_t bound, struct
     };
     q->written = q->silent_lsn = q->sync_lsn = 0;
     q->marks_count = 0;
-    q->keep = true; /* what was replayed is not in the state that was kept */
+    q->keep = true; /* the saved state lacks the replayed records */
     q->frozen = quorum_frozen_before(q, bound, whole);
-    q->highest = state.len > 0 ? q->frozen : 0; /* it has no rows */
+    q->highest = state.len > 0 ? q->frozen : 0; /* without a state there are no rows */
     q->ahead.highest = 0;
     q->ahead.first = UINT32_MAX;
     q->spaces = q->flushed = q->outlived = q->moved.gone = 0;
@@ -138,14 +141,14 @@ static void on_state(struct cold_rows *rows, int st)
     quorum_busy(q);
 }
 
-/* With nothing, once what is here has been cleared. */
+/* Opens the replica empty, once the old rows are cleared. */
 static void open_empty(struct quorum *q)
 {
     struct engine *e = quorum_shard(q)->engine;
     q->lost |= engine_partition(e, (uint16_t)q->place)->actor == (LOST_ACTOR | q->id);
     q->blank = !is_first(q) && !has_others(q);
     if (q->blank)
-        return; /* until the row changes; what is here may be all that there is */
+        return; /* wait for a new map row: the local rows may be the only copy */
     q->clears = groups_clear(q->of, (uint16_t)q->place) != 0;
     if (q->clears)
         return;
@@ -153,15 +156,15 @@ static void open_empty(struct quorum *q)
     replica_open(q, 0, 0, slice_make(NULL, 0));
 }
 
-/* What the core has kept, of the value of its row. */
+/* Returns the core's saved state within the value of the state row. */
 static struct slice state_in(struct slice value)
 {
     const size_t head = QUORUM_STATE_HEAD_BYTES;
     return value.len > head ? slice_make(value.data + head, value.len - head) : slice_make(NULL, 0);
 }
 
-/* Goes on with the replica's state as it was kept. Where that is an earlier replica's, or there is
- * none, it begins anew. */
+/* Resumes from the saved state. Starts empty if there is none, or if it belongs to an earlier
+ * replica. */
 void quorum_open(struct quorum *q)
 {
     struct engine *e = quorum_shard(q)->engine;
@@ -177,7 +180,7 @@ void quorum_open(struct quorum *q)
             quorum_busy(q);
         return;
     }
-    BUFFER_AUTO struct buffer copy = {0}; /* the core puts its row anew */
+    BUFFER_AUTO struct buffer copy = {0}; /* the core overwrites the state row */
     if (st == 0)
         buffer_append_slice(&copy, record.value);
     const struct slice state = state_in(buffer_slice(&copy));
@@ -186,7 +189,7 @@ void quorum_open(struct quorum *q)
     if (q->left) {
         q->id = id;
         if (id == 0)
-            quorums_note_clear(q->of->quorums, q->place); /* or nobody knows whose it is */
+            quorums_note_clear(q->of->quorums, q->place); /* no state, or an unreadable one */
         return;
     }
     if (state.len > 0 && id == q->id) {
@@ -229,7 +232,7 @@ void quorums_replay(struct groups *gs, const struct record_op *op)
         replay_record(&seen->replay, &op->key, &op->record);
         return;
     }
-    seen->first = op->index; /* the state has all dots until here */
+    seen->first = op->index; /* the state has all dots up to this put */
     replay_state(&seen->replay, state_in(op->record.value));
 }
 

@@ -1,11 +1,12 @@
-/* The owners of a partition of MODE quorum compare their rows (replica/replica_scrub.h): when this
- * one may lead that, and what is said of the result. */
+/* The owners of a quorum partition compare their rows (replica/replica_scrub.h). This file decides
+ * when the local replica may lead a comparison, and reports the result. */
 #include <inttypes.h>
 
 #include "base/logger.h"
 #include "group/quorum_private.h"
 
-/* The other nodes tell the one that leads what is asked for. */
+/* Publishes whether this replica leads comparisons. Other nodes send their requests to the
+ * leader. */
 static void say_leads(const struct quorum *q, bool leads)
 {
     struct node_part *part = &quorum_shard(q)->node->parts[q->place];

@@ -1,10 +1,9 @@
-/* Rows of a partition, read in the background: for a replica that lacks some of them, at the rate
- * that all rows on their way to other nodes share (node->moves); or to be compared, at the rate of
- * comparisons (node->scrubs).
+/* Background scans (walks) of a partition's rows. A catch-up shares the rate limit of all rows sent
+ * to other nodes (node->moves). Comparisons have their own limit (node->scrubs).
  *
- * Comparisons come one after the other. Other walks may begin in all partitions at once: these take
- * turns, page by page. So a shard has one page that is read or waits for the rate, and a walk that
- * is given up costs the others no more than that. */
+ * Comparisons run one at a time. Other walks may begin in all partitions at once, and take turns
+ * page by page. So a shard has only one such page being read or waiting for the rate limit, and an
+ * abandoned walk wastes at most that page. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -13,20 +12,20 @@
 #include "group/quorum_private.h"
 #include "store/engine_image.h"
 
-#define LOOKED_MAX   (UINT64_C(4) << 20) /* bytes read for one page */
-#define LOOKED_PER_S 4       /* ... and at least so many pages fit into a second at the rate */
-#define LOOK_US      1000000 /* whether flushes fail */
+#define LOOKED_MAX   (UINT64_C(4) << 20) /* most bytes read for one page */
+#define LOOKED_PER_S 4       /* pages shrink so that the rate allows this many a second */
+#define LOOK_US      1000000 /* interval of checks for failing flushes */
 
 struct quorum_walk {
     struct quorum *q;
     struct list_node link;      /* quorums.walks */
-    struct engine_image *image; /* NULL: to be made yet */
-    struct replica_walk *of;    /* wants the next page; NULL: not now */
+    struct engine_image *image; /* NULL: not created yet */
+    struct replica_walk *of;    /* the walk that waits for a page; NULL: none is requested */
     bool reads, begun;
-    uint64_t place_us; /* the page that was read may go then; 0: none was */
+    uint64_t place_us; /* when the rate limit releases the page; 0: no page waits */
 };
 
-/* Asked on another thread, maybe for a moment longer than the walk lives. */
+/* Runs on another thread, possibly shortly after the walk has ended. */
 static bool is_wanted(const void *lacks_beyond, const struct record *record)
 {
     return version_check(record) == 0 && !version_known(record, lacks_beyond);
@@ -111,7 +110,7 @@ void quorum_walk_end(void *ctx, struct replica_walk *walk)
     free(w);
 }
 
-/* 0, or why there is none. */
+/* Creates the snapshot that the walk reads. Returns 0 or an error. */
 static int image_make(struct quorum_walk *w)
 {
     struct quorum *q = w->q;
@@ -155,9 +154,9 @@ static void pass(struct quorum_walk *w)
         st = engine_image_status(w->image);
     int error = st == ST_AGAIN && minds_flushes(w) ? engine_flush_error(s->engine) : 0;
     if (error < 0 && ((w->of->gives && !w->reads) || !status_passes(error)))
-        st = error; /* what it waits for can't be flushed */
+        st = error; /* the image waits for a flush that fails */
     if (st == ST_AGAIN && w->image != NULL)
-        return; /* moved() comes */
+        return; /* the engine calls moved() on progress */
     if (st != 0) {
         page_end(w, st, false);
         return;
@@ -179,7 +178,7 @@ static void pass(struct quorum_walk *w)
         return;
     w->reads = false;
     buffer_append_slice(w->of->out, page->rows);
-    if (w->of->out->len == 0 && !page->last) { /* nothing of what was read is wanted */
+    if (w->of->out->len == 0 && !page->last) { /* all rows read were filtered out */
         turn_end(w);
         quorum_busy(w->q);
         return;

@@ -12,10 +12,10 @@
 #include "node/timing.h"
 
 #define PASSES_MAX   16
-#define CLEARS_US    10000 /* rows that are being cleared are looked after so often */
-#define LATEST_SHARE 8     /* of the table's bytes at most are for the latest keys */
+#define CLEARS_US    10000 /* polling interval while rows are being cleared */
+#define LATEST_SHARE 8     /* the latest keys may use the table's size divided by this */
 
-/* Of records that the message may have put here. */
+/* Returns the size of the records that the message may store here. */
 static uint64_t puts_bytes(const struct raft_message *message)
 {
     switch (message->code) {
@@ -43,7 +43,7 @@ static bool brings_rows(const struct raft_message *message)
            (compares && puts_bytes(message) > 0);
 }
 
-/* What is left of a short disk is for deletes. */
+/* Whether the message is a delete, which is accepted even when disk space is low. */
 static bool frees(const struct raft_message *message)
 {
     struct slice ops = message->code == MESSAGE_Q_WRITE ? message->q_write.op : slice_make(NULL, 0);
@@ -69,7 +69,7 @@ void quorums_message(struct groups *gs, uint64_t from, const struct raft_message
         return;
     if (!groups_room(gs, puts_bytes(message)) ||
         (brings_rows(message) && !takes_rows(gs, message))) {
-        gs->counters.dropped_room++; /* sent again, or caught up with */
+        gs->counters.dropped_room++; /* a resend or catch-up recovers the message */
         return;
     }
     replica_message(q->replica, message);
@@ -164,9 +164,8 @@ static void figures(struct quorum *q)
     q->figures = *now;
 }
 
-/* What was put before a freeze may be on disk only from now on, and the log may lose it: so what
- * the replicas remember is put again. One of them always is: its stamp tells how far the clock was.
- */
+/* Saves the replicas' states again after a freeze, as the log before it may be truncated. At least
+ * one state is always saved, because its stamp preserves the clock. */
 static void frozen(struct quorums *qs)
 {
     struct shard *s = qs->of->shard;
@@ -186,7 +185,7 @@ static void frozen(struct quorums *qs)
         if (q->replica == NULL || (any && !q->keep))
             continue;
         if (!groups_room(qs->of, 0)) {
-            qs->keeps = true; /* as soon as there is room */
+            qs->keeps = true; /* retry when the log has space */
             return;
         }
         any = true;
@@ -195,12 +194,12 @@ static void frozen(struct quorums *qs)
     }
 }
 
-/* A life that has just begun is synced before anybody hears of it. */
+/* Syncs a new incarnation's state, and only then lets the replica send messages. */
 static void silent(struct quorum *q)
 {
     struct shard *s = quorum_shard(q);
     if (q->written < replica_puts(q->replica)) {
-        quorum_busy(q); /* once it stands in the log */
+        quorum_busy(q); /* retry once the state is in the log */
         return;
     }
     if (q->silent_lsn == 0) {
@@ -226,7 +225,7 @@ static void durable(struct quorum *q)
     struct quorum_mark *last = q->marks_count > 0 ? &q->marks[q->marks_count - 1] : NULL;
     if (last == NULL || last->puts != puts) {
         if (q->marks_count == QUORUM_MARKS_MAX)
-            q->marks_count--; /* the last one stands for more */
+            q->marks_count--; /* the new mark replaces the last one */
         q->marks[q->marks_count++] = (struct quorum_mark){.puts = puts, .lsn = s->lsn};
     }
     uint64_t synced_lsn = s->env->ops->synced_lsn(s->env), reached = 0;
@@ -240,7 +239,7 @@ static void durable(struct quorum *q)
         replica_durable(q->replica, reached);
 }
 
-/* What rests on the disk whatever the setting: it is synced for that, and the core told. */
+/* Syncs the log for replica_sync_wanted(), whatever the fsync setting, and notifies the core. */
 static void synced_for(struct quorum *q)
 {
     struct shard *s = quorum_shard(q);
@@ -248,7 +247,7 @@ static void synced_for(struct quorum *q)
     if (wanted == 0)
         return;
     if (q->sync_lsn == 0 && wanted > q->written) {
-        quorum_busy(q); /* once it stands in the log */
+        quorum_busy(q); /* retry once that put is in the log */
         return;
     }
     if (q->sync_lsn == 0) {
@@ -277,7 +276,7 @@ static void pass(struct quorum *q)
     if (q->replica == NULL) {
         quorum_open(q);
         if (q->left && q->id == 0 && q->state.left == 0)
-            quorum_free(q); /* nothing was left */
+            quorum_free(q); /* no leftover replica was found */
         else if (q->replica != NULL)
             quorum_busy(q);
         else if (q->clears)
@@ -320,7 +319,7 @@ static void ticks(struct quorums *qs)
     }
 }
 
-/* The log was synced further: who waits for that looks. */
+/* Wakes the replicas that wait for a sync, if the synced position has advanced. */
 static void synced(struct quorums *qs)
 {
     struct shard *s = qs->of->shard;
@@ -365,9 +364,9 @@ void quorums_turn(struct groups *gs)
         list_init(&todo);
         shard_settle(gs->shard);
         if (log_batch_bytes(&gs->shard->batch) > 0)
-            return; /* the log is broken, and the process ends: nobody may hear of what it lacks */
+            return; /* the log is broken and the process is ending: don't reveal unlogged writes */
         list_splice_back(&todo, &qs->busy);
-        list_foreach (node, &todo) { /* callbacks may put more, also where others come later */
+        list_foreach (node, &todo) { /* count first: callbacks may put into replicas passed later */
             struct quorum *q = list_entry(node, struct quorum, busy);
             q->written = q->replica != NULL ? replica_puts(q->replica) : 0;
         }

@@ -127,7 +127,6 @@ bool quorum_ends(const struct quorum *q)
     return q->ends;
 }
 
-/* false: later. */
 bool quorum_end(struct quorum *q)
 {
     struct replica_status status = {0};
