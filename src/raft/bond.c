@@ -1,4 +1,5 @@
-/* A pulse touches no replica. Each reads its bonds when it next takes a step, or leaves them. */
+/* Bonds: see bond.h. A pulse updates only the bond. Each replica reads its bonds at its next step,
+ * or when it leaves them. */
 #include "raft/bond.h"
 
 #include "base/planted.h"
@@ -10,7 +11,7 @@ static void advance(uint64_t *time_us, uint64_t to_us)
         *time_us = to_us;
 }
 
-/* All is committed and applied, and raft_log_rest() has freed the tail. */
+/* Whether all entries are committed and applied, and raft_log_rest() has freed the tail. */
 static bool quiet(const struct raft *r)
 {
     return r->log.tail == NULL && r->applied == r->log.last_index;
@@ -26,7 +27,7 @@ bool raft_leader_idle(const struct raft *r)
     return r->peer_count > 0;
 }
 
-/* What a heartbeat at that time would have done. */
+/* Updates the follower as if a heartbeat had arrived at heard_us. */
 static void follower_heard(struct raft *r, uint64_t heard_us)
 {
     uint64_t promised_us = r->promise_ms != 0 ? heard_us + raft_ms(r->promise_ms) : 0;

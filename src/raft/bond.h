@@ -19,7 +19,7 @@
 
 struct raft_bond {
     uint64_t heard_us;    /* when the last pulse arrived */
-    uint64_t answered_us; /* ... the last that acknowledged a new one: check-quorum counts these */
+    uint64_t answered_us; /* when a pulse last brought a new acknowledgement; for check-quorum */
     uint64_t lease_us;    /* until when the acknowledged pulses support a lease */
     bool used;            /* a replica has joined it */
     bool broken;
@@ -28,16 +28,17 @@ struct raft_bond {
 /* How long a lease lasts on a promise of that length; 0 stands for election_ms. */
 uint64_t raft_lease_us(const struct raft_limits *limits, uint32_t promise_ms);
 
-/* Whether this leader has been quiet for a while, and must yet bind that follower to become idle.
- */
+/* Whether this leader has been quiet for a while, and must still bind that follower to become
+ * idle. */
 bool raft_bond_wanted(const struct raft *r, uint64_t follower);
 /* The leader joins before it sends BIND, so it breaks the bond even if BOUND is lost. */
 void raft_bond_offer(struct raft *r, uint64_t follower, struct raft_bond *bond);
-/* A BIND arrived before now_us. True: the follower has joined, and BOUND may be sent. */
+/* Handles a BIND that arrived before now_us. Returns true if the follower has joined, so that BOUND
+ * may be sent. */
 bool raft_bond_accept(struct raft *r, const struct raft_message *bind, struct raft_bond *bond,
                       uint64_t now_us);
 void raft_bond_confirm(struct raft *r, const struct raft_message *bound,
                        const struct raft_bond *bond);
-/* Leaves that bond, or all if NULL. Promises and leases so far stay. True: it had joined, and
- * raft_due_us() may be earlier now. */
+/* Leaves that bond, or all bonds if NULL. Existing promises and leases stay valid. Returns true if
+ * the replica had joined; raft_due_us() may then be earlier. */
 bool raft_bond_release(struct raft *r, const struct raft_bond *bond);

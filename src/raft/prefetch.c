@@ -3,9 +3,8 @@
 #include "base/prefetch.h"
 #include "raft/raft_private.h"
 
-#define TWO_LINES                                                                   \
-    ((size_t)2 * PREFETCH_LINE_BYTES) /* three members; the first appends in flight \
-                                       */
+/* Enough for a configuration of three members, or for a peer's first appends in flight. */
+#define TWO_LINES ((size_t)2 * PREFETCH_LINE_BYTES)
 
 void raft_prefetch(const struct raft *r, unsigned depth)
 {

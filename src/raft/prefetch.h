@@ -1,7 +1,8 @@
 /* Prefetches what the next step of a replica is likely to touch. It changes nothing.
  *
- * Each depth reads what the one before it has asked for. So a caller with several replicas goes
- * through all of them at one depth before the next, and their cache misses overlap. */
+ * Each depth follows pointers in the memory that the previous depth prefetched. So a caller with
+ * several replicas finishes one depth for all of them before the next, and their cache misses
+ * overlap. */
 #pragma once
 
 struct raft;
