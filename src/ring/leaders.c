@@ -12,12 +12,12 @@ struct spread {
     const struct ring_map *map;
     unsigned partitions, layers, places, members;
     const struct ring_member *member;
-    uint8_t *at;       /* by place: who leads, of the row's owners */
-    uint32_t *load;    /* by member: partitions that it leads */
-    uint32_t *led;     /* by member: the first of them; `next` has the others */
-    uint32_t *next;    /* by place */
-    uint32_t *from;    /* by member: who would hand it a partition, and which; while searching */
-    uint32_t *through; /* by member */
+    uint8_t *at;       /* by place: the leader's index among the row's owners */
+    uint32_t *load;    /* by member: how many partitions it leads */
+    uint32_t *led;     /* by member: head of the list of places that it leads */
+    uint32_t *next;    /* by place: the next place in its leader's list */
+    uint32_t *from;    /* by member, in a search: the member that would hand it a place */
+    uint32_t *through; /* by member, in a search: the place that it would get */
     uint32_t *queue;
 };
 
@@ -41,7 +41,7 @@ static uint64_t weight(const struct spread *s, uint32_t m)
     return ring_member_eligible(&s->member[m]) ? s->member[m].weight : 0;
 }
 
-/* Whether it is evener when `to` leads one more and `from` one less. */
+/* Whether moving one leadership from `from` to `to` improves the balance. */
 static bool is_evener(const struct spread *s, uint32_t from, uint32_t to)
 {
     uint64_t a = weight(s, from), b = weight(s, to);
@@ -67,7 +67,8 @@ static void take(struct spread *s, unsigned place)
     s->load[m]--;
 }
 
-/* Hands on along the chain by which `to` was found: each gives one, and gets one. */
+/* Moves leaderships along the search path to `to`. Each member in between gives one and gets
+ * one. */
 static void hand_on(struct spread *s, uint32_t from, uint32_t to)
 {
     while (to != from) {
@@ -82,7 +83,8 @@ static void hand_on(struct spread *s, uint32_t from, uint32_t to)
     }
 }
 
-/* The shortest chain of owners from a member to one who should lead more. false: there is none. */
+/* Moves one leadership from `from`, along the shortest chain of owners, to a less loaded member.
+ * Returns false if there is no such chain. */
 static bool relieve(struct spread *s, uint32_t from)
 {
     unsigned head = 0, tail = 0;
@@ -132,7 +134,7 @@ void ring_leaders(const struct ring_map *map, unsigned layers, uint8_t *ret_owne
         if (owners_of(&s, place) != NULL)
             give(&s, place, 0);
     }
-    for (bool again = true; again;) { /* it ends: each time the most loaded of two gets less */
+    for (bool again = true; again;) { /* terminates: each move lowers the higher of two loads */
         again = false;
         for (uint32_t m = 0; m < s.members; m++) {
             while (s.load[m] > 0 && relieve(&s, m))
