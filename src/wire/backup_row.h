@@ -1,13 +1,14 @@
-/* Rows of a backup, as BACKUP READ gives them, one behind the other (little endian):
+/* Rows of a backup, as BACKUP READ returns them, concatenated (little endian):
  *
  *   u8 kind + 16 x form | u32 space | u64 expire_ms, 0: never | u32 length | key | u32 length
  *   | value
  *
- * Builds without collections know only form 0, and fail on a row of another one.
+ * Builds without collections know only form 0, and fail on any other.
  *
- * A transaction over several partitions that was in progress at the backup's moment has its writes
- * in each of them, and in one, if it was committed, the decision. Whoever puts a backup together
- * takes the writes of those that were decided, in place of the rows, and leaves out the others. */
+ * A multi-partition transaction may be in progress at the time of the backup. Each of its
+ * partitions then has its pending writes, and one has the decision if it was committed. The
+ * backup's reader applies the writes of committed transactions over the rows, and drops the
+ * others. */
 #pragma once
 
 #include <stdbool.h>
@@ -15,24 +16,26 @@
 #include "base/buffer.h"
 
 enum backup_row_kind {
-    BACKUP_ROW = 1,  /* a key that lives */
-    BACKUP_PUT,      /* a transaction's write; the key begins with its name */
-    BACKUP_DELETE,   /* likewise */
+    BACKUP_ROW = 1,  /* a live key */
+    BACKUP_PUT,      /* a transaction's write; the key begins with the transaction's name */
+    BACKUP_DELETE,   /* a transaction's delete, keyed like BACKUP_PUT */
     BACKUP_DECISION, /* the key is the name of a transaction that was committed */
-    BACKUP_GONE,     /* a key that does not live any more, among those that have changed */
+    BACKUP_GONE,     /* in an incremental read: a key that no longer exists */
     BACKUP_KINDS_END,
 };
 
-/* The numbers are stored, in pages (backup/backup_page.h). */
+/* These numbers are stored in backup pages (backup/backup_page.h). */
 enum backup_form {
     BACKUP_STRING,
-    BACKUP_HEAD,     /* of a collection (types/head.h) */
-    BACKUP_NODE,     /* types/nodes.h; in the space of its head, behind all keys of the partition */
+    BACKUP_HEAD, /* the head of a collection (types/head.h) */
+    /* A collection's tree node (types/nodes.h). It has its head's `space`, and follows all keys of
+     * the partition. */
+    BACKUP_NODE,
     BACKUP_SIBLINGS, /* the concurrent values of a key: n x (u64 expire_ms | u32 length | value) */
     BACKUP_FORMS_END,
 };
 
-#define BACKUP_TXN_BYTES 18 /* the name of a transaction */
+#define BACKUP_TXN_BYTES 18 /* length of a transaction's name */
 
 struct backup_row {
     enum backup_row_kind kind;
@@ -43,10 +46,10 @@ struct backup_row {
 };
 
 void backup_row_put(struct buffer *out, const struct backup_row *row);
-/* Takes the first row off *in. ST_NOTFOUND at the end, ST_PROTOCOL: it is none. */
+/* Consumes the first row of *in. Returns ST_NOTFOUND at the end, and ST_PROTOCOL if malformed. */
 int backup_row_take(struct slice *in, struct backup_row *ret_row);
 
-/* One value in a row of BACKUP_SIBLINGS. false: there is none left, or *in is malformed and stays.
- */
+/* Encode and decode one value of a BACKUP_SIBLINGS row. Decoding returns false at the end or on
+ * malformed input, and then leaves *in unchanged. */
 void backup_sibling_put(struct buffer *out, struct slice value, uint64_t expire_ms);
 bool backup_sibling_take(struct slice *in, struct slice *ret_value, uint64_t *ret_expire_ms);

@@ -24,7 +24,8 @@ static bool has_control(struct slice text)
     return false;
 }
 
-/* Cuts off the first line, without its end; false: it has none yet. */
+/* Consumes the first line, and returns it without its terminator. Returns false if it is
+ * incomplete. */
 static bool take_line(struct slice *rest, struct slice *ret_line)
 {
     const uint8_t *end = rest->len == 0 ? NULL : memchr(rest->data, '\n', rest->len);
@@ -37,7 +38,7 @@ static bool take_line(struct slice *rest, struct slice *ret_line)
     return true;
 }
 
-/* Cuts off what stands before the first `by`; false: it is not there. */
+/* Splits *rest at the first `by`. Returns false if there is none. */
 static bool take_until(struct slice *rest, char by, struct slice *ret_part)
 {
     const uint8_t *at = rest->len == 0 ? NULL : memchr(rest->data, by, rest->len);
@@ -58,7 +59,7 @@ static struct slice trim(struct slice text)
     return text;
 }
 
-/* "/path?query", or as proxies are asked "http://host/path". */
+/* Parses "/path?query", or the absolute form for proxies, "http://host/path". */
 static int parse_target(struct slice target, struct http_request *r)
 {
     static const char scheme[] = "http://";
@@ -75,7 +76,7 @@ static int parse_target(struct slice target, struct http_request *r)
     return r->path.len > 0 && r->path.data[0] == '/' ? 0 : ST_PROTOCOL;
 }
 
-/* *ret_old: HTTP/1.0, which needs no Host. */
+/* Parses the request line. *ret_old is true for HTTP/1.0, which needs no Host. */
 static int parse_first(struct slice line, struct http_request *r, bool *ret_old)
 {
     struct slice method, target;
@@ -91,7 +92,7 @@ static int parse_first(struct slice line, struct http_request *r, bool *ret_old)
     return parse_target(target, r);
 }
 
-/* "Basic dXNlcjpwYXNz"; others say nothing here. */
+/* Returns the credentials of "Basic dXNlcjpwYXNz". Other schemes are ignored. */
 static struct slice parse_login(struct slice value)
 {
     static const char basic[] = "Basic ";

@@ -7,8 +7,8 @@
 
 #include "base/json_text.h"
 
-/* Keys of objects must be strings: what is none, or is no UTF-8, is written as its JSON or escaped
- * text inside one. */
+/* JSON keys must be strings. A key that is not a UTF-8 string is converted to JSON, which is then
+ * quoted. */
 static void json_key(const struct resp_reply *key, struct buffer *out)
 {
     if (key->data != NULL && json_text_is_utf8(resp_reply_text(key))) {
@@ -20,7 +20,7 @@ static void json_key(const struct resp_reply *key, struct buffer *out)
     json_text_append(out, buffer_slice(&text));
 }
 
-/* The shortest of the usual digits that reads back as the same number. */
+/* Prints 15 digits, or 17 if these are needed to read back the same number. */
 static void json_double(const struct resp_reply *reply, struct buffer *out)
 {
     char text[40];

@@ -1,6 +1,5 @@
-/* Replies of the client protocol as JSON. Strings that are no UTF-8 become {"base64": "..."},
- * errors
- * {"error": "..."}, big numbers strings, infinities and NaN strings. */
+/* Converts RESP replies to JSON. Strings that are not UTF-8 become {"base64": "..."}, and errors
+ * become {"error": "..."}. Big numbers, infinities and NaN become strings. */
 #pragma once
 
 #include "base/buffer.h"
