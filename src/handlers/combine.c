@@ -31,11 +31,11 @@ struct combination {
     enum output output;
     enum aggregate aggregate;
     bool with_scores;
-    uint64_t limit; /* of TO_COUNT; 0: none */
+    uint64_t limit; /* LIMIT with TO_COUNT; 0: none */
 
     int first_arg, count;
-    struct source *sources; /* as the arguments name them */
-    struct source **order;  /* as they are used */
+    struct source *sources; /* in argument order */
+    struct source **order;  /* in processing order */
 
     struct collection *result; /* NULL with TO_COUNT */
     uint64_t matches;
@@ -166,7 +166,7 @@ static bool source_next(const struct source *source, struct collection_walk *wal
     return true;
 }
 
-/* The weighted score is NaN where 0 meets infinity. */
+/* The weighted score is NaN for 0 times infinity. */
 static bool source_find(struct source *source, struct slice member, double *ret_score)
 {
     double score = 1;
@@ -218,7 +218,7 @@ static void unite(struct combination *all)
 }
 
 /* Whether all other sources have the member, or for a difference none. After a cold node the answer
- * is unknown, and the remaining sources are asked only to name their cold nodes. */
+ * is unknown, and the remaining lookups only collect more cold nodes to fetch. */
 static bool passes(struct combination *all, struct element *element)
 {
     for (int i = 1; i < all->count && !all->order[i]->key.collection.nodes.rows->stopped; i++) {
@@ -232,8 +232,8 @@ static bool passes(struct combination *all, struct element *element)
     return !run_failed(all);
 }
 
-/* Keeps the members of the first source that pass. With a limit, a run that has met a cold node
- * goes on only for a few times as many members as it had checked: the rest may not be needed. */
+/* Keeps the members of the first source that pass. With a limit, a run that has hit a cold node
+ * looks ahead only a few times as far as it had checked: the rest may not be needed. */
 static void filter(struct combination *all)
 {
     struct source *first = all->order[0];
@@ -252,7 +252,7 @@ static void filter(struct combination *all)
     }
 }
 
-/* `event` is that of TO_KEY. */
+/* `event` is used only with TO_KEY. */
 static void combine(struct call *c, enum head_type type, enum operation operation,
                     enum output output, enum event event)
 {

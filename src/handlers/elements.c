@@ -9,8 +9,8 @@
 #include "call/refusal.h"
 #include "types/sample.h"
 
-#define MATCH_STEPS          (1 << 23) /* for the pattern of a scan, */
-#define MATCH_STEPS_PER_BYTE 4         /* and so many more for each byte of a member */
+#define MATCH_STEPS          (1 << 23) /* base budget for matching a scan's pattern */
+#define MATCH_STEPS_PER_BYTE 4         /* extra budget for each byte of a member */
 #define SCAN_COUNT_DEFAULT   10
 #define SCORE_TEXT_BYTES     32
 
@@ -149,7 +149,7 @@ struct scan_options {
     struct slice pattern;
     int64_t count;
     bool members_only;
-    int64_t steps; /* left for matching */
+    int64_t steps; /* remaining budget for matching */
 };
 
 static bool parse_scan_options(struct call *c, enum head_type type, struct scan_options *options)
@@ -173,7 +173,8 @@ static bool parse_scan_options(struct call *c, enum head_type type, struct scan_
     return true;
 }
 
-/* One match can take as many steps as the product of both lengths, and no clock interrupts it. */
+/* Matching has a step budget: one match can take pattern length times member length steps, and no
+ * timeout interrupts it. */
 static bool next_match(struct call *c, struct collection_walk *walk, struct scan_options *options,
                        struct element *ret_element)
 {
@@ -257,7 +258,7 @@ void elements_sample(struct call *c, enum head_type type, const char *with)
         reply_array_of(c, size, shape);
     else if (size == 0)
         reply_null(c);
-    while (sample_next(&sample, &element)) /* it ends at the limit of the reply or of time */
+    while (sample_next(&sample, &element)) /* stops at the limit on reply size or time */
         reply_element(c, &k.collection, &element, shape);
 }
 
@@ -275,7 +276,8 @@ void elements_pop(struct call *c, struct open_key *k, uint64_t count, bool last,
         call_save(c, k, last ? EVENT_ZPOPMAX : EVENT_ZPOPMIN);
 }
 
-/* Opens the first of the command's keys that exists. false: the reply is written. */
+/* Opens the first of the command's keys that exists. Returns false if the handler has nothing more
+ * to do. */
 static bool open_first_found(struct call *c, enum head_type type, struct open_key *k, int *ret_arg)
 {
     command_foreach_key (key, c->command, c->argv, c->argc) {

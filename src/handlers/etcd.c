@@ -8,7 +8,7 @@
 #include "node/config.h"
 
 #define KEEP_S_MAX        INT32_MAX
-#define TINY_GRACE_MS     1000 /* these two with debug-tiny-nodes */
+#define TINY_GRACE_MS     1000 /* the TINY_ values apply with debug-tiny-nodes */
 #define TINY_PAGE_ENTRIES 8
 #define REVISION_TEXT     "ERR A revision is a number from 1 to 2^62"
 
@@ -27,7 +27,7 @@ static void store_close(struct open_store *s)
     open_key_close(&s->key);
 }
 
-/* false: there is none. */
+/* Returns true if it has replied with an error. */
 static bool reply_if_error(struct call *c, enum etcd_error error)
 {
     if (error != ETCD_OK)
@@ -35,7 +35,7 @@ static bool reply_if_error(struct call *c, enum etcd_error error)
     return error != ETCD_OK;
 }
 
-/* false: the handler returns. */
+/* Returns false if the handler must stop. */
 static bool store_open(struct call *c, bool creates, struct open_store *s)
 {
     if (!call_open(c, call_key(c, ARG_KEY), TYPE_ETCD, &s->key))
@@ -43,7 +43,7 @@ static bool store_open(struct call *c, bool creates, struct open_store *s)
     if (!s->key.found && !creates)
         return !reply_if_error(c, ETCD_ERROR_NO_STORE);
     if (!s->key.found)
-        s->key.expire_ms = 0; /* whatever the keyspace's TTL */
+        s->key.expire_ms = 0; /* the store ignores the keyspace's TTL */
     etcd_open(&s->store, &s->key.collection, c->now_ms);
     s->store.step_bytes = (uint64_t)call_settings(c)->cluster_command_bytes_max / 2;
     if (call_settings(c)->debug_tiny_nodes) {
@@ -126,7 +126,7 @@ void cmd_etcd_events(struct call *c)
     reply_bulk(c, buffer_slice(&events));
 }
 
-/* DUE runs the same step, and does not save it. */
+/* ETCD DUE is a dry run of ETCD UPKEEP. */
 static void run_upkeep(struct call *c, bool saves)
 {
     OPEN_STORE_AUTO struct open_store s = {0};
@@ -149,9 +149,9 @@ void cmd_etcd_upkeep(struct call *c)
     run_upkeep(c, true);
 }
 
-/* --- for people --- */
+/* --- commands for interactive use --- */
 
-/* [REVISION n], and [LIMIT n] unless `limit` is NULL. false: an error is replied. */
+/* Parses [REVISION n], and [LIMIT n] unless `limit` is NULL. Returns false after an error reply. */
 static bool parse_options(struct call *c, int first, int64_t *revision, int64_t *limit)
 {
     for (int i = first; i < c->argc; i += 2) {
@@ -187,7 +187,7 @@ void cmd_etcd_init(struct call *c)
     call_save(c, &s.key, EVENT_NONE);
 }
 
-/* Fills `pairs` with the fields of a RangeReply. false: the handler returns. */
+/* Fills `pairs` with the fields of a RangeReply. Returns false if the handler must stop. */
 static bool read_range(struct call *c, const Etcd__Range *range, struct buffer *pairs)
 {
     OPEN_STORE_AUTO struct open_store s = {0};

@@ -146,7 +146,8 @@ void cmd_geodist(struct call *c)
     if ((c->argc == 5 && !parse_unit(c, 4, &unit_m)) ||
         !call_open(c, call_key(c, 1), TYPE_ZSET, &zset))
         return;
-    bool has_from = find_point(&zset, call_arg(c, 2), &from); /* both, to name all cold nodes */
+    /* Always look up both members, so that their cold nodes are fetched together. */
+    bool has_from = find_point(&zset, call_arg(c, 2), &from);
     if (find_point(&zset, call_arg(c, 3), &to) && has_from)
         reply_distance(c, geohash_distance_m(from, to) / unit_m);
     else
@@ -167,7 +168,7 @@ struct search {
     int order;     /* 1: nearest first; -1: farthest first; 0: none */
     int64_t count; /* 0: all */
     bool any;
-    int target_arg; /* 0: the result is replied */
+    int target_arg; /* argv index of the destination key, or 0 */
     bool stores_distance;
     struct buffer matches; /* struct match */
 };
@@ -234,7 +235,7 @@ static bool parse_count(struct call *c, int i, struct search *s)
     return s->count > 0;
 }
 
-/* false: the argument is no option without a value. */
+/* Returns false unless the argument is a flag: an option without a value. */
 static bool take_flag(const struct call *c, int i, struct search *s)
 {
     if (call_arg_is(c, i, "withdist"))
@@ -256,7 +257,7 @@ static bool take_flag(const struct call *c, int i, struct search *s)
     return true;
 }
 
-/* Returns how many arguments the option has, with its name. 0: an error is replied. */
+/* Returns the option's argument count including its name, or 0 after an error reply. */
 static int parse_option(struct call *c, int i, struct search *s)
 {
     int values = c->argc - i - 1;
@@ -334,7 +335,7 @@ static bool has_enough(const struct search *s)
     return s->any && match_count(s) == (uint64_t)s->count;
 }
 
-/* It goes on after a cold node, to name those of all ranges. */
+/* Continues after a cold node, to collect the cold nodes of all ranges. */
 static void find_matches(struct call *c, struct search *s)
 {
     struct collection *zset = &s->source.collection;
@@ -346,7 +347,7 @@ static void find_matches(struct call *c, struct search *s)
         uint64_t first = type_zset_below_score(zset, ranges[i].first, false);
         uint64_t end = type_zset_below_score(zset, ranges[i].end, false);
         if (first == 0 && c->trees->status != 0)
-            continue; /* it may be unknown, and the walk would read all that is below the range */
+            continue; /* `first` may be unknown; a walk from 0 would read all lower members */
         (s->any ? collection_search : collection_walk)(zset, first, end > first ? end - first : 0,
                                                        false, &walk);
         while (!has_enough(s) && collection_next(&walk, &e)) {

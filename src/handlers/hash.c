@@ -13,7 +13,7 @@ static bool open_hash(struct call *c, struct open_key *ret_hash)
 
 /* --- writes --- */
 
-/* false: an error is replied, or the run has failed. */
+/* Returns false after an error reply, or if the run has failed. */
 static bool set_fields(struct call *c, int64_t *added)
 {
     OPEN_KEY_AUTO struct open_key hash = {0};

@@ -6,9 +6,11 @@
 #include "call/handlers.h"
 #include "call/refusal.h"
 
-#define MERGED_MEBIBYTES_MAX 32 /* some tens of milliseconds; replicas must agree, so no clock */
+/* Merging this much takes tens of milliseconds. A time limit would not be deterministic across
+ * replicas. */
+#define MERGED_MEBIBYTES_MAX 32
 
-/* As call_read_string(), and it also refuses other strings. */
+/* Like call_read_string(), but also refuses a string that is not a HyperLogLog. */
 static int read_value(struct call *c, int i, struct record *ret_record)
 {
     int st = call_read_string(c, call_key(c, i), ret_record);
@@ -26,7 +28,7 @@ static bool merge(struct call *c, struct hyperloglog *h, struct slice value)
     return whole;
 }
 
-/* false: the handler returns. */
+/* Returns false if the handler must stop. */
 static bool merge_keys(struct call *c, struct hyperloglog *h)
 {
     uint64_t bytes = 0;
@@ -51,7 +53,7 @@ static bool merge_keys(struct call *c, struct hyperloglog *h)
     return true;
 }
 
-/* Puts it under the first key. false: an error is replied. */
+/* Stores `h` under the first key. Returns false after an error reply. */
 static bool store(struct call *c, const struct hyperloglog *h, uint64_t expire_ms)
 {
     struct buffer *value = call_scratch(c);

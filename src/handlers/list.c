@@ -1,4 +1,5 @@
-/* The commands of lists. The handler of a blocking one is a single try, as inside MULTI. */
+/* The list commands. A blocking command's handler makes one non-blocking attempt, as inside
+ * MULTI. */
 #include "call/handlers.h"
 #include "handlers/elements.h"
 #include "types/type_list.h"
@@ -115,7 +116,7 @@ static void move(struct call *c, bool from_right, bool to_right)
     bool rotates = slice_equal(call_arg(c, 1), call_arg(c, 2));
     struct open_key *target = rotates ? &source : &other;
     enum event popped = from_right ? EVENT_RPOP : EVENT_LPOP;
-    struct element element = {0}; /* if it is cold, the push still asks for the target's nodes */
+    struct element element = {0}; /* stays empty if cold; the push still finds its cold nodes */
     uint64_t timeout_ms;
     if (((c->command->flags & CMD_BLOCKING) && !call_arg_timeout(c, c->argc - 1, &timeout_ms)) ||
         !open_list(c, 1, &source))
@@ -195,7 +196,7 @@ void cmd_lset(struct call *c)
     reply_ok(c);
 }
 
-/* key start stop */
+/* Parses "key start stop", and opens the list. */
 static bool open_range(struct call *c, struct open_key *ret_list, struct rank_range *ret_range)
 {
     int64_t start, stop;
@@ -228,7 +229,8 @@ void cmd_ltrim(struct call *c)
 
 /* --- by value --- */
 
-/* Walks on to the next element that equals `wanted`. *passed counts the elements, this one too. */
+/* Advances to the next element that equals `wanted`. *passed counts the visited elements, including
+ * the match. */
 static bool find_next(struct collection_walk *walk, struct slice wanted, uint64_t *passed)
 {
     struct element element;
@@ -270,7 +272,7 @@ void cmd_lrem(struct call *c)
 }
 
 struct lpos_options {
-    int64_t rank;           /* of the first match to return; negative: from the end */
+    int64_t rank;           /* which match to return first; negative counts from the end */
     uint64_t count, maxlen; /* 0: no limit */
     bool counted;
 };

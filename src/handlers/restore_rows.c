@@ -1,18 +1,19 @@
-/* RESTOREROWS: how `torc backup restore` writes a collection of any size, as the rows that the
- * backup has.
+/* RESTOREROWS: `torc backup restore` uses it to write a collection of any size from the backup's
+ * raw rows.
  *
  *   RESTOREROWS key token NODES number node [number node ...]    any number of times; then
  *   RESTOREROWS key token HEAD head unix-time-milliseconds       0: it never expires
  *
- * Nodes go into an open object (types/nodes.h), whose row keeps their totals. The head is stored
- * only if those are its own, and closes the object. Until then the key keeps what it has. So no
- * flush, sweep or repeated request leaves a key with a tree that lacks nodes.
+ * Tree nodes go into an open object (types/nodes.h), whose owner row keeps their totals. The head
+ * is stored only if its totals match, which closes the object. Until then the key keeps its old
+ * value. So no flush, sweep or repeated request leaves a key with an incomplete tree.
  *
- * The bytes are a client's. The object's id is a digest of token and key, so no request can name
- * the tree of another key, and a closed object takes nothing more. A node is checked by itself, an
- * inline head wholly. Nodes that do not fit together make a collection that reads as damaged.
+ * The input is untrusted. The object's id is a digest of token and key, so no request can name
+ * another key's tree, and a closed object accepts no more writes. Each node is validated in
+ * isolation, and an inline head completely. Inconsistent nodes make a collection that reads as
+ * damaged.
  *
- * etcd's store goes on at a far higher revision, with all earlier ones compacted. */
+ * A restored etcd store continues at a far higher revision, with all earlier ones compacted. */
 #include <sodium/crypto_hash_sha256.h>
 
 #include "call/call_collection.h"
@@ -21,16 +22,17 @@
 #include "types/verify.h"
 
 #define TOKEN_BYTES_MAX   64
-#define RESTORE_REVISIONS 1000000000 /* that a store skips if it is ahead of the clock */
+#define RESTORE_REVISIONS 1000000000 /* skipped if the store's revision is ahead of the clock */
 #define NODES_MAX         1024       /* in one command */
-/* Writes end well before the sweep may take the object: the lane does not notice its mark. */
+/* An idle object refuses writes well before the sweep may delete it, because the lane would not
+ * notice the sweep's mark. */
 #define IDLE_MS_MAX (NODES_OPEN_MS - NODES_OPEN_MS / 24)
 
 enum { ARG_KEY = 1, ARG_TOKEN, ARG_WORD, ARG_FIRST };
 
 struct object {
     const struct key *key;
-    uint8_t id[crypto_hash_sha256_BYTES]; /* the first HEAD_OBJECT_BYTES count */
+    uint8_t id[crypto_hash_sha256_BYTES]; /* only the first HEAD_OBJECT_BYTES are used */
     struct nodes_owner owner;
 };
 
@@ -45,7 +47,7 @@ static void object_name(const struct call *c, struct object *o)
     crypto_hash_sha256_final(&digest, o->id);
 }
 
-/* One that has no row yet is open, and empty. false: the handler returns. */
+/* An object without an owner row is open and empty. Returns false if the handler must stop. */
 static bool object_open(struct call *c, struct object *o)
 {
     uint8_t name[NODES_OWNER_KEY_BYTES];
@@ -73,7 +75,7 @@ static void object_put(struct call *c, struct object *o, enum nodes_owner_state 
     call_node_put(c, o->key, nodes_owner_key(name, o->id), buffer_slice(&row));
 }
 
-/* Adds the nodes to the object's totals. false: the handler returns. */
+/* Validates the nodes and adds them to the object's totals. Returns false after an error reply. */
 static bool check_nodes(struct call *c, struct object *o)
 {
     uint8_t name[NODES_KEY_BYTES];
@@ -120,7 +122,7 @@ static void restore_nodes(struct call *c)
     reply_ok(c);
 }
 
-/* Gives the head the object's id. false: the handler returns. */
+/* Gives the head the object's id. Returns false if the handler must stop. */
 static bool claim_object(struct call *c, struct head *head, struct object *o)
 {
     if (!object_open(c, o))
@@ -134,9 +136,9 @@ static bool claim_object(struct call *c, struct head *head, struct object *o)
     return true;
 }
 
-/* Clients may have seen revisions after the backup's: of the store that it replaces, of the lost
- * one, or of an earlier restore of the same backup. So it goes on at the time in microseconds,
- * which grows faster than any store's revision. false: the head is malformed. */
+/* Clients may have seen later revisions than the backup's: from the replaced store, the lost store,
+ * or an earlier restore of this backup. So the revision becomes the time in microseconds, which
+ * grows faster than any store's revision. Returns false if the head is malformed. */
 static bool raise_revision(struct head *head, const struct record *old, uint64_t now_ms)
 {
     struct etcd_head restored, replaced = {0};
@@ -145,7 +147,7 @@ static bool raise_revision(struct head *head, const struct record *old, uint64_t
         return false;
     if (old != NULL && record_typed(old) && head_is_etcd(old->value) &&
         head_decode(old->value, &old_head) == 0)
-        etcd_head_decode(&old_head, &replaced); /* a damaged one has no revision */
+        etcd_head_decode(&old_head, &replaced); /* a damaged head has no revision */
     int64_t seen = restored.revision > replaced.revision ? restored.revision : replaced.revision;
     int64_t now_us = (int64_t)now_ms * 1000;
     etcd_head_raise(&restored, now_us > seen ? now_us : seen + RESTORE_REVISIONS);

@@ -21,7 +21,7 @@ static struct machine_siblings *siblings_of(struct call *c)
 void cmd_vget(struct call *c)
 {
     const struct machine_siblings *s = siblings_of(c);
-    struct record unused; /* s->held is also a deleted or expired record, which has a context */
+    struct record unused; /* use s->held instead: deleted and expired records have a context too */
     if (s == NULL || call_read(c, call_key(c, 1), &unused) == ST_COLD)
         return;
     struct buffer *scratch = call_scratch(c);
@@ -75,8 +75,8 @@ static bool is_live(const struct call *c, const struct version_edit *e)
     return e->present && record_live(&e->record, c->now_ms);
 }
 
-/* Replaces what the context names by the value, which may be NULL. Subscribers get `del` only if no
- * value is left. */
+/* Replaces the values that the context covers with `value`, or deletes them if it is NULL.
+ * Subscribers get `del` only if no value is left. */
 static void replace(struct call *c, const struct sibling *value)
 {
     const struct machine_siblings *s = siblings_of(c);

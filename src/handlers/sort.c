@@ -1,8 +1,9 @@
 /* SORT and SORT_RO.
  *
- * The patterns of BY and GET make keys out of elements, so no argument names these keys. A run asks
- * for each with call_reach(). It goes on after one that is not at hand, and so names many at once.
- * The result comes from a run that had them all, so it is of one moment. */
+ * The patterns of BY and GET build keys from elements, so no argument names these keys. A run
+ * requests each with call_reach(). It continues past a key that is not available yet, so that many
+ * are fetched at once. The result comes from a run that had all keys, so it shows one point in
+ * time. */
 #include <errno.h>
 #include <math.h>
 #include <stdlib.h>
@@ -12,20 +13,20 @@
 #include "types/type_hash.h"
 #include "types/type_list.h"
 
-#define ROUND_BYTES 4096 /* a long weight counts as several rounds of call_going() */
+#define ROUND_BYTES 4096 /* one call_going() for each chunk of this size in a weight */
 
 /* "prefix*suffix" names a string, and "prefix*suffix->field" a field of a hash. */
 struct pattern {
     struct slice prefix, suffix, field;
-    bool has_star; /* otherwise it finds nothing */
-    bool itself;   /* "#" */
+    bool has_star; /* without `*` the pattern names no key */
+    bool itself;   /* the pattern is "#": the element itself */
 };
 
 struct item {
     struct slice member;
     union {
         double number;
-        struct { /* of ALPHA with BY: a part of sort.texts */
+        struct { /* for ALPHA with BY: a range in sort.texts */
             uint32_t at, len;
             bool found;
         } text;
@@ -37,12 +38,12 @@ struct sort {
     struct buffer gets; /* struct pattern */
     int64_t offset, count;
     bool unsorted, descending, alpha;
-    int target_arg; /* 0: the result is replied */
+    int target_arg; /* argv index of the STORE key, or 0 */
 
     struct open_key source, target;
     struct buffer items; /* struct item */
     struct buffer texts;
-    struct buffer key, value; /* of the last look_up() */
+    struct buffer key, value; /* set by the last look_up() */
 };
 
 static void sort_free(struct sort *s)
@@ -114,7 +115,8 @@ static struct rank_range limit_range(const struct sort *s)
 
 /* --- keys --- */
 
-/* Also true after a cold key or node, while it is worth naming more of them. */
+/* Like call_going(), but stays true after a cold key or node while more of them can be
+ * collected. */
 static bool goes_on(struct call *c)
 {
     return call_going(c) || !c->trees->stopped;
@@ -131,7 +133,8 @@ static bool read_field(struct call *c, const struct key *key, struct slice field
     return true;
 }
 
-/* Leaves what the pattern finds for this member in s->value. false: nothing, and that is empty. */
+/* Puts the pattern's value for this member in s->value. Returns false, leaving s->value empty, if
+ * there is none. */
 static bool look_up(struct call *c, struct sort *s, const struct pattern *p, struct slice member)
 {
     enum head_type type = 0;
@@ -143,7 +146,7 @@ static bool look_up(struct call *c, struct sort *s, const struct pattern *p, str
     if (!p->has_star || p->prefix.len + member.len + p->suffix.len > KEY_BYTES_MAX)
         return p->itself;
     buffer_clear(&s->key);
-    buffer_reserve(&s->key, 1); /* an empty key has an address, too */
+    buffer_reserve(&s->key, 1); /* avoids a NULL pointer for an empty key */
     buffer_append_slice(&s->key, p->prefix);
     buffer_append_slice(&s->key, member);
     buffer_append_slice(&s->key, p->suffix);
@@ -193,7 +196,8 @@ static bool parse_weight(struct buffer *text, double *ret_number)
     return *end == '\0' && errno != ERANGE && !isnan(*ret_number);
 }
 
-/* false: the weight is no number. A missing one counts as 0, or as less than any text. */
+/* Returns false if the weight is not a number. A missing weight counts as 0, or with ALPHA as less
+ * than any text. */
 static bool weigh(struct call *c, struct sort *s, struct item *item)
 {
     if (s->unsorted || (s->alpha && s->by.itself))
@@ -210,7 +214,7 @@ static bool weigh(struct call *c, struct sort *s, struct item *item)
     return true;
 }
 
-/* Without sorting only the range of LIMIT is read. false: an error is replied. */
+/* Without sorting, reads only the range of LIMIT. Returns false after an error reply. */
 static bool load_items(struct call *c, struct sort *s, struct rank_range range)
 {
     uint64_t all = collection_count(&s->source.collection);

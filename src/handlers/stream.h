@@ -23,14 +23,15 @@ struct stream_id stream_checked_id(const struct call *c, int i);
 /* The start or end of a range: also "-" and "+", and "(id" to leave the id out. */
 bool stream_arg_bound(struct call *c, int i, bool is_end, struct stream_id *ret_id);
 
-/* Opens the stream at argv[key]. Redis sends `keymiss` for some writes, too: these use this. */
+/* Opens the stream at argv[key], and sends `keymiss` if it is absent. For the writes where Redis
+ * sends that event. */
 bool stream_open_as_read(struct call *c, int key, struct open_key *ret_stream);
 /* Both reply NOGROUP if the group at argv[name] is absent. The first is for XGROUP and XINFO. */
 bool stream_find_group(struct call *c, struct open_key *stream, int name,
                        struct stream_group *ret_group);
 bool stream_find_key_and_group(struct call *c, struct open_key *stream, int name,
                                struct stream_group *ret_group);
-/* Notes that the consumer was seen now, and adds it if need be. true: it is new. */
+/* Updates the consumer's seen time, and creates it if necessary. Returns true if it is new. */
 bool stream_see_consumer(struct call *c, struct collection *stream, struct slice group,
                          struct slice name);
 
@@ -44,7 +45,8 @@ void stream_reply_id(struct call *c, struct stream_id id);
 void stream_reply_entry(struct call *c, struct stream_entry entry);
 void stream_reply_span(struct call *c, struct collection *stream, struct stream_span span,
                        bool reverse);
-/* `ids` are stored ids, one after the other. An entry that is gone comes as its id and a null. */
+/* `ids` is a sequence of ids in storage format. stream_reply_entries() gives a deleted entry as its
+ * id and a null. */
 void stream_reply_ids(struct call *c, struct slice ids);
 void stream_reply_entries(struct call *c, struct collection *stream, struct slice ids);
 void stream_reply_bad_subcommand(struct call *c, const char *container);

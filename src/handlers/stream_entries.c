@@ -201,8 +201,8 @@ void cmd_xdel(struct call *c)
 }
 
 struct setid {
-    struct stream_id last, max_deleted; /* max_deleted 0-0: keep it */
-    int64_t added;                      /* -1: keep it */
+    struct stream_id last, max_deleted; /* max_deleted 0-0: leave unchanged */
+    int64_t added;                      /* -1: leave unchanged */
 };
 
 static bool setid_parse(struct call *c, struct setid *set)

@@ -28,7 +28,7 @@ static uint64_t added_up_to(const struct stream_shape *shape, struct stream_id i
     return counters->added - shape->length + stream_id_equal(id, shape->first);
 }
 
-/* Whether the group's own count holds: no entry after its last one was deleted or trimmed. */
+/* Whether group->read is valid: no entry after group->last was deleted or trimmed. */
 static bool count_holds(const struct stream_shape *shape, const struct stream_group *group)
 {
     return group->read != STREAM_UNKNOWN && !stream_id_less(group->last, shape->first) &&

@@ -4,7 +4,7 @@
 
 #define AUTOCLAIM_COUNT_DEFAULT 100
 #define AUTOCLAIM_COUNT_MAX     (INT64_MAX / 16)
-#define AUTOCLAIM_LOOKS         10 /* at most so many pending entries for each of COUNT */
+#define AUTOCLAIM_LOOKS         10 /* scans at most COUNT times this many pending entries */
 
 enum { ARG_KEY = 1, ARG_GROUP, ARG_CONSUMER, ARG_MIN_IDLE, ARG_IDS };
 
@@ -157,7 +157,7 @@ struct claim {
     struct open_key stream;
     struct stream_group group;
     int64_t min_idle_ms;
-    int64_t deliveries; /* negative: count this one, unless `just_ids` */
+    int64_t deliveries; /* RETRYCOUNT; negative: increment the count, unless `just_ids` */
     uint64_t delivered_ms;
     bool just_ids, force;
     struct buffer claimed, deleted; /* ids */
@@ -202,8 +202,8 @@ static void claim_take(struct call *c, struct claim *claim, struct stream_pendin
     stream_pending_put(&claim->stream.collection, claim->group.name, pending);
 }
 
-/* Replies with what was claimed. The consumer counts as seen only if there is something. Returns
- * the event to save with. */
+/* Replies with the claimed entries. Marks the consumer as seen only if it claimed any. Returns the
+ * event for call_save(). */
 static enum event claim_finish(struct call *c, struct claim *claim)
 {
     struct collection *stream = &claim->stream.collection;

@@ -35,7 +35,8 @@ static bool parse_options(struct call *c, struct stream_group *group, bool *mkst
     return true;
 }
 
-/* `options_max` counts their arguments, too. */
+/* Parses the group's last-delivered id. `options_max` limits the arguments after it, including
+ * option values. */
 static bool parse_last(struct call *c, struct open_key *stream, int options_max,
                        struct stream_id *ret_id)
 {

@@ -35,7 +35,7 @@ static void begin_named(struct call *c, uint64_t pairs, struct slice name)
     reply_bulk(c, name);
 }
 
-/* Three pairs. */
+/* Writes three pairs of a map. */
 static void pairs_progress(struct call *c, const struct stream_shape *shape,
                            const struct stream_group *group)
 {
@@ -55,7 +55,7 @@ static void pairs_progress(struct call *c, const struct stream_shape *shape,
 
 /* --- XINFO STREAM --- */
 
-/* Two pairs: the pending entries of a group, or of one of its consumers. */
+/* Writes two pairs of a map: the pending entries of a group, or of one of its consumers. */
 static void pairs_pending(struct call *c, struct collection *stream, struct slice group,
                           const struct slice *consumer, uint64_t limit)
 {
@@ -76,7 +76,7 @@ static void pairs_pending(struct call *c, struct collection *stream, struct slic
     }
 }
 
-/* Two pairs. */
+/* Writes two pairs of a map. */
 static void pairs_full(struct call *c, struct collection *stream, const struct stream_shape *shape,
                        uint64_t limit)
 {
@@ -154,7 +154,7 @@ void cmd_xinfo_stream(struct call *c)
     pair_entry(c, "last-entry", stream, shape.length - 1);
 }
 
-/* --- the others --- */
+/* --- XINFO GROUPS, CONSUMERS and HELP --- */
 
 void cmd_xinfo_groups(struct call *c)
 {

@@ -1,7 +1,7 @@
-/* XREAD and XREADGROUP, as one try that never blocks (call/stream_read.h).
+/* One non-blocking attempt of XREAD or XREADGROUP (call/stream_read.h).
  *
- * A reply begins with the number of streams that have something. So all keys are first checked,
- * then served, then replied, and last saved. */
+ * A reply begins with the number of streams that have results. So the handler makes four passes
+ * over the keys: check, serve, reply and save. */
 #include <stdlib.h>
 
 #include "base/map.h"
@@ -18,8 +18,8 @@ struct source { /* a key and its id */
     struct open_key own;
     struct open_key *stream; /* `own`, or that of an earlier source with the same key */
     struct stream_id after;
-    struct stream_span span; /* the entries to reply with, or */
-    struct buffer history;   /* the ids of the consumer's pending entries */
+    struct stream_span span; /* the entries to reply with, unless `of_history` */
+    struct buffer history;   /* with `of_history`: the ids of the consumer's pending entries */
     bool of_history, new_consumer;
 };
 
@@ -27,7 +27,7 @@ struct xread {
     struct stream_read args;
     struct source *sources;
     int opened;
-    struct map *by_key; /* struct open_key; NULL: each source opens its own */
+    struct map *by_key; /* key to struct open_key; NULL if each source opens its own */
 };
 
 static void xread_free(struct xread *x)
@@ -119,7 +119,8 @@ static void deliver(struct call *c, const struct stream_read *args, struct sourc
         stream_pending_put(stream, group.name, pending);
 }
 
-/* Gives the consumer its pending entries again. One that was deleted counts as no delivery. */
+/* Gives the consumer its pending entries again. A deleted entry's delivery count does not
+ * change. */
 static void redeliver(struct call *c, const struct stream_read *args, struct source *s)
 {
     struct collection *stream = &s->stream->collection;

@@ -78,7 +78,7 @@ enum zadd_result zset_add(struct collection *zset, struct slice member, double *
 
 unsigned zadd_flag(const struct call *c, int i)
 {
-    static const char *const words[] = {"nx", "xx", "gt", "lt", "incr", "ch"}; /* by bit */
+    static const char *const words[] = {"nx", "xx", "gt", "lt", "incr", "ch"}; /* in bit order */
     for (unsigned bit = 0; bit < ARRAY_SIZE(words); bit++)
         if (call_arg_is(c, i, words[bit]))
             return 1u << bit;

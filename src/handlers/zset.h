@@ -4,7 +4,7 @@
 
 #include "handlers/elements.h"
 
-/* A double that is not NaN. `error` NULL: the usual text. */
+/* Parses a double that is not NaN. A NULL `error` selects the default text. */
 bool call_arg_score(struct call *c, int i, const char *error, double *ret_score);
 
 enum zadd_flags {
@@ -16,7 +16,7 @@ enum zadd_flags {
     ZADD_CH = 1 << 5, /* only the reply depends on it */
 };
 
-unsigned zadd_flag(const struct call *c, int i); /* 0: the argument is no option */
+unsigned zadd_flag(const struct call *c, int i); /* 0 if argv[i] is not a ZADD option */
 
 enum zadd_result { ZADD_SKIPPED, ZADD_UNCHANGED, ZADD_UPDATED, ZADD_ADDED, ZADD_NAN };
 

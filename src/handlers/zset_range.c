@@ -20,7 +20,7 @@ struct bound {
 struct range {
     enum range_by by;
     bool reverse, with_scores;
-    int64_t offset, limit; /* a negative limit is none */
+    int64_t offset, limit; /* a negative limit means no limit */
     struct bound min, max;
 };
 
@@ -125,7 +125,7 @@ static struct rank_range ranks_of(struct collection *zset, const struct range *r
     }
     uint64_t first = rank_at(zset, range->by, &range->min, false);
     uint64_t end = rank_at(zset, range->by, &range->max, true);
-    uint64_t offset = (uint64_t)range->offset; /* a negative one skips all */
+    uint64_t offset = (uint64_t)range->offset; /* a negative offset skips everything */
     /* After a cold node a rank is unknown. A guess would ask for nodes outside the range. */
     if (zset->nodes.rows->status != 0 || end <= first || offset >= end - first)
         return (struct rank_range){0, 0};
@@ -135,7 +135,8 @@ static struct rank_range ranks_of(struct collection *zset, const struct range *r
     return ranks;
 }
 
-/* key min max [options], from argv[key] on. `range` has what the command's name implies. */
+/* Parses "key min max [options]" from argv[key] on, and opens the key. On entry `range` has the
+ * options that the command's name implies. */
 static bool open_range(struct call *c, int key, struct range *range, struct open_key *ret_zset,
                        struct rank_range *ret_ranks)
 {
