@@ -1,7 +1,7 @@
-/* On whose behalf a script runs: whose rights its calls need, and whom the audit log names.
+/* The identity under which a script runs, for the ACL checks of its calls and for the audit log.
  *
- * A session has one. A script that runs at another shard, or as a transaction, may outlive its
- * session, and has a copy. */
+ * Each session has a caller. A script that runs on another shard, or as a transaction, may outlive
+ * its session, so it gets a copy. */
 #pragma once
 
 struct user;
@@ -11,6 +11,6 @@ struct caller {
     const char *peer; /* the client's address */
 };
 
-/* The copy refers to the user, and has the address in it. Both take NULL. */
+/* The copy holds a reference to the user, and owns its address. Both functions accept NULL. */
 struct caller *caller_copy(const struct caller *caller);
 void caller_free(struct caller *copy);

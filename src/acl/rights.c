@@ -34,7 +34,7 @@ static bool part_channel(const struct user_part *part, struct slice name, bool p
     return false;
 }
 
-/* --- keys that are named --- */
+/* --- keys named in the arguments --- */
 
 /* SET reads with GET; BITFIELD writes unless all its operations are GET. */
 static uint8_t access_of(const struct command *cmd, int n, const struct slice *argv, int argc)
@@ -69,14 +69,14 @@ static bool keys_allowed(const struct user_part *part, const struct command *cmd
     return true;
 }
 
-/* --- keys that are not --- */
+/* --- keys accessed without being named --- */
 
 static bool begins_with(struct slice text, struct slice begin)
 {
     return text.len >= begin.len && memcmp(text.data, begin.data, begin.len) == 0;
 }
 
-/* What all that match the pattern begin with. */
+/* The pattern's literal prefix, which every match begins with. */
 static struct slice literal_of(struct slice pattern)
 {
     size_t len = 0;
@@ -85,7 +85,7 @@ static struct slice literal_of(struct slice pattern)
     return slice_make(pattern.data, len);
 }
 
-/* Whether all keys from `start` up to `end`, which is excluded, begin so. */
+/* Whether all keys in [start, end) have the prefix `begin`. */
 static bool range_within(struct slice start, struct slice end, struct slice begin)
 {
     bool open = slice_is_word(start, "-") || slice_is_word(start, "+") || slice_is_word(end, "-") ||
@@ -98,7 +98,7 @@ static bool range_within(struct slice start, struct slice end, struct slice begi
     return next || begins_with(end, begin);
 }
 
-/* Whether SCAN shows only keys that begin so. */
+/* Whether SCAN returns only keys with the prefix `begin`. */
 static bool scan_within(const struct slice *argv, int argc, struct slice begin)
 {
     bool matches = false;
@@ -126,7 +126,7 @@ static bool is_within(const struct command *cmd, const struct slice *argv, int a
     case DO_range:
         return range_within(argv[1], argv[2], begin);
     case DO_monitor:
-        return begin.len == 0; /* %R~* */
+        return begin.len == 0; /* needs read access to all keys: %R~* */
     default:
         return false;
     }
@@ -138,8 +138,8 @@ static bool lists_keys(const struct command *cmd)
            cmd->does == DO_prefix || cmd->does == DO_range;
 }
 
-/* What is done to keys that the command does not name by position; 0: nothing. *ret_key: the one
- * that it names elsewhere; 0: none. */
+/* The access that the command needs to keys outside its key positions, or 0. If that is a single
+ * key, *ret_key gets its argv index; otherwise 0. */
 static uint8_t whole_access(const struct command *cmd, const struct slice *argv, int argc,
                             int *ret_key)
 {
@@ -272,7 +272,7 @@ enum rights rights_check(const struct user *u, const struct command *cmd, const 
         if (one == RIGHTS_YES)
             return one;
         if (one < result || (one == result && arg <= *ret_arg))
-            continue; /* the furthest that any part came is said */
+            continue; /* report the failure of the rule set that got furthest */
         result = one;
         *ret_arg = arg;
     }
@@ -292,7 +292,7 @@ static bool names_command(const struct user_part *part, const struct command *cm
     return false;
 }
 
-/* Whether a pattern with that access is the key itself. */
+/* Whether a pattern with this access is literally equal to the key. */
 static bool names_key(const struct user_part *part, struct slice key, uint8_t access)
 {
     for (unsigned i = 0; i < part->keys.count; i++) {
@@ -338,8 +338,8 @@ bool rights_channel(const struct user *u, struct slice name, bool pattern)
 
 /* --- messages --- */
 
-/* Whether the command shows the keys that its rule set may read, or their values. EXISTS and TYPE
- * do not: they need no right to read. */
+/* Whether the command reveals key names or values under the read permission. EXISTS and TYPE do not
+ * count: they need no read permission. */
 static bool reads_keys(const struct command *cmd)
 {
     switch (cmd->does) {
@@ -354,7 +354,7 @@ static bool reads_keys(const struct command *cmd)
 
 static bool may_read(const struct user *u, struct slice key)
 {
-    if (u->part_count == 1) /* that set has allowed the subscription */
+    if (u->part_count == 1) /* the only rule set has already allowed the subscription */
         return part_key(u->parts, key, COMMAND_READS);
     for (const struct user_part *part = u->parts; part < u->parts + u->part_count; part++) {
         if (!part_key(part, key, COMMAND_READS))
@@ -366,8 +366,8 @@ static bool may_read(const struct user *u, struct slice key)
     return false;
 }
 
-/* `__keyspace@DB__:KEY`: a name of a keyspace may have `__:` in it, so each way to read the channel
- * has to be allowed. */
+/* Checks the key in `__keyspace@DB__:KEY`. A keyspace name may contain `__:`, so the key must be
+ * readable for every possible split. */
 static bool names_readable_key(const struct user *u, struct slice channel)
 {
     const uint8_t *end = channel.data + channel.len, *at = channel.data;

@@ -1,12 +1,11 @@
-/* Whether a user may run a command: its rules (user.h) against the command's name, its keys and its
- * channels.
+/* Checks whether a user's rules (user.h) allow a command's name, keys and channels.
  *
- * Keys are those that the table of commands names by position. A command that reads or changes keys
- * without naming them (SCAN, RANGE, FLUSHDB ...) needs all keys, or asks for what lies within one
- * pattern of the user that is text and `*`: with ~app:* that is SCAN 0 MATCH app:*, KEYS app:x*,
- * PREFIX app:, and RANGE app:a app:b.
+ * The command table gives the positions of the keys. A command that accesses keys without naming
+ * them (SCAN, RANGE, FLUSHDB ...) needs access to all keys, or must stay within one of the user's
+ * prefix patterns. For example, ~app:* allows SCAN 0 MATCH app:*, KEYS app:x*, PREFIX app:, and
+ * RANGE app:a app:b.
  *
- * AT, RECEIPT and REQ carry another command, which is asked about by itself. */
+ * AT, RECEIPT and REQ wrap another command, which is checked separately. */
 #pragma once
 
 #include "acl/user.h"
@@ -20,11 +19,11 @@ enum rights {
     RIGHTS_NO_COMMAND,
     RIGHTS_NO_KEY,
     RIGHTS_NO_CHANNEL,
-    RIGHTS_NO_WHOLE, /* it would see, or change, keys that the user may not */
+    RIGHTS_NO_WHOLE, /* the command could access unnamed keys that the user may not */
 };
 
-/* *ret_arg: the key or channel that is not allowed; of RIGHTS_NO_WHOLE undefined. The number of
- * arguments is right. */
+/* *ret_arg gets the argv index of the denied key or channel; it is undefined for RIGHTS_NO_WHOLE.
+ * The caller must have checked the argument count. */
 enum rights rights_check(const struct user *u, const struct command *cmd, const struct slice *argv,
                          int argc, int *ret_arg);
 
@@ -35,9 +34,10 @@ bool rights_by_name(const struct user *u, const struct command *cmd, const struc
 
 /* For a command that filters its reply: whether one rule set allows it and may read the key. */
 bool rights_shows_key(const struct user *u, const struct command *cmd, struct slice key);
-/* What a subscription stands for: a channel, or a pattern, which has to be one of the user's. */
+/* Whether the user may subscribe to a channel or pattern. A pattern must equal one of the
+ * user's. */
 bool rights_channel(const struct user *u, struct slice name, bool pattern);
-/* Whether a message may be shown to a subscriber: of events of keys (command/pubsub/notices.h) only
- * those of keys that the user may read, by a rule set that allows reading or subscribing. Any other
- * may: the subscription was allowed. */
+/* Whether a subscriber may receive a message. A keyspace event (command/pubsub/notices.h) needs
+ * read access to its key, in a rule set that allows reading or subscribing. Other messages always
+ * pass, since the subscription was checked. */
 bool rights_message(const struct user *u, struct slice channel, struct slice message);

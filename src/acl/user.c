@@ -51,7 +51,7 @@ static void items_remove(struct user_items *items, unsigned i)
     memmove(&items->at[i], &items->at[i + 1], (items->count - i) * sizeof(*items->at));
 }
 
-/* --- life --- */
+/* --- creating and freeing --- */
 
 static void part_clear(struct user_part *part)
 {
@@ -105,7 +105,7 @@ void user_unref(const struct user *u)
 
 /* --- commands --- */
 
-/* The rules up to here are replaced by one about all commands. */
+/* Replaces all earlier command rules with +@all or -@all. */
 static void set_all(struct user_part *part, bool allowed)
 {
     memset(part->commands, allowed ? 0xff : 0, sizeof(part->commands));
@@ -122,8 +122,8 @@ static void set_bit(struct user_part *part, const struct command *cmd, bool allo
         part->commands[cmd->id / 64] &= ~bit;
 }
 
-/* Whether a rule about `text`, without its sign, has nothing to say any more behind one about
- * `later`: the same, or a subcommand or first argument of it. */
+/* Whether a later rule overrides the rule `text`: they are equal, or `text` is a subcommand or
+ * first argument of `later`. Both are given without their sign. */
 static bool is_covered(struct slice text, struct slice later)
 {
     return text.len >= later.len && memcmp(text.data, later.data, later.len) == 0 &&
@@ -138,7 +138,8 @@ static bool any_rule(const struct user_part *part, char sign)
     return false;
 }
 
-/* Keeps the rule, unless it says what the others do anyway. category -1: it is about `command`. */
+/* Removes the rules that this one overrides, and adds it unless it is redundant. `category` is -1
+ * for a command rule. `command` is set only for a first-argument rule. */
 static void rule_add(struct user_part *part, struct slice word, int category,
                      const struct command *command)
 {
@@ -172,7 +173,7 @@ static const char *set_category(struct user_part *part, struct slice word, bool 
     return NULL;
 }
 
-/* Builds without collections took any word behind the names of their commands. */
+/* Builds without collections accepted any "|word" after the name of a collection command. */
 static bool takes_any_first(const struct command *cmd)
 {
     const uint32_t types = 1u << CATEGORY_HASH | 1u << CATEGORY_LIST | 1u << CATEGORY_SET |
@@ -183,7 +184,7 @@ static bool takes_any_first(const struct command *cmd)
 
 static const char *set_command(struct user_part *part, struct slice word, bool allowed);
 
-/* "+select|0": with this first argument alone. */
+/* Handles a rule like "+select|0", which allows a command only with this first argument. */
 static const char *set_first(struct user_part *part, struct slice word, size_t name_len)
 {
     struct slice name = slice_make(word.data + 1, name_len);
@@ -194,10 +195,10 @@ static const char *set_first(struct user_part *part, struct slice word, size_t n
         return NULL;
     }
     if (cmd != NULL && takes_any_first(cmd)) {
-        if (cmd->sub_count == 0 && word.data[0] == '-') /* forbids too much rather than nothing */
+        if (cmd->sub_count == 0 && word.data[0] == '-') /* deny the whole command, to be safe */
             return set_command(part, slice_make(word.data, 1 + name_len), false);
         if (cmd->sub_count > 0 || behind.len == 0)
-            return NULL; /* it names nothing */
+            return NULL; /* the rule matches nothing */
     }
     if (cmd == NULL || word.data[0] == '-')
         return unknown;
@@ -217,7 +218,7 @@ static const char *set_command(struct user_part *part, struct slice word, bool a
     struct slice name = slice_make(word.data + 1, word.len - 1);
     const struct command *cmd = command_find_full(name);
     const uint8_t *bar = name.len > 0 ? memrchr(name.data, '|', name.len) : NULL;
-    if (slice_is_word(name, "heartbeat")) /* older builds, which read the same users, refuse it */
+    if (slice_is_word(name, "heartbeat")) /* stored as PING: older builds reject HEARTBEAT */
         return set_command(part, slice_str(allowed ? "+ping" : "-ping"), allowed);
     if (is_covered(name, slice_str("heartbeat")))
         return "HEARTBEAT has the rights of PING, and takes no rule about its argument";
@@ -239,7 +240,7 @@ static const char *set_rule(struct user_part *part, struct slice word)
 {
     bool allowed = word.data[0] == '+';
     MEM_AUTO char *lower = mem_zalloc(word.len + 1);
-    bool first = false; /* what stands behind a command without subcommands stays as it is */
+    bool first = false; /* inside a first argument, which keeps its case */
     for (size_t i = 0; i < word.len; i++) {
         lower[i] = first ? (char)word.data[i] : (char)tolower(word.data[i]);
         if (lower[i] == '|') {
@@ -463,7 +464,8 @@ static void look_unrestricted(struct user *u)
     }
 }
 
-/* The word, or all up to the one that closes its parenthesis, in `joined`. false: none does. */
+/* Gets the next rule: one word, or a selector's words concatenated in `joined`. Returns false if
+ * the closing parenthesis is missing. */
 static bool whole_word(const struct slice *words, int count, int *inout_at, struct buffer *joined,
                        struct slice *ret_word)
 {
@@ -592,8 +594,9 @@ bool user_equal(const struct user *a, const struct user *b)
 
 /* --- stored users --- */
 
-/* It gives a command that this build lacks, or takes one. What a newer category takes may be here.
- */
+/* Whether an unknown rule is safe to ignore: it grants something, or denies a command that this
+ * build lacks. Denying an unknown category is not safe to ignore, since that may cover existing
+ * commands. */
 static bool is_newer_command(struct slice word)
 {
     return word.data[0] == '+' || (word.data[0] == '-' && word.len > 1 && word.data[1] != '@');

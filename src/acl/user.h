@@ -1,19 +1,19 @@
-/* A user: whether it may log in, with which passwords, and what it may do then. It is changed by
- * rules, which are words as in Redis' ACL SETUSER:
+/* A user: whether it may log in, its passwords, and its rights. Rules change it, with the syntax of
+ * Redis' ACL SETUSER:
  *
  *   on off  >password <password #hash !hash nopass resetpass
  *   +command -command +command|subcommand +@category -@category  allcommands nocommands
  *   ~pattern %R~pattern %W~pattern allkeys resetkeys  &pattern allchannels resetchannels
- *   ( ... )  a further set of rights: a command has to be allowed by one set as a whole
+ *   ( ... )  a selector: another rule set. One set alone must allow the whole command
  *
- * Of Torc alone: `#$argon2id$...` is a hash, too; and for the user `default` nopass says that no
- * rule has a password for it: the setting `password` of each node does, if that has one.
+ * Differences from Redis: `#$argon2id$...` is also a valid hash. For the user `default`, nopass
+ * means that each node's setting `password` applies, if it is set.
  *
- * user_text() writes a user as rules that make the same one, without any password in plain text.
- * Users are stored and sent as that text. Rules about commands are kept as they were given: so an
- * upgrade puts new commands where the rules say. What rights mean for a command is in rights.h.
+ * user_text() serializes a user as rules, without plaintext passwords. Users are stored and sent as
+ * that text. Command rules are kept unexpanded, so they also cover commands that an upgrade adds.
+ * rights.h checks commands against the rules.
  *
- * A user is changed only before others see it. It is freed when nobody refers to it any more. */
+ * A user is reference counted, and immutable once it is shared. */
 #pragma once
 
 #include "base/buffer.h"
@@ -27,9 +27,9 @@
 struct user_item { /* a pattern, a password or a rule */
     char *text;
     size_t len;
-    uint8_t access; /* of a pattern of keys: enum command_access */
-    bool begins;    /* a pattern that is text, then `*`: `len - 1` bytes are compared */
-    /* Of a rule "+select|0": allowed with this first argument, though not otherwise. */
+    uint8_t access; /* for a key pattern: enum command_access */
+    bool begins;    /* a prefix pattern, "text*": only `len - 1` bytes are compared */
+    /* The command of a first-argument rule such as "+select|0"; otherwise NULL. */
     const struct command *command;
 };
 
@@ -38,8 +38,8 @@ struct user_items {
     unsigned count;
 };
 
-struct user_part {                               /* a set of rights */
-    uint64_t commands[(COMMANDS_MAX + 63) / 64]; /* a bit each, by id */
+struct user_part {                               /* a rule set: the root rules or a selector */
+    uint64_t commands[(COMMANDS_MAX + 63) / 64]; /* bitmap of allowed commands, by id */
     bool all_commands;                           /* the rules begin with +@all, not with -@all */
     bool all_keys, all_channels;
     struct user_items rules, keys, channels;
@@ -51,25 +51,27 @@ struct user {
     bool on, no_password, sanitize, skip_sanitize;
     char *name;
     struct user_items passwords;
-    struct user_part *parts; /* the first is what stands outside of ( ) */
+    struct user_part *parts; /* the root rules, then the selectors */
     unsigned part_count;
 };
 
-struct user *user_create(struct slice name); /* off, and may do nothing */
+struct user *user_create(struct slice name); /* disabled, and without rights */
 struct user *user_ref(const struct user *u);
 void user_unref(const struct user *u); /* NULL is allowed */
 
 /* No spaces or control characters, not empty, not too long. */
 bool user_name_ok(struct slice name);
-/* It may be a rule with a password or a hash, in the place of a name: no new user gets it. */
+/* Whether the name looks like a misplaced password or hash rule. New users can't have such a
+ * name. */
 bool user_name_secret(struct slice name);
-/* ST_INVALID: `error` has the sentence for the client, and the user is half changed. */
+/* Applies the rules. On ST_INVALID, `error` has the message for the client, and the user is partly
+ * changed. */
 int user_set(struct user *u, const struct slice *words, int count, char error[USER_ERROR_BYTES]);
 
 void user_text(const struct user *u, struct buffer *out);
-bool user_equal(const struct user *a, const struct user *b); /* by their texts */
-/* What was stored, perhaps by a newer build: rules that this one doesn't know are left out where
- * they are about commands, which it lacks then; any other leaves a user that may do nothing. */
+bool user_equal(const struct user *a, const struct user *b); /* compares user_text() */
+/* Parses a stored user, which a newer build may have written. Rules about unknown commands are
+ * skipped. Any other unknown rule leaves the user without rights. */
 struct user *user_read(struct slice name, struct slice text);
 
 /* As ACL GETUSER shows them: "-@all +get", "~app:* %R~b", "&news". */
@@ -77,7 +79,7 @@ void user_commands_text(const struct user_part *part, struct buffer *out);
 void user_keys_text(const struct user_part *part, struct buffer *out);
 void user_channels_text(const struct user_part *part, struct buffer *out);
 
-/* Hexadecimal, without a terminator. */
+/* SHA-256 in hexadecimal, without a terminator. */
 void user_hash(struct slice password, char ret_hash[USER_HASH_BYTES]);
-/* Of those that are kept as SHA-256; in a time that does not tell how much of it was right. */
+/* Compares the password with the user's SHA-256 hashes, in constant time. Ignores Argon2 hashes. */
 bool user_password_is(const struct user *u, struct slice password);

@@ -10,7 +10,7 @@
 
 #define USERS_FORMAT 1
 
-/* Takes over the references that are put into it. */
+/* Allocates space for `room` users. The set owns the references that are added to it. */
 static struct users *make(unsigned room)
 {
     struct users *users = mem_zalloc(sizeof(*users) + room * sizeof(users->of[0]));
@@ -65,7 +65,7 @@ void users_unref(struct users *users)
     free(users);
 }
 
-/* Where the user is, or would be. */
+/* The user's index, or its insertion point. */
 static unsigned place_of(const struct users *users, struct slice name, bool *ret_found)
 {
     unsigned low = 0, high = users->count;
@@ -87,7 +87,7 @@ const struct user *users_find(const struct users *users, struct slice name)
     return found ? users->of[at] : NULL;
 }
 
-/* A copy in which `user`, if there is one, stands at the place, and `left_out` is missing. */
+/* Copies the set, inserting `user` at index `at` and omitting `left_out`. Either may be NULL. */
 static struct users *copy(const struct users *users, unsigned at, const struct user *user,
                           const struct user *left_out)
 {
@@ -150,7 +150,7 @@ bool users_changeable(const struct users *users)
     return false;
 }
 
-/* --- bytes --- */
+/* --- serialization --- */
 
 void users_encode(const struct users *users, struct buffer *out)
 {
@@ -167,7 +167,7 @@ void users_encode(const struct users *users, struct buffer *out)
     }
 }
 
-/* What a length of that many bytes stands before. false: the bytes end too soon. */
+/* Reads a field with a length prefix of `length_bytes`. Returns false if the input is truncated. */
 static bool take(struct slice *left, unsigned length_bytes, struct slice *ret_part)
 {
     if (left->len < length_bytes)
@@ -203,7 +203,7 @@ int users_decode(struct slice bytes, struct users **ret_users)
         users_unref(users);
         return ST_CORRUPT;
     }
-    if (users->preset == NULL) { /* of a cluster, where no rule was given for it */
+    if (users->preset == NULL) { /* a cluster omits `default` until a rule changes it */
         bool found;
         struct users *all =
             copy(users, place_of(users, slice_str(USERS_DEFAULT), &found), default_begin(), NULL);

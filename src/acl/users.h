@@ -1,41 +1,41 @@
-/* All users of a node, ascending by name: an immutable snapshot, which who changes them replaces.
+/* All users of a node, sorted by name. The set is immutable: a change makes a new one.
  *
- * `default` is always among them. It is whoever has not logged in, and as long as no rule was given
- * for it, it may do everything once the setting `password` was given.
+ * It always contains `default`, the user of connections that have not logged in. Until a rule
+ * changes it, `default` has all rights, and is protected only by the setting `password`.
  *
- *   u8 format 1 | u16 n | n x (u8 length | name | u16 length | rules, as user_text() writes them)
- */
+ *   u8 format 1 | u16 n | n x (u8 length | name | u16 length | rules, as user_text() writes
+ * them) */
 #pragma once
 
 #include "acl/user.h"
 
 #define USERS_MAX       4096
-#define USERS_BYTES_MAX (UINT64_C(4) << 20) /* of names and rules */
+#define USERS_BYTES_MAX (UINT64_C(4) << 20) /* total size of names and rules */
 #define USERS_DEFAULT   "default"
 
-/* What logs say for a name that no user has: it may be a password in the wrong place. */
+/* Logged in place of an unknown user name, which may be a misplaced password. */
 #define USERS_UNKNOWN "(unknown)"
 
 struct users {
     uint32_t refs; /* atomic */
     unsigned count;
     uint64_t bytes;
-    const struct user *preset; /* the default one */
+    const struct user *preset; /* the user `default` */
     const struct user *of[];
 };
 
-struct users *users_create(void); /* `default` alone, as it begins */
+struct users *users_create(void); /* only `default`, with its initial rules */
 struct users *users_ref(struct users *users);
 void users_unref(struct users *users); /* NULL is allowed */
 
 const struct user *users_find(const struct users *users, struct slice name); /* NULL: none */
-/* Others with this one, whose reference it takes, in place of that with its name. NULL: there are
- * too many, and why. */
+/* Returns a copy in which `user` is added, or replaces the user with its name. Takes over the
+ * reference to `user`. At a limit, returns NULL and sets *ret_why. */
 struct users *users_with(const struct users *users, struct user *user, const char **ret_why);
 struct users *users_without(const struct users *users, const struct user *user);
-/* No rule was ever given: nothing but `default`, as it begins. */
+/* Whether the set has only `default`, with its initial rules. */
 bool users_untouched(const struct users *users);
-/* Somebody can log in who may change users. */
+/* Whether some user can log in and run ACL SETUSER. */
 bool users_changeable(const struct users *users);
 
 void users_encode(const struct users *users, struct buffer *out);

@@ -36,7 +36,8 @@ static int rule_words(const struct slice *words, int count)
     return n;
 }
 
-/* Rules about commands by their text, unless they follow a password; all others by their place. */
+/* Names a rule for a message without leaking a password. Quotes a command rule, unless it follows a
+ * password; gives only the position of any other. */
 static void rule_name(const struct slice *rules, int at, char to[RULE_SHOWN_BYTES])
 {
     if (begins(rules[at], "+-") && (at == 0 || !begins(rules[at - 1], "><")))
@@ -97,7 +98,7 @@ static int take_line(struct parsing *p, const char *where, const struct buffer *
     return 0;
 }
 
-/* The users are returned as they are after being stored, so that they compare equal to such. */
+/* Encodes and decodes the users, so that they compare equal to stored ones. */
 static int finish(struct parsing *p, int st, struct users **ret_users)
 {
     BUFFER_AUTO struct buffer bytes = {0};
@@ -139,7 +140,7 @@ int users_file_parse_lines(struct slice lines, struct settings *warned, struct u
         BUFFER_AUTO struct buffer room = {0}, words = {0};
         const char *where = (const char *)lines.data + at, *line = where + strlen(where) + 1;
         at += strlen(where) + strlen(line) + 2;
-        CHECK(config_split_words(slice_str(line), &room, &words) > 0); /* it was split before */
+        CHECK(config_split_words(slice_str(line), &room, &words) > 0); /* already validated */
         st = take_line(&p, where, &words);
     }
     return finish(&p, st, ret_users);
