@@ -29,16 +29,16 @@ static bool named_in(const char *name, const char *const *names, size_t count)
     return false;
 }
 
-/* Torc's own verbs are where the commands of Redis are that do the same: else a rule that takes a
- * category away would leave a way around it. */
+/* Torc's own commands get the categories of their Redis equivalents. Otherwise they would bypass a
+ * rule that denies a category. */
 static uint32_t of_plain(const struct command *cmd)
 {
     switch (cmd->does) {
     case DO_del:
     case DO_vdel:
-    case DO_list: /* KEYS */
+    case DO_list: /* like KEYS */
         return 1u << CATEGORY_KEYSPACE;
-    case DO_range: /* SCAN and GET */
+    case DO_range: /* like SCAN plus GET */
     case DO_prefix:
     case DO_changes_begin:
     case DO_changes_read:

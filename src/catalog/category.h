@@ -1,5 +1,6 @@
-/* ACL categories: groups of commands that a rule can name at once, `+@read`. Which a command is in
- * follows from its row in commands.def, as Redis derives them; @torc has those that Redis lacks. */
+/* ACL categories: groups of commands that one rule can name, such as `+@read`. A command's
+ * categories follow from its row in commands.def, by the rules of Redis. @torc has the commands
+ * that Redis lacks. */
 #pragma once
 
 #include <stdint.h>
@@ -41,5 +42,5 @@ enum category {
 };
 
 const char *category_name(enum category category);
-int category_find(struct slice name);                  /* in any case; -1: there is none */
-uint32_t categories_derive(const struct command *cmd); /* a bit each: its `categories` */
+int category_find(struct slice name);                  /* ignores case; -1 if unknown */
+uint32_t categories_derive(const struct command *cmd); /* the bitmask for cmd->categories */

@@ -1,6 +1,6 @@
-/* The commands and subcommands of Redis that Torc lacks, and what to do instead. They are refused
- * as unknown, in Redis' words, because tools that probe for a command look for these. ACL rules may
- * name them, without effect. */
+/* The Redis commands and subcommands that Torc lacks, and what to use instead. They get Redis'
+ * error text for an unknown command, because tools that probe for commands match on it. ACL rules
+ * may name them, without effect. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,10 +11,10 @@ struct command;
 
 struct missing {
     const char *name; /* lower case; "container|sub" */
-    bool noscript;    /* scripts of Redis can't call it either */
+    bool noscript;    /* Redis does not allow it in scripts */
     const char *instead;
 };
 
-/* By name in any case. container: Torc's, of a subcommand; else NULL. Returns NULL if Redis does
- * not have it either. */
+/* Looks up a name, ignoring case. `container` is the parent command of a subcommand, otherwise
+ * NULL. Returns NULL if the name is not listed. */
 const struct missing *missing_find(const struct command *container, struct slice name);
