@@ -174,7 +174,7 @@ static void follow_cancel(struct call *c)
 static void follow(struct call *c, const struct cluster_result *result, int64_t deleted, bool more)
 {
     struct env *env = c->shard->env;
-    /* EXISTS: feature is already on */
+    /* ST_EXISTS: the feature is already on */
     bool again = result->st == ST_AGAIN || result->st == ST_EXISTS;
     if (result->st < 0 && !again) {
         cluster_reply_refusal(c, 0, result);

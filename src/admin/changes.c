@@ -252,7 +252,8 @@ static void take_answers(struct reading *x)
         bool dropped = a.events.left.len > 0 && is_full(x);
         x->states[i] = (uint8_t)(dropped ? HISTORY_MORE : a.state);
         x->incarnations[i] = a.incarnation;
-        if (!turned && (dropped || a.state == HISTORY_LARGE)) /* it goes first next time */
+        if (!turned &&
+            (dropped || a.state == HISTORY_LARGE)) /* ask this partition first next time */
             cursor->turn = (uint16_t)i;
         turned |= dropped || a.state == HISTORY_LARGE;
         if (dropped || a.state >= HISTORY_GONE)

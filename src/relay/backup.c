@@ -432,7 +432,8 @@ static void on_step(void *owner)
     switch (x->step) {
     case BACKUP_HOLD:
         reach_look(f);
-        if (!keyspaces_same(x->view->state, f->reach->view->state)) { /* may lack holds */
+        /* A changed keyspace may have partitions that are not paused. */
+        if (!keyspaces_same(x->view->state, f->reach->view->state)) {
             fail(x, CHANGED);
             ask(x, BACKUP_DROP);
             return;

@@ -152,9 +152,9 @@ static void answer_fit(struct incoming *in, bool writes, size_t all, size_t *roo
 static void answer_items(struct incoming *in)
 {
     struct buffer *body = &in->front->reach->body;
-    size_t all = ANSWER_BYTES_MAX - ASK_HEAD_BYTES -
-                 /* any item may get this error */
-                 in->count * (ASK_ANSWER_HEAD_BYTES + sizeof(too_long));
+    /* Reserve space for the `too_long` error in every item. */
+    size_t all =
+        ANSWER_BYTES_MAX - ASK_HEAD_BYTES - in->count * (ASK_ANSWER_HEAD_BYTES + sizeof(too_long));
     size_t room = all;
     answer_fit(in, true, all, &room);
     answer_fit(in, false, all, &room);
