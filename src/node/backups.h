@@ -1,17 +1,17 @@
-/* What `torc backup` last reported (BACKUP REPORT), for metrics, status and alerts. Only
- * an unfinished restore of all keys has an effect: no backup begins. A node alone keeps it here, a
- * cluster in its log (cluster/cluster_backups.h). */
+/* The last reports of `torc backup` (BACKUP REPORT), for metrics, status and alerts. Their only
+ * other effect is that an unfinished restore of all keys blocks new backups. A standalone node
+ * keeps them here, a cluster in its log (cluster/cluster_backups.h). */
 #pragma once
 
 #include <stdint.h>
 
-/* X(of which report, NAME, word in the text that is kept); 0: not known.
+/* X(report, NAME, field name in the stored text). A value of 0 means unknown.
  *
- * BEFORE: the moments of the backups before that one, so that one of them can still be told from
- * another cluster's when it is verified late.
+ * BEFORE: the times of the four previous backups. If one of them is verified late, they show that
+ * it belongs to this cluster.
  *
- * RESTORE: one that has begun and not finished. Its ID stands for the backup and the keys that were
- * chosen; SOME is 1 if these are not all. */
+ * RESTORE: an unfinished restore. ID identifies the backup and the selected keys. SOME is 1 if only
+ * some keys were selected. */
 #define NODE_BACKUPS_TABLE(X)          \
     X(MADE, MOMENT_MS, "moment")       \
     X(MADE, TOLD_MS, "told")           \
@@ -36,11 +36,11 @@
 
 enum node_backups_report {
     NODE_BACKUPS_MADE,
-    NODE_BACKUPS_VERIFIED, /* with CHECKED: or only read, and found whole */
+    NODE_BACKUPS_VERIFIED, /* test-restored; CHECKED_MS also covers checks that only read it */
     NODE_BACKUPS_FAILED,
     NODE_BACKUPS_UNSOUND,  /* a `verify` failed */
-    NODE_BACKUPS_ARCHIVED, /* a point in time, with EVERY: others follow; BROKEN: they don't */
-    NODE_BACKUPS_MARKED,   /* a point in time by itself */
+    NODE_BACKUPS_ARCHIVED, /* the archiver's last recovery point, its interval, and any failure */
+    NODE_BACKUPS_MARKED,   /* a single recovery point, without an archiver */
     NODE_BACKUPS_RESTORE,
     NODE_BACKUPS_REPORTS
 };
@@ -53,5 +53,5 @@ enum node_backups_value {
 };
 
 struct node_backups {
-    uint64_t values[NODE_BACKUPS_VALUES]; /* those of struct node are relaxed atomics */
+    uint64_t values[NODE_BACKUPS_VALUES]; /* in struct node, accessed as relaxed atomics */
 };

@@ -15,7 +15,8 @@
 
 #define INCLUDES_MAX 32
 
-/* The bytes of a space at p: one, or the two of a no-break space, as web pages have them. */
+/* Returns the length of the whitespace character at p, or 0. A no-break space, as pasted from web
+ * pages, has two bytes. */
 static size_t space_at(const uint8_t *p, size_t left)
 {
     return left > 0 && isspace(p[0]) ? 1 : left > 1 && p[0] == 0xc2 && p[1] == 0xa0 ? 2 : 0;
@@ -32,10 +33,9 @@ static struct slice trimmed(struct slice s)
     return s;
 }
 
-/* A file's text as editors save it, in UTF-8, with the byte that ends its lines. CR ends them only
- * where there is no LF at all; the CR of a CRLF is trimmed as a space. ST_INVALID: as
- * unicode_open() says; or it seems to be of 16 bits and can't be read: no setting and no comment
- * has a NUL in its first two bytes. */
+/* Converts *text to UTF-8, and finds its line terminator. That is CR only if there is no LF; the CR
+ * of a CRLF is trimmed as whitespace. Returns ST_INVALID if unicode_open() fails, or if one of the
+ * first two bytes is NUL, which suggests undecodable UTF-16. */
 static int text_begin(struct slice *text, struct buffer *room, char *ret_line_end)
 {
     int st = unicode_open(text, room);
@@ -59,7 +59,7 @@ static int hex_digit(int c)
     return isdigit(c) ? c - '0' : isxdigit(c) ? tolower(c) - 'a' + 10 : -1;
 }
 
-/* A quoted value's bytes. ST_INVALID: not closed, text behind it, or an unknown escape. */
+/* Decodes a quoted value. ST_INVALID: no closing quote, text after it, or an unknown escape. */
 static int unquote(struct slice quoted, struct buffer *out)
 {
     size_t i = 1;
@@ -90,10 +90,10 @@ enum line_kind { LINE_NOTHING, LINE_SETTING, LINE_DIRECTIVE, LINE_HEADING };
 
 struct line {
     enum line_kind kind;
-    struct slice text, name, value; /* value: of a setting */
+    struct slice text, name, value; /* `value` is set only for LINE_SETTING */
 };
 
-/* In a file of Redis, `requirepass =x` is a directive whose value is "=x". */
+/* In a Redis-format file, `requirepass =x` is a directive whose value is "=x". */
 static struct line line_split(struct slice text, bool in_redis)
 {
     struct line line = {.text = text = trimmed(unicode_unmarked(text))};
@@ -153,7 +153,7 @@ static int refuse(struct reading *r, const char *where, const char *why)
     return ST_INVALID;
 }
 
-/* A line `name = value`. *ret_index: the setting. */
+/* Applies a line `name = value`. *ret_index gets the setting's index. */
 static int take_setting(struct reading *r, const char *where, const struct line *line,
                         int *ret_index)
 {
@@ -161,7 +161,7 @@ static int take_setting(struct reading *r, const char *where, const struct line 
     struct slice value = line->value;
     bool quoted = value.len > 0 && value.data[0] == '"';
     int index = config_find(line->name);
-    if (index < 0 && (value.len == 0 || value.data[0] == '=')) /* base64, on a line of its own */
+    if (index < 0 && (value.len == 0 || value.data[0] == '=')) /* probably a stray line of base64 */
         return refuse(r, where, "expected the name of a setting");
     if (index < 0) {
         config_error_unknown(r->error, where, line->name);
@@ -232,7 +232,7 @@ int config_split_words(struct slice line, struct buffer *room, struct buffer *wo
     return (int)count;
 }
 
-/* A line `name value ...`. *ret_index: the setting that it has set, if any. */
+/* Applies a line `name value ...`. *ret_index gets the index of the changed setting, if any. */
 static int take_directive(struct reading *r, const char *where, const struct line *line,
                           int *ret_index)
 {
@@ -247,7 +247,7 @@ static int take_directive(struct reading *r, const char *where, const struct lin
     const struct slice *words = (const struct slice *)list.data;
     if (count < 0)
         return refuse(r, where, "a quote is not closed, or no space follows it");
-    if (count == 1 && slice_is_word(words[0], "save")) /* a template's empty value */
+    if (count == 1 && slice_is_word(words[0], "save")) /* a template left the value empty */
         return config_redis_idle(r->s, where, words[0], slice_str(""), r->error);
     if (count < 2)
         return refuse(r, where, "expected a name and a value");
@@ -293,7 +293,7 @@ static int read_text(struct reading *r, const char *path, struct slice text)
     return st;
 }
 
-/* where: of the line that includes it; NULL: none does. */
+/* `where` locates the line that includes this file; NULL for the main file. */
 static int read_file(struct reading *r, const char *where, const char *path)
 {
     MEM_AUTO char *text = NULL;
@@ -335,9 +335,9 @@ void config_where(const struct settings *s, unsigned index, char ret_where[CONFI
         snprintf(ret_where, CONFIG_WHERE_BYTES, "%.380s:%u: ", s->file, s->line[index]);
 }
 
-/* --- back into a file --- */
+/* --- rewriting --- */
 
-/* Without quotes it would be read as it is, and without a warning. */
+/* Whether the value needs no quotes: it would be read back unchanged, without a warning. */
 static bool is_plain(struct slice value)
 {
     for (size_t i = 0; i < value.len; i++)
@@ -382,14 +382,14 @@ void config_rewrite(const struct settings *s, struct slice old_text, struct buff
     bool written[CONFIG_COUNT] = {false};
     BUFFER_AUTO struct buffer room = {0};
     char line_end;
-    text_begin(&old_text, &room, &line_end); /* of a file damaged since the start: what is text */
+    text_begin(&old_text, &room, &line_end); /* if it is damaged, keep the readable part */
     bool in_redis = is_of_redis(old_text, line_end);
     while (old_text.len > 0) {
         struct slice text = line_next(&old_text, line_end);
         struct line line = line_split(text, in_redis);
         bool sets = line.kind == LINE_SETTING || (in_redis && line.kind == LINE_DIRECTIVE);
         int index = sets ? config_find(line.name) : -1;
-        if (sets && slice_is_word(line.name, "include")) /* it may override the lines before */
+        if (sets && slice_is_word(line.name, "include")) /* may override earlier lines */
             memset(written, 0, sizeof(written));
         if (index < 0 || (in_redis && s->source[index] != FROM_COMMAND)) {
             buffer_append_slice(out, text);

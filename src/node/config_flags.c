@@ -35,7 +35,7 @@ int config_find_spelled(struct slice name)
 
 struct flag {
     struct slice name;
-    const char *value; /* NULL: none in the same word */
+    const char *value; /* the text after `=`; NULL: none */
     char where[CONFIG_NAME_BYTES_MAX + 16];
 };
 
@@ -60,7 +60,7 @@ static bool flag_is(const struct flag *flag, const char *name)
     return slice_equal(flag->name, slice_str(name));
 }
 
-/* The setting; for --no-NAME the flag gets its value. -1: there is none. */
+/* Returns the flag's setting, or -1. For --no-NAME it also sets the value "no". */
 static int flag_setting(struct flag *flag)
 {
     int index = config_find(flag->name);
@@ -76,7 +76,7 @@ static int flag_setting(struct flag *flag)
     return index;
 }
 
-/* The port that belongs to a setting of addresses; -1: it is another setting. */
+/* Returns the port setting that goes with an address setting, or -1 for other settings. */
 static int port_of(int index)
 {
     return index == CONFIG_INDEX_address        ? CONFIG_INDEX_port
@@ -107,7 +107,7 @@ static int flag_set(struct settings *s, const struct flag *flag, int index,
     if (port_of(index) >= 0 && split_port(flag->value, &value, &port)) {
         if (config_set_at(s, flag->where, (unsigned)port_of(index), port, FROM_FLAG, error) < 0)
             return ST_INVALID;
-        /* An empty peer-address is all addresses, too, as far as that is safe. */
+        /* An empty peer-address already means all addresses, where that is safe. */
         if (value.len == 0 && index != CONFIG_INDEX_peer_address)
             value = slice_str("*");
     }
@@ -135,9 +135,9 @@ static bool value_is_optional(int index)
     return config_rows[index].kind == KIND_BOOL || index == CONFIG_INDEX_virtual_nodes;
 }
 
-/* Whether the flag is read as a directive of Redis without an effect. All are after a file of
- * Redis, as in Debian's service: `redis.conf --supervised systemd`. Without one, `--appendonly no`
- * is Torc's setting, and so is `--save ""`. */
+/* Whether to treat the flag as a Redis directive without effect. After a Redis-format file that
+ * applies to all such directives, as in Debian's `redis.conf --supervised systemd`. Without such a
+ * file, `--appendonly no` and `--save ""` are Torc settings. */
 static bool is_idle(const struct settings *s, const struct arguments *a, const struct flag *flag)
 {
     if (s->notes.redis_dump != NULL)

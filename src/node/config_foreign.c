@@ -6,18 +6,18 @@
 
 #include "base/check.h"
 
-/* One that ends in _ stands for all that begin so. */
+/* An entry that ends in _ is a prefix. */
 static const char *const own_variables[] = {
-    /* the client's; it shares PASSWORD with the server */
+    /* for the client, which shares PASSWORD with the server */
     "SERVER",
     "USER",
     "CACERT",
     "CERT",
     "KEY",
-    /* of the tree's tools and tests */
+    /* for this repository's tools and tests */
     "BUILD",
     "TEST_",
-    /* of Kubernetes */
+    /* set by Kubernetes */
     "SERVICE_",
 };
 
@@ -63,7 +63,7 @@ static bool is_url_of_service(const char *value)
     return false;
 }
 
-/* What follows the service's name. */
+/* Whether `name`, the part after a service's name, marks a Kubernetes service variable. */
 static bool is_of_service(struct slice name, const char *value)
 {
     if (slice_equal(name, slice_str("SERVICE_HOST")) ||

@@ -1,6 +1,6 @@
-/* How the host expands `include` with wildcards, since a core sees no directory. */
+/* Wildcards in `include`. The host expands them, since core code can't list directories. */
 #pragma once
 
-/* A further result of a config_read_fn: the path names no file and has wildcards. The text is the
- * paths that match, if any, sorted and each with a terminator. */
+/* A config_read_fn returns this if the path has wildcards and names no file. The text then holds
+ * the matching paths, if any, sorted and each NUL-terminated. */
 #define CONFIG_READ_MATCHES 1

@@ -24,7 +24,7 @@ enum verdict { IGNORED, DOUBTFUL, NEEDS_JOIN, REFUSED };
 static const struct idle_row {
     const char *name;
     enum verdict verdict;
-    const char *harmless; /* a first word with which it is merely ignored; NULL: none */
+    const char *harmless; /* a first argument that makes it safe to ignore; NULL: none */
     const char *advice;
 } idle_rows[] = {
     {"appendonly", IGNORED, NULL, NULL},
@@ -254,7 +254,7 @@ static int set_tls_port(struct config_redis *r, const char *where, struct slice 
 static int set_peer_tls(struct settings *s, const char *where, struct slice value,
                         char error[CONFIG_ERROR_BYTES])
 {
-    if (slice_is_word(value, "no")) /* the other one of the two directives may say yes */
+    if (slice_is_word(value, "no")) /* tls-replication and tls-cluster: either may turn it on */
         return 0;
     return config_set_at(s, where, CONFIG_INDEX_peer_tls, value, FROM_FILE, error);
 }
@@ -267,7 +267,7 @@ int config_redis_rename(struct settings *s, const char *where, const struct slic
         config_error(error, "%s: expected two words, as in: rename-command FLUSHALL \"\"", where);
         return ST_INVALID;
     }
-    if (names[1].len > 0) /* it is a secret */
+    if (names[1].len > 0) /* the new name is a secret, so don't log it */
         config_warn(s,
                     "%s: the command is switched off, and its new name does not work. To keep it "
                     "for some users, use ACL rules instead",
@@ -278,7 +278,7 @@ int config_redis_rename(struct settings *s, const char *where, const struct slic
                          error);
 }
 
-/* Redis allows greater numbers for these, and Torc's greatest does no harm. */
+/* Settings for which Redis allows larger values, and clamping to Torc's maximum is harmless. */
 static bool is_capped(int index)
 {
     return index == CONFIG_INDEX_max_clients || index == CONFIG_INDEX_tcp_backlog ||
@@ -287,7 +287,7 @@ static bool is_capped(int index)
            index == CONFIG_INDEX_latency_monitor_threshold;
 }
 
-/* Appends the value that Torc uses where only Redis accepts `value`; else `value`. */
+/* Appends `value`, or the nearest supported value if only Redis accepts it. */
 static void nearest_value(int index, struct slice value, struct buffer *out)
 {
     int64_t number;
@@ -370,7 +370,7 @@ int config_redis_line(struct config_redis *r, struct settings *s, const char *wh
                     nearest.len > 0 ? (const char *)nearest.data : "");
         return config_set_at(s, where, (unsigned)index, buffer_slice(&nearest), FROM_FILE, error);
     }
-    char named[CONFIG_ERROR_BYTES]; /* an error names the setting, which the file may not */
+    char named[CONFIG_ERROR_BYTES]; /* so that errors also show the name used in the file */
     if (!slice_is_word(name, config_name((unsigned)index))) {
         snprintf(named, sizeof(named), "%s: %.*s", where, (int)name.len, (const char *)name.data);
         where = named;

@@ -10,22 +10,20 @@
 #define TABLE_BYTES_MIN         (16 * MIB)
 #define CACHE_BYTES_MIN         (16 * MIB)
 #define BLOCK_CACHE_BYTES_MIN   (8 * MIB)
-#define CLIENT_OUTPUT_BYTES_MIN (1024 * MIB) /* or half of the machine */
+#define CLIENT_OUTPUT_BYTES_MIN (1024 * MIB) /* capped at half of the machine's memory */
 #define LOG_BYTES_MIN           (1024 * MIB)
 #define LOG_BYTES_DEFAULT_MAX   (2048 * MIB) /* bounds the time a restart takes */
-/* Memory is taken by the megabyte: a table of less than this a shard would be flushed all the time.
- */
+/* Memory is allocated by the megabyte, so a smaller table per shard would flush constantly. */
 #define SHARD_TABLE_BYTES_MIN (8 * MIB)
 #define SHARD_CACHE_BYTES_MIN (4 * MIB)
-#define SHARD_MEMORY_BYTES    (128 * MIB) /* a shard is chosen only for each so much memory */
+#define SHARD_MEMORY_BYTES    (128 * MIB) /* by default, at most one shard per this much memory */
 #define SHARDS_MAX            64
 #define IO_THREADS_MAX        64
 
-/* The rest of the process: code, stacks, and the buffers of flushes, compactions and other nodes.
- */
+/* The rest of the process: code, stacks, and buffers for flushes, compactions and peer links. */
 #define REST_BYTES       (56 * MIB)
 #define REST_SHARD_BYTES (8 * MIB)
-#define REST_PART        8 /* of maxmemory, besides */
+#define REST_PART        8 /* plus maxmemory / REST_PART */
 
 static uint64_t least_of(uint64_t a, uint64_t b)
 {
@@ -63,7 +61,7 @@ static void divide(const struct settings *s, uint64_t whole, struct config_sizes
             *parts[i].bytes = parts[i].least;
             weights += parts[i].weight;
         }
-        taken += least_of(*parts[i].bytes, UINT64_MAX / 8); /* the sum does not wrap */
+        taken += least_of(*parts[i].bytes, UINT64_MAX / 8); /* keeps the sum from overflowing */
     }
     uint64_t needed = taken + taken / (REST_PART - 1), usable = whole - whole / REST_PART;
     if (needed > whole) {

@@ -31,7 +31,7 @@ void event_classes_format(uint32_t classes, char to[EVENT_CLASSES_TEXT_BYTES])
     size_t len = 0;
     if ((classes & EVENTS_ALL) == EVENTS_ALL) {
         to[len++] = 'A';
-        classes &= ~(uint32_t)(EVENTS_ALL | EVENTS_NEW); /* as Redis: n is not shown behind A */
+        classes &= ~(uint32_t)(EVENTS_ALL | EVENTS_NEW); /* like Redis, omit n after A */
     }
     for (unsigned bit = 0; bit < ARRAY_SIZE(letters); bit++)
         if (classes >> bit & 1)

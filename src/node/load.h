@@ -1,11 +1,11 @@
-/* What a node is doing, in figures that it tells the other members: so each can show all of them.
- * Nothing is decided by it. Relaxed atomics: shards and the main thread write and read. */
+/* Load metrics that each node sends to the other members, so that any node can show them all. They
+ * are only for display. Shards and the main thread access them as relaxed atomics. */
 #pragma once
 
 #include <stdint.h>
 
-#define NODE_LOADS       64       /* of larger clusters only so many nodes are shown */
-#define NODE_LOAD_OLD_US 30000000 /* what was heard is not shown for longer */
+#define NODE_LOADS       64       /* metrics are kept for at most this many nodes */
+#define NODE_LOAD_OLD_US 30000000 /* a report expires after this long */
 
 /* X(name); -1: not known */
 #define NODE_LOAD_FIELDS(X)                                                                  \
@@ -15,10 +15,10 @@
     X(hit_permille)                                                                          \
     X(disk_used_bytes)                                                                       \
     X(disk_free_bytes)                                                                       \
-    X(certificate_expires_s) /* since 1970 */                                                \
+    X(certificate_expires_s) /* Unix time */                                                 \
     X(build)                 /* build_stamp() */                                             \
     X(conflicts)             /* writes that lost against concurrent ones, since the start */ \
-    X(spread_keyspace)       /* the id of one whose transactions wait for one another */
+    X(spread_keyspace)       /* id of a keyspace whose transactions contend */
 
 enum node_load_field {
 #define X(name) NODE_LOAD_##name,
@@ -27,18 +27,18 @@ enum node_load_field {
         NODE_LOAD_COUNT
 };
 
-#define NODE_LOAD_SPACES 64 /* NODE_SPACES */
+#define NODE_LOAD_SPACES 64 /* must equal NODE_SPACES */
 
-/* What a node's replicas hold of one keyspace. */
+/* The size of one keyspace on a node's replicas. */
 struct node_usage {
     uint64_t incarnation, keys, bytes;
     uint64_t estimated; /* 1: the keys have not been counted since they changed */
 };
 
 struct node_load {
-    uint64_t node;    /* 0: of nobody; the first one is this node's own, without it */
-    uint64_t told_us; /* monotonic, here; 0: never */
+    uint64_t node;    /* 0: an unused slot, or slot 0, which is this node's */
+    uint64_t told_us; /* local monotonic time of the last report; 0: never */
     int64_t values[NODE_LOAD_COUNT];
-    uint64_t has_usage;                        /* 0: it is loading, or is an older build */
+    uint64_t has_usage;                        /* 0: the node is loading, or runs an older build */
     struct node_usage usage[NODE_LOAD_SPACES]; /* by the keyspace's place */
 };

@@ -20,7 +20,7 @@ void log_splice_make(struct shard *s, struct engine *e, struct record_op *op,
     bool is_node = row_keyspace_is_nodes(op->key.keyspace) && node_has_trees(s->node);
     if ((!is_node && !record_typed(record)) || engine_peek_active(e, &op->key, &base) != 0)
         return;
-    /* With the same expiry, a row is of no use to a replay that finds its base expired. */
+    /* Require the same expiry: if a replay finds the base expired, the new row has expired, too. */
     bool alike = base.flags == record->flags && record_expiry(&base) == record_expiry(record);
     if ((!alike && !PLANTED(splice_over_new_expiry)) || base.value.len == 0 ||
         !splice_compute(id_of(&base), base.value, record->value, &splice))

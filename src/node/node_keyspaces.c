@@ -20,8 +20,8 @@ bool node_ids_left(const struct node *node, unsigned count)
     return (uint64_t)node->keyspaces.next_id + count <= end;
 }
 
-/* Compaction asks while the map changes. "Dropped" lets it forget rows for good, so what was not
- * seen at one moment is not dropped: it will ask again. */
+/* A seqlock read, since compaction calls this while the map changes. True lets compaction delete
+ * rows for good, so an inconsistent read returns false. Compaction will ask again. */
 static bool map_lacks(const struct node_keyspaces *k, uint32_t keyspace)
 {
     uint64_t sequence = __atomic_load_n(&k->sequence, __ATOMIC_ACQUIRE);
@@ -131,13 +131,13 @@ uint16_t node_home_choose(const struct node *node)
     return slot_home(best);
 }
 
-/* Puts a new map into force: other threads may be looking ahead, so field by field, version last.
- */
+/* Installs a new map. Other threads may be reading it, so it is stored field by field, with the
+ * version last. */
 void node_keyspaces_install(struct node_keyspaces *to, const struct node_keyspaces *k)
 {
     uint64_t sequence = to->sequence;
     __atomic_store_n(&to->sequence, sequence + 1, __ATOMIC_RELAXED);
-    /* Release: who sees one of these sees the odd sequence too. */
+    /* Release order: a reader that sees any of these stores also sees the odd sequence. */
     __atomic_store_n(&to->next_id, k->next_id, __ATOMIC_RELEASE);
     to->histories = 0;
     for (unsigned db = 0; db < NODE_SPACES; db++) {
@@ -146,7 +146,8 @@ void node_keyspaces_install(struct node_keyspaces *to, const struct node_keyspac
         to->histories |= (uint64_t)(k->history[db] != 0) << db;
         __atomic_store_n(&to->home[db], k->home[db], __ATOMIC_RELAXED);
     }
-    memcpy(to->born, k->born, sizeof(to->born)); /* read by who holds a shard, or may be held */
+    /* read only by a shard's holder, or by a thread that a hold stops */
+    memcpy(to->born, k->born, sizeof(to->born));
     memcpy(to->ttl_ms, k->ttl_ms, sizeof(to->ttl_ms));
     memcpy(to->history_seconds, k->history_seconds, sizeof(to->history_seconds));
     memcpy(to->number, k->number, sizeof(to->number));
@@ -168,8 +169,8 @@ void node_keyspaces_turn(struct node *node, uint64_t lsn, uint64_t synced_lsn)
         node_keyspaces_install(durable, pending);
 }
 
-/* No command's result depends on the rows of a history, so in a cluster too they go at once.
- * Ids from `next_id` on are newer than the map, which therefore says nothing about them. */
+/* Drops the rows of ended histories. No command's result depends on them, so even a cluster drops
+ * them at once. Ids from `next_id` on are newer than the map, and are kept. */
 static void histories_drop_old(struct node *node, const struct node_keyspaces *before,
                                uint32_t next_id)
 {
@@ -181,7 +182,7 @@ static void histories_drop_old(struct node *node, const struct node_keyspaces *b
     }
 }
 
-/* Engines forget the incarnations that `before` had and the map has no more. */
+/* Drops from the engines the incarnations that are in `before` but no longer in the map. */
 void node_keyspaces_drop_old(struct node *node, const struct node_keyspaces *before)
 {
     histories_drop_old(node, before, node->keyspaces.next_id);
@@ -207,7 +208,7 @@ static void keyspaces_change(struct node *node, struct shard *s, struct node_key
         shard_upgrade_directory(s);
     shard_log_meta(s, buffer_slice(&encoded));
     node_keyspaces_drop_old(node, &before);
-    /* What is read from now on shows the change: it waits until that is committed. */
+    /* Later reads show the change, so their replies must wait until it is committed. */
     for (unsigned partition = 0; partition < node->partitions; partition++) {
         struct shard *owner = node->shard[node_shard_index(node, (uint16_t)partition)];
         engine_partition(owner->engine, (uint16_t)partition)->last_write_turn = owner->turn;
@@ -261,7 +262,7 @@ int node_space_create(struct node *node, struct shard *s, struct slice name, uin
         db++;
     if (db == NODE_SPACES)
         return ST_LIMIT;
-    if (k.next_id <= NODE_DBS) /* a cluster that begins with them has lower ids for the numbers */
+    if (k.next_id <= NODE_DBS) /* a future cluster needs the lower ids for the numbered keyspaces */
         k.next_id = NODE_DBS + 1;
     k.id[db] = k.born[db] = k.next_id++;
     k.ttl_ms[db] = ttl_ms;

@@ -9,7 +9,7 @@
 #define KEYSPACES_FORMAT_GIVEN    4
 #define KEYSPACES_FORMAT_HOMES    3
 #define KEYSPACES_FORMAT_HOMELESS 2
-#define KEYSPACES_FORMAT_NUMBERS  1 /* none but the numbers' keyspaces, without TTLs */
+#define KEYSPACES_FORMAT_NUMBERS  1 /* only the numbered keyspaces, without TTLs */
 #define KEYSPACES_HEADER_BYTES    (1 + 8 + 4 + 1)
 #define SPACE_HEADER_BYTES        (1 + 4 + 4 + 8 + 1)
 
@@ -22,7 +22,7 @@ static bool space_told(const struct node_keyspaces *k, unsigned db)
 void node_keyspaces_encode(const struct node *node, struct buffer *out)
 {
     const struct node_keyspaces *k = &node->keyspaces;
-    uint32_t next_id = k->next_id; /* of a cluster's, ids may have come before it (route/reach.c) */
+    uint32_t next_id = k->next_id; /* in a cluster, ids may be ahead of next_id (route/reach.c) */
     unsigned told = 0;
     for (unsigned db = 0; db < NODE_SPACES; db++) {
         told += space_told(k, db);
@@ -62,7 +62,8 @@ void node_keyspaces_encode(const struct node *node, struct buffer *out)
     }
 }
 
-/* Those that are told of beside the numbers' ids. false: it is no map. */
+/* Decodes the entries that follow the numbered keyspaces' ids. Returns false if they are
+ * malformed. */
 static bool spaces_decode(struct slice left, unsigned format, struct node_keyspaces *k)
 {
     bool homes = format >= KEYSPACES_FORMAT_HOMES, numbers = format >= KEYSPACES_FORMAT_GIVEN;
@@ -128,7 +129,7 @@ int node_keyspaces_decode(const struct node *node, struct slice stored,
             continue;
         if (!slot_home_valid(k.home[db], node->partitions))
             return ST_CORRUPT;
-        if (k.id[db] >= k.next_id) /* as an earlier build stored some of clusters */
+        if (k.id[db] >= k.next_id) /* an older build stored such maps in clusters */
             k.next_id = k.id[db] + 1;
         for (unsigned other = 0; other < db; other++)
             if (k.id[other] == k.id[db] || (k.number[db] != 0 && k.number[other] == k.number[db]))

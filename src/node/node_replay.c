@@ -4,7 +4,7 @@
 #include "node/log_splice.h"
 #include "node/node_private.h"
 
-/* While replaying, engines get a turn after so many records. */
+/* During replay, the number of records between two engine turns. */
 #define REPLAY_TURN_RECORDS 256
 
 int node_load_meta(struct node *node, struct slice stored)
@@ -34,10 +34,10 @@ static int replay_meta(struct node *node, struct slice payload)
     return 0;
 }
 
-/* The cluster log's partition has a row of this node's own as long as it has no replica of the log
- * (cluster/cluster_machine.c). When it gets one, the row goes, and indexes begin anew: those of the
- * plain writes say nothing then. So the last of them waits for the end of the replay, or for the
- * first record of a replica. */
+/* A node without a replica of the cluster log keeps a local row in that partition
+ * (cluster/cluster_machine.c). When it gets a replica, the row is dropped and indexes restart, so
+ * the indexes of plain writes become meaningless. Therefore the last plain write is held back until
+ * the replay ends, and is discarded if a replica's record follows. */
 static int replay_plain(struct node *node, const struct record_op *op)
 {
     buffer_clear(&node->plain_row);
@@ -63,7 +63,7 @@ static void plain_end(struct node *node)
     buffer_free(&node->plain_row);
 }
 
-/* Rows of this keyspace were found at the start. */
+/* Tracks the highest keyspace id that has rows at startup. */
 static void keyspace_found(struct node *node, int64_t keyspace)
 {
     if (keyspace < 0 || keyspace >= ROW_KEYSPACE_OWN_FIRST)
@@ -91,9 +91,9 @@ static int replay_operation(struct node *node, struct record_op *op)
     p->index = op->index;
     p->actor = op->record.actor;
     p->counter = op->record.counter;
-    /* The map may know of a flush that some of a quorum keyspace's records outlive: its replica has
-     * yet to move them (replica/replica_flushed.c). The rest goes once the shards have their view:
-     * the start takes as long as if nothing had been flushed. */
+    /* Skip rows of dropped keyspaces, except in quorum partitions. Some of their records may
+     * survive a flush, and the replica has yet to move them (replica/replica_flushed.c). The others
+     * are dropped once the shards have their view, so a flush does not shorten their replay. */
     if (node_keyspace_dropped(node, op->key.keyspace) &&
         !engine_keeps_deleted(s->engine, op->key.partition))
         return 0;
@@ -154,8 +154,8 @@ int node_replay(struct node *node, uint64_t lsn, const struct log_record *record
     return 0;
 }
 
-/* After a loss that was accepted, rows may be there of keyspaces whose birth was in what was lost:
- * their ids are not given out again, and as they are in no map, their rows go. */
+/* After an accepted data loss, rows may remain of keyspaces whose creation was lost. Their ids must
+ * not be reused. They are in no map, so their rows get dropped. */
 static void keyspaces_skip_used(struct node *node)
 {
     struct node_keyspaces k = node->keyspaces;

@@ -2,8 +2,8 @@
 #include "node/shard_loan.h"
 #include "node/shard_private.h"
 
-/* The shard `on` is the hold's from here on. Another shard's batch goes to the log first, and its
- * thread stops until the release. */
+/* Gives shard `on` to the hold. Unless it is the home shard, it first logs its batch, and its
+ * thread then stops until the release. */
 static void hold_take(struct shard_hold *hold, struct shard *on)
 {
     state_of(on)->holder = hold;
@@ -15,8 +15,8 @@ static void hold_take(struct shard_hold *hold, struct shard *on)
     hold->next++;
 }
 
-/* Runs on one shard after the other, in ascending order, and ends on the home shard. A shard that
- * is taken queues the claim; the holder that gives it back goes on from there. */
+/* Visits the shards in ascending order, and ends on the home shard. A shard that is already held
+ * queues the claim, which resumes when that shard is released. */
 static void hold_visit(struct env_task *task, struct shard *on)
 {
     struct shard_hold *hold = container_of(task, struct shard_hold, task);
@@ -39,7 +39,7 @@ static void hold_visit(struct env_task *task, struct shard *on)
             list_push_back(&state_of(on)->claims, &hold->link);
             return;
         }
-        hold_take(hold, on); /* if it is another's, only a message may still leave from here */
+        hold_take(hold, on); /* unless `on` is home, this thread may now only post the task */
     }
 }
 
@@ -87,7 +87,7 @@ void shard_release(struct shard_hold *hold)
             continue;
         shard_follow_clocks(s, home);
         shard_follow_log(s, home);
-        home->env->ops->unhold(home->env, i); /* not touched from here on */
+        home->env->ops->unhold(home->env, i); /* `s` must not be accessed after this */
     }
     __atomic_sub_fetch(&state_of(home)->claims_made, 1, __ATOMIC_RELEASE);
     if (mask >> home->id & 1)

@@ -4,7 +4,7 @@
 #include "node/config.h"
 #include "node/shard_private.h"
 
-/* A lender is woken for its engine's upkeep when borrowers have used so much of its rows. */
+/* A lender is woken for engine upkeep once borrowers have accessed this many bytes of its rows. */
 #define UPKEEP_BYTES (UINT64_C(512) << 10)
 
 static void loan_begin(struct shard *s, unsigned id)
@@ -12,7 +12,7 @@ static void loan_begin(struct shard *s, unsigned id)
     struct shard *lender = node_shard(s->node, id);
     CHECK(lender != s);
     s->loans |= UINT64_C(1) << id;
-    /* Writes belong to a turn that is not committed yet, and delay none that has ended. */
+    /* The borrower's writes need an uncommitted turn, and must not delay one that has ended. */
     if (lender->committed_turn == lender->turn || state_of(lender)->ended_turn == lender->turn)
         lender->turn++;
     shard_follow_clocks(s, lender);
@@ -43,7 +43,7 @@ void shard_return(struct shard *s)
     state_of(s)->wrote_to = 0;
     if (written != 0 && !PLANTED(single_loan_ends_unlogged))
         shard_batch_write(s);
-    while (s->loans != 0) { /* downwards: a waiter that gets one finds the next ones free */
+    while (s->loans != 0) { /* descending, so a waiter that gets one latch finds the next free */
         unsigned i = 63 - (unsigned)__builtin_clzll(s->loans);
         s->loans &= ~(UINT64_C(1) << i);
         struct shard *lender = node_shard(s->node, i);
@@ -90,7 +90,7 @@ static uint64_t borrow_in_order(struct shard *s, uint64_t lenders)
     shard_foreach (i, taken)
         env->ops->unlatch(env, i, false);
     shard_lend_end(s);
-    return busy != own ? busy : lenders & -lenders; /* its own was lent for long: name another */
+    return busy != own ? busy : lenders & -lenders; /* never report the caller's own shard */
 }
 
 uint64_t shard_borrow_all(struct shard *s, uint64_t lenders)

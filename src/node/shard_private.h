@@ -4,24 +4,23 @@
 #include "node/node.h"
 #include "node/shard.h"
 
-/* Turns written but not yet synced, while an fdatasync is under way; beyond, they share an entry.
- */
+/* Limit on tracked turns that are written but not yet synced. Further turns share an entry. */
 #define PENDING_TURNS_MAX 1024
 
-/* The module's own part of a shard. */
+/* A shard's private state. */
 struct shard_state {
-    struct shard_pending pending[PENDING_TURNS_MAX]; /* a ring, oldest at first */
+    struct shard_pending pending[PENDING_TURNS_MAX]; /* ring buffer; oldest at pending_first */
     unsigned pending_first, pending_count;
     struct list_head claims;   /* struct shard_hold that wait for this shard */
-    struct shard_hold *holder; /* possibly this shard's own */
-    unsigned claims_made;      /* from here, not yet released; atomic */
+    struct shard_hold *holder; /* the current hold, which this shard may have made itself */
+    unsigned claims_made;      /* unreleased claims made by this shard; atomic */
     struct buffer *atomic_out; /* payload of the record that atomic operations go to */
-    struct buffer splice;      /* of the record that is being logged */
-    uint64_t ended_turn;       /* at the last shard_turn_end() */
-    uint64_t await_lsn;        /* this turn showed another shard's writes up to here */
-    bool room_kept;            /* more than the batch always has was asked for in this turn */
-    uint64_t wrote_to;         /* other shards that the batch may have writes of; a bit each */
-    uint64_t used_bytes; /* that other shards have read and written here since the last turn */
+    struct buffer splice;      /* scratch for the splice being logged */
+    uint64_t ended_turn;       /* the turn number at the last shard_turn_end() */
+    uint64_t await_lsn;        /* this turn exposed another shard's writes up to this LSN */
+    bool room_kept;            /* this turn reserved more log space than the default share */
+    uint64_t wrote_to;         /* bit mask of other shards that may have writes in the batch */
+    uint64_t used_bytes;       /* read or written here by other shards since the last turn */
 };
 
 static inline struct shard_state *state_of(struct shard *s)
@@ -29,12 +28,12 @@ static inline struct shard_state *state_of(struct shard *s)
     return s->impl;
 }
 
-/* Writes what the turn has gathered so far; nothing when it is empty. */
+/* Writes the turn's batch so far to the log, unless it is empty. */
 void shard_batch_write(struct shard *s);
 
-/* Moves the clocks of `s` up to those of `other`. By an earlier time, a row whose value was dropped
- * as expired would be live and empty, and a key's stamps could repeat. */
+/* Advances the clocks of `s` to those of `other`. With an earlier time, a row whose value was
+ * dropped as expired would look live and empty, and a key's stamps could repeat. */
 void shard_follow_clocks(struct shard *s, const struct shard *other);
 
-/* `writer` has logged writes to the partitions of `s`: replies that show them wait for that. */
+/* Makes the replies of `s` wait for the writes that `writer` has logged to its partitions. */
 void shard_follow_log(struct shard *s, const struct shard *writer);

@@ -1,14 +1,14 @@
-/* The cluster's election timeout, and every time that follows from it.
+/* The cluster's election timeout, and the durations derived from it.
  *
- * - A wait for another node grows by twice what the timeout exceeds its default: that is how much
- *   later a follower may start an election. So a stall that causes no election causes no error.
+ * - A wait for another node grows by 2 * (timeout - default), since a follower may start an
+ *   election that much later. So a stall that causes no election causes no error.
  * - Work that blocks other clients may take a fixed fraction of the timeout.
  * - Heartbeats and leases grow with the timeout up to a cap. Beyond it they would only delay commit
  *   indexes and restarts.
  *
- * At the default all of them have the values that older builds use. Each node follows its own
- * latest view, so nodes may differ for a while. Safety never depends on their agreeing: a lease
- * rests on what each voter promised (raft/read.c). Any thread may call these functions. */
+ * At the default timeout, all values match those of older builds. Each node follows its own latest
+ * view, so nodes may differ for a while. That is safe, because a lease rests on what each voter
+ * promised (raft/read.c). Any thread may call these functions. */
 #pragma once
 
 #include <stdint.h>
@@ -38,25 +38,25 @@ static inline uint32_t timing_election_ms(const struct node *node)
     return TIMING_ELECTION_MS + __atomic_load_n(&node->election_extra_ms, __ATOMIC_RELAXED);
 }
 
-/* What a wait for another node grows by at that timeout. */
+/* Returns the extra time that this timeout adds to a wait for another node. */
 static inline uint64_t timing_slack_us(uint32_t election_ms)
 {
     return UINT64_C(2000) * (election_ms - TIMING_ELECTION_MS);
 }
 
-/* A wait for another node that takes default_us at the default timeout. */
+/* Adjusts a wait for another node from the default timeout to the current one. */
 static inline uint64_t timing_wait_us(const struct node *node, uint64_t default_us)
 {
     return default_us + timing_slack_us(timing_election_ms(node));
 }
 
-/* A limit on blocking work that is `by_default` at the default timeout, in the same unit. */
+/* Scales a limit on blocking work, in any unit, from the default timeout to the current one. */
 static inline uint64_t timing_scaled(const struct node *node, uint64_t by_default)
 {
     return by_default * timing_election_ms(node) / TIMING_ELECTION_MS;
 }
 
-/* How long a command waits for its partition. A cluster-timeout that was given is used as it is. */
+/* How long a command waits for its partition. An explicit cluster-timeout is not adjusted. */
 static inline uint64_t timing_command_us(const struct node *node)
 {
     const struct settings *s = __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE);
