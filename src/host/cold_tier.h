@@ -1,7 +1,7 @@
-/* Opens the cold tier so that its compactions leave busy processors to the shards.
+/* Opens the cold tier so that its compactions yield the CPU to the shards.
  *
- * RocksDB starts its threads when it is opened first. They inherit the priority of the thread that
- * does it: so that is one of its own, of thread_background(). */
+ * RocksDB starts its threads on the first open, and they inherit the opening thread's priority. So
+ * it is opened on a separate thread that has called thread_background(). */
 #pragma once
 
 #include "rocks/tier_rocks.h"

@@ -22,7 +22,7 @@ static void disk_full_set(struct committer *c, bool full)
     pthread_cond_broadcast(&c->room_made);
 }
 
-/* Makes one spare without the lock. Returns false when the disk gave none. */
+/* Creates one spare segment, releasing the lock meanwhile. Returns false on a disk error. */
 static bool spare_make(struct committer *c)
 {
     uint64_t bytes = log_segment_bytes(c->log);
@@ -37,8 +37,9 @@ static bool spare_make(struct committer *c)
         if (st != ST_NOSPACE)
             log_event(LOG_ERROR, "log_segment_not_made", "bytes=%" PRIu64 " error=%s", bytes,
                       status_text(st));
-        /* With the others the log goes on, and gets this one back once it is flushed. And for one
-         * large record there may be none for long. */
+        /* Set no_room only if the log lacks a regular spare. Otherwise it continues with its other
+         * segments, and recycles them after a flush. An oversize segment may be unavailable for
+         * long. */
         bool no_room =
             st == ST_NOSPACE && bytes == log_segment_bytes(c->log) && log_lacks_spare(c->log);
         atomic_store(&c->no_room, no_room);
@@ -56,7 +57,7 @@ static bool spare_make(struct committer *c)
     return true;
 }
 
-/* Takes dead segments away one at a time, without the lock. */
+/* Removes or recycles dead segments one at a time, releasing the lock for each. */
 static void dead_remove(struct committer *c)
 {
     struct log_spare *dead;
@@ -74,13 +75,13 @@ static void dead_remove(struct committer *c)
         if (recycle)
             log_spare_add(c->log, dead);
         else
-            disk_full_set(c, false); /* try again now */
+            disk_full_set(c, false); /* space was freed, so retry now */
         committer_publish(c);
         pthread_cond_broadcast(&c->room_made);
     }
 }
 
-/* For those that may be reading what is dead now. */
+/* Waits for reads that began before the truncation, since they may use dead segments. */
 static void reads_wait(struct committer *c)
 {
     unsigned before = c->reads_now;
@@ -110,7 +111,7 @@ void *committer_keeper_body(void *argument)
             continue;
         }
         if (!committer_spare_wanted(c))
-            disk_full_set(c, false); /* writers may wait for that */
+            disk_full_set(c, false); /* wakes waiting writers */
         else if (spare_make(c))
             continue;
         if (atomic_load(&c->disk_full)) {
@@ -146,7 +147,7 @@ void committer_hold(struct committer *c)
 {
     pthread_mutex_lock(&c->lock);
     c->holds++;
-    while (c->removing) /* who copies segments must not find some of those that go */
+    while (c->removing) /* a caller that copies segments must not see a partial removal */
         pthread_cond_wait(&c->room_made, &c->lock);
     pthread_mutex_unlock(&c->lock);
 }

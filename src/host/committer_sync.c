@@ -8,16 +8,14 @@
 #include "net/thread.h"
 
 #define SYNC_EVERY_MS 1000
-/* A disk that syncs faster than this is synced by the shard that wrote, see committer_turn_ended().
- */
+/* If syncs are faster than this, the writing shard does them itself (committer_turn_ended()). */
 #define SYNC_QUICK_US     1000
-#define SYNC_SLOW_US      1000000  /* told in the log, */
-#define SYNC_SLOW_SAID_US 10000000 /* at most so often */
-#define SYNC_MEAN_WEIGHT  8        /* of the past, in the mean of what a sync takes */
-/* More than that takes its time on any disk: the shard does not wait for it, and the mean is not
- * told of it. */
+#define SYNC_SLOW_US      1000000  /* a slower sync is logged */
+#define SYNC_SLOW_SAID_US 10000000 /* minimum interval between log lines about slow syncs */
+#define SYNC_MEAN_WEIGHT  8        /* a sample's weight in the moving average is 1 / this */
+/* A larger sync is slow on any disk. It is left to the sync thread, and excluded from the mean. */
 #define SYNC_QUICK_BYTES (256u << 10)
-/* So much is written where the processors are the limit, and not the time that a sync takes. */
+/* This many unsynced bytes suggest that the CPU is the bottleneck, not the sync latency. */
 #define SYNC_MANY_BYTES 2000
 
 static bool unsynced(const struct committer *c)
@@ -25,7 +23,7 @@ static bool unsynced(const struct committer *c)
     return log_synced_lsn(c->log) < log_end_lsn(c->log);
 }
 
-/* Leaders are lost and writes wait where the disk is so slow: that has a reason in the log. */
+/* Logs slow syncs, since they explain lost leaderships and stalled writes. */
 static void sync_slow(struct committer *c, uint64_t now_us, uint64_t took_us, uint64_t bytes)
 {
     c->slow_untold++;
@@ -53,7 +51,7 @@ static void sync_took(struct committer *c, uint64_t took_us, uint64_t bytes)
         c->sync_us_mean8 += took_us - c->sync_us_mean8 / SYNC_MEAN_WEIGHT;
 }
 
-/* One sync, with the lock given up meanwhile. */
+/* Runs one sync, releasing the lock meanwhile. */
 static void sync_once(struct committer *c)
 {
     struct log_sync sync;
@@ -63,7 +61,7 @@ static void sync_once(struct committer *c)
     uint64_t bytes = sync.target_lsn - log_synced_lsn(c->log);
     bool told = c->sync_told;
     c->sync_told = false;
-    c->sync_handed = false; /* it covers that; who hands over from now on means the next one */
+    c->sync_handed = false; /* this sync covers all requests so far */
     c->syncing = true;
     c->sync_begin_us = os_mono_us();
     pthread_mutex_unlock(&c->lock);
@@ -82,7 +80,7 @@ static void sync_once(struct committer *c)
     sync_took(c, took_us, bytes);
     committer_publish(c);
     pthread_cond_broadcast(&c->sync_ended);
-    if (c->sync_told && !unsynced(c)) { /* asked for meanwhile, and this one covers it */
+    if (c->sync_told && !unsynced(c)) { /* this sync covers a request made meanwhile */
         c->sync_told = false;
         told = true;
     }
@@ -90,14 +88,14 @@ static void sync_once(struct committer *c)
         c->options.synced(c->options.ctx);
 }
 
-/* Whether the shards sync by themselves what there is to sync now. */
+/* Whether the pending sync is quick enough for a shard to do itself. */
 static bool sync_quick(const struct committer *c)
 {
     return c->sync_us_mean8 != 0 && c->sync_us_mean8 < SYNC_QUICK_US * SYNC_MEAN_WEIGHT &&
            log_end_lsn(c->log) - log_synced_lsn(c->log) <= SYNC_QUICK_BYTES;
 }
 
-/* Sleeps until a sync is due for the sync thread; false: stop. */
+/* Sleeps until the sync thread has work. Returns false on shutdown. */
 static bool sync_wait(struct committer *c, uint64_t *next_us)
 {
     while (!c->stopping) {
@@ -107,7 +105,7 @@ static bool sync_wait(struct committer *c, uint64_t *next_us)
         c->sync_waits = true;
         if (c->options.policy == FSYNC_EVERYSEC) {
             uint64_t now_us = os_mono_us();
-            if (now_us >= *next_us && c->syncing) /* a shard is at it */
+            if (now_us >= *next_us && c->syncing) /* a shard is syncing */
                 *next_us = now_us + SYNC_EVERY_MS * 1000;
             if (now_us >= *next_us) {
                 *next_us = now_us + SYNC_EVERY_MS * 1000;
@@ -135,11 +133,11 @@ void *committer_sync_body(void *argument)
         c->sync_handed = false;
         if (unsynced(c)) {
             sync_once(c);
-        } else if (c->sync_told) { /* done already */
+        } else if (c->sync_told) { /* already synced */
             c->sync_told = false;
             if (c->options.synced != NULL)
                 c->options.synced(c->options.ctx);
-        } else if (log_mark(c->log) < 0) { /* idle: write down how far it is synced */
+        } else if (log_mark(c->log) < 0) { /* idle: record the synced position */
             committer_broken(c, "mark", log_status(c->log));
         }
         committer_publish(c);

@@ -19,7 +19,7 @@
 #include "host/log_file.h"
 
 #define TURN_FILE        "start.lock"
-#define FORMER_PORT_FILE "former-port" /* whose directory another port took over */
+#define FORMER_PORT_FILE "former-port" /* the previous owner's port, after a takeover */
 #define FILE_BYTES_MAX   128
 #define OWNER_WAIT_MS    500
 #define TURN_POLL_MS     10
@@ -91,7 +91,7 @@ static bool has_siblings(const char *path)
     bool some = false;
     if (glob(pattern, GLOB_NOSORT, NULL, &found) != 0)
         return false;
-    for (size_t i = 0; i < found.gl_pathc; i++) { /* a copy, as torc-data-2024, is no sibling */
+    for (size_t i = 0; i < found.gl_pathc; i++) { /* skip copies such as torc-data-2024 */
         char *sibling = dirname(found.gl_pathv[i]);
         some |= defaults_load(sibling, DEFAULTS_CLIENT_PORT) ==
                 strtoul(sibling + strlen(path) + 1, NULL, 10);
@@ -146,7 +146,7 @@ static bool is_second(const struct settings *s, struct disk *first, unsigned own
            (are_peers || is_in_use(first) || has_siblings(s->data_dir) || is_emptied(own_path));
 }
 
-/* Takes the turn. Returns the port whose directory this server would take over; 0: none. */
+/* Takes start.lock. Returns the port whose directory this server would take over, or 0. */
 static unsigned choose(struct defaults *d, const struct settings *s, struct disk *first,
                        const char *own_path)
 {

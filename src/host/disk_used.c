@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <sys/stat.h>
 
-#define BLOCK_BYTES 512 /* of st_blocks, whatever the file system has */
+#define BLOCK_BYTES 512 /* the unit of st_blocks on every file system */
 
 uint64_t disk_used_bytes(const char *path, bool own)
 {

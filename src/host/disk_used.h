@@ -1,8 +1,8 @@
-/* The room that the files of a directory take, and of those below it. */
+/* Disk space used by a directory tree. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* own: without files that stand elsewhere, too, by a hard link. May wait for the disk. */
+/* own: skip files that have other hard links. May block on the disk. */
 uint64_t disk_used_bytes(const char *path, bool own);

@@ -13,12 +13,12 @@
 struct disk_watch {
     struct disk_watch_options options;
     pthread_t thread;
-    pthread_mutex_t lock; /* of the next three */
+    pthread_mutex_t lock; /* guards the next three fields */
     pthread_cond_t changed;
     bool stopping, asked;
-    _Atomic uint64_t probes; /* begun and ended: odd while one is under way */
+    _Atomic uint64_t probes; /* counts probe starts and ends, so it is odd during a probe */
     atomic_bool hung;
-    /* Of the thread that looks. */
+    /* Owned by the thread that calls disk_watch_look(). */
     uint64_t seen, looked_ms;
     unsigned waits_ms;
 };

@@ -3,5 +3,5 @@
 
 #include <stddef.h>
 
-/* The caller frees *ret_text, which has no terminator. ST_LIMIT: the file is longer. */
+/* The caller frees *ret_text, which is not NUL-terminated. ST_LIMIT: the file exceeds max_bytes. */
 int file_read_whole(const char *path, size_t max_bytes, char **ret_text, size_t *ret_len);

@@ -18,7 +18,7 @@
 #define WAIT_POLL_NS   1000000
 #define INSIST_NS      100000000
 
-/* In a buffer: a head, then its bytes. */
+/* Header of a buffered line. The line's bytes follow it. */
 struct entry {
     uint32_t len;
     uint32_t people;
@@ -27,8 +27,8 @@ struct entry {
 struct half {
     char *bytes;
     size_t len;
-    uint64_t dropped; /* lines that had no room behind those that are here */
-    bool refused;     /* one of them was needed */
+    uint64_t dropped; /* lines dropped because this half was full */
+    bool refused;     /* a dropped line was `needed` */
 };
 
 struct log_writer {
@@ -37,21 +37,22 @@ struct log_writer {
     pthread_mutex_t lock;
     pthread_cond_t given;
     struct half halves[2]; /* one is being filled, the other one written */
-    unsigned filling;      /* with the lock, as the half it names, `run` and `stopping` */
+    unsigned filling;      /* `lock` guards this index, that half, `run` and `stopping` */
     void (*run)(void);
     log_writer_dropped_fn *say_dropped;
     bool stopping;
-    bool insists; /* changed with the lock, by the thread once it runs */
-    /* Entries, for log_writer_wait(): without the lock, which a thread that crashes may have. */
+    bool insists; /* retry failed writes; after setup only the thread changes it, under the lock */
+    /* Entry counts. log_writer_wait() reads them without the lock, which a crashing thread may
+     * hold. */
     _Atomic uint64_t taken, done, dropped;
-    _Atomic uint64_t failed; /* lines that were given up, as they could not be written */
-    uint64_t unsaid;         /* dropped ones that the log does not tell of yet; the thread's */
-    atomic_int error;        /* of the last write */
+    _Atomic uint64_t failed; /* lines lost to write errors */
+    uint64_t unsaid;         /* drops not yet reported in the log; writer thread only */
+    atomic_int error;        /* errno of the last write */
 };
 
 /* --- writing, on the thread --- */
 
-/* What is behind the bytes that were written: len 0, or a log that can't be written. */
+/* Returns the unwritten rest, which is empty unless a write failed. */
 static struct slice write_some(struct log_writer *w, int fd, struct slice rest)
 {
     int error = 0;
@@ -59,7 +60,7 @@ static struct slice write_some(struct log_writer *w, int fd, struct slice rest)
         ssize_t n = write(fd, rest.data, rest.len);
         if (n > 0) {
             rest = slice_make(rest.data + n, rest.len - (size_t)n);
-        } else if (n < 0 && errno == EAGAIN) { /* whoever shares the descriptor made it so */
+        } else if (n < 0 && errno == EAGAIN) { /* a sharer made the descriptor non-blocking */
             struct pollfd p = {.fd = fd, .events = POLLOUT};
             poll(&p, 1, -1);
         } else if (n == 0 || errno != EINTR) {
@@ -71,7 +72,7 @@ static struct slice write_some(struct log_writer *w, int fd, struct slice rest)
     return rest;
 }
 
-/* What log_writer_call() asked for meanwhile, such as another file. false: nothing. */
+/* Runs a pending log_writer_call(), such as a reopen. Returns false if there was none. */
 static bool run_called(struct log_writer *w)
 {
     pthread_mutex_lock(&w->lock);
@@ -84,7 +85,7 @@ static bool run_called(struct log_writer *w)
     return run != NULL;
 }
 
-/* false: it was given up. */
+/* Returns false if the line could not be written. */
 static bool write_all(struct log_writer *w, int fd, const char *line, size_t len)
 {
     const struct slice all = slice_make(line, len);
@@ -93,7 +94,7 @@ static bool write_all(struct log_writer *w, int fd, const char *line, size_t len
     while (rest.len > 0 && w->insists) {
         nanosleep(&nap, NULL);
         if (run_called(w))
-            rest = all; /* the beginning may be in another file */
+            rest = all; /* start over, since the file may have changed */
         rest = write_some(w, fd, rest);
     }
     return rest.len == 0;
@@ -178,8 +179,8 @@ static bool give(struct log_writer *w, bool people, bool needed, const char *byt
     pthread_mutex_lock(&w->lock);
     struct half *h = &w->halves[w->filling];
     size_t room = w->insists && !needed ? LOG_WRITER_BYTES / 2 : LOG_WRITER_BYTES;
-    /* After one was dropped all are that nobody needs, until the thread has told of it at the right
-     * place. */
+    /* After a drop, accept only `needed` lines in this half, so that the drop notice appears where
+     * the gap is. */
     bool fits = (h->dropped == 0 || needed) && h->len + sizeof(e) + len <= room;
     if (!fits) {
         h->dropped++;
@@ -261,7 +262,7 @@ struct log_writer_state log_writer_state(struct log_writer *w)
     return state;
 }
 
-/* --- life --- */
+/* --- lifecycle --- */
 
 static void destroy(struct log_writer *w)
 {

@@ -3,7 +3,7 @@
 #include <netinet/in.h>
 #include <string.h>
 
-#define MAPPED_BYTES 12 /* of an address of IPv4 that is written as one of IPv6, before it */
+#define MAPPED_BYTES 12 /* prefix length of an IPv4-mapped IPv6 address */
 
 static uint64_t site_of(const struct peer_address *from)
 {

@@ -1,8 +1,8 @@
-/* Who has given a wrong password may try no other one for a second. That holds for all machines of
- * one address, or of one network of IPv6 (a /64), of which one machine may have every address.
+/* Login throttling. After a wrong password, its source must wait a second. A source is an IPv4
+ * address or an IPv6 /64, since one machine may own a whole /64.
  *
- * Who has many addresses does not try faster for it than LOGIN_WRONG_MAX passwords a second: while
- * so many wrong ones came within the last second, everybody waits. */
+ * A global limit covers clients with many addresses: while there were LOGIN_WRONG_MAX wrong
+ * passwords within the last second, all sources wait. */
 #pragma once
 
 #include <stdbool.h>
@@ -15,12 +15,12 @@
 
 struct login_pause {
     struct login_wrong {
-        uint64_t site, until_us; /* 0: there was none */
+        uint64_t site, until_us; /* the source and the end of its pause; 0: unused */
     } last[LOGIN_WRONG_MAX];
-    unsigned next; /* the oldest */
+    unsigned next; /* selects the oldest entry, which is overwritten next */
 };
 
 bool login_pause_waits(const struct login_pause *p, const struct peer_address *from,
                        uint64_t now_us);
-/* It did not wait, and gave a wrong one. */
+/* Records a wrong password. Call only if login_pause_waits() returned false. */
 void login_pause_begin(struct login_pause *p, const struct peer_address *from, uint64_t now_us);

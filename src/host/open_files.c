@@ -3,12 +3,12 @@
 #include "host/machine.h"
 
 #define OWN        40
-#define HTTP       72   /* its readers, those that are told to come again, and listeners */
-#define LINKS      256  /* wanted beside them, for a large cluster */
-#define COLD       4096 /* 256 GiB */
+#define HTTP       72   /* HTTP connections, including those that get a 503, and listeners */
+#define LINKS      256  /* extra descriptors for the links of a large cluster */
+#define COLD       4096 /* table files for 256 GiB */
 #define COLD_LEAST 64   /* a compaction and some reads hold that many at once */
 #define COLD_FEW   512
-#define LEAST_PART 8 /* the least share is no more than this part of what there is */
+#define LEAST_PART 8 /* a minimum share is at most 1 / LEAST_PART of what is available */
 
 static unsigned smaller(unsigned a, unsigned b)
 {
