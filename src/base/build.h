@@ -1,10 +1,10 @@
-/* Which build this process runs: the release alone says little, as many builds have the same.
+/* Identifies this process's build, since many builds share one release number.
  *
- *   0.1.0+20261222.085907    the release, and when the commit was made: as the package is called */
+ *   0.1.0+20261222.085907    the release and the commit time, as in the package's name */
 #pragma once
 
 #include <stdint.h>
 
-const char *build_name(void);          /* the release, until somebody has said more */
-void build_set(const char *name);      /* static; before there are threads */
-int64_t build_stamp(const char *name); /* 20261222085907, later ones are greater; 0: it has none */
+const char *build_name(void);          /* only the release, until build_set() is called */
+void build_set(const char *name);      /* `name` must be static; call before threads start */
+int64_t build_stamp(const char *name); /* the commit time, like 20261222085907; 0: none */

@@ -1,9 +1,9 @@
-/* The first line of a text file as editors save it, for files that hold a single word. */
+/* Extracts the first line of a text file, for files that hold a single word. */
 #pragma once
 
 #include "base/unicode.h"
 
-/* Without its line end and a byte-order mark. */
+/* Strips the line ending and any byte-order mark. */
 static inline struct slice first_line(struct slice text)
 {
     text = unicode_unmarked(text);

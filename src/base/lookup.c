@@ -7,16 +7,16 @@
 
 #define PART_SLOTS_MIN 4
 
-/* A table with linear probing. A slot whose item was removed is GONE, not empty, so that a reader
- * goes on behind it; an array that is full of these is replaced by a new one. */
+/* A table with linear probing. A removed item leaves the tombstone GONE, so that readers keep
+ * probing. An array that fills up with tombstones is replaced. */
 struct lookup_slot {
     uint64_t hash; /* written before the item */
-    void *item;    /* NULL: empty, and always was */
+    void *item;    /* NULL: never used */
 };
 
 struct lookup_part {
     struct lookup_waste_link waste;
-    size_t mask, used, live; /* used: not empty; the owner's, but for mask */
+    size_t mask, used, live; /* `used` includes tombstones; readers may access only `mask` */
     struct lookup_slot slots[];
 };
 
@@ -78,7 +78,7 @@ void *lookup_find(const struct lookup *l, uint64_t hash, lookup_same_fn *same, c
     }
 }
 
-/* The position counts slots: the upper half is the part. */
+/* *at has the part in its upper 32 bits, and the slot in the lower 32. */
 void *lookup_next(const struct lookup *l, size_t *at)
 {
     for (size_t p = *at >> 32; p < LOOKUP_PARTS; p++, *at = p << 32) {
@@ -100,7 +100,7 @@ static void slot_fill(struct lookup_slot *slot, uint64_t hash, void *item)
     __atomic_store_n(&slot->item, item, __ATOMIC_RELEASE);
 }
 
-/* A new array with room for as many again as there are. */
+/* Returns a rehashed copy that is at most half full. */
 static struct lookup_part *part_renew(const struct lookup_part *old)
 {
     size_t slots = PART_SLOTS_MIN;
@@ -151,7 +151,7 @@ void lookup_remove(struct lookup *l, uint64_t hash, const void *item, struct loo
     }
     part->live--;
     __atomic_store_n(&l->count, l->count - 1, __ATOMIC_RELEASE);
-    if (part->live == 0) { /* an index that was large once gives its memory back */
+    if (part->live == 0) { /* free an empty part, so that the index shrinks */
         __atomic_store_n(place, NULL, __ATOMIC_RELEASE);
         lookup_waste_add(waste, &part->waste);
         return;

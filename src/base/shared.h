@@ -12,7 +12,7 @@ struct shared_bytes {
     uint8_t data[]; /* aligned as by malloc() */
 };
 
-/* With one reference, which is the caller's. The bytes are not initialized. */
+/* Returns uninitialized bytes with one reference, which the caller owns. */
 struct shared_bytes *shared_make(size_t len);
 void shared_ref(struct shared_bytes *s);
 void shared_unref(struct shared_bytes *s); /* NULL is allowed */

@@ -6,7 +6,7 @@
 #include "base/status.h"
 
 #define CHARACTER_MAX 0x10ffff
-/* The first of 1024 each: a high and a low one together are a character. */
+/* Each range has 1024 code units. A high and a low surrogate together encode one character. */
 #define HIGH_SURROGATE 0xd800
 #define LOW_SURROGATE  0xdc00
 
@@ -22,7 +22,7 @@ static const struct {
     [UNICODE_UTF_32BE] = {"UTF-32BE", 4, "\0\0\xfe\xff"},
 };
 
-/* Whether the text begins with two Latin letters of 16 bits. */
+/* Whether the text begins with two Latin characters in UTF-16. */
 static bool begins_wide(struct slice head, bool little)
 {
     for (size_t i = 0; i < 4; i++) {
@@ -65,8 +65,8 @@ static bool is_surrogate(uint32_t c, uint32_t first)
     return c >= first && c < first + 1024;
 }
 
-/* The character at the beginning of `text`, whose first `unit` bytes are there. Returns its bytes;
- * 0: more have to come. */
+/* Decodes the first character of `text`, which must hold at least one code unit. Returns its length
+ * in bytes, or 0 if it is incomplete. */
 static size_t take(enum unicode_form form, struct slice text, uint32_t *ret_character)
 {
     const uint8_t *p = text.data;
@@ -90,7 +90,7 @@ static size_t take(enum unicode_form form, struct slice text, uint32_t *ret_char
 static void append(struct buffer *out, uint32_t c)
 {
     uint8_t *to = buffer_reserve(out, 4);
-    unsigned more = c < 0x80 ? 0 : c < 0x800 ? 1 : c < 0x10000 ? 2 : 3; /* bytes behind the first */
+    unsigned more = c < 0x80 ? 0 : c < 0x800 ? 1 : c < 0x10000 ? 2 : 3; /* continuation bytes */
     static const uint8_t first[] = {0, 0xc0, 0xe0, 0xf0};
     to[0] = (uint8_t)(first[more] | c >> (6 * more));
     for (unsigned i = 1; i <= more; i++)
@@ -127,7 +127,7 @@ int unicode_open(struct slice *text, struct buffer *room)
         st = rest.len > 0 ? ST_INVALID : st;
         *text = buffer_slice(room);
     }
-    for (size_t len = text->len + 1; text->len < len;) { /* some programs write two */
+    for (size_t len = text->len + 1; text->len < len;) { /* some programs write two marks */
         len = text->len;
         *text = unicode_unmarked(*text);
     }

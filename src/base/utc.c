@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* Years from March on: leap days come last. */
+/* The calculation starts years in March, so that leap days come last. */
 void utc_text(uint64_t ms, char text[UTC_BYTES])
 {
     unsigned of_day = (unsigned)(ms % 86400000);

@@ -1,9 +1,9 @@
-/* Moments as people read them: "2026-01-31 12:34:56.789 UTC". */
+/* Formats timestamps: "2026-01-31 12:34:56.789 UTC". */
 #pragma once
 
 #include <stdint.h>
 
 #define UTC_BYTES         48
-#define UTC_MINUTES_CHARS 16 /* of the text, up to the minutes */
+#define UTC_MINUTES_CHARS 16 /* length of the text up to and including the minutes */
 
 void utc_text(uint64_t wall_ms, char text[UTC_BYTES]);

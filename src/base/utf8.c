@@ -11,7 +11,7 @@ static size_t announced(uint8_t first)
                           : 0;
 }
 
-/* Whether the first `n` bytes of a sequence can stand there. */
+/* Whether the first `n` bytes of a sequence are valid. */
 static bool fits(const uint8_t *p, size_t n)
 {
     for (size_t i = 1; i < n; i++) {

@@ -8,5 +8,5 @@
 /* How many bytes from the start are whole, valid sequences. */
 size_t utf8_valid_bytes(struct slice text);
 
-/* Whether what is left behind them may be the beginning of a sequence that the next bytes end. */
+/* Whether `rest`, which follows the valid bytes, is a sequence that more input could complete. */
 bool utf8_may_go_on(struct slice rest);

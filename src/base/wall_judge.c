@@ -4,7 +4,7 @@
 
 #include "base/planted.h"
 
-#define RATE_PERCENT  5 /* by which the rates of clocks may differ */
+#define RATE_PERCENT  5 /* the largest assumed difference between clock rates */
 
 #define KEPT_BAD      1u
 #define KEPT_AWAITS   2u
@@ -26,15 +26,15 @@ static void tell(struct wall_judge *j, uint64_t now_us, int64_t truth_ms)
     j->told_us = now_us;
 }
 
-/* How far two clocks may have drifted apart since then. */
+/* Returns how far two clocks may have drifted apart since `since_us`. */
 static int64_t drift_ms(uint64_t since_us, uint64_t now_us)
 {
     uint64_t age_us = now_us > since_us ? now_us - since_us : 0;
     return (int64_t)(age_us / 1000 * RATE_PERCENT / 100);
 }
 
-/* A clock that was bad has no voice. So fewer than a majority tell the truth, if it is the one that
- * is known already, or where all that is known is that our clock was bad. */
+/* A bad local clock has no vote. So a minority can set the truth if it matches the known truth, or
+ * if we know only that our clock was bad. */
 static bool outvoted(const struct wall_judge *j, uint64_t now_us, const int64_t *others_ms,
                      size_t count, int64_t skew_ms)
 {
@@ -48,7 +48,7 @@ void wall_judge_hear(struct wall_judge *j, uint64_t now_us, int64_t own_ms, int6
                      size_t count, size_t agree, size_t members, int64_t skew_ms)
 {
     size_t ahead = 0, behind = 0;
-    if (members <= 1) { /* nobody to agree with: our clock is right however it is stepped */
+    if (members <= 1) { /* a sole node's clock counts as right, however it is stepped */
         *j = (struct wall_judge){.alone = true};
         return;
     }
