@@ -30,9 +30,9 @@ struct asked {
     const struct args *args;
     struct client *client;
     struct store *store;
-    const char *name; /* NULL: the last one */
-    bool incomplete;  /* it was done, but not with all rows */
-    bool partial;     /* the backup is */
+    const char *name; /* the backup's name; NULL: the latest backup */
+    bool incomplete;  /* the command finished, but left out some rows */
+    bool partial;     /* the backup lacks partitions */
 };
 
 static void print(const struct buffer *text)
@@ -42,9 +42,9 @@ static void print(const struct buffer *text)
 
 /* --- create --- */
 
-/* Nodes on this machine get its processors, and with most schedulers its disk, whenever they want
- * them. Threads begun later are the same. Where the system refuses, the backup is made all the
- * same. A scheduling policy that the caller has chosen is kept. */
+/* Lowers this process's priority, so that nodes on this machine get the CPU first, and with most
+ * I/O schedulers the disk. Later threads inherit that. A failure is ignored. A scheduling policy
+ * that the user has chosen is kept. */
 static void give_way(void)
 {
     if (sched_getscheduler(0) == SCHED_OTHER)
@@ -62,18 +62,19 @@ static int follow(struct asked *a, struct failure *failure, bool *ret_new)
     return st;
 }
 
-/* The server tries for a minute before it names the option, as the partitions may come back. */
+/* Suggests --partial at once if partitions are down. The server suggests it only after it has
+ * waited a minute for them. */
 static void advise_partial(struct client *client)
 {
     struct failure ignored; /* only the advice is lost */
     struct resp_reply hello, status;
-    if (client->user != NULL) /* a user for backups may not ask, and a denial raises an alert */
+    if (client->user != NULL) /* a backup user may be denied this, which raises an alert */
         return;
     if (client_call_words(client, &ignored, &hello, 1, (const char *[]){"HELLO"}) < 0)
         return;
     bool in_cluster = strcmp(fields_text(&hello, "mode"), "cluster") == 0;
     resp_reply_free(&hello);
-    if (!in_cluster || /* a standalone node would count the question as an error */
+    if (!in_cluster || /* a standalone node would count the command as an error */
         client_call_words(client, &ignored, &status, 2, (const char *[]){"CLUSTER", "STATUS"}) < 0)
         return;
     const struct resp_reply *counts = fields_get(&status, "partitions");
@@ -121,7 +122,7 @@ static int create(struct asked *a, struct failure *failure)
     print(&text);
     fflush(stdout);
     a->partial = backup_partial_warn(made.name, &m);
-    if (a->partial) /* no whole one could be made */
+    if (a->partial) /* a partial backup is reported as a failure */
         backup_report_failed(a->client, false);
     backup_report_made(a->client, &m);
     backup_manifest_free(&m);
@@ -172,7 +173,7 @@ static void append_point(struct buffer *out, const struct asked *a,
                       from, to);
 }
 
-/* Those with names one by one; the others as spans without a gap. */
+/* Prints each named point, and the unnamed ones as contiguous time spans. */
 static int list_points(struct asked *a, const char *backup, struct failure *failure)
 {
     BUFFER_AUTO struct buffer named = {0}, spans = {0};
@@ -247,7 +248,7 @@ static int list(struct asked *a, struct failure *failure)
         struct backup_manifest m;
         char mark[STORE_NAME_BYTES_MAX + 1];
         if (backup_manifest_get(a->store, name, failure, &m) < 0) {
-            failure_print(failure); /* the others are shown all the same */
+            failure_print(failure); /* the other backups are still listed */
             bad++;
             continue;
         }
@@ -269,7 +270,7 @@ static int list(struct asked *a, struct failure *failure)
 
 /* --- verify, restore --- */
 
-/* The one that was named, else the last whole one. */
+/* Loads the manifest of the named backup, or else of the latest complete one. */
 static int choose(struct asked *a, struct failure *failure, char name[BACKUP_NAME_BYTES],
                   struct backup_manifest *ret_manifest)
 {
@@ -283,8 +284,8 @@ static int choose(struct asked *a, struct failure *failure, char name[BACKUP_NAM
     return st;
 }
 
-/* Points may go on behind an older backup than the last one (backup/backup_points.h). Then the
- * latest moment can be restored only with that one. */
+/* Also verifies the base backup of the latest point, if that is not the latest backup
+ * (backup/backup_points.h). Restoring the latest moment needs it. */
 static int verify_ground(struct asked *a, const char *last_name, uint64_t last_ms,
                          struct failure *failure)
 {
@@ -361,7 +362,7 @@ static int verify(struct asked *a, struct failure *failure)
     return st;
 }
 
-/* The last one is restored only if it is likely meant. */
+/* Checks that the latest backup is likely the one that the user wants to restore. */
 static int check_choice(struct asked *a, const struct backup_restore_options *options,
                         const char *name, const struct backup_manifest *m, struct failure *failure)
 {
@@ -389,8 +390,8 @@ static int check_choice(struct asked *a, const struct backup_restore_options *op
     return 0;
 }
 
-/* What is there now goes on with the store's backups. The backup that it came from is the last one
- * that it has, so that somebody is told if there never is another. */
+/* Lets the restored cluster continue this store's backups. Reports the restored backup as its
+ * latest, so that an alert fires if no other follows. */
 static void go_on(struct asked *a, const char *name)
 {
     struct failure why;
@@ -408,7 +409,7 @@ static void go_on(struct asked *a, const char *name)
     backup_manifest_free(&m);
 }
 
-/* at: it was asked for by --at. */
+/* at: the user gave --at. */
 static void print_restored(const struct backup_restore_options *o, const struct backup_point *point,
                            bool at, const struct backup_restored *done)
 {
@@ -615,7 +616,7 @@ static int run(const struct args *args, struct client *client, struct failure *f
     if (st == 0)
         st = verb->run(&a, failure);
     bool told = verb->run == create || (verb->run == verify && !a.partial) ||
-                (verb->run == archive && st == ST_EXISTS); /* another cluster's place */
+                (verb->run == archive && st == ST_EXISTS); /* another cluster's store */
     if (st < 0 && told && !interrupt_pending())
         backup_report_failed(client, verb->run == verify);
     if (st < 0 && verb->run == archive && !interrupt_pending())
@@ -629,7 +630,7 @@ int backup_run(const struct args *args, struct client *client)
 {
     struct failure failure;
     bool incomplete = false;
-    interrupt_defer_exit(); /* locks, images and temporary files have to go first */
+    interrupt_defer_exit(); /* locks, images and temporary files must be removed first */
     int st = run(args, client, &failure, &incomplete);
     if (st < 0)
         failure_print(&failure);

@@ -1,11 +1,11 @@
 /* torc backup: backups of a server, or of its whole cluster, in a directory or in S3
- * (objstore/store.h). How `create` and `verify --restore` went is told to the server.
+ * (objstore/store.h). The results of `create` and `verify --restore` are reported to the server.
  *
- *   create    store the moment at which it is asked for; only pages that changed are written
- *   list      what there is, and which of them were restored for a trial
- *   verify    read all of one; with --restore restore it into a server of its own, and compare
- *   restore   write all of one to the server
- *   prune     remove old ones, and the pages that only they had
+ *   create    store a snapshot of the current data; only pages that changed are written
+ *   list      show the backups, and which of them have passed a trial restore
+ *   verify    read a whole backup; with --restore, restore it to a temporary server and compare
+ *   restore   write a backup to the server
+ *   prune     remove old backups, and the pages that only they use
  *
  * objstore/store.h lists the stored objects, and names the header that has the format of each.
  *
@@ -13,7 +13,7 @@
  * the nodes drop their images. That takes some seconds if a node or the store does not answer.
  *
  * `create` runs as SCHED_IDLE. With kernel.sched_autogroup_enabled, Linux compares priorities only
- * within a session, so it then gives way only to processes of its own session. */
+ * within a session, so it then yields only to processes of its own session. */
 #pragma once
 
 #include "client/args.h"

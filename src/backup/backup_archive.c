@@ -1,4 +1,4 @@
-/* Points in time are made: see backup/backup_points.h. */
+/* Creates points in time (backup/backup_points.h). */
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -17,23 +17,23 @@
 #include "client/now.h"
 
 #define PAGE_BYTES     (8u << 20)
-#define ROWS_BYTES_MAX (64u << 20) /* of all keyspaces, not yet stored */
-#define SMALL_BYTES    (64u << 20) /* changes are never too many for their backup */
-#define WHOLES_SHARE   4           /* one in so many partitions may come whole */
+#define ROWS_BYTES_MAX (64u << 20) /* buffered rows of all keyspaces */
+#define SMALL_BYTES    (64u << 20) /* changes up to this size never outgrow their backup */
+#define WHOLES_SHARE   4           /* a point may copy 1/4 of the partitions in full */
 #define TRIES_MAX      5
-#define BACKUPS_MAX    4    /* that are made for a point by itself */
-#define SETTLE_MS      2000 /* for leaders to settle before the second one; doubled each time */
+#define BACKUPS_MAX    4    /* base backups tried for one point outside an archive */
+#define SETTLE_MS      2000 /* wait for stable leaders before a second backup; then doubles */
 #define AGAIN_MS       1000
 #define FAILED_MS      5000
-#define REFUSED_MS     60000 /* for somebody to renew keys or rights */
-#define GONE_MS        1     /* a key that went expired then */
+#define REFUSED_MS     60000 /* time for an operator to renew credentials or rights */
+#define GONE_MS        1     /* the expiry time that marks a deleted key */
 #define REPORT_MS      60000
-#define REST_FACTOR    4 /* after a backup in vain, no other one for so many times as long */
+#define REST_FACTOR    4 /* the pause after an unusable backup, as a multiple of its duration */
 
-/* What a new point rests on. */
+/* The base of a new point: a backup, and the last point that follows it. */
 struct ground {
     char backup[BACKUP_NAME_BYTES];
-    char cluster[BACKUP_ID_CHARS + 1]; /* of the latest backup */
+    char cluster[BACKUP_ID_CHARS + 1]; /* the latest backup's cluster id */
     struct backup_point last;          /* name "": there is none */
     int64_t id;
     bool outgrown;
@@ -43,18 +43,18 @@ struct making {
     struct store *store;
     struct backup_manifest m;
     struct backup_point point;
-    struct rows { /* of a keyspace */
+    struct rows { /* buffered rows, one entry per keyspace */
         struct buffer bytes;
-        uint64_t count; /* of keys */
+        uint64_t count; /* number of keys */
     } * rows;
-    size_t bytes; /* of all of them */
+    size_t bytes; /* total size of `rows` */
     bool too_many, store_failed;
-    bool foreign; /* what it would rest on is of another cluster */
+    bool foreign; /* the base backup is from another cluster */
 };
 
-/* --- what it rests on --- */
+/* --- finding the base --- */
 
-/* Only of points behind the backup `newest`. */
+/* Sums the sizes of those points of `backup` that are not older than the backup `newest`. */
 static int sum_changes(struct store *s, const char *backup, const char *newest,
                        struct failure *failure, uint64_t *ret_bytes)
 {
@@ -93,11 +93,11 @@ static int find_last(struct store *s, struct ground *g, struct failure *failure)
         g->id = m.id;
         backup_manifest_free(&m);
     }
-    return st == ST_CORRUPT ? 0 : st; /* nothing can rest on it */
+    return st == ST_CORRUPT ? 0 : st; /* a damaged point can't be a base */
 }
 
-/* The last point of the latest backup, or that backup itself while it has none. When that backup is
- * `unfit`: the last point of the latest one before it that has any. */
+/* Finds the last point of the latest backup, or that backup itself if it has no points. If that
+ * backup is `unfit`, finds the last point of the latest earlier backup that has points. */
 static int find_point(struct store *s, const struct store_list *backups, const char *unfit,
                       struct failure *failure, struct ground *g)
 {
@@ -112,8 +112,8 @@ static int find_point(struct store *s, const struct store_list *backups, const c
     return st == 0 && g->last.name[0] == '\0' ? ST_NOTFOUND : st;
 }
 
-/* unfit: a backup of which nodes don't know any more what has changed since. ST_NOTFOUND: there is
- * no other one. */
+/* unfit: a backup for which the nodes no longer know the later changes. Returns ST_NOTFOUND if
+ * there is no other base. */
 static int find_ground(struct store *s, const char *unfit, struct failure *failure,
                        struct ground *ret_ground)
 {
@@ -229,7 +229,7 @@ static void name_point(struct making *c, const struct ground *g, const char *lab
 {
     struct backup_point *p = &c->point;
     char moment[BACKUP_NAME_BYTES];
-    /* Clocks of nodes differ a little; the order of names is that of moments all the same. */
+    /* Nodes' clocks differ a little, but names must sort in the order of creation. */
     if (c->m.moment_ms <= g->last.moment_ms)
         c->m.moment_ms = g->last.moment_ms + 1;
     p->moment_ms = c->m.moment_ms;
@@ -300,9 +300,10 @@ static int find_backup(struct store *s, const char *backup, struct failure *fail
     return 0;
 }
 
-/* Points take no turn, or an archive would keep prune away. So a prune that has not seen the new
- * point may remove its backup, unless that is the latest. Then the point is taken back, and this
- * fails. waits: for a prune that runs now; else that one may still remove both. */
+/* Checks that the new point's backup still exists; if not, removes the point and fails. Points take
+ * no lock, or an archive would block prune. So a prune that has not seen the point may remove its
+ * backup, unless that is the latest. waits: first wait for a running prune, which could otherwise
+ * still remove both. */
 static int confirm(struct making *c, bool waits, struct failure *failure)
 {
     char object[BACKUP_OBJECT_BYTES];
@@ -322,7 +323,7 @@ static int confirm(struct making *c, bool waits, struct failure *failure)
                            c->point.name, why.text);
     }
     if (!there)
-        st = store_remove(c->store, object, failure); /* its changes go with the next prune */
+        st = store_remove(c->store, object, failure); /* the next prune removes its pages */
     c->store_failed = st < 0;
     if (st < 0 || there)
         return st;
@@ -374,8 +375,8 @@ static int check_label(struct store *s, const char *label, struct failure *failu
     return st;
 }
 
-/* No point can rest on any of the `made` backups. 0: it has waited, and another one is to be made.
- */
+/* Called when none of the `made` backups can be a point's base. Returns 0, after a pause, if the
+ * caller should make another backup. */
 static int after_vain_backup(unsigned made, unsigned made_max, struct failure *failure)
 {
     int st = failure_set(failure, ST_LIMIT,
@@ -389,14 +390,14 @@ static int after_vain_backup(unsigned made, unsigned made_max, struct failure *f
     return interrupt_pending() ? st : 0;
 }
 
-/* unfit: see find_ground(); "" at first, and kept from one point to the next. aside: what makes a
- * new backup once points have outgrown theirs; NULL: it is made first. */
+/* unfit: see find_ground(); initially "", and kept between points. aside: makes a new backup in the
+ * background once the points have outgrown their base; NULL: make it before the point. */
 static int make_point(struct client *client, struct store *store, const char *label,
                       char unfit[BACKUP_NAME_BYTES], struct backup_aside *aside,
                       struct failure *failure, struct backup_point *ret_point)
 {
     int st = check_label(store, label, failure);
-    unsigned backups = 0, tries = 0; /* that were made for it; that failed on the way */
+    unsigned backups = 0, tries = 0; /* backups made for this point; failed attempts */
     unsigned backups_max = aside == NULL ? BACKUPS_MAX : 1; /* an archive tries again by itself */
     while (st == 0) {
         struct ground ground = {0};
@@ -415,7 +416,8 @@ static int make_point(struct client *client, struct store *store, const char *la
                 return 0;
         }
         if (c.too_many && ground.last.name[0] == '\0') {
-            /* The backup took long, and points were made meanwhile: nodes may know the last one. */
+            /* The backup took long, and points were made meanwhile. The nodes may still know the
+             * changes since the last of those points. */
             snprintf(unfit, BACKUP_NAME_BYTES, "%s", ground.backup);
             st = 0;
         } else if (rests ? c.too_many || c.foreign
@@ -426,7 +428,7 @@ static int make_point(struct client *client, struct store *store, const char *la
             backups++;
         } else if (c.point.name[0] != '\0' && !c.store_failed && st != ST_NOSPACE &&
                    ++tries < TRIES_MAX && !interrupt_pending()) {
-            client_disconnect(client); /* a leader was lost, or the like */
+            client_disconnect(client); /* for example, a leader was lost */
             interrupt_poll(NULL, 0, AGAIN_MS);
             st = 0;
         }
@@ -441,7 +443,7 @@ int backup_point_make(struct client *client, struct store *store, const char *la
     return make_point(client, store, label, unfit, NULL, failure, ret_point);
 }
 
-/* --- again and again --- */
+/* --- the archive loop --- */
 
 /* Each report is an entry in the cluster log: at most one a minute. */
 static void report_point(struct client *client, const struct backup_point *p, uint64_t every_ms,
@@ -453,8 +455,8 @@ static void report_point(struct client *client, const struct backup_point *p, ui
     *told = backup_report_archived(client, p, every_ms, !*told);
 }
 
-/* Whether errors that waiting does not fix have lasted too long: refused keys, passwords or rights,
- * a bucket that is gone, backups of a later version. *since_ms: of the first in a row; 0: none. */
+/* Whether permanent errors have lasted too long: refused credentials or rights, a missing bucket, a
+ * newer backup format. *since_ms: when the current run of such errors began; 0: none. */
 static bool refused_for_good(int st, uint64_t *since_ms)
 {
     if (st != ST_DENIED && st != ST_INVALID && st != ST_VERSION && st != ST_READONLY) {

@@ -13,10 +13,10 @@
 #include "client/now.h"
 
 #define REST_MS_MIN 60000
-#define REST_FACTOR 4 /* after a failure, none for so many times as long as it took */
+#define REST_FACTOR 4 /* the pause after a failed backup, as a multiple of its duration */
 
-/* Connections and files of the first process are closed here: servers have to see when it closes
- * them, and nothing may be said on them. */
+/* Runs in the child, which closes the inherited connections and files. Servers must notice when the
+ * parent closes them, and the child must not write to them. */
 static int make_there(backup_aside_fn *make, const struct client *client, const struct store *store)
 {
     struct client own = *client;
@@ -42,7 +42,7 @@ void backup_aside_begin(struct backup_aside *a, backup_aside_fn *make, const str
     if (a->pid != 0) {
         if (waitpid(a->pid, &status, WNOHANG) == a->pid) {
             uint64_t rest_ms = REST_FACTOR * (now_ms() - a->begun_ms);
-            a->pid = 0; /* whether another one is needed was asked before this one had ended */
+            a->pid = 0; /* start no new backup now: the caller's request predates this one's end */
             a->rest_until_ms =
                 status == 0 ? 0 : now_ms() + (rest_ms > REST_MS_MIN ? rest_ms : REST_MS_MIN);
         }

@@ -4,7 +4,7 @@
 #include "base/number.h"
 
 #define KEY_SHOWN_BYTES 60
-#define WORDS           4 /* before the rows */
+#define WORDS           4 /* command words that precede the rows */
 
 struct sink_mark backup_batch_mark(struct slice key)
 {
@@ -14,7 +14,7 @@ struct sink_mark backup_batch_mark(struct slice key)
     return mark;
 }
 
-/* argv has room for the first words. Only a head counts as a key that was stored. */
+/* Fills in the first WORDS entries of argv. Only a head counts as a stored key. */
 static int send_rows(const struct backup_batch *b, struct slice key, bool head, size_t argc,
                      struct slice *argv, struct failure *failure)
 {

@@ -1,6 +1,6 @@
-/* Writes collections to the target of a restore, by RESTOREROWS (handlers/restore_rows.c). Nodes
- * of one key that follow each other go in one command. All nodes of a key must be answered before
- * its head is sent, and all get the same token. */
+/* Writes collections to the target of a restore with RESTOREROWS (handlers/restore_rows.c).
+ * Consecutive tree nodes of one key share a command. All nodes of a key must be acknowledged before
+ * its head is sent, and all carry the same token. */
 #pragma once
 
 #include "backup/backup_page.h"
@@ -9,7 +9,7 @@
 #define BACKUP_BATCH_NODES   128
 #define BACKUP_BATCH_BYTES   (256u << 10) /* a longer node is sent by itself */
 #define BACKUP_TOKEN_BYTES   16
-#define BACKUP_COMMAND_BYTES 256 /* that one row takes in the target besides key and value */
+#define BACKUP_COMMAND_BYTES 256 /* a row's overhead in the target, beyond key and value */
 
 struct backup_batch {
     struct sink *sink;
@@ -25,10 +25,10 @@ struct backup_batch {
 
 int backup_batch_node(struct backup_batch *b, struct slice key, uint64_t number, struct slice node,
                       struct failure *failure);
-int backup_batch_send(struct backup_batch *b, struct failure *failure); /* what is left of them */
+int backup_batch_send(struct backup_batch *b, struct failure *failure); /* sends pending nodes */
 int backup_batch_head(struct backup_batch *b, const struct backup_item *head,
                       struct failure *failure);
 void backup_batch_done(struct backup_batch *b);
 
-/* What the sink's callbacks get back of a write to this key. */
+/* The mark that identifies a write to this key in the sink's callbacks. */
 struct sink_mark backup_batch_mark(struct slice key);

@@ -19,7 +19,7 @@ static bool is_other(const struct backup_manifest *m, const struct backup_manife
     return backup_manifest_rows(m) > 0 && (!same || backup_manifest_rows(last) == 0);
 }
 
-/* The latest before the last one. Those that can't be read are passed over. */
+/* Finds the latest earlier backup that satisfies is_other(). Skips unreadable backups. */
 static int find_other(struct store *s, const char *name, const struct backup_manifest *last,
                       struct failure *failure, struct other *ret_other)
 {
@@ -68,7 +68,7 @@ int backup_choice_check(struct store *s, const char *name, const struct backup_m
     return 0;
 }
 
-/* Of all backups: points may rest on an older one than the last (backup/backup_points.h). */
+/* Searches all backups: points may be based on an older one (backup/backup_points.h). */
 void backup_choice_tell_points(struct store *s, const struct backup_manifest *m, bool whole)
 {
     struct backup_point *points;

@@ -1,14 +1,14 @@
-/* Whether the last backup is the one to restore. After a loss, the last one may be of the new and
- * still empty cluster, and what is to come back is in those before it. */
+/* Checks that the latest backup is the right one to restore. After a cluster is lost, the latest
+ * backup may be from its empty replacement, while the wanted data is in an earlier one. */
 #pragma once
 
 #include "backup/backup_origin.h"
 
-/* `m`, called `name`, is the last backup there; `target`: where it would go. ST_INVALID: it has no
- * keys, and an older one has. When it is of the target itself, and an older one is of another
- * cluster and has keys, it says so on the standard error. */
+/* `m` is the latest backup, called `name`. `target` is the cluster to restore into. Returns
+ * ST_INVALID if `m` has no keys and an older backup has some. Warns on stderr if `m` is from the
+ * target itself and an older backup from another cluster has keys. */
 int backup_choice_check(struct store *s, const char *name, const struct backup_manifest *m,
                         const struct backup_origin *target, struct failure *failure);
-/* Says on the standard error when there are points in time behind `m`, and how to get the last.
- * whole: no keys are selected. */
+/* If there are points in time later than `m`, says so on stderr, with how to restore the last.
+ * whole: the restore covers all keys. */
 void backup_choice_tell_points(struct store *s, const struct backup_manifest *m, bool whole);

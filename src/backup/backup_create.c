@@ -16,11 +16,11 @@
 struct create {
     struct store *store;
     struct store_list there; /* pages that were stored before */
-    struct store_list notes; /* of those that are damaged, and not in `there` */
+    struct store_list notes; /* notes of damaged pages, which `there` omits */
     struct backup_origin origin;
     struct turn *turn;
     struct backup_packer *packer;     /* while rows are read */
-    struct backup_keyspace *keyspace; /* of the page at hand; NULL: none */
+    struct backup_keyspace *keyspace; /* of the current page; NULL: no page is open */
     struct backup_page page;
     struct buffer rows;
     uint64_t new_bytes, rows_done;
@@ -78,7 +78,7 @@ static int store_rows(struct create *c, struct backup_source *source, struct fai
     return st;
 }
 
-/* What was there before may have been cut off, or removed by hand. */
+/* Checks that all pages exist: a reused one may have been truncated or deleted by hand. */
 static int check_pages(struct store *s, const struct backup_manifest *m, struct failure *failure)
 {
     struct store_list there;
@@ -101,7 +101,7 @@ static void remove_notes(const struct create *c, const struct backup_manifest *m
             backup_page_mended(c->store, &c->notes, &m->keyspaces[i].pages[n]);
 }
 
-/* Who makes encrypted backups need not have the right to read users. */
+/* Encrypted backups include users by default, but don't require the right to read them. */
 static int take_users(struct create *c, struct client *client, struct failure *failure,
                       struct backup_manifest *m)
 {
@@ -117,7 +117,7 @@ static int take_users(struct create *c, struct client *client, struct failure *f
     return 0;
 }
 
-/* Each time: what answers may be another cluster than it was. */
+/* Called for each attempt, since a different cluster may answer by then. */
 static int look_origin(struct create *c, struct client *client, struct failure *failure)
 {
     backup_origin_free(&c->origin);
@@ -125,7 +125,7 @@ static int look_origin(struct create *c, struct client *client, struct failure *
     return st == 0 ? backup_origin_check(c->store, &c->origin, failure) : st;
 }
 
-/* *ret_again: it was begun, and what failed may be well at the next try. */
+/* *ret_again: reading had started, and a retry may succeed. */
 static int read_once(struct create *c, struct client *client, struct failure *failure,
                      struct backup_manifest *m, bool *ret_again)
 {
@@ -148,7 +148,7 @@ static int read_once(struct create *c, struct client *client, struct failure *fa
         st = take_users(c, client, failure, m);
     if (st == 0)
         st = store_rows(c, source, failure);
-    bool refused = st == ST_PROTOCOL; /* as for a certificate: the next try ends the same */
+    bool refused = st == ST_PROTOCOL; /* such as a bad certificate: a retry would fail too */
     *ret_again = *ret_again && st < 0 && st != ST_NOSPACE && !refused && !c->store_failed &&
                  !c->users_failed && !interrupt_pending();
     backup_source_end(source);

@@ -44,7 +44,7 @@ struct backup_target_keyspace backup_keyspace_fit(const struct backup_target *t,
     if (!t->clustered)
         return fit;
     unsigned before = replicas_before(t, k), most = t->members != 0 ? t->members : before;
-    /* The replicas of keyspace 0 may be more than the nodes, and follow as nodes join. */
+    /* Keyspace 0 may be set to more replicas than there are nodes; they are added as nodes join. */
     if (k->write == 0 && !t->quorum && t->replicas > most && t->replicas <= before)
         most = t->replicas;
     fit.replicas = before < most ? before : most;
@@ -110,7 +110,7 @@ struct words {
     size_t count;
 };
 
-/* 0 is left out, which leaves it to the server. */
+/* Omits the option if the value is 0, so that the server's default applies. */
 static void add_option(struct words *w, const char *name, uint64_t value)
 {
     if (value == 0)
@@ -153,7 +153,7 @@ int backup_keyspace_create(struct client *client, const struct backup_target *t,
     struct backup_target_keyspace fit = backup_keyspace_fit(t, k);
     bool quorum = fit.write > 0;
     unsigned usual = majority(replicas_before(t, k));
-    /* A majority that is not given as a number follows when REPLICAS is raised again. */
+    /* Omit READ and WRITE if they are a majority: the default adapts when REPLICAS is raised. */
     fit.read = k->read == usual ? 0 : fit.read;
     fit.write = k->write == usual ? 0 : fit.write;
     fit.ttl_s = with_ttl ? fit.ttl_s : 0;
@@ -231,7 +231,7 @@ int backup_keyspace_set_history(struct client *client, const char *name, uint64_
     return 0;
 }
 
-/* --- keys that are there --- */
+/* --- existing keys --- */
 
 /* ST_NOTFOUND: no key of the client's keyspace matches. */
 static int find_match(struct client *client, const char *pattern, struct failure *failure)
@@ -262,7 +262,7 @@ static int find_match(struct client *client, const char *pattern, struct failure
     }
 }
 
-/* Of a keyspace that holds so many keys. */
+/* keys: how many keys the target's keyspace `name` holds. */
 static int check_keys(struct client *client, const struct backup_selection *s, const char *name,
                       uint64_t keys, struct failure *failure)
 {

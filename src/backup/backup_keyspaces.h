@@ -1,31 +1,32 @@
-/* The keyspaces of a restore in its target: how one is created, in what it then differs from the
- * backup's, and whether it is empty.
+/* Keyspaces in the target of a restore: creates them, reports how they differ from the backup's,
+ * and checks that they are empty.
  *
- * In a cluster a keyspace that is created keeps its mode. It gets fewer replicas where there are
- * fewer nodes. READ and WRITE that were a majority stay one; others are cut to the number of
- * replicas. So reads and writes overlap if they did. A standalone server has only strong keyspaces.
- */
+ * In a cluster a created keyspace keeps its mode. It gets fewer replicas if there are fewer nodes.
+ * READ and WRITE stay a majority if they were one; other values are capped at the number of
+ * replicas. So read and write quorums that overlapped still do. A standalone server has only strong
+ * keyspaces. */
 #pragma once
 
 #include "backup/backup_selection.h"
 #include "backup/backup_target.h"
 
-/* What the target can make of it. Its TTL is the backup's. */
+/* Returns k's settings, adapted to what the target supports. The TTL is unchanged. */
 struct backup_target_keyspace backup_keyspace_fit(const struct backup_target *t,
                                                   const struct backup_keyspace *k);
-/* "MODE quorum REPLICAS 3 READ 2 WRITE 2 TTL 60" */
+/* Appends text such as "MODE quorum REPLICAS 3 READ 2 WRITE 2 TTL 60". */
 void backup_keyspace_describe(const struct backup_target_keyspace *kind, struct buffer *out);
-/* Says on the standard error in what backup_keyspace_fit() differs from the backup. */
+/* Prints on stderr how the result of backup_keyspace_fit() differs from the backup. */
 void backup_keyspace_tell_fit(const struct backup_target *t, const struct backup_keyspace *k,
                               const char *name);
-/* Creates it as backup_keyspace_fit() says. Where that is refused, a strong one gets the target's
- * usual replicas, with a note; one of MODE quorum is a failure. */
+/* Creates the keyspace with the settings from backup_keyspace_fit(). If the target refuses them, a
+ * strong keyspace gets the default replica count, with a note, and a quorum keyspace fails. */
 int backup_keyspace_create(struct client *client, const struct backup_target *t,
                            const struct backup_keyspace *k, const char *name, bool with_ttl,
                            struct failure *failure);
 /* Gives an existing keyspace PARTITIONS 1, which deletes its keys. */
 int backup_keyspace_set_home(struct client *client, const char *name, struct failure *failure);
-/* Gives it a database number. One that is taken, or a server without numbers, is only a warning. */
+/* Sets the keyspace's database number. Only warns if the number is taken, or if the server does not
+ * support numbers. */
 int backup_keyspace_set_number(struct client *client, const char *name, unsigned number,
                                struct failure *failure);
 /* Starts a history. A refusal is only a warning. */

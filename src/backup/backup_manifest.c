@@ -14,7 +14,7 @@
 #define FORMAT_PARTIAL     2
 #define FORMAT_COLLECTIONS 3
 #define FORMAT_SIBLINGS    4
-#define PARTIAL            "-partial" /* in the name */
+#define PARTIAL            "-partial" /* suffix of a partial backup's name */
 #define LEVEL              3
 #define NAMES_TRIED        100
 #define TEXT_BYTES_MAX     (UINT64_C(1) << 30)
@@ -35,7 +35,7 @@ void backup_manifest_free(struct backup_manifest *m)
 
 void backup_manifest_add_page(struct backup_keyspace *k, const struct backup_page *page)
 {
-    if ((k->page_count & (k->page_count - 1)) == 0) /* full, or empty: twice as many */
+    if ((k->page_count & (k->page_count - 1)) == 0) /* grow at 0 and each power of two */
         k->pages = mem_realloc(k->pages, (k->page_count * 2 + 1) * sizeof(*k->pages));
     k->pages[k->page_count++] = *page;
 }
@@ -79,7 +79,7 @@ bool backup_manifest_has_collections(const struct backup_manifest *m)
     return false;
 }
 
-/* The lowest that no build misreads. */
+/* The lowest format version with which no older build misreads `m`. */
 static unsigned format_of(const struct backup_manifest *m)
 {
     for (size_t i = 0; i < m->keyspace_count; i++)
@@ -109,7 +109,7 @@ uint64_t backup_manifest_bytes(const struct backup_manifest *m)
 
 /* --- writing --- */
 
-/* Sums are unsigned, and JSON's integers are not: the same 64 bits. */
+/* JSON integers are signed, so an unsigned sum is stored as the same 64 bits. */
 static json_t *number(uint64_t value)
 {
     return json_integer((json_int_t)value);
@@ -173,7 +173,7 @@ static json_t *partitions_json(const struct backup_whole *items, size_t count)
     return all;
 }
 
-/* Patterns in them may be any bytes, and JSON's texts may not. */
+/* Hex-encoded: ACL patterns may hold any bytes, which JSON strings can't. */
 static json_t *users_json(const struct buffer *users)
 {
     size_t size = users->len * 2 + 1;
@@ -227,7 +227,7 @@ void backup_manifest_object(const char *name, char ret_object[STORE_NAME_BYTES_M
              strstr(name, PARTIAL) != NULL ? BACKUP_PARTIAL_FOLDER : BACKUP_FOLDER, name);
 }
 
-/* A free name. */
+/* Finds an unused name for the backup. */
 static int find_name(struct store *s, const struct backup_manifest *m, struct failure *failure,
                      char name[BACKUP_NAME_BYTES])
 {
@@ -273,7 +273,7 @@ int backup_manifest_put_as(struct store *s, const char *object, const struct bac
     return st == 0 ? store_put(s, object, buffer_slice(&packed), failure) : st;
 }
 
-/* --- reading: anything may be in it --- */
+/* --- reading untrusted input --- */
 
 static uint64_t get_number(const json_t *o, const char *name)
 {
@@ -331,7 +331,7 @@ static bool read_keyspace(const json_t *o, unsigned partitions, struct backup_ke
     return true;
 }
 
-/* Of a point in time; a backup has none of it. */
+/* Reads the fields that only a point in time has. */
 static bool read_point(const json_t *all, struct backup_manifest *m)
 {
     const char *after = json_string_value(json_object_get(all, "after"));
@@ -408,7 +408,7 @@ static bool read_manifest(const json_t *all, struct backup_manifest *m)
     for (; m->keyspace_count < count; m->keyspace_count++)
         if (!read_keyspace(json_array_get(keyspaces, m->keyspace_count), m->partitions,
                            &m->keyspaces[m->keyspace_count])) {
-            m->keyspace_count++; /* its pages are to be freed */
+            m->keyspace_count++; /* so that its pages get freed */
             return false;
         }
     return get_number(all, "format") == format_of(m);

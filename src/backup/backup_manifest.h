@@ -1,18 +1,18 @@
-/* What one backup holds, or one point in time (backup/backup_points.h): its keyspaces, and the
- * pages that have their rows. JSON, compressed, under backups/NAME; the name is the moment, as
- * 20261220T113000Z. Each is complete by itself. The zstd frame has a checksum; one without, as
- * earlier builds wrote them, is read, too. Readers ignore fields that they don't know, so a field
- * that an older one can do without needs no new format.
+/* The manifest of a backup or a point in time (backup/backup_points.h) lists its keyspaces and the
+ * pages that hold their rows. It is compressed JSON, stored as backups/NAME. NAME is the time, such
+ * as 20261220T113000Z. Each backup's manifest is self-contained. The zstd frame has a checksum;
+ * frames of earlier builds lack it and are still accepted. Readers ignore unknown fields, so an
+ * optional field needs no new format.
  *
- * A partial backup is under partial/NAME, and its name is like 20261220T113000Z-partial. It has
- * format 2, which builds that don't know its field "lacks" refuse.
+ * A partial backup is stored as partial/NAME, with a name like 20261220T113000Z-partial. It has
+ * format 2, so builds that don't know its field "lacks" refuse it.
  *
- * One with a head or node of a collection, partial or not, has format 3: older builds would restore
- * those as strings. Such a keyspace has "collections": 1, and a page of nodes has a 1 as its fifth
- * field. A restore of a point in time reads all manifests on its way, so one of format 3 is enough
- * to stop an older build.
+ * A backup with collections, partial or not, has format 3: older builds would restore their heads
+ * and nodes as strings. Such a keyspace has "collections": 1, and a page of nodes has a 1 as its
+ * fifth field. Restoring a point in time reads all manifests in its chain, so a single one with
+ * format 3 stops an older build.
  *
- * One with a keyspace with SIBLINGS has format 4, and that keyspace has "siblings": 1. */
+ * A backup with a SIBLINGS keyspace has format 4, and that keyspace has "siblings": 1. */
 #pragma once
 
 #include "backup/backup_page.h"
@@ -22,16 +22,16 @@
 #define BACKUP_POINT_BYTES  96 /* the name of a point in time */
 #define BACKUP_LAYERS_MAX   8
 #define BACKUP_ID_CHARS     16 /* of a cluster's id */
-#define BACKUP_SECOND_CHARS 15 /* of any of these names: the moment without its zone */
+#define BACKUP_SECOND_CHARS 15 /* length of a name's leading "20261220T113000" */
 
 struct backup_keyspace {
     char name[CLIENT_KEYSPACE_BYTES_MAX + 1];
     uint64_t ttl_ms;
     uint64_t history_s;   /* HISTORY; 0: none */
-    uint32_t space;       /* the number of its rows: another one once it was flushed */
+    uint32_t space;       /* the id under which its rows are stored; a flush changes it */
     unsigned layer;       /* its partitions are those of this layer */
-    unsigned replicas;    /* 0: as databases 0 to 15 of the target have them */
-    unsigned read, write; /* of MODE quorum; 0: it is strong */
+    unsigned replicas;    /* 0: as many as the target's databases 0 to 15 have */
+    unsigned read, write; /* quorum sizes; 0: a strong keyspace */
     unsigned number;      /* DB; 0: none */
     bool one_partition;   /* PARTITIONS 1 */
     bool siblings;        /* SIBLINGS */
@@ -45,36 +45,36 @@ struct backup_whole {
     unsigned layer, partition;
 };
 
-struct backup_setting { /* of the cluster: one that was given, by CLUSTER SET or the founders */
+struct backup_setting { /* a cluster setting given by CLUSTER SET or at bootstrap */
     char name[64], value[256];
 };
 
 struct backup_manifest {
-    int64_t id;                        /* by which nodes know it for a while; 0: unknown */
-    char cluster[BACKUP_ID_CHARS + 1]; /* backup/backup_origin.h; "": an earlier build made it */
-    uint64_t moment_ms, still_us;      /* still: for so long writes waited */
+    int64_t id;                        /* the nodes' temporary id for this backup; 0: unknown */
+    char cluster[BACKUP_ID_CHARS + 1]; /* see backup/backup_origin.h; "" from older builds */
+    uint64_t moment_ms, still_us;      /* still_us: how long writes were paused */
     unsigned partitions;
     struct backup_keyspace *keyspaces;
     size_t keyspace_count;
-    struct buffer users; /* backup/backup_users.h; empty: they were left out */
+    struct buffer users; /* see backup/backup_users.h; empty: users were left out */
     struct backup_setting *settings;
     size_t setting_count;
     struct backup_whole
         *lacks;        /* partitions that a partial backup lacks, ascending in each layer */
-    size_t lack_count; /* 0: it is whole */
-    /* of a point in time */
-    char after[BACKUP_POINT_BYTES]; /* the point before it; "": the backup itself */
-    struct backup_whole *wholes;    /* all rows of these are there, not only changed ones */
+    size_t lack_count; /* 0: the backup is complete */
+    /* Only for a point in time: */
+    char after[BACKUP_POINT_BYTES]; /* the previous point; "": the backup itself */
+    struct backup_whole *wholes;    /* partitions stored in full, not as changes */
     size_t whole_count;
-    /* of a restore: what changed behind the pages; NULL: nothing */
+    /* Only during a restore: the changes made after the backup; NULL: none. */
     struct backup_later *later;
     struct backup_longest longest; /* known once the rows are verified; no row is longer */
 };
 
 struct backup_later {
-    /* Rows as in pages, the latest first: of each key the first one counts, and nothing that the
-     * pages have. One that has expired says that the key went. ST_NOTFOUND: no more of that
-     * keyspace; the next call begins anew. */
+    /* Gets the next changed rows in page format, newest first. A key's first row overrides its
+     * other rows and the backup's pages. An expired row marks a deleted key. Returns ST_NOTFOUND at
+     * the end of the keyspace; the next call starts over. */
     int (*next)(struct backup_later *l, const struct backup_keyspace *k, struct failure *failure,
                 struct buffer *rows);
 };
@@ -84,28 +84,28 @@ void backup_manifest_add_page(struct backup_keyspace *k, const struct backup_pag
 /* Removes all keyspaces but the one with that `space`, if it is there. */
 void backup_manifest_keep(struct backup_manifest *m, uint32_t space);
 void backup_manifest_add_lack(struct backup_manifest *m, unsigned layer, unsigned partition);
-/* false: it is too long, or there are too many. */
+/* Returns false if the name or value is too long, or there are too many settings. */
 bool backup_manifest_add_setting(struct backup_manifest *m, const char *name, const char *value);
 bool backup_manifest_has_collections(const struct backup_manifest *m);
 uint64_t backup_manifest_rows(const struct backup_manifest *m);
-uint64_t backup_manifest_bytes(const struct backup_manifest *m); /* of its pages, as stored */
+uint64_t backup_manifest_bytes(const struct backup_manifest *m); /* stored size of its pages */
 
-/* The name of a backup of that moment; names are ordered as moments are. */
+/* Makes a backup's name from its time. Names sort chronologically. */
 void backup_manifest_name(uint64_t moment_ms, char ret_name[BACKUP_NAME_BYTES]);
-/* The object of the backup with that name, whole or partial. */
+/* Makes the object name of a complete or partial backup's manifest. */
 void backup_manifest_object(const char *name, char ret_object[STORE_NAME_BYTES_MAX + 1]);
-/* Writes it under the name of its moment, or one that follows when that is taken. */
+/* Stores the manifest, named by its time. If that name is taken, uses the next free one. */
 int backup_manifest_put(struct store *s, const struct backup_manifest *m, struct failure *failure,
                         char ret_name[BACKUP_NAME_BYTES]);
 int backup_manifest_get(struct store *s, const char *name, struct failure *failure,
                         struct backup_manifest *ret_manifest);
-/* The same under any name of an object. */
+/* Like backup_manifest_put() and backup_manifest_get(), but with an explicit object name. */
 int backup_manifest_put_as(struct store *s, const char *object, const struct backup_manifest *m,
                            struct failure *failure);
 int backup_manifest_get_as(struct store *s, const char *object, struct failure *failure,
                            struct backup_manifest *ret_manifest);
-/* Names of all whole ones, the oldest first; without the folder: item.name + BACKUP_FOLDER_BYTES.
- */
+/* backup_manifest_list() lists the complete backups, oldest first. A backup's name starts at
+ * item.name + BACKUP_FOLDER_BYTES. */
 #define BACKUP_FOLDER         "backups/"
 #define BACKUP_PARTIAL_FOLDER "partial/"
 #define BACKUP_FOLDER_BYTES   (sizeof(BACKUP_FOLDER) - 1)

@@ -15,7 +15,7 @@ int backup_origin_get(struct client *client, struct failure *failure,
     struct backup_origin o = {0};
     int st = client_call_words(client, failure, &reply, 2, (const char *[]){"BACKUP", "CLUSTER"});
     if (st == 0 && reply.type == RESP_REPLY_ERROR && !client_error_is(&reply, "ERR") &&
-        !client_error_is(&reply, "NOPERM")) /* those: an older build, or a user who may not ask */
+        !client_error_is(&reply, "NOPERM")) /* tolerate older builds and missing rights */
         st = backup_source_refused(&reply, failure);
     for (size_t i = 0; reply.type == RESP_REPLY_ARRAY && i < reply.count; i++) {
         struct slice id = resp_reply_text(&reply.items[i]);
@@ -47,14 +47,14 @@ void backup_origin_name(const struct backup_origin *o, char ret_id[BACKUP_ID_CHA
              o->ids.len > 0 ? (const char *)o->ids.data : "");
 }
 
-/* --- what follows what --- */
+/* --- which cluster may continue the backups --- */
 
 static void mark_name(const uint8_t *id, char name[MARK_BYTES])
 {
     snprintf(name, MARK_BYTES, BACKUP_FOLLOWS "%.*s", BACKUP_ID_CHARS, (const char *)id);
 }
 
-/* Whether it may make the next backup. name: the last one; "": there is none. */
+/* *ret_may: cluster `o` may make the next backup. name: set to the latest backup; "": none. */
 static int look(struct store *s, const struct backup_origin *o, struct failure *failure,
                 char name[BACKUP_NAME_BYTES], uint64_t *ret_rows, bool *ret_may)
 {
@@ -72,7 +72,7 @@ static int look(struct store *s, const struct backup_origin *o, struct failure *
     if (st < 0 || name[0] == '\0')
         return st;
     st = backup_manifest_get(s, name, failure, &m);
-    if (st < 0) /* whose it is can't be known, and the next one is whole by itself */
+    if (st < 0) /* its cluster is unknown, and the next backup does not depend on it */
         return st == ST_CORRUPT || st == ST_NOTFOUND ? 0 : st;
     *ret_may = backup_origin_may_be(o, m.cluster);
     *ret_rows = backup_manifest_rows(&m);
@@ -125,7 +125,7 @@ int backup_origin_follow(struct store *s, const struct backup_origin *o, struct 
 void backup_origin_followed(struct store *s, const struct backup_origin *o)
 {
     struct store_list marks;
-    struct failure ignored; /* it would only allow what has happened */
+    struct failure ignored; /* a leftover mark only permits what has already happened */
     char mark[MARK_BYTES];
     if (store_list(s, BACKUP_FOLLOWS, &ignored, &marks) < 0)
         return;

@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 
-/* Its thread's alone until that is joined. */
+/* Owned by its thread until that is joined. */
 struct job {
     const struct store *store;
     struct backup_keyspace *keyspace;
@@ -20,7 +20,7 @@ struct job {
 struct backup_packer {
     struct store *store;
     const struct store_list *there;
-    struct job jobs[BACKUP_PACKER_PAGES]; /* a ring */
+    struct job jobs[BACKUP_PACKER_PAGES]; /* a ring buffer */
     unsigned oldest, count;
     uint64_t new_bytes;
 };

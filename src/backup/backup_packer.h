@@ -1,9 +1,9 @@
-/* Pages on their way from a backup's rows into the store. To name and compress a page takes longer
- * than to read it, so threads do that for up to BACKUP_PACKER_PAGES pages while the caller reads
+/* Hashes, compresses and stores the pages of a backup. Hashing and compressing a page takes longer
+ * than reading it, so threads do that for up to BACKUP_PACKER_PAGES pages while the caller reads
  * the next ones.
  *
- * Pages are stored, and added to their keyspaces, in the order in which they came, and only inside
- * these calls. After a failure only backup_packer_free() is allowed. */
+ * Pages are stored and added to their keyspaces in submission order, and only inside these calls.
+ * After a failure only backup_packer_free() is allowed. */
 #pragma once
 
 #include <stdint.h>
@@ -15,7 +15,7 @@
 
 struct backup_packer;
 
-/* `there`: pages that need not be stored again. Both must outlive the packer. */
+/* `there`: pages that are already stored. It and `s` must outlive the packer. */
 struct backup_packer *backup_packer_create(struct store *s, const struct store_list *there);
 /* Pages that were not stored yet are dropped. NULL is allowed. */
 void backup_packer_free(struct backup_packer *p);
@@ -24,7 +24,7 @@ void backup_packer_free(struct backup_packer *p);
  * return the failure of an earlier page. */
 int backup_packer_add(struct backup_packer *p, struct backup_keyspace *k,
                       const struct backup_page *page, struct buffer *rows, struct failure *failure);
-/* All pages are in their keyspaces then, and on their way as store_put_later() has it. */
+/* Waits until all pages are added to their keyspaces and queued by store_put_later(). */
 int backup_packer_finish(struct backup_packer *p, struct failure *failure);
-/* Of the pages that were stored so far, and were not there. */
+/* The size of the pages written so far, not counting those that the store already had. */
 uint64_t backup_packer_new_bytes(const struct backup_packer *p);

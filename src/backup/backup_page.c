@@ -9,9 +9,9 @@
 #include "base/hash.h"
 #include "types/head.h"
 
-#define LEVEL         1 /* of zstd: as fast as rows come */
+#define LEVEL         1 /* zstd level; fast enough to keep up with the rows */
 #define BYTES_MIN     (2u << 20)
-#define BYTES_MORE    (6u << 20) /* that follow on average */
+#define BYTES_MORE    (6u << 20) /* average bytes of a page beyond BYTES_MIN */
 #define BYTES_MAX     (24u << 20)
 #define ID_BYTES      (BACKUP_PAGE_ID_CHARS / 2)
 #define NAME_BYTES    (sizeof(BACKUP_PAGES "ab/") + BACKUP_PAGE_ID_CHARS)

@@ -6,7 +6,7 @@
 
 #include "base/json_text.h"
 
-/* --- what it lacks --- */
+/* --- missing partitions --- */
 
 static size_t count_lacks(const struct backup_manifest *m, unsigned layer)
 {
@@ -16,7 +16,7 @@ static size_t count_lacks(const struct backup_manifest *m, unsigned layer)
     return count;
 }
 
-/* 0, 2-4, 9 */
+/* Appends the layer's missing partitions, such as "0, 2-4, 9". */
 static void say_partitions(const struct backup_manifest *m, unsigned layer, struct buffer *out)
 {
     const char *comma = "";
@@ -87,7 +87,7 @@ bool backup_partial_warn(const char *name, const struct backup_manifest *m)
     return true;
 }
 
-/* --- among the others --- */
+/* --- listing partial and complete backups --- */
 
 static int by_name(const void *a, const void *b)
 {
@@ -117,7 +117,7 @@ int backup_partial_last_whole(struct store *s, struct failure *failure,
                               char ret_name[BACKUP_NAME_BYTES])
 {
     struct store_list all;
-    const char *whole = NULL, *partial = NULL; /* the last ones; partial: only if it is later */
+    const char *whole = NULL, *partial = NULL; /* the latest of each; partial only if newer */
     int st = backup_partial_list_all(s, failure, &all);
     if (st != 0)
         return st;

@@ -5,16 +5,16 @@
 
 #include "backup/backup_manifest.h"
 
-/* A line for each set of keyspaces that lacks the same partitions; nothing for a whole backup. */
+/* Appends a line for each set of keyspaces that lacks the same partitions, if any. */
 void backup_partial_say(const struct backup_manifest *m, struct buffer *out);
-/* The same as fields that follow others in a JSON object; nothing for a whole backup:
+/* Appends the missing partitions, if any, as further fields of a JSON object:
  * ,"partial":true,"partitions":16,"lacks":[{"keyspace":"sessions","partitions":[0,3]}] */
 void backup_partial_json(const struct backup_manifest *m, struct buffer *out);
-/* Warns on the standard error if it is partial, and returns whether it is. */
+/* If the backup is partial, warns on stderr and returns true. */
 bool backup_partial_warn(const char *name, const struct backup_manifest *m);
 
-/* Whole and partial backups, the oldest first; names as of backup_manifest_list(). */
+/* Like backup_manifest_list(), but includes partial backups. */
 int backup_partial_list_all(struct store *s, struct failure *failure, struct store_list *ret_list);
-/* The name of the last whole backup; it warns when a partial one is later. ST_NOTFOUND: none. */
+/* Finds the latest complete backup, or returns ST_NOTFOUND. Warns if a partial one is newer. */
 int backup_partial_last_whole(struct store *s, struct failure *failure,
                               char ret_name[BACKUP_NAME_BYTES]);

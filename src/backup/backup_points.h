@@ -1,27 +1,27 @@
-/* Points in time: moments of the whole server or cluster between two backups, each with the keys
- * that have changed since the point before it. A point is as much one moment as a backup is, and is
- * made the same way; but nodes give only rows that changed (BACKUP READ ... SINCE).
+/* Points in time are incremental backups of the whole server or cluster. Each holds the keys that
+ * have changed since the previous point. A point is as consistent as a backup, and is made the same
+ * way, except that nodes send only changed rows (BACKUP READ ... SINCE).
  *
- *   points/BACKUP/POINT              what a backup has (backup/backup_manifest.h), written last
+ *   points/BACKUP/POINT              the manifest (backup/backup_manifest.h), written last
  *   changes/BACKUP/POINT.K-N         page N of its keyspace K: rows x (u32 partition | a row as
- *                                    backup/backup_page.h has it)
+ *                                    in backup/backup_page.h)
  *
- * A row that expired in 1970 stands for a key that was deleted, or has expired.
+ * A row that expired in 1970 marks a deleted or expired key.
  *
- * POINT is the moment, as 20261220T113000.123Z, and for one with a name "-" and that name. Points
- * rest on the backup that was the latest then, and on those before them: `after` names the next one
- * on that way. They go with their backup. Where nodes don't know what has changed since the latest
- * backup, as it took long to make, they go on behind the points of the one before it.
+ * POINT is the time, such as 20261220T113000.123Z, followed by "-" and the point's name if it has
+ * one. Points form a chain that starts at their base, the backup that was the latest then. `after`
+ * names the previous point. Points are removed with their base. If the latest backup took so long
+ * that nodes don't know the changes since, new points extend the previous backup's chain.
  *
- * Where a node can't say what has changed in a partition, since it leads it only now, or began
- * anew, all of its rows are in the point (`wholes`). When that is much of all, another backup is
- * made first. It is also made when points have become larger than their backup: first for a point
- * by itself, beside those of an archive.
+ * A node that has just become a partition's leader, or has restarted, does not know the partition's
+ * changes. The point then holds all its rows (`wholes`). If that applies to many partitions, a new
+ * backup is made first. A new backup is also made when the points have grown larger than their
+ * base: `mark` makes it before the point, and `archive` in the background.
  *
- * If `prune` removes the backup of a point that is being made, the point is made again on a later
- * backup. `mark` waits for a running `prune` when there is a later backup than its own; `archive`
- * does not. `prune` keeps an older backup on which newer points rest, and `verify` without a name
- * reads it too. */
+ * If `prune` removes the base of a point that is being made, the point is made again on a later
+ * backup. `mark` waits for a running `prune` when there is a later backup than its base; `archive`
+ * does not. `prune` keeps an older backup that is the base of newer points, and `verify` without a
+ * name reads it too. */
 #pragma once
 
 #include "backup/backup_manifest.h"
@@ -29,7 +29,7 @@
 #define BACKUP_POINTS       "points/"
 #define BACKUP_CHANGES      "changes/"
 #define BACKUP_LABEL_MAX    60
-#define BACKUP_GAP_MS       900000 /* points further apart are worth a word; --every is less */
+#define BACKUP_GAP_MS       900000 /* longer gaps between points are reported; --every is less */
 #define BACKUP_OBJECT_BYTES (STORE_NAME_BYTES_MAX + 1)
 
 struct backup_point {
@@ -38,22 +38,22 @@ struct backup_point {
     uint64_t moment_ms;
 };
 
-/* From the name of an object. false: it is no point. */
+/* Parses an object's name. Returns false if it does not name a point. */
 bool backup_point_read(const char *object, struct backup_point *ret_point);
 void backup_point_object(const struct backup_point *p, char object[BACKUP_OBJECT_BYTES]);
 void backup_point_page(const struct backup_point *p, size_t keyspace, size_t page,
                        char object[BACKUP_OBJECT_BYTES]);
-/* Of a backup, NULL: of all; ascending by backup, then by moment. Owned by the caller: free(). */
+/* Lists the points of `backup` (NULL: of all), sorted by backup and time. The caller frees them. */
 int backup_points_list(struct store *s, const char *backup, struct failure *failure,
                        struct backup_point **ret_points, size_t *ret_count);
 
-/* Makes one now, and a backup before it where there is none to rest on. label "": none; ST_EXISTS:
- * a point has that name; ST_INVALID: it can't be one; ST_LIMIT: several backups were made for it,
- * and each time the nodes did not know what had changed since. */
+/* Makes a point now, after a new backup if there is no usable base. `label` may be "". ST_EXISTS:
+ * the label is taken. ST_INVALID: it is malformed. ST_LIMIT: several backups were made, and each
+ * time the nodes did not know the changes since. */
 int backup_point_make(struct client *client, struct store *store, const char *label,
                       struct failure *failure, struct backup_point *ret_point);
-/* Makes one every so often, until an interrupt. It fails when the first one does, unless nodes knew
- * too little (ST_LIMIT), and when the store or the server has refused it for a minute. After other
- * errors it says what is wrong, and tries again. */
+/* Makes a point each every_ms, until interrupted. Fails if the first point fails, except with
+ * ST_LIMIT, or if the store or the server has refused access for a minute. Prints other errors, and
+ * retries. */
 int backup_archive(struct client *client, struct store *store, uint64_t every_ms, bool json,
                    struct failure *failure);

@@ -13,7 +13,7 @@
 #define PAGES_BYTES (sizeof(BACKUP_PAGES "ab/") - 1)
 #define ID_BYTES    (BACKUP_PAGE_ID_CHARS + 1)
 
-/* Ids of pages that some backup names, sorted. */
+/* The sorted ids of the pages that some backups refer to. */
 struct named {
     struct buffer ids;
     size_t count;
@@ -66,7 +66,7 @@ static int remove_backup(struct store *s, struct turn *turn, const char *name,
     return st == 0 ? remove_object(s, turn, object, failure) : st;
 }
 
-/* `old`: pages of the backups that go now, whatever their age. */
+/* `old`: pages of the backups being removed. These need no minimum age to be deleted. */
 static int remove_pages(struct store *s, struct turn *turn, const struct named *named,
                         const struct named *old, struct failure *failure,
                         struct backup_pruned *pruned)
@@ -93,14 +93,13 @@ static int remove_pages(struct store *s, struct turn *turn, const struct named *
     return st;
 }
 
-/* Of pages that are gone, also since an earlier prune. */
+/* Removes the damage notes of pages that this or an earlier prune has deleted. */
 static int remove_notes(struct store *s, struct turn *turn, struct failure *failure)
 {
     struct store_list notes = {0}, pages = {0};
     int st = store_list(s, BACKUP_DAMAGED, failure, &notes);
     if (st == 0 && notes.count > 0)
-        st =
-            store_sync(s, failure); /* no damaged page without its note, after a power cut either */
+        st = store_sync(s, failure); /* a damaged page must not outlive its note in a crash */
     if (st == 0 && notes.count > 0)
         st = backup_page_list(s, failure, &pages);
     for (size_t i = 0; i < notes.count && st == 0; i++)
@@ -111,7 +110,7 @@ static int remove_notes(struct store *s, struct turn *turn, struct failure *fail
     return st;
 }
 
-/* name: begins with that of a backup, and a slash. */
+/* `name` starts with a backup's name and a slash. */
 static bool is_kept(const struct store_list *kept, const char *name)
 {
     size_t len = strcspn(name, "/");
@@ -123,7 +122,7 @@ static bool is_kept(const struct store_list *kept, const char *name)
     return false;
 }
 
-/* Points in time go with their backup. */
+/* Removes the points in time whose backup is not kept. */
 static int remove_points(struct store *s, const char *folder, const struct store_list *kept,
                          struct turn *turn, struct failure *failure, struct backup_pruned *pruned)
 {
@@ -141,9 +140,9 @@ static int remove_points(struct store *s, const char *folder, const struct store
     return st;
 }
 
-/* Points may rest on an older backup than the latest one before them (backup/backup_points.h). So a
- * backup stays, too, when it has a point from `from_ms` on, or the latest of all. Those that stay
- * stand behind those that go. */
+/* A point's base may be older than the latest backup before it (backup/backup_points.h). So this
+ * also keeps a backup that has the latest point, or any point from `from_ms` on. Reorders `all` so
+ * that the first *goes backups are those to remove. */
 static int keep_ground(struct store *s, struct store_list *all, uint64_t from_ms, size_t *goes,
                        struct failure *failure)
 {
@@ -171,14 +170,14 @@ static int keep_ground(struct store *s, struct store_list *all, uint64_t from_ms
     return 0;
 }
 
-/* How many go, of the oldest. */
+/* Returns how many of the oldest backups to remove. */
 static size_t count_old(const struct store_list *all, struct backup_keep keep, uint64_t from_ms)
 {
     char limit[BACKUP_NAME_BYTES];
     size_t old = 0;
     if (keep.count > 0)
         return all->count > keep.count ? all->count - keep.count : 0;
-    /* The last one before the limit stays: moments behind the limit rest on it. */
+    /* Keep the last backup before the limit: it is the base of points after the limit. */
     backup_manifest_name(from_ms, limit);
     while (old + 1 < all->count &&
            strncmp(all->items[old + 1].name + BACKUP_FOLDER_BYTES, limit, BACKUP_SECOND_CHARS) <= 0)
@@ -186,7 +185,7 @@ static size_t count_old(const struct store_list *all, struct backup_keep keep, u
     return old;
 }
 
-/* What is needed of a backup to judge whether another one may go. */
+/* Reads whether a backup has keys, and which cluster it is from. */
 static int look(struct store *s, const char *name, struct failure *failure, bool *ret_keys,
                 char ret_cluster[BACKUP_ID_CHARS + 1])
 {
@@ -200,13 +199,13 @@ static int look(struct store *s, const char *name, struct failure *failure, bool
     return 0;
 }
 
-/* When all that would stay are empty, the last one of another cluster that has keys stays, too: the
- * new cluster after a loss has none of the old one's keys. One that was made empty by its own
- * cluster keeps nothing. */
+/* If all kept backups are empty, also keeps the latest non-empty backup of another cluster: a
+ * replacement cluster has none of the lost one's keys. This does not apply if a cluster has deleted
+ * its own keys. */
 static void keep_full(struct store *s, struct store_list *all, size_t *goes)
 {
     char later[BACKUP_ID_CHARS + 1], cluster[BACKUP_ID_CHARS + 1] = "";
-    struct failure ignored; /* add_named() says it */
+    struct failure ignored; /* add_named() reports the error */
     bool keys = false;
     for (size_t i = all->count; i > 0 && *goes > 0; i--) {
         struct store_object full = all->items[i - 1];
@@ -226,12 +225,12 @@ static void keep_full(struct store *s, struct store_list *all, size_t *goes)
     }
 }
 
-/* Puts the partial backups into `all`: those that go before the whole ones, the others behind. */
+/* Adds the partial backups to `all`: those to remove at the front, those to keep at the end. */
 static int add_partial(struct store *s, struct backup_keep keep, uint64_t from_ms,
                        struct store_list *all, size_t *goes, struct failure *failure)
 {
     struct store_list partial, both = {0};
-    const char *oldest = NULL; /* whole one that stays */
+    const char *oldest = NULL; /* the oldest complete backup that is kept */
     int st = store_list(s, BACKUP_PARTIAL_FOLDER, failure, &partial);
     if (st < 0)
         return st;
@@ -270,7 +269,7 @@ static int prune(struct store *s, struct backup_keep keep, struct turn *turn,
     st = keep_ground(s, &all, from_ms, &goes, failure);
     if (st == 0)
         st = add_partial(s, keep, from_ms, &all, &goes, failure);
-    /* All are read before anything is removed: a list that can't be read may name any page. */
+    /* Read all manifests before removing anything: an unreadable one may refer to any page. */
     for (size_t i = 0; i < all.count && st == 0; i++)
         st = add_named(s, turn, all.items[i].name + BACKUP_FOLDER_BYTES, failure,
                        i < goes ? &old : &named);
@@ -281,7 +280,7 @@ static int prune(struct store *s, struct backup_keep keep, struct turn *turn,
     for (size_t i = 0; i < goes && st == 0; i++, pruned->backups += st == 0)
         st = remove_backup(s, turn, all.items[i].name + BACKUP_FOLDER_BYTES, failure);
     if (st == 0)
-        st = store_sync(s, failure); /* no backup without its pages, after a power cut either */
+        st = store_sync(s, failure); /* a manifest must not outlive its pages in a crash */
     if (st == 0)
         st = remove_pages(s, turn, &named, &old, failure, pruned);
     if (st == 0)

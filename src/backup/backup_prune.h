@@ -1,8 +1,7 @@
-/* torc backup prune: removes old backups, then the pages that none of those left
- * names and that are older than a day: a backup that was interrupted left them, and the next one
- * uses them.
+/* torc backup prune: removes old backups, then the pages that no remaining backup refers to. Pages
+ * left by an interrupted backup are kept for a day, so that the next backup can reuse them.
  *
- * If no backup that stays has keys, the last one with keys of another cluster stays too. So the
+ * If no kept backup has keys, the latest non-empty backup of another cluster is kept too. So the
  * backups of an empty replacement cluster do not push out those of the lost one. */
 #pragma once
 
@@ -14,9 +13,9 @@ struct backup_pruned {
     uint64_t backups, bytes;
 };
 
-/* What stays: the latest `count`; when that is 0, all that is needed to restore any moment of the
- * last `ms`. Whole and partial backups are counted apart. A partial one also goes when all whole
- * ones that stay are later. */
+/* Retention: keep the latest `count` backups, or if that is 0, all that is needed to restore any
+ * moment of the last `ms`. Complete and partial backups are counted separately. A partial backup is
+ * also removed if it is older than all kept complete ones. */
 struct backup_keep {
     unsigned count;
     uint64_t ms;

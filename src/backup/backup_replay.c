@@ -13,9 +13,9 @@
 #include "client/interrupt.h"
 #include "client/moment.h"
 
-#define NUMBER_AHEAD_MS_MAX INT64_C(86400000) /* of this machine's clock, which may be behind */
+#define NUMBER_AHEAD_MS_MAX INT64_C(86400000) /* allowed lead over the local clock */
 
-struct step { /* a point on the way */
+struct step { /* one point of the chain from the backup to the requested point */
     struct backup_point point;
     struct backup_manifest m;
 };
@@ -24,15 +24,16 @@ struct replay {
     struct backup_later later;
     struct store *store;
     struct backup_selection only; /* changes of other keyspaces are not read */
-    struct step *steps;           /* the first one after the backup first */
+    struct step *steps;           /* oldest first */
     size_t count;
     unsigned layers, partitions;
-    size_t *begins; /* by layer and partition: steps before that one, and the backup when it is not
-                       0, are outdated */
-    uint32_t space; /* the keyspace that is being given, and where it is */
-    size_t step, page; /* step: so many are left, the last one first */
+    /* Per layer and partition: 1 + the index of the last step that has a full copy, which
+     * supersedes earlier steps and the backup. 0: no step has one. */
+    size_t *begins;
+    uint32_t space;    /* the keyspace that next() is reading */
+    size_t step, page; /* next()'s position; step counts down */
     struct buffer rows;
-    struct backup_longest longest; /* of the rows that were given */
+    struct backup_longest longest; /* among the rows returned so far */
 };
 
 static void replay_free(struct replay *r)
@@ -44,10 +45,10 @@ static void replay_free(struct replay *r)
     buffer_free(&r->rows);
 }
 
-/* --- which point --- */
+/* --- choosing the point --- */
 
-/* The last backup until then takes the place of a point that is older, or that is not there
- * (moment 0): archive may have stopped before. */
+/* Replaces *point by the last backup up to at_ms, if the point is older or unset (moment 0). The
+ * archive may have stopped before that backup. */
 static int prefer_backup(struct store *store, uint64_t at_ms, struct failure *failure,
                          struct backup_point *point)
 {
@@ -80,8 +81,8 @@ static int prefer_backup(struct store *store, uint64_t at_ms, struct failure *fa
     return st;
 }
 
-/* A date of digits alone, such as 20260301091400, reads as a time since 1970 that is years ahead.
- * It would stand for the latest point. */
+/* Rejects a digits-only date such as 20260301091400. It would parse as a Unix time years ahead, and
+ * so select the latest point. */
 static int parse_at(const char *at, struct failure *failure, int64_t *ret_ms)
 {
     struct failure ignored;
@@ -146,16 +147,16 @@ static int choose(struct store *store, const char *at, struct failure *failure,
     return 0;
 }
 
-/* --- the way to it --- */
+/* --- the chain of points --- */
 
 static void add_step(struct replay *r, const struct step *step)
 {
-    if ((r->count & (r->count - 1)) == 0) /* full, or empty: twice as many */
+    if ((r->count & (r->count - 1)) == 0) /* grow at 0 and each power of two */
         r->steps = mem_realloc(r->steps, (r->count * 2 + 1) * sizeof(*r->steps));
     r->steps[r->count++] = *step;
 }
 
-/* They were found from the last one back. */
+/* Reverses the steps, which were collected newest first. */
 static void turn_steps(struct replay *r)
 {
     for (size_t i = 0, n = r->count; i < n / 2; i++) {
@@ -181,7 +182,7 @@ static int find_way(struct replay *r, const struct backup_point *target, struct 
         add_step(r, &step);
         if (step.m.after[0] == '\0')
             break;
-        if (strcmp(step.m.after, step.point.name) >= 0) /* else damage could make a ring of them */
+        if (strcmp(step.m.after, step.point.name) >= 0) /* damage could form a cycle */
             return failure_set(failure, ST_CORRUPT, "point %s is damaged.", step.point.name);
         snprintf(step.point.name, sizeof(step.point.name), "%s", step.m.after);
     }
@@ -234,7 +235,7 @@ static int get_page(struct replay *r, size_t step, size_t keyspace, size_t page,
         s->point.name, why.text);
 }
 
-/* Those that count, as pages have them. */
+/* Copies the rows that no later full copy supersedes to *out, in page format. */
 static int take_rows(struct replay *r, unsigned layer, size_t step, struct failure *failure,
                      struct buffer *out)
 {
@@ -255,7 +256,7 @@ static int take_rows(struct replay *r, unsigned layer, size_t step, struct failu
     return 0;
 }
 
-/* Of the keyspace; else the number of them. */
+/* Returns the keyspace's index, or keyspace_count if it is absent. */
 static size_t find_keyspace(const struct backup_manifest *m, uint32_t space)
 {
     size_t i = 0;
@@ -309,7 +310,7 @@ static int verify_changes(struct replay *r, struct failure *failure)
     return st;
 }
 
-/* Finds the way to the point, and looks at all that stands there. */
+/* Loads the chain of points up to `point`, and verifies their changes. */
 static int prepare(struct replay *r, const struct backup_point *point, struct failure *failure)
 {
     int st = find_way(r, point, failure);
@@ -318,7 +319,8 @@ static int prepare(struct replay *r, const struct backup_point *point, struct fa
     return st == 0 ? verify_changes(r, failure) : st;
 }
 
-/* Also of keyspaces that were flushed later. *inout_collections: a point has any. */
+/* Verifies points[i], including keyspaces that were flushed later. Sets *inout_collections if the
+ * point has collections. */
 static int verify_point(struct store *store, const struct backup_point *points, size_t i,
                         struct failure *failure, bool *inout_collections)
 {
@@ -333,7 +335,7 @@ static int verify_point(struct store *store, const struct backup_point *points, 
         return failure_set(failure, st, "point %s can't be read: %.300s", points[i].name, why.text);
     add_step(&r, &step);
     *inout_collections |= backup_manifest_has_collections(&step.m);
-    bool rests = step.m.after[0] != '\0'; /* on another point */
+    bool rests = step.m.after[0] != '\0'; /* it depends on a previous point */
     while (rests && before > 0 && strcmp(points[before - 1].name, step.m.after) != 0)
         before--;
     if (rests && before == 0)
@@ -349,7 +351,7 @@ static int verify_point(struct store *store, const struct backup_point *points, 
 
 /* --- the restore --- */
 
-/* At most so many rows of the keyspace are among the changes. */
+/* Returns an upper bound on the keyspace's changed rows. */
 static uint64_t changed_rows(const struct replay *r, uint32_t space)
 {
     uint64_t rows = 0;
@@ -400,7 +402,7 @@ static void build(const struct replay *r, const struct backup_manifest *base,
     }
 }
 
-/* Whether the collections are whole once all changes up to the point are applied. */
+/* Checks that the collections are complete once all changes up to the point are applied. */
 static int verify_collections(struct store *store, const struct backup_point *point,
                               struct failure *failure)
 {
@@ -435,8 +437,8 @@ int backup_verify_points(struct store *store, const char *backup, struct failure
     return st;
 }
 
-/* m: what is restored, which may be `base` itself. A keyspace is selected by its name at the point:
- * its rows may have had another one in the backup (SWAPDB), or have begun since (FLUSHDB). */
+/* m: the manifest to restore, which may be `base` itself. A keyspace is selected by its name at the
+ * point. It may have been renamed (SWAPDB) or emptied (FLUSHDB) since the backup. */
 static int verify_selected(struct store *store, const struct backup_restore_options *options,
                            struct backup_manifest *base, struct backup_manifest *m,
                            struct failure *failure, struct backup_missing *missing)

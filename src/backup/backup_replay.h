@@ -1,17 +1,17 @@
-/* torc backup restore --at: a backup's rows, then what had changed at each point in time behind it
- * (backup/backup_points.h), up to the one that was asked for. */
+/* torc backup restore --at: restores a backup plus the changes of its points in time
+ * (backup/backup_points.h), up to the requested point. */
 #pragma once
 
 #include "backup/backup_points.h"
 #include "backup/backup_restore.h"
 
-/* at: the name of a point, or a time: then it is the last point or backup at or before it (a
- * backup's has the name ""). All that is needed is read and checked before anything is written.
- * Only pages of the backup can be skipped: without a point's changes older values would take their
- * place. Users are those of the backup. */
+/* at: a point's name, or a time, which selects the last point or backup at or before it. For a
+ * backup, ret_point->name is "". All input is read and checked before anything is written. Only
+ * damaged pages of the backup can be skipped: skipping a point's changes would bring back older
+ * values. Users come from the backup. */
 int backup_restore_at(struct client *client, struct store *store, const char *at,
                       const struct backup_restore_options *options, struct failure *failure,
                       struct backup_point *ret_point, struct backup_restored *ret_restored);
-/* Whether all points of the backup are there and undamaged, and the collections of the last one
- * whole. */
+/* Checks that all points of the backup exist and are undamaged, and that the collections are
+ * complete at the last point. */
 int backup_verify_points(struct store *store, const char *backup, struct failure *failure);

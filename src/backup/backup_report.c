@@ -3,7 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* quiet: the reader has a worse error before them, or misses nothing. */
+/* Returns false on failure. quiet: print no warning, as the user sees a worse error or loses
+ * nothing. */
 static bool report(struct client *client, bool quiet, size_t argc, const char *const *argv)
 {
     struct failure failure;

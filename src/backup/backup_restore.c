@@ -26,36 +26,36 @@
 #include "client/quote.h"
 #include "client/sink.h"
 
-#define SESSION_AHEAD_MS 60000 /* a session may say that it was begun so much later than it was */
-/* What VSET lets a key have, as in replica/siblings.h. */
+#define SESSION_AHEAD_MS 60000 /* how far a session's claimed start may be after its real one */
+/* VSET's limits for one key, as in replica/siblings.h. */
 #define KEY_VALUES_MAX 64u
 #define KEY_BYTES_MAX  (1u << 20)
 
 /* --- rows --- */
 
-/* A connection that rows are written by. */
+/* One of the parallel connections that write rows. */
 struct lane {
     struct restore *of;
-    struct client own, *client; /* the first one is the caller's */
+    struct client own, *client; /* lane 0 uses the caller's client */
     struct sink *sink;
     struct backup_batch batch;
-    struct backup_probe probe; /* of a dry run */
+    struct backup_probe probe; /* for a dry run */
     uint64_t planned, expired, siblings_left;
-    bool has_named;         /* a key of this keyspace that loses siblings: */
-    struct sink_mark named; /* the latest */
-    char refused[500];      /* the first write that was; "": none */
+    bool has_named;         /* `named` is set for this keyspace */
+    struct sink_mark named; /* the last key reported as losing siblings */
+    char refused[500];      /* the first refused write's error; "": none */
 };
 
-/* A keyspace of the backup in the target. */
+/* How one keyspace of the backup will be restored. */
 struct plan {
     const char *name;
-    struct backup_target_keyspace kind; /* as it is, or as it will be created */
+    struct backup_target_keyspace kind; /* its current or planned settings */
     bool exists;
     bool gets_home;             /* it exists, and is altered to PARTITIONS 1 */
-    bool gets_number;           /* the DB that it has in the backup */
-    bool gets_history;          /* its HISTORY, but not the events */
+    bool gets_number;           /* it gets the backup's DB number */
+    bool gets_history;          /* it gets the backup's HISTORY setting, without events */
     bool unused;                /* no key of it matches, so it is left alone */
-    uint64_t rows, overwritten; /* where they were counted */
+    uint64_t rows, overwritten; /* set only by count_rows() */
     struct backup_trees *trees;
 };
 
@@ -64,16 +64,16 @@ struct restore {
     struct store *store;
     const struct backup_manifest *m;
     const struct backup_restore_options *options;
-    bool whole; /* nothing is selected */
+    bool whole; /* all keys are restored */
     struct lane lanes[BACKUP_LANES];
     uint64_t total;
-    uint64_t ahead_ms; /* this machine's clock, of the target's; 0 where it is behind */
+    uint64_t ahead_ms; /* the local clock's lead over the target's; 0 if behind */
     atomic_uint_fast64_t stored;
     struct backup_target target;
     struct plan *plans;                /* one for each keyspace of the manifest */
     const struct plan *plan;           /* of the current keyspace */
     bool plans_only;                   /* rows are counted and checked, not written */
-    uint8_t token[BACKUP_TOKEN_BYTES]; /* new for each run, so no collection there is touched */
+    uint8_t token[BACKUP_TOKEN_BYTES]; /* new per run, to protect existing collections */
     struct progress progress;
 };
 
@@ -131,7 +131,7 @@ static void lanes_begin(struct restore *r)
     }
 }
 
-/* All are in the keyspace that the caller's client is in. */
+/* Switches all lanes to the keyspace of the caller's client. */
 static void lanes_follow(struct restore *r)
 {
     for (unsigned i = 1; i < BACKUP_LANES; i++) {
@@ -211,7 +211,8 @@ static int put_string(struct lane *lane, const struct backup_item *item, struct 
                : sink_put_parts(lane->sink, &write, part_bytes, &mark, failure);
 }
 
-/* A row is left out only if it has expired by both clocks. 0 where the target does not say. */
+/* Returns how far the local clock is ahead of the target's, or 0 if unknown. A row is left out only
+ * if it has expired by both clocks. */
 static uint64_t find_ahead_ms(struct client *client)
 {
     struct resp_reply reply = {0};
@@ -224,7 +225,7 @@ static uint64_t find_ahead_ms(struct client *client)
     return own_ms > its_ms ? own_ms - its_ms : 0;
 }
 
-/* Keys that expire then or before are left out. */
+/* Keys that expire at or before the returned time are left out. */
 static uint64_t expired_ms(const struct restore *r)
 {
     return wall_ms() / 1000 * 1000 - r->ahead_ms;
@@ -300,14 +301,14 @@ static int put_node(void *ctx, unsigned lane, const struct backup_item *item, bo
     struct restore *r = ctx;
     struct slice key;
     uint64_t number;
-    bool gone = item->expire_ms != 0; /* no node has an expiry of its own */
+    bool gone = item->expire_ms != 0; /* on a tree node, an expiry only marks a deletion */
     if (gone || !backup_trees_owner(r->plan->trees, item, &key, &number))
         return 0;
     return backup_batch_node(&r->lanes[lane].batch, key, number, item->value, failure);
 }
 
-/* The nodes or the keys of keyspace i of the manifest, until all are answered. All lanes are in the
- * keyspace that the caller's client is in. */
+/* Writes the tree nodes or the keys of the manifest's keyspace i, and waits for all replies. They
+ * go to the current keyspace of the caller's client. */
 static int put_rows(struct restore *r, size_t i, bool nodes, struct failure *failure)
 {
     const struct backup_walk walk = {.nodes = nodes, .row = nodes ? put_node : put_key, .ctx = r};
@@ -380,8 +381,8 @@ static int plan_collections(struct restore *r, size_t i, struct failure *failure
     return st == 0 ? backup_target_check(&r->target, p->name, false, &longest, failure) : st;
 }
 
-/* Pages are read once more only where rows have to be counted, or one may be too long: it counts
- * only if it has not expired, and no later one replaces it. */
+/* Rereads the pages only if rows must be counted, or a row may be too long. A long row matters only
+ * if it has not expired and no later row replaces it. */
 static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
 {
     const struct backup_restore_options *o = r->options;
@@ -401,7 +402,8 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
                            "would lose concurrent values here. Restore it into a cluster, and name "
                            "a new keyspace or one with SIBLINGS with -n and --into.",
                            k->name);
-    /* That flushes it: so only if it is empty, and nobody expects to write beside the restore. */
+    /* Setting PARTITIONS 1 flushes the keyspace. So it must be empty, with no concurrent writers
+     * expected. */
     p->gets_home = p->exists && k->one_partition && !p->kind.one_partition && p->kind.write == 0 &&
                    p->kind.keys == 0 && !o->merge && o->only.match == NULL;
     p->kind.one_partition |= p->gets_home;
@@ -421,7 +423,7 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
     p->unused = o->only.match != NULL && p->rows == 0;
     if (st < 0 || p->unused || o->rows_only)
         return st;
-    /* Databases 0 to 15 share mode and replicas: the first one stands for the empty ones. */
+    /* Databases 0 to 15 share mode and replicas, so comparing the first covers the empty ones. */
     if (!p->exists)
         backup_keyspace_tell_fit(&r->target, k, p->name);
     else if (i == 0 || rows > 0 || p->kind.ttl_s > 0 || k->one_partition ||
@@ -432,8 +434,8 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
     return 0;
 }
 
-/* The same restore again goes on over the keys that it has left. The target has one record of an
- * unfinished restore, and only a whole one may take another's place. */
+/* A rerun of an unfinished restore may overwrite the keys that it wrote. The target records only
+ * one unfinished restore, and only a whole restore may replace another's record. */
 static int check_allowed(struct restore *r, struct failure *failure)
 {
     const struct backup_restore_options *o = r->options;
@@ -449,7 +451,7 @@ static int check_allowed(struct restore *r, struct failure *failure)
         return 0;
     }
     utc_text(other.moment_ms, moment);
-    /* Backups go on during a restore of selected keys, so the last one may be another by now. */
+    /* Backups continue during a restore of selected keys, so a rerun may pick a newer backup. */
     if (!r->whole && other.id == backup_selection_id(&o->only, other.moment_ms))
         return failure_set(failure, ST_EXISTS,
                            "nothing was restored: a restore of these keys as of another moment, "
@@ -493,8 +495,8 @@ static int plan(struct restore *r, struct failure *failure)
 
 /* --- writing --- */
 
-/* In a whole restore the TTL follows the rows, by set_ttl(). A restore of selected keys sets no TTL
- * of a keyspace that exists, so when it is run again it could not add the TTL. */
+/* A whole restore sets TTLs after the rows, in set_ttl(). A restore of selected keys sets the TTL
+ * at creation: it never alters an existing keyspace's TTL, so a rerun could not add it. */
 static int create_keyspaces(struct restore *r, struct failure *failure)
 {
     int st = 0;
@@ -516,7 +518,7 @@ static int create_keyspaces(struct restore *r, struct failure *failure)
     return st;
 }
 
-/* Only now: before, a write without a life of its own would have got it. */
+/* Called after the rows are written, or keys without a TTL would inherit the keyspace's. */
 static int set_ttl(struct restore *r, const struct backup_keyspace *k, struct failure *failure)
 {
     char seconds[24];
@@ -546,9 +548,9 @@ static int restore_keyspace(struct restore *r, size_t i, struct failure *failure
     return st == 0 && r->whole && k->ttl_ms != 0 ? set_ttl(r, k, failure) : st;
 }
 
-/* The backup has what numbered requests (REQ) wrote, but not which of them were carried out: one
- * that is sent again would be carried out twice. So sessions begun before the backup are ended. All
- * keyspaces are made first, as some have partitions of their own, with sessions of their own. */
+/* Ends the sessions begun before the backup. A backup has the writes of numbered requests (REQ),
+ * but no record of which ones ran, so a resent request would run twice. Keyspaces must be created
+ * first, since some have their own partitions and thus their own sessions. */
 static int end_sessions(struct restore *r, struct failure *failure)
 {
     char before[24];

@@ -14,7 +14,7 @@ bool backup_selection_is_all(const struct backup_selection *s)
     return s->keyspace == NULL && s->match == NULL;
 }
 
-/* As the server has it, so that --dry-run refuses what the restore would. */
+/* Mirrors the server's rule for keyspace names, so that --dry-run refuses the same names. */
 static bool is_name(const char *name)
 {
     static const char allowed[] =

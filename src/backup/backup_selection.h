@@ -4,9 +4,9 @@
 
 #include "backup/backup_manifest.h"
 
-struct backup_selection { /* the texts are not owned */
+struct backup_selection { /* the strings are borrowed */
     const char *keyspace; /* NULL: all */
-    const char *into;     /* the name of that keyspace in the target; NULL: the same */
+    const char *into;     /* that keyspace's name in the target; NULL: unchanged */
     const char *match;    /* a glob pattern; NULL: all keys */
 };
 
@@ -23,5 +23,5 @@ const char *backup_selection_target(const struct backup_selection *s, const char
 /* Removes the other keyspaces from *m. ST_NOTFOUND: it has no keyspace of that name. */
 int backup_selection_apply(const struct backup_selection *s, struct backup_manifest *m,
                            struct failure *failure);
-/* Equal for two restores of the same keys of one moment to the same place; 1 to INT64_MAX. */
+/* An id from 1 to INT64_MAX, equal for restores with the same selection and moment. */
 uint64_t backup_selection_id(const struct backup_selection *s, uint64_t moment_ms);

@@ -1,5 +1,5 @@
-/* The settings of the cluster (CLUSTER SET) in a whole restore. A backup has those that were given;
- * the others stay as the target has them. */
+/* Restores cluster settings (CLUSTER SET) in a whole restore. A backup holds only those that were
+ * set explicitly; the others keep the target's values. */
 #pragma once
 
 #include <stdio.h>
@@ -10,7 +10,7 @@
  * server can't take. Warns on the standard error where a feature would be switched on. */
 int backup_settings_tell(struct client *client, const struct backup_target *t,
                          const struct backup_manifest *m, FILE *out, struct failure *failure);
-/* After the keys, as `quorum-keyspaces no` would refuse a keyspace, and events would be sent for
- * all keys. A setting that the target refuses is named in a warning. */
+/* Applies the settings. Call it after the keys are written: `quorum-keyspaces no` would refuse a
+ * keyspace, and events would be sent for all keys. Only warns if the target refuses a setting. */
 int backup_settings_put(struct client *client, const struct backup_target *t,
                         const struct backup_manifest *m, struct failure *failure);

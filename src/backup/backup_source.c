@@ -11,14 +11,14 @@
 #include "client/interrupt.h"
 #include "wire/backup_row.h"
 
-#define KEEP_S           300   /* nodes drop images after half an hour without a question */
+#define KEEP_S           300   /* keepalive interval; nodes drop idle images after 30 min */
 #define BEGIN_TIMEOUT_MS 90000 /* the server tries for a minute */
 #define END_TIMEOUT_MS   3000  /* after an interrupt */
-#define ASKED_MAX        8     /* pages: the node may be far away */
+#define ASKED_MAX        8     /* page requests in flight, to hide latency */
 
-struct node { /* that has images */
+struct node { /* a node that holds images */
     struct client client;
-    struct client *used; /* that one, or the caller's */
+    struct client *used; /* &client, or the caller's client */
     char name[128];
 };
 
@@ -27,13 +27,13 @@ struct image {
     struct node *node;
 };
 
-struct write { /* of a transaction in progress */
+struct write { /* a write of a transaction in progress */
     uint8_t txn[BACKUP_TXN_BYTES];
     unsigned place;
     uint32_t space;
     enum backup_form form;
     bool deletes;
-    struct slice key, value; /* in source.texts, once all are read: offsets until then */
+    struct slice key, value; /* point into backup_source.texts; offsets while that grows */
     uint64_t expire_ms;
 };
 
@@ -45,10 +45,10 @@ struct backup_source {
     struct node *nodes;
     size_t node_count;
     struct image *images;   /* ascending by place */
-    size_t image_count, at; /* at: the one whose rows are read */
-    bool unknown;           /* what has changed in the image that was asked for it */
-    time_t kept_s;          /* those behind it were asked for something then */
-    struct buffer decided;  /* names of transactions, sorted */
+    size_t image_count, at; /* at: index of the image being read */
+    bool unknown;           /* the node does not know the requested image's changes */
+    time_t kept_s;          /* time of the last keepalive for the images after `at` */
+    struct buffer decided;  /* ids of committed transactions, sorted */
     struct buffer writes;   /* struct write, sorted */
     struct buffer texts;
 };
@@ -78,7 +78,7 @@ static const struct resp_reply *item(const struct resp_reply *list, size_t i)
                                                                              : &nothing;
 }
 
-/* What fits. */
+/* Truncates the text to fit. */
 static void copy_text(const struct resp_reply *from, char *to, size_t cap)
 {
     size_t len = from->data == NULL ? 0 : from->len < cap ? from->len : cap - 1;
@@ -114,7 +114,7 @@ static void take_keyspaces(struct backup_source *s, const struct resp_reply *rep
     }
 }
 
-/* An older server names none. */
+/* An older server sends no settings. */
 static bool take_settings(struct backup_manifest *m, const struct resp_reply *reply)
 {
     for (size_t i = 0; i < fields_count(reply, "settings"); i++) {
@@ -130,7 +130,7 @@ static void take_node(struct backup_source *s, const struct resp_reply *row, str
     struct node *node = &s->nodes[s->node_count++];
     const struct resp_reply *host = item(row, 1), *places = item(row, 3);
     copy_text(item(row, 0), node->name, sizeof(node->name));
-    if (node->name[0] == '\0') /* it stands alone */
+    if (node->name[0] == '\0') /* a standalone node has no name */
         snprintf(node->name, sizeof(node->name), "%.100s:%u", client->address.host,
                  client->address.port);
     node->used = client;
@@ -151,7 +151,8 @@ static void take_node(struct backup_source *s, const struct resp_reply *row, str
             (struct image){.place = (unsigned)item(places, i)->integer, .node = node};
 }
 
-/* Else the backup would look whole, as its sums are of what was read. */
+/* Checks that each partition has an image. The sums cover only what was read, so they would not
+ * reveal a missing partition. */
 static int check_layer(const struct backup_source *s, const struct backup_keyspace *k,
                        struct failure *failure)
 {
@@ -258,14 +259,14 @@ int backup_source_begin_partial(struct client *client, struct failure *failure,
     return begin(client, true, failure, ret_manifest, ret_source);
 }
 
-/* Also when the backup was interrupted: else they would keep the images for half an hour. */
+/* Also called after an interrupt, or the nodes would keep the images for half an hour. */
 static void drop_images(struct backup_source *s, bool interrupted)
 {
     char id[24];
     snprintf(id, sizeof(id), "%" PRId64, s->id);
     for (size_t i = 0; i < s->node_count && !interrupt_pending(); i++) {
         struct resp_reply reply = {0};
-        struct failure ignored; /* they go by themselves, later */
+        struct failure ignored; /* the images time out anyway */
         struct client *client = s->nodes[i].used;
         uint64_t timeout_ms = client->timeout_ms;
         client->timeout_ms = interrupted ? END_TIMEOUT_MS : timeout_ms;
@@ -286,7 +287,7 @@ void backup_source_end(struct backup_source *s)
         return;
     if (s->id != 0 && !interrupt_pending())
         drop_images(s, false);
-    if (s->id != 0 && interrupt_pending()) { /* it may have come just now */
+    if (s->id != 0 && interrupt_pending()) { /* it may have cut the call above short */
         interrupt_clear();
         drop_images(s, true);
         interrupt_again();
@@ -308,8 +309,8 @@ static const char PART_LOCKS[] = "LOCKS", PART_ROWS[] = "ROWS";
 typedef int rows_fn(struct backup_source *s, const struct image *image, struct slice rows,
                     void *ctx, struct failure *failure);
 
-/* A page of an image. since 0: all rows; else s->unknown: the node does not know what has changed.
- */
+/* A request for one page of an image. If `since` is 0, it asks for all rows. Otherwise it asks for
+ * changes, and s->unknown is set if the node does not know them. */
 struct ask {
     const struct image *image;
     const char *part;
@@ -328,7 +329,7 @@ static int lost(const struct ask *a, const struct failure *why, struct failure *
                        why->text);
 }
 
-/* Its answer comes by take_page(), before that of anything asked of the node later. */
+/* Sends the request. take_page() receives a node's replies in request order. */
 static int ask_page(const struct backup_source *s, const struct ask *a, struct failure *failure)
 {
     char id[24], place[12], page[24], since[24];
@@ -374,7 +375,7 @@ static int take_page(struct backup_source *s, const struct ask *a, struct failur
     return st;
 }
 
-/* Shards whose rows come much later must not take the backup for abandoned. */
+/* Whether a keepalive is due, so that shards that are read much later keep their images. */
 static bool keep_due(const struct backup_source *s)
 {
     return time(NULL) - s->kept_s >= KEEP_S;
@@ -395,7 +396,7 @@ static int keep_others(struct backup_source *s, struct failure *failure)
     return st;
 }
 
-/* Pages behind the last one were asked for: they are empty. */
+/* Discards the empty replies to requests beyond the last page. */
 static int take_surplus(const struct image *image, int64_t count, struct failure *failure)
 {
     int st = 0;
@@ -407,13 +408,13 @@ static int take_surplus(const struct image *image, int64_t count, struct failure
     return st;
 }
 
-/* Once no page is on its way. */
+/* Sends the keepalives if they are due and no page request is in flight. */
 static int keep_now(struct backup_source *s, int64_t asked, int64_t taken, struct failure *failure)
 {
     return asked == taken && keep_due(s) ? keep_others(s, failure) : 0;
 }
 
-/* The node reads the next pages while this side takes the one that came. */
+/* Pipelines requests, so the node reads the next pages while the current one is processed. */
 static int read_image(struct backup_source *s, const struct image *image, const char *part,
                       int64_t since, rows_fn *take, void *ctx, struct failure *failure)
 {
@@ -445,7 +446,7 @@ static int read_image(struct backup_source *s, const struct image *image, const 
         resp_reply_free(&reply);
     }
     if (st < 0 && asked > taken)
-        client_disconnect(image->node->used); /* what is on its way is no answer to END */
+        client_disconnect(image->node->used); /* else END would read a pending page as its reply */
     return st;
 }
 
@@ -502,7 +503,7 @@ static int by_key(const void *a, const void *b)
     return slice_compare(x->key, y->key);
 }
 
-/* Those that were decided, in the order in which rows come. */
+/* Keeps the writes of committed transactions, and sorts them in row order. */
 static void sort_writes(struct backup_source *s)
 {
     const uint8_t *text = s->texts.data;
@@ -527,8 +528,8 @@ static void sort_writes(struct backup_source *s)
 
 struct reading {
     const struct backup_visit *visit;
-    size_t next;  /* write */
-    bool changes; /* what is read is no more than that */
+    size_t next;  /* index of the next transaction write */
+    bool changes; /* only changes are read, not all rows */
 };
 
 static unsigned partition_of(const struct backup_source *s, unsigned place)
@@ -546,10 +547,11 @@ static int give(struct backup_source *s, const struct reading *r, unsigned place
         k->collections |= row->form == BACKUP_HEAD || row->form == BACKUP_NODE;
         return r->visit->row(r->visit->ctx, partition_of(s, place), k, row, failure);
     }
-    return 0; /* of one that was dropped or flushed before */
+    return 0; /* the row's keyspace was dropped or flushed before the backup */
 }
 
-/* Writes that stand before the row, NULL: all of the place; and whether one takes its place. */
+/* Visits the transaction writes that sort up to `row`, or all of the place if `row` is NULL.
+ * *ret_replaced: one of them replaces the row. */
 static int give_writes(struct backup_source *s, struct reading *r, unsigned place,
                        const struct write *row, bool *ret_replaced, struct failure *failure)
 {

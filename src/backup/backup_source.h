@@ -1,6 +1,7 @@
-/* The rows of all partitions of a server, or of its cluster, as they were at one moment: BACKUP
- * BEGIN on one node, then pages from each node that has images. Transactions that were in progress
- * are carried out, or left out, as they were decided (wire/backup_row.h). */
+/* Reads a consistent snapshot of all partitions of a server or its cluster. It sends BACKUP BEGIN
+ * to one node, then reads pages from each node that holds images (snapshots of partitions).
+ * Transactions in progress are applied or left out according to their decision
+ * (wire/backup_row.h). */
 #pragma once
 
 #include "backup/backup_manifest.h"
@@ -10,25 +11,25 @@ struct backup_source;
 /* Also fills keyspaces, partitions and the moment of *ret_manifest, which has no pages yet. */
 int backup_source_begin(struct client *client, struct failure *failure,
                         struct backup_manifest *ret_manifest, struct backup_source **ret_source);
-/* The same, but partitions that are down are left out: the manifest lists them as lacking. */
+/* Like backup_source_begin(), but omits partitions that are down. The manifest lists them. */
 int backup_source_begin_partial(struct client *client, struct failure *failure,
                                 struct backup_manifest *ret_manifest,
                                 struct backup_source **ret_source);
-/* The failure for a server's error reply. ST_DENIED: waiting won't help; else ST_AGAIN. */
+/* Converts an error reply to a failure: ST_DENIED if waiting won't help, else ST_AGAIN. */
 int backup_source_refused(const struct resp_reply *reply, struct failure *failure);
-/* Lets the nodes forget the images. NULL is allowed. */
+/* Releases the nodes' images. NULL is allowed. */
 void backup_source_end(struct backup_source *s);
 
 struct backup_visit {
-    /* Each row once. The keys of one keyspace and partition follow each other, ascending; so do its
-     * nodes, which come later. */
+    /* Called once per row. The keys of a keyspace and partition come together, in ascending order.
+     * Its tree nodes come later, ordered likewise. */
     int (*row)(void *ctx, unsigned partition, struct backup_keyspace *k,
                const struct backup_item *item, struct failure *failure);
     void *ctx;
-    /* Another backup, by the id in its manifest: only rows that differ from it are given, `gone`
-     * too, where nodes still know them. 0: all rows. */
+    /* The manifest id of an earlier backup. Only rows changed or deleted (`gone`) since then are
+     * visited, if the nodes still know the changes. 0: all rows. */
     int64_t since;
-    /* They do not know it of this partition: all of its rows follow. Only with `since`. */
+    /* With `since`: called if a partition's changes are unknown. All its rows follow. */
     int (*whole)(void *ctx, unsigned layer, unsigned partition, struct failure *failure);
 };
 int backup_source_read(struct backup_source *s, const struct backup_visit *visit,

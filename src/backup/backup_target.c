@@ -9,7 +9,7 @@
 #include "client/keyspaces.h"
 #include "client/quote.h"
 
-#define WORDS_BYTES     20 /* beside key and value: SET, PXAT and a time, or SETRANGE and an offset */
+#define WORDS_BYTES     20 /* command overhead: SET, PXAT and a time, or SETRANGE and an offset */
 #define KEY_SHOWN_BYTES 60
 
 static void learn_cluster(struct client *client, struct backup_target *t)
@@ -34,7 +34,7 @@ struct backup_target backup_target_learn(struct client *client)
     static const char clustered[] = "cluster_enabled:1";
     struct backup_target t = {
         .limits = limits_learn(client), .clustered = true, .command_bytes_max = UINT64_MAX};
-    struct failure ignored; /* the next request meets it, too */
+    struct failure ignored; /* the next request will fail too */
     struct resp_reply reply;
     if (client_call_words(client, &ignored, &reply, 2, (const char *[]){"INFO", "cluster"}) < 0)
         return t;
@@ -81,7 +81,7 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
     return st;
 }
 
-/* --- keyspaces that are there already --- */
+/* --- existing keyspaces --- */
 
 static void compare_mode(const struct backup_keyspace *k, const char *name,
                          const struct backup_target_keyspace *there)
@@ -200,9 +200,9 @@ int backup_target_check(const struct backup_target *t, const char *keyspace, boo
     BUFFER_AUTO struct buffer key = {0};
     const char *setting = "cluster-command-bytes-max";
     uint64_t limit = t->command_bytes_max, needed = item->value.len;
-    if (item->form != BACKUP_STRING) /* it can't be written in parts */
+    if (item->form != BACKUP_STRING) /* only strings can be written in parts */
         needed += item->key.len + BACKUP_COMMAND_BYTES;
-    else if (quorum) /* it has no SETRANGE */
+    else if (quorum) /* quorum keyspaces have no SETRANGE */
         needed += item->key.len + WORDS_BYTES;
     if (item->key.len > t->limits.key_bytes_max) {
         setting = "key-bytes-max";

@@ -16,16 +16,16 @@
 
 struct tree {
     struct nodes_totals wanted, found;
-    uint64_t hash; /* of its nodes, in any order */
+    uint64_t hash; /* order-independent hash of its nodes */
     bool expires;
     size_t key_len;
     uint8_t key[];
 };
 
 struct backup_trees {
-    pthread_mutex_t lock; /* while rows are added */
+    pthread_mutex_t lock; /* held while a row is added */
     struct map *trees;    /* struct tree, by object id */
-    struct map *damaged;  /* keys */
+    struct map *damaged;  /* keys of damaged collections */
     uint64_t heads;
     struct buffer longest_key;
     uint64_t longest_bytes;
@@ -86,7 +86,7 @@ static void note_length(struct backup_trees *t, struct slice key, size_t bytes)
     t->longest_bytes = bytes;
 }
 
-/* false: another key has its object. */
+/* Returns false if another key has the same object id. */
 static bool add_tree(struct backup_trees *t, const struct backup_item *item,
                      const struct head *head)
 {
@@ -210,7 +210,7 @@ int backup_trees_verify(struct store *store, const struct backup_manifest *m,
     return st;
 }
 
-/* --- what was found --- */
+/* --- results --- */
 
 struct backup_trees_summary backup_trees_summary(const struct backup_trees *t)
 {

@@ -13,7 +13,7 @@ struct backup_trees;
 struct backup_trees *backup_trees_create(void);
 void backup_trees_free(struct backup_trees *t); /* NULL is allowed */
 
-/* Any row, from any thread; a head comes before its nodes. */
+/* Accepts any row, from any thread. A head must be added before its nodes. */
 void backup_trees_add(struct backup_trees *t, const struct backup_item *item);
 /* Adds the selected collections that have not expired at now_ms, and checks them as the target
  * will. One that is malformed or lacks nodes is ST_CORRUPT. With `skips` it is named on the
@@ -27,8 +27,8 @@ int backup_trees_verify(struct store *store, const struct backup_manifest *m,
 
 struct backup_trees_summary {
     uint64_t whole, damaged;  /* collections */
-    struct slice longest_key; /* of the row that is longest together with its key; borrowed */
-    uint64_t longest_bytes;   /* of that row's value */
+    struct slice longest_key; /* key of the row with the longest key plus value; borrowed */
+    uint64_t longest_bytes;   /* value length of the row with longest_key */
     uint64_t hash; /* of the nodes of collections that never expire, without object ids */
 };
 struct backup_trees_summary backup_trees_summary(const struct backup_trees *t);

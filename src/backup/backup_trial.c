@@ -1,5 +1,5 @@
-/* A restore that is only tried: into a torcd of its own, whose rows are then read as a backup
- * would. Rows that expire may be gone by then, so only the others are compared. */
+/* A trial restore: restores to a temporary torcd, then reads its rows back as a backup does. Only
+ * rows without a TTL are compared, since the others may have expired by then. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -29,7 +29,7 @@
 
 struct trial {
     char dir[PATH_MAX], log[PATH_MAX + 8];
-    char password[2 * PASSWORD_BYTES + 1]; /* other users of this machine must not read it all */
+    char password[2 * PASSWORD_BYTES + 1]; /* keeps other local users out */
     pid_t pid;
     struct client client;
 };
@@ -44,7 +44,7 @@ static void trial_end(struct trial *t)
 {
     client_disconnect(&t->client);
     if (t->pid > 0) {
-        kill(t->pid, SIGKILL); /* nothing of it is kept */
+        kill(t->pid, SIGKILL); /* its data is discarded anyway */
         waitpid(t->pid, NULL, 0);
     }
     if (t->log[0] != '\0')
@@ -53,14 +53,14 @@ static void trial_end(struct trial *t)
         nftw(t->dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
-/* In the child. */
+/* Runs in the forked child. */
 static void become_server(const struct trial *t, const char *torcd)
 {
     int log = open(t->log, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     sigset_t none;
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
-    prctl(PR_SET_PDEATHSIG, SIGKILL); /* also when torc is killed */
+    prctl(PR_SET_PDEATHSIG, SIGKILL); /* the server dies even if torc is killed */
     dup2(log, STDOUT_FILENO);
     dup2(log, STDERR_FILENO);
     char password[sizeof("TORC_PASSWORD=") + sizeof(t->password)];
@@ -73,7 +73,7 @@ static void become_server(const struct trial *t, const char *torcd)
     _exit(127);
 }
 
-/* The port that it says it listens on; 0: not yet. */
+/* Returns the port from the server's log, or 0 if the server is not ready yet. */
 static uint16_t find_port(const struct trial *t)
 {
     char line[1000];
@@ -130,9 +130,9 @@ static int trial_begin(struct trial *t, struct failure *failure)
     return failure_set(failure, ST_AGAIN, "%s was not ready in time.", torcd);
 }
 
-struct found { /* in the trial's server */
+struct found { /* what was read back from the trial's server */
     struct backup_manifest m;
-    struct backup_trees **trees; /* of each keyspace */
+    struct backup_trees **trees; /* one per keyspace */
 };
 
 static int count_row(void *ctx, unsigned partition, struct backup_keyspace *k,
@@ -144,7 +144,7 @@ static int count_row(void *ctx, unsigned partition, struct backup_keyspace *k,
     return 0;
 }
 
-/* *ret_trees_hash: as struct backup_restored has it. */
+/* *ret_trees_hash: computed like backup_restored.trees_hash. */
 static int read_back(struct backup_source *source, struct found *found, struct failure *failure,
                      uint64_t *ret_trees_hash)
 {

@@ -13,10 +13,10 @@
 #define FOLDER   "running/"
 #define RENEW_MS 600000
 #define DEAD_MS  3600000
-#define LAPSE_MS (DEAD_MS - RENEW_MS) /* the rest is for slow requests, and clocks that differ */
+#define LAPSE_MS (DEAD_MS - RENEW_MS) /* leaves a margin for slow requests and clock skew */
 #define WAIT_MS  500
 
-/* Whether a process of that kind runs. What is left of dead ones goes. */
+/* Finds out whether a process of that kind is running. Removes the locks of dead processes. */
 static int find_other(struct store *s, const char *kind, struct failure *failure, bool *ret_found)
 {
     struct store_list list;
@@ -36,7 +36,8 @@ static int find_other(struct store *s, const char *kind, struct failure *failure
     return 0;
 }
 
-/* Only where nothing but objects is: others may keep files of their own beside the folders. */
+/* Removes stale half-written objects, but only in Torc's folders: users may keep files beside
+ * them. */
 static void clear_dead(struct store *s)
 {
     static const char *const folders[] = {
@@ -116,7 +117,7 @@ int turn_renew(struct turn *t, struct failure *failure)
     if (st == 0)
         st = store_touch(t->store, t->name, failure);
     if (st == 0)
-        st = check_held(t, failure); /* it may have stood still just now */
+        st = check_held(t, failure); /* the process may have stalled meanwhile */
     if (st == 0)
         t->renewed_ms = now_ms;
     return st;
@@ -124,6 +125,6 @@ int turn_renew(struct turn *t, struct failure *failure)
 
 void turn_end(struct turn *t)
 {
-    struct failure ignored; /* it is ignored after an hour */
+    struct failure ignored; /* a leftover lock expires after an hour */
     store_remove(t->store, t->name, &ignored);
 }

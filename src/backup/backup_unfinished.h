@@ -6,14 +6,14 @@
 #include "backup/backup_selection.h"
 
 struct backup_unfinished {
-    uint64_t id;        /* backup_selection_id(); 0: there is none, or the server does not say */
-    uint64_t moment_ms; /* of its backup, or point in time */
+    uint64_t id;        /* backup_selection_id(); 0: no record, or unknown */
+    uint64_t moment_ms; /* time of the backup or point being restored */
 };
 
 int backup_unfinished_get(struct client *client, struct failure *failure,
                           struct backup_unfinished *ret_unfinished);
-/* An older server, and a user without the right, get a warning and no record. *ret_recorded: there
- * is one, for backup_unfinished_end(). */
+/* Only warns if the server is too old or the user lacks the right. *ret_recorded: a record was
+ * made, which backup_unfinished_end() must remove. */
 int backup_unfinished_begin(struct client *client, const struct backup_selection *s,
                             uint64_t moment_ms, struct failure *failure, bool *ret_recorded);
 int backup_unfinished_end(struct client *client, const struct backup_selection *s,

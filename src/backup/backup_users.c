@@ -11,8 +11,8 @@ static int refused(const struct resp_reply *reply, struct slice what, struct fai
                        (int)reply->len, (const char *)reply->data, client_advice(reply));
 }
 
-/* *ret_plain: by ACL LIST, which shows the setting `password` as a password of `default`. An older
- * server has nothing else. */
+/* *ret_plain: the list came from ACL LIST, the fallback for older servers. That shows the setting
+ * `password` as a password of `default`. */
 static int list_users(struct client *client, struct failure *failure, struct buffer *ret_users,
                       bool *ret_plain)
 {
@@ -40,7 +40,7 @@ static int list_users(struct client *client, struct failure *failure, struct buf
     return st;
 }
 
-/* Up to the character, which is taken off, too. */
+/* Returns the text before the first `at`, and advances *text past that character. */
 static struct slice cut(struct slice *text, char at)
 {
     const uint8_t *end = text->len > 0 ? memchr(text->data, at, text->len) : NULL;
@@ -62,7 +62,8 @@ static struct slice rules_of_default(struct slice users)
     return users;
 }
 
-/* Only the setting `password` guards such a `default`. */
+/* Whether the rules start with "on nopass". Only the setting `password` protects such a
+ * `default`. */
 static bool is_open(struct slice rules)
 {
     return slice_equal(cut(&rules, ' '), slice_str("on")) &&
@@ -80,7 +81,7 @@ int backup_users_get(struct client *client, struct failure *failure, struct buff
     return st;
 }
 
-/* Appends the rules that say who logs in, or all others. */
+/* Appends only the login rules (on, off, passwords) if of_login, else only the other rules. */
 static void append_rules(struct buffer *out, struct slice rules, bool of_login)
 {
     while (rules.len > 0) {
@@ -119,8 +120,8 @@ static int put_user(struct client *client, struct slice name, struct slice rules
     return st;
 }
 
-/* The backup lacks the setting that may have guarded `default`. A target that guards it by rules
- * keeps those: else the restore could let everybody in. */
+/* The backup lacks the setting `password`, which may have protected `default`. If the target
+ * protects that user by ACL rules, they are kept. Otherwise the restore could open the server. */
 static int put_default(struct client *client, struct slice rules, struct failure *failure)
 {
     BUFFER_AUTO struct buffer there = {0}, mixed = {0};
@@ -141,7 +142,8 @@ static int put_default(struct client *client, struct slice rules, struct failure
     return put_user(client, name, buffer_slice(&mixed), failure);
 }
 
-/* `default` may lose its rights only once somebody else can change users. */
+/* The order of restoring users. `default` may lose its rights only once another user can manage
+ * users. */
 static unsigned turn_of(struct slice name, struct slice own)
 {
     return slice_equal(name, own) ? 2 : slice_equal(name, slice_str("default")) ? 1 : 0;

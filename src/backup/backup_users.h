@@ -1,14 +1,14 @@
-/* Users in backups: their names, rights and hashes of passwords, as ACL LIST has them, a line each.
- * Whoever reads the backup can guess passwords by the hashes: so they are in it only when it is
- * encrypted, or when that was asked for. The setting `password` is a node's own, and is left out.
- * A point in time has no users: its restore takes those of its backup. */
+/* Users in backups: one line each in ACL LIST format, with name, rights and password hashes. The
+ * hashes allow password guessing, so users are included only in encrypted backups, or on request.
+ * The setting `password` is local to a node, and is left out. A point in time has no users: its
+ * restore takes those of its backup. */
 #pragma once
 
 #include "client/client.h"
 
 int backup_users_get(struct client *client, struct failure *failure, struct buffer *ret_users);
-/* Each gets what it had and nothing else; users of other names stay. But a `default` without a
- * password does not replace how the target's logs in. The user that `client` is logged in as comes
- * last, as its rights are needed for the others. */
+/* Resets each listed user to its backed-up rules; other users are unchanged. But a `default`
+ * without a password keeps the target's login rules. The client's own user comes last, as its
+ * rights are needed to restore the others. */
 int backup_users_put(struct client *client, struct slice users, struct failure *failure,
                      unsigned *ret_count);

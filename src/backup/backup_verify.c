@@ -10,17 +10,17 @@
 
 #define DIFFERS_TEXT "the pages of keyspace %s do not hold the rows that it had."
 
-/* Pages of a keyspace on their way to it, in any order. A store may be far away, and a server takes
- * more of several clients than of one. */
+/* A parallel, unordered read of a keyspace's pages. That hides the store's latency, and a server
+ * takes writes faster from several clients. */
 struct reading {
     struct store *store;
     const struct backup_keyspace *keyspace;
     backup_page_fn *take;
     void *ctx;
-    char **damage; /* what is wrong with each page; NULL: the first that is damaged ends all */
+    char **damage; /* an error text per page; NULL: stop at the first damaged page */
     atomic_size_t next;
-    pthread_mutex_t lock;  /* of the failure */
-    struct failure failed; /* the first one; status 0: none */
+    pthread_mutex_t lock;  /* guards `failed` */
+    struct failure failed; /* the first failure; status 0: none */
 };
 
 struct reader {
@@ -64,12 +64,12 @@ static void *read_some(void *ctx)
         if (r->failed.status == 0)
             r->failed = failure;
         pthread_mutex_unlock(&r->lock);
-        atomic_store(&r->next, k->page_count); /* all end */
+        atomic_store(&r->next, k->page_count); /* stops all lanes */
     }
     return NULL;
 }
 
-/* The first lane is the caller's thread, which is enough if there are no others. */
+/* Lane 0 runs in the caller's thread, so this works even if no thread can be started. */
 static int read_pages(struct store *store, const struct backup_keyspace *k, backup_page_fn *take,
                       void *ctx, char **damage, struct failure *failure)
 {
@@ -100,12 +100,12 @@ int backup_read_pages(struct store *store, const struct backup_keyspace *k, back
     return read_pages(store, k, take, ctx, NULL, failure);
 }
 
-struct tally { /* of the rows that a lane has read */
+struct tally { /* totals of the rows that one lane has read */
     struct backup_sum sum;
     struct backup_longest longest;
 };
 
-/* Whether all lanes together have read the rows that the keyspace had. */
+/* Whether the lanes' combined sums match the keyspace's sum in the manifest. */
 static bool tallies_end(const struct tally tallies[BACKUP_LANES], const struct backup_keyspace *k,
                         struct backup_longest *longest)
 {
@@ -132,11 +132,11 @@ static int add_rows(void *ctx, unsigned lane, const struct backup_keyspace *k,
                                        page->partition);
 }
 
-/* Reads on behind the first damaged page, from that keyspace on. So all of them are noted, and the
- * next backup uses none. */
+/* After a damaged page, reads all pages from keyspace `first` on. So every damaged page gets a
+ * note, and the next backup reuses none of them. */
 static void find_damage(struct store *store, const struct backup_manifest *m, size_t first)
 {
-    struct failure ignored; /* the first one is told */
+    struct failure ignored; /* only the first failure is reported */
     int st = 0;
     for (size_t i = first; i < m->keyspace_count && st == 0; i++) {
         const struct backup_keyspace *k = &m->keyspaces[i];
@@ -164,7 +164,7 @@ int backup_verify_pages(struct store *store, struct backup_manifest *m, struct f
     return 0;
 }
 
-/* The pages without damage stay, in their order. */
+/* Removes the damaged pages from `k`, and keeps the order of the others. */
 static void leave_out(struct backup_keyspace *k, char **damage, struct backup_missing *missing)
 {
     size_t kept = 0;

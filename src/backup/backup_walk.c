@@ -11,7 +11,8 @@ struct walking {
     struct map *seen; /* rows that have changed since the backup; NULL: none */
 };
 
-/* A later row of the key came before. later: this one is among those. */
+/* Whether a newer row of the key was already visited. later: this row comes from a point in time,
+ * so its key is recorded. */
 static bool is_outdated(const struct walking *w, struct slice key, bool later)
 {
     if (w->seen == NULL)

@@ -1,12 +1,13 @@
-/* Bytes as backups store them: compressed by zstd, in one frame that says how long they are. */
+/* Compression for backups: one zstd frame that records the uncompressed length. */
 #pragma once
 
 #include "base/buffer.h"
 #include "client/failure.h"
 
-/* Appends them to *out. level: zstd's; 1 is as fast as rows come. */
+/* Appends the compressed bytes to *out. zstd level 1 is fast enough to keep up with the rows. */
 int packed_put(struct slice bytes, int level, struct failure *failure, struct buffer *out);
-/* The same with a checksum, which packed_open() compares. Pages need none: their ids are hashes. */
+/* Like packed_put(), with a checksum for packed_open(). Pages need none: their ids are hashes. */
 int packed_put_checked(struct slice bytes, int level, struct failure *failure, struct buffer *out);
-/* Anything may be in it: ST_CORRUPT, also for more than bytes_max. *out is empty before. */
+/* Decompresses untrusted input into the empty *out. Returns ST_CORRUPT if the input is damaged or
+ * expands beyond bytes_max. */
 int packed_open(struct slice packed, uint64_t bytes_max, struct buffer *out);

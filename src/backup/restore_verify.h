@@ -1,5 +1,5 @@
-/* The checksums of a snapshot's table file. Only torcd has the code that reads such files, so it is
- * run for each: torcd --verify-table FILE. */
+/* Verifies the checksums of a snapshot's table file. Only torcd can read such files, so this runs
+ * `torcd --verify-table FILE`. */
 #pragma once
 
 #include "client/failure.h"
