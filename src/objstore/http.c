@@ -43,7 +43,7 @@ enum curl_option {
 };
 enum { CURLINFO_RESPONSE_CODE = 0x200002, CURL_GLOBAL_ALL = 3, CURL_HTTP_VERSION_1_1 = 2 };
 enum { CURLPROTO_HTTP_AND_HTTPS = 3, CURL_ERROR_SIZE = 256 };
-enum curl_code { /* those that another try does not mend, as far as they are expected */
+enum curl_code { /* the expected errors that a retry does not fix */
                  CURLE_UNSUPPORTED_PROTOCOL = 1,
                  CURLE_URL_MALFORMAT = 3,
                  CURLE_SSL_CERTPROBLEM = 58,
@@ -53,8 +53,8 @@ enum curl_code { /* those that another try does not mend, as far as they are exp
 };
 
 #define LIBRARY          "libcurl.so.4"
-#define CONNECT_MS_MAX   300000       /* libcurl's own, where the caller sets no limit */
-#define HEADER_BYTES_MAX (256u << 10) /* of an answer: older releases of libcurl have no limit */
+#define CONNECT_MS_MAX   300000       /* libcurl's default, if the caller sets no limit */
+#define HEADER_BYTES_MAX (256u << 10) /* per response; older libcurl releases have no limit */
 
 static struct {
     int (*global_init)(long flags);
@@ -66,7 +66,7 @@ static struct {
     int (*easy_getinfo)(void *handle, int info, ...);
     void *(*slist_append)(void *list, const char *text);
     void (*slist_free_all)(void *list);
-    char why_not[300]; /* "": it is loaded */
+    char why_not[300]; /* why loading failed; "": libcurl is loaded */
 } curl;
 
 struct http {
@@ -95,7 +95,7 @@ static void load(void)
     }
     if (!whole || curl.global_init(CURL_GLOBAL_ALL) != 0)
         snprintf(curl.why_not, sizeof(curl.why_not), "%s", whole ? "it does not start" : dlerror());
-    signal(SIGPIPE, SIG_IGN); /* its TLS library may write to a connection that is closed */
+    signal(SIGPIPE, SIG_IGN); /* libcurl's TLS library may write to a closed connection */
 }
 
 int http_create(struct failure *failure, struct http **ret_http)
@@ -123,7 +123,7 @@ void http_free(struct http *h)
     free(h);
 }
 
-/* --- a request on its way --- */
+/* --- a request in flight --- */
 
 struct call {
     const struct http *http;
@@ -140,13 +140,13 @@ static size_t on_body(char *data, size_t size, size_t count, void *ctx)
     struct call *c = ctx;
     c->too_long = c->answer->body.len + size * count > c->request->answer_bytes_max;
     if (c->too_long)
-        return 0; /* which ends it */
+        return 0; /* aborts the transfer */
     buffer_append(&c->answer->body, data, size * count);
     return size * count;
 }
 
-/* Garage holds a short body back until its header is acknowledged (Nagle's algorithm), which Linux
- * delays by 40 ms. */
+/* Sends the TCP ACK at once. The S3 server Garage holds a short body back until its header is
+ * acknowledged (Nagle's algorithm), which Linux delays by 40 ms. */
 static void acknowledge(const struct http *h)
 {
     int on = 1;
@@ -180,15 +180,15 @@ static int on_socket(void *ctx, int fd, int purpose)
     return 0;
 }
 
-/* What this machine has taken, but the other one has not: on a slow line more than moves in ten
- * seconds. */
+/* Returns the unacknowledged bytes in the socket's send queue. On a slow link they can take more
+ * than ten seconds to drain. */
 static int64_t queued_bytes(const struct http *h)
 {
     int bytes = 0;
     return h->socket >= 0 && ioctl(h->socket, SIOCOUTQ, &bytes) == 0 ? bytes : 0;
 }
 
-/* Called each second at least. */
+/* libcurl calls this at least once a second. */
 static int on_progress(void *ctx, int64_t down_all, int64_t down, int64_t up_all, int64_t up)
 {
     struct call *c = ctx;
@@ -214,7 +214,7 @@ static void *set_options(struct http *h, const struct http_request *r, struct ca
     curl.easy_setopt(handle, CURLOPT_URL, r->url);
     curl.easy_setopt(handle, CURLOPT_PROTOCOLS, (long)CURLPROTO_HTTP_AND_HTTPS);
     curl.easy_setopt(handle, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    curl.easy_setopt(handle, CURLOPT_PATH_AS_IS, 1L); /* as it was signed */
+    curl.easy_setopt(handle, CURLOPT_PATH_AS_IS, 1L); /* send the path exactly as signed */
     curl.easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
     curl.easy_setopt(handle, CURLOPT_CONNECTTIMEOUT_MS, (long)connect_ms);
     curl.easy_setopt(handle, CURLOPT_ERRORBUFFER, error);
@@ -241,7 +241,7 @@ static void *set_options(struct http *h, const struct http_request *r, struct ca
 static int say_why(const struct http_request *r, const struct call *c, int code, const char *error,
                    struct failure *failure)
 {
-    size_t origin = strcspn(r->url, ":") + 3; /* the host only: paths are long */
+    size_t origin = strcspn(r->url, ":") + 3; /* show only the host: paths are long */
     int host = (int)(origin + strcspn(r->url + origin, "/"));
     if (c->interrupted)
         return failure_set(failure, ST_AGAIN, "interrupted.");
@@ -285,7 +285,7 @@ int http_call(struct http *h, const struct http_request *r, struct failure *fail
     void *headers = set_options(h, r, &call, error);
     int code = curl.easy_perform(h->handle);
     curl.easy_getinfo(h->handle, CURLINFO_RESPONSE_CODE, &status);
-    curl.easy_reset(h->handle); /* keeps the connection, but no pointer to what ends here */
+    curl.easy_reset(h->handle); /* keeps the connection, drops pointers to our locals */
     curl.slist_free_all(headers);
     if (code != 0)
         return say_why(r, &call, code, error[0] != '\0' ? error : "the connection broke", failure);

@@ -17,22 +17,23 @@
 #include "objstore/s3_sign.h"
 #include "objstore/s3_sts.h"
 
-#define FIRST_WAIT_MS    200 /* then twice as long each time, more or less */
+#define FIRST_WAIT_MS    200 /* retry backoff; doubles each time, with jitter */
 #define OBJECT_BYTES_MAX (UINT64_C(1) << 30)
-#define ANSWER_BYTES_MAX (UINT64_C(16) << 20) /* of all but objects; a list of 1000 has 1 MiB */
-#define IDLE_MAX         16                   /* connections that are kept */
+/* Limit on responses other than objects. A listing of 1000 keys takes 1 MiB. */
+#define ANSWER_BYTES_MAX (UINT64_C(16) << 20)
+#define IDLE_MAX         16 /* connections that are kept */
 #define TIDY_MS          5000
-#define RENEW_AHEAD_MS   300000 /* of the keys' expiry, or at half of their time */
-#define RENEW_PAUSE_MS   1000   /* at least, before keys are renewed ahead again */
-#define RENEW_AGAIN_MS   30000  /* after that has failed */
-#define HEADERS_MAX      7      /* that are signed */
+#define RENEW_AHEAD_MS   300000 /* renew keys this long before expiry, or at half their lifetime */
+#define RENEW_PAUSE_MS   1000   /* minimum time between early renewals */
+#define RENEW_AGAIN_MS   30000  /* retry interval after a failed renewal */
+#define HEADERS_MAX      7      /* signed headers */
 #define MD5_CHARS        sodium_base64_ENCODED_LEN(S3_MD5_BYTES, sodium_base64_VARIANT_ORIGINAL)
 
-struct call { /* of s3_call() */
+struct call { /* the state of one s3_call() */
     const struct s3_ask *ask;
     char body_hash[S3_HASH_CHARS + 1];
     uint64_t begun_ms;
-    struct s3_keys keys; /* a copy: other threads may renew them */
+    struct s3_keys keys; /* a copy, since other threads may renew the keys */
 };
 
 struct s3 {
@@ -41,9 +42,9 @@ struct s3 {
     struct s3_address address;
     uint64_t still_ms_max;
     pthread_mutex_t keys_lock; /* held while keys are fetched, so that one thread does it */
-    struct s3_keys keys;       /* id "": there are none yet */
-    uint64_t renew_ms;         /* by now_ms(); 0: only when they are refused */
-    pthread_mutex_t lock;      /* of the connections below */
+    struct s3_keys keys;       /* id "": not fetched yet */
+    uint64_t renew_ms;         /* when to renew the keys, by now_ms(); 0: once refused */
+    pthread_mutex_t lock;      /* guards the idle connections */
     struct http *idle[IDLE_MAX];
     unsigned idle_count;
 };
@@ -126,7 +127,7 @@ static void give_back(struct s3 *s, struct http *h)
 
 /* --- keys --- */
 
-/* A file that is just being replaced may have no keys: then the old ones stay. */
+/* Keeps the old keys if the file has none, which can happen while it is being replaced. */
 static void reread_keys(struct s3 *s)
 {
     struct s3_settings fresh;
@@ -146,7 +147,7 @@ static uint64_t renewal_ms(const struct s3_keys *keys)
     return now_ms() + (wait_ms > RENEW_PAUSE_MS ? wait_ms : RENEW_PAUSE_MS);
 }
 
-/* With keys_lock. After a failure the keys are as before. */
+/* The caller holds keys_lock. A failure leaves the keys unchanged. */
 static int fetch_keys(struct s3 *s, struct http *http, struct failure *failure)
 {
     int st = 0;
@@ -163,7 +164,7 @@ static int fetch_keys(struct s3 *s, struct http *http, struct failure *failure)
 static int current_keys(struct s3 *s, struct http *http, struct failure *failure,
                         struct s3_keys *ret_keys)
 {
-    struct failure ignored; /* the store will say when the old ones no longer do */
+    struct failure ignored; /* the old keys are used until the store refuses them */
     int st = 0;
     pthread_mutex_lock(&s->keys_lock);
     if (s->keys.id[0] == '\0')
@@ -176,7 +177,7 @@ static int current_keys(struct s3 *s, struct http *http, struct failure *failure
     return st;
 }
 
-/* *failure is the store's refusal. 0: there are other keys than the refused ones. */
+/* On entry *failure is the store's refusal. Returns 0 if different keys are now available. */
 static int renew_keys(struct s3 *s, struct http *http, const struct s3_keys *refused,
                       struct failure *failure)
 {
@@ -207,11 +208,11 @@ static uint64_t tidy_ms(const struct s3_ask *ask)
     return ask->tidies || strcmp(ask->method, "DELETE") == 0 ? TIDY_MS : 0;
 }
 
-/* Those to be signed, ascending by name. md5: "" if there is none. Returns how many. */
+/* Lists the headers to sign, sorted by name, and returns their count. `md5` may be "". */
 static size_t list_headers(const struct s3 *s, const struct call *c, const char *md5,
                            const char *moment, struct s3_header ret_headers[HEADERS_MAX])
 {
-    bool stores = strcmp(c->ask->method, "PUT") == 0; /* S3 refuses the last two in a GET */
+    bool stores = strcmp(c->ask->method, "PUT") == 0; /* S3 refuses encryption headers in a GET */
     const struct s3_header all[HEADERS_MAX] = {
         {"content-md5", md5},
         {"host", s->address.host},
@@ -228,7 +229,7 @@ static size_t list_headers(const struct s3 *s, const struct call *c, const char 
     return count;
 }
 
-/* With the time of now, so that each try is signed anew. */
+/* Makes one attempt, signed with the current time. */
 static int call_once(struct s3 *s, struct http *http, const struct call *c, struct failure *failure,
                      struct http_answer *answer)
 {
@@ -247,7 +248,7 @@ static int call_once(struct s3 *s, struct http *http, const struct call *c, stru
                   ask->query);
     buffer_append_u8(&url, '\0');
     bool long_answer = ask->name != NULL && strcmp(ask->method, "GET") == 0;
-    if (ask->md5 != NULL) /* buckets with a default retention want it */
+    if (ask->md5 != NULL) /* buckets with a default retention require Content-MD5 */
         sodium_bin2base64(md5, sizeof(md5), ask->md5, S3_MD5_BYTES, sodium_base64_VARIANT_ORIGINAL);
     struct s3_header signed_headers[HEADERS_MAX];
     size_t count = list_headers(s, c, md5, moment, signed_headers);
@@ -265,7 +266,7 @@ static int call_once(struct s3 *s, struct http *http, const struct call *c, stru
                                  .body_hash = c->body_hash,
                                  .time = moment},
             c->keys.id, c->keys.secret, s->settings.region, &headers);
-    buffer_append(&headers, "\0", 2); /* its end, and that of all */
+    buffer_append(&headers, "\0", 2); /* terminates the last header and the list */
     const struct http_request r = {.method = ask->method,
                                    .url = (char *)url.data,
                                    .headers = (char *)headers.data,
@@ -279,7 +280,7 @@ static int call_once(struct s3 *s, struct http *http, const struct call *c, stru
     return http_call(http, &r, failure, answer);
 }
 
-/* Whether it is worth another try, after a while. */
+/* Waits for the backoff. Returns false if the request should not be retried. */
 static bool wait_for_try(const struct call *c, unsigned tries)
 {
     uint32_t wait_ms = FIRST_WAIT_MS << (tries - 1);
@@ -287,7 +288,7 @@ static bool wait_for_try(const struct call *c, unsigned tries)
         return false;
     int wait = (int)(wait_ms / 2 + randombytes_uniform(wait_ms));
     if (tidy_ms(c->ask) > 0)
-        poll(NULL, 0, wait); /* which an interrupt does not end */
+        poll(NULL, 0, wait); /* not interruptible */
     else
         interrupt_poll(NULL, 0, wait);
     return !interrupt_overdue(c->begun_ms, tidy_ms(c->ask));
@@ -302,7 +303,7 @@ int s3_call(struct s3 *s, const struct s3_ask *ask, struct failure *failure,
     if (st < 0)
         return st;
     s3_hash(ask->body, c.body_hash);
-    bool renewed = false; /* a source may have new keys each time, and all are refused */
+    bool renewed = false; /* renew only once: a source may keep issuing keys that are refused */
     for (unsigned tries = 1;; tries++) {
         st = current_keys(s, http, failure, &c.keys);
         if (st == 0)

@@ -44,14 +44,14 @@ static int read_where(const char *where, struct failure *failure,
     return 0;
 }
 
-/* The host, with its port. */
+/* `host` may include a port. */
 static bool is_ip_address(const char *host, size_t len)
 {
     return host[0] == '[' || strspn(host, "0123456789.:") >= len;
 }
 
-/* http[s]://host[:port][/path]. The bucket goes before the host if `in_host`, unless it is there
- * already; else behind the path. NULL: there is none. */
+/* Parses http[s]://host[:port][/path]. With `in_host` the bucket is prepended to the host, unless
+ * it is there already. Otherwise it is appended to the path. `bucket` may be NULL. */
 static int read_endpoint(const char *endpoint, const char *bucket, bool in_host,
                          struct failure *failure, struct s3_address *a)
 {
@@ -79,7 +79,7 @@ static int read_endpoint(const char *endpoint, const char *bucket, bool in_host,
     return 0;
 }
 
-/* It becomes a part of a host's name. */
+/* A region must be valid inside a host name. */
 static bool is_region(const char *region)
 {
     for (const char *c = region; *c != '\0'; c++)

@@ -19,7 +19,7 @@
 static const struct {
     const char *code;
     int status;
-    bool passes; /* by itself */
+    bool passes; /* the error is transient */
     const char *advice;
 } codes[] = {
     {"NoSuchKey", ST_NOTFOUND, false, ""},
@@ -53,7 +53,7 @@ static const struct {
     {"TooManyRequestsException", ST_CLOSED, true, BUSY},
     {"PriorRequestNotComplete", ST_CLOSED, true, BUSY},
     {"OperationAborted", ST_CLOSED, true, BUSY},
-    {"IDPCommunicationError", ST_CLOSED, true, ""},             /* of STS */
+    {"IDPCommunicationError", ST_CLOSED, true, ""},             /* from STS */
     {"SecondLevelDomainForbidden", ST_INVALID, false, VIRTUAL}, /* Alibaba */
     {"PathStyleDomainForbidden", ST_INVALID, false, VIRTUAL},   /* Tencent */
     {"VirtualHostDomainRequired", ST_INVALID, false, VIRTUAL},  /* Huawei */
@@ -68,11 +68,11 @@ static const struct {
     {"quota is reached", "QuotaExceeded"},
 };
 
-struct told { /* by the store; "": nothing */
+struct told { /* the fields of an error response; "": absent */
     char code[64], message[240], region[64];
 };
 
-/* What any terminal can show; more than fits is cut off. */
+/* Copies text, truncated to fit. Bytes that are not printable ASCII become spaces. */
 static void keep(struct slice text, char *to, size_t room)
 {
     size_t len = text.len < room ? text.len : room - 1;
@@ -90,7 +90,7 @@ static void read_body(struct slice body, struct told *told)
     struct slice name;
     enum xml_part part = XML_OPEN;
     while (part != XML_DONE && xml_next(&xml, &text, &name, &part) == 0) {
-        /* STS puts it into an <ErrorResponse>. */
+        /* STS nests <Error> in an <ErrorResponse>. */
         if (part != XML_TEXT || xml.depth == 0 ||
             !slice_equal(xml.open[xml.depth - 1], slice_str("Error")))
             continue;
@@ -149,7 +149,7 @@ int s3_error_of_sts(const char *url, unsigned http_status, struct slice body,
     struct told told = {0};
     bool passes;
     read_body(body, &told);
-    s3_error(url, http_status, body, failure, &passes); /* its advice is about buckets */
+    s3_error(url, http_status, body, failure, &passes); /* only for `passes` */
     if (told.code[0] == '\0')
         return failure_set(failure, passes ? ST_CLOSED : ST_DENIED,
                            "%.200s: STS answered with HTTP status %u and no reason. Is its address "

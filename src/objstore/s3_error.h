@@ -1,4 +1,4 @@
-/* What a store of S3 refuses, in its own words and with what to do. Anything may have answered. */
+/* Turns S3 error responses, which are untrusted, into the store's message plus advice. */
 #pragma once
 
 #include <stdbool.h>
@@ -6,11 +6,11 @@
 #include "base/slice.h"
 #include "client/failure.h"
 
-/* The failure that an answer other than 2xx stands for. ST_NOTFOUND: there is no such object, and
- * only that. ST_CLOSED: the store can't serve it now, which says nothing of the object.
- * *ret_passes: the same request may go well a little later. `where`: of the store. */
+/* Converts a non-2xx response from the store `where` to a failure. ST_NOTFOUND always means that
+ * the object does not exist. ST_CLOSED means that the store is unavailable, and says nothing about
+ * the object. *ret_passes: the error is transient, so a retry may succeed. */
 int s3_error(const char *where, unsigned http_status, struct slice body, struct failure *failure,
              bool *ret_passes);
-/* The same of STS at `url`. ST_CLOSED: it may go well a little later; else ST_DENIED. */
+/* Like s3_error(), for STS at `url`. Returns ST_CLOSED if a retry may succeed, else ST_DENIED. */
 int s3_error_of_sts(const char *url, unsigned http_status, struct slice body,
                     struct failure *failure);

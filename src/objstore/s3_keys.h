@@ -1,5 +1,5 @@
-/* The keys that sign requests, and the two forms in which temporary ones arrive. Pure functions;
- * any bytes may come. No error shows a key. */
+/* The access keys that sign requests, and parsers for the two formats of temporary keys. The
+ * functions are pure, and accept untrusted input. No error message shows a key. */
 #pragma once
 
 #include <stdbool.h>
@@ -10,19 +10,19 @@
 #define S3_KEY_BYTES   256
 #define S3_TOKEN_BYTES 8192
 
-struct s3_keys { /* the texts can stand in a header of HTTP */
+struct s3_keys { /* the strings are safe in an HTTP header */
     char id[S3_KEY_BYTES], secret[S3_KEY_BYTES];
     char token[S3_TOKEN_BYTES]; /* "": there is none */
-    uint64_t expires_ms;        /* since 1970; 0: not known to */
+    uint64_t expires_ms;        /* Unix time; 0: no known expiry */
 };
 
 bool s3_keys_equal(const struct s3_keys *a, const struct s3_keys *b);
 
-/* Both return NULL, or what is wrong, in a few words. *keys is overwritten in either case. */
+/* Both parsers return NULL on success, or a short error text. They always overwrite *keys. */
 
 /* What a credential_process prints:
  * {"Version": 1, "AccessKeyId": ..., "SecretAccessKey": ..., "SessionToken": ..., "Expiration":
  * ...}. The last two may be missing. */
 const char *s3_keys_of_process(struct slice json, struct s3_keys *keys);
-/* The answer to AssumeRoleWithWebIdentity: the same fields, in an element <Credentials>. */
+/* Parses the response to AssumeRoleWithWebIdentity, which has those fields in <Credentials>. */
 const char *s3_keys_of_sts(struct slice text, struct s3_keys *keys);

@@ -13,10 +13,10 @@
 #include "client/now.h"
 
 #define OUTPUT_BYTES_MAX (64u << 10)
-#define CHECK_MS         10 /* between checks whether it has ended */
+#define CHECK_MS         10 /* interval of polling for the process's exit */
 #define NAME             "the profile's credential_process"
 
-/* Returns an errno. The command gets the signals that torc blocks or ignores. */
+/* Returns an errno. The command starts with no blocked signals, and the default for SIGPIPE. */
 static int spawn(const char *command, int output, pid_t *ret_pid)
 {
     posix_spawn_file_actions_t actions;
@@ -37,7 +37,7 @@ static int spawn(const char *command, int output, pid_t *ret_pid)
     return err;
 }
 
-/* What is there now. false: the pipe has ended. */
+/* Reads the available bytes. Returns false at the end of the pipe. */
 static bool read_some(int fd, struct buffer *out)
 {
     ssize_t n = 1;
@@ -46,8 +46,8 @@ static bool read_some(int fd, struct buffer *out)
     return n != 0;
 }
 
-/* Until the process has ended, not the pipe: an agent that it has started may keep that open. The
- * process is gone afterwards. */
+/* Reads output until the process exits, not until the pipe closes: an agent that it has started may
+ * keep that open. On return the process no longer exists. */
 static int collect(pid_t pid, int fd, uint64_t timeout_ms, struct failure *failure,
                    struct buffer *out)
 {

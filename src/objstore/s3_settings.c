@@ -11,15 +11,15 @@
 
 #include "base/check.h"
 
-#define REGION     "us-east-1" /* also what other stores than AWS' take, if they care at all */
+#define REGION     "us-east-1" /* the default; non-AWS stores accept or ignore it */
 #define LINE_BYTES 10000       /* more than the longest token */
 
-/* A setting, and where it goes. */
+/* A setting, and its position in struct s3_settings. */
 struct field {
-    const char *name; /* in a profile, "s3.x" for x below s3; NULL: it is in none */
+    const char *name; /* its name in a profile ("s3.x": x nested under s3); NULL: none */
     const char *variables[3];
     size_t offset, room;
-    bool any_text; /* a path or a command; the others stand in headers and addresses */
+    bool any_text; /* a path or a command; other values must be safe in headers and URLs */
 };
 
 #define AT(member) offsetof(struct s3_settings, member), sizeof(((struct s3_settings *)0)->member)
@@ -42,7 +42,7 @@ static const struct field fields[] = {
 };
 static const struct field *const endpoint_field = &fields[0];
 
-/* Unless the field has a value already. */
+/* Sets the field, unless it has a value already. */
 static int set(struct s3_settings *s, const struct field *field, const char *from, const char *text,
                struct failure *failure)
 {
@@ -98,10 +98,10 @@ static bool is_profile(char *line, const char *profile)
 
 struct profile_file {
     char path[PATH_MAX];
-    bool named; /* by a variable */
+    bool named; /* the path came from an environment variable */
 };
 
-/* `variable`, or a file in ~/.aws. */
+/* Uses the path in the environment variable, or else ~/.aws/NAME. */
 static void find_file(const char *variable, const char *name, struct profile_file *ret_file)
 {
     const char *given = getenv(variable), *home = getenv("HOME");
@@ -147,7 +147,7 @@ static int read_profile(const char *path, bool needed, const char *profile, stru
     return st;
 }
 
-/* false: none is set up. */
+/* Returns false if no source of keys is configured. */
 static bool choose_source(struct s3_settings *s)
 {
     if (s->keys.id[0] != '\0' && s->keys.secret[0] != '\0')
@@ -187,7 +187,7 @@ static int read_profiles(struct s3_settings *s, struct failure *failure)
                        files[0].path);
 }
 
-/* --- all of it --- */
+/* --- combining environment and profile --- */
 
 static int check_choices(const struct s3_settings *s, struct failure *failure)
 {
@@ -226,7 +226,7 @@ static int read_all(const char *endpoint, struct failure *failure, struct s3_set
                            "%s is set, but %s is not: both are needed, or neither and a profile.",
                            keys->id[0] ? "AWS_ACCESS_KEY_ID" : "AWS_SECRET_ACCESS_KEY",
                            keys->id[0] ? "AWS_SECRET_ACCESS_KEY" : "AWS_ACCESS_KEY_ID");
-    /* A token belongs to the keys beside it. */
+    /* A session token is used only with keys from the same source. */
     bool has_keys = keys->id[0] != '\0', has_token = keys->token[0] != '\0';
     if (!has_keys)
         keys->token[0] = '\0';

@@ -6,7 +6,7 @@
 #define ALGORITHM  "AWS4-HMAC-SHA256"
 #define SERVICE    "s3"
 #define LAST       "aws4_request"
-#define DATE_CHARS 8 /* of the time */
+#define DATE_CHARS 8 /* the YYYYMMDD of a timestamp */
 #define MAC_BYTES  crypto_auth_hmacsha256_BYTES
 
 void s3_encode(struct slice text, bool keep_slashes, struct buffer *out)

@@ -14,16 +14,17 @@
 #define S3_TIME_BYTES sizeof("20130524T000000Z")
 
 struct s3_header {
-    const char *name, *value; /* the name in small letters; no white space around the value */
+    const char *name, *value; /* lower-case name; no white space around the value */
 };
 
 struct s3_request {
-    const char *method, *path, *query; /* path and query as s3_encode() has them; the query's fields
-                                        * ascend by name, and have a = */
-    const struct s3_header *headers;   /* all that are signed, "host" among them; ascend by name */
+    /* Path and query are encoded by s3_encode(). Query fields are sorted by name, and each has a
+     * "=". */
+    const char *method, *path, *query;
+    const struct s3_header *headers; /* all signed headers, including "host"; sorted by name */
     size_t header_count;
-    const char *body_hash; /* as the header x-amz-content-sha256 says it */
-    const char *time;      /* as x-amz-date says it */
+    const char *body_hash; /* value of the x-amz-content-sha256 header */
+    const char *time;      /* value of the x-amz-date header */
 };
 
 /* Percent-encodes all but letters, digits and -._~, and slashes when `keep_slashes`. */

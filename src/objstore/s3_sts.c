@@ -10,7 +10,7 @@
 #include "objstore/s3_error.h"
 #include "objstore/s3_sign.h"
 
-#define IDENTITY_BYTES_MAX 20000 /* as STS has it */
+#define IDENTITY_BYTES_MAX 20000 /* STS's limit on a token */
 #define ANSWER_BYTES_MAX   (1u << 20)
 
 static int append_token(const char *path, struct failure *failure, struct buffer *out)

@@ -10,7 +10,7 @@
 #include "objstore/store_queue.h"
 
 #define FORMAT_TEXT "{\"format\":1}\n"
-#define KEYED_TEXT  "{\"format\":1,\"key\":\"" /* then store_key.check, and "} */
+#define KEYED_TEXT  "{\"format\":1,\"key\":\"" /* followed by store_key.check and "} */
 #define MARK_BYTES  (sizeof(KEYED_TEXT) + STORE_CHECK_CHARS + sizeof("\"}\n"))
 
 struct store {
@@ -19,7 +19,7 @@ struct store {
     struct store_queue *queue;
     bool keyed;
     struct store_key key;
-    struct store_options options; /* its key is that one */
+    struct store_options options; /* options.key points to `key` above */
 };
 
 const uint8_t *store_names_key(const struct store *s)
@@ -32,7 +32,7 @@ bool store_with_users(const struct store *s)
     return s->options.with_users;
 }
 
-/* The mark itself says whether there is a key. */
+/* STORE_MARK is never encrypted, since it says whether the store is. */
 static bool is_sealed(const struct store *s, const char *name)
 {
     return s->keyed && strcmp(name, STORE_MARK) != 0;
@@ -70,7 +70,7 @@ static int check_mark(const struct store *s, struct slice mark, struct failure *
         s->where);
 }
 
-/* Where no mark is. */
+/* Handles a location that has no STORE_MARK yet. */
 static int begin(struct store *s, bool create, struct failure *failure)
 {
     char text[MARK_BYTES];
@@ -86,8 +86,8 @@ static int begin(struct store *s, bool create, struct failure *failure)
     return st == 0 ? store_put(s, STORE_MARK, slice_str(text), failure) : st;
 }
 
-/* The mark is there, so the place is not empty. Stores of S3 may tidy up the name of an object,
- * and not the prefix of a list: a backup would be uploaded, and then not be found. */
+/* Checks that a listing is not empty, given that STORE_MARK exists. An S3 store may normalize
+ * object names but not a listing's prefix. A backup would then be uploaded and never found. */
 static int check_listed(struct store *s, struct failure *failure)
 {
     bool empty = false;
@@ -140,7 +140,7 @@ int store_open(const char *where, const struct store_options *options, struct fa
     if (s->keyed)
         s->key = *options->key;
     s->options = *options;
-    s->options.warn = NULL; /* store_open_again() does not repeat it */
+    s->options.warn = NULL; /* so that store_open_again() does not warn again */
     s->options.key = s->keyed ? &s->key : NULL;
     st = store_get(s, STORE_MARK, failure, &mark);
     if (st == 0)
@@ -216,7 +216,7 @@ int store_list(struct store *s, const char *folder, struct failure *failure,
         return st;
     }
     uint64_t more = s->keyed ? STORE_SEALED_BYTES : 0;
-    for (size_t i = 0; i < list.count; i++) /* as store_get() has them */
+    for (size_t i = 0; i < list.count; i++) /* report plaintext sizes */
         list.items[i].bytes -= list.items[i].bytes < more ? list.items[i].bytes : more;
     store_list_sort(&list);
     *ret_list = list;

@@ -16,12 +16,12 @@
 #include "objstore/store.h"
 #include "objstore/store_place.h"
 
-#define PART_BYTES (sizeof(".0123456789abcdef" STORE_PART_ENDING)) /* behind the object's name */
+#define PART_BYTES (sizeof(".0123456789abcdef" STORE_PART_ENDING)) /* temporary suffix */
 
 struct dir {
     struct store_place place;
     char root[PATH_MAX];
-    int fd; /* of the directory */
+    int fd; /* the open root directory */
 };
 
 static int path_of(const struct dir *d, const char *name, char path[PATH_MAX],
@@ -76,7 +76,7 @@ static int dir_put(struct store_place *p, const char *name, struct slice bytes,
     if (fd < 0)
         return failure_errno(failure, errno, "can't create", part);
     int err = write_all(fd, bytes);
-    if (err == 0 && fsync(fd) < 0) /* no name ever stands for less than all of it */
+    if (err == 0 && fsync(fd) < 0) /* the final name must never show partial data */
         err = errno;
     if (close(fd) < 0 && err == 0)
         err = errno;
@@ -159,11 +159,12 @@ static int visit(struct store_place *p, const char *folder, const char *entry,
     struct stat info;
     int n = snprintf(name, sizeof(name), "%s%s", folder, entry);
     if (entry[0] == '.' || n < 0 || n > (int)STORE_NAME_BYTES_MAX - 1 || is_part(entry))
-        return 0; /* no object */
+        return 0; /* not an object */
     int st = path_of((struct dir *)p, name, path, failure);
     if (st < 0)
         return st;
-    /* Only what was removed meanwhile is left out: prune removes what no listed backup needs. */
+    /* Skip only files that were just deleted. If a listing missed a backup, prune would remove its
+     * pages. */
     if (stat(path, &info) < 0)
         return errno == ENOENT ? 0 : failure_errno(failure, errno, "can't examine", path);
     if (S_ISDIR(info.st_mode)) {
@@ -174,13 +175,13 @@ static int visit(struct store_place *p, const char *folder, const char *entry,
     return 0;
 }
 
-/* The mark stands beside files that may be anybody's. */
+/* Matches only temporary files of STORE_MARK: other files in the root may be the user's. */
 static bool is_part_of_mark(const char *entry)
 {
     return is_part(entry) && strncmp(entry, STORE_MARK, strlen(STORE_MARK)) == 0;
 }
 
-/* Below a folder with a slash at its end; "": what is left of the mark alone. */
+/* Implements store_clear(). `folder` ends with a slash, or is "" for STORE_MARK only. */
 static void clear_folder(const struct dir *d, const char *folder, uint64_t before_ms)
 {
     char path[PATH_MAX], name[PATH_MAX];
@@ -211,7 +212,7 @@ static void dir_clear(struct store_place *p, const char *folder, uint64_t before
     clear_folder((struct dir *)p, folder, before_ms);
 }
 
-/* A first backup may have been cut off while it marked the place. */
+/* Ignores a half-written STORE_MARK, which an interrupted first backup may have left. */
 static int dir_is_empty(struct store_place *p, struct failure *failure, bool *ret_empty)
 {
     const struct dir *d = (struct dir *)p;

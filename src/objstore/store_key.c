@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 
-#define CONTEXT     "torcbkup" /* of derived keys */
+#define CONTEXT     "torcbkup" /* key derivation context */
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 #define MAC_BYTES   crypto_aead_xchacha20poly1305_ietf_ABYTES
 

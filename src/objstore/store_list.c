@@ -10,7 +10,7 @@ void store_list_add(struct store_list *list, const char *name, uint64_t bytes, u
     size_t len = strlen(name);
     if (len > STORE_NAME_BYTES_MAX)
         return;
-    if ((list->count & (list->count - 1)) == 0) /* full, or empty: twice as many */
+    if ((list->count & (list->count - 1)) == 0) /* grow at 0 and each power of two */
         list->items = mem_realloc(list->items, (list->count * 2 + 1) * sizeof(*list->items));
     struct store_object *o = &list->items[list->count++];
     memcpy(o->name, name, len + 1);

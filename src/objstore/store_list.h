@@ -1,4 +1,4 @@
-/* What a store or a place holds: names, sizes and times, ascending by name. */
+/* A listing of a store's objects: names, sizes and times, sorted by name. */
 #pragma once
 
 #include <stddef.h>
@@ -11,15 +11,15 @@ struct store_object {
     uint64_t bytes;
     uint64_t changed_ms; /* wall time */
 };
-struct store_list { /* a zeroed one is empty */
+struct store_list { /* all zero: an empty list */
     struct store_object *items;
     size_t count;
 };
 
-/* In any order; store_list_sort() follows the last one. A longer name is left out: none of a store
- * is. */
+/* Add in any order, then call store_list_sort(). Skips names longer than STORE_NAME_BYTES_MAX,
+ * which Torc never writes. */
 void store_list_add(struct store_list *list, const char *name, uint64_t bytes, uint64_t changed_ms);
 void store_list_sort(struct store_list *list);
-/* NULL: it is not there. */
+/* Returns NULL if the name is not listed. */
 const struct store_object *store_list_find(const struct store_list *list, const char *name);
-void store_list_free(struct store_list *list); /* it is empty afterwards */
+void store_list_free(struct store_list *list); /* leaves the list empty */

@@ -1,5 +1,5 @@
-/* Where the objects of a store (objstore/store.h) are: what each kind of place has to do. It takes
- * names and bytes as they are; whatever backups need beyond that stands above, in store.c. */
+/* The backend interface of a store (objstore/store.h). A place, which is a directory or a bucket,
+ * stores names and bytes unchanged. All else that backups need is in store.c. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,35 +11,34 @@
 struct store_place;
 
 struct store_place_ops {
-    /* It is there whole or not at all, in place of an older one. */
+    /* Atomically creates or replaces the object. */
     int (*put)(struct store_place *p, const char *name, struct slice bytes,
                struct failure *failure);
-    /* Appends it. ST_NOTFOUND: there is none. */
+    /* Appends the object's bytes to *out. Returns ST_NOTFOUND if it does not exist. */
     int (*get)(struct store_place *p, const char *name, struct failure *failure,
                struct buffer *out);
-    /* It may be gone already. */
+    /* Succeeds even if the object does not exist. */
     int (*remove)(struct store_place *p, const char *name, struct failure *failure);
-    /* Adds all whose names begin with `folder`, in any order. */
+    /* Adds the objects whose names begin with `folder`, in any order. */
     int (*list)(struct store_place *p, const char *folder, struct failure *failure,
                 struct store_list *list);
-    /* Whether nothing is there, whoever made it. */
+    /* Whether the place holds nothing, not even files of other programs. */
     int (*is_empty)(struct store_place *p, struct failure *failure, bool *ret_empty);
-    /* Removes what is left of objects whose put began before a time and was cut off: below a
-     * folder, or, "", of the mark. NULL: nothing ever is. */
+    /* Removes the leftovers of interrupted puts; see store_clear(). NULL if puts leave none. */
     void (*clear)(struct store_place *p, const char *folder, uint64_t before_ms);
-    /* What was put and removed so far outlasts a power cut. */
+    /* Makes all earlier puts and removals durable. */
     int (*sync)(struct store_place *p, struct failure *failure);
     void (*close)(struct store_place *p);
 };
 
-struct store_place { /* the first field of each kind */
+struct store_place { /* the first field of each backend's struct */
     const struct store_place_ops *ops;
 };
 
-/* `create`: makes the directory, but not those above it. */
+/* `create`: makes the directory, but not its parents. */
 int store_dir_open(const char *path, bool create, struct failure *failure,
                    struct store_place **ret_place);
-/* s3://bucket/prefix, which has to exist; objstore/s3.h has the other arguments. */
+/* `where` is s3://bucket/prefix; the bucket must exist. See s3_open() for the other arguments. */
 int store_s3_open(const char *where, const char *endpoint, uint64_t still_ms_max,
                   void (*warn)(const struct failure *warning), struct failure *failure,
                   struct store_place **ret_place);

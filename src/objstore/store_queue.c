@@ -12,17 +12,17 @@ struct worker {
     struct store_queue *queue;
     pthread_t thread;
     bool started;
-    char name[STORE_NAME_BYTES_MAX + 1]; /* "": it is idle */
+    char name[STORE_NAME_BYTES_MAX + 1]; /* "": the worker is idle */
     struct buffer bytes;
 };
 
 struct store_queue {
     store_queue_put_fn *put;
     void *ctx;
-    pthread_mutex_t lock; /* of all below, but the bytes of a worker that has some */
+    pthread_mutex_t lock; /* guards the fields below, except a busy worker's bytes */
     pthread_cond_t changed;
     bool ending;
-    struct failure failed; /* status 0: nothing has */
+    struct failure failed; /* status 0: no failure */
     struct worker workers[STORE_QUEUE_WORKERS];
 };
 
@@ -76,7 +76,7 @@ void store_queue_free(struct store_queue *q)
     free(q);
 }
 
-/* With the lock. NULL: none is idle, or the same name is on its way. */
+/* The caller holds the lock. Returns NULL if no worker is idle, or one is writing `name`. */
 static struct worker *find_idle(struct store_queue *q, const char *name)
 {
     struct worker *idle = NULL;
@@ -89,7 +89,7 @@ static struct worker *find_idle(struct store_queue *q, const char *name)
     return idle;
 }
 
-/* With the lock. */
+/* The caller holds the lock. */
 static int take_failure(struct store_queue *q, struct failure *failure)
 {
     int st = q->failed.status;

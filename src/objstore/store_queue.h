@@ -1,5 +1,5 @@
-/* Objects on their way into a store, several at a time: an upload waits for the network, and a file
- * for its disk. As many threads as WORKERS put them; whoever brings more than that waits. */
+/* Writes objects to a store in parallel, to hide network and disk latency. It uses
+ * STORE_QUEUE_WORKERS threads, and the caller blocks while all are busy. */
 #pragma once
 
 #include "base/buffer.h"
@@ -14,10 +14,10 @@ typedef int store_queue_put_fn(void *ctx, const char *name, struct slice bytes,
                                struct failure *failure);
 
 struct store_queue *store_queue_create(store_queue_put_fn *put, void *ctx);
-void store_queue_free(struct store_queue *q); /* waits; NULL is allowed */
+void store_queue_free(struct store_queue *q); /* waits for pending writes; NULL is allowed */
 
 /* Takes the bytes: *bytes is empty afterwards. May return the failure of an earlier object. */
 int store_queue_put(struct store_queue *q, const char *name, struct buffer *bytes,
                     struct failure *failure);
-/* Until nothing is on its way. Returns the first failure that was not returned yet. */
+/* Waits for all pending writes. Returns the first failure that was not returned yet. */
 int store_queue_wait(struct store_queue *q, struct failure *failure);

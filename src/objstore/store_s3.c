@@ -1,8 +1,8 @@
-/* Backups in a bucket of S3: each object by one PUT, so that it is there whole or not at all, and
- * no parts of uploads are left over. After each the store is asked what it has: its MD5 comes with
- * the answer (ETag); where that is none, as with keys of AWS KMS, the object is read back.
+/* Backups in an S3 bucket. Each object is written by a single PUT, which is atomic and leaves no
+ * multipart fragments. Each upload is verified by the MD5 in the response's ETag. If the ETag is
+ * not an MD5, as with AWS KMS keys, the object is read back.
  *
- * No request has a condition such as If-None-Match: not all stores know them. */
+ * No request has a condition such as If-None-Match: not all stores support them. */
 #include <openssl/evp.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -18,8 +18,8 @@
 #include "objstore/store_place.h"
 #include "objstore/xml.h"
 
-#define KEYS_MAX 10000000 /* of a list: 2 GiB of memory */
-/* In a row. A store may end a page before it has found an object, as among delete markers. */
+#define KEYS_MAX 10000000 /* per listing, which then takes 2 GiB of memory */
+/* Limit on consecutive empty pages of a listing. A store may send some, as among delete markers. */
 #define EMPTY_PAGES_MAX 1000
 
 struct s3_place {
@@ -40,7 +40,7 @@ static int s3_get(struct store_place *p, const char *name, struct failure *failu
     struct http_answer answer = {0};
     const struct s3_ask ask = {.method = "GET", .name = name, .query = ""};
     int st = s3_call(s3_of(p), &ask, failure, &answer);
-    if (st == 0 && out->len == 0) { /* it is long: no copy */
+    if (st == 0 && out->len == 0) { /* move the large body instead of copying it */
         buffer_free(out);
         *out = answer.body;
         return 0;
@@ -68,7 +68,7 @@ static int s3_remove(struct store_place *p, const char *name, struct failure *fa
     return st == ST_NOTFOUND ? 0 : st;
 }
 
-/* What is known to differ: the next backup would take it as stored. */
+/* Deletes an object that was stored wrongly, or the next backup would reuse it. */
 static int withdraw(struct store_place *p, const char *name, struct failure *failure)
 {
     struct failure why = *failure, left;
@@ -79,8 +79,8 @@ static int withdraw(struct store_place *p, const char *name, struct failure *fai
                        s3_where(s3_of(p)), name);
 }
 
-/* What could not be read back stays, as finished backups may need it. A page gets a note, so that
- * the next backup stores it anew. No other object is used again without being read. */
+/* Handles an object that could not be read back. It stays, as finished backups may need it. A page
+ * gets a damage note, so that the next backup stores it again. Only pages are reused unread. */
 static int distrust(struct store_place *p, const char *name, struct failure *failure)
 {
     char note[STORE_NAME_BYTES_MAX + 1];
@@ -112,7 +112,7 @@ static int s3_put(struct store_place *p, const char *name, struct slice bytes,
 {
     BUFFER_AUTO struct buffer there = {0};
     struct http_answer answer = {0};
-    uint8_t md5[S3_MD5_BYTES]; /* unknown where this machine's rules forbid it */
+    uint8_t md5[S3_MD5_BYTES]; /* unset if the system's crypto policy forbids MD5 */
     bool known = EVP_Digest(bytes.data, bytes.len, md5, NULL, EVP_md5(), NULL) == 1;
     /* An empty object may be a lock. If its PUT were cut off, it could land after its DELETE. */
     const struct s3_ask ask = {.method = "PUT",
@@ -139,19 +139,19 @@ static int s3_put(struct store_place *p, const char *name, struct slice bytes,
 
 static int s3_sync(struct store_place *p, struct failure *failure)
 {
-    return 0; /* an answer to a PUT says that it is kept */
+    return 0; /* an acknowledged PUT is already durable */
 }
 
 /* --- lists --- */
 
 struct page {
     struct store_list *list;
-    size_t prefix_bytes; /* of keys, that names do not have */
-    size_t keys, below;  /* below: the prefix itself may be one, made as a folder */
-    size_t all_keys;     /* of the pages so far */
-    unsigned empty;      /* pages without a key, since the last one that had some */
+    size_t prefix_bytes; /* length of the prefix to strip from keys */
+    size_t keys, below;  /* `below` omits a folder key equal to the prefix */
+    size_t all_keys;     /* keys on all pages so far */
+    unsigned empty;      /* consecutive pages without a key */
     bool goes_on;
-    struct buffer token; /* of the next page */
+    struct buffer token; /* continuation token for the next page */
 };
 
 static int read_field(struct page *page, struct slice name, struct slice text,
@@ -169,12 +169,12 @@ static int read_field(struct page *page, struct slice name, struct slice text,
     text = slice_make(text.data + page->prefix_bytes, text.len - page->prefix_bytes);
     page->below += text.len > 0;
     bool fits = text.len <= STORE_NAME_BYTES_MAX && memchr(text.data, '\0', text.len) == NULL;
-    memcpy(o->name, text.data, fits ? text.len : 0); /* others are none of ours */
+    memcpy(o->name, text.data, fits ? text.len : 0); /* a name that does not fit is not Torc's */
     o->name[fits ? text.len : 0] = '\0';
     return 0;
 }
 
-/* The answer to ListObjectsV2. */
+/* Parses a ListObjectsV2 response. */
 static int read_page(struct slice body, struct page *page)
 {
     BUFFER_AUTO struct buffer text = {0};
@@ -188,14 +188,14 @@ static int read_page(struct slice body, struct page *page)
     while (st == 0 && (st = xml_next(&xml, &text, &name, &part)) == 0 && part != XML_DONE) {
         struct slice value = buffer_slice(&text);
         bool in_object = xml.depth == 2 && slice_equal(xml.open[1], slice_str("Contents"));
-        if (xml.depth == (part == XML_OPEN) && part != XML_CLOSE) { /* the outermost */
+        if (xml.depth == (part == XML_OPEN) && part != XML_CLOSE) { /* the root element */
             st = slice_equal(name, slice_str("ListBucketResult")) ? 0 : ST_CORRUPT;
         } else if (part == XML_TEXT && in_object) {
             st = read_field(page, name, value, &o);
         } else if (part == XML_CLOSE && xml.depth == 1 &&
                    slice_equal(name, slice_str("Contents"))) {
             page->keys++;
-            if (o.name[0] != '\0' && o.name[strlen(o.name) - 1] != '/') /* a console's folder */
+            if (o.name[0] != '\0' && o.name[strlen(o.name) - 1] != '/') /* skip folder markers */
                 store_list_add(page->list, o.name, o.bytes, o.changed_ms);
             o = (struct store_object){0};
         } else if (part == XML_TEXT && xml.depth == 1 &&

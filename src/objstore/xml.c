@@ -19,7 +19,7 @@ static bool begins(struct slice s, const char *text)
     return s.len >= len && memcmp(s.data, text, len) == 0;
 }
 
-/* Behind the next `text`. */
+/* Advances *s past the next occurrence of `text`. */
 static bool skip_behind(struct slice *s, const char *text)
 {
     const uint8_t *at = memmem(s->data, s->len, text, strlen(text));
@@ -36,7 +36,7 @@ static void skip_space(struct slice *s)
 
 /* --- texts --- */
 
-/* `name`: what stands between & and ; */
+/* `name`: the text between & and ; */
 static int decode_entity(struct slice name, struct buffer *text)
 {
     static const struct {
@@ -94,7 +94,7 @@ static bool take_name(struct slice *s, struct slice *ret_name)
     return len > 0;
 }
 
-/* Behind the > of a tag that is open. *ret_whole: it ended with />. */
+/* Advances past the current tag's >. *ret_whole: the tag ended with />. */
 static bool end_tag(struct slice *s, bool *ret_whole)
 {
     uint8_t quote = 0, last = 0;
@@ -158,7 +158,7 @@ static int take_element(struct xml *x, struct buffer *text, struct slice *ret_na
     return 0;
 }
 
-/* What stands between elements, and means nothing. */
+/* Skips white space, comments and processing instructions between elements. */
 static int skip_between(struct slice *s)
 {
     for (;;) {
