@@ -27,12 +27,12 @@ bool dialect_parse_separator(const char *text, char *ret_separator)
     return true;
 }
 
-/* Walks over the records of the beginning, cut by one separator. */
+/* An iterator over a file's first records, for one candidate separator. */
 struct walk {
     struct records records;
     struct slice rest;
     bool whole;    /* rest goes to the end of the file */
-    bool open_end; /* the last record that was shown had no line end */
+    bool open_end; /* the last record returned had no line end */
 };
 
 static struct walk walk_begin(struct slice beginning, bool whole, char separator)
@@ -46,8 +46,7 @@ static struct walk walk_begin(struct slice beginning, bool whole, char separator
     };
 }
 
-/* A last one without its end counts when it is the first, or the file's last: else it may be cut
- * off. */
+/* A record without a line end may be truncated, so it counts only as the file's first or last. */
 static bool walk_next(struct walk *w, bool first, struct slice *ret_record)
 {
     if (w->rest.len == 0)
@@ -71,7 +70,7 @@ static bool is_empty(struct slice record)
     return true;
 }
 
-/* "sep=;", quoted or not. */
+/* Recognizes a line like "sep=;", quoted or not. */
 static bool says_separator(struct slice record, char *ret_separator)
 {
     while (record.len > 0 && memchr("\r\n\"", record.data[record.len - 1], 3) != NULL)
@@ -84,7 +83,7 @@ static bool says_separator(struct slice record, char *ret_separator)
     return true;
 }
 
-/* The records in front of the first that holds something; *ret_first is that one. */
+/* Skips leading empty records, and returns their count. *ret_first: the first non-empty one. */
 static unsigned skip_empty(struct walk *w, struct slice *ret_first)
 {
     unsigned skipped = 0;
@@ -96,7 +95,7 @@ static unsigned skip_empty(struct walk *w, struct slice *ret_first)
     return skipped;
 }
 
-/* Whether a field is in quotes for a reason. */
+/* Whether a quoted field contains a tab, a newline or a quote. */
 static bool needs_its_quotes(const struct csv_row *row)
 {
     for (size_t i = 0; i < row->count; i++) {
@@ -134,7 +133,7 @@ static bool has_no_quotes(struct slice beginning, const struct dialect_options *
 
 /* ---- with a header ---- */
 
-/* Whether a space stands behind each separator. */
+/* Whether a space follows each separator. */
 static bool is_spaced(struct slice header, char separator)
 {
     bool inside = false, any = false;
@@ -160,7 +159,7 @@ static bool header_serves(struct slice record, char separator, const struct entr
     return st == 0;
 }
 
-/* Titles stand above the header of some reports. */
+/* Gives a better error if the header is on a later line, as in reports that start with a title. */
 static int explain(struct slice beginning, bool whole, char separator,
                    const struct entry_fields *fields, struct failure *failure)
 {
@@ -208,10 +207,10 @@ static int choose_by_header(struct slice beginning, bool whole, char wanted,
     return explain(beginning, whole, wanted ? wanted : ',', fields, failure);
 }
 
-/* ---- without ---- */
+/* ---- without a header ---- */
 
-/* Whether each record has a key, a value and perhaps a time to live when cut so; *ret_first:
- * whether no comma stands before the separator. */
+/* Whether `separator` splits each record into a key, a value and an optional TTL. *ret_first: no
+ * comma precedes a record's first separator. */
 static bool lines_fit(struct slice beginning, const struct dialect_options *options, char separator,
                       bool *ret_first)
 {
@@ -228,7 +227,7 @@ static bool lines_fit(struct slice beginning, const struct dialect_options *opti
             continue;
         int st = csv_split(record, separator, row, &ignored);
         if (st < 0 && any && w.open_end)
-            break; /* a quote that does not close says nothing about the others */
+            break; /* an unclosed quote at the end says nothing about the other records */
         any = true;
         fit = st == 0 && row->count >= 2 && row->count <= 3;
         struct slice key = fit ? csv_field(row, 0) : (struct slice){0};

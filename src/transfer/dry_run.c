@@ -19,9 +19,9 @@
 /* The commands of an import. */
 static const struct form {
     const char *name;
-    size_t key;     /* its position */
-    size_t words;   /* the least number */
-    size_t element; /* the position of the first; 0: it adds none */
+    size_t key;     /* the key's index in argv */
+    size_t words;   /* minimum argc */
+    size_t element; /* the first element's index in argv; 0: no elements */
     bool needs_strong;
 } forms[] = {
     {"SET", 1, 3, 0, false},     {"VSET", 1, 4, 0, false},      {"DEL", 1, 2, 0, false},
@@ -39,7 +39,7 @@ static const struct form *form_of(struct slice name)
     return &forms[i];
 }
 
-/* --- checks of each command; the first error stays --- */
+/* --- checks of each command; only the first error is kept --- */
 
 static void check_length(uint64_t bytes, uint64_t limit, const char *what, const char *setting,
                          struct buffer *error)
@@ -74,7 +74,7 @@ static bool is_score(struct slice text)
     return number_parse_float(text, &score) == 0 && (isinf(score) || !isinf((double)score));
 }
 
-/* NULL: the scores or the id are valid. */
+/* Returns the server's error for an invalid score or entry id, or NULL. */
 static const char *syntax_error(struct dry_run *d, size_t argc, const struct slice *argv)
 {
     for (size_t i = 2; i < argc && slice_is_word(argv[0], "ZADD"); i += 2)
@@ -93,9 +93,10 @@ static const char *syntax_error(struct dry_run *d, size_t argc, const struct sli
     return NULL;
 }
 
-/* --- questions to the server --- */
+/* --- queries to the server --- */
 
-/* Reads are refused as the writes would be. KEYSPACE INFO needs more rights, and counts keys. */
+/* Probes the keyspace's mode with reads, which are refused just as the writes would be. KEYSPACE
+ * INFO needs more rights, and counts keys. */
 static int learn_mode(struct dry_run *d, struct slice key, struct failure *failure)
 {
     REPLY_AUTO struct resp_reply string = {0}, list = {0};
@@ -193,7 +194,7 @@ int dry_run_begin(struct dry_run *d, struct client *client, struct sink *sink,
                           .command_bytes_max = UINT64_MAX};
     sink_set_dry(sink, predict, d);
     int st = client_call_words(client, failure, &hello, 1, (const char *[]){"HELLO"});
-    /* Checking a file takes no credentials. With --keyspace, the SELECT gets the error. */
+    /* Checking a file needs no credentials. With --keyspace, NOAUTH comes from the SELECT. */
     if (client_error_is(&hello, "NOAUTH") || (st == ST_DENIED && strstr(failure->text, "NOAUTH")))
         return go_on_without_server("requires a password");
     if (st == ST_DENIED || st == ST_AGAIN)

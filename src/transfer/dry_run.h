@@ -17,18 +17,18 @@ struct dry_run {
     struct limits limits;
     uint64_t bulk_bytes_max, command_bytes_max;
     bool warned_of_rights;
-    struct stream_id last_id; /* of the current key */
+    struct stream_id last_id; /* the current key's last stream entry id */
 
-    /* Of the current keyspace: */
-    unsigned tried; /* commands, one bit each */
-    bool is_new;    /* the real run would create it */
+    /* State of the current keyspace: */
+    unsigned tried; /* commands whose rights were checked, one bit each */
+    bool is_new;    /* the real run would create the keyspace */
     bool has_siblings;
-    char collections_error[200]; /* "": it takes collections */
+    char collections_error[200]; /* "": the keyspace accepts collections */
 };
 
 /* Takes over the sink's commands. Fails if the server refuses the given credentials or keyspace.
  * Only warns if the server is unreachable, or requires a password and none was given. */
 int dry_run_begin(struct dry_run *d, struct client *client, struct sink *sink,
                   struct failure *failure);
-/* In place of keyspaces_use(). It creates nothing. */
+/* The dry run's replacement for keyspaces_use(). It creates nothing. */
 int dry_run_use(struct dry_run *d, const char *keyspace, struct failure *failure);

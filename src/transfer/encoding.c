@@ -7,11 +7,11 @@
 #include "base/mem.h"
 #include "base/unicode.h"
 
-#define ROOM_BYTES (64u << 10) /* for what one call of iconv writes */
+#define ROOM_BYTES (64u << 10) /* output space for one iconv() call */
 #define KEPT_BYTES 16          /* longer than any character of any encoding */
 
 struct decoder {
-    enum unicode_form form; /* UNICODE_UNSEEN: iconv does it */
+    enum unicode_form form; /* UNICODE_UNSEEN: decode with iconv */
     iconv_t iconv;
     char *name;
     uint8_t kept[KEPT_BYTES];
@@ -96,7 +96,7 @@ int decoder_feed(struct decoder *d, struct slice in, bool last, struct buffer *o
         return failure_set(failure, ST_INVALID, "the last character is cut off (%s)", d->name);
     if (!last || d->form != UNICODE_UNSEEN)
         return 0;
-    char *to = (char *)buffer_reserve(out, ROOM_BYTES); /* what iconv held back to combine */
+    char *to = (char *)buffer_reserve(out, ROOM_BYTES); /* flush iconv's pending characters */
     size_t room = ROOM_BYTES;
     iconv(d->iconv, NULL, NULL, &to, &room);
     out->len += ROOM_BYTES - room;

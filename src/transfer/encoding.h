@@ -1,5 +1,5 @@
-/* Text of any encoding as UTF-8, in portions. Which encoding a text is in, its first bytes may show
- * (base/unicode.h); a code page has to be said, by a name that iconv(3) knows. */
+/* Converts text from any encoding to UTF-8, in chunks. A text's first bytes may reveal a Unicode
+ * encoding (base/unicode.h). A code page must be given, by a name that iconv(3) knows. */
 #pragma once
 
 #include <stdbool.h>
@@ -12,8 +12,7 @@ struct decoder;
 int decoder_create(const char *encoding, struct failure *failure, struct decoder **ret_decoder);
 void decoder_free(struct decoder *decoder); /* NULL is allowed */
 
-/* Appends `in` as UTF-8. A character whose last bytes are not there yet is kept for the next call;
- * with `last` there is none. ST_INVALID: bytes that are no text of this encoding; what stands
- * before them was appended. */
+/* Appends `in` as UTF-8. An incomplete final character is kept for the next call; `last` means that
+ * no call follows. Returns ST_INVALID at invalid bytes, after appending the text before them. */
 int decoder_feed(struct decoder *decoder, struct slice in, bool last, struct buffer *out,
                  struct failure *failure);

@@ -6,14 +6,14 @@
 #include "base/check.h"
 #include "types/rdb_file.h"
 
-#define SHOWN_BYTES 120 /* of a path, twice in a message */
+#define SHOWN_BYTES 120 /* limit on a path, which a message may show twice */
 
 static bool starts(struct slice text, const char *with, size_t len)
 {
     return text.len >= len && memcmp(text.data, with, len) == 0;
 }
 
-/* A request of the Redis protocol, which is what its log consists of: *3 and a line end. */
+/* Whether the text starts like a RESP request, such as "*3\r\n". A Redis AOF consists of those. */
 static bool is_protocol(struct slice text)
 {
     size_t i = 1;
@@ -23,13 +23,13 @@ static bool is_protocol(struct slice text)
            text.data[i + 1] == '\n';
 }
 
-/* BZh, a digit and the first digits of pi; BZhou is a name. */
+/* Matches "BZh", a digit, and the block magic (digits of pi). "BZh" alone may start a name. */
 static bool is_bzip2(struct slice text)
 {
     return starts(text, "BZh", 3) && text.len >= 10 && memcmp(text.data + 4, "1AY&SY", 6) == 0;
 }
 
-/* Since Redis 7 a log is several files in a folder, which have to be loaded together. */
+/* Since Redis 7 an AOF is several files in a folder, which have to be loaded together. */
 static bool is_part_of_log(const char *path)
 {
     return strstr(path, ".incr.aof") || strstr(path, ".base.aof") || strstr(path, ".base.rdb") ||

@@ -1,5 +1,5 @@
-/* Files that hold data, but no text that an import reads: snapshots and logs of Redis, archives,
- * spreadsheets' own formats. They are known by their first bytes, whatever they are called. */
+/* Recognizes data files that are not importable text: Redis snapshots and AOFs, archives, and
+ * native spreadsheet formats. They are identified by their first bytes, not by their names. */
 #pragma once
 
 #include <stdbool.h>
@@ -7,15 +7,15 @@
 #include "base/slice.h"
 #include "client/failure.h"
 
-/* 0, or ST_UNSUPPORTED with what the file is and how its data gets across. `beginning` has the
- * first line, or 16 bytes. `path` "-": the standard input. */
+/* Returns 0, or ST_UNSUPPORTED with the file's type and advice on importing its data. `beginning`
+ * holds the first line, or 16 bytes. `path` is "-" for stdin. */
 int foreign_check(struct slice beginning, const char *path, struct failure *failure);
 
-/* Whether it is a snapshot (RDB) that stands by itself, and is no part of a log. */
+/* Whether the file is a self-contained RDB snapshot, not part of an AOF. */
 bool foreign_is_snapshot(struct slice beginning, const char *path);
 
-/* The same as foreign_check() for a folder. */
+/* Like foreign_check(), for a folder. */
 int foreign_check_folder(const char *path, struct failure *failure);
 
-/* Whether a text begins as records in JSON do: no header of CSV and no command does. */
+/* Whether a text starts like JSON records, which no CSV header or command does. */
 bool foreign_is_json(struct slice beginning);

@@ -40,7 +40,7 @@ static int hex4(const uint8_t *p)
     return value;
 }
 
-/* Behind a backslash; surrogates come in pairs. */
+/* Consumes the escape after a backslash. Surrogates must come in pairs. */
 static bool take_escape(struct scan *s)
 {
     const uint8_t *p = s->text.data + s->at;
@@ -148,7 +148,7 @@ static bool open(struct scan *s, bool object)
     return true;
 }
 
-/* A name and its colon, where the innermost value is an object. */
+/* Consumes a member's name and colon, if the innermost open value is an object. */
 static bool take_name(struct scan *s, struct slice *ret_name)
 {
     skip_space(s);
@@ -166,7 +166,7 @@ static bool take_name(struct scan *s, struct slice *ret_name)
     return true;
 }
 
-/* One value with all that is inside, up to its last byte. Not recursive: depth costs a bit. */
+/* Consumes one value, including nested ones. Not recursive: each nesting level takes one bit. */
 static bool take_value(struct scan *s)
 {
     unsigned outside = s->depth;
@@ -185,7 +185,7 @@ static bool take_value(struct scan *s)
         } else if (!take_scalar(s)) {
             return false;
         }
-        for (;;) { /* behind a value: it ends those around it, or another follows */
+        for (;;) { /* after a value come closing brackets or a comma */
             if (s->depth == outside)
                 return true;
             skip_space(s);
@@ -280,7 +280,7 @@ int json_scan_member(struct slice text, struct failure *failure, struct slice *r
     return failure_set(failure, ST_INVALID, "not JSON: byte %zu: %s", s.at + 1, s.why);
 }
 
-/* ---- texts that are known to be right ---- */
+/* ---- text that is already validated ---- */
 
 bool json_take_item(struct slice *rest, struct slice *ret_item)
 {

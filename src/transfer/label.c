@@ -28,7 +28,7 @@ void label_take(struct slice name, struct slice text, const struct entry_fields 
                 struct entry *entry)
 {
     if (fields->key != NULL && (fields->value == NULL || slice_is_word(name, fields->key)))
-        return; /* the field is stored */
+        return; /* the field is stored as data, so it is not a label */
     if (fields->value != NULL && slice_is_word(name, fields->value))
         return;
     if (slice_is_word(name, "type") && label_kind(text) != PART_STRING)

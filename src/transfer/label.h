@@ -23,8 +23,8 @@ void label_take(struct slice name, struct slice text, const struct entry_fields 
  * those that its database and TTL call for. */
 void label_settle(struct entry *entry);
 
-/* What a type's name stands for. PART_REFUSED: a module's type. PART_STRING: any other name. */
+/* Maps a type name to its kind: PART_REFUSED for a module's type, PART_STRING if unknown. */
 enum part_kind label_kind(struct slice type);
 
-/* Continues the sentence "line 1 ...". */
+/* Returns the warning's text, which continues a sentence such as "line 1 ...". */
 const char *label_warning(enum label label);

@@ -7,12 +7,13 @@
 #include "base/check.h"
 #include "types/element.h"
 
-#define ROW_EXTRA_BYTES 128 /* beside its element: lengths, and a score or an id */
-#define ROW_WORDS_MAX   5   /* of the kinds that have a fixed number */
-/* In a large collection each element changes nodes of its own, some KiB in all. So many stay far
- * below the limits of one command in a cluster. */
+#define ROW_EXTRA_BYTES 128 /* a row's overhead: lengths, and a score or an id */
+#define ROW_WORDS_MAX   5   /* for row kinds with a fixed number of words */
+/* Rows per command for a large collection, where each element changes a few KiB of tree nodes. This
+ * keeps a command far below a cluster's limits. */
 #define SCATTERED_ROWS_MAX 100
-#define COMMAND_BYTES_MAX  ((size_t)256 << 10) /* of its rows, unless a single one is longer */
+/* rows of one command, unless a single row is longer */
+#define COMMAND_BYTES_MAX ((size_t)256 << 10)
 
 const struct part_form part_forms[PART_REFUSED] = {
     [PART_HASH] = {TYPE_HASH, "elements", 2},     [PART_SET] = {TYPE_SET, "elements", 1},
@@ -113,7 +114,7 @@ void part_maker_free(struct part_maker *m)
     buffer_free(&m->row);
 }
 
-/* --- storing them --- */
+/* --- storing parts --- */
 
 struct store {
     struct sink *sink;
@@ -121,7 +122,7 @@ struct store {
     struct failure *failure;
     int status;
     struct buffer argv;  /* struct slice */
-    size_t row_commands; /* sent for this part */
+    size_t row_commands; /* commands sent for this part's rows */
 };
 
 static void add(struct store *s, struct slice word)
@@ -137,7 +138,7 @@ static void send_added(struct store *s)
     buffer_clear(&s->argv);
 }
 
-/* In the pattern, K stands for the key and a digit behind $ for that word of the row. */
+/* In the pattern, K stands for the key, and $N for word N of the row. */
 static void add_pattern(struct store *s, const char *pattern, struct slice row)
 {
     struct slice words[ROW_WORDS_MAX] = {0}, rest = slice_str(pattern);
@@ -157,7 +158,7 @@ static void send_pattern(struct store *s, const char *pattern, struct slice row)
     send_added(s);
 }
 
-/* Whether a command with so many rows and bytes also takes the first of `rest`. */
+/* Whether the first row of `rest` fits into a command that has `count` rows of `bytes` in all. */
 static bool takes_next(const struct store *s, struct entry_part part, size_t count, size_t bytes,
                        struct slice rest)
 {
@@ -170,7 +171,7 @@ static bool takes_next(const struct store *s, struct entry_part part, size_t cou
 static void send_rows(struct store *s, const struct entry_view *entry)
 {
     static const struct {
-        const char *head; /* of a command for several rows; NULL: each row is a command */
+        const char *head; /* start of a multi-row command; NULL: one command per row */
         const char *row;
     } commands[PART_REFUSED] = {
         [PART_HASH] = {"HSET K", "$0 $1"},
@@ -215,7 +216,7 @@ static void finish_key(struct store *s, const struct entry_view *entry)
         send_added(s);
     }
     if (entry->part.number == 1 && entry->part.kind < PART_ENTRIES && s->row_commands == 1)
-        return; /* one command has all elements, so no half is left if it fails */
+        return; /* a single command is atomic, so a failure leaves nothing to delete */
     if (s->status == 0)
         s->status = sink_finish(s->sink, s->failure);
     if (entry->part.kind == PART_REFUSED)
@@ -250,7 +251,7 @@ int part_store(struct sink *sink, struct slice key, const struct entry_view *ent
 
 void part_append_unclaimed(struct buffer *text, const struct sink *sink)
 {
-    if (sink_empty_replies(sink) > 0) /* of XCLAIM */
+    if (sink_empty_replies(sink) > 0) /* empty replies come from XCLAIM */
         buffer_printf(
             text, "left out, because their stream no longer has the entry: %" PRIu64 " pending\n",
             sink_empty_replies(sink));

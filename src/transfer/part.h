@@ -1,5 +1,5 @@
-/* A collection travels in parts, so that neither memory nor a command grows with it. A part is an
- * entry (client/entry.h) whose value is rows of one kind, and a row is words of text or bytes:
+/* A collection is transferred in parts, to bound memory and command size. A part is an entry
+ * (client/entry.h) whose value holds rows of one kind. A row is a list of words (byte strings):
  *
  *   hash        field, value            entries     id, field, value, ...
  *   set, list   member                  counters    last id, entries added, highest deleted id
@@ -7,7 +7,7 @@
  *                                       consumers   group, name
  *                                       pending     group, id, consumer, delivered at, deliveries
  *
- * The right column is a stream's, in this order. Rows and words each have their length before them
+ * The right column lists a stream's kinds, in their order. Rows and words are length-prefixed
  * (leaf_take_word()). All sources make parts; jsonl.h and part_store() consume them. */
 #pragma once
 
@@ -20,12 +20,12 @@
 
 struct part_form {
     enum head_type type;
-    const char *field; /* in JSON */
-    unsigned words;    /* of a row; 0: an id, and pairs */
+    const char *field; /* name of the JSON field that holds the rows */
+    unsigned words;    /* words per row; 0: an id, then any number of pairs */
 };
 extern const struct part_form part_forms[PART_REFUSED];
 
-enum part_kind part_kind_of(enum head_type type); /* of its elements or entries */
+enum part_kind part_kind_of(enum head_type type); /* the kind of its elements or entries */
 
 typedef int (*entry_visit)(void *ctx, const struct entry_view *entry, struct failure *failure);
 
@@ -39,10 +39,10 @@ struct part_maker {
     struct entry_view entry;
     struct buffer rows, row;
     size_t row_count;
-    bool too_long; /* a row was: the key is refused at its end */
+    bool too_long; /* a row was too long, so part_end() refuses the key */
 };
 
-/* The entry has key, keyspace and expiry, which are borrowed until the end. */
+/* Starts a key. `entry` gives its name, keyspace and expiry, borrowed until the key ends. */
 void part_begin(struct part_maker *m, struct entry_view entry);
 void part_add_word(struct part_maker *m, struct slice word);
 void part_add_number(struct part_maker *m, int64_t number);

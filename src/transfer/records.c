@@ -43,7 +43,7 @@ static bool find_line(struct records *r, struct slice text)
     return false;
 }
 
-/* Quotes mean something only at the start of a field: 27" is a size. */
+/* A quote is special only at the start of a field, so 27" is plain text. */
 static bool find_csv(struct records *r, struct slice text)
 {
     while (r->scanned < text.len) {
@@ -69,11 +69,11 @@ static bool find_csv(struct records *r, struct slice text)
     return false;
 }
 
-/* True at the last byte of a value that stands between others. */
+/* Returns true at the last byte of a top-level value. */
 static bool ends_json(struct records *r, uint8_t c)
 {
     bool opens = c == '{' || c == '[', closes = c == '}' || c == ']';
-    if (r->depth == 0 && (closes || c == ',')) { /* a number or a word ended before it */
+    if (r->depth == 0 && (closes || c == ',')) { /* a number or literal ended before `c` */
         r->scanned -= r->scanned - 1 > r->begin;
         return true;
     }
@@ -121,8 +121,8 @@ bool records_find(struct records *r, struct slice text)
                                       : find_json(r, text);
 }
 
-/* In quotes a CSV file has other line ends than between its records: spreadsheets on Macs write CR
- * behind a row and LF inside of a cell. */
+/* Considers only line ends outside quotes: spreadsheets on Macs write CR after a row, but LF inside
+ * a cell. */
 static bool csv_has_cr(char separator, struct slice beginning)
 {
     struct records r = {.kind = RECORDS_CSV, .separator = separator, .cr = true};
@@ -148,7 +148,7 @@ bool records_have_cr(enum records_kind kind, char separator, struct slice beginn
         return false;
     if (kind != RECORDS_LINES)
         return true;
-    size_t quotes = 0; /* a CR inside of them is data */
+    size_t quotes = 0; /* a CR inside quotes is data */
     for (size_t i = 0; i < first.scanned; i++)
         quotes += beginning.data[i] == '"' && (i == 0 || beginning.data[i - 1] != '\\');
     return quotes % 2 == 0;

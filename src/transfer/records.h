@@ -1,13 +1,13 @@
-/* Where the records of a text end. Pure, and incremental: no byte is looked at twice.
+/* Finds the record boundaries in a text. Pure and incremental: no byte is scanned twice.
  *
  *   lines   each line is a record
  *   CSV     each line, but line ends inside quoted fields belong to the record
- *   JSON    objects one after the other, or in an array, over any number of lines; what stands
- *           between them (spaces, commas, the array's brackets) belongs to none
+ *   JSON    objects one after the other, or in an array, over any number of lines; the spaces,
+ *           commas and array brackets between them belong to no record
  *   members each "name": value of one JSON object, without the braces and commas
  *
- * Lines end with LF or CRLF. Where a text has CR alone, as old Macs wrote, they end with that. In
- * CSV that is decided by the line ends outside of quotes. */
+ * Lines end with LF or CRLF, or with a bare CR in texts that use it, as from old Macs. In CSV only
+ * the line ends outside quotes decide that. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,32 +17,32 @@
 
 enum records_kind { RECORDS_LINES, RECORDS_CSV, RECORDS_JSON, RECORDS_MEMBERS };
 
-/* All zero but for what the first four say. */
+/* Set the first four fields, and zero the rest. */
 struct records {
     enum records_kind kind;
-    char separator; /* of CSV */
-    bool spaced;    /* a space behind it belongs to it */
-    bool cr;        /* lines end with CR (and LF) */
+    char separator; /* CSV only */
+    bool spaced;    /* a space after the separator is part of it */
+    bool cr;        /* a bare CR also ends a line */
 
-    /* Of the record that is being looked for: */
-    size_t scanned; /* bytes looked at */
-    size_t begin;   /* where it starts: behind what belongs to none */
-    uint64_t lines; /* that ended in what was looked at */
+    /* State of the current record: */
+    size_t scanned; /* bytes scanned so far */
+    size_t begin;   /* the record's offset, after any delimiters */
+    uint64_t lines; /* line ends in the scanned bytes */
     uint64_t lines_before;
     int state;
     unsigned depth;
-    /* Of the whole text: */
-    bool in_array; /* a JSON array is open, or the object whose members are the records */
+    /* State of the whole text: */
+    bool in_array; /* inside the JSON array or object that holds the records */
 };
 
-/* Looks on in `text`, which begins where the last record ended and has grown since the last call
- * that returned false. True: the record is [begin, scanned). */
+/* Continues scanning `text`, which starts at the previous record's end. Returns true if [begin,
+ * scanned) is a complete record. After false, call again with more text appended. */
 bool records_find(struct records *r, struct slice text);
-/* For the next record, behind the one that was found. */
+/* Resets the state for the next record. */
 void records_next(struct records *r);
-/* After bytes that were looked at have been dropped from the front of the text. */
+/* Call after dropping scanned bytes from the front of the text. */
 void records_drop(struct records *r, size_t bytes);
 
-/* Whether the lines of a text end with CR alone. `beginning` has its first line end at least, or is
- * all there is, or is long. */
+/* Whether a text's lines end with a bare CR. `beginning` must include the first line end, or be the
+ * whole text, or a long prefix. */
 bool records_have_cr(enum records_kind kind, char separator, struct slice beginning);

@@ -29,7 +29,7 @@ static const char *advice(const struct resp_reply *error)
     return "";
 }
 
-/* A question whose answer must not be an error. *ret_reply is the caller's. */
+/* Sends a command, and treats an error reply as a failure. The caller frees *ret_reply. */
 static int ask(struct redis_source *s, const char *what, size_t argc, const char *const *words,
                struct failure *failure, struct resp_reply *ret_reply)
 {
@@ -77,7 +77,7 @@ static int connect_to(struct redis_source *s, const struct address *address,
     return tell(s, refused, 1, (const char *[]){"PING"}, failure);
 }
 
-/* ---- its cluster ---- */
+/* ---- Redis Cluster ---- */
 
 static bool is_known(const struct redis_source *s, const struct address *node)
 {
@@ -88,9 +88,9 @@ static bool is_known(const struct redis_source *s, const struct address *node)
     return false;
 }
 
-/* [first slot, last slot, [host, port, id ...], replicas ...]; `own`: the id of the node that was
- * asked. That one is where it was asked: what it calls itself may not lead there from here, as
- * behind a tunnel, or the mapped port of a container. */
+/* `range`: [first slot, last slot, [host, port, id ...], replicas ...]. `own`: the id of the
+ * queried node. That node keeps the address that we connected to, since its advertised one may be
+ * unreachable, as behind a tunnel or a container's mapped port. */
 static bool add_master(struct redis_source *s, const struct resp_reply *range, struct slice own)
 {
     if (range->count < 3 || range->items[0].type != RESP_REPLY_INTEGER ||
@@ -124,7 +124,7 @@ static int ask_slots(struct redis_source *s, struct failure *failure, struct res
                ret_reply);
 }
 
-/* The order of the ranges does not count: nodes differ in it. */
+/* A checksum of the slot map. It ignores the order of the ranges, which differs between nodes. */
 static uint64_t layout_of(const struct resp_reply *slots)
 {
     uint64_t sum = 0;
@@ -144,7 +144,7 @@ static int learn_nodes(struct redis_source *s, struct failure *failure)
     int st = ask_slots(s, failure, &reply);
     if (st < 0)
         return st;
-    struct failure ignored; /* then it is where it says */
+    struct failure ignored; /* without its id, the node's advertised address is used */
     ask(s, "", 2, (const char *[]){"CLUSTER", "MYID"}, &ignored, &own);
     s->slots_missing = REDIS_SOURCE_SLOTS;
     s->layout = layout_of(&reply);
@@ -251,7 +251,7 @@ int redis_source_use(struct redis_source *s, size_t i, const char *database,
     bool there = s->client.connection != NULL && s->client.address.port == s->nodes[i].port &&
                  strcmp(s->client.address.host, s->nodes[i].host) == 0;
     int st = there ? 0 : connect_to(s, &s->nodes[i], failure);
-    if (st < 0 || strcmp(database, s->database) == 0) /* who may read may not be let SELECT */
+    if (st < 0 || strcmp(database, s->database) == 0) /* the user may lack the right to SELECT */
         return st;
     char what[100];
     bool number = database[strspn(database, "0123456789")] == '\0';

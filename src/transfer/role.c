@@ -50,7 +50,6 @@ static const struct {
     {"expires_in", ROLE_TTL},
 };
 
-/* Without regard to case and to what stands between words. */
 bool role_resembles(struct slice a, struct slice b)
 {
     static const char between[] = " \t_-()[]";
@@ -193,11 +192,11 @@ void role_map_add(struct role_map *map, const struct entry_fields *fields, int i
     if (had_exact && !exact)
         return;
     if (exact && !had_exact)
-        map->rival[role] = -1; /* those only resembled it */
+        map->rival[role] = -1; /* earlier rivals were only inexact matches */
     map->field[role] = i;
     map->spelling[role] = spelling;
     if (role == ROLE_KEY && fields->key && fields->value && !strcmp(fields->key, fields->value))
-        map->field[ROLE_VALUE] = i; /* a list of names alone */
+        map->field[ROLE_VALUE] = i; /* one field is both key and value */
 }
 
 enum role role_find_rivals(struct role_map *map, const struct entry_fields *fields)
@@ -263,8 +262,8 @@ int role_check_expiry(const struct role_map *map, const struct entry_fields *fie
         map->odd);
 }
 
-/* Databases write one of these where there is nothing; -1 is what Redis answers to TTL, PTTL and
- * PEXPIRETIME for a key that lasts, and what dumps of it have. */
+/* Whether the text means "no value". Databases write "", \N or null. Redis and its dumps give -1 as
+ * the TTL, PTTL or PEXPIRETIME of a key that never expires. */
 static bool is_nothing(struct slice text)
 {
     return text.len == 0 || slice_equal(text, slice_str("\\N")) ||

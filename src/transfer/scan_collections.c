@@ -9,12 +9,12 @@
 #include "client/now.h"
 #include "types/rdb_bytes.h"
 
-#define WINDOW_KEYS      32 /* whose first pages are asked for together */
+#define WINDOW_KEYS      32 /* keys whose first pages are requested in one pipeline */
 #define FIRST_PAGE_ROWS  100
-#define PAGE_BYTES       ((uint64_t)4 << 20)  /* that later pages aim at */
-#define WHOLE_LIST_BYTES ((uint64_t)32 << 20) /* of memory, for a list that is read at once */
-#define REPLY_ITEM_BYTES 96                   /* of memory, beside the item's own */
-#define OVERLAP_ROWS     16                   /* of a list's pages */
+#define PAGE_BYTES       ((uint64_t)4 << 20)  /* target size of later pages */
+#define WHOLE_LIST_BYTES ((uint64_t)32 << 20) /* memory limit for reading a list at once */
+#define REPLY_ITEM_BYTES 96                   /* memory overhead per reply item */
+#define OVERLAP_ROWS     16                   /* rows shared by consecutive pages of a list */
 #define LIST_SAMPLES     8                    /* evenly spaced, to estimate a list's size */
 #define SAMPLE_ROWS      10
 
@@ -24,13 +24,13 @@
 struct pages {
     struct slice key, group;
     enum part_kind kind;
-    char cursor[STREAM_ID_TEXT_MAX + 1]; /* of a scan, or the next id; lists use `rows` */
-    uint64_t rows;                       /* so far */
-    uint64_t count;                      /* of the next page */
+    char cursor[STREAM_ID_TEXT_MAX + 1]; /* scan cursor, or next stream id; lists use `rows` */
+    uint64_t rows;                       /* rows read so far */
+    uint64_t count;                      /* rows to request in the next page */
     bool done;
     const char *refusal; /* NULL: none */
 
-    /* Of a list: */
+    /* Lists only: */
     uint64_t last[OVERLAP_ROWS]; /* checksums of the latest rows, by position modulo the size */
     bool repetitive;             /* an overlap would also have matched after a shift */
 };
@@ -102,7 +102,7 @@ static int look_for_field_ttls(struct scan_collections *s, struct pages *p,
     for (size_t i = 0; i < ttls.count; i++)
         if (ttls.items[i].integer >= 0)
             p->refusal = "Torc can't store a hash with field TTLs";
-    if (ttls.type == RESP_REPLY_ERROR) /* it has no such command */
+    if (ttls.type == RESP_REPLY_ERROR) /* the server lacks the command */
         s->field_ttls = FIELD_TTLS_NONE;
     if (s->field_ttls != FIELD_TTLS_UNKNOWN)
         return 0;
@@ -175,7 +175,7 @@ static void set_cursor(struct pages *p, struct slice text)
     snprintf(p->cursor, sizeof(p->cursor), "%.*s", (int)text.len, (const char *)text.data);
 }
 
-/* A row of XRANGE or XPENDING, which begins with its id. false: it is malformed. */
+/* Adds a row of XRANGE or XPENDING, which begins with its id. Returns false if it is malformed. */
 static bool add_stream_row(struct part_maker *m, struct pages *p, const struct resp_reply *row)
 {
     char text[STREAM_ID_TEXT_MAX];
@@ -287,9 +287,9 @@ static int read_long_list(struct scan_collections *s, struct pages *p,
     return st;
 }
 
-/* --- what a stream has beside its entries --- */
+/* --- stream metadata --- */
 
-/* A nil if there is no such field. */
+/* Returns a nil reply if there is no such field. */
 static const struct resp_reply *field(const struct resp_reply *pairs, const char *name)
 {
     static const struct resp_reply nil;
@@ -305,7 +305,7 @@ static int64_t number_or(const struct resp_reply *reply, int64_t otherwise)
     return reply->type == RESP_REPLY_INTEGER ? reply->integer : otherwise;
 }
 
-/* What is gone has no items. */
+/* If the key or group no longer exists, the reply has no items. */
 static int xinfo(struct scan_collections *s, const char *what, const struct slice *group,
                  struct resp_reply *ret_reply)
 {
@@ -337,7 +337,7 @@ static int read_group(struct scan_collections *s, const struct resp_reply *group
     return st < 0 ? st : read_pages(s, &pending);
 }
 
-/* It is asked for after the entries, so that the last id is not below any of them. */
+/* The metadata is read after the entries, so that the last id is not below any of them. */
 static int read_stream_rest(struct scan_collections *s, uint64_t entries)
 {
     REPLY_AUTO struct resp_reply info = {0}, groups = {0};

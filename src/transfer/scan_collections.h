@@ -1,6 +1,6 @@
 /* Reads collections from a running server by ordinary commands, page by page, and makes parts of
- * them. A collection that changes meanwhile is not of one moment, but has each element that was
- * there all the time.
+ * them. The copy of a changing collection is not a snapshot, but has every element that existed
+ * throughout the read.
  *
  * Cursors and ids guarantee that. A list has only positions, which a pop or push at its head
  * shifts. So a list is read by one command. If it is too large for that, its pages overlap, and it
@@ -20,9 +20,9 @@ struct scan_collections {
     const struct scan_from *from;
     struct scan_counts *counts;
     struct part_maker maker;
-    enum field_ttls field_ttls; /* whether any hash of the server has them */
+    enum field_ttls field_ttls; /* whether any hash on the server has field TTLs */
 };
 
-/* No reply is awaited before or after. A hash with field TTLs, or a list that has shifted, ends
- * with PART_REFUSED. */
+/* The connection has no pending replies before or after the call. A hash with field TTLs, or a list
+ * that has shifted, ends with PART_REFUSED. */
 int scan_collections_read(struct scan_collections *s, const struct scan_key *keys, size_t count);

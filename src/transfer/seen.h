@@ -1,8 +1,8 @@
 /* The keys that an import has read, each with its line, to find records that overwrite one another.
  *
- * Only a 64-bit hash of each key is kept, so memory does not depend on their length: 12 bytes a
- * slot, 96 MiB at most. Two keys are taken for one in less than one full table in a million.
- * Keys that come when the table is full are compared with those in it, but not added. */
+ * Only a 64-bit hash of each key is kept, so memory does not depend on key length: 12 bytes a slot,
+ * 96 MiB at most. The chance of any collision in a full table is below one in a million. Once the
+ * table is full, keys are still looked up, but not added. */
 #pragma once
 
 #include <stdbool.h>
@@ -21,7 +21,7 @@ struct seen {
     struct seen_slot *slots;
 };
 
-/* Notes a key on `line` (from 1). Returns the line on which it was last, or 0 if it is new. Lines
- * above UINT32_MAX are kept as that. */
+/* Records a key on `line` (from 1). Returns the line of its previous occurrence, or 0 if it is new.
+ * Line numbers are capped at UINT32_MAX. */
 uint64_t seen_add(struct seen *seen, struct slice keyspace, struct slice key, uint64_t line);
 void seen_done(struct seen *seen);

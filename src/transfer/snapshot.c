@@ -14,7 +14,7 @@ struct reading {
     struct snapshot *snapshot;
     struct part_maker maker;
     enum head_type type;
-    bool wanted; /* the current key */
+    bool wanted; /* the current key is to be imported */
 };
 
 static int refill(struct rdb_in *in)

@@ -11,17 +11,16 @@ struct snapshot {
     struct input *input;
     const char *path;
 
-    /* While a key is visited: `line` counts keys from 1, and is that of the next one. */
+    /* The position after the key being visited. Its `line` is the next key's number, from 1. */
     struct input_place behind;
-    uint64_t functions, module_records, slot_imports; /* that were passed over */
+    uint64_t functions, module_records, slot_imports; /* counts of skipped records */
 };
 
 /* Refuses the options of text files. A regular file is read once to its end, so that a damaged one
  * is refused before anything is stored. */
 int snapshot_check(struct snapshot *s, struct failure *failure);
 
-/* Reads from the file's first byte, where the input must stand, and visits the keys from number
- * `first` on. A key that Torc can't store ends with PART_REFUSED, and so does one that is damaged
- * after some of its parts. */
+/* Visits the keys from number `first` on. The input must be at the file's start. A key ends with
+ * PART_REFUSED if Torc can't store it, or if damage is found after some of its parts. */
 int snapshot_read(struct snapshot *s, uint64_t first, entry_visit visit, void *ctx,
                   struct failure *failure);

@@ -13,18 +13,18 @@
 #include "transfer/jsonl.h"
 #include "transfer/label.h"
 
-#define SLACK_BYTES (1u << 20) /* of a record, beside its key and its value */
+#define SLACK_BYTES (1u << 20) /* a record's allowed size beyond its key and value */
 
 struct source {
     const struct args *args;
     enum args_file_format format;
     struct entry_fields fields;
     struct input *input;
-    struct records records; /* how the file is cut */
+    struct records records; /* splits the file into records */
     struct csv_columns columns;
     struct csv_row row;
     struct entry entry;
-    struct snapshot snapshot; /* all zero for a text */
+    struct snapshot snapshot; /* all zero for a text file */
 };
 
 enum args_file_format source_format(const struct args *args, const char *path)
@@ -57,7 +57,7 @@ struct snapshot *source_snapshot(struct source *s)
 
 void source_limit(struct source *s, uint64_t value_bytes_max, uint64_t key_bytes_max)
 {
-    /* each byte may be written as two: "" or \n */
+    /* escaping may double each byte, as in "" or \n */
     uint64_t bytes = 2 * (value_bytes_max + key_bytes_max) + SLACK_BYTES;
     input_limit(s->input, bytes < INPUT_RECORD_BYTES_MAX ? (size_t)bytes : INPUT_RECORD_BYTES_MAX,
                 !args_format_is_table(s->format));
@@ -85,7 +85,7 @@ static bool is_blank(struct slice record)
     return true;
 }
 
-/* ST_NOTFOUND: nothing stands there. */
+/* Returns ST_NOTFOUND for an empty record. */
 static int parse(struct source *s, struct slice record, struct failure *failure)
 {
     if (is_blank(record))
@@ -138,7 +138,8 @@ int source_next(struct source *s, struct failure *failure, const struct entry **
 
 /* ---- opening ---- */
 
-/* Objects over several lines, in an array or with commas between them: not one a line. */
+/* Returns RECORDS_JSON, not RECORDS_LINES, if objects span lines, are in an array, or have commas
+ * between them. */
 static enum records_kind json_kind(struct slice beginning)
 {
     struct records line = {.kind = RECORDS_LINES}, object = {.kind = RECORDS_JSON};
@@ -206,8 +207,7 @@ static int begin_json(struct source *s, struct slice beginning, const char *path
     return input_set_records(s->input, &s->records, failure);
 }
 
-/* Reads the records of the beginning as later ones are: a file with one that is unclear is refused
- * as a whole. */
+/* Parses the first records in advance. If one is ambiguous, the whole file is refused. */
 static int rehearse(struct source *s, struct failure *failure)
 {
     struct slice text;
@@ -249,7 +249,7 @@ static int begin(struct source *s, const char *path, struct failure *failure)
     if (st == 0)
         st = input_check(s->input, failure);
     if (st == 0)
-        st = input_beginning(s->input, failure, &beginning); /* a pipe may show more by now */
+        st = input_beginning(s->input, failure, &beginning); /* a pipe may have more data by now */
     if (st < 0)
         return st;
     if (args_format_is_table(s->format) && foreign_is_json(beginning))
