@@ -1,6 +1,6 @@
-/* The command line. Options of the client itself stand before the command; what follows a command
- * of the server is sent as it is. import, export, restore and the pages about the cluster are the
- * client's own, and take their options anywhere. */
+/* Parses torc's command line. Client options precede the command, and everything after a server
+ * command is sent unchanged. import, export, restore and the cluster pages run in the client, and
+ * accept their options anywhere. */
 #pragma once
 
 #include <stdio.h>
@@ -9,9 +9,8 @@
 
 /* May reorder argv. On failure *ret_args is untouched. */
 int args_parse(int argc, char **argv, struct failure *failure, struct args *ret_args);
-/* Words at the prompt of torc: `ret_args->action` is ARGS_COMMAND when they are the server's. What
- * the session was started with goes for them, too, and stays the session's: ret_args is not freed.
- */
+/* Parses a line typed at torc's prompt. `ret_args->action` is ARGS_COMMAND for a server command.
+ * The result inherits and borrows the options of `session`, so don't free it. */
 int args_parse_line(const struct args *session, int argc, char **argv, struct failure *failure,
                     struct args *ret_args);
 void args_free(struct args *args);

@@ -26,7 +26,8 @@ static bool is_alike(const struct resp_reply *a, const struct resp_reply *b)
            strcmp(fields_text(a, "may_lose"), fields_text(b, "may_lose")) == 0;
 }
 
-/* How many partitions are like the one at `at`; 0: an earlier one is, and has counted it. */
+/* Counts the partitions that are like the one at index `at`. Returns 0 unless that is the first of
+ * them. */
 static size_t count_alike(const struct resp_reply *listing, size_t at)
 {
     const struct resp_reply *partition = fields_item(listing, "partitions", at);

@@ -4,6 +4,6 @@
 #include "base/buffer.h"
 #include "wire/resp_reply.h"
 
-/* listing: the reply of CLUSTER REBUILD without FORCE. Partitions of the same keyspaces that may
- * lose the same share a line. */
+/* listing: the reply of CLUSTER REBUILD without FORCE. Partitions with equal keyspaces and equal
+ * possible losses share a line. */
 void cluster_losses_page(const struct resp_reply *listing, unsigned width, struct buffer *out);

@@ -10,7 +10,7 @@ static bool is_in_state(const struct resp_reply *member, const char *state)
     return strcmp(fields_text(member, "state"), state) == 0;
 }
 
-/* NULL: the member is not on its way in or out. */
+/* Returns NULL unless the member is joining, leaving or being removed. */
 static const char *pending_phrase(const struct resp_reply *member)
 {
     return is_in_state(member, "joining")    ? "is still joining: see torc status"
@@ -27,7 +27,7 @@ bool cluster_outcome_is_pending(const struct resp_reply *status)
     return false;
 }
 
-/* The same member in another reply, or NULL. */
+/* Finds `member` by its id in another status reply. Returns NULL if it is absent. */
 static const struct resp_reply *find(const struct resp_reply *status,
                                      const struct resp_reply *member)
 {

@@ -29,7 +29,7 @@ static void append_names(struct buffer *out, const struct resp_reply *move, cons
         buffer_append_str(out, "-");
 }
 
-/* How far the rows of a move are on their way: nothing where that is not known. */
+/* Appends a move's progress bar, or nothing if the progress is unknown. */
 static void append_sent(struct buffer *out, const struct resp_reply *move)
 {
     int64_t sent = fields_int(move, "bytes_sent", -1), total = fields_int(move, "bytes_total", -1);
@@ -122,7 +122,7 @@ static void append_flows(const struct resp_reply *plan, unsigned width, struct b
     table_print(&t, width, out);
 }
 
-/* At what rate, and how long that takes at least. */
+/* Appends the transfer rate and the minimum duration. */
 static void append_pace(const struct resp_reply *plan, struct buffer *out)
 {
     int64_t rate = fields_int(plan, "bytes_per_s", 0), seconds = fields_int(plan, "seconds", 0);
@@ -167,7 +167,8 @@ static void append_fates(const struct resp_reply *plan, unsigned width, struct b
     table_print(&t, width, out);
 }
 
-/* `obstacle`: why the cluster takes no change now; empty where it does, and from older servers. */
+/* `obstacle`: why the cluster accepts no change now. Empty if it does, or if the server is
+ * older. */
 static void append_obstacle(const char *obstacle, struct buffer *out)
 {
     buffer_append_str(out, "\nNothing was changed");

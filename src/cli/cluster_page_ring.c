@@ -25,8 +25,8 @@ static char letter_of(const struct resp_reply *status, const char *id)
     return '.';
 }
 
-/* Databases 0 to 15 are of MODE quorum. Servers of before don't say it: there nobody leads, and no
- * partition lacks a leader. */
+/* Whether databases 0 to 15 have MODE quorum. Older servers don't report that, so it is inferred
+ * when no node leads anything and yet no partition lacks a leader. */
 static bool needs_no_leader(const struct resp_reply *status)
 {
     int64_t led = fields_int(fields_get(status, "partitions"), "slots_led", -1);
@@ -38,7 +38,8 @@ static bool needs_no_leader(const struct resp_reply *status)
     return led == 0 && fields_int(fields_get(status, "partitions"), "without_leader", -1) == 0;
 }
 
-/* Clients are sent to somebody where nobody leads, too: who leads nothing is no leader. */
+/* The slot map names a node even for leaderless partitions, so a node that leads nothing gets
+ * '.'. */
 static char leader_letter(const struct resp_reply *status, const char *id)
 {
     for (size_t i = 0; i < fields_count(status, "members"); i++) {
@@ -50,7 +51,7 @@ static char leader_letter(const struct resp_reply *status, const char *id)
     return letter_of(status, id);
 }
 
-/* One cell a partition, up to four rows of them; else each stands for as many as there must be. */
+/* Draws one cell per partition, in up to four rows. Beyond that, partitions share cells. */
 static void append_strip(const struct resp_reply *status, const struct resp_reply *slots,
                          struct buffer *out)
 {
@@ -84,7 +85,7 @@ static void append_strip(const struct resp_reply *status, const struct resp_repl
     }
 }
 
-/* What stands behind the bar of a member. */
+/* Appends the text that follows a member's bar. */
 static void append_share(const struct resp_reply *m, int64_t all, struct buffer *out)
 {
     int64_t share = all == 0 ? 0 : fields_int(m, "replicas", 0) * 1000 / all;
@@ -101,7 +102,7 @@ static void append_share(const struct resp_reply *m, int64_t all, struct buffer 
     }
 }
 
-/* How long bars may be beside names and shares. */
+/* Returns the width that names and shares leave for the bars. */
 static int64_t bar_columns(const struct resp_reply *status, int64_t all, int names, unsigned width)
 {
     int64_t most = 0;
@@ -173,7 +174,7 @@ void cluster_page_ring(const struct resp_reply *status, const struct resp_reply 
     size_t count = fields_count(status, "members");
     const struct resp_reply *p = fields_get(status, "partitions");
     MEM_AUTO size_t *order = mem_alloc((count + 1) * sizeof(*order));
-    for (size_t i = 0; i < count; i++) { /* by zone, and as they come within */
+    for (size_t i = 0; i < count; i++) { /* stable insertion sort by zone */
         size_t at = i;
         const char *zone = fields_text(fields_item(status, "members", i), "zone");
         for (; at > 0; at--) {

@@ -10,7 +10,7 @@
 #include "client/keyspaces.h"
 #include "etcd/commands.h"
 
-#define KEYSPACE_DEFAULT "etcd" /* of the setting etcd-keyspace */
+#define KEYSPACE_DEFAULT "etcd" /* the default of the setting etcd-keyspace */
 
 /* An error reply is ST_DENIED. */
 static int call(struct client *client, size_t argc, const char *const *argv,
@@ -25,7 +25,7 @@ static int call(struct client *client, size_t argc, const char *const *argv,
     return st;
 }
 
-/* The keyspace that the server's port serves. */
+/* Gets the keyspace that the server's etcd port serves. */
 static int ask_served(struct client *client, struct failure *failure,
                       char name[CLIENT_KEYSPACE_BYTES_MAX + 1])
 {
@@ -64,7 +64,7 @@ static bool is_number_of(struct client *client, const char *text, const char *na
     return same;
 }
 
-/* It is no error: another node may serve that keyspace, or this one after a restart. */
+/* Only a warning: another node may serve that keyspace, or this node after a restart. */
 static void warn_unless_served(struct client *client, const char *name)
 {
     char served[CLIENT_KEYSPACE_BYTES_MAX + 1];
@@ -80,13 +80,13 @@ static void warn_unless_served(struct client *client, const char *name)
                 served, name);
 }
 
-/* All of the store is in one partition anyway. With PARTITIONS 1 the cluster chooses a good one. */
+/* The etcd store is in one partition anyway. With PARTITIONS 1 the cluster chooses a good one. */
 static int use_keyspace(struct client *client, const char *name, struct failure *failure)
 {
     const char *const create[] = {"KEYSPACE", "CREATE", name, "MODE", "strong", "PARTITIONS", "1"};
     struct resp_reply reply;
     bool created;
-    client->keyspace = 0; /* it may not be there yet */
+    client->keyspace = 0; /* the requested keyspace may not exist yet */
     client->keyspace_name[0] = '\0';
     int st = keyspaces_use(client, name, false, failure, &created);
     if (st != ST_DENIED || (st = call(client, ARRAY_SIZE(create), create, failure, &reply)) < 0)

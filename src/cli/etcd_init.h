@@ -1,5 +1,4 @@
-/* `torc etcd init`: makes the keyspace and the store that the gRPC port serves. It may be repeated.
- */
+/* `torc etcd init`: creates the keyspace and the store that the gRPC port serves. Safe to rerun. */
 #pragma once
 
 #include "client/args.h"

@@ -21,7 +21,8 @@ static struct slice text_of(const struct resp_reply *reply)
     return slice_make(reply->data, reply->len);
 }
 
-/* message, channel, message; or pmessage, pattern, channel, message. */
+/* Matches ["message" or "smessage", channel, payload] and ["pmessage", pattern, channel,
+ * payload]. */
 static bool is_message(const struct resp_reply *reply)
 {
     if ((reply->type != RESP_REPLY_ARRAY && reply->type != RESP_REPLY_PUSH) || reply->count < 3)
@@ -48,7 +49,7 @@ static void append_json(struct buffer *out, const char *const *names,
     format_json(&map, out);
 }
 
-/* What is followed. */
+/* How the incoming messages are printed. */
 struct following {
     void (*append)(struct buffer *out, const struct following *f, const struct resp_reply *reply);
     enum format_mode mode;
@@ -86,13 +87,13 @@ static void append_message(struct buffer *out, const struct following *f,
     append_line(out, f->mode, text_of(&reply->items[reply->count - 1]));
 }
 
-/* pmessage, pattern, __keyspace@DB__:KEY, event. */
+/* The reply is ["pmessage", pattern, "__keyspace@DB__:KEY", event]. */
 static void append_event(struct buffer *out, const struct following *f,
                          const struct resp_reply *reply)
 {
     static const char *const names[] = {"event", "key"};
     if (reply->count != 4 || reply->items[2].len < f->before)
-        return; /* not what was asked for */
+        return; /* not a keyspace notification */
     struct slice key = text_of(&reply->items[2]), event = text_of(&reply->items[3]);
     key = slice_make(key.data + f->before, key.len - f->before);
     if (f->mode == FORMAT_JSON) {
@@ -144,7 +145,7 @@ static int follow(struct client *client, size_t argc, const struct slice *argv,
         if (refused)
             return CLI_ERROR;
         if (ferror(stdout))
-            return CLI_OK; /* who reads it has enough */
+            return CLI_OK; /* the reader has closed the pipe */
     }
     failure_print(&failure);
     return CLI_ERROR;
@@ -157,7 +158,7 @@ int follow_run(const struct args *args, struct client *client, size_t argc,
     return follow(client, argc, argv, &f);
 }
 
-/* Whether the server tells of changes, by key. */
+/* Checks that the server publishes keyspace notifications (flag K). */
 static int check_tells(struct client *client, struct failure *failure)
 {
     static const char *const words[] = {"CONFIG", "GET", "notify-keyspace-events"};
@@ -165,7 +166,7 @@ static int check_tells(struct client *client, struct failure *failure)
     int st = client_call_words(client, failure, &reply, 3, words);
     if (st < 0)
         return st;
-    struct slice letters = slice_str("K?"); /* where it may not be asked, it may be so */
+    struct slice letters = slice_str("K?"); /* assume so if CONFIG GET is denied */
     if ((reply.type == RESP_REPLY_ARRAY || reply.type == RESP_REPLY_MAP) && reply.count == 2)
         letters = text_of(&reply.items[1]);
     bool tells = letters.len > 1 && memchr(letters.data, 'K', letters.len) != NULL;

@@ -8,7 +8,7 @@
 #include "cli/verbs.h"
 #include "client/quote.h"
 
-/* Words of the prompt alone, beside those of cli/verbs.def. */
+/* Commands that exist only at the prompt, in addition to those in cli/verbs.def. */
 static const char *const own_words[] = {"help", "quit", "exit", "clear", "connect"};
 
 void offers_hint(const struct docs *docs, struct slice line, struct buffer *out)
@@ -25,7 +25,7 @@ void offers_hint(const struct docs *docs, struct slice line, struct buffer *out)
     quote_args_free(&words);
 }
 
-/* Offers `word` when it goes on as `typed` begins; in the case of what was typed. */
+/* Offers `word` if it starts with `typed`, in the letter case that was typed. */
 static void offer(const char *word, struct slice typed,
                   void (*found)(void *found_ctx, const char *word), void *found_ctx)
 {
@@ -45,7 +45,7 @@ struct offers {
     void *found_ctx;
 };
 
-/* Those that the server has, too, are offered once. */
+/* Skips verbs that are also server commands, so that they are offered only once. */
 static void offer_verb(void *ctx, const char *word)
 {
     const struct offers *o = ctx;

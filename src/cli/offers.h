@@ -1,6 +1,6 @@
-/* What can be typed next at the prompt of torc: the server's commands, those of cli/verbs.def and
- * the prompt's own. `docs` may be NULL: no server told its commands yet. As struct editor_ops wants
- * it (cli/editor.h). */
+/* Hints and completions at torc's prompt, for struct editor_ops (cli/editor.h). They cover server
+ * commands, cli/verbs.def and the prompt's own commands. `docs` is NULL until a server has sent its
+ * command list. */
 #pragma once
 
 #include "base/buffer.h"

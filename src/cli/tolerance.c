@@ -5,7 +5,7 @@
 
 #include "client/fields.h"
 
-#define REPLICAS_TOLERANT 3 /* the fewest that keep a majority without one of them */
+#define REPLICAS_TOLERANT 3 /* the fewest replicas that tolerate one failure */
 
 static bool is_clustered(struct client *client)
 {

@@ -4,6 +4,6 @@
 
 #include "client/client.h"
 
-/* After any command and its reply. Asks the server, and may print a warning to standard error. */
+/* Call after any command, with its reply. May query the server, and print a warning to stderr. */
 void tolerance_warn(struct client *client, size_t argc, const struct slice *argv,
                     const struct resp_reply *reply);

@@ -14,7 +14,7 @@
 #include "transfer/export.h"
 #include "transfer/import.h"
 
-#define SYNTAX_COLUMNS 33 /* longer ones have a line of their own */
+#define SYNTAX_COLUMNS 33 /* in the help, a longer syntax gets its own line */
 
 static const struct verb {
     enum args_action action;
@@ -28,7 +28,7 @@ static const struct verb {
 #undef X
 };
 
-/* Words before the first option. */
+/* Counts the words before the first option. */
 static int words_of(int argc, char *const *argv)
 {
     int count = 0;
@@ -37,8 +37,8 @@ static int words_of(int argc, char *const *argv)
     return count;
 }
 
-/* `backup --help`, `cluster --help`. Behind a second word it may be an argument of the server's
- * command, as in `cluster keyslot --help`. */
+/* Matches `backup --help` or `cluster --help`. After a second word, --help may be an argument of a
+ * server command, as in `cluster keyslot --help`. */
 static bool asks_for_help(const struct verb *v, int words, int argc, char *const *argv)
 {
     for (int i = words; i < argc && (words == 1 || v->action == ARGS_BACKUP); i++)
@@ -110,7 +110,7 @@ bool verbs_append_help(struct slice topic, const char *start, struct buffer *out
     for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
         const struct verb *v = &verbs[i];
         char words[160];
-        if (v->action == ARGS_WATCH && start[0] == '\0') /* the prompt's */
+        if (v->action == ARGS_WATCH && start[0] == '\0') /* not listed at the prompt */
             continue;
         int len =
             snprintf(words, sizeof(words), "%s%s%s", v->first, v->second[0] ? " " : "", v->second);

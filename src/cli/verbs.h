@@ -1,6 +1,6 @@
-/* What the client does itself, beside sending commands: import, export, restore, and the pages and
- * changes of the cluster. One table (cli/verbs.def) for the command line, for lines at the prompt
- * of torc, for its help and for the shell's completion. */
+/* Verbs are the commands that the client implements itself: import, export, restore, and showing or
+ * changing the cluster. One table (cli/verbs.def) drives the command line, torc's prompt, the help
+ * and shell completion. */
 #pragma once
 
 #include "base/buffer.h"
@@ -8,8 +8,8 @@
 #include "client/args.h"
 #include "client/client.h"
 
-/* ARGS_COMMAND when the words are the server's; ARGS_HELP for --help behind the first of two words.
- * argc > 0. */
+/* Returns ARGS_COMMAND for a server command, and ARGS_HELP if --help follows the first word of a
+ * two-word verb. Requires argc > 0. */
 enum args_action verbs_find(int argc, char *const *argv);
 
 #define VERBS_NAME_BYTES 32
@@ -17,11 +17,11 @@ enum args_action verbs_find(int argc, char *const *argv);
 /* The verb's words as the table has them, such as "backup create"; "" if the words are no verb. */
 void verbs_name(int argc, char *const *argv, char ret_name[VERBS_NAME_BYTES]);
 
-/* One of the actions above; returns the exit code. */
+/* Runs the verb in args->action, and returns the exit code. */
 int verbs_run(const struct args *args, struct client *client);
 
-/* Lines "  <start>import FILE ...   what it does" of all, or of those that start with `topic`.
- * False: there is none. */
+/* Appends a line like "  <start>import FILE ...   what it does" for each verb that starts with
+ * `topic`, which may be empty. Returns false if none does. */
 bool verbs_append_help(struct slice topic, const char *start, struct buffer *out);
 
 /* The words that can follow `before` ("" or "cluster "), one call for each. */

@@ -19,7 +19,7 @@
 #define BLOCK_MS       2000
 #define RETRY_MS       200
 #define FILE_BYTES_MAX (2u << 20)
-#define EVENT_FIELDS   5 /* that are shown: kind, key, value, expiry, time */
+#define EVENT_FIELDS   5 /* the fields shown: kind, key, value, expiry, time */
 
 struct watch {
     const struct args *args;
@@ -27,8 +27,8 @@ struct watch {
     enum format_mode mode;
     struct slice prefix;
     struct buffer cursor;
-    bool reached, warned; /* a server has answered once; the current trouble has been told */
-    bool warned_down;     /* ... and that no server can be reached */
+    bool reached, warned; /* a server has answered once; the current error was printed */
+    bool warned_down;     /* the printed error was that no server is reachable */
     struct failure failure;
 };
 
@@ -77,7 +77,7 @@ static int print(struct watch *w, const struct buffer *out)
     return 0;
 }
 
-/* --- the file --- */
+/* --- the cursor file --- */
 
 /* Without a file the cursor stays empty. */
 static int cursor_load(struct watch *w)
@@ -121,14 +121,14 @@ static int cursor_save(struct watch *w)
     return 0;
 }
 
-/* --- asking --- */
+/* --- requests --- */
 
 static void warn(struct watch *w, const char *text)
 {
     if (!w->warned)
         fprintf(stderr, "torc: trying again: %s\n", text);
     w->warned = true;
-    client_disconnect(w->client); /* the next connection is to a server that serves */
+    client_disconnect(w->client); /* so that the retry can pick a healthy server */
     poll(NULL, 0, RETRY_MS);
 }
 
@@ -138,8 +138,8 @@ static bool is_passing(const struct resp_reply *reply)
            client_error_is(reply, "CLUSTERDOWN");
 }
 
-/* Repeats the command until it has a reply that is no passing error. ST_DENIED: that reply is an
- * error, and the failure has its text. Else the caller frees the reply. */
+/* Retries the command after transient errors. Any other error reply returns ST_DENIED, with its
+ * text in w->failure. On success the caller frees the reply. */
 static int call(struct watch *w, size_t argc, const struct slice *argv, struct resp_reply *reply)
 {
     for (;;) {
@@ -197,8 +197,8 @@ static int begin(struct watch *w)
     return 0;
 }
 
-/* Asks in one pipeline. A key without an expiry gets nil, as all do if the user may not ask. false:
- * it is to be tried again, and the failure says why. */
+/* Gets the keys' expiry times in one pipeline. A key gets nil if it has no TTL, or if the user
+ * lacks the right. Returns false, with the reason in w->failure, if the caller should retry. */
 static bool ask_expiries(struct watch *w, const struct resp_reply *keys,
                          struct resp_reply *expiries)
 {
@@ -224,7 +224,7 @@ static bool ask_expiries(struct watch *w, const struct resp_reply *keys,
     return true;
 }
 
-/* A key without a string is a collection, or has just gone: both are `changed`. */
+/* A key without a string value is a collection, or was just deleted. Both show as `changed`. */
 static int show_keys(struct watch *w, const struct resp_reply *keys)
 {
     BUFFER_AUTO struct buffer out = {0};
