@@ -8,8 +8,8 @@
 #include "load/load.h"
 
 struct bench_options {
-    uint64_t clients, pipeline, threads; /* threads: 0: as many as make sense */
-    uint64_t rate;                       /* requests a second; 0: as many as can be had */
+    uint64_t clients, pipeline, threads; /* threads 0: chosen automatically */
+    uint64_t rate;                       /* requests per second; 0: unlimited */
     uint64_t for_ms, keys, value_bytes;
     bool spread_given;
     enum spread_kind spread;
@@ -17,6 +17,6 @@ struct bench_options {
 
 extern const struct bench_options bench_defaults;
 
-/* `name` as in --name. */
+/* Sets one option. `name` has no leading "--". */
 int bench_option(struct bench_options *options, const char *name, const char *value,
                  struct failure *failure);

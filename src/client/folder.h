@@ -5,6 +5,6 @@
 
 #include "client/failure.h"
 
-/* The next entry but "." and "..". NULL: there is none, or *inout_st is a failure, as it was before
- * or becomes now. `path` is for the failure's text. */
+/* Returns the next entry, skipping "." and "..". Returns NULL at the end, on an error (which sets
+ * *inout_st), or if *inout_st is already a failure. `path` is for the error message. */
 const char *folder_next(DIR *dir, const char *path, struct failure *failure, int *inout_st);

@@ -7,7 +7,7 @@
 #include "base/number.h"
 #include "client/fields.h"
 
-#define NAME_OF_NUMBER "db%s" /* of a keyspace that is created for a database above 15 */
+#define NAME_OF_NUMBER "db%s" /* name of the keyspace created for a database above 15 */
 
 static void add(struct keyspaces *list, struct slice name, uint64_t keys)
 {
@@ -30,7 +30,7 @@ void keyspaces_add(struct keyspaces *list, const char *name, uint64_t keys)
     add(list, slice_str(name), keys);
 }
 
-/* db0:keys=1,expires=0,avg_ttl=0 */
+/* Parses INFO lines such as "db0:keys=1,expires=0,avg_ttl=0". */
 static void add_info(struct keyspaces *list, struct slice text)
 {
     while (text.len > 0) {

@@ -1,5 +1,5 @@
-/* Which keyspaces a server has, and moving a connection between them. A Redis' are its databases.
- */
+/* Lists a server's keyspaces, and switches a connection between them. On Redis they are
+ * databases. */
 #pragma once
 
 #include "client/client.h"
@@ -15,23 +15,23 @@ struct keyspaces {
     } * rows;
 };
 
-/* Those that hold keys; without `count`, which takes long where there are many keys, others too.
- * ST_UNSUPPORTED: a Redis refuses INFO. */
+/* With `count`, lists the non-empty keyspaces, which is slow if there are many keys. Without it,
+ * empty ones are listed too. Returns ST_UNSUPPORTED if a Redis refuses INFO. */
 int keyspaces_list(struct client *client, bool count, struct failure *failure,
                    struct keyspaces *ret_list);
-/* Adds to the keys of that name, which is appended if it is new. */
+/* Adds `keys` to the count of keyspace `name`, which is appended if it is new. */
 void keyspaces_add(struct keyspaces *list, const char *name, uint64_t keys);
 void keyspaces_free(struct keyspaces *list);
 
-/* Whether it is one of the databases 0 to 15. */
+/* Whether `name` is one of the databases 0 to 15. */
 bool keyspaces_is_numbered(const char *name);
 
-/* The one that a client uses now. */
+/* Returns the name of the client's current keyspace. */
 const char *keyspaces_current(const struct client *client,
                               char text[CLIENT_KEYSPACE_BYTES_MAX + 1]);
 
-/* Uses another one from now on, also after the client connects again. `create`: *ret_created when
- * there was none of that name or number. */
+/* Switches the client's keyspace, for later connections too. With `create`, a missing keyspace is
+ * created and *ret_created is set. */
 int keyspaces_use(struct client *client, const char *name, bool create, struct failure *failure,
                   bool *ret_created);
 /* Says on the standard error that the current keyspace was created, and what it may lack. */

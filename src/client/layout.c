@@ -10,7 +10,6 @@
 #define INDENT     4
 #define INDENT_MAX 20
 
-/* Texts of a server go to a terminal: what is no printable ASCII is shown as a dot. */
 void layout_clean(struct buffer *out, const char *text)
 {
     for (; *text != '\0'; text++)
@@ -57,7 +56,7 @@ void table_number(struct table *t, unsigned column, int64_t number)
     table_cell(t, column, &cell);
 }
 
-/* Columns from `first` on that fit beside the first `keep` ones; at least one. */
+/* Counts the columns from `first` on that fit beside the first `keep` ones; at least one. */
 static unsigned columns_that_fit(const struct table *t, unsigned first, unsigned width)
 {
     unsigned used = 0, end = first;
@@ -68,7 +67,7 @@ static unsigned columns_that_fit(const struct table *t, unsigned first, unsigned
     return end - first;
 }
 
-/* One row's cells from `first` on, and before them those that are kept. */
+/* Prints a row's first `keep` cells, then `count` cells from `first` on. */
 static void print_row(const struct table *t, const char *cell, unsigned first, unsigned count,
                       struct buffer *out)
 {
@@ -99,7 +98,7 @@ void table_print(struct table *t, unsigned width, struct buffer *out)
     buffer_free(&t->cells);
 }
 
-/* Where the lines go on that follow a long one: below its text, when a name stands before that. */
+/* Returns the indent of a wrapped line's continuations: aligned with the text after any label. */
 static size_t indent_of(const char *line, size_t len)
 {
     size_t at = 0;

@@ -7,7 +7,7 @@ struct limits {
     uint64_t key_bytes_max, value_bytes_max;
 };
 
-/* Asks the server; what it does not say is Torc's default. */
+/* Queries the server. A limit that it does not report gets Torc's default. */
 struct limits limits_learn(struct client *client);
-/* Any setting in bytes. *limit stays when the server does not say. */
+/* Queries one size setting. *limit is unchanged if the server does not report it. */
 void limits_learn_one(struct client *client, const char *setting, uint64_t *limit);

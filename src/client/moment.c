@@ -7,9 +7,9 @@
 #include "base/check.h"
 #include "base/number.h"
 
-#define SECONDS_MAX        (INT64_MAX / 1000 - 1) /* they become milliseconds */
+#define SECONDS_MAX        (INT64_MAX / 1000 - 1) /* so that milliseconds don't overflow */
 #define DATE_BYTES_MAX     40
-#define YEAR_1973_MS       INT64_C(100000000000) /* and as seconds the year 5138 */
+#define YEAR_1973_MS       INT64_C(100000000000) /* read as seconds, this is the year 5138 */
 #define YEAR_1973_S        INT64_C(100000000)
 #define YEAR_5138_MS       (YEAR_1973_MS * 1000)
 #define THOUSANDS_GROUP    3
@@ -31,14 +31,14 @@ static int refuse(struct failure *failure, int status, struct slice text, const 
                        (const char *)text.data, why);
 }
 
-/* Digits with what stands for their point: "7200000", "1.5"; 0 when it is none. */
+/* A parsed decimal number, such as "7200000" or "1.5". */
 struct digits {
     char text[DIGITS_MAX + 1];
-    size_t len, point; /* digits, and how many of them stand before the point */
-    bool unclear;      /* 60.000 */
+    size_t len, point; /* number of digits: in all, and before the point */
+    bool unclear;      /* the point may separate thousands, as in 60.000 */
 };
 
-/* The separators of thousands that can't be a point: spaces, and any that comes twice. */
+/* Removes thousands separators that can't be a decimal point: spaces, and any that is repeated. */
 static struct slice without_groups(struct slice text, char to[DIGITS_MAX + 1])
 {
     static const char *const spaces[] = {" ", "'", "\xc2\xa0", "\xe2\x80\xaf", "\xe2\x80\x99"};
@@ -102,7 +102,7 @@ static bool read_digits(struct slice text, struct digits *ret)
     return d.len > 0 && i == text.len;
 }
 
-/* A number, and the first three digits behind its point. */
+/* Parses a number into its integer part and its first three decimals. */
 static int parse_number(struct slice text, int64_t *ret_whole, int *ret_thousandths,
                         struct failure *failure)
 {
@@ -134,7 +134,7 @@ static int parse_number(struct slice text, int64_t *ret_whole, int *ret_thousand
     return 0;
 }
 
-/* "10s", "1.5h", "86400000 ms". "5 min" is none, nor is "60.000 ms", which may mean thousands. */
+/* Accepts "10s", "1.5h", "86400000 ms". Rejects "5 min", and the ambiguous "60.000 ms". */
 static bool parse_with_unit(struct slice text, int64_t *ret_ms)
 {
     char plain[DIGITS_MAX + 1];
@@ -179,7 +179,7 @@ int moment_parse_span(struct slice text, enum entry_unit unit, int64_t *ret_ms,
     return 0;
 }
 
-/* Behind the time: Z, UTC, +01, +0100 or +01:00. false: something else. */
+/* Parses a time zone: Z, UTC, +01, +0100 or +01:00. Returns false for anything else. */
 static bool parse_zone(const char *text, int *ret_minutes)
 {
     int hours = 0, minutes = 0, end = 0;
@@ -203,7 +203,7 @@ static bool parse_zone(const char *text, int *ret_minutes)
     return hours <= 14 && minutes < 60;
 }
 
-/* 2027-01-31, and perhaps a time, its fraction and a zone. */
+/* Parses a date like 2027-01-31, with an optional time, fraction and zone. */
 static int parse_date(struct slice text, bool utc, int64_t *ret_ms, struct failure *failure)
 {
     static const char why[] = "is not a valid time: write it as 2027-01-31T10:00:00Z";
@@ -238,13 +238,13 @@ static int parse_date(struct slice text, bool utc, int64_t *ret_ms, struct failu
         return refuse(failure, ST_INVALID, text, why);
     day = tm;
     int64_t seconds = timegm(&tm);
-    if (tm.tm_mday != day.tm_mday) /* the 30th of February */
+    if (tm.tm_mday != day.tm_mday) /* no such day, as February 30 */
         return refuse(failure, ST_INVALID, text, why);
     *ret_ms = (seconds - zone * 60) * 1000 + ms;
     return 0;
 }
 
-/* 1/31/2027, or 31.1.2027: numbers have groups of three digits. */
+/* Matches dates like 1/31/2027 or 31.1.2027. A number would have groups of three digits. */
 static bool is_other_date(struct slice text)
 {
     char copy[DATE_BYTES_MAX + 1];
@@ -272,13 +272,13 @@ int moment_parse(struct slice text, bool ms, bool utc, int64_t *ret_ms, struct f
         return st;
     }
     if (is_other_date(text))
-        return parse_date(text, utc, ret_ms, failure); /* which only says why not */
+        return parse_date(text, utc, ret_ms, failure); /* only for its error message */
     int st = parse_number(text, &whole, &thousandths, failure);
     if (st < 0)
         return st;
     if (!ms && whole >= YEAR_1973_S && whole < YEAR_1973_MS)
         whole = whole * 1000 + thousandths;
-    if (whole < YEAR_1973_MS || (!ms && whole >= YEAR_5138_MS)) /* a server takes any life */
+    if (whole < YEAR_1973_MS || (!ms && whole >= YEAR_5138_MS)) /* a server accepts any TTL */
         return refuse(failure, ENTRY_UNCLEAR, text,
                       ms ? "is not a time in milliseconds since 1970: is it in seconds? Then that "
                            "column's name is expires_at"

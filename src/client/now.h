@@ -4,7 +4,7 @@
 #include <stdint.h>
 #include <time.h>
 
-/* For waits and rates: it never goes back. */
+/* Monotonic, for waits and rates. */
 static inline uint64_t now_ms(void)
 {
     struct timespec t;

@@ -13,7 +13,7 @@ const struct option_row options[OPTION_COUNT] = {
 #undef X
 };
 
-/* Names that the clients of other stores have. */
+/* Option names that the clients of other stores use. */
 static const struct {
     const char *name;
     enum option_id id;
@@ -58,8 +58,7 @@ static int find_name(struct slice name)
     return -1;
 }
 
-/* "-p7400" or "-p=7400". Only a password may have a `=` of its own: "-prot=1" is a mistyped name.
- */
+/* Parses "-p7400" or "-p=7400". Only a password may contain "=", so "-prot=1" counts as a typo. */
 static int find_letter(const char *text, const char **ret_value)
 {
     for (int i = 0; i < OPTION_COUNT; i++) {
@@ -80,7 +79,7 @@ int options_find(const char *text, struct failure *failure, enum option_id *ret_
     int id = find_name(slice_make(name, strcspn(name, "=")));
     if (id < 0 && text[1] != '-')
         id = find_letter(text, &value);
-    if (id < 0) /* its value may be a password */
+    if (id < 0) /* don't print the value: it may be a password */
         return failure_set(failure, ST_INVALID, "unknown option %.*s; %s.", (int)strcspn(text, "="),
                            text, instead_of(slice_make(name, strcspn(name, "="))));
     if (value != NULL && options[id].argument == NULL)

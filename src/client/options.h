@@ -11,7 +11,7 @@
 #define OPTIONS_COMMAND "COMMAND"
 #define OPTIONS_PROMPT  "PROMPT"
 
-/* Only general options may stand before the verb. */
+/* Only general options may precede the verb. */
 enum options_section {
     OPTIONS_GENERAL,
     OPTIONS_FILES,
@@ -34,7 +34,7 @@ _Static_assert(OPTION_COUNT <= 64, "a set of options is one word");
 struct option_row {
     const char *name;
     char letter;
-    const char *argument; /* NULL: it takes none */
+    const char *argument; /* NULL: the option takes no argument */
     enum options_section section;
     const char *verbs;
     const char *help;
@@ -50,11 +50,11 @@ int options_find(const char *text, struct failure *failure, enum option_id *ret_
  * take. */
 int options_check(uint64_t given, const char *verb, struct failure *failure);
 
-/* Warns if the set `given` has the option. For the combinations without effect that releases have
- * accepted, so that scripts keep working. `where` ends the sentence: "without --cert". */
+/* Warns if the set `given` has the option. Used for ineffective combinations that earlier releases
+ * accepted, so that scripts keep working. `where` ends the warning, as in "without --cert". */
 void options_warn_unused(uint64_t given, enum option_id id, const char *where);
 
-/* The failure for an option that stands before its verb. */
+/* Returns the failure for an option that was given before its verb. */
 int options_refuse_early(enum option_id id, struct failure *failure);
 
 void options_print(FILE *to, enum options_section section);

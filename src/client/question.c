@@ -7,7 +7,7 @@
 #include "client/interrupt.h"
 
 #define PROMPT           "Go on? [y/N] "
-#define ANSWER_BYTES_MAX 4096 /* a line of the terminal has no more */
+#define ANSWER_BYTES_MAX 4096 /* a terminal's maximum line length */
 
 enum answer { ANSWER_NO, ANSWER_YES, ANSWER_NONE };
 
@@ -28,7 +28,7 @@ static enum answer judge(struct slice line)
     return no ? ANSWER_NO : ANSWER_NONE;
 }
 
-/* One line of the terminal, byte by byte: what follows is the shell's. */
+/* Reads one line byte by byte, to leave further input for the shell. */
 static struct slice read_line(struct buffer *line)
 {
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};

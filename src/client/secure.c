@@ -45,7 +45,7 @@ int secure_refused(const struct tls *tls, const char *name, struct failure *fail
         return failure_set(
             failure, ST_PROTOCOL,
             "%s speaks no TLS: leave out --tls, --cacert and --cert, and unset TORC_CACERT.", name);
-    /* An alert is the server's verdict: to trust the server more would not change it. */
+    /* A TLS alert is a refusal by the server, so the client's trust settings can't fix it. */
     bool alert = strstr(why, "alert") != NULL;
     if (alert && (strstr(why, "unknown ca") != NULL || strstr(why, "decrypt error") != NULL))
         return failure_set(failure, ST_DENIED,

@@ -6,20 +6,19 @@
 #include "client/failure.h"
 #include "tls/tls.h"
 
-/* A plain value; texts are not owned, NULL: not given. */
+/* A plain value. The strings are borrowed, and NULL if not given. */
 struct secure {
     bool on;
-    bool insecure; /* whoever answers is taken for the server */
+    bool insecure; /* don't verify the server's certificate */
     const char *ca_file, *cert_file, *key_file;
-    struct tls_context *context; /* of secure_load(), for many connections; NULL: each reads the
-                                  * files */
+    struct tls_context *context; /* from secure_load(); NULL: each connection reads the files */
 };
 
-/* Reads the files; the reference is the caller's. */
+/* Reads the certificate and key files. The caller owns the returned reference. */
 int secure_load(const struct secure *secure, struct failure *failure,
                 struct tls_context **ret_context);
 
-/* The client's side of a connection to `host`; `secure` is on. */
+/* Creates the client side of a TLS connection to `host`. Requires secure->on. */
 int secure_create(const struct secure *secure, const char *host, struct failure *failure,
                   struct tls **ret_tls);
 /* Says why tls_handshake() has failed with the server `name`. */

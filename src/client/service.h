@@ -1,6 +1,6 @@
-/* Whether torcd is installed as a service of systemd on this machine: then that starts it, with its
- * own settings and data, and nobody else should. Looks for the unit where systemd does, or in the
- * directories of SYSTEMD_UNIT_PATH, as systemd's own tools do. */
+/* Whether torcd is installed as a systemd service on this machine. If so, only systemd should start
+ * it, with the service's settings and data. Searches systemd's unit directories, or those in
+ * SYSTEMD_UNIT_PATH, as systemd's own tools do. */
 #pragma once
 
 #include <stdbool.h>
