@@ -10,12 +10,12 @@
 
 struct inserts {
     _Atomic uint64_t there, stored;
-    pthread_mutex_t lock; /* to change these two, and for: */
+    pthread_mutex_t lock; /* guards writes to the counters above, and all fields below */
     uint64_t next, last;
     bool retries;
-    unsigned fresh;                /* keys that were begun since the last one that had failed */
-    struct buffer failed;          /* keys; INSERTS_AHEAD_MAX at most */
-    bool ahead[INSERTS_AHEAD_MAX]; /* a ring: keys from `there` on that are stored */
+    unsigned fresh;                /* new keys started since the last retry */
+    struct buffer failed;          /* keys to retry; INSERTS_AHEAD_MAX at most */
+    bool ahead[INSERTS_AHEAD_MAX]; /* ring buffer: which keys from `there` on are stored */
 };
 
 struct inserts *inserts_create(uint64_t first, uint64_t last, bool retries)
@@ -37,7 +37,7 @@ void inserts_free(struct inserts *in)
     free(in);
 }
 
-/* With the lock. The next key always has its place in the ring afterwards. */
+/* Advances `there`, far enough that the next key fits in the ring. The caller holds the lock. */
 static void advance(struct inserts *in)
 {
     uint64_t key = atomic_load(&in->there);

@@ -9,9 +9,9 @@
 #include "base/status.h"
 #include "load/load_private.h"
 
-#define MOVES_MAX 8          /* of a request, from one owner to the next */
-#define SILENT_NS 100000000  /* without a byte from a server that owes answers */
-#define GONE_NS   1000000000 /* silent for so long, and without slots: its connections are lost */
+#define MOVES_MAX 8          /* redirects per request */
+#define SILENT_NS 100000000  /* a server that owes replies counts as silent after this */
+#define GONE_NS   1000000000 /* a server without slots is disconnected if silent this long */
 
 /* --- requests --- */
 
@@ -32,7 +32,7 @@ static unsigned owner_of(const struct load_thread *t, const struct pending *p)
     return atomic_load_explicit(&t->field->owners[p->slot], memory_order_relaxed);
 }
 
-/* Its client is free for another request. */
+/* Sets the request aside, which frees its client for another one. */
 static void set_aside(struct load_thread *t, uint32_t client, struct pending *p)
 {
     if (p->aside)
@@ -80,7 +80,7 @@ void link_ask_parked(struct load_thread *t)
 /* --- answers --- */
 
 /* "MOVED slot host:port": another server owns the slot now. "ASK slot host:port": the slot is
- * on its way to that server, which has this key and serves it behind ASKING. */
+ * migrating to that server, which has this key and serves it after ASKING. */
 static bool follow_move(struct load_thread *t, struct link *link, struct pending *p)
 {
     int64_t slot;
@@ -105,7 +105,7 @@ static bool follow_move(struct load_thread *t, struct link *link, struct pending
     return false;
 }
 
-/* It was answered, or never will be. */
+/* Finishes a request that was answered or given up. */
 static void end_request(struct load_thread *t, uint32_t client, const struct pending *p,
                         const char *error, uint64_t now_ns)
 {
@@ -123,7 +123,7 @@ static void end_request(struct load_thread *t, uint32_t client, const struct pen
 
 static void answered(struct load_thread *t, struct link *link, uint64_t now_ns)
 {
-    /* The first of two answers is that to ASKING. If it was refused, the second tells. */
+    /* Skip the reply to ASKING. If ASKING was refused, the request's own reply shows that. */
     link->half = link->ring[link->answered % t->plan.underway].asking && !link->half;
     if (link->half)
         return;
@@ -158,7 +158,7 @@ static unsigned server_of(const struct load_thread *t, const struct link *link)
     return (unsigned)(link - t->links) % t->field->servers;
 }
 
-/* The server's name and what it does. */
+/* Formats an error: the server's name, then `what`. */
 static void tell(const struct load_thread *t, unsigned server, const char *what,
                  char ret_error[REPLY_ERROR_BYTES + 1])
 {
@@ -186,7 +186,7 @@ static void lose(struct load_thread *t, struct link *link, const char *how)
     atomic_store(&link->state, LINK_LOST);
 }
 
-/* What waited for it leaves. */
+/* Activates a newly connected link, and queues the requests that waited for it. */
 static void take_up(struct load_thread *t, struct link *link)
 {
     atomic_store(&link->state, LINK_UP);
@@ -202,14 +202,14 @@ static bool is_overdue(const struct load_thread *t, const struct pending *p, uin
     return t->plan.patience_ns > 0 && now_ns - p->asked_ns > t->plan.patience_ns;
 }
 
-/* After a wait the owner may say otherwise. The ASK that was not followed is no move. */
+/* Drops an ASK redirect, which may be stale after a wait. It no longer counts in `moves`. */
 static void forget_ask(struct pending *p)
 {
     p->moves -= p->asking;
     p->asking = false;
 }
 
-/* The slot may have another owner by now. */
+/* Routes the link's waiting requests again, since their slots may have new owners. */
 static void ask_again(struct load_thread *t, struct link *link, uint64_t now_ns)
 {
     char error[REPLY_ERROR_BYTES + 1];
@@ -239,9 +239,9 @@ static void look_at_link(struct load_thread *t, struct link *link, uint64_t now_
         lose(t, link, "did not answer in time");
 }
 
-/* --- servers of a cluster that are away --- */
+/* --- unavailable servers of a cluster --- */
 
-/* For how long it has owed an answer and sent nothing. */
+/* Returns how long the server has owed a reply and sent nothing. */
 static uint64_t silence_ns(const struct load_thread *t, unsigned server, uint64_t now_ns)
 {
     uint64_t since_ns = now_ns, heard_ns = t->servers[server].heard_ns;
@@ -253,7 +253,7 @@ static uint64_t silence_ns(const struct load_thread *t, unsigned server, uint64_
     return now_ns - (heard_ns > since_ns ? heard_ns : since_ns);
 }
 
-/* A server stays away while requests that were set aside fill the rings of its links. */
+/* Updates the server's `away` flag. It stays set while its links hold set-aside requests. */
 static void look_at_server(struct load_thread *t, unsigned server, uint64_t now_ns)
 {
     uint64_t silent_ns = silence_ns(t, server, now_ns);
@@ -271,14 +271,14 @@ static void look_at_server(struct load_thread *t, unsigned server, uint64_t now_
             if (silent)
                 set_aside(t, link->client, p);
             if (!p->aside)
-                break; /* those that are come first */
+                break; /* set-aside requests come first in the ring */
             owes = true;
         }
     }
     t->servers[server].away = t->plan.rate > 0 && (owes || !up);
 }
 
-/* Each fails, is to be asked again, or stays. */
+/* Fails each parked request, queues it for a retry, or leaves it parked. */
 static void look_at_parked(struct load_thread *t, uint64_t now_ns)
 {
     struct pending *parked = (struct pending *)(void *)t->parked.data;
@@ -325,7 +325,7 @@ bool link_any_away(const struct load_thread *t)
     return false;
 }
 
-/* Parked requests may be many: they are gone through only when a server is back. */
+/* There may be many parked requests, so they are scanned only when a server has recovered. */
 void link_look_away(struct load_thread *t, uint64_t now_ns)
 {
     bool back = false;
@@ -341,16 +341,16 @@ void link_look_away(struct load_thread *t, uint64_t now_ns)
         look_at_parked(t, now_ns);
 }
 
-/* --- bytes --- */
+/* --- socket I/O --- */
 
-/* Where text goes: behind what was left of the last. */
+/* Returns where to put received plaintext: after the incomplete line of the previous read. */
 static uint8_t *text_room(struct load_thread *t, const struct link *link)
 {
     memcpy(t->received, link->tail, link->tail_len);
     return t->received + link->tail_len;
 }
 
-/* So many bytes have come into text_room(). false: they are no answers. */
+/* Parses `bytes` new bytes at text_room(). Returns false if they are not valid replies. */
 static bool take_text(struct load_thread *t, struct link *link, size_t bytes, uint64_t now_ns)
 {
     size_t len = link->tail_len + bytes, at = 0, used;
@@ -361,7 +361,7 @@ static bool take_text(struct load_thread *t, struct link *link, size_t bytes, ui
         state = reply_end_look(&link->reply, t->received + at, len - at, &used);
         at += used;
         if (state == REPLY_ENDED && link->answered == link->asked)
-            state = REPLY_BROKEN; /* to nothing: the server may say why it closes */
+            state = REPLY_BROKEN; /* an unsolicited reply, perhaps the reason for a close */
         if (state == REPLY_ENDED) {
             answered(t, link, now_ns);
             reply_end_reset(&link->reply);
@@ -375,7 +375,7 @@ static bool take_text(struct load_thread *t, struct link *link, size_t bytes, ui
     return true;
 }
 
-/* All text of the bytes: what was left in `tls` would wake nobody. */
+/* Decrypts and parses all received bytes: data left in `tls` would cause no epoll event. */
 static bool take_secured(struct load_thread *t, struct link *link, size_t bytes, uint64_t now_ns)
 {
     struct tls *tls = link->socket.tls;

@@ -14,9 +14,9 @@
 #include "load/load_private.h"
 
 #define EVENTS      256
-#define LOOK_NS     50000000 /* at the links, and whether the load is to end, at least so often */
-#define AWAY_NS     1000000  /* between looks at servers that are away */
-#define UNSENT_STEP 4096     /* parts of what was never sent: latencies are as exact as that */
+#define LOOK_NS     50000000 /* longest time between checks of links and end time */
+#define AWAY_NS     1000000  /* interval between checks of unavailable servers */
+#define UNSENT_STEP 4096     /* batches for estimating the latency of unsent requests */
 
 uint64_t load_now_ns(void)
 {
@@ -35,7 +35,7 @@ bool load_owns(const struct load_field *f, unsigned server)
 
 /* --- requests --- */
 
-/* false: there is nothing to do any more. */
+/* Starts one request. Returns false if no work is left. */
 static bool begin(struct load_thread *t, uint32_t client, uint64_t due_ns, uint64_t now_ns)
 {
     struct load_field *f = t->field;
@@ -77,7 +77,7 @@ static void begin_all(struct load_thread *t, uint64_t now_ns)
     }
 }
 
-/* --- what has no answer at the end --- */
+/* --- requests that are unanswered at the end --- */
 
 /* How many requests were due before the end. */
 static uint64_t due_count(const struct load_thread *t)
@@ -91,7 +91,7 @@ static uint64_t due_count(const struct load_thread *t)
     return count;
 }
 
-/* Requests first to last - 1 were never sent: their operations are shared out as the mix says. */
+/* Counts the unsent requests first to last - 1, divided among the operations as in the mix. */
 static void add_unsent(struct load_thread *t, uint64_t first, uint64_t last, uint64_t now_ns)
 {
     uint64_t percent = 0;
@@ -118,7 +118,7 @@ static void add_parked(struct load_thread *t, const struct buffer *list, size_t 
 
 static void add_unanswered(struct load_thread *t)
 {
-    uint64_t now_ns = load_now_ns(); /* behind the end, whoever set it */
+    uint64_t now_ns = load_now_ns(); /* past end_ns, whichever thread set that */
     pthread_mutex_lock(&t->lock);
     for (unsigned i = 0; i < t->link_count; i++)
         for (struct link *link = &t->links[i]; link->answered < link->asked; link->answered++)
@@ -133,7 +133,7 @@ static void add_unanswered(struct load_thread *t)
 
 /* --- the thread --- */
 
-/* epoll_wait() counts in milliseconds: too coarse for requests that are due at their time. */
+/* Uses ppoll(), since epoll_wait()'s milliseconds are too coarse to send requests on schedule. */
 static void wait_until(struct load_thread *t, uint64_t next_ns)
 {
     uint64_t now_ns = load_now_ns(), left_ns = next_ns > now_ns ? next_ns - now_ns : 0;
@@ -142,7 +142,7 @@ static void wait_until(struct load_thread *t, uint64_t next_ns)
     ppoll(&fd, 1, &left, NULL);
 }
 
-/* When there is something to do, though no answer has come. */
+/* Returns when the thread must wake even if no reply arrives. */
 static uint64_t wake_ns(const struct load_thread *t, uint64_t now_ns)
 {
     uint64_t next_ns = now_ns + (link_any_away(t) ? AWAY_NS : LOOK_NS);
@@ -184,7 +184,7 @@ static void *run(void *arg)
             t->looked_away_ns = now_ns;
             link_look_away(t, now_ns);
         }
-        begin_all(t, now_ns); /* also what was due before the end, but not yet sent */
+        begin_all(t, now_ns); /* includes unsent requests that were due before the end */
         if (is_over(t, now_ns))
             break;
         while (t->dirty_count > 0)
@@ -194,7 +194,7 @@ static void *run(void *arg)
         int count = epoll_wait(t->epoll, events, EVENTS, 0);
         for (int i = 0; i < count; i++) {
             struct link *link = events[i].data.ptr;
-            if ((events[i].events & EPOLLOUT) && !link->dirty) /* else the next turn does it */
+            if ((events[i].events & EPOLLOUT) && !link->dirty) /* dirty links flush next turn */
                 link_flush(t, link);
             if (link->state == LINK_UP && (events[i].events & ~(uint32_t)EPOLLOUT))
                 link_receive(t, link);
@@ -243,7 +243,7 @@ struct load_thread *load_create(struct load_field *field, const struct load_plan
     for (unsigned i = 0; i < load_slots(t); i++)
         load_put_ready(t, i % plan->clients);
     t->turn_ns = t->looked_ns = load_now_ns();
-    link_look_all(t, t->turn_ns); /* takes the sockets */
+    link_look_all(t, t->turn_ns); /* activates the sockets */
     return t;
 }
 

@@ -1,5 +1,5 @@
-/* A thread of a load: shared by load.c, which says what is asked when, and link.c, which moves
- * requests and answers. */
+/* The state of a load thread. Shared by load.c, which schedules requests, and link.c, which sends
+ * them and reads replies. */
 #pragma once
 
 #include <pthread.h>
@@ -9,21 +9,22 @@
 #include "load/request.h"
 
 #define LOAD_RECEIVE_BYTES (256u << 10)
-#define LOAD_ASIDE_MAX     (1u << 18) /* requests of a thread; with so many it begins no more */
+/* a thread starts no requests while this many are set aside */
+#define LOAD_ASIDE_MAX (1u << 18)
 
 struct pending {
     uint64_t due_ns, asked_ns;
     struct request request;
-    uint16_t slot; /* in a cluster */
+    uint16_t slot; /* the key's hash slot; clusters only */
     uint8_t op, moves;
     uint8_t importer; /* the server that ASK has named */
-    bool asking;      /* it goes there, behind ASKING */
-    bool aside;       /* it occupies no client */
+    bool asking;      /* send to `importer`, after ASKING */
+    bool aside;       /* set aside: the request occupies no client */
 };
 
 enum link_state {
     LINK_LOST,  /* its requests wait for a connection */
-    LINK_GIVEN, /* load_renew() has set its socket: the thread has not looked yet */
+    LINK_GIVEN, /* load_renew() has set the socket, but the thread has not seen it yet */
     LINK_UP
 };
 
@@ -32,21 +33,21 @@ struct link {
     _Atomic uint8_t state;
     uint32_t client;
     struct buffer out;
-    size_t sent;         /* of `out`, to the socket or to its TLS */
-    bool dirty, blocked; /* it has something to send; it waits for room */
+    size_t sent;         /* bytes of `out` passed to the socket or to TLS */
+    bool dirty, blocked; /* dirty: has data to send; blocked: the socket is full */
     bool half;           /* the ASKING of the oldest request was answered */
     struct pending *ring;
-    uint64_t asked, answered; /* request n is at n % underway */
-    uint64_t owes_ns;         /* since then a request has been under way */
+    uint64_t asked, answered; /* counters; request n is at ring[n % underway] */
+    uint64_t owes_ns;         /* since when a reply has been pending */
     struct reply_end reply;
-    size_t tail_len; /* of a line that is not complete */
+    size_t tail_len; /* length of the incomplete line in `tail` */
     uint8_t tail[REPLY_LINE_BYTES + 1];
 };
 
 /* What a thread knows of a server of a cluster. */
 struct load_server {
-    uint64_t heard_ns; /* when bytes came last */
-    bool away;         /* its requests are set aside; only with a rate */
+    uint64_t heard_ns; /* when bytes were last received */
+    bool away;         /* unavailable, so its requests are set aside; only with a rate */
 };
 
 struct load_thread {
@@ -56,16 +57,16 @@ struct load_thread {
     int epoll;
     struct link *links, **dirty;
     unsigned link_count, dirty_count;
-    _Atomic unsigned connected; /* links */
-    uint32_t *ready;            /* clients that may send one more, each as often: a ring */
+    _Atomic unsigned connected; /* number of connected links */
+    uint32_t *ready;            /* ring of clients, one entry per request they may send */
     uint64_t ready_in, ready_out;
     struct load_server servers[LOAD_SERVERS_MAX];
     struct buffer parked; /* struct pending: set aside, and on no link */
-    struct buffer again;  /* the same, whose server is back: they go before new requests */
-    size_t again_taken;   /* bytes of it */
-    unsigned aside;       /* requests in these two, and those on links that are set aside */
-    uint64_t begun;       /* requests */
-    uint64_t ended_ns;    /* since then only answers are waited for; 0: not yet */
+    struct buffer again;  /* struct pending whose server has recovered; sent before new ones */
+    size_t again_taken;   /* bytes of `again` already consumed */
+    unsigned aside;       /* set-aside requests: in `parked`, in `again`, and on links */
+    uint64_t begun;       /* number of requests started */
+    uint64_t ended_ns;    /* when the final wait for replies began; 0: not yet */
     uint64_t turn_ns;     /* when the thread woke last */
     uint64_t looked_ns, looked_away_ns;
     bool spent; /* nothing is left to insert */
@@ -74,9 +75,9 @@ struct load_thread {
     struct prng random;
     struct spread spread;
     struct request_values values;
-    uint8_t *received;    /* text of answers */
-    uint8_t *secured;     /* what came over a socket with TLS */
-    pthread_mutex_t lock; /* for: */
+    uint8_t *received;    /* plaintext of replies */
+    uint8_t *secured;     /* ciphertext from a TLS socket */
+    pthread_mutex_t lock; /* guards `tally` */
     struct load_tally tally;
 };
 
@@ -90,17 +91,17 @@ static inline void load_put_ready(struct load_thread *t, uint32_t client)
     t->ready[t->ready_in++ % load_slots(t)] = client;
 }
 
-/* Sends it to the owner of its slot, or lets it wait for a connection. */
+/* Sends the request to the owner of its slot, or lets it wait for a connection. */
 void link_ask(struct load_thread *t, uint32_t client, struct pending *p);
-/* What was asked leaves. */
+/* Writes the link's queued requests to its socket. */
 void link_flush(struct load_thread *t, struct link *link);
 void link_receive(struct load_thread *t, struct link *link);
-/* Takes new sockets, and sees who has waited for too long and which servers are away. Now and then.
- */
+/* Called periodically. Activates new sockets, times out requests, and detects unavailable
+ * servers. */
 void link_look_all(struct load_thread *t, uint64_t now_ns);
-/* The same for the servers that are away alone, much more often: until it is seen that one is back,
- * its requests wait, and that counts as its latency. */
+/* Like link_look_all(), but only for unavailable servers. Called much more often, since a delay in
+ * noticing a recovery counts as that server's latency. */
 void link_look_away(struct load_thread *t, uint64_t now_ns);
 bool link_any_away(const struct load_thread *t);
-/* Gives clients that are ready the requests whose server is back. */
+/* Hands the parked requests of recovered servers to ready clients. */
 void link_ask_parked(struct load_thread *t);

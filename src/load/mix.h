@@ -1,5 +1,4 @@
-/* What a load does: operations, and the mixes of them that have a name. A to F are those of YCSB.
- */
+/* A load's operations, and the named mixes of them. Mixes A to F are the YCSB workloads. */
 #pragma once
 
 #include <stdint.h>
@@ -27,22 +26,22 @@ extern const char *const mix_op_names[MIX_COUNT];
 
 struct mix {
     const char *name, *help;
-    uint8_t percent[MIX_COUNT]; /* together 100 */
+    uint8_t percent[MIX_COUNT]; /* sums to 100 */
     enum spread_kind spread;
 };
 
-/* Those with a name, in the order of the help; the last one has none. */
+/* The named mixes, in the order of the help. An entry without a name ends the array. */
 extern const struct mix mixes[];
 
 const struct mix *mix_find(struct slice name); /* NULL: none */
-/* `roll` from 0 to 99. */
+/* Picks an operation by `roll`, a random number from 0 to 99. */
 enum mix_op mix_pick(const struct mix *mix, unsigned roll);
-/* Whether it needs keys that are there. */
+/* Whether the mix needs existing keys. */
 static inline int mix_reads(const struct mix *mix)
 {
     return mix->percent[MIX_READ] + mix->percent[MIX_SCAN] + mix->percent[MIX_MODIFY] > 0;
 }
-/* Whether requests bring values. */
+/* Whether the mix's requests carry values. */
 static inline int mix_writes(const struct mix *mix)
 {
     return mix->percent[MIX_UPDATE] + mix->percent[MIX_INSERT] + mix->percent[MIX_MODIFY] > 0;

@@ -11,7 +11,7 @@ void reply_end_reset(struct reply_end *r)
     r->error[0] = '\0';
 }
 
-/* A line without its first byte and its end. */
+/* `line` excludes the type byte and the line end. */
 static bool take_line(struct reply_end *r, uint8_t type, struct slice line)
 {
     int64_t number;

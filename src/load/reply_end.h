@@ -1,5 +1,5 @@
-/* Finds where replies end in a stream of RESP2, for who wants to know that they came and not what
- * is in them. Bytes come in any portions; those of strings are passed over without a look. */
+/* Finds where replies end in a RESP2 stream, for callers that don't need their contents. Input may
+ * arrive in chunks of any size. String contents are skipped. */
 #pragma once
 
 #include <stdbool.h>
@@ -7,26 +7,26 @@
 #include <stdint.h>
 
 #define REPLY_ERROR_BYTES 160
-#define REPLY_LINE_BYTES  1024 /* a longer one is no reply that anybody asked for */
+#define REPLY_LINE_BYTES  1024 /* a longer line is a protocol error */
 
 enum reply_state {
-    REPLY_MORE,  /* all was looked at; give what is left over again, with more behind it */
-    REPLY_ENDED, /* one reply is complete: `nil` and `error` tell of it */
-    REPLY_BROKEN /* that is no reply */
+    REPLY_MORE,  /* incomplete: call again with the unused bytes, followed by new ones */
+    REPLY_ENDED, /* one reply is complete: `nil` and `error` describe it */
+    REPLY_BROKEN /* the bytes are not a valid reply */
 };
 
-/* Zeroed: at the start of a reply. */
+/* All zero at the start of a reply. */
 struct reply_end {
     bool begun;
-    uint64_t left;         /* replies still to come: this one, or elements of arrays in it */
-    uint64_t bytes;        /* of a string, still to pass over */
-    uint64_t string_bytes; /* of a reply that is one string */
-    bool nil;              /* the reply as a whole */
-    char error[REPLY_ERROR_BYTES + 1]; /* the first error in it, cut; "": none */
+    uint64_t left;         /* values still to come: the reply itself, or nested array elements */
+    uint64_t bytes;        /* bytes of the current string left to skip */
+    uint64_t string_bytes; /* the length, if the reply is a single string */
+    bool nil;              /* the whole reply is nil */
+    char error[REPLY_ERROR_BYTES + 1]; /* the reply's first error, truncated; "": none */
 };
 
-/* Looks at the bytes up to the end of one reply; *ret_used of them are done with. */
+/* Scans at most to the end of one reply. *ret_used: the bytes consumed. */
 enum reply_state reply_end_look(struct reply_end *reply, const uint8_t *data, size_t len,
                                 size_t *ret_used);
-/* For the next one. */
+/* Prepares for the next reply. */
 void reply_end_reset(struct reply_end *reply);

@@ -6,8 +6,8 @@
 
 #include "base/mem.h"
 
-#define VALUES_MORE               4096 /* bytes that values may begin at */
-#define RANGE_KEYS_MAX            100  /* YCSB's */
+#define VALUES_MORE               4096 /* range of a value's start offset */
+#define RANGE_KEYS_MAX            100  /* as in YCSB */
 
 #define APPEND_LITERAL(out, text) buffer_append(out, text, sizeof(text) - 1)
 

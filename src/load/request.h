@@ -1,4 +1,4 @@
-/* The bytes of a load's requests. */
+/* Encodes a load's requests. */
 #pragma once
 
 #include <stdint.h>
@@ -11,14 +11,14 @@
 enum request_kind { REQUEST_GET, REQUEST_SET, REQUEST_INCR, REQUEST_RANGE };
 
 struct request {
-    uint64_t key; /* its number */
+    uint64_t key; /* the key's number */
     enum request_kind kind;
 };
 
-/* Where values are cut from, so that they differ and don't compress to nothing. */
+/* Random text that values are sliced from, so that they differ and don't compress to nothing. */
 struct request_values {
     uint8_t *text;
-    uint64_t bytes; /* of each value */
+    uint64_t bytes; /* size of each value */
 };
 
 struct request_values request_values_make(uint64_t bytes, struct prng *random);
