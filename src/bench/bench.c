@@ -20,11 +20,11 @@
 #define LOOK_MS      50
 #define THREADS_MAX  64
 #define SECOND_NS    UINT64_C(1000000000)
-#define WAIT_NS      SECOND_NS /* for answers, after the end */
+#define WAIT_NS      SECOND_NS /* wait for replies after the run ends */
 #define FILL_CLIENTS 8
 #define FILL_UNDER   128
-#define FILL_BYTES   (64u << 20) /* under way, but for single values that are larger */
-#define SENT_BYTES   (1u << 30)  /* that requests may take here at once */
+#define FILL_BYTES   (64u << 20) /* in flight while filling, unless single values are larger */
+#define SENT_BYTES   (1u << 30)  /* memory limit for requests in flight */
 
 struct bench {
     const struct args *args;
@@ -32,11 +32,11 @@ struct bench {
     struct bench_options options;
     struct load_field *field;
     struct bench_result result;
-    struct load_tally before; /* a second ago */
+    struct load_tally before; /* the totals one second ago */
     struct buffer each;       /* struct bench_second */
-    struct progress progress; /* of filling */
+    struct progress progress; /* progress of the fill phase */
     bool shows, interrupted;
-    uint64_t moved_ns; /* the last time that a server was connected, or that a key was made */
+    uint64_t moved_ns; /* when a server was last connected, or a key last stored; see is_stuck() */
     uint64_t made;
 };
 
@@ -44,7 +44,7 @@ static const struct mix filling = {.name = "fill", .percent = {[MIX_INSERT] = 10
 
 /* --- a run --- */
 
-/* sockets: clients times servers; the threads take them over. */
+/* sockets: one per client and server. The threads take ownership. */
 static void create(struct bench *b, const struct load_plan *all, unsigned threads,
                    const struct load_socket *sockets, struct load_thread **ret_threads)
 {
@@ -58,7 +58,7 @@ static void create(struct bench *b, const struct load_plan *all, unsigned thread
     }
 }
 
-/* What came since the last call, as another second. */
+/* Records the results since the last call as one more second. */
 static void take_second(struct bench *b, struct load_thread **threads, unsigned count)
 {
     MEM_AUTO struct load_tally *now = mem_zalloc(sizeof(*now));
@@ -88,7 +88,7 @@ static void take_second(struct bench *b, struct load_thread **threads, unsigned 
     }
 }
 
-/* Those of servers that are away stay unconnected, if others of the cluster answer. */
+/* Opens all sockets. Those to unreachable servers stay unconnected, if other servers answer. */
 static int open_all(struct bench *b, unsigned clients, struct load_socket *sockets,
                     struct failure *failure)
 {
@@ -116,8 +116,8 @@ static int open_all(struct bench *b, unsigned clients, struct load_socket *socke
     return st;
 }
 
-/* Whether nothing has happened for as long as --timeout says: no server was connected, or, while
- * keys are made, none was. */
+/* Whether --timeout has passed without a connected server or, while filling, without a stored
+ * key. */
 static bool is_stuck(struct bench *b, bool fills, struct load_thread **threads, unsigned count)
 {
     uint64_t now_ns = load_now_ns(), made = inserts_stored(b->field->inserts);
@@ -130,7 +130,7 @@ static bool is_stuck(struct bench *b, bool fills, struct load_thread **threads, 
     return b->client->timeout_ms > 0 && now_ns - b->moved_ns > b->client->timeout_ms * 1000000;
 }
 
-/* SIGINT ends the load, a second one also the wait for answers. */
+/* The first SIGINT ends the load. A second one also ends the wait for replies. */
 static void look_at_interrupt(struct bench *b)
 {
     if (!interrupt_pending())
@@ -155,7 +155,7 @@ static bool all_over(struct load_thread *const *threads, unsigned count)
     return true;
 }
 
-/* Until all threads are over. false: it was stuck. */
+/* Supervises the run until all threads finish. Returns false if the run got stuck. */
 static bool attend(struct bench *b, bool fills, struct load_thread **threads, unsigned count)
 {
     struct load_field *f = b->field;
@@ -219,7 +219,7 @@ static int run(struct bench *b, const struct load_plan *plan, unsigned threads, 
                        b->client->timeout_ms);
 }
 
-/* Keys that are read have to be there, with values of the right size. */
+/* Writes the keys that the run will read, unless they exist with values of the right size. */
 static int fill(struct bench *b, struct failure *failure)
 {
     const struct bench_options *o = &b->options;
@@ -290,7 +290,7 @@ static int measure(struct bench *b, struct failure *failure)
     return st;
 }
 
-/* failure: NULL: there was none. */
+/* `failure` is NULL if the run succeeded. */
 static void print(struct bench *b, const struct failure *failure)
 {
     struct bench_result *r = &b->result;

@@ -1,4 +1,4 @@
-/* `torc bench`: makes requests of a server, or of a cluster, and tells how long they took. */
+/* `torc bench`: sends requests to a server or a cluster, and reports their latency. */
 #pragma once
 
 #include "client/args.h"

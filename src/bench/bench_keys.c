@@ -3,9 +3,9 @@
 #include "bench/bench_servers.h"
 #include "load/request.h"
 
-#define LOOKS 8 /* at keys: shows when a load has written a good part of them with other sizes */
+#define LOOKS 8 /* keys sampled, to detect that an earlier run wrote many with another size */
 
-/* The server that ASK or MOVED names; f->servers: none. */
+/* Returns the index of the server that ASK or MOVED names, or f->servers if there is none. */
 static unsigned sent_to(const struct load_field *f, const struct resp_reply *reply)
 {
     if (!client_error_is(reply, "ASK") && !client_error_is(reply, "MOVED"))
@@ -20,7 +20,7 @@ static unsigned sent_to(const struct load_field *f, const struct resp_reply *rep
     return server;
 }
 
-/* Of a key whose slot is on its way to the server. */
+/* Queries a key whose slot is migrating to `server`. */
 static int ask_importer(const struct client *like, const struct load_field *f, unsigned server,
                         const char *key, struct failure *failure, struct resp_reply *ret_reply)
 {
@@ -35,7 +35,7 @@ static int ask_importer(const struct client *like, const struct load_field *f, u
     return st;
 }
 
-/* *ret_bytes 0: it is not there. */
+/* *ret_bytes is 0 if the key does not exist. */
 static int value_bytes_of(const struct client *like, const struct load_field *f, uint64_t number,
                           struct failure *failure, uint64_t *ret_bytes)
 {
@@ -44,7 +44,7 @@ static int value_bytes_of(const struct client *like, const struct load_field *f,
     request_key(&(struct request){.key = number}, key);
     unsigned owner = atomic_load(&f->owners[crc16_slot(key, REQUEST_KEY_BYTES)]);
     int st = ST_CLOSED;
-    /* Another node of Torc's answers, too, while the owner is away. */
+    /* While the owner is down, any other Torc node can answer. */
     for (unsigned i = 0; i < f->servers && bench_servers_is_away(st); i++) {
         struct client client = bench_servers_client(like, f, (owner + i) % f->servers);
         st = client_call_words(&client, failure, &reply, 2, (const char *[]){"STRLEN", key});
@@ -73,7 +73,8 @@ int bench_keys_look(const struct client *client, const struct load_field *f, uin
     uint64_t number = count;
     for (uint64_t i = 0; number > 0 && keys == BENCH_KEYS_THERE; i++) {
         uint64_t bytes = 0;
-        /* Evenly, then ever closer to key 0: a load with fewer keys has written the first ones. */
+        /* Sample evenly, then ever closer to key 0: a smaller run overwrites only the first
+         * keys. */
         number = i < LOOKS ? count - 1 - count / LOOKS * i : number / LOOKS;
         int st = value_bytes_of(client, f, number, failure, &bytes);
         if (st < 0)
@@ -89,7 +90,7 @@ int bench_keys_look(const struct client *client, const struct load_field *f, uin
 int bench_keys_next(const struct client *client, const struct load_field *f, uint64_t number,
                     struct failure *failure, uint64_t *ret_number)
 {
-    /* Those below `first` are there; `first` + `step` is looked at. */
+    /* Galloping search: keys below `first` exist, and key first + step - 1 is probed next. */
     uint64_t first = number, step = 1, bytes = 0;
     bool grows = true;
     while (step > 0) {

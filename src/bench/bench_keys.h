@@ -1,4 +1,4 @@
-/* The keys of a load that are on the servers already. */
+/* Finds out which benchmark keys already exist on the servers. */
 #pragma once
 
 #include "client/client.h"
@@ -6,8 +6,8 @@
 
 enum bench_keys { BENCH_KEYS_LACK, BENCH_KEYS_DIFFER, BENCH_KEYS_THERE };
 
-/* Whether keys 0 to count - 1 are there, with values of so many bytes: by the last one, the first
- * one and some others. */
+/* Checks that keys 0 to count - 1 exist with values of value_bytes. Samples only the first key, the
+ * last one, and a few others. */
 int bench_keys_look(const struct client *client, const struct load_field *field, uint64_t count,
                     uint64_t value_bytes, struct failure *failure, enum bench_keys *ret_keys);
 /* The first key from `number` on that an earlier load has not inserted. */

@@ -11,11 +11,11 @@
 #include "client/now.h"
 
 #define LOOK_MS    50
-#define ASK_MS     250   /* for the owners of slots, */
-#define ASK_FOR_MS 10000 /* also so long after all are connected: leaderships come back late */
-#define AWAY_MS    2000  /* between such questions later, while a server has not got slots back */
-#define OPEN_MS    1000  /* for a connection */
-#define SILENT_MS  200   /* a server counts as silent for so long after a thread saw it so */
+#define ASK_MS     250   /* interval of polling for slot owners */
+#define ASK_FOR_MS 10000 /* keep polling this long after reconnecting: leaders move back late */
+#define AWAY_MS    2000  /* later polling interval, while a server has not regained slots */
+#define OPEN_MS    1000  /* connect timeout */
+#define SILENT_MS  200   /* how long a thread's report of a silent server holds */
 
 struct bench_renew {
     struct client client;
@@ -30,7 +30,7 @@ struct bench_renew {
     struct failure last;
 };
 
-/* Opens all that are lost, until one can't be. true: one was lost. */
+/* Reopens the server's lost connections, until one fails. Returns true if any was lost. */
 static bool renew_server(struct bench_renew *r, unsigned server)
 {
     bool lost = false;
@@ -52,7 +52,7 @@ static bool is_silent(const struct load_field *f, unsigned server)
     return seen_ns > 0 && load_now_ns() - seen_ns < SILENT_MS * UINT64_C(1000000);
 }
 
-/* Begins with the server that answered last: one that stands still costs OPEN_MS. */
+/* Starts with the server that answered last, since a stalled one costs OPEN_MS. */
 static void ask_owners(struct bench_renew *r)
 {
     struct failure ignored;
@@ -64,7 +64,7 @@ static void ask_owners(struct bench_renew *r)
     }
 }
 
-/* true: a server that has had slots has none now. */
+/* Returns true if a server that once had slots has none now. */
 static bool renew_all(struct bench_renew *r)
 {
     bool away = false;

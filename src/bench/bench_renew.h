@@ -1,5 +1,5 @@
-/* Connects a load again to servers that were lost, in a thread of its own, until it is stopped. Of
- * a cluster it also asks who owns the slots meanwhile. */
+/* A background thread that reopens a load's lost connections. In a cluster it also refreshes the
+ * slot owners. */
 #pragma once
 
 #include "client/client.h"
@@ -7,8 +7,9 @@
 
 struct bench_renew;
 
-/* All but the threads' array has to outlive it, and no thread may end before it is stopped. */
+/* The arguments, except the `threads` array itself, must outlive the result. No load thread may be
+ * ended before bench_renew_stop(). */
 struct bench_renew *bench_renew_start(const struct client *client, struct load_field *field,
                                       struct load_thread *const *threads, unsigned count);
-/* Frees it. Why a server could not be reached last; "": all could. */
+/* Stops and frees `renew`. *ret_last: the last connection failure; its text is "" if none. */
 void bench_renew_stop(struct bench_renew *renew, struct failure *ret_last);

@@ -9,7 +9,7 @@
 #include "base/plural.h"
 #include "client/quote.h"
 
-#define BUSY_LIMIT 0.9 /* of a processor: the load itself may be what is slow */
+#define BUSY_LIMIT 0.9 /* CPU share at which the load generator may be the bottleneck */
 
 static const struct {
     const char *name;
@@ -33,7 +33,7 @@ uint64_t bench_unanswered(const struct load_tally *tally)
     return count;
 }
 
-/* What the report says of an operation, or of all together. */
+/* The reported metrics of one operation, or of all together. */
 struct figures {
     struct histogram latency_ns;
     uint64_t in_time, errors, unanswered;
@@ -97,7 +97,7 @@ static void append_advice(struct buffer *out, const struct bench_result *r,
                       COUNTED(r->tally.other_size, "read", "reads"), o->value_bytes);
     if (r->tally.error[0] != '\0')
         buffer_printf(out, "The first error: %s\n", r->tally.error);
-    /* As many as can be under way may come a moment after the end. */
+    /* Allow for the requests in flight, whose replies may come just after the end. */
     if (o->rate > 0 && due - all->in_time > o->clients * o->pipeline)
         buffer_printf(out,
                       "Of %" PRIu64 " requests that were due %" PRIu64
@@ -153,13 +153,13 @@ void bench_append_table(struct buffer *out, const struct bench_result *r)
 
 /* --- JSON --- */
 
-/* No latency is null. */
+/* Converts to microseconds. 0, which means no measurement, becomes null. */
 static json_t *us(uint64_t ns)
 {
     return ns > 0 ? json_real((double)ns / 1000) : json_null();
 }
 
-/* A server may send any bytes, and a text may be cut inside a character. NULL is null. */
+/* Repairs invalid UTF-8, which a server or truncation may produce. NULL becomes null. */
 static json_t *any_text(const char *text)
 {
     BUFFER_AUTO struct buffer valid = {0};

@@ -19,19 +19,19 @@ struct bench_result {
     const struct mix *mix;
     const struct bench_options *options;
     const char *server;
-    unsigned servers; /* that own slots */
+    unsigned servers; /* servers that own slots */
     struct load_tally tally;
-    const char *failure; /* that ended it; NULL: none */
-    double seconds;      /* until the end; 0: it did not begin */
-    double busy;         /* of the load's busiest thread, 0 to 1 */
+    const char *failure; /* the error that ended the run; NULL: none */
+    double seconds;      /* the run's duration; 0: it never started */
+    double busy;         /* CPU share of the busiest load thread, 0 to 1 */
     const struct bench_second *each;
     unsigned each_count;
 };
 
-/* 0: there is no latency. */
+/* A latency of 0 means that nothing was measured. */
 struct bench_latency bench_latency(const struct histogram *latency_ns);
 uint64_t bench_unanswered(const struct load_tally *tally);
-/* The line of second number `number`; errors: of all until then. */
+/* Appends the line for one second of the run. errors: the total so far. */
 void bench_append_second(struct buffer *out, const struct bench_second *second, unsigned number,
                          uint64_t errors);
 void bench_append_table(struct buffer *out, const struct bench_result *result);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define NODE_WORDS 8 /* of a line of CLUSTER NODES, before its slots */
+#define NODE_WORDS 8 /* words before the slots in a line of CLUSTER NODES */
 
 static const struct resp_reply *item(const struct resp_reply *array, size_t at)
 {
@@ -13,7 +13,7 @@ static const struct resp_reply *item(const struct resp_reply *array, size_t at)
     return array->type == RESP_REPLY_ARRAY && at < array->count ? &array->items[at] : &none;
 }
 
-/* f->servers: it is not there. */
+/* Returns the server's index, or f->servers if it is unknown. */
 static unsigned find(const struct load_field *f, const char *name)
 {
     unsigned at = 0;
@@ -22,7 +22,7 @@ static unsigned find(const struct load_field *f, const char *name)
     return at;
 }
 
-/* The same, and a new one is added while there is room. */
+/* Like find(), but adds an unknown server unless the table is full. */
 static unsigned add(struct load_field *f, const char *name)
 {
     unsigned at = find(f, name);
@@ -33,7 +33,7 @@ static unsigned add(struct load_field *f, const char *name)
     return at;
 }
 
-/* node: [host, port, ...]; without a host it is the one that was asked. */
+/* node: [host, port, ...]. An empty host means the host of `asked`. */
 static void name_of(const struct client *asked, const struct resp_reply *node,
                     char ret_name[LOAD_SERVER_BYTES])
 {
@@ -147,7 +147,7 @@ struct client bench_servers_client(const struct client *like, const struct load_
     client.servers = NULL;
     client.protocol = 2;
     const char *name = f->names[server], *colon = strrchr(name, ':');
-    if (f->servers > 1) { /* as MOVED has them: no brackets, also around ::1 */
+    if (f->servers > 1) { /* names are in MOVED's format: no brackets, even around ::1 */
         snprintf(client.address.host, sizeof(client.address.host), "%.*s", (int)(colon - name),
                  name);
         client.address.port = (uint16_t)strtoul(colon + 1, NULL, 10);
