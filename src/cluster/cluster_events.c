@@ -13,9 +13,7 @@
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
 
-#define ABSENCE_US                                                                 \
-    10000000 /* a shorter absence is an event only if the member was declared down \
-              */
+#define ABSENCE_US 10000000 /* shorter absences count only if declared down */
 #define SPAN_BYTES 32
 
 static const struct {

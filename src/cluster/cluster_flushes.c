@@ -4,9 +4,7 @@
 #include "cluster/cluster_private.h"
 #include "wire/version.h"
 
-#define FORGOTTEN_MAX                                                          \
-    65536 /* bound on ids that were assigned just before a power cut, and lost \
-           */
+#define FORGOTTEN_MAX 65536 /* the most assigned ids that a power cut may lose */
 
 bool cluster_stamps_on(const struct cluster_state *s)
 {
