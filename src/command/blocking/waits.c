@@ -13,9 +13,8 @@
 #include "command/blocking/wait_look.h"
 #include "command/front_state.h"
 
-#define FETCHES_MAX                                                               \
-    16 /* consecutive fetches; then the waiters are woken to fetch for themselves \
-        */
+/* After this many fetches in a row, the waiters are woken to fetch for themselves. */
+#define FETCHES_MAX 16
 
 struct wait_queue {
     struct waits *of;
