@@ -164,19 +164,6 @@ static int disable_commands(const struct settings *settings, char error[CONFIG_E
     return 0;
 }
 
-/* --role is no setting: config_load() only checks it. */
-static bool has_role_backup(int argc, char **argv)
-{
-    for (int i = 1; i < argc; i++) {
-        const char *name = argv[i] + strspn(argv[i], "-");
-        bool follows = i + 1 < argc && strcmp(argv[i + 1], "backup") == 0;
-        if (name != argv[i] &&
-            (strcmp(name, "role=backup") == 0 || (follows && strcmp(name, "role") == 0)))
-            return true;
-    }
-    return false;
-}
-
 static int serve(struct settings *settings, bool is_backup)
 {
     char error[CONFIG_ERROR_BYTES] = "", no_io_uring[LOOP_PROBE_BYTES] = "";
@@ -260,7 +247,7 @@ int main(int argc, char **argv)
     } else if (request.help) {
         status = show(config_help, usage);
     } else {
-        status = serve(settings, has_role_backup(argc, argv));
+        status = serve(settings, request.backup);
     }
     settings_unref(settings);
     log_file_wait();

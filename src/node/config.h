@@ -149,6 +149,7 @@ void config_where(const struct settings *s, unsigned index, char ret_where[CONFI
 /* What the command line asked for beside settings. */
 struct config_request {
     bool help, version, markdown, hash_password;
+    bool backup; /* --role backup */
 };
 /* File (--config, the first argument or TORC_CONFIG), then environment, then flags. ST_INVALID with
  * *error set. A TORC_ variable that names no setting is refused, but for those that are known to be

@@ -331,5 +331,6 @@ int config_flags_parse(struct settings *s, int argc, char **argv, struct config_
         else if (!parse_request(&flag, request))
             st = parse_setting(s, &a, &flag, error);
     }
+    request->backup = role.value != NULL && strcmp(role.value, "backup") == 0;
     return st == 0 && role.name.len > 0 ? check_role(s, role.value, error) : st;
 }
