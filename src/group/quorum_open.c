@@ -122,6 +122,7 @@ static void replica_open(struct quorum *q, uint64_t kept, uint64_t bound, struct
     q->spaces = q->flushed = q->outlived = q->moved.gone = 0;
     if (start.past == REPLICA_NEW)
         quorum_first_new(q);
+    q->figures = (struct replica_figures){0}; /* the new replica counts from zero */
     int st = replica_create(&start, &q->replica);
     quorum_seen_free(seen);
     if (st != 0) {
