@@ -171,13 +171,13 @@ static bool list_match(const struct list *list, struct patterns_look *look)
             return false;
         }
     }
-    look->id = 0;
     return true;
 }
 
 bool patterns_match(const struct patterns *p, struct patterns_look *look)
 {
-    for (; look->length <= PATTERN_STEM_MAX && look->length <= look->name.len; look->length++) {
+    for (; look->length <= PATTERN_STEM_MAX && look->length <= look->name.len;
+         look->length++, look->id = 0) {
         uint64_t lengths = __atomic_load_n(&p->lengths, __ATOMIC_ACQUIRE) >> look->length;
         if (lengths == 0)
             break;

@@ -125,10 +125,9 @@ static bool deliver_topic(struct pubsub *b, const struct delivery *d, struct top
     const struct settings *settings = __atomic_load_n(&b->front->node->settings, __ATOMIC_ACQUIRE);
     uint64_t hard_bytes = (uint64_t)settings->output_limits.of[CLIENT_PUBSUB].hard_bytes;
     struct list_node *node = b->mark.topic_link.next;
-    if (!list_linked(&b->mark.topic_link)) {
-        pubsub_head(b, d->kind, t);
+    if (!list_linked(&b->mark.topic_link))
         node = t->subscriptions.root.next;
-    }
+    pubsub_head(b, d->kind, t); /* also on resuming: a publisher may have used the buffer since */
     list_remove(&b->mark.topic_link);
     for (unsigned served = 1; node != &t->subscriptions.root; served++) {
         struct list_node *next = node->next;

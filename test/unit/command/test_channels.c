@@ -178,12 +178,43 @@ static void test_odd_names(void **state)
     channels_done(&table);
 }
 
+static struct pattern *last_match;
+
+static void note_match(struct patterns_look *look, struct pattern *pattern)
+{
+    last_match = pattern;
+}
+
+static bool suspend(struct patterns_look *look)
+{
+    return true;
+}
+
+static void test_search_resumes_after_its_stem_is_gone(void **state)
+{
+    struct patterns patterns = {0};
+    struct lookup_waste waste = {0};
+    struct pattern older = {.text = slice_str("ab*")}, newer = {.text = slice_str("a*")};
+    struct patterns_look look = {
+        .name = slice_str("abc"), .found = note_match, .over = suspend, .work = UINT32_MAX};
+    patterns_add(&patterns, &older, &waste);
+    patterns_add(&patterns, &newer, &waste);
+    assert_false(patterns_match(&patterns, &look));
+    assert_ptr_equal(last_match, &newer);
+    patterns_remove(&patterns, &newer, &waste);
+    look.over = NULL;
+    assert_true(patterns_match(&patterns, &look));
+    assert_ptr_equal(last_match, &older);
+    patterns_free(&patterns);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_model),
         cmocka_unit_test(test_a_pinned_topic_stays),
         cmocka_unit_test(test_odd_names),
+        cmocka_unit_test(test_search_resumes_after_its_stem_is_gone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

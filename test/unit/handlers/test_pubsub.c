@@ -173,7 +173,8 @@ static void test_slices(void **state)
     assert_true(others[0]->out.len > 0);
     assert_int_equal(session_output_pending(others[MANY - 2]->session), 0);
     struct fake_client *late = fake_connect(node, 0);
-    subscribe(late, "SUBSCRIBE a");
+    subscribe(late,
+              "HELLO 3\r\nSUBSCRIBE a b\r\nPUBLISH b 2"); /* its own message comes in between */
     struct fake_client *gone = others[--other_count];
     fake_disconnect(gone);
     for (unsigned i = 0; i < 20; i++)
