@@ -231,7 +231,7 @@ target_link_libraries(torc-sim-planted PRIVATE torc_planted)
 # What tools/generate asks for the files made from the tables of commands, settings and messages.
 if(EXISTS ${CMAKE_SOURCE_DIR}/src/bin/torc_generate.c)
   add_executable(torc-generate src/bin/torc_generate.c)
-  target_link_libraries(torc-generate PRIVATE torc_node)
+  target_link_libraries(torc-generate PRIVATE torc_cluster)
   set_target_properties(torc-generate PROPERTIES LINKER_LANGUAGE CXX)
   add_dependencies(libraries torc-generate)
 endif()

@@ -8,6 +8,8 @@
 #include "base/check.h"
 #include "base/json_text.h"
 #include "catalog/command.h"
+#include "client/options.h"
+#include "cluster/cluster_setting.h"
 #include "node/config.h"
 #include "wire/member_message.h"
 #include "wire/message.h"
@@ -115,6 +117,7 @@ static void print_commands(struct buffer *out)
     buffer_append_str(out,
                       "This page lists every command. `Since` is the Redis version that introduced "
                       "the command, or the Torc version (0.x) for Torc's own.\n"
+                      "Release 0.2.0 already had those marked 0.3.0, except `HEARTBEAT`.\n"
                       "[deviations.md](deviations.md) lists the replies that differ from Redis.\n");
     for (size_t g = 0; g < ARRAY_SIZE(groups); g++) {
         buffer_printf(out, "\n## %s\n\n%s\n\n", groups[g].title, groups[g].text);
@@ -125,12 +128,39 @@ static void print_commands(struct buffer *out)
     }
 }
 
+static void append_cluster_settings(struct buffer *out)
+{
+    static const struct {
+        uint64_t initial;
+        const char *help;
+    } rows[] = {
+#define X(NAME, name, kind, initial, min, max, help) {initial, help},
+        CLUSTER_SETTING_TABLE(X)
+#undef X
+    };
+    buffer_append_str(out, "## Cluster settings\n\n"
+                           "The cluster log stores these for all nodes. `CLUSTER SET name value` "
+                           "at any node changes one, and `CLUSTER GET` shows them.\n\n"
+                           "| Setting | Meaning | Default | Value |\n|---|---|---|---|\n");
+    for (enum cluster_setting_id id = 0; id < CLUSTER_SETTING_COUNT; id++) {
+        char initial[32], allowed[128];
+        cluster_setting_format(id, rows[id].initial, initial);
+        cluster_setting_allowed(id, allowed, sizeof(allowed));
+        buffer_printf(out, "| `%s` | ", cluster_setting_name(id));
+        append_cell(out, rows[id].help, false);
+        buffer_printf(out, " | `%s` | %s |\n", initial[0] != '\0' ? initial : "\"\"", allowed);
+    }
+}
+
 static void print_settings(struct buffer *out)
 {
-    append_title(out, "Settings", "src/node/config_table.h");
+    append_title(out, "Settings", "src/node/config_table.h and src/cluster/cluster_setting.h");
     buffer_append_str(
         out,
-        "This page lists every setting of `torcd`. A flag overrides an environment variable, which "
+        "This page lists every setting of a node, and those of the [whole "
+        "cluster](#cluster-settings).\n\n"
+        "## Node settings\n\n"
+        "A flag overrides an environment variable, which "
         "overrides the settings file.\n\n"
         "The file has one `name = value` per line. Sizes take the units `kb`, `mb` and `gb`, as in "
         "`1.5gb`. "
@@ -141,8 +171,82 @@ static void print_settings(struct buffer *out)
         "The file may also be a [redis.conf](moving.md#what-happens-to-each-directive).\n"
         "The file may be UTF-8, or UTF-16 as Windows saves it. `CONFIG REWRITE` writes UTF-8.\n\n");
     config_markdown(out);
-    while (out->len > 1 && out->data[out->len - 2] == '\n')
-        out->len--;
+    append_cluster_settings(out);
+}
+
+/* --- the verbs and options of torc --- */
+
+static void append_verbs(struct buffer *out)
+{
+    static const struct {
+        const char *first, *second, *syntax, *help;
+    } rows[] = {
+#define X(action, first, second, words_max, syntax, help) {first, second, syntax, help},
+#include "cli/verbs.def"
+#undef X
+    };
+    buffer_append_str(out, "\n## Verbs\n\n| Verb | Arguments | Description |\n|---|---|---|\n");
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        buffer_printf(out, "| `%s%s%s` | ", rows[i].first, rows[i].second[0] != '\0' ? " " : "",
+                      rows[i].second);
+        append_cell(out, rows[i].syntax, true);
+        buffer_append_str(out, " | ");
+        append_cell(out, rows[i].help, false);
+        buffer_append_str(out, " |\n");
+    }
+}
+
+static void append_options(struct buffer *out, enum options_section section, const char *title)
+{
+    static const struct {
+        const char *name, *argument, *verbs, *help;
+        enum options_section section;
+        char letter;
+    } rows[] = {
+#define X(id, name, letter, argument, section, verbs, help) \
+    {name, argument, verbs, help, OPTIONS_##section, letter},
+#include "client/options.def"
+#undef X
+    };
+    buffer_printf(
+        out, "\n### %s\n\n| Option | Value | Description | Taken by |\n|---|---|---|---|\n", title);
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        if (rows[i].section != section)
+            continue;
+        buffer_append_str(out, "| ");
+        if (rows[i].letter != 0)
+            buffer_printf(out, "`-%c`, ", rows[i].letter);
+        buffer_printf(out, "`--%s` | ", rows[i].name);
+        if (rows[i].argument != NULL)
+            append_cell(out, rows[i].argument, true);
+        buffer_append_str(out, " | ");
+        append_cell(out, rows[i].help, false);
+        buffer_printf(out, " | %s |\n", rows[i].verbs != NULL ? rows[i].verbs : "all");
+    }
+}
+
+static void print_torc(struct buffer *out)
+{
+    append_title(out, "The `torc` tool", "src/cli/verbs.def and src/client/options.def");
+    buffer_append_str(out,
+                      "`torc [options] command [argument ...]` sends one [command](commands.md) to "
+                      "a server, or runs one of the verbs below.\n"
+                      "Without a command, `torc` reads commands at a prompt or from a pipe.\n\n"
+                      "An argument `-` is read from standard input, except as the start of a "
+                      "range. `torc -- COMMAND` sends a command that has the name of a verb.\n");
+    append_verbs(out);
+    buffer_append_str(out, "\n## Options\n\n"
+                           "General options go before the command, the others after their verb. An "
+                           "option that would have no effect is refused, or gets a warning.\n"
+                           "In the last column, " OPTIONS_COMMAND
+                           " is one command for the server, and " OPTIONS_PROMPT
+                           " is `torc` without a command.\n");
+    append_options(out, OPTIONS_GENERAL, "General");
+    append_options(out, OPTIONS_FILES, "[Import and export](import.md)");
+    append_options(out, OPTIONS_WATCH, "[Watch](changes.md)");
+    append_options(out, OPTIONS_CLUSTER, "[Cluster](operations/cluster.md) and [etcd](etcd.md)");
+    append_options(out, OPTIONS_BENCH, "[Bench](bench.md)");
+    append_options(out, OPTIONS_BACKUP, "[Backup](operations/backup.md)");
 }
 
 /* --- messages between nodes, for src/wire/README.md --- */
@@ -191,33 +295,50 @@ static void print_messages(struct buffer *out)
 
 /* --- features --- */
 
+/* Numbers only grow, so a release knows all features up to its last one. */
+static const char *first_release(unsigned feature)
+{
+    static const struct {
+        unsigned last_feature;
+        const char *name;
+    } releases[] = {{10, "0.1.0 (691fb35)"}, {21, "0.1.0 (3ba37514)"}, {31, "0.2.0"}};
+    for (size_t i = 0; i < ARRAY_SIZE(releases); i++)
+        if (feature <= releases[i].last_feature)
+            return releases[i].name;
+    return "unreleased";
+}
+
+static void append_feature(struct buffer *out, unsigned number, const char *allows,
+                           const char *note)
+{
+    buffer_printf(out, "| %u | %s | %s | %s |\n", number, first_release(number), allows, note);
+}
+
 static void print_features(struct buffer *out)
 {
     append_title(out, "Features", "src/wire/features.def");
     buffer_append_str(
         out,
         "Each addition to Torc's files or to the messages between nodes is a numbered feature.\n"
-        "Features decide whether you can [roll back an upgrade](operations/upgrade.md).\n\n"
+        "Features decide whether you can [roll back an upgrade](operations/upgrade.md#roll-back).\n"
+        "`Since` is the first [release](operations/upgrade.md#releases) that knows the feature.\n\n"
         "## Features that prevent a rollback\n\n"
         "These are off until their first use, or until you run `CLUSTER FEATURE number`. Every "
         "member must know the feature first.\n"
         "**A feature cannot be switched off**, and a build that does not know it can no longer be "
         "a member.\n\n"
-        "| Number | Allows | Switched on by |\n"
-        "|---|---|---|\n"
-#define SWITCHED(number, NAME, allows, by) "| " #number " | " allows " | " by " |\n"
+        "| Number | Since | Allows | Switched on by |\n|---|---|---|---|\n");
+#define SWITCHED(number, NAME, allows, by) append_feature(out, number, allows, by);
 #define ANNOUNCED(...)
 #include "wire/features.def"
-    );
     buffer_append_str(
         out, "\n## Features that allow a rollback\n\n"
              "These store nothing that an older build cannot read. They need no switch, and "
              "`CLUSTER FEATURE` refuses them.\n\n"
-             "| Number | Allows | While a member does not know it |\n|---|---|---|\n"
+             "| Number | Since | Allows | While a member does not know it |\n|---|---|---|---|\n");
 #define SWITCHED(...)
-#define ANNOUNCED(number, NAME, allows, without) "| " #number " | " allows " | " without " |\n"
+#define ANNOUNCED(number, NAME, allows, without) append_feature(out, number, allows, without);
 #include "wire/features.def"
-    );
 }
 
 /* --- metrics --- */
@@ -418,6 +539,8 @@ int main(int argc, char **argv)
         print_commands(&out);
     } else if (strcmp(what, "settings") == 0) {
         print_settings(&out);
+    } else if (strcmp(what, "torc") == 0) {
+        print_torc(&out);
     } else if (strcmp(what, "completion") == 0) {
         print_completion(&out);
     } else if (strcmp(what, "messages") == 0) {
@@ -430,7 +553,7 @@ int main(int argc, char **argv)
         print_dashboard(&out);
     } else {
         fprintf(stderr, "usage: torc-generate "
-                        "commands|settings|completion|messages|features|metrics|dashboard\n");
+                        "commands|settings|torc|completion|messages|features|metrics|dashboard\n");
         return 2;
     }
     return fwrite(out.data, 1, out.len, stdout) == out.len && fflush(stdout) == 0 ? 0 : 1;

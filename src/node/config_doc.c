@@ -1,5 +1,6 @@
 /* Settings judged together, and described for people. */
 #include <ctype.h>
+#include <stdio.h>
 
 #include "base/plural.h"
 #include "base/status.h"
@@ -157,6 +158,9 @@ void config_markdown(struct buffer *out)
         const struct config_row *row = &config_rows[i];
         char allowed[CONFIG_ERROR_BYTES / 2];
         config_allowed(i, allowed, sizeof(allowed));
+        /* The parser accepts more, so that server_founding() can refuse it with advice. */
+        if (i == CONFIG_INDEX_expect)
+            snprintf(allowed, sizeof(allowed), "a number between 0 and 5 inclusive");
         buffer_printf(out, "### `%s`\n\n", row->name);
         buffer_append_u8(out, (uint8_t)toupper(row->help[0]));
         buffer_printf(out, "%s.\n\n- Default: `%s`\n- Value: %s\n- May change: %s\n", row->help + 1,
