@@ -16,7 +16,18 @@ DOC = os.path.join(names.ROOT, "docs", "deviations.md")
 
 HEAD = """# Differences from Redis
 
-Torc's [commands](commands.md) reply as in Redis 7.0, byte for byte, except as listed here.
+Torc's [commands](commands.md) reply as in Redis 7.0, byte for byte, except as listed here. These differences are the most likely to
+break a program:
+
+- **Missing features.** `CLIENT TRACKING`, functions, modules, and Redis' replication (`REPLICAOF`, `SYNC`, `MIGRATE`) get an error.
+- **Time limits.** A [script](scripts.md#errors-and-limits) or a [command on a collection](types.md#limits) is aborted without effect after
+  5 s, and in a cluster after 100 ms, by default.
+- **Sizes.** By default a key may have 64 KiB, a value 64 MiB, and a command in a cluster 8 MiB.
+- **Commands on all keys.** `KEYS` and `SCAN` are refused inside `MULTI`, and in a cluster's scripts. No script may call `DBSIZE` or `FLUSHDB`.
+- **Atomicity and order.** In a cluster `MGET` and `DEL` are atomic only within each partition. Pipelined commands on different keys
+  [may be reordered](guarantees.md#atomicity-and-order). Use `MULTI` where that matters.
+- **Failover.** A write can get [`-UNCERTAIN`](guarantees.md#what-an-error-means): it may or may not have been applied.
+- **Eviction and expiry.** With persistence no key is evicted, and a key that is only on disk sends no `expired` event.
 
 Some output varies by nature and may also differ: the order of `KEYS`, `SCAN`, sets and large hashes, fields of `INFO`, `COMMAND` and
 `CLIENT LIST` that no tool reads, `DUMP` payloads, sizes in `MEMORY`, process ids, times, and error messages that name
