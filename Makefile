@@ -143,7 +143,7 @@ cluster-faults: all ## clusters of real processes under faults, for half an hour
 
 ## Measure and ship
 .PHONY: bench
-bench: build ## measure beside Redis, Valkey and etcd, and write docs/BENCHMARKS.md (ARGS=--short: five minutes)
+bench: build ## measure beside Redis, Valkey, Kvrocks and etcd, and write docs/BENCHMARKS.md (ARGS=--short: a trial)
 	tools/deps bench
 	TORC_BUILD=$(BUILD) bench/run $(ARGS)
 

@@ -1,5 +1,4 @@
 """What requests and idle nodes cost where shards, nodes or the disk come in. Like parts.py, it returns raw figures."""
-import dataclasses
 import functools
 import tempfile
 import time
@@ -16,10 +15,10 @@ def load(server: Server, requests: int, arguments: str) -> dict[str, float]:
     return redis_benchmark(server, requests, *arguments.replace("VALUE", "x" * 100).split())
 
 
-def case(plan: Plan, servers: list[Server], title: str, requests: int, arguments: str, shorten: bool = True) -> Result:
-    requests = max(plan.size(requests // 2 if plan.short and shorten else requests), 800 if "-P" in arguments else 100)
+def case(plan: Plan, servers: list[Server], title: str, requests: int, arguments: str, fixed: bool = False) -> Result:
+    requests = max(plan.size(requests) if fixed else plan.requests(requests // 2), 800 if "-P" in arguments else 100)
     return alternate(plan, title, arguments, {one.name: (one, functools.partial(load, one, requests, arguments)) for one in servers},
-                     plan.rounds(5))
+                     plan.rounds())
 
 
 def shards(plan: Plan) -> Result:
@@ -53,7 +52,7 @@ def values(plan: Plan) -> Result:
                  case(plan, servers, "INCR, depth 16", 400_000, f"-P 16 -r {keys} INCR n:__rand_int__")]
         for db, (title, size, requests) in enumerate([("10 kB", 10_000, 60_000), ("100 kB", 100_000, 6_000), ("1 MB", 1_000_000, 600)], start=1):
             some = f"--dbnum {db} -r {plan.size(100_000_000 // size)} -d {size}"
-            cases += [case(plan, servers, f"SET of {title}", requests, f"{some} -t set", shorten=False),  # over 1 GiB, to include flushes
+            cases += [case(plan, servers, f"SET of {title}", requests, f"{some} -t set", fixed=True),  # over 1 GiB, to include flushes
                       case(plan, servers, f"GET of {title}", requests, f"{some} -t get")]
         rest_s = 1 if plan.quick else 12
         time.sleep(rest_s)
@@ -91,16 +90,12 @@ def export(plan: Plan) -> Result:
 
 
 def replication(plan: Plan) -> Result:
-    keys, other = plan.size(100_000), plan.programs.other_torcd
-    others = [TorcCluster(dataclasses.replace(plan.programs, torcd=other), name="other build")] if other else []
-    loads = [("SET, depth 1", 15_000, "SET" + PAIR), ("SET, depth 16", 80_000, "-P 16 SET" + PAIR),
-             ("MSET of 2", 5_000, "MSET" + PAIR * 2), ("MSET of 10", 2_000, "MSET" + PAIR * 10)]
-    with running(TorcCluster(plan.programs), others) as clusters:
-        for cluster in clusters:
-            wait_until("transactions", functools.partial(ask, cluster.ports[0], "MSET a 1 b 1"))
-            cluster.settle(window_s=0.5)
-        return {"keys": keys, "other": other and output(other, "--version").strip(),
-                "cases": [case(plan, clusters, title, requests, f"-r {keys} {command}") for title, requests, command in loads]}
+    keys = plan.size(100_000)
+    loads = [("SET, depth 1", 15_000, "SET" + PAIR), ("SET, depth 16", 80_000, "-P 16 SET" + PAIR), ("MSET of 2", 5_000, "MSET" + PAIR * 2)]
+    with TorcCluster(plan.programs) as cluster:
+        wait_until("transactions", functools.partial(ask, cluster.ports[0], "MSET a 1 b 1"))
+        cluster.settle(window_s=0.5)
+        return {"keys": keys, "cases": [case(plan, [cluster], title, requests, f"-r {keys} {command}") for title, requests, command in loads]}
 
 
 def loopback_bytes() -> int:

@@ -79,9 +79,12 @@ def fill_key(servers: list[Server], kind: str, count: int) -> None:
     check_length(servers, kind, count)
 
 
+def expand(command: str) -> list[str]:
+    return re.sub(r"\bN\b", "__rand_int__", command).replace("VALUE", value().decode()).split()
+
+
 def compare(plan: Plan, servers: list[Server], title: str, command: str, depth: int, requests: int, count: int) -> Result:
-    words = re.sub(r"\bN\b", "__rand_int__", command).replace("VALUE", value().decode()).split()
-    arguments = "-P", str(depth), "-r", str(count), *words
+    arguments = "-P", str(depth), "-r", str(count), *expand(command)
     loads: dict[str, tuple[Server, Load]] = {one.name: (one, functools.partial(redis_benchmark, one, requests, *arguments)) for one in servers}
     return alternate(plan, title, f"-n {requests} -P {depth} {command}", loads, plan.rounds())
 
@@ -93,7 +96,7 @@ def commands(plan: Plan) -> Result:
             fill_key(servers, kind, count)
         fields = b" ".join(b"field%d %s" % (n, value()) for n in range(10))
         send(servers, ([b"HSET small:%012d %s" % (n, fields) for n in range(count)[at:at + BATCH]] for at in range(0, count, BATCH)))
-        for depth, requests in (1, plan.size(30_000)), (16, plan.size(10_000) * 16):
+        for depth, requests in (1, plan.requests(30_000)), (16, plan.requests(10_000) * 16):
             cases += [compare(plan, servers, f"{title}, depth {depth}", command, depth, requests, count) for title, command in COMMANDS.items()]
             check_length(servers, "list", count)
             check_length(servers, "hash", count)  # the loads name elements that exist
@@ -118,7 +121,7 @@ def large_key(plan: Plan) -> Result:
                 server.settle(limit_s=20, window_s=0.5)
             used = {one.name: (one.resident_bytes() - empty[one.name]) / count for one in servers}
             plan.say(f"{kind}: " + ", ".join(f"{name} {size:.0f}" for name, size in used.items()) + " bytes an element")
-            cases += [compare(plan, servers, title, command, 16, plan.size(4_000) * 16, count) for title, command in some.items()]
+            cases += [compare(plan, servers, title, command, 16, plan.requests(4_000) * 16, count) for title, command in some.items()]
             keys[kind] = {}
             for server in servers:
                 keys[kind][server.name] = {"element_bytes": used[server.name], "delete_ms": delete_ms(server, kind)}

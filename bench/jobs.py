@@ -104,7 +104,7 @@ def compare(plan: Plan, places: dict[str, tuple[Server, int]]) -> Result:
             loads: dict[str, tuple[Server, Load]] = {}
             for name, application in applications.items():
                 application.work(0)  # connects, and loads the scripts
-                loads[name] = application.server, functools.partial(application.work, 0.1 if plan.quick else 1)
+                loads[name] = application.server, functools.partial(application.work, 0.1 if plan.quick else plan.round_s())
             cases.append(alternate(plan, library, "", loads, plan.rounds()))
     return {"at_once": AT_ONCE, "cases": cases}
 

@@ -33,15 +33,23 @@ class Plan:
     quick: bool
     scale: float
     short: bool
+    within_s: int  # the time limit of the headline
 
     def size(self, full: int) -> int:
         return max(1, round(full * self.scale) // (50 if self.quick else 1))
 
-    def rounds(self, full: int = 3) -> int:
-        return 1 if self.quick else min(full, 2) if self.short else full
+    def requests(self, short: int) -> int:
+        """Returns the size of a round for a generator that has no duration option."""
+        return self.size(short if self.quick or self.short else 10 * short)
 
-    def time(self, full: str = "1500ms") -> str:
-        return "300ms" if self.quick else "1s" if self.short else full
+    def rounds(self) -> int:
+        return 1 if self.quick else 2 if self.short else 5
+
+    def round_s(self) -> float:
+        return 0.3 if self.quick else 1 if self.short else 5
+
+    def time(self, full: str = "") -> str:
+        return full if full and not (self.quick or self.short) else f"{self.round_s() * 1000:.0f}ms"
 
     def others(self, *flags: str, tls: bool = False) -> typing.Iterator[Server]:
         for name, program in ("Redis", self.programs.redis), ("Valkey", self.programs.valkey):
@@ -49,20 +57,24 @@ class Plan:
                 yield Redis(name, program, *flags, tls=tls)
 
 
-def bench(plan: Plan, server: Server, arguments: str, *options: str, port: int = 0) -> Figures:
+def bench(plan: Plan, server: Server, arguments: str, *options: str, port: int = 0, may_stall: bool = False) -> Figures:
     """One run of `torc bench`. Requests that a stalled server leaves unanswered count in the latencies; errors end the part."""
     command = [plan.programs.torc, "-p", str(port or server.ports[0]), "--json", "--timeout", "60s", *options, "bench", *arguments.split()]
     report = json.loads(output(*command, codes=(0, 2)) or "{}")
-    if not report or report["first_error"] or report["missing"] or not report["all"]["per_second"]:
+    if not report or report["first_error"] or report["missing"]:
         raise Failed(f"{server.name}: torc bench {arguments}: {report.get('first_error')}, {report.get('missing')} keys missing")
     every = report["all"]
+    if not every["per_second"]:
+        if may_stall:  # a fill or a warm-up, whose result is not used
+            return {}
+        raise Failed(f"{server.name}: torc bench {arguments}: no request was answered")
     return {"requests": every["requests"], "per_s": every["per_second"], "generator": report["load_busy"],
             **{name: us / 1000 for name, us in every["latency_us"].items()}}
 
 
 def fill(plan: Plan, server: Server, keys: int, arguments: str = "") -> None:
     """`torc bench` first writes the keys that it is to read."""
-    bench(plan, server, f"get --keys {keys} --for 300ms {arguments}")
+    bench(plan, server, f"get --keys {keys} --for 300ms {arguments}", may_stall=True)
 
 
 def check_keys(server: Server, keys: int) -> None:
@@ -109,18 +121,6 @@ def running(first: Server, others: typing.Iterable[Server]) -> typing.Iterator[l
         yield [stack.enter_context(server) for server in itertools.chain([first], others)]
 
 
-def standalone(plan: Plan) -> Result:
-    keys = plan.size(1_000_000)
-    common = f"-c 50 --keys {keys} --value-bytes 100 --for {plan.time()}"
-    with running(Torc(plan.programs, "--shards", "1"), plan.others(*NO_REWRITE)) as servers:
-        for server in servers:
-            fill(plan, server, keys)
-            server.settle()
-        cases = [compare(plan, servers, f"{load.upper()}, depth {depth}", f"{load} -P {depth} {common}", plan.rounds(5))
-                 for depth in (1, 16) for load in ("get", "set")]
-    return {"common": common, "cases": cases}
-
-
 def other_loads(plan: Plan) -> Result:
     keys, rounds = plan.size(100_000), plan.rounds()
     common = f"--for {plan.time()}"
@@ -133,7 +133,7 @@ def other_loads(plan: Plan) -> Result:
                "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", cert)
         files = "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert
         with running(Torc(plan.programs, "--tls", "optional", *files), plan.others(*NO_REWRITE, *files, tls=True)) as servers:
-            large, requests = "-n 1 --keys 1000 --value-bytes 16kb", plan.size(400_000)
+            large, requests = "-n 1 --keys 1000 --value-bytes 16kb", plan.requests(200_000)
             for server in servers:
                 fill(plan, server, keys)
                 fill(plan, server, 1000, "-n 1 --value-bytes 16kb")
@@ -211,26 +211,10 @@ def into_page_cache(folder: str) -> None:
                 pass
 
 
-def larger_than_memory(plan: Plan) -> Result:
-    keys = plan.size(2_000_000)
-    common = f"-P 16 --keys {keys} --for {plan.time()}"
-    with running(Torc(plan.programs, *SMALL_MEMORY, name="limited"), [Torc(plan.programs, name="default")]) as servers:
-        for server in servers:
-            fill(plan, server, keys)
-        ask(servers[0].ports[0], "SAVE")  # flushes the table
-        servers[0].settle(limit_s=20, window_s=1)
-        cases = []
-        for spread in "uniform", "zipf":
-            into_page_cache(f"{servers[0].dir}/data/rocks")
-            cases.append(compare(plan, servers, f"GET, {spread}", f"get --spread {spread} {common}", plan.rounds()))
-        resident = {server.name: server.resident_bytes() for server in servers}
-    return {"common": common, "flags": " ".join(SMALL_MEMORY), "cases": cases, "resident_bytes": resident}
-
-
 def tail_latency(plan: Plan) -> Result:
     """The same request rate for all: first without background work, then with the work that keeps each server's log short."""
     keys, rows = plan.size(1_000_000), list[Result]()
-    arguments = f"a --spread uniform --rate {plan.size(20_000)} --keys {keys} --for {plan.time('6s')}"
+    arguments = f"a --spread uniform --rate {plan.size(20_000)} --keys {keys} --for {plan.time('30s')}"
 
     def measure(server: Server, work: str, counter: str = "") -> None:
         before = server.info(counter) if counter else 0
@@ -266,12 +250,12 @@ def failover(plan: Plan) -> Result:
     found: dict[str, list[float]] = {name: [] for name in probes}
     with TorcCluster(plan.programs) as torc, concurrent.futures.ThreadPoolExecutor(2 * PROBE_CLIENTS + 1) as pool:
         make_quorum_keyspace(torc)
-        for node in range(plan.rounds()):
+        for kill in range(plan.rounds()):
             torc.start()
-            survivor = torc.ports[(node + 1) % 3]
+            survivor = torc.ports[(kill + 1) % 3]
             write(survivor, "SELECT 0", range(PROBE_KEYS))
             began = time.monotonic()
-            torc.kill(node)
+            torc.kill(kill % 3)
             ends = {name: [pool.submit(write, survivor, use, keys) for keys in clients] for name, (use, clients) in probes.items()}
             for name, futures in ends.items():
                 found[name].append(max(future.result() for future in futures) - began)

@@ -4,14 +4,13 @@ import statistics
 import textwrap
 import typing
 
-from parts import Figures, Result
+from parts import Result
+from ratios import cpu_us, fastest_peer, median, paired, to_fastest_peer
 
 MIB = 1 << 20
+README_BEGIN, README_END = "<!-- bench/run writes from here -->", "<!-- to here -->"
+CHART = "![Torc's throughput relative to its peers]"
 Blocks = list[str]  # paragraphs, tables and commands
-
-
-def median(rounds: list[Figures], figure: str = "per_s") -> float:
-    return statistics.median(one[figure] for one in rounds)
 
 
 def text(words: str) -> str:
@@ -27,43 +26,63 @@ def table(head: list[str], rows: typing.Iterable[list[str]], labels: int = 1) ->
     return "\n".join([first, rule, *others])
 
 
+def rounds_line(part: Result) -> str:
+    every = [rounds for case in part["cases"] for rounds in case["rounds"].values()]
+    lengths = [statistics.median(one["requests"] / one["per_s"] for one in rounds) for rounds in every]
+    span = " to ".join(dict.fromkeys(f"{length:.1f}" for length in (min(lengths), max(lengths))))
+    return f"Rounds: {len(every[0])}, of {span} s."
+
+
 def comparison(part: Result, program: str | None = "torc bench") -> Blocks:
     """A row for each case: requests a second, the first server's ratio to each other one, and CPU time."""
     first, *others = names = list(part["cases"][0]["rounds"])
-    rows, spread = [], 0.0
+    rows = []
     for case in part["cases"]:
         rounds = case["rounds"]
-        rate = {name: median(rounds[name]) for name in names}
-        spread = max(spread, *(abs(one["per_s"] / rate[name] - 1) for name in names for one in rounds[name]))
-        rows.append([case["title"], f"`{case['command'].removesuffix(part['common']).strip()}`", *(f"{rate[name]:,.0f}" for name in names),
-                     *(f"**{rate[first] / rate[name]:.2f}**" for name in others),
-                     "/".join(f"{median(rounds[name], 'cpu_us'):.1f}" for name in names)])
+        rows.append([case["title"], f"`{case['command'].removesuffix(part['common']).strip()}`",
+                     *(f"{median(rounds[name]):,.0f}" for name in names), *(paired(rounds[first], rounds[name]).text() for name in others),
+                     "/".join(f"{cpu_us(rounds[name]):.1f}" for name in names)])
     head = ["Load", "Arguments", *names, *(f"{first}÷{name}" for name in others), "CPU µs"]
     command = f"Command: `{program} ARGUMENTS {part['common']}`." if program else ""
-    return [table(head, rows, labels=2),
-            text(f"{command} Rounds: {len(rounds[first])}; the largest deviation from a median is {spread:.0%}.")]
+    return [table(head, rows, labels=2), text(f"{command} {rounds_line(part)}")]
 
 
-def standalone(part: Result) -> Blocks:
-    return ["![Requests a second of GET and SET, as in the table below](images/speed.svg)",
-            text("""All servers log every write and sync the log once a second. Torc has one shard. The others run with
-                 `--appendonly yes --save ""` and, in their favor, without automatic AOF rewrites. [Tail latency](#tail-latency)
-                 shows what rewrites and Torc's flushes cost."""),
-            *comparison(part)]
+def headline(part: Result) -> Blocks:
+    rows, commands = [], []
+    for case in part["cases"]:
+        title, peer = f"{case['group']}: {case['title']}", fastest_peer(case)
+        both = case["rounds"]["Torc"], case["rounds"][peer]
+        rows.append([title, peer, *(f"{median(one):,.0f}" for one in both), to_fastest_peer(case).text(),
+                     "/".join(f"{cpu_us(one):,.1f}" for one in both)])
+        commands.append([title, "`" + re.sub(r"( \S+ VALUE)\1+", r"\1 ...", case["command"]) + "`"])
+    return [table(["Load", "Peer", "Torc, requests/s", "Peer, requests/s", "Torc÷peer (range)", "CPU µs, Torc/peer"], rows, labels=2),
+            *([text(f"These rows failed or ran out of time: {'; '.join(part['missing'])}.")] if part["missing"] else []),
+            f"{CHART}(images/speed.svg)",
+            text(f"Each load has 50 clients, and a pipeline has 16 requests. {rounds_line(part)} A warm-up comes first."),
+            text(f"""**One node** has {part['keys']:,} values of 100 bytes, and the **large sorted set** as many members. Torc has one
+                 shard. Both Redis and Valkey are measured, and the row shows the faster one."""),
+            text(f"""**Beyond memory**, {part['cold_bytes'] / MIB:,.0f} MiB of values are in Torc with `{part['flags']}`, and in Kvrocks
+                 with `{part['kvrocks_flags']}`. The files are in the operating system's page cache, so these rows measure the
+                 servers' read paths and not the device."""),
+            text("""**Three nodes** of Torc have default settings, and the peer is a primary with two replicas. The guarantees differ:
+                 Torc acknowledges a write when a majority has it, while the peer replicates asynchronously and can lose
+                 acknowledged writes in a failover. `GET` and `SET` go to each key's leader. `MSET` goes to one node, and is a
+                 transaction across partitions. CPU time is the sum of all nodes."""),
+            table(["Load", "Command (`N` is `__rand_int__`, `VALUE` is 100 bytes)"], commands, labels=2)]
 
 
 def costs(part: Result, ratios: list[tuple[str, str]]) -> Blocks:
     """A row for each case: each server's CPU time and wake-ups a request, and these ratios of CPU time."""
-    names, rows, spread = list(part["cases"][0]["rounds"]), [], 0.0
+    names, rows = list(part["cases"][0]["rounds"]), []
     for case in part["cases"]:
         rounds = case["rounds"]
-        cpu = {name: statistics.mean(one["cpu_us"] for one in rounds[name]) for name in names}
-        spread = max(spread, *(abs(one["cpu_us"] / cpu[name] - 1) for name in names for one in rounds[name]))
-        rows.append([case["title"], *(f"{cpu[name]:,.2f}" for name in names), *(f"**{cpu[a] / cpu[b]:.2f}**" for a, b in ratios),
+        cpu = {name: cpu_us(rounds[name]) for name in names}
+        rows.append([case["title"], *(f"{cpu[name]:,.2f}" for name in names),
+                     *(paired(rounds[a], rounds[b], "cpu_us")._replace(middle=cpu[a] / cpu[b]).text() for a, b in ratios),
                      "/".join(f"{median(rounds[name], 'wakeups'):.3f}" for name in names)])
     return [table(["CPU µs a request", *names, *map("÷".join, ratios), "Wake-ups a request"], rows),
-            text(f"""Lower is better. The load is `redis-benchmark` with 50 clients (`bench/costs.py`). CPU time is the mean of
-                 {len(rounds[names[0]])} rounds, so that a flush in one of them counts. The largest deviation from a mean is {spread:.0%}.""")]
+            text(f"""Lower is better. The load is `redis-benchmark` with 50 clients (`bench/costs.py`). Times and their ratios use
+                 the mean, so that a flush in one round counts. {rounds_line(part)}""")]
 
 
 def first_to_others(part: Result) -> list[tuple[str, str]]:
@@ -73,14 +92,13 @@ def first_to_others(part: Result) -> list[tuple[str, str]]:
 
 def shards(part: Result) -> Blocks:
     return [text(f"""Standalone servers with 1, 4 and 16 shards have {part['keys']:,} values of 100 bytes.
-                 [Cores and shards](operations/install.md#cores-and-shards) says what follows for larger machines.
                  `bench/instructions.py --shards 4` counts instructions instead of time."""),
             *costs(part, [(name, first) for first, name in first_to_others(part)])]
 
 
 def values(part: Result) -> Blocks:
     resident = ", ".join(f"{name} {size / MIB:,.0f} MiB" for name, size in part["resident_bytes"].items())
-    return [text(f"""The servers are set up as under [Standalone](#standalone), and get {part['keys']:,} small keys. Torc is then
+    return [text(f"""The servers are set up as under [Method](#method), and get {part['keys']:,} small keys. Torc is then
                  restarted, so that its cold tier has them too. `INCR` goes to as many other keys. Large values overwrite 100 MB of each size
                  with over 1 GiB, which causes a flush. `PING` shows what any request costs."""),
             *costs(part, first_to_others(part)),
@@ -94,16 +112,14 @@ def disk_writes(part: Result) -> Blocks:
 
 
 def export(part: Result) -> Blocks:
-    rows = ([f"{one['keys']:,}", f"{one['export_s']:.2f}", f"{one['backup_s']:.2f}", f"**{one['export_s'] / one['backup_s']:.1f}**"]
-            for one in part["rows"])
+    rows = ([f"{one['keys']:,}", f"{one['export_s']:.2f}", f"{one['backup_s']:.2f}"] for one in part["rows"])
     return [text(f"A standalone server with `{part['flags']}` has values of 100 bytes. Its files are in the page cache."),
-            table(["Keys", "`torc export` s", "`torc backup create` s", "export÷backup"], rows, labels=0)]
+            table(["Keys", "`torc export` s", "`torc backup create` s"], rows, labels=0)]
 
 
 def replication(part: Result) -> Blocks:
-    other = f"The other build is `{part['other']}`." if part["other"] else "`--other-torcd` adds another build."
     return [text(f"""All clients connect to one of three nodes with default settings, and write 100 bytes to {part['keys']:,} keys. An
-                 `MSET` is a transaction over the partitions of its keys. The figures are the sums of all nodes. {other}"""),
+                 `MSET` is a transaction over the partitions of its keys. The figures are the sums of all nodes."""),
             *costs(part, first_to_others(part))]
 
 
@@ -146,14 +162,6 @@ def memory(part: Result) -> Blocks:
             table(["Server", "Bytes a key", "Answers after s", "GET rate then, of the rate before"], rows)]
 
 
-def larger_than_memory(part: Result) -> Blocks:
-    resident = {name: f"{size / MIB:,.0f} MiB" for name, size in part["resident_bytes"].items()}
-    return [text(f"""Two Torc servers hold the same keys. The limited one has `{part['flags']}` and a resident set of
-                 {resident['limited']}. The default one has {resident['default']}. The files are in the operating system's page
-                 cache, so a read that reaches the device takes longer than shown."""),
-            *comparison(part)]
-
-
 def tail_latency(part: Result) -> Blocks:
     rows = ([row["server"], row["work"] + ("" if row["times"] is None else f": {row['times']}"),
              *(f"{row[name]:.2f}" for name in ("p50", "p99", "p99.9", "max"))] for row in part["rows"])
@@ -174,7 +182,7 @@ def operations(part: Result) -> Blocks:
 
 
 def types(part: Result) -> Blocks:
-    return [text(f"""The servers are set up as under [Standalone](#standalone). There are {part['elements']:,} small hashes of ten
+    return [text(f"""The servers are set up as under [Method](#method). There are {part['elements']:,} small hashes of ten
                  fields. Each other load has one key, which starts with that many elements; the stream starts empty. `N` stands for
                  `__rand_int__`, and `VALUE` for 100 bytes. `SADD` finds its member there already."""),
             *comparison(part, "redis-benchmark")]
@@ -191,28 +199,25 @@ def large_key(part: Result) -> Blocks:
             table(["Type", "Server", "Bytes an element", "`DEL` ms"], rows, labels=2)]
 
 
-def jobs(part: Result) -> str:
-    rows = []
-    for case in part["cases"]:
-        rounds = case["rounds"]
-        best = max(median(rounds[name]) for name in ("Redis", "Valkey") if name in rounds)
-        rows += [[case["title"], name, f"{median(some):,.0f}", f"**{median(some) / best:.2f}**", f"{median(some, 'cpu_us'):,.0f}",
-                  f"{median(some, 'log_bytes'):,.0f}"] for name, some in rounds.items()]
-    return table(["Library", "Server", "Jobs/s", "÷ faster of Redis and Valkey", "CPU µs a job", "Logged bytes a job"], rows, labels=2)
+def jobs(part: Result) -> Blocks:
+    rows = ([case["title"], name, f"{median(some):,.0f}", "" if name == fastest_peer(case) else to_fastest_peer(case, name).text(),
+             f"{cpu_us(some):,.0f}", f"{median(some, 'log_bytes'):,.0f}"] for case in part["cases"] for name, some in case["rounds"].items())
+    return [table(["Library", "Server", "Jobs/s", "÷ faster of Redis and Valkey", "CPU µs a job", "Logged bytes a job"], rows, labels=2),
+            rounds_line(part)]
 
 
 def queues(part: Result) -> Blocks:
-    return [text(f"""The servers are set up as under [Standalone](#standalone). A producer enqueues {part['at_once']} jobs at a time,
+    return [text(f"""The servers are set up as under [Method](#method). A producer enqueues {part['at_once']} jobs at a time,
                  each with 100 bytes of data, and a worker takes as many. The libraries need more CPU than the servers, so they
                  limit the rates."""),
-            jobs(part)]
+            *jobs(part)]
 
 
 def cluster_queues(part: Result) -> Blocks:
     return [text("""The same jobs run on three nodes with `fsync always`, in a database of [one partition](queues.md) and in a
                  default one. All clients connect to one node, which need not be the leader. The others are single servers with
                  `appendfsync always`. CPU time is the sum of all nodes, and the logged bytes are those of one."""),
-            jobs(part)]
+            *jobs(part)]
 
 
 def siblings(part: Result) -> Blocks:
@@ -225,7 +230,7 @@ def siblings(part: Result) -> Blocks:
 
 def feed(part: Result) -> Blocks:
     rows = ([one["title"], *(f"{one[cursor]['p50']:.1f} / {one[cursor]['p99']:.1f}" for cursor in ("all", "key")),
-             f"{one['catch_up']['per_s']:,.0f}", f"**{one['catch_up']['per_s'] / one['catch_up']['writes_per_s']:.2f}**",
+             f"{one['catch_up']['per_s']:,.0f}", f"{one['catch_up']['writes_per_s']:,.0f}",
              f"{one['catch_up']['cpu_us']:.1f}"] for one in part["cases"])
     return [text("""Servers with default settings take writes with a [history](changes.md) and without one. CPU time is the sum of
                  all nodes."""),
@@ -233,7 +238,7 @@ def feed(part: Result) -> Blocks:
             text(f"""The delay runs from sending a `SET` until a reader with `BLOCK` has its event, at {part['probes_per_s']} writes
                  a second; the table has its median and p99. To catch up, one reader takes the events of one more round of writes,
                  with `COUNT {part['count']}`, after a restart, which leaves them on disk. The files are in the page cache."""),
-            table(["Servers", "Delay ms, all partitions", "Delay ms, `KEY`", "Catching up, events/s", "÷ writes/s", "CPU µs"], rows)]
+            table(["Servers", "Delay ms, all partitions", "Delay ms, `KEY`", "Catching up, events/s", "Writes/s", "CPU µs"], rows)]
 
 
 def huge_key(part: Result) -> Blocks:
@@ -278,60 +283,94 @@ def huge_etcd(part: Result) -> Blocks:
 
 
 SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
-    "standalone": ("Standalone", standalone), "shards": ("Several shards", shards), "values": ("Absent keys and large values", values),
+    "headline": ("Headline", headline), "shards": ("Several shards", shards), "values": ("Absent keys and large values", values),
     "disk-writes": ("Bytes written to disk", disk_writes), "export": ("Export", export),
     "loads": ("Durability, TLS and scripts", other_loads), "cluster": ("Three nodes", three_nodes),
     "replication": ("The cost of replication", replication), "idle": ("Idle clusters", idle),
-    "failover": ("Failover", failover), "memory": ("Memory and restart", memory), "disk": ("Data larger than memory", larger_than_memory),
+    "failover": ("Failover", failover), "memory": ("Memory and restart", memory),
     "latency": ("Tail latency", tail_latency), "operations": ("Backups", operations),
     "types": ("Collections", types), "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues), "siblings": ("Siblings", siblings),
     "feed": ("The change feed", feed),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
-SHORT = "standalone", "shards", "values", "disk-writes", "export", "replication", "idle"
+SHORT = "headline", "shards", "values", "disk-writes", "export", "replication", "idle"
 ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for every run
 
 
-def machine_line(machine: Result) -> str:
-    return (f"Machine: {machine['cores']} cores ({machine['processor']}), {machine['memory_bytes'] / MIB / 1024:.0f} GiB, "
-            f"Linux {machine['linux']}, {machine['file_system']}.")
+def origin(machine: Result, body: Blocks) -> str:
+    """Names the commit, the machine, and the versions of the servers that `body` mentions."""
+    versions = ", ".join(" ".join(one) for one in machine["versions"].items() if one[0] in "".join(body))
+    return text(f"""Commit: `{machine['commit']}`. {f'Peers: {versions}.' if versions else ''} Machine: {machine['cores']} cores
+                ({machine['processor']}), {machine['memory_bytes'] / MIB / 1024:.0f} GiB, Linux {machine['linux']},
+                {machine['file_system']}.""")
 
 
-def introduction(results: Result) -> Blocks:
-    machine = results["machine"]
-    versions = machine["versions"]
-    absent = "".join(f" {name} was not installed and is left out." for name in ("Valkey", "etcd") if name not in versions)
+def introduction(trial: bool) -> Blocks:
     return ["# Benchmarks",
             "<!-- Written by bench/run. The text is in bench/report.py. -->",
-            *(["**This is a trial with `--quick` or `--scale`. Its figures mean nothing.**"] if results["quick"] else []),
-            text("`make bench` wrote this page. Each section is one run, with the versions that it names. To measure your own "
-                 "deployment, use [`torc bench`](bench.md)."),
-            text(machine_line(machine) + absent),
-            text("""Servers and the load generator share these cores and talk over loopback. The generator can be the limit, and the
-                 nodes of a cluster compete for the cores and the disk. Ratios and CPU time therefore carry over to other machines
-                 better than absolute rates. Redis and Valkey run without extra I/O threads."""),
-            text("""In the comparisons, servers take turns in short rounds, and a server's column is its median in requests a second.
-                 A bold ratio below one means that the first server is slower. "CPU µs" is server CPU time a request, background
-                 threads included, in the order of the columns. Depth is the number of requests that a client pipelines. Options
-                 that are not shown have the defaults of `torc bench`.""")]
+            *(["**This is a trial with `--quick` or `--scale`. Its figures mean nothing.**"] if trial else []),
+            text("""Each section is one run, and names its commit, peers and machine. Compare figures only within a section.
+                 [Method](#method) explains the columns. To measure your own deployment, use [`torc bench`](bench.md).""")]
+
+
+def method() -> Blocks:
+    return ["## Method",
+            text("""Servers take turns in rounds, in rotating order. A rate is the median of the rounds, in requests a second. Each
+                 round gives one ratio of two servers; a table shows the median of these ratios, and their range. A ratio whose range
+                 includes 1 is called **even**. A ratio of rates below 1 means that the first server is slower."""),
+            text(""""CPU µs" is the mean server CPU time a request, background threads included, in the order of the columns. Depth
+                 is the number of requests that a client pipelines. Options that are not shown have the defaults of `torc bench`."""),
+            text("""Servers and the load generator share the cores and talk over loopback. The generator can be the limit, and the
+                 nodes of a cluster compete for the cores and the disk."""),
+            text("""Unless a section says otherwise, standalone Torc, Redis and Valkey log every write and sync the log once a second.
+                 Redis and Valkey run with `--appendonly yes --save ""`, without extra I/O threads and, in their favor, without
+                 automatic AOF rewrites."""),
+            "## Repeat a measurement",
+            text("""The peers are the newest `redis-server`, `valkey-server` and `kvrocks` on `PATH`, and Debian's etcd. A run that
+                 writes this page requires the first three, with Redis 8 or later. conda-forge has them:"""),
+            """    for peer in redis-server valkey-server kvrocks; do
+        micromamba create -y -p ~/peers/$peer -c conda-forge $peer
+        PATH=$PATH:~/peers/$peer/bin
+    done
+    make bench                                                # the whole page
+    make bench ARGS="--only headline --update --within 450"   # the headline, in under eight minutes""",
+            text(f"""`--only PART` measures one section, and `--short` takes two short rounds of the main ones. Both leave this page
+                 alone, unless `--update` is given. The parts, in the order of the sections:
+                 {', '.join(f'`{name}`' for name in SECTIONS)}. The last three run only when they are named: they put 20 GiB
+                 into 2 GiB of memory, and 100,000,000 elements into 1 GiB.""")]
 
 
 def page(results: Result, earlier: str = "") -> str:
-    """Sections that were not measured are those of the earlier page."""
-    blocks = introduction(results)
+    """Sections that were not measured are copied from the earlier page."""
+    blocks = introduction(results["quick"])
+    if absent := [name for name in ("Valkey", "Kvrocks", "etcd") if name not in results["machine"]["versions"]]:
+        blocks.append(text(" ".join(f"{name} was not installed for the latest run." for name in absent)))
     kept = dict(section.strip().split("\n\n", 1) for section in earlier.split("\n## ")[1:])
     for name, (heading, section) in SECTIONS.items():
         if part := results["parts"].get(name):
             body = section(part)
-            versions = (" ".join(one) for one in results["machine"]["versions"].items() if one[0] in "Torc" + "".join(body))
-            blocks += [f"## {heading}", *body, f"Versions: {', '.join(versions)}."]
+            blocks += [f"## {heading}", *body, origin(results["machine"], body)]
         elif heading in kept or name not in ON_REQUEST:
             blocks += [f"## {heading}", kept.get(heading, "This run did not measure it.")]
-    blocks += ["## Repeat a measurement",
-               text(f"""`make bench ARGS=--short` takes five minutes, for {', '.join(f'`{name}`' for name in SHORT)}.
-                    `--only PART` repeats one section. Both leave this page alone, unless `--update` is given. The parts, in the order of the sections:
-                    {', '.join(f'`{name}`' for name in SECTIONS)}. The last three run only when they are named: they put 20 GiB
-                    into 2 GiB of memory, and 100,000,000 elements into 1 GiB. The newest Redis on `PATH` is measured, and Valkey
-                    if it is there; conda-forge has both, as `redis-server` and `valkey-server`.""")]
-    return "\n\n".join(blocks) + "\n"
+    return "\n\n".join(blocks + method()) + "\n"
+
+
+def readme(results: Result, earlier: str) -> str:
+    """Replaces the text between the README's markers with the headline."""
+    machine, groups = results["machine"], dict[str, list[Result]]()
+    for case in results["parts"]["headline"]["cases"]:
+        groups.setdefault(case["group"], []).append(case)
+    items = []
+    for group, cases in groups.items():
+        peers = [f"{name} {machine['versions'][name]}" for name in cases[0]["rounds"] if name != "Torc"]
+        beside = ("the faster of " if len(peers) > 1 else "") + " and ".join(peers)
+        replicas = " with two asynchronous replicas" if group == "Three nodes" else ""
+        cached = ", with the files in the page cache" if group == "Beyond memory" else ""
+        figures = "; ".join(f"{case['title']} {to_fastest_peer(case).text()}" for case in cases)
+        items.append(text(f"- {group}, against {beside}{replicas}{cached}: {figures}.").replace("\n", "\n  "))
+    blocks = [text(f"""Torc's throughput divided by a peer's, with 50 clients and all processes on the same {machine['cores']} cores.
+                   Parentheses hold the range of the rounds; "even" means that it includes 1."""),
+              "\n".join(items), f"{CHART}(docs/images/speed.svg)",
+              "[The benchmarks](docs/BENCHMARKS.md) have the rates, the method and more cases; `make bench` repeats them."]
+    return "\n\n".join([earlier.partition(README_BEGIN)[0] + README_BEGIN, *blocks, README_END + earlier.partition(README_END)[2]])

@@ -26,6 +26,9 @@ class Failed(Exception):
     """A measurement can't be trusted or completed."""
 
 
+ERRORS = Failed, OSError, ValueError, ArithmeticError, subprocess.SubprocessError  # these end one measurement, not the run
+
+
 @dataclasses.dataclass(frozen=True)
 class Programs:
     torcd: str
@@ -33,7 +36,7 @@ class Programs:
     redis: str = "redis-server"
     valkey: str | None = None
     etcd_load: str | None = None
-    other_torcd: str | None = None
+    kvrocks: str | None = None
 
 
 def output(*command: str, codes: tuple[int, ...] = (0,)) -> str:
@@ -203,6 +206,27 @@ class Redis(Server):
         self.ports = [port]
         self.commands = [[program, "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--appendonly", "yes", *flags,
                           *(["--tls-port", str(self.tls_port), "--tls-auth-clients", "no"] if tls else [])]]
+
+
+class RedisWithReplicas(Redis):
+    """A primary with two asynchronous replicas."""
+
+    def __init__(self, name: str, program: str, *flags: str) -> None:
+        super().__init__(name, program, "--repl-diskless-sync-delay", "0", *flags)
+        for port in free_ports(2):
+            os.mkdir(f"{self.dir}/{port}")
+            self.ports.append(port)
+            self.commands.append([*self.commands[0], "--port", str(port), "--dir", str(port), "--replicaof", "127.0.0.1", str(self.ports[0])])
+
+    def serves(self) -> bool:
+        return ask(self.ports[0], "SET ready 1", "WAIT 2 100")[1] == "2"
+
+
+class Kvrocks(Server):
+    def __init__(self, program: str, *flags: str) -> None:
+        super().__init__("Kvrocks")
+        self.ports = free_ports(1)
+        self.commands = [[program, "--bind", "127.0.0.1", "--port", str(self.ports[0]), "--dir", "data", *flags]]
 
 
 class TorcCluster(Server):

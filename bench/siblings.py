@@ -88,7 +88,7 @@ def contexts(cluster: Server, keys: list[bytes]) -> list[bytes]:
 
 
 def commands(plan: Plan) -> Result:
-    keys = [b"key:%012d" % n for n in range(plan.size(200_000))]
+    keys = [b"key:%012d" % n for n in range(plan.size(500_000))]
     cases: dict[str, Result] = {}
     with TorcCluster(plan.programs) as cluster:
         make_quorum_keyspace(cluster)
@@ -97,7 +97,7 @@ def commands(plan: Plan) -> Result:
             wait_until("the new keyspace", functools.partial(ask, port, "SELECT siblings"))
         plain = {"write": load(cluster, "quorum", [(request(b"SET", key, VALUE), b"+OK\r\n") for key in keys]),
                  "read": load(cluster, "quorum", [(request(b"GET", key), bulk(VALUE)) for key in keys])}
-        for number in range(1 + plan.rounds(5)):
+        for number in range(1 + plan.rounds()):
             for title in plain:
                 pairs = zip(keys, contexts(cluster, keys))
                 exchanges = [(request(b"VSET", key, context, VALUE), b"+OK\r\n") if title == "write" else
