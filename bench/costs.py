@@ -1,4 +1,4 @@
-"""What requests and idle nodes cost where shards, nodes or the disk come in. Like parts.py, it returns raw figures."""
+"""Measures the cost of shards, large values, disk writes, export, replication and idle nodes."""
 import functools
 import tempfile
 import time
@@ -34,7 +34,7 @@ def shards(plan: Plan) -> Result:
 
 
 def flush(torc: Server) -> None:
-    """A clean stop flushes the table. The start reads the keys back."""
+    """Restarts the server. A clean stop flushes the table, and the start reloads the keys."""
     torc.processes[0].terminate()
     torc.processes.pop(0).wait()
     torc.start()
@@ -104,7 +104,7 @@ def loopback_bytes() -> int:
 
 
 def leaders_stay(cluster: Server, seconds: float) -> bool:
-    """A new cluster hands leaderships over until they are evenly spread."""
+    """Returns whether the leaders are the same after `seconds`. A new cluster transfers leaderships until they are balanced."""
     def leaders() -> str:
         return output("redis-cli", "-p", str(cluster.ports[0]), "CLUSTER", "SLOTS")
 
@@ -115,7 +115,7 @@ def leaders_stay(cluster: Server, seconds: float) -> bool:
 
 def idle(plan: Plan) -> Result:
     rows, seconds = [], 0.5 if plan.quick else 5
-    clusters = [(3, 256), (24, 256)] + ([] if plan.short else [(3, 4096)])  # the last one settles for a minute
+    clusters = [(3, 256), (24, 256)] + ([] if plan.short else [(3, 4096)])  # 4096 partitions take a minute to settle
     for nodes, partitions in [(3, 256), (4, 64)] if plan.quick else clusters:
         with TorcCluster(plan.programs, "--partitions", str(partitions), "--shards", "1", nodes=nodes) as cluster:
             wait_until("settled leaders", functools.partial(leaders_stay, cluster, seconds))

@@ -15,18 +15,19 @@ from servers import WAIT_S, Failed, Server, Torc, ask
 MIB = 1 << 20
 VALUE_BYTES = 100
 BATCH = 100  # elements in one command of a fill
-PIPELINE = 20  # such commands that are sent at once
+PIPELINE = 20  # fill commands in one pipeline
 MEMBER = b"element:%012d"  # as redis-benchmark expands element:__rand_int__
 RECLAIM_S = 900  # the longest wait for the disk space of a deleted key
 
-# What adds elements to the key of that name, what counts them, and the words of element n among `count`.
+# For each type: the command that adds elements, the command that counts them, and the arguments for element n of `count`.
+# The type's name is also the key.
 KINDS: dict[str, tuple[bytes, str, typing.Callable[[int, int], bytes]]] = {
     "hash": (b"HSET", "HLEN", lambda n, count: b"%s %s" % (MEMBER % n, value())),
     "list": (b"RPUSH", "LLEN", lambda n, count: value()),
     "set": (b"SADD", "SCARD", lambda n, count: MEMBER % n),
     "zset": (b"ZADD", "ZCARD", lambda n, count: b"%d %s" % (random.random() * count, MEMBER % n))}
 
-# In order: RPOP takes what LPUSH has added. N stands for a random number.
+# The order matters: RPOP removes what LPUSH has added. N stands for a random number.
 COMMANDS = {"HSET, small hashes": "HSET small:N field5 VALUE", "HGET, small hashes": "HGET small:N field5",
             "HSET": "HSET hash element:N VALUE", "HGET": "HGET hash element:N", "LPUSH": "LPUSH list VALUE", "RPOP": "RPOP list",
             "SADD": "SADD set element:N", "ZADD": "ZADD zset N element:N", "XADD": "XADD stream * field VALUE"}
@@ -41,7 +42,7 @@ def value() -> bytes:
 
 
 def send(servers: list[Server], pipelines: typing.Iterable[list[bytes]]) -> None:
-    """Sends the same inline commands, which return numbers, to all servers. They work while the next pipeline is made."""
+    """Sends the same inline commands, which must return integers, to all servers. Builds the next pipeline while they work."""
     with contextlib.ExitStack() as stack:
         conns = [stack.enter_context(socket.create_connection(("127.0.0.1", one.ports[0]), timeout=WAIT_S)) for one in servers]
         files = [stack.enter_context(conn.makefile("rb")) for conn in conns]
@@ -111,7 +112,7 @@ def delete_ms(server: Server, kind: str) -> float:
 
 
 def large_key(plan: Plan) -> Result:
-    """Each type gets new servers, so that its memory can be told."""
+    """Each type gets new servers, so that its memory is measured separately."""
     count, cases, keys = plan.size(10_000_000), [], dict[str, Result]()
     for kind, some in LARGE_COMMANDS.items():
         with running(Torc(plan.programs), plan.others(*NO_REWRITE)) as servers:
@@ -130,7 +131,7 @@ def large_key(plan: Plan) -> Result:
 
 
 def disk_bytes(server: Server) -> int:
-    """Of the cold tier. The log has a limit of its own."""
+    """Returns the size of the cold tier, without the log."""
     total = 0
     for file in os.scandir(f"{server.dir}/data/rocks"):
         with contextlib.suppress(FileNotFoundError):  # compactions delete files

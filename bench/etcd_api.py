@@ -15,9 +15,9 @@ from servers import WAIT_S, EtcdCluster, Failed, Server, TorcAsEtcd, etcd_leader
 GIB = 1 << 30
 HUGE_VALUE_BYTES = 4096
 HUGE_TIME = "65s"  # longer than the minute for which compacted versions stay
-FILL_STEP_KEYS = 100_000  # of one run of the load, which has a limited time
+FILL_STEP_KEYS = 100_000  # keys per run of the generator, so that each run ends within WAIT_S
 MEMORY_MIB_MIN = 128
-DISK_FACTOR, DISK_MORE_BYTES = 1.5, 6 * GIB  # a replica's disk for each byte of values; for its log and old versions
+DISK_FACTOR, DISK_MORE_BYTES = 1.5, 6 * GIB  # a replica's disk bytes per value byte; extra space for its log and old versions
 QUIET_S = 3
 LOADS = (("Put, 200 clients", "set -c 200"), ("Txn, 200 clients", "txn -c 200"), ("Range of one key, 200 clients", "get -c 200"),
          ("Range, pages of 500", "page -c 10"), ("1,000 watchers of a prefix", "watch -c 10 --watchers 1000"))
@@ -57,7 +57,7 @@ def beside_etcd(plan: Plan) -> Result:
 
 
 def wait_for_leaders(cluster: TorcAsEtcd) -> int:
-    """A new cluster spreads its leaderships by elections. Returns their number when they have ended."""
+    """Waits for the elections that balance a new cluster's leaders to end, and returns their number."""
     counts = collections.deque([-1], maxlen=QUIET_S + 1)
 
     def quiet() -> bool:

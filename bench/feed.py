@@ -23,7 +23,7 @@ def begin(server: Server, options: str = "") -> bytes:
 
 
 def read(conn: socket.socket, cursor: bytes, *options: bytes) -> tuple[bytes, int, bytearray]:
-    """The next cursor, the number of events, and the whole reply. An ECHO marks its end, as parsing it would take longer than the server."""
+    """Returns the next cursor, the number of events and the raw reply. An ECHO marks the end, since parsing would be the bottleneck."""
     conn.sendall(request(b"CHANGES", b"READ", cursor, *options) + request(b"ECHO", END))
     reply = bytearray()
     while not reply.endswith(END + b"\r\n"):
@@ -36,7 +36,7 @@ def read(conn: socket.socket, cursor: bytes, *options: bytes) -> tuple[bytes, in
 
 
 def delay(server: Server, options: str, probes: int) -> Figures:
-    """From sending a SET until a reader that blocks has its event. Writes come at random times, so they keep no step with the reader."""
+    """Measures the time from a SET to its event at a blocked reader. Random intervals keep writer and reader out of lockstep."""
     def write() -> None:
         with connect(server.ports[-1], "0") as conn:
             for _ in range(probes):

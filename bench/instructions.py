@@ -2,7 +2,8 @@
 """Counts the instructions that a standalone node spends on SET, GET, INCR and MSET. With two builds, compares the first to the second.
 
 callgrind counts the shards' threads, which run all of a request; other threads and the kernel are left out. The node is so slow
-under callgrind that clients are never late for a turn. Runs with one shard therefore differ by less than 1 %, even on a busy machine.
+under callgrind that the clients' requests are always ready for its next event loop iteration.
+Runs with one shard therefore differ by less than 1 %, even on a busy machine.
 """
 import argparse
 import contextlib
@@ -30,7 +31,7 @@ class Counted(Torc):
                "-t", command, "-n", str(requests))
 
     def count(self, command: str, clients: int, depth: int, requests: int) -> float:
-        """Instructions a request."""
+        """Returns the instructions per request."""
         self.load(command, clients, depth, requests // 10)  # buffers grow to their final size
         output("callgrind_control", "--zero", str(self.processes[0].pid))
         self.load(command, clients, depth, requests)

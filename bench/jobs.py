@@ -16,8 +16,8 @@ from servers import WAIT_S, Failed, Server, Torc, TorcCluster, ask, output, wait
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent / "test"
 PROGRAMS = TESTS / "client" / "libraries"
-AT_ONCE = 50  # jobs that the producer enqueues, and that the worker takes
-BACKLOG = 200  # jobs that the producer has been given, and that are not done
+AT_ONCE = 50  # the concurrency of the producer and of the worker
+BACKLOG = 200  # the limit on submitted but unfinished jobs
 JOB = b"%0100d\n"
 HOME_DB = 1  # gets PARTITIONS 1
 
@@ -72,7 +72,7 @@ class Application:
         return os.path.getsize(f"{self.folder}/done") // len(JOB % 0)
 
     def work(self, seconds: float) -> Figures:
-        """Keeps the backlog full for that long, and then waits for its end."""
+        """Keeps the backlog full for `seconds`, and then waits until it has drained."""
         first, logged, began = self.sent, self.server.info("aof_current_size"), time.monotonic()
         while True:
             more = self.done() + BACKLOG - self.sent

@@ -15,7 +15,7 @@ from servers import EtcdCluster, Failed, Programs, Redis, Server, Torc, TorcClus
 
 Figures = dict[str, float]
 Rounds = dict[str, list[Figures]]  # by server
-Result = dict[str, typing.Any]  # of one part, as it is stored in JSON
+Result = dict[str, typing.Any]  # one part's results, as stored in JSON
 Load = typing.Callable[[], Figures]
 
 NO_REWRITE = "--auto-aof-rewrite-percentage", "0"
@@ -73,7 +73,7 @@ def bench(plan: Plan, server: Server, arguments: str, *options: str, port: int =
 
 
 def fill(plan: Plan, server: Server, keys: int, arguments: str = "") -> None:
-    """`torc bench` first writes the keys that it is to read."""
+    """Creates the keys with a short read load, since `torc bench` first writes any missing keys."""
     bench(plan, server, f"get --keys {keys} --for 300ms {arguments}", may_stall=True)
 
 
@@ -169,20 +169,20 @@ def three_nodes(plan: Plan) -> Result:
 
 
 def make_quorum_keyspace(cluster: Server) -> None:
-    """A new cluster refuses it until the nodes have agreed on their features."""
+    """Retries, because a new cluster refuses quorum keyspaces until the nodes have agreed on their features."""
     wait_until("a quorum keyspace", lambda: ask(cluster.ports[0], "KEYSPACE CREATE quorum MODE quorum"))
     for port in cluster.ports:
         write(port, "KEYSPACE USE quorum", range(PROBE_KEYS))
 
 
 def write(port: int, use: str, keys: typing.Sequence[int]) -> float:
-    """Repeats one pipeline of writes until all succeed, and returns that moment."""
+    """Repeats one pipeline of writes until all succeed, and returns the time of success."""
     wait_until("writes", lambda: ask(port, use, *(f"SET probe:{key} 1" for key in keys)))
     return time.monotonic()
 
 
 def memory(plan: Plan) -> Result:
-    """One server at a time, and Redis with its default rewrites, which shorten its restart."""
+    """Runs one server at a time. Redis keeps its default AOF rewrites, which shorten its restart."""
     keys, found = plan.size(2_000_000), {}
     arguments = f"get -P 16 --keys {keys} --for {plan.time('2s')}"
     for server in Torc(plan.programs), *plan.others():
@@ -212,7 +212,7 @@ def into_page_cache(folder: str) -> None:
 
 
 def tail_latency(plan: Plan) -> Result:
-    """The same request rate for all: first without background work, then with the work that keeps each server's log short."""
+    """Loads each server at the same fixed rate: first without background work, then during flushes or AOF rewrites."""
     keys, rows = plan.size(1_000_000), list[Result]()
     arguments = f"a --spread uniform --rate {plan.size(20_000)} --keys {keys} --for {plan.time('30s')}"
 

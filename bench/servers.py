@@ -61,7 +61,7 @@ def free_ports(count: int) -> list[int]:
 
 
 def wait_until(what: str, ready: typing.Callable[[], object]) -> None:
-    """ready() may also say "not yet" by raising."""
+    """Polls ready() until it returns a true value. OSError and Failed count as not ready."""
     deadline, reason = time.monotonic() + WAIT_S, ""
     while time.monotonic() < deadline:
         try:
@@ -125,7 +125,7 @@ class Server:
         return [node for node, process in self.processes.items() if process.poll() is not None]
 
     def kill(self, node: int) -> None:
-        """With its process group, since Redis forks."""
+        """Kills the node's whole process group, since Redis forks."""
         process = self.processes.pop(node)
         if process.poll() is None:
             os.killpg(process.pid, signal.SIGKILL)
@@ -154,7 +154,7 @@ class Server:
         found = 0
         for process in self.processes.values():
             for path in glob.glob(f"/proc/{process.pid}/{files}"):
-                with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(path, encoding="utf-8") as file:  # threads end
+                with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(path, encoding="utf-8") as file:  # a thread may exit
                     found += int(re.findall(rf"^{field}:\s*(\d+)", file.read(), re.MULTILINE)[0])
         return found
 
@@ -198,7 +198,7 @@ class Torc(Server):
 
 
 class Redis(Server):
-    """Also Valkey. It keeps an append-only file, which is as durable as Torc's log."""
+    """Redis or Valkey. It keeps an append-only file, which is as durable as Torc's log."""
 
     def __init__(self, name: str, program: str, *flags: str, tls: bool = False) -> None:
         super().__init__(name)
@@ -240,7 +240,7 @@ class TorcCluster(Server):
             command += ["--expect", "3"]
 
     def serves(self) -> bool:
-        """Every node calls the cluster healthy, and every node leads partitions."""
+        """Every node reports a healthy cluster, and every node leads partitions."""
         if len(self.ports) > 3:
             ask(self.ports[0], "CLUSTER SET moves-per-node 32", "CLUSTER SET moves 1024")
             output(self.torc, "-p", str(self.ports[0]), "cluster", "moves", "--watch")
@@ -252,7 +252,7 @@ class TorcCluster(Server):
 
 
 class TorcAsEtcd(TorcCluster):
-    """With the etcd port and its store."""
+    """A cluster with the etcd port open and the etcd store initialized."""
 
     def __init__(self, programs: Programs, *flags: str, replicas: int = 3) -> None:
         super().__init__(programs, *flags)
@@ -264,7 +264,7 @@ class TorcAsEtcd(TorcCluster):
     def serves(self) -> bool:
         if not super().serves():
             return False
-        with contextlib.suppress(Failed):  # an earlier try has made it
+        with contextlib.suppress(Failed):  # an earlier attempt may have created the keyspace
             ask(self.ports[0], f"KEYSPACE CREATE etcd MODE strong PARTITIONS 1 REPLICAS {self.replicas}")
         ask(self.ports[0], "KEYSPACE USE etcd")
         return bool(output(self.torc, "-p", str(self.ports[0]), "etcd", "init"))
@@ -275,7 +275,7 @@ def etcdctl(port: int, *words: str) -> str:
 
 
 def etcd_leader(ports: list[int]) -> int:
-    """Its index."""
+    """Returns the leader's index in `ports`."""
     for node, port in enumerate(ports):
         status = json.loads(etcdctl(port, "-w", "json", "endpoint", "status"))[0]["Status"]
         if status.get("leader") == status["header"]["member_id"]:

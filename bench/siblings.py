@@ -33,7 +33,7 @@ def connect(port: int, keyspace: str) -> socket.socket:
 
 
 def run(cluster: Server, keyspace: str, pipelines: list[Exchange], requests: int) -> Figures:
-    """Clients at all nodes each take the next pipeline when their last one is answered."""
+    """Spreads the clients over all nodes. Each client sends the next pipeline when its previous one is answered."""
     left = iter(pipelines)
     awaited: dict[socket.socket, bytes] = {}
 
@@ -106,7 +106,7 @@ def commands(plan: Plan) -> Result:
                 cluster.settle()
                 command = "VSET, SET" if title == "write" else "VGET, GET"
                 found = alternate(plan, title, command, dict(loads[::-1] if number % 2 else loads), 1)
-                if number == 0:  # it has created the keys
+                if number == 0:  # the first round only creates the keys
                     cases[title] = {**found, "rounds": {"siblings": [], "plain": []}}
                     continue
                 for name, rounds in found["rounds"].items():
