@@ -1,4 +1,4 @@
-/* For tests of flushes of a quorum keyspace: what nodes have of an incarnation. */
+/* For flush tests of a quorum keyspace: counts the rows that nodes store for an incarnation. */
 #pragma once
 
 #include "obedient_log.h"
@@ -8,7 +8,7 @@ static uint32_t incarnation(void)
     return cluster_state_keyspace(rig.state, slice_str("2"))->incarnation;
 }
 
-/* How many records of an incarnation a node has, dead ones too. */
+/* Counts a node's records of an incarnation, including deleted and expired ones. */
 static unsigned rows_of(unsigned node, uint32_t keyspace)
 {
     struct host *h = host_of(&rig, node);

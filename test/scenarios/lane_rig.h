@@ -1,5 +1,5 @@
-/* For tests of the lane (route/lane.h): what requests cost in runs, entries in the log, and steps
- * of transactions. Each script calls PING once, which counts its runs. */
+/* For tests of the lane (route/lane.h): measures the cost of requests in script runs, log entries
+ * and transaction steps. Each script calls PING once, which counts its runs. */
 #pragma once
 
 #include "catalog/command.h"
@@ -25,7 +25,7 @@ static struct group *group_of(unsigned partition)
     return groups_find(host_of(&rig, leader_of(&rig, partition))->on.groups, partition);
 }
 
-/* Since the last call. Entries are those of the partition of {a}. */
+/* Returns the cost since the last call. Only the entries of {a}'s partition count. */
 static struct cost cost(void)
 {
     static struct cost before;
@@ -52,7 +52,8 @@ static void expect_cost(uint64_t runs, uint64_t entries, uint64_t steps)
                  c.runs, c.entries, c.steps, runs, entries, steps);
 }
 
-/* A client of the node without groups. Its scripts are known to be quick. */
+/* Starts the cluster and returns a client of OUTSIDER. After the warm-up, the node knows that this
+ * client's scripts are quick. */
 static struct client *start(uint64_t seed)
 {
     rig_start(&rig, seed, OUTSIDER, 3);

@@ -1,5 +1,5 @@
-/* A cluster log that obeys at once, in place of the real one: what is proposed is the state of the
- * rig from then on, and nodes hear of it a millisecond later. */
+/* A mock of the cluster log. It applies each proposal to the rig's state at once, and updates the
+ * nodes' views a millisecond later. */
 #pragma once
 
 #include "cluster/cluster.h"
@@ -8,8 +8,8 @@
 
 static struct cluster_proposal *proposal;
 static struct env_timer proposal_timer;
-static unsigned deaf;  /* a bit each of nodes that don't hear of it */
-static int propose_st; /* it does not answer, and what was proposed is lost */
+static unsigned deaf;  /* bit mask of the nodes whose views are not updated */
+static int propose_st; /* if not 0, proposals are dropped and fail with this status */
 
 static inline void hear(void)
 {

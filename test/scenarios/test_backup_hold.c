@@ -1,5 +1,5 @@
 /* How long a write waits for a backup whose coordinator sends no further step
- * (route/serve_backup.h), and what a backup answers that can hold nothing. */
+ * (route/serve_backup.h), and the error of a backup that can't pause any partition. */
 #include "node/timing.h"
 #include "reach_rig.h"
 #include "relay/route_layer.h"
@@ -7,10 +7,10 @@
 #include "route/route.h"
 #include "route/serve_backup.h"
 
-#define WRITE_US 15000 /* for a write that nothing holds, and for the drift of clocks */
+#define WRITE_US 15000 /* allows for a normal write and for clock drift */
 
 static struct client *client;
-static unsigned layer; /* of the keyspace that the client uses */
+static unsigned layer; /* the layer of the client's keyspace */
 static unsigned at;    /* the node that holds the key: steps sent from there arrive at once */
 
 static int start(unsigned in_layer)
@@ -46,7 +46,8 @@ static void on_answered(void *route)
     route_free(route);
 }
 
-/* Sends a step to all partitions of the layer: to their leaders, or to that node as an owner. */
+/* Sends a step to all partitions of the layer: to their leaders, or in a quorum layer to the
+ * replicas on node `at`. */
 static void send_step(enum backup_step step, uint64_t id)
 {
     struct route *route = route_layer_create(host_of(&rig, at)->front);
@@ -102,7 +103,7 @@ static void test_a_write_waits_for_one_hold_only(void **state)
     assert_true(slice_equal(buffer_slice(&client->out), slice_str("+OK\r\n")));
 }
 
-/* After its minute of tries. */
+/* The backup is refused only after a minute of retries. */
 static void test_the_refusal_names_partial_backups(void **state)
 {
     for (unsigned i = 1; i <= 3; i++)

@@ -1,4 +1,4 @@
-/* Images that nobody reads any more, or for which there is no room, leave a node by themselves
+/* A node drops backup images when they are no longer read, or when its disk is nearly full
  * (route/backup_images.h). */
 #include "reach_rig.h"
 #include "route/backup_images.h"
@@ -39,7 +39,7 @@ static void test_not_read(void **state)
 {
     begin();
     rig_run(&rig, BACKUP_CLAIM_US + SECOND_US);
-    expect("-ERR this node has no such image"); /* nobody ever came for it */
+    expect("-ERR this node has no such image"); /* the image was never claimed */
     begin();
     expect("*2\r\n");
     rig_run(&rig, BACKUP_IDLE_US - 10 * SECOND_US);
@@ -48,23 +48,23 @@ static void test_not_read(void **state)
     expect("-ERR this node has no such image");
 }
 
-/* They go while writers only wait: none is refused before. */
+/* Images are dropped as soon as writers have to wait for disk space, before a write is refused. */
 static void test_disk_short(void **state)
 {
     struct node *node = host_of(&rig, 1)->on.node;
     begin();
     expect("*2\r\n");
-    node->grow_lsn = 0; /* as server_room.c has it then */
+    node->grow_lsn = 0; /* as server_room.c sets it while writers wait */
     node->grow_bytes = UINT64_MAX;
     rig_run(&rig, SECOND_US);
     expect("-DISKFULL a node's disk has too little free space");
     assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0), ST_AGAIN);
     assert_int_equal(node->dropped_stay, 0);
-    node->grow_bytes = 0; /* a look later nothing came back */
+    node->grow_bytes = 0; /* the next check finds that no space was freed */
     assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0), ST_NOSPACE);
     node->grow_bytes = UINT64_MAX;
     node->grow_lsn = UINT64_MAX;
-    expect("-DISKFULL a node's disk has too little free space"); /* why it is not there */
+    expect("-DISKFULL a node's disk has too little free space"); /* why the image was dropped */
     assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0), 0);
 }
 
@@ -73,8 +73,8 @@ static uint64_t nothing_synced(struct env *env)
     return 0;
 }
 
-/* Rows that were not flushed may be in no part of the log that is synced: a power cut would take
- * them back, but not from the backup. */
+/* Reading an image waits for the log's sync. Otherwise the backup could have unflushed rows that a
+ * power cut removes from the node. */
 static void test_rows_wait_for_the_log(void **state)
 {
     struct host *h = host_of(&rig, 1);

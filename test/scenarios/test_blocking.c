@@ -1,5 +1,6 @@
 /* Blocking commands (command/blocking/blocking.h) and the order of pushes (route/push_order.h) in a
- * cluster. A story returns what went wrong, so that test_planted can see it fail. */
+ * cluster. Each scenario (`story`) returns its failed condition or NULL, so that test_planted() can
+ * expect a failure. */
 #include "base/planted.h"
 #include "command/front_state.h"
 #include "command/session_state.h"
@@ -18,7 +19,7 @@ typedef const char *story(void);
 
 static struct client *clients[CLIENTS_MAX];
 static unsigned client_count;
-static unsigned leader, follower, third; /* of the partition of "a", at first */
+static unsigned leader, follower, third; /* nodes, by their initial role in the partition of "a" */
 
 static unsigned partition_of(const char *key)
 {
@@ -68,7 +69,7 @@ static struct client *say(struct client *c, const char *lines)
     return c;
 }
 
-/* Whether the client gets these bytes within that time. */
+/* Returns whether the client's output begins with `reply` within `ms`. */
 static bool gets(struct client *c, const char *reply, unsigned ms)
 {
     for (unsigned n = 0; n < ms && c->out.len < strlen(reply); n++)
@@ -101,7 +102,8 @@ static const char *push_at_any_moment(void)
     for (uint64_t us = 0; us < 3000; us += 100) {
         say(worker, "BLPOP a 0");
         rig_run(&rig, us);
-        net_clog(rig.net, follower, leader, world_now_us(rig.world) + 30000); /* its try or wait */
+        /* Delay the worker's attempt to pop, or its request to wait. */
+        net_clog(rig.net, follower, leader, world_now_us(rig.world) + 30000);
         WANT(gets(say(producer, "RPUSH a x"), ":1\r\n", 1000));
         WANT(gets(worker, POPPED("x"), 100));
     }
@@ -163,7 +165,7 @@ static const char *waiting_costs_no_entry(void)
     return NULL;
 }
 
-/* --- tries --- */
+/* --- attempts to pop --- */
 
 static const char *timeout_meets_push(void)
 {
@@ -176,13 +178,14 @@ static const char *timeout_meets_push(void)
         bool popped = gets(worker, "*2\r\n", 1000);
         WANT(gets(say(producer, "DEL a"), popped ? ":0\r\n" : ":1\r\n", 1000));
         served += popped;
-        rig_run(&rig, 100000); /* its wait ends */
+        rig_run(&rig, 100000); /* let the worker's wait end */
     }
     WANT(served > 0 && served < rounds);
     return NULL;
 }
 
-/* At any moment of its wake-up and its try, in one partition and in two. */
+/* A BLMOVE client disconnects at any moment of its wake-up or its attempt to pop. The target is in
+ * the same partition, then in another. */
 static const char *mover_leaves(void)
 {
     static const char *const targets[] = {"{a}taken", "b"};
@@ -234,7 +237,7 @@ static const char *answer_to_move_is_lost(void)
     return answer_lost("BLMOVE a {a}taken LEFT LEFT 0", "$1\r\n1\r\n");
 }
 
-/* The link to the leader breaks at any moment of a try, and all nodes stay up. */
+/* The link to the leader breaks at any moment of an attempt to pop, and all nodes stay up. */
 static const char *link_breaks(const char *push, const char *pop, const char *reply,
                                uint64_t until_us)
 {
@@ -280,7 +283,7 @@ static const char *link_breaks_under_long_transaction(void)
     return link_breaks(push, "BLMOVE a b LEFT LEFT 0", reply, 12000);
 }
 
-/* The repeat finds no reply at the leader, so the node waits for the first answer. */
+/* The retry finds no saved reply at the leader, so the node waits for the original answer. */
 static const char *long_reply_is_dropped(void)
 {
     struct client *worker = at(follower), *other = at(leader);
@@ -299,7 +302,8 @@ static const char *long_reply_is_dropped(void)
     return NULL;
 }
 
-/* The partition does not keep this reply. The first answer comes after the repeat's, or before. */
+/* The reply is too long for the partition to save. The original answer arrives after the retry's
+ * answer, or before it. */
 static const char *long_answer_is_late(void)
 {
     struct client *worker = at(follower), *other = at(third);
@@ -317,7 +321,7 @@ static const char *long_answer_is_late(void)
     return NULL;
 }
 
-/* Another connection of the session displaces the reply before the repeat arrives. */
+/* Another connection of the session evicts the saved reply before the retry arrives. */
 static const char *forgotten_answer_is_late(void)
 {
     struct client *worker = at(follower), *other = at(leader);
@@ -342,7 +346,7 @@ static void on_ended(struct group_proposal *p, int st, struct slice result)
     assert_int_equal(st, 0);
 }
 
-/* As a restore does. */
+/* Ends all sessions in the partition of "a", as a restore does. */
 static void end_sessions(unsigned node)
 {
     BUFFER_AUTO struct buffer bytes = {0};
@@ -356,7 +360,7 @@ static void end_sessions(unsigned node)
     group_cancel(&proposal);
 }
 
-/* The try is repeated when its partition no longer knows that it has popped. */
+/* A pop is retried after its partition has forgotten that it was applied. */
 static const char *session_ends_before_repeat(void)
 {
     struct client *worker = at(follower), *other = at(third);
@@ -368,11 +372,11 @@ static const char *session_ends_before_repeat(void)
     process_die(rig.p[leader], PROCESS_KILL);
     WANT(gets(worker, "-UNCERTAIN ", 10000));
     WANT(gets(say(other, "LLEN a"), ":2\r\n", 1000));
-    WANT(gets(say(worker, "BLPOP a 0"), POPPED("2"), 1000)); /* a first try just goes on */
+    WANT(gets(say(worker, "BLPOP a 0"), POPPED("2"), 1000)); /* a new pop is not affected */
     return NULL;
 }
 
-/* The first copy of a try arrives after its repeat has found nothing. */
+/* The original request to pop arrives after its retry has found the list empty. */
 static const char *first_copy_is_late(void)
 {
     struct client *worker = at(follower), *other = at(third);

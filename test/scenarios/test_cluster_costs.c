@@ -52,7 +52,7 @@ static void test_unanswered_pulls_back_off(void **state)
     start_nodes(3);
     struct cluster *c = cluster_sim_host(&rig.sim, 1)->cluster;
     assert_in_range(count_pulls(&rig, 1, 3000), 2, 3);
-    cluster_heard_epoch(c, 2, c->newest_epoch + 100); /* no node has it */
+    cluster_heard_epoch(c, 2, c->newest_epoch + 100); /* no node has this epoch */
     assert_in_range(count_pulls(&rig, 1, 100), 3, 4);
     assert_in_range(count_pulls(&rig, 1, 3000), 15, 20);
     rig_end(&rig);

@@ -1,14 +1,14 @@
-/* Clusters while disks hang, clocks are off and links are cut: who leads, and what is told. */
+/* Leadership and status reports while disks hang, clocks are wrong and links are cut. */
 #include "cluster_rig.h"
 
-/* As node 3 has it. */
+/* Returns whether the node's disk hangs in node 3's view. */
 static bool says_hung(unsigned node)
 {
     return cluster_view_peer(cluster_sim_host(&rig.sim, 3)->shard->view, node)->disk_hung;
 }
 
-/* A member whose disk hangs says so some seconds later, hands on what it leads, or loses it when
- * its thread waits, and is given no leadership; when the disk answers again it gets its share. */
+/* A member reports a hung disk within seconds. It hands over its leaderships, or loses them if its
+ * thread is blocked. It gets no leadership until the disk recovers, and then gets its share. */
 static void disk_hangs(bool writes)
 {
     rig_start(&rig, 6);
@@ -47,7 +47,7 @@ static void test_writes_hang(void **state)
     disk_hangs(true);
 }
 
-/* The node that leads the cluster log; 0: none does. */
+/* Returns the node that leads the cluster log, or 0 if there is none. */
 static unsigned log_leader(void)
 {
     for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
@@ -59,7 +59,7 @@ static unsigned log_leader(void)
     return 0;
 }
 
-/* The cluster log is not handed to a voter that died, though that has all of it. */
+/* The cluster log's leadership is not transferred to a dead voter, even if its log is complete. */
 static void test_syncs_hang_where_the_log_is_led(void **state)
 {
     rig_start(&rig, 10);
@@ -84,7 +84,7 @@ static void step_clock(unsigned node, int64_t by_us)
     sim_clock_step(process_clock(rig.sim.p[node]), world_now_us(rig.world), by_us);
 }
 
-/* Nodes whose clocks are off are given no leadership, but for one of a node whose disk hangs. */
+/* A node with a wrong clock gets no leadership, except from a node whose disk hangs. */
 static void test_disk_hangs_while_clocks_are_off(void **state)
 {
     rig_start(&rig, 8);
@@ -108,8 +108,8 @@ static void test_disk_hangs_while_clocks_are_off(void **state)
     rig_end(&rig);
 }
 
-/* A node whose clock is off hands nothing to one whose disk hangs, though the clock there is right.
- */
+/* A node with a wrong clock transfers no leadership to a node whose disk hangs, even if that node's
+ * clock is right. */
 static void test_clock_is_off_while_a_disk_hangs(void **state)
 {
     rig_start(&rig, 9);
@@ -123,14 +123,14 @@ static void test_clock_is_off_while_a_disk_hangs(void **state)
     }
     step_clock(1, INT64_C(3600000000));
     for (unsigned ms = 0; leads(1) > 0; ms += 5) {
-        assert_true(ms < 1000); /* a hand-over that fails takes so long */
+        assert_true(ms < 1000); /* a failed transfer would take a second */
         rig_run(&rig, 5);
         assert_int_equal(leads(2), 0);
     }
     rig_end(&rig);
 }
 
-/* The nodes that say that they don't hear all others, as node 3 has it: a bit each. */
+/* Returns a bit mask of the nodes that report a broken link, in node 3's view. */
 static unsigned cut_nodes(void)
 {
     unsigned cut = 0;
@@ -140,7 +140,7 @@ static unsigned cut_nodes(void)
     return cut;
 }
 
-/* Two nodes that only hear of each other say so, and the third one knows. */
+/* Two nodes that reach each other only indirectly report the broken link to the third node. */
 static void test_link_broken(void **state)
 {
     rig_start(&rig, 7);

@@ -1,5 +1,5 @@
-/* Who leads once a cluster is at rest: the owner that ring_leaders() names, unless an operator has
- * said otherwise (cluster/cluster_lead.c). */
+/* In a settled cluster, each partition is led by the owner that ring_leaders() names, unless an
+ * operator has chosen another (cluster/cluster_lead.c). */
 #include "cluster_rig.h"
 
 #include "cluster/cluster_health.h"
@@ -51,7 +51,7 @@ static unsigned faults(unsigned nodes, bool print)
     return count;
 }
 
-/* Returns the faults that are left after a minute at most. */
+/* Waits up to a minute for the planned leaders. Returns the number of remaining faults. */
 static unsigned await_plan(unsigned nodes)
 {
     for (unsigned s = 0, quiet = 0; s < 60 && quiet < 3; s++) {
@@ -76,7 +76,7 @@ static void found(uint64_t seed, unsigned partition_count)
     settle(&rig, 3, 20000);
 }
 
-/* Three nodes become six on a busy machine: nodes stand still, and links hold messages back. */
+/* Grows three nodes to six as on a busy machine: nodes stall, and links delay messages. */
 static unsigned grow(uint64_t seed)
 {
     found(seed, 32);
@@ -109,7 +109,7 @@ static void test_grown(void **state)
             fail_msg("seed %" PRIu64, seed);
 }
 
-/* Partition 0 goes to the node behind its leader, which is returned. */
+/* Transfers the leadership of partition 0 to the next node, and returns that node. */
 static unsigned hand_over(int (*transfer)(struct group *g, uint64_t to))
 {
     unsigned from = leader_of(0), to = from % 3 + 1;
@@ -118,7 +118,7 @@ static unsigned hand_over(int (*transfer)(struct group *g, uint64_t to))
     for (unsigned i = 0; i < config->count; i++)
         if (config->members[i].node == to)
             assert_int_equal(transfer(g, config->members[i].id), 0);
-    /* One that is refused does not change the kind of the one under way. */
+    /* A refused transfer does not change whether the pending one is pinned. */
     assert_int_equal(group_transfer(g, 0), ST_AGAIN);
     assert_int_equal(group_transfer_pinned(g, 0), ST_AGAIN);
     process_ready(rig.sim.p[from]);
@@ -137,7 +137,8 @@ static void assert_stays(unsigned node, unsigned seconds)
     }
 }
 
-/* As by a leader with an older plan, or one whose rows differ: it returns, but not at once. */
+/* After an unpinned transfer, the leadership returns to the planned node, but not at once. A leader
+ * makes such a transfer if its plan is outdated or its rows differ. */
 static void test_unpinned_returns(void **state)
 {
     found(1, 8);

@@ -1,5 +1,4 @@
-/* Clusters whose replicas are replaced, restored, lost, moved and renewed, and what nodes tell of
- * them. */
+/* Replicas are replaced, restored, lost, moved and renewed, and nodes report their status. */
 #include "cluster_rig.h"
 
 #include "group/quorums.h"
@@ -17,19 +16,19 @@ static void test_replaced(void **state)
     process_die(rig.sim.p[2], PROCESS_KILL);
     uint64_t done = rig.done;
     rig_run(&rig, 3000);
-    assert_true(rig.done > done + 200); /* two of three go on */
+    assert_true(rig.done > done + 200); /* the other two nodes keep serving writes */
     assert_int_equal(mark(&rig, 1, 2, RING_REMOVING).st, 0);
     node_start(&rig, 4, 0, true);
     print_message("replaced after %" PRIu64 " ms\n", settle(&rig, 3, 60000));
     check_rows(&rig, 3);
-    node_start(&rig, 2, 3, true); /* it comes back, and is told */
+    node_start(&rig, 2, 3, true); /* node 2 returns and learns that it was removed */
     rig_run(&rig, 5000);
     assert_true(cluster_sim_host(&rig.sim, 2)->shard->view->removed);
     assert_non_null(strstr(rig.said, "removed"));
     rig_end(&rig);
 }
 
-/* By itself, after the time that the cluster's settings say. */
+/* A dead node is removed automatically once auto-remove-after has passed. */
 static void test_auto_remove(void **state)
 {
     rig_start(&rig, 10);
@@ -42,12 +41,12 @@ static void test_auto_remove(void **state)
     assert_int_equal(command(&rig, 3, &c).st, 0);
     process_die(rig.sim.p[2], PROCESS_KILL);
     rig_run(&rig, 15000);
-    node_start(&rig, 2, 3, true); /* in time */
+    node_start(&rig, 2, 3, true); /* back before the timeout */
     settle(&rig, 3, 20000);
     process_die(rig.sim.p[2], PROCESS_KILL);
     rig_run(&rig, 15000);
     settle(&rig, 2, 60000);
-    process_die(rig.sim.p[3], PROCESS_KILL); /* the last but one: nothing would have a majority */
+    process_die(rig.sim.p[3], PROCESS_KILL); /* not removed: one node of two is no majority */
     rig_run(&rig, 40000);
     unsigned count;
     cluster_state_members(cluster_sim_newest(&rig.sim), &count);
@@ -55,8 +54,8 @@ static void test_auto_remove(void **state)
     rig_end(&rig);
 }
 
-/* Its directory is that of some time ago, with fewer replicas than it has been given: what it had
- * is lost, and rebuilt under other ids. */
+/* A node restarts from an old copy of its directory, which lacks replicas that were assigned to it.
+ * Its replicas count as lost, and are rebuilt under new ids. */
 static void test_restored(void **state)
 {
     for (uint64_t seed = 20; seed < 26; seed++) {
@@ -67,7 +66,7 @@ static void test_restored(void **state)
         if (seed % 2 == 0)
             settle(&rig, 3, 20000);
         else
-            rig_run(&rig, 1000); /* founded, perhaps nothing placed yet */
+            rig_run(&rig, 1000); /* bootstrapped, but perhaps no partition is placed yet */
         process_die(rig.sim.p[3], PROCESS_KILL);
         struct process_copy *copy = process_copy_take(rig.sim.p[3]);
         uint64_t was = rig.sim.cluster[3];
@@ -86,8 +85,9 @@ static void test_restored(void **state)
     }
 }
 
-/* Of three replicas two are to be left, and one of those has lost its disk: it is rebuilt from both
- * of the others first. With `leaves` a node goes, else the keyspace gets fewer. */
+/* Three replicas shrink to two, and one of these two has lost its disk. It is first rebuilt from
+ * the other two. If `leaves` is set a node leaves; otherwise the keyspace's replica count is
+ * lowered. */
 static void fewer_with_one_lost(uint64_t seed, bool leaves)
 {
     const struct cluster_command alter = {
@@ -124,7 +124,7 @@ static void test_fewer_with_one_lost(void **state)
     }
 }
 
-/* 3, 2: the group has as many members; 0: it is on the way from one to the other. */
+/* Returns the number of voters in group 0 (3 or 2), or 0 during the membership change. */
 static unsigned members_now(struct rig *r)
 {
     unsigned voters = 3;
@@ -143,8 +143,8 @@ static unsigned members_now(struct rig *r)
     return voters;
 }
 
-/* A disk is lost in the moment in which the group's members change from three to two. false: they
- * had changed already, and two can't lose any. */
+/* A disk is lost while the group shrinks from three members to two. Returns false if the change had
+ * already completed, since two members tolerate no loss. */
 static bool lost_while_changed(uint64_t seed, unsigned lost)
 {
     const struct cluster_command alter = {
@@ -161,7 +161,7 @@ static bool lost_while_changed(uint64_t seed, unsigned lost)
     rig_run(&rig, 1000);
     cluster_command_encode(&bytes, &alter);
     while (members_now(&rig) == 3) {
-        if (p.id == 0) { /* also when the first one got lost */
+        if (p.id == 0) { /* none is pending: also retries a lost proposal */
             p.id = 1;
             cluster_propose(cluster_sim_host(&rig.sim, 1)->shard, &p, buffer_slice(&bytes));
             process_ready(rig.sim.p[1]);
@@ -171,7 +171,7 @@ static bool lost_while_changed(uint64_t seed, unsigned lost)
     world_run_until(rig.world, world_now_us(rig.world) + prng_below(&rig.prng, 12000));
     process_die(rig.sim.p[lost], PROCESS_POWERCUT);
     process_wipe(rig.sim.p[lost]);
-    rig_run(&rig, 50); /* what it had said is heard */
+    rig_run(&rig, 50); /* let the node's last messages arrive */
     bool early = members_now(&rig) != 2;
     if (early) {
         rig_run(&rig, 3000);
@@ -199,8 +199,8 @@ static void test_lost_while_changed(void **state)
     assert_true(lost > 20);
 }
 
-/* Partitions are placed on a node that stands still, and move before it hears of them: it begins
- * them all the same, or nobody would ever lead. */
+/* Partitions are placed on a paused node, and start to move before it learns of them. It must still
+ * create their groups, or they would never get a leader. */
 static void test_moves_before_it_begins(void **state)
 {
     rig_start(&rig, 35);
@@ -227,8 +227,8 @@ static void test_moves_before_it_begins(void **state)
     rig_end(&rig);
 }
 
-/* A keyspace that takes the place of a dropped one is there as soon as the first one was, though
- * all of its partitions have rows of former replicas that go before. */
+/* A keyspace that replaces a dropped one is ready as quickly as the first was, although each
+ * partition must first delete the rows of its former replica. */
 static void test_created_again(void **state)
 {
     uint64_t took_ms[3];
@@ -278,8 +278,8 @@ static void start_quorum(uint64_t seed)
     create_quorum();
 }
 
-/* Who comes back after it was removed keeps its replicas of MODE QUORUM: no other node may have
- * what they took last. */
+/* A removed node that returns keeps its quorum replicas, since they may hold the only copy of their
+ * last writes. */
 static void test_quorum_removed(void **state)
 {
     start_quorum(39);
@@ -293,7 +293,7 @@ static void test_quorum_removed(void **state)
         rig_run(&rig, 5000);
         struct cluster_host *h = cluster_sim_host(&rig.sim, 2);
         assert_true(h->shard->view->removed);
-        /* It does not ask again and again for the state that it does not take. */
+        /* The node does not keep pulling the cluster state that it declines to apply. */
         assert_in_range(count_pulls(&rig, 2, 2000), 0, 3);
         for (unsigned p = 0; p < partitions; p++)
             assert_non_null(quorums_find(h->groups, slot_place(1, p, partitions)));
@@ -302,7 +302,8 @@ static void test_quorum_removed(void **state)
     rig_end(&rig);
 }
 
-/* So it does when the state that it starts with is from before that keyspace. */
+/* A removed node keeps its quorum replicas even if it starts with a cluster state that predates
+ * their keyspace. */
 static void test_quorum_removed_behind(void **state)
 {
     rig_start(&rig, 39);
@@ -312,7 +313,7 @@ static void test_quorum_removed_behind(void **state)
     struct cluster_host *h = cluster_sim_host(&rig.sim, 2);
     shard_flush(h->shard);
     rig_run(&rig, 1000);
-    h->upkeep_us = UINT64_MAX; /* what follows is not flushed */
+    h->upkeep_us = UINT64_MAX; /* later changes are not flushed */
     create_quorum();
     process_die(rig.sim.p[2], PROCESS_KILL);
     rig_run(&rig, 3000);
@@ -327,8 +328,8 @@ static void test_quorum_removed_behind(void **state)
     rig_end(&rig);
 }
 
-/* Partitions of a keyspace of MODE QUORUM are placed, and no Raft group is made of them. Nobody
- * misses one: sizes are measured no more often than without it, and the others are led. */
+/* Partitions of a quorum keyspace are placed, but get no Raft groups. They don't count as
+ * leaderless, so sizes are not measured more often. Strong partitions still have leaders. */
 static void test_quorum_has_no_groups(void **state)
 {
     start_quorum(38);
@@ -346,8 +347,8 @@ static void test_quorum_has_no_groups(void **state)
     rig_end(&rig);
 }
 
-/* Who has no replica of the cluster log stores what it knows once more after a start: what the log
- * had of it may be gone, and the cold tier not have it yet. */
+/* A node without a replica of the cluster log stores its cluster state again after a start. The
+ * copy in its commit log may be truncated before the cold tier has it. */
 static void test_state_is_stored_anew(void **state)
 {
     rig_start(&rig, 36);
@@ -367,7 +368,7 @@ static void test_state_is_stored_anew(void **state)
     rig_end(&rig);
 }
 
-/* How long it takes when there is little to copy: what the stages wait for. */
+/* Times moves with little data to copy, which shows how long their stages wait. */
 static void test_pace(void **state)
 {
     partitions = 64;
@@ -386,7 +387,7 @@ static void test_pace(void **state)
     partitions = 8;
 }
 
-/* Of the row's owners, those that are up. */
+/* Counts the row's owners that are up. */
 static unsigned owners_up(const struct ring_row *row)
 {
     unsigned up = 0;
@@ -395,8 +396,8 @@ static unsigned owners_up(const struct ring_row *row)
     return up;
 }
 
-/* All owners of a partition die, and a minority of those of others is left: they begin anew on
- * other nodes, empty. The old replicas come back with their data, and nothing of it does. */
+/* One partition loses all of its owners, and others lose their majority. These partitions are
+ * recreated empty on other nodes. When the old replicas return, their data does not reappear. */
 static void test_renewed(void **state)
 {
     uint64_t epoch;
@@ -435,8 +436,8 @@ static void test_renewed(void **state)
     for (unsigned i = 1; i <= nodes; i++)
         if (!dies[i] && heirs.count < 3)
             heirs.list[heirs.count++] = at = i;
-    at = (unsigned)cluster_log_leader(
-        cluster_sim_host(&rig.sim, at)->cluster); /* no frame is lost */
+    /* Propose at the leader, so that no lost frame drops the command. */
+    at = (unsigned)cluster_log_leader(cluster_sim_host(&rig.sim, at)->cluster);
     assert_int_equal(command(&rig, at, &c).st, 0);
     s = cluster_sim_newest(&rig.sim);
     c = (struct cluster_command){.code = CLUSTER_RENEW, .renew.epoch = cluster_state_epoch(s)};
@@ -447,7 +448,8 @@ static void test_renewed(void **state)
     }
     assert_true(renewed[lost]);
     c.renew.places.bytes = buffer_slice(&bytes);
-    for (unsigned key = 0; key < KEYS; key++) { /* this is what is accepted */
+    /* losing the renewed partitions' keys is expected */
+    for (unsigned key = 0; key < KEYS; key++) {
         char name[16];
         struct cluster_host *h = cluster_sim_host(&rig.sim, at);
         if (renewed[key_of(h->node, 0, key_name(key, name)).partition])
@@ -460,7 +462,7 @@ static void test_renewed(void **state)
         assert_true(ms < 10000);
         rig_run(&rig, 100);
     }
-    rig_run(&rig, 5000); /* they are written again */
+    rig_run(&rig, 5000); /* the lost keys are written again */
     for (unsigned i = 1; i <= nodes; i++)
         if (dies[i])
             node_start(&rig, i, i <= 3 ? 3 : 0, true);
@@ -469,8 +471,8 @@ static void test_renewed(void **state)
     rig_end(&rig);
 }
 
-/* They are known soon after a node with data has founded a cluster, however rarely they are taken.
- */
+/* Partition sizes are known soon after a node with data bootstraps a cluster, even if the interval
+ * between measurements is long. */
 static void test_sizes_soon(void **state)
 {
     uint64_t bytes = 0;
@@ -488,8 +490,8 @@ static void test_sizes_soon(void **state)
     rig_end(&rig);
 }
 
-/* How many partitions of the layer node `i` was told of lately that they have no leader, or sees so
- * itself. */
+/* Counts the layer's partitions that node `i` considers leaderless, by its own observation or by a
+ * recent report. */
 static unsigned leaderless_at(unsigned i, unsigned layer)
 {
     const struct cluster_host *h = cluster_sim_host(&rig.sim, i);
@@ -506,8 +508,8 @@ static unsigned leaderless_at(unsigned i, unsigned layer)
     return count;
 }
 
-/* One owner of two is dead: the other one says that there is no leader, to who owns nothing, too;
- * and no longer once there is. */
+/* One of two owners is dead. The other reports the partition as leaderless, also to nodes that
+ * don't own it, until there is a leader again. */
 static void test_leaderless_is_told(void **state)
 {
     rig_start(&rig, 38);
@@ -540,7 +542,8 @@ static void test_leaderless_is_told(void **state)
     rig_end(&rig);
 }
 
-/* Sizes are known everywhere though only leaders tell them; bodies may be anything. */
+/* All nodes know the partition sizes, although only leaders send them. Malformed size messages do
+ * no harm. */
 static void test_sizes(void **state)
 {
     static const uint8_t lies[][8] = {
@@ -550,12 +553,13 @@ static void test_sizes(void **state)
         node_start(&rig, i, 3, true);
     }
     settle(&rig, 3, 20000);
-    rig_run(&rig, 10000); /* leaderships are where they stay */
+    rig_run(&rig, 10000); /* let the leaderships settle */
     for (unsigned i = 1; i <= 3; i++) {
         struct cluster_host *h = cluster_sim_host(&rig.sim, i);
         h->cluster->options.sizes_us = 1000000;
         for (unsigned n = 0; n < h->shard->node->shards; n++)
-            h->cluster->shards[n]->size_us = UINT64_MAX; /* what follows is not measured */
+            /* no measurement replaces the sizes below */
+            h->cluster->shards[n]->size_us = UINT64_MAX;
         for (unsigned p = 0; p < h->shard->node->partitions; p++) {
             struct node_part *part = &h->shard->node->parts[p];
             part->bytes = part->led ? 1000 + p : 0;

@@ -1,4 +1,5 @@
-/* Node 3 is lost for good, and a replica on node 2 has stopped: a rebuild goes on from node 1. */
+/* Node 3 is permanently lost, and a replica on node 2 has stopped. The partition is rebuilt from
+ * node 1. */
 #include "cluster/cluster_outlook.h"
 #include "group/group_private.h"
 
@@ -48,7 +49,7 @@ static void rebuild_stalled(uint64_t seed, bool removed)
         assert_int_equal(stalls_at(i).count, 1);
         assert_int_equal(stalls_at(i).first, PARTITION);
     }
-    if (removed) /* the cluster log alone sees a majority */
+    if (removed) /* judging by the cluster log alone, the partition still has a majority */
         assert_int_equal(command(&rig, 1, &rebuild).value, 0);
     cluster_places_add(&bytes, &rebuild.rebuild.stalled, PARTITION, &(struct cluster_nodes){0});
     assert_int_equal(command(&rig, 1, &rebuild).value, 1);

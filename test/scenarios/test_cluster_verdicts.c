@@ -1,8 +1,6 @@
-/* What is known to be bad stands until it is known to be over: not when whoever said so dies, or
- * can't be heard any more. Here that is a broken link, a partition without a leader, a replica that
- * is late, and replicas that differ. Clocks have tests of their own, in test_group_faults.c and
- * test_member.c.
- */
+/* A reported fault stays in effect until it is known to be over, even if the reporting node dies or
+ * becomes unreachable. The faults here are a broken link, a leaderless partition, a lagging
+ * replica, and replicas that differ. Clocks are tested in test_group_faults.c and test_member.c. */
 #include "cluster/cluster_health.h"
 #include "cluster_rig.h"
 #include "ring/slot.h"
@@ -39,14 +37,14 @@ static void die(unsigned i)
 
 /* --- a broken link --- */
 
-/* Whether node 1 says that it does not hear all others, as node 3 has it. */
+/* Returns whether node 1 reports a broken link, in node 3's view. */
 static bool is_cut(void)
 {
     const struct cluster_peer *peer = cluster_view_peer(host(3)->shard->view, 1);
     return peer != NULL && peer->cut;
 }
 
-/* What CLUSTER SAFE-TO-STOP says of node 3, asked there. */
+/* Returns what CLUSTER SAFE-TO-STOP on node 3 says about that node. */
 static bool may_stop(void)
 {
     const struct shard *s = host(3)->shard;
@@ -57,8 +55,8 @@ static bool may_stop(void)
     return cluster_risk_none(&risks[2]);
 }
 
-/* Without node 3 the other two would have no majority. That is known as soon as a death would be.
- */
+/* With their link broken, nodes 1 and 2 need node 3 for a majority. This is detected as quickly as
+ * a dead node would be. */
 static void test_link_known_soon(void **state)
 {
     three_start(49);
@@ -77,7 +75,7 @@ static void test_link_known_soon(void **state)
     rig_end(&rig);
 }
 
-/* Who is silent because he died has no broken link. */
+/* A dead node's silence is not reported as a broken link. */
 static void test_death_is_no_broken_link(void **state)
 {
     three_start(48);
@@ -90,8 +88,8 @@ static void test_death_is_no_broken_link(void **state)
     rig_end(&rig);
 }
 
-/* Node 1 knows by node 3 alone that node 2 is there. When node 3 is away for a moment, node 2 looks
- * dead to it, and alive later: the link is broken all the same. */
+/* Node 1 knows only through node 3 that node 2 is alive. While node 3 is briefly down, node 1
+ * considers node 2 dead. The link must still count as broken afterwards. */
 static void test_link_known_by_who_went_away(void **state)
 {
     three_start(50);
@@ -115,7 +113,7 @@ static void test_link_known_by_who_went_away(void **state)
 
 /* --- a partition without a leader --- */
 
-static uint64_t unlinked; /* from all */
+static uint64_t unlinked; /* the node to which link_to() reports no link */
 
 static uint32_t link_to(struct env *env, uint64_t node)
 {
@@ -162,9 +160,9 @@ static void test_leaderless_told_by_who_is_cut_off(void **state)
     rig_end(&rig);
 }
 
-/* --- a replica that is late --- */
+/* --- a lagging replica --- */
 
-/* Of how many partitions node `i` takes the replica of `late` for late. */
+/* Counts the partitions whose replica on node `late` lags, according to node `i`. */
 static unsigned late_at(unsigned i, unsigned late)
 {
     const struct ring_map *map = cluster_state_map(cluster_sim_newest(&rig.sim));
@@ -189,7 +187,7 @@ static void test_late_told_by_who_died(void **state)
     assert_int_equal(late_at(1, 3), partitions);
     assert_int_equal(late_at(2, 3), partitions);
     assert_int_equal(late_at(1, 2) + late_at(2, 1), 0);
-    die(2); /* nobody leads any more, and nobody tells */
+    die(2); /* no leader is left to report the lag */
     rig_run(&rig, 15000);
     assert_int_equal(late_at(1, 3), partitions);
     node_start(&rig, 2, 3, true);
@@ -204,9 +202,8 @@ static void test_late_told_by_who_died(void **state)
     rig_end(&rig);
 }
 
-/* In a rolling upgrade an earlier version may lead: it would never say that a replica has caught
- * up.
- */
+/* In a rolling upgrade an older build may lead. It never reports that a replica has caught up, so
+ * its size message clears the flag. */
 static void test_late_under_an_earlier_version(void **state)
 {
     three_start(55);
@@ -221,7 +218,7 @@ static void test_late_under_an_earlier_version(void **state)
 
 /* --- replicas that differ --- */
 
-/* As if a comparison that ended there just now had found it. */
+/* Pretends that a scrub on node `i` has just found a difference. */
 static void find_difference(unsigned i, unsigned place)
 {
     struct node_part *p = part(i, place);
@@ -242,11 +239,11 @@ static void test_difference_found_by_who_died(void **state)
     die(2);
     node_start(&rig, 2, 3, true);
     rig_run(&rig, 10000);
-    assert_int_equal(part(2, 2)->scrub_wrong, 1); /* it has heard of it again */
+    assert_int_equal(part(2, 2)->scrub_wrong, 1); /* the restarted node got the report again */
     rig_end(&rig);
 }
 
-/* The others are equal: the one that is away may be the one that differs. */
+/* A scrub that misses a replica does not clear a difference: that replica may be the wrong one. */
 static void test_difference_with_who_is_away(void **state)
 {
     three_start(54);
@@ -272,7 +269,7 @@ static void test_difference_with_who_is_away(void **state)
             part(n, 2)->scrub_wanted = 1;
         rig_run(&rig, 100);
     }
-    assert_int_equal(part(leader, 2)->scrub_wrong, 0); /* all took part */
+    assert_int_equal(part(leader, 2)->scrub_wrong, 0); /* all replicas were compared */
     rig_end(&rig);
 }
 

@@ -1,5 +1,5 @@
-/* etcd's store on rows in memory: against the plain model, with cold nodes and tiny pages; leases
- * and their clock; what compaction frees; and damaged rows. */
+/* The etcd store on in-memory rows: a comparison with the reference model, also with cold nodes and
+ * tiny pages; leases and their clock; what compaction frees; and damaged rows. */
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,7 +23,7 @@ struct rig {
     struct fake fake;
     struct prng random;
     uint64_t now_ms, page_entries, step_bytes;
-    uint64_t written_max; /* bytes of nodes, by one run */
+    uint64_t written_max; /* the most bytes of tree nodes that one run wrote */
     unsigned cold_percent;
     struct etcd_head head; /* after the last run */
     struct collection collection;
@@ -46,7 +46,7 @@ static void run_begin(struct rig *r)
     r->store.step_bytes = r->step_bytes;
 }
 
-/* false: it has to run again, with the nodes that it asked for. */
+/* Returns false if the run needed cold nodes. They are fetched, and the caller must repeat it. */
 static bool run_end(struct rig *r, bool saves)
 {
     r->status = r->fake.rows.status;
@@ -89,7 +89,7 @@ static void rig_end(struct rig *r)
     fake_free(&r->fake);
 }
 
-/* One command. Its body is appended to that of *reply, whose cursor it takes and replaces. */
+/* Runs one command from reply->cursor. Appends the page to reply->body and updates the cursor. */
 static enum etcd_error command(struct rig *r, enum etcd_call call, struct slice request,
                                struct etcd_reply *reply)
 {
@@ -174,7 +174,7 @@ static enum etcd_error compact(struct rig *r, int64_t revision)
     return send(r, ETCD_CALL_COMPACT, MESSAGE(Etcd__Compact, compact, .revision = revision), NULL);
 }
 
-/* That number of a reply. */
+/* Sends a request, and returns the protobuf field `number` of its reply, or 0 if it is absent. */
 static int64_t ask(struct rig *r, enum etcd_call call, const void *message, unsigned number)
 {
     ETCD_REPLY_AUTO struct etcd_reply reply = {0};
@@ -225,7 +225,7 @@ static void model_take(struct rig *r, struct etcd_model_outcome *outcome)
 
 static uint64_t later_pages;
 
-/* Other calls come between the pages of a Range. */
+/* Checks one random call against the model. Other calls run between the pages of a Range. */
 static void step_call(struct rig *r, struct etcd_model_dice *dice, unsigned depth)
 {
     BUFFER_AUTO struct buffer request = {0}, text = {0};
@@ -269,7 +269,7 @@ static void step_lease(struct rig *r)
     r->dead_leases ^= UINT64_C(1) << id;
 }
 
-/* All events from the compacted revision on. */
+/* Compares all events since the compacted revision with the model's. */
 static void check_events(struct rig *r)
 {
     BUFFER_AUTO struct buffer bytes = {0}, text = {0}, wanted = {0};
@@ -307,7 +307,7 @@ static void run_history(uint64_t seed)
         uint64_t kind = prng_below(&r.random, 400);
         if (kind < 12) {
             step_lease(&r);
-        } else if (kind < 14 && seed % 5 != 0) { /* in the others keys have many versions */
+        } else if (kind < 14 && seed % 5 != 0) { /* every fifth seed lets versions pile up */
             compact(&r, r.head.revision - (int64_t)prng_below(&r.random, 30));
         } else if (kind < 30) {
             r.now_ms += prng_below(&r.random, ETCD_GRACE_MS);
@@ -407,7 +407,7 @@ static void test_history_is_compacted_by_age(void **state)
     rig_end(&r);
 }
 
-/* Else it falls behind the writers of a store that is on disk. */
+/* If it read many events, compaction would fall behind the writers once the store is on disk. */
 static void test_compaction_by_age_reads_few_events(void **state)
 {
     struct rig r;
@@ -437,7 +437,7 @@ static int64_t keep_alive(struct rig *r, int64_t id)
     return ask(r, ETCD_CALL_KEEPALIVE, MESSAGE(Etcd__Lease, lease, .id = id), 3);
 }
 
-/* With upkeep as the port sends it. */
+/* Returns the time until all keys have expired. Upkeep runs as often as the etcd port sends it. */
 static uint64_t ms_until_empty(struct rig *r)
 {
     uint64_t ms = 0;
@@ -460,7 +460,7 @@ static void test_a_lease_ends_soon_after_its_last_renewal(void **state)
     assert_int_equal(time_to_live(&r, -1), -1);
     assert_int_equal(keep_alive(&r, -1), 0);
     assert_int_equal(put(&r, "a", -1), ETCD_ERROR_LEASE_NOT_FOUND);
-    assert_int_equal(count_entries(&r, TREE_FIRST), 1); /* the ended version */
+    assert_int_equal(count_entries(&r, TREE_FIRST), 1); /* the deleted key's old version */
     rig_end(&r);
 }
 
@@ -495,13 +495,13 @@ static void test_a_large_lease_ends_in_steps(void **state)
     assert_int_equal(count_keys(&r), LEASE_STEP_KEYS + 1);
     assert_int_equal(keep_alive(&r, 7), 0);
     assert_int_equal(put(&r, "a", 7), ETCD_ERROR_LEASE_NOT_FOUND);
-    pass_time(&r, 0); /* upkeep finishes it, if the client does not */
+    pass_time(&r, 0); /* upkeep finishes the revocation if the client does not */
     assert_int_equal(count_keys(&r), 0);
     assert_int_equal(r.head.revision, revision + 3);
     assert_int_equal(grant(&r, 7, 100), ETCD_OK);
     assert_int_equal(send(&r, ETCD_CALL_REVOKE, lease, &reply), ETCD_OK);
     assert_int_equal(reply.cursor.len, 0);
-    assert_int_equal(keep_alive(&r, 7), 100); /* that was another lease */
+    assert_int_equal(keep_alive(&r, 7), 100); /* the resumed revocation spared the new lease */
     rig_end(&r);
 }
 
@@ -562,7 +562,7 @@ static void test_requests_beyond_the_limits_are_refused(void **state)
     assert_int_equal(send_txn(&r, &txn), ETCD_ERROR_MALFORMED);
     for (buffer_clear(&txn); txn.len < ETCD_REQUEST_BYTES_MAX;)
         proto_put_bytes(&txn, 1, slice_str(""));
-    assert_int_equal(send_txn(&r, &txn), ETCD_ERROR_TOO_LARGE); /* once decoded */
+    assert_int_equal(send_txn(&r, &txn), ETCD_ERROR_TOO_LARGE); /* too large once decoded */
     txn.len = 2 * (ETCD_TXN_OPS_MAX + 1);
     assert_int_equal(send_txn(&r, &txn), ETCD_ERROR_TOO_MANY_OPS);
     memset(key, 'k', ETCD_KEY_BYTES_MAX);
@@ -582,7 +582,7 @@ static void damage(struct rig *r, struct buffer *bytes)
             (uint8_t)(1u << prng_below(&r->random, 8));
 }
 
-/* RESTOREROWS takes any nodes that parse. */
+/* Damaged rows can occur, since RESTOREROWS accepts any tree nodes that parse. */
 static void test_damaged_rows_and_requests_cause_errors_only(void **state)
 {
     unsigned noticed = 0;

@@ -1,5 +1,5 @@
-/* The change feed in a standalone node's log. A power cut may end the log behind any record, so a
- * write and its event must be in the same one. */
+/* The change feed in a standalone node's log. A power cut may truncate the log after any record, so
+ * a write and its event must share a record. */
 #include "call/history.h"
 #include "trees_rig.h"
 

@@ -1,4 +1,4 @@
-/* Nodes that found a cluster of quorum keyspaces together: they agree first on what they found. */
+/* Nodes that bootstrap a cluster of quorum keyspaces together first agree on its settings. */
 #include "cluster_rig.h"
 
 #include "cluster/cluster_numbers.h"
@@ -32,7 +32,8 @@ static void test_agreed(void **state)
     rig_end(&rig);
 }
 
-/* The third was told nothing: nobody founds, all say why, and it goes on when it is told. */
+/* Node 3 starts without the quorum settings. The bootstrap waits, and all nodes report why, until
+ * node 3 restarts with matching settings. */
 static void test_told_otherwise(void **state)
 {
     rig_start(&rig, 2);
@@ -52,7 +53,7 @@ static void test_told_otherwise(void **state)
     rig_end(&rig);
 }
 
-/* What was promised holds, also for a founder that is told something else when it is back. */
+/* A node keeps its bootstrap promise even if it restarts with different settings. */
 static void test_promise_kept(void **state)
 {
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -72,7 +73,8 @@ static void test_promise_kept(void **state)
     }
 }
 
-/* The others' views say so until it has stored the cluster's id: they send it no requests. */
+/* Until a node has stored the cluster id, the others see it as `entering` and send it no
+ * requests. */
 static void test_slow_founder_is_known(void **state)
 {
     rig_start(&rig, 3);

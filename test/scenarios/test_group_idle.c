@@ -31,7 +31,7 @@ static void start_idle(uint64_t seed)
     rig_start(&rig, seed, NODES);
     net_set_rates(rig.net, &(struct net_rates){.delay_min_us = 200, .delay_mean_us = 500});
     write_and_rest();
-    world_cancel(rig.world, &rig.load); /* only timers and messages bring turns from here on */
+    world_cancel(rig.world, &rig.load); /* from here on only timers and messages cause turns */
 }
 
 static bool leased(unsigned node)
@@ -74,7 +74,7 @@ static void test_only_pulses_keep_the_lease(void **state)
         assert_int_equal(group_staleness(group_of(&rig, follower, 0), now_us, &stale_us), 0);
         assert_in_range(stale_us, 0, ELECTION_US / 2);
     }
-    assert_in_range(messages_out(leader) - before, 180, 220); /* ten a second to each */
+    assert_in_range(messages_out(leader) - before, 180, 220); /* ten a second per follower */
     rig_end(&rig);
 }
 
@@ -90,7 +90,7 @@ static void test_followers_apply_later_writes(void **state)
     rig_end(&rig);
 }
 
-/* It hears heartbeats, but gets no entries, since its answers are lost. */
+/* The follower receives heartbeats but no entries, since its answers are lost. */
 static void test_a_follower_that_missed_writes_is_stale(void **state)
 {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
@@ -136,13 +136,13 @@ static void deafen(unsigned node)
             net_block(rig.net, i, node);
 }
 
-/* Its shard goes on pulsing. */
+/* Stops the node's replica of group 0. The shard keeps sending pulses. */
 static void stop_replica(unsigned node)
 {
     group_damaged(group_of(&rig, node, 0), ST_CORRUPT);
 }
 
-/* The mean is judged, as a split vote costs another timeout. */
+/* The limit applies to the mean, since a split vote costs another timeout. */
 static void check_failover(void (*fault)(unsigned node), uint64_t mean_us_max)
 {
     uint64_t sum_us = 0;
@@ -163,7 +163,7 @@ static void test_failover(void **state)
     check_failover(kill_node, ELECTION_US * 3 / 2);
     check_failover(mute, ELECTION_US * 3 / 2);
     check_failover(stop_replica, ELECTION_US * 3 / 2);
-    check_failover(deafen, ELECTION_US * 7 / 2); /* it steps down after two timeouts */
+    check_failover(deafen, ELECTION_US * 7 / 2); /* the leader steps down after two timeouts */
 }
 
 /* The followers can't reach each other, so no later term ends the leadership. */

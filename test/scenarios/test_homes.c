@@ -1,5 +1,6 @@
-/* KEYSPACE ALTER ... PARTITIONS in a cluster: a write that races with it is refused, or is where
- * reads look for it. machine_bytes.c is part of this program, so that its bug can be planted. */
+/* KEYSPACE ALTER ... PARTITIONS in a cluster: a concurrent write is either refused or stored in the
+ * key's new partition. This program includes machine_bytes.c, so that a bug can be planted
+ * there. */
 #ifndef TORC_PLANTED
 #define TORC_PLANTED
 #endif
@@ -7,7 +8,7 @@
 #include "machine/machine_bytes.c"
 #include "obedient_log.h"
 
-#define KEYS    "abcdefgh" /* of several partitions */
+#define KEYS    "abcdefgh" /* one-letter keys in several partitions */
 #define REFUSED "-" MACHINE_REHOMED_TEXT "\r\n"
 
 static const char *const WRITES[] = {
@@ -17,8 +18,8 @@ static const char *const WRITES[] = {
     "EVAL \"return redis.call('SET', ARGV[1], 1)\" 0 %c",
 };
 
-/* Node 2 has not heard of the change when it gets the write. Returns whether the write was
- * acknowledged and yet is not in the key's partition. */
+/* Node 2 gets the write before it learns of the change. Returns whether the write was acknowledged
+ * but is missing from the key's partition. */
 static bool late_write_is_lost(struct client *admin, struct client *late, const char *partitions,
                                const char *write, char key)
 {

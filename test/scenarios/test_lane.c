@@ -1,4 +1,4 @@
-/* Scripts on strings in the lane (route/lane.h), by what they cost. */
+/* The cost of scripts on strings in the lane (route/lane.h). */
 #include "acl/users.h"
 #include "lane_rig.h"
 #include "route/lane.h"
@@ -16,7 +16,7 @@ static void test_chain_is_one_run(void **state)
     cost();
     client_expect(c, FOLLOW "1 {a}1", ":1000\r\n");
     expect_cost(1, 1, 0);
-    client_expect(c, FOLLOW "0", ":2000\r\n"); /* one more run finds the lane */
+    client_expect(c, FOLLOW "0", ":2000\r\n"); /* without KEYS, an extra run finds the lane */
     expect_cost(2, 1, 0);
     client_expect(c, EVAL("return redis.call('GET', '{a}links')") "1 {a}", "$4\r\n2000\r\n");
     expect_cost(1, 0, 0);
@@ -50,7 +50,7 @@ static void test_pipeline_is_one_entry(void **state)
     end(c);
 }
 
-/* A script may use any key, so nothing of its connection overtakes it. */
+/* A script may use any key, so no later command of its connection overtakes it. */
 static void test_pipeline_keeps_order(void **state)
 {
     static const char lines[] = "SET b 10\r\n" COUNT "a\r\n"                         //
@@ -67,7 +67,7 @@ static void test_pipeline_keeps_order(void **state)
     end(first);
 }
 
-/* A script that is stopped by a limit leaves nothing, and the others of its batch all. */
+/* A script that hits a limit is rolled back. The other scripts of its batch keep their writes. */
 static void test_savepoints(void **state)
 {
     struct client *c = start(5);
@@ -80,7 +80,8 @@ static void test_savepoints(void **state)
     end(c);
 }
 
-/* A plain command on a large value is logged as it is, in its place among the scripts. */
+/* A plain command on a large value is logged as a command, not as rows, in order with the
+ * scripts. */
 static void test_large_value_beside_scripts(void **state)
 {
     struct client *c = start(6);
@@ -106,7 +107,7 @@ static void test_long_text_stays_behind(void **state)
                   TEXT_BYTES, 0);
     script_sha1(buffer_slice(&text), sha1);
     buffer_printf(&lines, "EVAL \"%s\" 0", text_of(&text));
-    client_expect(c, text_of(&lines), "$-1\r\n"); /* only its node has the text */
+    client_expect(c, text_of(&lines), "$-1\r\n"); /* only the client's node has the script now */
     buffer_clear(&lines);
     for (unsigned i = 1; i <= CALLS; i++) {
         buffer_printf(&lines, "EVALSHA %.*s 1 a\r\n", SCRIPT_SHA1_BYTES, sha1);
@@ -115,7 +116,7 @@ static void test_long_text_stays_behind(void **state)
     uint64_t bytes = net_stats(rig.net)->bytes;
     say(c, text_of(&lines));
     expect_said(c, text_of(&replies));
-    expect_cost(CALLS, 2, 0); /* a new connection's first scripts go ahead */
+    expect_cost(CALLS, 2, 0); /* a new connection's first scripts are sent before the rest */
     assert_in_range(net_stats(rig.net)->bytes - bytes, TEXT_BYTES, 2 * TEXT_BYTES);
     client_free(c);
     end(first);
@@ -155,11 +156,11 @@ static void test_cold_rows(void **state)
     }
     say(c, text_of(&lines));
     expect_said(c, text_of(&replies));
-    assert_int_equal(cold_waits() - waits, 1); /* for all of the pipeline */
+    assert_int_equal(cold_waits() - waits, 1); /* one wait for the whole pipeline */
     end(c);
 }
 
-/* However many plain writes of its key come, a script runs twice at most. */
+/* A script runs at most twice, however many plain writes compete for its key. */
 static void test_plain_writes_are_held_back(void **state)
 {
     enum { WRITERS = 6, WRITES = 2000, SCRIPTS = 10 };
@@ -199,7 +200,7 @@ static void test_lock_is_awaited_outside(void **state)
     rig_run(&rig, 100000);
     client_expect(other, COUNT "a", ":1\r\n");
     assert_int_equal(c->out.len, 0);
-    assert_int_equal(cost().runs, 1); /* the first does not run again while it waits */
+    assert_int_equal(cost().runs, 1); /* the blocked script does not rerun while it waits */
     expect_said(c, "$1\r\n5\r\n:3\r\n");
     assert_int_equal(cost().runs, 2);
     client_free(c);
@@ -230,7 +231,8 @@ static void push_out_holder(struct client *c)
     assert_int_equal(group_look(g, &key, &row), ST_COLD);
 }
 
-/* A busy lane does not take a cold holder for one that has released its keys. */
+/* The row of the transaction that holds a lock is cold. A busy lane must not conclude that the lock
+ * was released. */
 static void test_holder_is_cold(void **state)
 {
     rig.often_flush = true;
@@ -252,7 +254,7 @@ static void test_holder_is_cold(void **state)
     end(holder);
 }
 
-/* Transactions that waited for the key before the scripts did get it after them. */
+/* Waiting scripts get a released key before a transaction does, even one that has waited longer. */
 static void test_scripts_go_before_the_next_lock(void **state)
 {
     struct client *holder = start(12), *c[3];
@@ -337,7 +339,7 @@ static void test_limited_user(void **state)
     client_expect(c, "AUTH app any", "+OK\r\n");
     say(c, COUNT "{a}own\r\n");
     rig_run(&rig, 500000);
-    expect_cost(0, 0, 0); /* the leader has not heard of the user */
+    expect_cost(0, 0, 0); /* the leader does not know the user yet */
     rig_views(&rig);
     expect_said(c, ":1\r\n");
     expect_cost(1, 1, 0);

@@ -63,7 +63,7 @@ static void connect_twins(struct client *twins[2])
     client_expect(twins[1], line, "+OK\r\n");
 }
 
-/* What reaches the leader next waits for this write, and then shares a batch. */
+/* Keeps the lane busy with a write, so that the next requests wait and then share a batch. */
 static void occupy_lane(struct client *c)
 {
     assert_int_equal(c->node, leader());
@@ -108,7 +108,7 @@ static void test_splices(void **state)
     end(c);
 }
 
-/* --- commands of the log, applied by hand --- */
+/* --- log commands, applied directly --- */
 
 static struct key key_at(unsigned node, uint32_t keyspace, struct slice bytes)
 {
@@ -126,7 +126,7 @@ static struct machine_head head_of(enum machine_op op, unsigned commands)
                                  .commands = commands};
 }
 
-/* At the leader only. */
+/* Applies a log command at the leader only. */
 static void apply_into(const struct buffer *command, struct buffer *result, bool *ret_damaged)
 {
     struct group_machine *m = machine_group(host_of(&rig, leader())->machine);
@@ -147,7 +147,7 @@ static enum machine_outcome apply_bytes(const struct buffer *command, bool *ret_
     return result.data[0];
 }
 
-/* An EXEC of SET {a}mark and the command, which has three words. */
+/* Applies an EXEC of two commands: `SET {a}mark 1` and `name key word`. */
 static enum machine_outcome apply_exec(const char *name, const char *key, const char *word)
 {
     BUFFER_AUTO struct buffer bytes = {0};
@@ -191,7 +191,8 @@ static void expect_restore_entry(struct slice payload, const char *reply)
     assert_string_equal((const char *)result.data + 1, reply);
 }
 
-/* Each replica keeps the reply of a numbered request, so it must be that of the released build. */
+/* Each replica stores the reply of a numbered request, so RESTORE in a log entry must reply exactly
+ * as the released build does. */
 static void test_entries_restore_as_released(void **state)
 {
     static const char wrong[] = "-ERR DUMP payload version or checksum are wrong\r\n";
@@ -213,7 +214,8 @@ static void test_entries_restore_as_released(void **state)
     end(c);
 }
 
-/* The client's node has not heard of the feature, so it sends RENAME as an entry first. */
+/* The client's node does not know that collections are enabled, so it first sends RENAME as a plain
+ * entry. */
 static void test_rename_from_an_old_view(void **state)
 {
     struct client *c = start(4);
@@ -233,7 +235,8 @@ static void test_rename_from_an_old_view(void **state)
     end(c);
 }
 
-/* A splice onto a node, a new head, and a numbered request. */
+/* Encodes a MACHINE_ROWS command with a splice of a tree node, a new head and a numbered
+ * request. */
 static void write_rows(struct buffer *out, uint64_t base_stamp)
 {
     static const char before[] = "a node that is long enough for a splice to pay, before",
@@ -268,7 +271,8 @@ static void test_any_rows(void **state)
         engine_put(host_of(&rig, leader())->on.engine, &key,
                    &(struct record){.value = slice_make((uint8_t[64]){0}, 64), .stamp = n});
         write_rows(&bytes, n);
-        for (uint64_t flips = prng_below(&prng, 3); flips > 0; flips--) /* behind the keyspace */
+        /* spare the keyspace's id */
+        for (uint64_t flips = prng_below(&prng, 3); flips > 0; flips--)
             bytes.data[14 + prng_below(&prng, bytes.len - 14)] = (uint8_t)prng_u64(&prng);
         bytes.len -= prng_below(&prng, 8) == 0 ? prng_below(&prng, bytes.len) : 0;
         outcomes[apply_bytes(&bytes, &damaged)]++;
@@ -339,7 +343,8 @@ static void test_wrong_base(void **state)
     assert_true(wrong_base_stops_replica());
 }
 
-/* In a read, the lane, a transaction and a blocking command. Only that key is lost. */
+/* A read, the lane, a transaction and a blocking command each report missing tree nodes as an
+ * error. Only the damaged key is lost. */
 static void test_missing_nodes(void **state)
 {
     static const char *const lines[] = {
@@ -376,7 +381,7 @@ static void test_missing_nodes(void **state)
     end(first);
 }
 
-/* --- numbers and receipts --- */
+/* --- numbered requests and receipts --- */
 
 static void test_numbers_share_a_batch(void **state)
 {
@@ -408,7 +413,7 @@ static void test_numbers_share_a_batch(void **state)
     end(first);
 }
 
-/* A plain entry takes the number after the lane has judged it. */
+/* A plain entry uses the request number after the lane has found it unused. */
 static bool number_counts_once(void)
 {
     struct client *first = start_typed(9), *c[2];
@@ -505,7 +510,8 @@ static void test_exec(void **state)
     end(c);
 }
 
-/* With its watches and its number, which the same partition remembers. */
+/* An EXEC that leaves the lane for a transaction keeps its watches and its request number. The
+ * lane's partition still remembers that number. */
 static void test_exec_leaves(void **state)
 {
     static const char lines[] = "WATCH {a}warm\r\nMULTI\r\nINCR {a}warm\r\n" //
@@ -547,7 +553,7 @@ static void test_watch(void **state)
     client_expect(
         c, "SADD {a}set x\r\nWATCH a\r\nSUNION a {a}set\r\nHLEN a\r\nMULTI\r\nHSET a f 1\r\nEXEC",
         ":1\r\n+OK\r\n*1\r\n$1\r\nx\r\n:0\r\n+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
-    /* The key comes and goes, and the client has seen it. */
+    /* The watched key is created and deleted, and the client reads it in between. */
     client_expect(c, "WATCH {a}new", "+OK\r\n");
     client_expect(other, "HSET {a}new f 1", ":1\r\n");
     client_expect(c, "HLEN {a}new", ":1\r\n");
@@ -580,7 +586,7 @@ static void test_cold_nodes(void **state)
     end(c);
 }
 
-/* After a long run only the reads of strings go on. */
+/* After a long script run, reads of collections are delayed, but reads of strings are not. */
 static void test_reads_rest(void **state)
 {
     static const char *const reads[] = {"LLEN a\r\n", "AT LOCAL LLEN a\r\n"};

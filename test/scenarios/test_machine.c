@@ -1,14 +1,15 @@
-/* Commands of one partition that are applied together, or alone: each has its own words, whatever
- * was read just before it. */
+/* Commands of one partition, applied together or singly. Each must run with its own arguments,
+ * whatever was decoded before it. */
 #include "base/prng.h"
 #include "machine/machine_private.h"
 #include "reach_rig.h"
 
 #define KEYS     4
 #define ROUNDS   150
-#define TOGETHER 6 /* writes at most that a client sends at once: they share an entry */
+#define TOGETHER 6 /* the most writes that a client sends at once; they share an entry */
 
-/* One write of a random key, and what the key holds then; 0: it is gone. */
+/* Appends a random write to `lines` and its reply to `want`. Updates `values`, where 0 means that
+ * the key is absent. */
 static void write_some(struct prng *random, struct buffer *lines, struct buffer *want,
                        unsigned values[KEYS])
 {
@@ -60,7 +61,8 @@ static void test_together(void **state)
     rig_end(&rig);
 }
 
-/* Replicas have opened different heads before, also malformed ones. */
+/* Decoding a head must not depend on the previous one, which differs among replicas and may have
+ * been malformed. */
 static void test_reopened_head_keeps_nothing(void **state)
 {
     BUFFER_AUTO struct buffer before = {0}, next = {0};

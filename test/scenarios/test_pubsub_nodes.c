@@ -1,4 +1,4 @@
-/* Messages of publishers in a cluster: what subscribers of any node see. */
+/* Pub/sub in a cluster: which messages the subscribers of each node receive. */
 #include "reach_rig.h"
 #include "wire/version.h"
 
@@ -15,7 +15,7 @@ static void connect_all(void)
     }
 }
 
-/* Node 2 has one, of channel `a`. */
+/* Starts a cluster in which a client of node 2 subscribes to channel `a`. */
 static void start_with_subscriber(uint64_t seed)
 {
     rig_start(&rig, seed, NODES, NODES);
@@ -33,7 +33,7 @@ static void end_all(void)
     rig_end(&rig);
 }
 
-/* Each subscriber gets all, once, in the order of each publisher. */
+/* Each subscriber gets every message once, in its publisher's order. */
 static void test_any_node(void **state)
 {
     rig_start(&rig, 31, NODES, NODES);
@@ -70,7 +70,7 @@ static void test_any_node(void **state)
     end_all();
 }
 
-/* PUBLISH counts this node's subscribers, PUBSUB NUMSUB those of all that answer. */
+/* PUBLISH counts this node's subscribers. PUBSUB NUMSUB counts those of all nodes that answer. */
 static void test_figures(void **state)
 {
     rig_start(&rig, 32, NODES, NODES);
@@ -85,12 +85,12 @@ static void test_figures(void **state)
     }
     client_expect(publishers[2], "PUBSUB NUMSUB\r\nMULTI\r\nPUBSUB NUMSUB a\r\nEXEC",
                   "*0\r\n+OK\r\n+QUEUED\r\n*1\r\n*2\r\n$1\r\na\r\n:0\r\n");
-    client_send(publishers[2], "PUBSUB NUMSUB a\r\n", 17); /* and goes before the answer */
+    client_send(publishers[2], "PUBSUB NUMSUB a\r\n", 17); /* disconnects before the reply */
     rig_run(&rig, 10);
     end_all();
 }
 
-/* EXEC's messages come when it is committed, wherever its keys are. */
+/* The messages of an EXEC are delivered when it commits, wherever its keys are. */
 static void test_in_transactions(void **state)
 {
     start_with_subscriber(33);
@@ -104,7 +104,8 @@ static void test_in_transactions(void **state)
     end_all();
 }
 
-/* So do a script's, once, though it runs again for the keys that it has not declared. */
+/* A script's messages are delivered once, when it commits, although undeclared keys make it
+ * rerun. */
 static void test_in_scripts(void **state)
 {
     static const char lines[] =
@@ -129,7 +130,7 @@ static void test_in_scripts(void **state)
 
 #define NUMBERED "*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$5\r\n"
 
-/* Messages with ascending numbers, one each so many us. */
+/* Publishes `count` messages with ascending numbers, one every `us` microseconds. */
 static void publish_each(uint64_t us, unsigned *next, unsigned count)
 {
     for (; count > 0; count--) {
@@ -145,7 +146,8 @@ static void publish(unsigned *next, unsigned count)
     publish_each(250, next, count);
 }
 
-/* The subscriber has each number up to `end` once and in order, from `first` or one before it. */
+/* Checks that the output from offset `at` has consecutive numbers, from `first` or earlier up to
+ * `end` - 1. */
 static void expect_numbers(const struct client *c, size_t at, unsigned first, unsigned end)
 {
     const struct buffer *out = &c->out;
@@ -169,15 +171,15 @@ static uint64_t frames_in(unsigned node)
     return counters.frames_in;
 }
 
-/* A member without subscribers gets many messages in one frame. Who subscribes there misses
- * nothing, whenever it does. */
+/* A member without subscribers gets many messages in one frame. A client that subscribes there at
+ * any moment misses none. */
 static void test_idle_member(void **state)
 {
     unsigned next = 0;
     start_with_subscriber(36);
     buffer_clear(&subscribers[1]->out);
     for (unsigned round = 0; round < 10; round++) {
-        publish(&next, 1000); /* the other one is asked, and says that it has none */
+        publish(&next, 1000); /* node 3 is asked, and reports no subscribers */
         uint64_t before = frames_in(3), before_busy = frames_in(2);
         publish(&next, 100 + 7 * round);
         assert_true(frames_in(2) - before_busy > 90);
@@ -187,7 +189,7 @@ static void test_idle_member(void **state)
         unsigned first = next;
         publish(&next, 700);
         before = frames_in(3);
-        publish(&next, 100); /* by now it is known to have one */
+        publish(&next, 100); /* by now node 1 knows that node 3 has a subscriber */
         assert_true(frames_in(3) - before > 90);
         rig_run(&rig, 10000);
         expect_numbers(subscribers[2], strlen(SUBSCRIBED), first, next);
@@ -197,8 +199,8 @@ static void test_idle_member(void **state)
     end_all();
 }
 
-/* Turns that publish quickly one after the other share frames. The last message is not left behind,
- * and after a pause the next ones leave at once again. */
+/* Messages of turns in quick succession share frames. The last message is still sent, and after a
+ * pause messages are sent immediately again. */
 static void test_stream(void **state)
 {
     unsigned next = 0;
@@ -219,7 +221,7 @@ static void test_stream(void **state)
     end_all();
 }
 
-/* A node that is about to stop keeps nothing back: its links end soon. */
+/* A draining node delays no message, since its links will close soon. */
 static void test_stream_at_a_stop(void **state)
 {
     unsigned next = 0;
@@ -232,7 +234,7 @@ static void test_stream_at_a_stop(void **state)
     end_all();
 }
 
-/* A member of an older build is named. */
+/* The error names the member whose build lacks pub/sub. */
 static void test_older_member(void **state)
 {
     rig_start(&rig, 34, NODES, NODES);

@@ -1,4 +1,4 @@
-/* A quorum keyspace as clients see it: any node takes commands, also while others are away. */
+/* A quorum keyspace as clients see it: any node serves commands, even while others are down. */
 #include "reach_rig.h"
 
 static void test_any_node(void **state)
@@ -63,7 +63,7 @@ static void test_more_commands(void **state)
     rig_end(&rig);
 }
 
-/* Nobody leads: so there is no pause when a node dies, and one of three may be away. */
+/* There is no leader, so losing one node of three causes no pause. */
 static void test_node_killed(void **state)
 {
     rig_start_quorum(&rig, 3, 3);
@@ -82,7 +82,8 @@ static void test_node_killed(void **state)
     rig_end(&rig);
 }
 
-/* All replicas have seen the same writes, and surely all of them. */
+/* Returns whether all replicas have seen the same writes, and none suspects that it has lost
+ * any. */
 static bool level(void)
 {
     for (unsigned p = 0; p < PARTITIONS; p++) {
@@ -123,7 +124,8 @@ static void write_some(struct client *c, unsigned from, unsigned to, const char 
     }
 }
 
-/* What a node missed comes to it by itself, deletes too; also when its log has lost its end. */
+/* A node catches up automatically on missed writes and deletes, even if its log has lost its
+ * tail. */
 static void test_catches_up(void **state)
 {
     static const enum process_death deaths[] = {PROCESS_KILL, PROCESS_POWERCUT, PROCESS_STOP};
@@ -149,7 +151,7 @@ static void test_catches_up(void **state)
     }
 }
 
-/* Up to which stamp deletes may be forgotten, at all replicas of these keys. */
+/* Returns the stamp up to which all replicas of these keys may purge tombstones. */
 static uint64_t purged_to(const char *const keys[], unsigned count)
 {
     uint64_t lowest = UINT64_MAX;
@@ -175,7 +177,7 @@ static const struct replica *replica_at(unsigned node, const char *key)
         quorums_find(host_of(&rig, node)->on.groups, slot_place(1, p, PARTITIONS)));
 }
 
-/* Whether gossip takes the node for dead, as the others see it. */
+/* Marks the node as dead or alive in all views, as gossip would. */
 static void heard_dead(unsigned node, bool dead)
 {
     rig.dead = dead ? 1u << node : 0;
@@ -184,9 +186,9 @@ static void heard_dead(unsigned node, bool dead)
             host_view(host_of(&rig, i));
 }
 
-/* Deletes may leave the disk once all owners know them: not while one is away, and what it had
- * stays deleted when it is back. One of the others says whom they wait for; each, what that one
- * lacks. */
+/* Tombstones are purged only once all owners have them, so keys stay deleted when an owner returns.
+ * While it is down, exactly one other owner reports that the purge waits for it. Both report how
+ * many writes it lacks. */
 static void test_deletes_forgotten(void **state)
 {
     static const char *const keys[] = {"key0", "key1", "key2", "key3"};
@@ -195,7 +197,7 @@ static void test_deletes_forgotten(void **state)
     struct client *c = client_in_quorum(&rig, 1);
     write_some(c, 0, 40, "x");
     until_level(10);
-    rig_run(&rig, 3000000); /* they have told one another what they have */
+    rig_run(&rig, 3000000); /* let the owners exchange which writes they have */
     struct replica_status away;
     replica_status(replica_at(2, "key0"), &away);
     assert_int_equal(replica_missing(replica_at(1, "key0"), away.id), 0);
@@ -228,7 +230,7 @@ static void test_deletes_forgotten(void **state)
     rig_end(&rig);
 }
 
-/* One full disk stops nobody. With two of three full only deletes go on. */
+/* One full disk blocks no write. With two of three full, deletes are the only writes accepted. */
 static void test_disks_full(void **state)
 {
     static const char refused[] =

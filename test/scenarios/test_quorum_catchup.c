@@ -1,5 +1,5 @@
-/* Replicas that catch up get to the end, however long it takes: the rate for rows may be low, and
- * most of what is read for them may be of no use to them. */
+/* A replica's catch-up completes however long it takes: the transfer rate may be low, and the
+ * replica may already have most of the rows that are scanned for it. */
 #include "reach_rig.h"
 #include "replica/replica_private.h"
 #include "sim/world/tier.h"
@@ -7,7 +7,8 @@
 #define RATE        (64u << 10) /* bytes a second: the least that can be set */
 #define KEYS        4000u
 #define VALUE_BYTES 1000u
-#define ALL_US      ((uint64_t)KEYS * VALUE_BYTES * 1000000 / RATE) /* a node's rows at that rate */
+/* time to send all rows at RATE */
+#define ALL_US ((uint64_t)KEYS * VALUE_BYTES * 1000000 / RATE)
 
 static void write_keys(unsigned node, unsigned from, unsigned to)
 {
@@ -53,7 +54,7 @@ static bool is_level(void)
     return true;
 }
 
-/* Returns how long it took. */
+/* Waits until the replicas are in sync, and returns how long that took. */
 static uint64_t until_level(uint64_t within_us, unsigned keys)
 {
     uint64_t begin_us = world_now_us(rig.world), took_us = 0;
@@ -77,11 +78,11 @@ static void test_a_lost_disk_is_filled_at_a_low_rate(void **state)
     process_wipe(rig.p[3]);
     rig.wiped = 1u << 3;
     start_all_slow();
-    assert_true(until_level(3 * ALL_US, KEYS) > ALL_US / 3); /* two give, each at the rate */
+    assert_true(until_level(3 * ALL_US, KEYS) > ALL_US / 3); /* two senders, each at RATE */
     rig_end(&rig);
 }
 
-/* The third lacks a few writes when all lose their power. */
+/* Cuts the power of all nodes. Node 3 goes first and misses 20 writes. */
 static void lose_power(void)
 {
     process_die(rig.p[3], PROCESS_POWERCUT);
@@ -91,7 +92,7 @@ static void lose_power(void)
         process_die(rig.p[i], PROCESS_POWERCUT);
 }
 
-/* The others no longer know which keys these are: all rows are read to find them. */
+/* The other nodes no longer know which keys node 3 lacks, so they scan all rows. */
 static void test_few_rows_are_found_among_many(void **state)
 {
     begin(92);
@@ -107,7 +108,7 @@ static void test_few_rows_are_found_among_many(void **state)
     rig_end(&rig);
 }
 
-/* The others' logs tell which keys it lacks: no other row is read. */
+/* The other nodes find the keys that node 3 lacks in their logs, and read no other row. */
 static void test_the_log_has_the_latest_keys(void **state)
 {
     begin(93);
@@ -117,7 +118,8 @@ static void test_the_log_has_the_latest_keys(void **state)
     rig_end(&rig);
 }
 
-/* Its image of the rows never stands: it is not waited for, as the other one can give them. */
+/* A source that can't flush never gets an image of its rows. The replica does not wait for it, and
+ * catches up from the other source. */
 static void test_a_giver_that_cannot_flush(void **state)
 {
     for (unsigned full = 1; full <= 2; full++) {

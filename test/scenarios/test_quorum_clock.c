@@ -1,5 +1,5 @@
-/* A quorum keyspace on a node whose machine begins anew with its clock hours ahead, while nobody is
- * there to say so: what it takes meanwhile, and its own stamps later, are good for the others. */
+/* A node of a quorum keyspace restarts with its clock hours ahead, and no peer is up to detect
+ * that. The other nodes must accept the writes that it takes meanwhile, and its later stamps. */
 #include "reach_rig.h"
 
 #define HOURS_US (5 * INT64_C(3600) * 1000000)
@@ -13,7 +13,7 @@ static void expect_everywhere(const char *lines, const char *reply)
     }
 }
 
-/* The node ends so, and is back alone. */
+/* Node 1 dies by `death`, and restarts while the others are still down. */
 static void hours_ahead(enum process_death death)
 {
     rig_start_quorum(&rig, 71, 3);
@@ -35,11 +35,12 @@ static void hours_ahead(enum process_death death)
         assert_int_equal(process_start(rig.p[i]), 0);
     rig_run(&rig, 5000000);
     expect_everywhere("GET a\r\nGET b\r\nGET c", "$5\r\nalone\r\n$-1\r\n$1\r\n3\r\n");
-    expect_everywhere("SET c 4\r\nGET c", "+OK\r\n$1\r\n4\r\n"); /* by others while it is off */
+    /* Other nodes coordinate the writes while node 1's clock is wrong. */
+    expect_everywhere("SET c 4\r\nGET c", "+OK\r\n$1\r\n4\r\n");
     sim_clock_step(clock, world_now_us(rig.world), -HOURS_US);
     rig_run(&rig, 2000000);
     expect_everywhere("SET a 5\r\nINCR a\r\nGET a", "+OK\r\n:6\r\n$1\r\n6\r\n");
-    process_die(rig.p[1], PROCESS_POWERCUT); /* stamps had been reserved by that clock */
+    process_die(rig.p[1], PROCESS_POWERCUT); /* node 1 had reserved stamps by the wrong clock */
     assert_int_equal(process_start(rig.p[1]), 0);
     rig_run(&rig, 5000000);
     expect_everywhere("SET a 7\r\nINCR a\r\nGET a", "+OK\r\n:8\r\n$1\r\n8\r\n");
@@ -56,7 +57,8 @@ static void test_power_cut(void **state)
     hours_ahead(PROCESS_POWERCUT);
 }
 
-/* Times to live count by the node's clock meanwhile, although its stamps are from before. */
+/* A node that restarts alone measures TTLs by its clock, although its stamps date from before the
+ * restart. */
 static void test_times_to_live(void **state)
 {
     rig_start_quorum(&rig, 72, 3);
@@ -81,7 +83,8 @@ static void test_times_to_live(void **state)
     rig_end(&rig);
 }
 
-/* Who lost power stamps above its reservation, and so beyond those of others: they move theirs. */
+/* After a power cut a node stamps above its clock reservation, and so above those of the other
+ * nodes. They must extend their reservations. */
 static void test_beyond_reservations(void **state)
 {
     rig.reserves = true;
@@ -120,7 +123,7 @@ static void ask(unsigned node, const char *lines, const char *reply)
     client_free(c);
 }
 
-/* The wall clock of node 1 is hours ahead for a while, and right again. */
+/* Sets node 1's wall clock hours ahead for a while, and then corrects it. */
 static void ahead_once(void)
 {
     struct sim_clock *clock = process_clock(rig.p[1]);
@@ -133,7 +136,7 @@ static void ahead_once(void)
                 process_wall_ms(rig.p[1]) + HOURS_US / 2000);
 }
 
-/* Two of three go on, also while one of them has lost its power and was hours ahead before. */
+/* Two of three nodes keep serving, even if one had its clock hours ahead and then lost power. */
 static void test_goes_on(void **state)
 {
     rig.reserves = true;
@@ -158,7 +161,7 @@ static void later_wins(unsigned seed, bool was_ahead, bool alone)
     rig.reserves = true;
     rig_start_quorum(&rig, seed, 3);
     ask(1, "MSET a base b base c base", "+OK\r\n");
-    rig_run(&rig, 3000000); /* synced */
+    rig_run(&rig, 3000000); /* let the write be synced */
     if (was_ahead)
         ahead_once();
     cut_off(1, alone);

@@ -1,10 +1,10 @@
-/* What lost against a concurrent write: listed at all nodes, within limits of bytes and time, and
- * gone with its keyspace. */
+/* Writes that lost against a concurrent write. Every node lists them, within limits of size and
+ * age, and they are deleted with their keyspace. */
 #include "reach_rig.h"
 
 #define MANY     1200
 #define APART_US 2000000
-#define LATER_US 500000 /* more than stamps of nodes differ by */
+#define LATER_US 500000 /* more than the skew between the nodes' stamps */
 #define LEVEL_US 6000000
 
 static void set(const char *name, const char *value)
@@ -27,7 +27,7 @@ static void cut_off(unsigned node)
     }
 }
 
-/* How often the text is in the reply. */
+/* Sends the command, and counts the occurrences of `text` in its reply. */
 static unsigned says(struct client *c, const char *command, const char *text)
 {
     unsigned count = 0;
@@ -39,7 +39,7 @@ static unsigned says(struct client *c, const char *command, const char *text)
     return count;
 }
 
-/* Node 1 writes, then the others; then they meet. */
+/* Isolates node 1, runs `first` there and `then` on node 2, and heals the network. */
 static void apart(const char *first, const char *then)
 {
     struct client *a = client_at_one(&rig, 1), *b = client_at_one(&rig, 2);
@@ -54,7 +54,7 @@ static void apart(const char *first, const char *then)
     client_free(b);
 }
 
-/* Also when what loses is only on disk, and with a restart in between. */
+/* Conflicts are listed even if the losing value is only on disk, and survive a restart. */
 static void test_listed(void **state)
 {
     for (unsigned flushes = 0; flushes < 2; flushes++) {
@@ -64,7 +64,7 @@ static void test_listed(void **state)
         client_expect(c, "MSET cart none gone none mine none", "+OK\r\n");
         rig_run(&rig, APART_US);
         apart("MSET cart apples gone apples mine new", "MSET cart pears gone pears yours new");
-        apart("SET gone again", "SET cart plums"); /* each at one side: no conflict */
+        apart("SET gone again", "SET cart plums"); /* different keys, so no conflict */
         for (unsigned i = 1; i <= 4; i++) {
             struct client *d = client_at_one(&rig, i);
             assert_int_equal(says(d, "CONFLICTS", "$3\r\nkey\r\n"), 2);
@@ -100,14 +100,14 @@ static void test_delete(void **state)
     net_heal(rig.net);
     rig_run(&rig, LEVEL_US);
     assert_int_equal(says(c, "CONFLICTS a", "$5\r\nvalue\r\n$-1\r\n"), 1);
-    assert_int_equal(says(c, "CONFLICTS b", "*0\r\n"), 1); /* both have deleted it */
+    assert_int_equal(says(c, "CONFLICTS b", "*0\r\n"), 1); /* both sides deleted b */
     client_expect(c, "GET a\r\nCONFLICTS RESTORE a 1\r\nGET a", "$1\r\n2\r\n+OK\r\n$-1\r\n");
     client_free(c);
     client_free(d);
     rig_end(&rig);
 }
 
-/* Counters and times to live that both sides keep are no conflicts. */
+/* Concurrent changes of counters and TTLs are merged, and are not conflicts. */
 static void test_merged(void **state)
 {
     rig_start_quorum(&rig, 62, 3);
@@ -126,7 +126,8 @@ static void test_merged(void **state)
     rig_end(&rig);
 }
 
-/* The key is written all the time, also while the split ends: what wins is never old. */
+/* The key is written continuously, also while the split heals, so the winning value is always
+ * recent. */
 static void test_written_through_the_healing(void **state)
 {
     for (unsigned flushes = 0; flushes < 2; flushes++) {
@@ -151,7 +152,8 @@ static void test_written_through_the_healing(void **state)
     }
 }
 
-/* Who is back overwrites what a majority has, and it has missed: its client could have read it. */
+/* A returning node overwrites a value that it missed but a majority has. This is no conflict, since
+ * its client could have read the value. */
 static void test_overwritten_by_who_is_back(void **state)
 {
     rig_start_quorum(&rig, 68, 3);
@@ -168,7 +170,8 @@ static void test_overwritten_by_who_is_back(void **state)
     rig_end(&rig);
 }
 
-/* One side lets the keys live longer. On the other they expire, and begin anew as counters. */
+/* One side extends or removes the TTLs. On the other, the keys expire and are recreated as
+ * counters. */
 static void test_expired_on_one_side(void **state)
 {
     rig_start_quorum(&rig, 69, 3);
@@ -189,7 +192,7 @@ static void test_expired_on_one_side(void **state)
     rig_end(&rig);
 }
 
-/* More than one batch, and more than are shown. */
+/* There are more conflicts than fit in one batch, and more than CONFLICTS shows. */
 static void test_many(void **state)
 {
     static char first[MANY * 12 + 10], then[MANY * 12 + 10];
@@ -218,8 +221,8 @@ static uint64_t dropped(void)
     return sum;
 }
 
-/* Beyond the limit of a partition they are counted only. After a start one more may be listed,
- * while what is there is counted. */
+/* Conflicts beyond a partition's byte limit are counted but not stored. After a restart one more
+ * may be stored, while the size of the existing ones is still being summed. */
 static void test_limit(void **state)
 {
     char value[600];
@@ -255,8 +258,8 @@ static uint64_t purged_to(const char *key)
     return status.purge;
 }
 
-/* What is over is not shown; and within ten minutes the floor has passed it, so that the rows may
- * leave the disk although nobody deletes anything. */
+/* Expired conflicts are not shown. The purge floor passes them within ten minutes, so their rows
+ * can be dropped even if no key is ever deleted. */
 static void test_over(void **state)
 {
     rig_start_quorum(&rig, 64, 3);
@@ -274,8 +277,8 @@ static void test_over(void **state)
     rig_end(&rig);
 }
 
-/* A node that stood still gets all at once what one client has written meanwhile, one write after
- * the other: nothing of that was concurrent, from the first moment on. */
+/* A paused node receives one client's sequential writes in a burst. None of them counts as a
+ * conflict, not even the first. */
 static void test_paused(void **state)
 {
     rig_start_quorum(&rig, 66, 3);

@@ -1,5 +1,5 @@
-/* A quorum keyspace whose nodes have all lost power, and one does not return: what can't be
- * answered is refused at once, and says who is waited for; the rest goes on. */
+/* All nodes of a quorum keyspace lose power, and one does not return. Requests that need it fail at
+ * once with an error that names it. Other requests are served. */
 #include "reach_rig.h"
 
 #define AT_ONCE_US 200000
@@ -65,7 +65,7 @@ static void test_one_stays_away(void **state)
     rig_end(&rig);
 }
 
-/* Who is back is waited for: requests that come at once are answered, not refused. */
+/* If all nodes return, requests right after the restart wait for them instead of failing. */
 static void test_all_return(void **state)
 {
     lose_power();
@@ -78,8 +78,8 @@ static void test_all_return(void **state)
     rig_end(&rig);
 }
 
-/* Of the two that have acknowledged a write one may have forgotten it, and the other is away. The
- * third is level with the first, and has missed the write. */
+/* Nodes 1 and 2 acknowledge a write. Node 1 may lose it in a power cut, and node 2 stays down. Node
+ * 3 missed the write, so being in sync with node 1 proves nothing. */
 static void test_level_with_one_in_doubt(void **state)
 {
     rig_start_quorum(&rig, 62, 3);

@@ -1,6 +1,6 @@
-/* What quorum keyspaces promise while one node at a time is killed, loses power, stands still or is
- * cut off: a read shows the last write that was acknowledged, or one whose client never heard of
- * it. That one may come to effect late, as its node's clock may be ahead (docs/guarantees.md). */
+/* The guarantee of quorum keyspaces while one node at a time is killed, loses power, stalls or is
+ * cut off: a read returns the last acknowledged write, or an unacknowledged one. The latter may
+ * take effect late, since its node's clock may be ahead (docs/guarantees.md). */
 #include "reach_rig.h"
 
 #define KEYS  12
@@ -10,12 +10,12 @@
 /* Write number n of a key sets it to n, or deletes it. */
 enum outcome { NOT_SENT, UNKNOWN, REPLACED };
 static struct {
-    unsigned sent, last; /* last: that was acknowledged; 0: none */
+    unsigned sent, last; /* numbers of the last write sent and the last acknowledged; 0: none */
     uint8_t outcome[STEPS + 1];
     bool deletes[STEPS + 1];
 } keys[KEYS];
 
-/* Each node that runs has all that the others have. */
+/* Returns whether all nodes are up and have seen the same writes. */
 static bool level(void)
 {
     for (unsigned p = 0; p < PARTITIONS; p++) {
@@ -47,7 +47,7 @@ static void until_level(uint64_t seed)
     }
 }
 
-/* What comes within two seconds; empty: nothing. */
+/* Returns the reply, or an empty slice if none arrives within two seconds. */
 static struct slice ask(unsigned node, const char *line)
 {
     static char reply[256];
@@ -89,7 +89,7 @@ static void write_one(struct prng *prng)
     keys[k].last = n;
 }
 
-/* Whether a read may show the value, 0: nothing. */
+/* Returns whether a read of key `k` may return `shown`, where 0 means nil. */
 static bool may_show(unsigned k, unsigned shown)
 {
     unsigned last = keys[k].last;
@@ -127,7 +127,7 @@ static void run(uint64_t seed)
     until_level(seed);
     for (unsigned step = 0; step < STEPS; step++) {
         if (step % 15 == 10) {
-            until_level(seed); /* one at a time: two that lose power before may lose a write */
+            until_level(seed); /* without a catch-up in between, two power cuts may lose a write */
             rig_fault(&rig, &prng, 5);
         }
         write_one(&prng);

@@ -1,8 +1,10 @@
-/* What outlives a flush of a quorum keyspace, and what does not. */
+/* Which writes survive a flush of a quorum keyspace. A "move" here copies the surviving rows into
+ * the new incarnation. */
 #include "flush_rig.h"
 #include "sim/world/process_private.h"
 
-#define FLUSH_TAKES_US 41000000 /* of what is written where nobody has heard of it */
+/* For this long after a flush, writes at nodes that are unaware of it are flushed too. */
+#define FLUSH_TAKES_US 41000000
 
 static void cut_off(unsigned node)
 {
@@ -24,7 +26,7 @@ static void bring_back(void)
     rig_run(&rig, 5000000);
 }
 
-/* A build from before flushes had stamps. */
+/* Makes the node announce a build without stamped flushes. */
 static void make_older(unsigned node)
 {
     const uint64_t features = wire_versions.features & ~(UINT64_C(1) << WIRE_FEATURE_FLUSHES);
@@ -54,9 +56,9 @@ static bool stamps_on(void)
     return (cluster_state_features(rig.state) >> WIRE_FEATURE_FLUSHES & 1) != 0;
 }
 
-/* Both during a split: what a node that is cut off takes after a DEL stays. After a flush it goes
- * for a time, and stays then. All of it goes while a member is older, or the setting does not allow
- * what closes the way back to such a build. */
+/* DEL and FLUSHDB during a split. An isolated node's write after a DEL survives. Its write after a
+ * flush survives only if FLUSH_TAKES_US has passed. None survives a flush if a member runs an older
+ * build, or if flush-stamps, which rules out a downgrade, is off. */
 static void test_emptied_while_apart(void **state)
 {
     static const struct {
@@ -94,9 +96,9 @@ static void test_emptied_while_apart(void **state)
     }
 }
 
-/* What outlives a flush is merged with what others have written since, and the rest goes from all
- * disks. It holds over a crash of the node that was cut off, and when several flushes were missed.
- */
+/* Writes that survive a flush are merged with the other nodes' writes since then, and the rest is
+ * deleted from all disks. This holds even if the isolated node crashes or misses several
+ * flushes. */
 static void test_outlived(void **state)
 {
     for (unsigned n = 0; n < 4; n++) {
@@ -131,14 +133,14 @@ static void test_outlived(void **state)
             client_free(d);
         }
         if (n < 2)
-            until_gone(before); /* what is only on disk at a start is left to compaction */
+            until_gone(before); /* after a restart, cold rows are left to compaction */
         client_free(c);
         rig_end(&rig);
     }
     rig.often_flush = false;
 }
 
-/* Of keyspace 2, and heard of by all that are not deaf. */
+/* Flushes keyspace 2 with this stamp, and updates the views of all nodes that are not in `deaf`. */
 static void flush_by(uint64_t stamp)
 {
     const struct cluster_command flush = {
@@ -155,7 +157,7 @@ static void switch_on(void)
     rig_obey(&rig, &on);
 }
 
-/* What outlives a flush came here before this node had heard of the one before. */
+/* A write that survives the second flush reaches node 3 before that node knows of the first. */
 static void test_outlived_unheard(void **state)
 {
     rig_start_quorum(&rig, 70, 3);
@@ -174,15 +176,15 @@ static void test_outlived_unheard(void **state)
     rig_end(&rig);
 }
 
-/* A node forgets by a power cut that it has heard of a flush, or had not heard of it when the first
- * record came that was written behind it. It takes nothing into the former incarnation, and goes on
- * when it hears of the flush. */
+/* A node has a record that was written after a flush, but does not know of the flush: it forgot it
+ * in a crash, or never learned of it. It refuses writes to the old incarnation, and resumes once it
+ * learns of the flush. */
 static void test_forgotten_flush(void **state)
 {
     for (unsigned heard = 0; heard < 2; heard++) {
         BUFFER_AUTO struct buffer bytes = {0};
         struct cluster_state *before, *after;
-        rig.often_flush = true; /* so what it knows is kept */
+        rig.often_flush = true; /* so that the replica's state survives the crash */
         rig_start_quorum(&rig, 71, 3);
         switch_on();
         cluster_state_encode(&bytes, rig.state);
@@ -213,8 +215,7 @@ static void test_forgotten_flush(void **state)
     rig.often_flush = false;
 }
 
-/* No node reads rows for a move before that time has passed, and only so many bytes a second then.
- */
+/* Delays all nodes' reads for moves by `for_us`, and then limits them to `rate` bytes a second. */
 static void moves_wait(uint64_t for_us, uint64_t rate)
 {
     for (unsigned i = 1; i <= rig.count; i++) {
@@ -224,7 +225,8 @@ static void moves_wait(uint64_t for_us, uint64_t rate)
     }
 }
 
-/* Some replica of the node looks for what outlives a flush, or moves it. */
+/* Returns whether a replica of the node is scanning for rows that survive a flush, or moving
+ * them. */
 static bool any_moves(unsigned node)
 {
     struct groups *gs = host_of(&rig, node)->on.groups;
@@ -235,8 +237,8 @@ static bool any_moves(unsigned node)
     return moves;
 }
 
-/* A node that was down takes writes of the new incarnation before it hears of the flush: it can't
- * have anything that outlives that. */
+/* A node that was down receives writes of the new incarnation before it learns of the flush. It
+ * can't have any row that survives the flush, so it starts no move. */
 static void test_down_has_nothing_to_move(void **state)
 {
     BUFFER_AUTO struct buffer bytes = {0};
@@ -265,7 +267,8 @@ static void test_down_has_nothing_to_move(void **state)
     rig_end(&rig);
 }
 
-/* Without stamps flushed rows wait for no replica, as on a node that has no room to begin one. */
+/* After a flush without a stamp, rows are deleted even if their replica is not running, as on a
+ * node whose disk is too full to start it. */
 static void test_rows_wait_for_stamps_only(void **state)
 {
     rig_start_quorum(&rig, 85, 3);
@@ -277,7 +280,7 @@ static void test_rows_wait_for_stamps_only(void **state)
     client_expect(c, "MSET a 1 b 1 c 1 d 1", "+OK\r\n");
     rig_run(&rig, 1000000);
     process_die(rig.p[3], PROCESS_KILL);
-    rig.quorum = 0; /* it begins none */
+    rig.quorum = 0; /* node 3 starts no quorum replica */
     assert_int_equal(process_start(rig.p[3]), 0);
     rig_run(&rig, 1000000);
     assert_true(rows_of(3, before) > 0);
@@ -288,7 +291,7 @@ static void test_rows_wait_for_stamps_only(void **state)
     rig_end(&rig);
 }
 
-/* A short disk keeps no room from what makes room: rows are moved, and leave where they were. */
+/* A move frees space, so it runs even on a nearly full disk, and the old rows are deleted. */
 static void test_moves_on_a_short_disk(void **state)
 {
     rig_start_quorum(&rig, 74, 3);
@@ -306,8 +309,8 @@ static void test_moves_on_a_short_disk(void **state)
     rig_end(&rig);
 }
 
-/* All clocks were ten minutes ahead, and are set right: the flush has an earlier stamp than what
- * was written before it. */
+/* All clocks were ten minutes ahead and are corrected. So the flush has a lower stamp than the
+ * writes before it. */
 static void test_flush_after_wrong_clocks(void **state)
 {
     static const int64_t ahead_us = 600000000;
@@ -328,7 +331,7 @@ static void test_flush_after_wrong_clocks(void **state)
     rig_end(&rig);
 }
 
-/* A move comes to its end, however often another keyspace is flushed meanwhile. */
+/* A move completes, however often another keyspace is flushed meanwhile. */
 static void test_moves_and_flushes(void **state)
 {
     const struct cluster_command create = {
@@ -340,7 +343,7 @@ static void test_moves_and_flushes(void **state)
     rig_obey(&rig, &create);
     hear();
     struct client *c = client_in_quorum(&rig, 1);
-    char set[600]; /* to read so much again each time would take ever longer */
+    char set[600]; /* so large that a move that restarted at each flush would never finish */
     snprintf(set, sizeof(set), "AT all SET a %0500u", 1);
     client_expect(c, set, "+OK\r\n");
     moves_wait(1000000, 200);
@@ -357,7 +360,7 @@ static void test_moves_and_flushes(void **state)
     rig_end(&rig);
 }
 
-/* Until its rows are moved an owner does not say that there are none. */
+/* An owner does not report keys as absent while it is still moving its rows. */
 static void test_moves_are_waited_for(void **state)
 {
     rig_start_quorum(&rig, 76, 3);
@@ -372,8 +375,8 @@ static void test_moves_are_waited_for(void **state)
     rig_end(&rig);
 }
 
-/* What is to be moved may have a later stamp than a write that comes meanwhile: that one wins all
- * the same, as it was acknowledged later. */
+/* A row that awaits its move may have a higher stamp than a new write. The new write still wins,
+ * since it was acknowledged later. */
 static void test_writes_beat_what_is_moved(void **state)
 {
     static const int64_t ahead_us = 400000;
@@ -398,8 +401,8 @@ static void test_writes_beat_what_is_moved(void **state)
     rig_end(&rig);
 }
 
-/* Its node hears of a flush while a write is under way there, which outlives that: a SET is carried
- * out again, where an INCR would count twice. */
+/* A node learns of a flush during a write that survives it. A SET is retried. An INCR would count
+ * twice, so it ends as uncertain. */
 static void test_under_way(void **state)
 {
     rig_start_quorum(&rig, 82, 3);
@@ -425,8 +428,8 @@ static void test_under_way(void **state)
     rig_end(&rig);
 }
 
-/* A node that has heard no other clock since its machine booted can't say when the flush was: it
- * takes everything. */
+/* A node that has not compared its clock with a peer's since boot can't date a flush. So its flush
+ * deletes everything. */
 static void test_flush_without_time(void **state)
 {
     rig_start_quorum(&rig, 83, 3);
@@ -470,8 +473,8 @@ static bool tombstones_go(void *ctx)
     return true;
 }
 
-/* A key outlives a flush, is deleted, and the delete forgotten. The row from before is still on the
- * disk of a node that forgets the flush, and hears of it again. */
+/* A key survives a flush and is deleted, and its tombstone is purged. A node that still has the old
+ * row on disk forgets the flush and learns of it again. The key must stay deleted. */
 static void test_forgotten_flush_brings_nothing_back(void **state)
 {
     static const struct tier_policy policy = {.purge_tombstones = tombstones_go};
@@ -490,7 +493,7 @@ static void test_forgotten_flush_brings_nothing_back(void **state)
     assert_int_equal(process_start(rig.p[3]), 0);
     rig_run(&rig, 3000000);
     client_expect(c, "DEL a\r\nAT all GET b", ":1\r\n$1\r\n1\r\n");
-    for (unsigned p = 0; p < PARTITIONS; p++) { /* until the delete is forgotten */
+    for (unsigned p = 0; p < PARTITIONS; p++) { /* wait until the tombstone may be purged */
         struct replica_status status = {0};
         for (uint64_t now_us = world_now_us(rig.world);
              hlc_wall_ms(status.purge) < now_us / 1000;) {
@@ -509,7 +512,7 @@ static void test_forgotten_flush_brings_nothing_back(void **state)
     assert_int_equal(process_start(rig.p[3]), 0);
     rig.state = after;
     rig_run(&rig, 1000000);
-    assert_int_equal(rows_of(3, incarnation()), 1); /* the delete is not there */
+    assert_int_equal(rows_of(3, incarnation()), 1); /* the tombstone is gone */
     hear();
     rig_run(&rig, 3000000);
     struct client *d = client_in_quorum(&rig, 3);
@@ -521,7 +524,7 @@ static void test_forgotten_flush_brings_nothing_back(void **state)
     rig.often_flush = false;
 }
 
-/* The client leaves once it has asked: the feature is switched on first, then the flush is made. */
+/* The client disconnects after FLUSHDB has switched the feature on. The flush still happens. */
 static void test_flush_without_client(void **state)
 {
     rig_start_quorum(&rig, 78, 3);
@@ -546,7 +549,7 @@ static void on_held(struct group_hold *h, int st)
     held_st = st;
 }
 
-/* No backup rests on a replica that has yet to move what outlives a flush. */
+/* A backup does not use a replica that has yet to move the rows that survive a flush. */
 static void test_moves_are_no_backup(void **state)
 {
     rig_start_quorum(&rig, 72, 3);

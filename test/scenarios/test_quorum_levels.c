@@ -1,7 +1,8 @@
-/* Writes to one key at several levels, while a replica does not answer and nobody knows yet. */
+/* Writes to one key at several levels, while a replica is unreachable but not yet known to be. */
 #include "reach_rig.h"
 
-#define GIVES_WAY_US 3000000 /* two records, each for a fifth of cluster-timeout and a tick */
+/* Time for two records, each of which waits a fifth of cluster-timeout plus a tick. */
+#define GIVES_WAY_US 3000000
 
 static void send(struct client *c, const char *line)
 {
@@ -25,7 +26,8 @@ static void begin(void)
     }
 }
 
-/* One waits behind a record that all are to have, and then shares one with another such write. */
+/* A write at level quorum queues behind one at level all, and then shares a record with a second
+ * one at level all. It succeeds although both of them time out. */
 static void test_who_asks_for_less_goes_on(void **state)
 {
     begin();

@@ -1,6 +1,6 @@
-/* Replicas of a quorum keyspace that have lost what they had. One whose own state can't be read
- * drops its rows, and gets them from the others: until then it answers nothing that rests on them,
- * whenever it is killed. What all have lost is not shown as if it had never been. */
+/* Quorum replicas that have lost their data. A replica with an unreadable state drops its rows and
+ * fetches them from the others. Until then it answers nothing that depends on them, even if it is
+ * killed meanwhile. Keys that all replicas have lost give an error, not nil. */
 #include "base/bytes.h"
 #include "base/logger.h"
 #include "reach_rig.h"
@@ -13,7 +13,7 @@ static struct quorum *quorum_at(unsigned node, unsigned p)
     return quorums_find(host_of(&rig, node)->on.groups, slot_place(LAYER, p, PARTITIONS));
 }
 
-/* All that the node's replicas remember of themselves. */
+/* Corrupts the stored state of all of the node's replicas. */
 static void spoil(unsigned node)
 {
     struct shard *s = host_of(&rig, node)->on.shard;
@@ -64,7 +64,8 @@ static void cut_off(unsigned node)
     }
 }
 
-/* Who is sure has the rows. */
+/* Checks that each replica that claims to be complete (`sure`) has all writes in `seen`. Returns
+ * the number of the other replicas. */
 static unsigned check_node(unsigned node, const struct dots *seen)
 {
     unsigned unsure = 0;
@@ -128,7 +129,7 @@ static void test_killed_while_it_begins_anew(void **state)
     rig_end(&rig);
 }
 
-/* The first so many nodes. */
+/* Restarts nodes 1 to `count` with empty disks. */
 static void lose_disks(unsigned count)
 {
     for (unsigned i = 1; i <= count; i++) {
@@ -165,7 +166,7 @@ static void test_disks_lost(void **state)
     rig_end(&rig);
 }
 
-/* At all replicas. */
+/* Returns the stamp up to which all replicas may purge tombstones. */
 static uint64_t purged_to(void)
 {
     uint64_t lowest = UINT64_MAX;
@@ -178,7 +179,7 @@ static uint64_t purged_to(void)
     return lowest;
 }
 
-/* What the log said of replicas that begin anew. */
+/* Counts of the log lines that say why a replica was reset. */
 struct said {
     unsigned outdated, unread;
 };
@@ -190,8 +191,8 @@ static void listen(void *ctx, enum log_level level, const char *line, size_t len
     said->unread += memmem(line, len, " quorum_state_unread ", 21) != NULL;
 }
 
-/* A node comes back as an old copy of itself, when nobody remembers any more what was deleted
- * since: it begins anew, says why, and brings nothing back. */
+/* A node restarts from an old copy of its disk, after the tombstones of later deletes were purged.
+ * Its replicas are reset and log why, and no deleted key reappears. */
 static void test_old_copy(void **state)
 {
     struct said said = {0};
@@ -230,7 +231,7 @@ static void test_old_copy(void **state)
     rig_end(&rig);
 }
 
-/* Where a node's disk has damage, others answer. */
+/* Other replicas answer for rows that are damaged on one node's disk. */
 static void test_rows_decayed(void **state)
 {
     rig.small_cache = 1;
@@ -252,7 +253,7 @@ static void test_rows_decayed(void **state)
     rig.often_flush = false;
 }
 
-/* Where another replica was before, its rows are cleared once. */
+/* A replica that replaces another on the same node clears the old rows exactly once. */
 static void test_cleared_once(void **state)
 {
     struct client *c = begin();

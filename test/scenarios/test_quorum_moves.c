@@ -1,15 +1,15 @@
-/* Partitions of a quorum keyspace move to other nodes while clients write and read: nothing that
- * was acknowledged is lost, nobody waits for long, and who leaves keeps nothing. */
+/* Partitions of a quorum keyspace move to other nodes while clients write and read. No acknowledged
+ * write is lost, no request waits long, and former owners keep nothing. */
 #include "reach_rig.h"
 #include "sim/world/process_private.h"
 
 #define LAYER      1
 #define STEP_US    5000
-#define LONGEST_US 200000 /* of a request while all nodes are there */
-#define MOVE_US    600000 /* of all partitions at once, with few rows */
+#define LONGEST_US 200000 /* time limit for a request while all nodes are up */
+#define MOVE_US    600000 /* time limit for moving all partitions at once, with few rows */
 
 static struct world_event driver;
-static bool fails; /* nodes do: no request is timed */
+static bool fails; /* the test kills nodes, so requests have no time limit */
 
 static uint64_t own_replica(const struct ring_row *row, uint64_t node)
 {
@@ -26,7 +26,7 @@ static const struct ring_row *row_of(unsigned p)
     return ring_map_row(cluster_state_map(rig.state), LAYER, p);
 }
 
-/* As cluster/cluster_quorum.c: its replicas are as this node's picture has them. */
+/* Updates the node's view and makes its replicas match it, as cluster/cluster_quorum.c does. */
 static void follow(struct host *h)
 {
     host_view(h);
@@ -55,7 +55,7 @@ static void step(unsigned p, enum ring_stage stage)
     rig_obey(&rig, &c);
 }
 
-/* Nodes hear of a new map one after the other, and owners bring moves on. */
+/* Gives the new map to one node per step, and lets the owners advance their moves. */
 static void drive(struct world_event *event)
 {
     unsigned first = (unsigned)(world_now_us(rig.world) / STEP_US);
@@ -110,7 +110,7 @@ static void end(void)
     rig_end(&rig);
 }
 
-/* All partitions to these nodes, a decimal digit each. */
+/* Moves all partitions to `nodes`, in which each decimal digit names a node. */
 static void move_to(unsigned nodes)
 {
     struct cluster_command c = {.code = CLUSTER_MOVE, .move = {.layer = LAYER}};
@@ -145,7 +145,7 @@ static void ask(unsigned node, const char *lines, const char *reply)
     client_expect(c, "SELECT 2", "+OK\r\n");
     uint64_t begin_us = world_now_us(rig.world);
     for (struct slice got = client_ask(c, lines, strlen(reply)); fails && got.data[0] == '-';)
-        got = client_ask(c, lines, strlen(reply)); /* a node that died had the request */
+        got = client_ask(c, lines, strlen(reply)); /* retry: the request went to a node that died */
     if (!slice_equal(buffer_slice(&c->out), slice_str(reply)))
         fail_msg("%s: %.*s instead of %s", lines, (int)c->out.len, c->out.data, reply);
     if (!fails)
@@ -190,7 +190,7 @@ static void check_all(void)
     }
 }
 
-/* To other nodes, to more, to fewer, to none of those that had them; none waits for a timer. */
+/* Moves to other nodes, to more, to fewer, and to a disjoint set. No move waits for a timer. */
 static void test_moves(void **state)
 {
     static const unsigned sets[] = {124, 145, 12345, 345, 12, 3, 451};
@@ -216,7 +216,7 @@ struct load {
     uint64_t sent_us;
 };
 
-/* Whoever has been answered asks again. */
+/* Each client that has its reply sends the next request. */
 static void load_step(struct load *load, unsigned *inout_sent)
 {
     for (struct load *l = load; l < load + CLIENTS; l++) {
@@ -235,8 +235,8 @@ static void load_step(struct load *load, unsigned *inout_sent)
     }
 }
 
-/* Requests are under way at each step of a move, also at replicas that leave: none has to wait
- * until its time is over. */
+/* Requests are in flight at each step of a move, also at leaving replicas. None of them times
+ * out. */
 static void test_moves_under_load(void **state)
 {
     static const unsigned sets[] = {45, 12, 34, 51, 23, 451, 23, 145};
@@ -261,7 +261,7 @@ static void test_moves_under_load(void **state)
     }
 }
 
-/* Moves go on over the death of any node, and wait for nobody who is not needed. */
+/* Moves continue when a node dies, and wait only for the nodes that they need. */
 static void test_moves_and_deaths(void **state)
 {
     static const enum process_death deaths[] = {PROCESS_KILL, PROCESS_POWERCUT, PROCESS_STOP};
@@ -312,8 +312,9 @@ static void alter(unsigned replicas, unsigned read, unsigned write)
 #define THIRD_MISSING \
     "-CLUSTERDOWN 2 of 3 replicas can be reached, 3 are needed: nothing was done. Missing: n3\r\n"
 
-/* REPLICAS was lowered to two, and the third replica is cut off before it has left. It may answer
- * by itself what needs one replica. So what needs both of two needs all three. */
+/* REPLICAS was lowered to two, and the third replica is cut off before it has left. It can still
+ * serve requests that need only one replica. So a request that needs both replicas must reach all
+ * three. */
 static void test_all_of_fewer_replicas(void **state)
 {
     begin(30, 3);
@@ -386,7 +387,8 @@ static bool tombstones_go(void *ctx)
     return true;
 }
 
-/* Compaction takes the deletes that may be forgotten, and leaves rows of flushed keyspaces. */
+/* Compacts and restarts a node. The compaction purges tombstones, but keeps the rows of flushed
+ * keyspaces. */
 static void compact_and_start(unsigned node)
 {
     static const struct tier_policy policy = {.purge_tombstones = tombstones_go};
@@ -396,9 +398,9 @@ static void compact_and_start(unsigned node)
     assert_int_equal(process_start(rig.p[node]), 0);
 }
 
-/* Keys outlive a flush of which all nodes hear late, then are deleted, and the deletes forgotten.
- * The rows from which they were moved are still on disk, as they were at a start: neither the next
- * flush that is heard of late nor owners that begin with nothing bring them back. */
+/* Keys survive a flush that all nodes learn of late. They are then deleted, and the tombstones
+ * purged. Their rows of the old incarnation were cold at a restart, so they are still on disk.
+ * Neither another late flush nor a move to empty owners revives them. */
 static void test_moved_rows_are_left(void **state)
 {
     struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {WIRE_FEATURE_FLUSHES}};
@@ -420,7 +422,7 @@ static void test_moved_rows_are_left(void **state)
     rig_run(&rig, 3000000);
     ask(2, "MGET a b c d", "*4\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n1\r\n");
     ask(3, "DEL a b c", ":3\r\n");
-    for (unsigned p = 0; p < PARTITIONS; p++) { /* until the deletes are forgotten */
+    for (unsigned p = 0; p < PARTITIONS; p++) { /* wait until the tombstones may be purged */
         unsigned place = slot_place(LAYER, p, PARTITIONS);
         struct replica_status status = {0};
         for (uint64_t now_us = world_now_us(rig.world);

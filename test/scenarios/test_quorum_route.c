@@ -1,5 +1,5 @@
-/* Keyspaces of MODE QUORUM as a client meets them, on nodes that have replicas of a key and on one
- * that has not: what is refused before anything is sent, and with what level a request arrives. */
+/* Routing in quorum keyspaces, from nodes with and without a replica of the key: which commands are
+ * refused before they are sent, and at which level a request arrives. */
 #include "reach_rig.h"
 
 #define NODES 4 /* the last one has no replicas */
@@ -28,7 +28,7 @@ static void expect_begin(struct client *c, const char *lines, const char *with)
         fail_msg("%s: %.*s, wanted %s", lines, (int)got.len, (const char *)got.data, with);
 }
 
-/* With one replica of three away: which levels can be met, whatever node is asked. */
+/* Which levels can be met, through any node, while one replica of three is down. */
 static void test_levels_arrive(void **state)
 {
     struct client *c = client_connect(&rig, 1);
@@ -91,7 +91,7 @@ static void test_reads_counted(void **state)
     client_free(c);
 }
 
-/* Key by key, by any replica; never as a transaction. */
+/* Multi-key commands run key by key on any replica, never as a transaction. */
 static void test_many_keys(void **state)
 {
     struct client *c = client_connect(&rig, 4);
@@ -122,14 +122,15 @@ static void test_needs_strong(void **state)
         expect_strong(c, lines[i]);
     client_ask(c, "SESSION NEW", 30);
     expect_strong(c, "REQ 1 SET k v");
-    /* Into such a keyspace, too. */
+    /* Commands that reach from a strong keyspace into a quorum keyspace are refused too. */
     client_expect(c, "SELECT 0\r\nSET k v", "+OK\r\n+OK\r\n");
     expect_strong(c, "COPY k l DB 2");
     expect_strong(c, "MOVE k 2");
     client_expect(c, "MULTI\r\nSELECT 2\r\nSET k w", "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
     expect_strong(c, "EXEC");
     client_expect(c, "GET k", "$1\r\nv\r\n");
-    /* A script may meet such a keyspace only while it runs. Uncaught, that error undoes it. */
+    /* A script that selects a quorum keyspace fails at run time. If it does not catch the error, it
+     * is rolled back. */
     struct slice met = client_ask(
         c, "EVAL \"redis.call('SET','k','w') redis.call('SELECT',2) redis.call('GET','k')\" 0", 20);
     if (!begins(met, "-NEEDSTRONG a script uses databases"))
@@ -138,7 +139,7 @@ static void test_needs_strong(void **state)
     client_free(c);
 }
 
-/* Nothing of a transaction is carried out, and the error says what to do. */
+/* A transaction is refused as a whole, and the error says what to do. */
 static void test_transaction(void **state)
 {
     struct client *c = client_connect(&rig, 1);
@@ -150,7 +151,7 @@ static void test_transaction(void **state)
     client_free(c);
 }
 
-/* In strong keyspaces levels change nothing, and AT LOCAL is what it was. */
+/* In strong keyspaces, levels have no effect, not even on AT LOCAL. */
 static void test_strong_keyspaces(void **state)
 {
     struct client *c = client_connect(&rig, 3);
@@ -167,7 +168,7 @@ static void test_strong_keyspaces(void **state)
     client_free(c);
 }
 
-/* With no node that has a replica there is an answer soon. */
+/* Requests fail quickly when all replicas are down. */
 static void test_nobody_there(void **state)
 {
     struct client *c = client_connect(&rig, 4);

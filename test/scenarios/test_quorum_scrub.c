@@ -1,5 +1,5 @@
-/* The owners of a quorum keyspace compare their rows: what one disk has lost or changed comes from
- * the others, and nothing else is found, whatever is written, deleted or expires meanwhile. */
+/* The owners of a quorum keyspace compare their rows. Rows that one disk has lost or altered are
+ * repaired from the others. Concurrent writes, deletes and expiry cause no false reports. */
 #include "reach_rig.h"
 
 #define LAYER      1
@@ -16,7 +16,7 @@ struct found {
     uint64_t rows, differences, wrong;
 };
 
-/* As if CLUSTER SCRUB ALL were given, until each partition was compared. */
+/* Starts a scrub as CLUSTER SCRUB ALL does, and waits until each partition was compared. */
 static struct found scrub(void)
 {
     struct found found = {0};
@@ -54,7 +54,7 @@ static struct slice key_name(unsigned key)
 
 enum harm { OTHER_VALUE, LOST, UNREADABLE };
 
-/* What a node's disk has of a row, under the same dot. */
+/* Damages a row on the node's disk, without giving it a new dot. */
 static void spoil(unsigned node, unsigned key, enum harm harm)
 {
     struct host *h = host_of(&rig, node);
@@ -103,7 +103,7 @@ static void test_mends(void **state)
     struct found found = scrub();
     assert_int_equal(found.rows, KEYS - 2 + 1);
     assert_int_equal(found.wrong + found.differences, 0);
-    spoil(1, 10, LOST); /* the one that compares */
+    spoil(1, 10, LOST); /* node 1 leads the comparison */
     spoil(2, 11, LOST);
     spoil(3, 12, OTHER_VALUE);
     found = scrub();
@@ -118,7 +118,7 @@ static void test_mends(void **state)
     rig_end(&rig);
 }
 
-/* A node that is away is left out. */
+/* A scrub skips an unreachable node. */
 static void test_left_out(void **state)
 {
     rig_start_quorum(&rig, 6, 3);
@@ -131,7 +131,7 @@ static void test_left_out(void **state)
     rig.dead = 1u << 1;
     for (unsigned i = 1; i <= 3; i++)
         host_view(host_of(&rig, i));
-    write_all(1, "later"); /* at the others */
+    write_all(1, "later"); /* reaches nodes 2 and 3 only */
     spoil(3, 0, LOST);
     struct found found = scrub();
     assert_int_equal(found.differences, 1);
@@ -146,7 +146,7 @@ static void test_left_out(void **state)
     rig_end(&rig);
 }
 
-/* Who compared the partition last. */
+/* Returns the node that last compared the partition, or 0. */
 static unsigned compared_at(unsigned p)
 {
     for (unsigned i = 1; i <= 3; i++)
@@ -160,7 +160,7 @@ static unsigned place_of(unsigned key)
     return slot_partition(slot_of(key_name(key)), PARTITIONS);
 }
 
-/* Whose rows can't be read is named, and the others are compared without it. */
+/* An owner with unreadable rows is reported, and the others are compared without it. */
 static void test_unreadable(void **state)
 {
     rig_start_quorum(&rig, 7, 3);
@@ -182,7 +182,7 @@ static void test_unreadable(void **state)
     rig_end(&rig);
 }
 
-/* So is one that can't look for what outlives a flush, as its former rows can't be read. */
+/* An owner is reported if unreadable old rows keep it from finding those that survive a flush. */
 static void test_unreadable_after_flush(void **state)
 {
     const struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {WIRE_FEATURE_FLUSHES}};
@@ -204,13 +204,12 @@ static void test_unreadable_after_flush(void **state)
     rig_end(&rig);
 }
 
-/* An owner whose first row is lost and comes again, and whose last one can't be read, is one owner.
- */
+/* An owner whose first row is lost and repaired, and whose last row is unreadable, counts once. */
 static void test_lost_and_unreadable(void **state)
 {
     rig_start_quorum(&rig, 10, 3);
     char *value = mem_zalloc(LONG_BYTES + 1);
-    memset(value, 'v', LONG_BYTES); /* so the two are in different pages */
+    memset(value, 'v', LONG_BYTES); /* puts the two rows in different pages */
     write_all(0, value);
     free(value);
     scrub();
@@ -233,7 +232,7 @@ static void test_lost_and_unreadable(void **state)
     rig_end(&rig);
 }
 
-/* Damage that a flush meets keeps the rows from being looked at: that is told, too. */
+/* An owner is reported if corruption makes its flush fail, so that its rows can't be compared. */
 static void test_unflushable(void **state)
 {
     rig_start_quorum(&rig, 8, 3);
@@ -249,7 +248,7 @@ static void test_unflushable(void **state)
     rig_end(&rig);
 }
 
-/* The last owner of the key's partition: the first one that is there leads the comparison. */
+/* Returns the last owner of the key's partition. The first live owner leads the comparison. */
 static unsigned last_owner(unsigned key)
 {
     unsigned p = slot_partition(slot_of(key_name(key)), PARTITIONS);
@@ -275,7 +274,7 @@ static void runs_build_with(unsigned node, uint64_t features)
         host_view(host_of(&rig, i));
 }
 
-/* So is one whose build does not know the messages, until it is replaced by a newer one. */
+/* A scrub skips an owner whose build lacks the scrub messages, until that owner is upgraded. */
 static void test_older_build(void **state)
 {
     rig_start_quorum(&rig, 7, 3);

@@ -1,11 +1,11 @@
-/* Reads at level ONE of a quorum keyspace: a connection that has the token of another one is shown
- * all that this one wrote and saw, whichever node it asks; and a connection is shown its own
- * writes, whichever replica answers. */
+/* Reads at level ONE in a quorum keyspace. A connection with another connection's token sees all
+ * that the other wrote and read, at any node. A connection also sees its own writes, whichever
+ * replica answers. */
 #include "reach_rig.h"
 
 static char token[1024];
 
-/* "SESSION TOKEN text" of the connection. */
+/* Returns the command "SESSION TOKEN text" that passes this connection's token to another. */
 static const char *token_of(struct client *c)
 {
     struct slice got = client_ask(c, "SESSION TOKEN", 10);
@@ -47,7 +47,7 @@ static void test_other_node(void **state)
     apart(3, false);
     struct client *e = client_at_one(&rig, 3);
     client_expect(e, "MGET a b n", "*3\r\n$3\r\nold\r\n$3\r\nold\r\n$1\r\n1\r\n");
-    client_expect(e, token_of(c), "+OK\r\n"); /* who wrote */
+    client_expect(e, token_of(c), "+OK\r\n"); /* the writer's token */
     client_expect(e, "GET a\r\nGET b\r\nGET n", "$3\r\nnew\r\n$-1\r\n$1\r\n2\r\n");
     client_free(e);
     apart(3, true);
@@ -55,11 +55,11 @@ static void test_other_node(void **state)
     client_expect(d, "AT quorum MGET a b", "*2\r\n$5\r\nnewer\r\n$5\r\nnewer\r\n");
     apart(3, false);
     e = client_at_one(&rig, 3);
-    client_expect(e, token_of(d), "+OK\r\n"); /* who read */
+    client_expect(e, token_of(d), "+OK\r\n"); /* the reader's token */
     client_expect(e, "MGET a b", "*2\r\n$5\r\nnewer\r\n$5\r\nnewer\r\n");
     client_free(c);
     c = client_at_one(&rig, 4);
-    client_expect(c, token_of(e), "+OK\r\n"); /* it is handed on */
+    client_expect(c, token_of(e), "+OK\r\n"); /* tokens are transitive */
     client_expect(c, "MGET a b", "*2\r\n$5\r\nnewer\r\n$5\r\nnewer\r\n");
     client_free(c);
     client_free(d);
@@ -67,15 +67,15 @@ static void test_other_node(void **state)
     rig_end(&rig);
 }
 
-/* Again while the node that is cut off is asked: a SET may be repeated. */
+/* Retries a SET until it succeeds, since it may be routed to the isolated node. */
 static void written(struct client *c, const char *line)
 {
     for (unsigned n = 0; !refused(c, line, "+OK"); n++)
         assert_true(n < 10);
 }
 
-/* The node of the connection has no replica. The one that it asks dies, and the next one has missed
- * the writes. */
+/* The client's node has no replica. The replica that it reads from dies, and the next one has
+ * missed the writes. */
 static void test_other_replica(void **state)
 {
     for (unsigned behind = 1; behind <= 3; behind++) {
@@ -110,7 +110,7 @@ static void test_other_replica(void **state)
     }
 }
 
-/* One token for keyspaces of both kinds, and AT LOCAL waits in both. */
+/* One token covers strong and quorum keyspaces, and AT LOCAL waits for it in both. */
 static void test_both_kinds(void **state)
 {
     rig_start_quorum(&rig, 76, 3);
@@ -127,8 +127,8 @@ static void test_both_kinds(void **state)
     rig_end(&rig);
 }
 
-/* What only a node has that is away can't be shown. A majority of the others answers all the same;
- * less than that does not. */
+/* The token names a write that only an unreachable node has. A majority of the replicas still
+ * answers, without that write. A minority does not. */
 static void test_nobody_has_it(void **state)
 {
     rig_start_quorum(&rig, 77, 3);
@@ -155,7 +155,7 @@ static void test_nobody_has_it(void **state)
     rig_end(&rig);
 }
 
-/* The last replica that can be reached has missed the writes. It answers at once all the same. */
+/* The last reachable replica has missed the writes. It still answers at once. */
 static void test_last_replica(void **state)
 {
     rig_start_quorum(&rig, 78, 4);

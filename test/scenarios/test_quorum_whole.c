@@ -1,5 +1,5 @@
-/* What is about all rows of a quorum keyspace: scans, counts, and that a flush deletes everything
- * for good. */
+/* Commands on a whole quorum keyspace: scans, counts, and flushes, which must delete everything
+ * permanently. */
 #include "flush_rig.h"
 
 #include "command/front_state.h"
@@ -18,7 +18,7 @@ static bool ends(struct slice text, const char *with)
     return text.len >= len && memcmp(text.data + text.len - len, with, len) == 0;
 }
 
-/* At any node, one without a replica too: what is deleted or over is neither shown nor counted. */
+/* Deleted and expired keys are neither listed nor counted, at nodes with and without a replica. */
 static void test_scans(void **state)
 {
     for (unsigned flushes = 0; flushes < 2; flushes++) {
@@ -74,7 +74,7 @@ static void test_scans_elsewhere(void **state)
     rig_run(&rig, 5000000);
     struct client *d = client_in_quorum(&rig, 3);
     client_expect(d, "DBSIZE", ":6\r\n");
-    unsigned missing = 0; /* which partition's record is the first to come does not matter */
+    unsigned missing = 0; /* it does not matter which record arrives first */
     for (const char *key = "bcdef"; *key != 0; key++) {
         char get[] = "AT LOCAL GET ?";
         get[sizeof(get) - 2] = *key;
@@ -86,15 +86,16 @@ static void test_scans_elsewhere(void **state)
     rig_end(&rig);
 }
 
-/* The same for a node without a replica, which has no reading of that owner's deadline clock. */
+/* Like test_scans_elsewhere(), but through a node that has no replica and no reading of the lagging
+ * owner's deadline clock. */
 static void test_scans_elsewhere_without_reading(void **state)
 {
     rig_start_quorum(&rig, 35, 4);
     struct client *c = client_in_quorum(&rig, 2), *d = client_in_quorum(&rig, 4);
     client_expect(c, "SET a 1", "+OK\r\n");
     rig_run(&rig, 3000000);
-    process_die(rig.p[1], PROCESS_POWERCUT); /* node 4 asks it first */
-    for (unsigned i = 0; i < 99; i++) {      /* some in each partition */
+    process_die(rig.p[1], PROCESS_POWERCUT); /* node 4 asks node 1 first */
+    for (unsigned i = 0; i < 99; i++) {      /* some keys in each partition */
         char line[32];
         snprintf(line, sizeof(line), "SET k%u v", i);
         client_expect(c, line, "+OK\r\n");
@@ -121,7 +122,7 @@ static int stale_ms(struct client *c)
     return atoi((const char *)got.data + 12);
 }
 
-/* Also where nothing is written, when owners have no reason to say what they have. */
+/* Staleness stays low even without writes, when owners have no reason to exchange their state. */
 static void test_staleness(void **state)
 {
     rig_start_quorum(&rig, 47, 3);
@@ -139,7 +140,7 @@ static void test_staleness(void **state)
     client_free(c[2]);
     process_die(rig.p[3], PROCESS_KILL);
     rig_run(&rig, 2000000);
-    assert_in_range(stale_ms(c[0]), 2000, 100000); /* it may have taken writes since */
+    assert_in_range(stale_ms(c[0]), 2000, 100000); /* node 3 may have accepted writes since */
     struct slice got = client_ask(c[0], "AT LOCAL MAXSTALE 500 GET a", 10);
     assert_true(got.len > 7 && memcmp(got.data, "-STALE ", 7) == 0);
     for (unsigned i = 0; i < 2; i++)
@@ -147,7 +148,7 @@ static void test_staleness(void **state)
     rig_end(&rig);
 }
 
-/* Also while the machines have been up for less than a minute. */
+/* MAXSTALE works even if the machines have been up for less than a minute. */
 static void test_staleness_after_boot(void **state)
 {
     rig_start_quorum(&rig, 49, 3);
@@ -190,8 +191,8 @@ static void test_flush(void **state)
     rig_end(&rig);
 }
 
-/* Who has not heard of the flush acknowledges no write together with one who has: the write is
- * carried out once the news is there. */
+/* A replica that is unaware of a flush forms no write quorum with one that knows of it. The write
+ * completes once the first replica learns of the flush. */
 static void test_flush_unheard(void **state)
 {
     rig_start_quorum(&rig, 42, 3);
@@ -201,7 +202,7 @@ static void test_flush_unheard(void **state)
     buffer_clear(&c->out);
     client_send(c, "FLUSHDB\r\n", 9);
     rig_run(&rig, 1000000);
-    assert_int_equal(c->out.len, 0); /* node 3 is there, and does not know it */
+    assert_int_equal(c->out.len, 0); /* FLUSHDB waits for node 3, which is up but unaware */
     buffer_clear(&d->out);
     client_send(d, "SET a new\r\n", 11);
     rig_run(&rig, 500000);
@@ -217,7 +218,7 @@ static void test_flush_unheard(void **state)
     rig_end(&rig);
 }
 
-/* A replica that was away during the flush brings nothing back. */
+/* A replica that was down during the flush revives no key. */
 static void test_flush_away(void **state)
 {
     static const enum process_death deaths[] = {PROCESS_KILL, PROCESS_POWERCUT};
@@ -232,7 +233,8 @@ static void test_flush_away(void **state)
         hear();
         client_expect(c, "FLUSHDB\r\nSET b 3\r\nDBSIZE", "+OK\r\n+OK\r\n:1\r\n");
         rig.dead = 0;
-        assert_int_equal(process_start(rig.p[3]), 0); /* with what it knew before the flush */
+        /* node 3 has its state from before the flush */
+        assert_int_equal(process_start(rig.p[3]), 0);
         rig_run(&rig, 3000000);
         deaf = 0;
         hear();
@@ -273,7 +275,7 @@ static bool in_doubt(unsigned node)
     return !status.sure;
 }
 
-/* An owner that may lack writes since a power cut has heard of the flush all the same. */
+/* An owner that may have lost writes in a power cut can still confirm a flush. */
 static void test_flush_in_doubt(void **state)
 {
     rig_start_quorum(&rig, 48, 3);
@@ -286,7 +288,7 @@ static void test_flush_in_doubt(void **state)
     rig.dead = 1u << 3;
     hear();
     rig_run(&rig, 3000000);
-    assert_true(in_doubt(2)); /* it waits for the other one */
+    assert_true(in_doubt(2)); /* node 2 waits for node 3 */
     client_expect(c, "FLUSHDB", "+OK\r\n");
     assert_true(in_doubt(2));
     client_free(c);
@@ -294,7 +296,7 @@ static void test_flush_in_doubt(void **state)
     rig_end(&rig);
 }
 
-/* With too few owners to confirm it the flush is decided all the same, and the reply says so. */
+/* A flush is decided even if too few owners confirm it, and the reply says so. */
 static void test_flush_unconfirmed(void **state)
 {
     rig.quorum = 3;

@@ -35,7 +35,7 @@ static struct machine_head head_of(enum machine_op op)
                                  .spaces = &host_of(&rig, 1)->front->reach->spaces};
 }
 
-/* --- any command --- */
+/* --- random commands --- */
 
 static void write_any_item(struct buffer *out)
 {
@@ -66,7 +66,7 @@ static void write_any_key(struct buffer *out)
                                                          slice_str("{a}b"), slice_str("v"), 0});
 }
 
-/* Of any flags and counts, whether or not they fit the operation. */
+/* Encodes a command with random flags and counts, which need not fit the operation. */
 static void write_any_head(struct buffer *out, enum machine_op op)
 {
     static const uint8_t caller[8 + 4 + 4] = {1};
@@ -120,7 +120,7 @@ static void write_any(struct buffer *out, enum machine_op op)
     out->len -= below(8) == 0 ? below((unsigned)out->len) : 0;
 }
 
-/* Whether it would flush database 0, so that all later commands are stale. */
+/* Returns whether the command would flush database 0, making all later commands stale. */
 static bool flushes(const struct buffer *bytes)
 {
     struct machine_opened o;
@@ -156,7 +156,8 @@ static void start(uint64_t seed)
 
 /* --- entries --- */
 
-/* Any bytes as a command: a result that says so, the same everywhere, and no crash. */
+/* Applying arbitrary bytes as a command must give a result, the same on all replicas, and no
+ * crash. */
 static void test_any_bytes(void **state)
 {
     start(9);
@@ -169,7 +170,7 @@ static void test_any_bytes(void **state)
         struct group_machine *m = machine_group(h->machine);
         struct group_apply apply = {.group = groups_find(h->on.groups, partition()), .stamp = 1};
         m->prepare(m, &apply, buffer_slice(&bytes));
-        if (apply.missing > 0) { /* until they are here */
+        if (apply.missing > 0) { /* let the cold rows load */
             rig_run(&rig, 10000);
             continue;
         }
@@ -206,8 +207,8 @@ static void on_turn(struct env_timer *timer)
     a->done = serve_send(&a->batch, f);
 }
 
-/* Serves them as one message of a peer. Returns the outcome of the first: MACHINE_BAD also if it
- * has none. */
+/* Serves the items as one message from a peer. Returns the first item's outcome, or MACHINE_BAD if
+ * it was not served. */
 static enum machine_outcome serve(struct serve_item *items, unsigned count)
 {
     struct env *env = process_env(rig.p[1]);
@@ -252,7 +253,7 @@ static enum machine_outcome serve_exec(unsigned conditions)
     return serve(&item, 1);
 }
 
-/* A client can send one that only watches. */
+/* An EXEC without commands is valid if it watches a key, since a client can send that. */
 static void test_empty_exec(void **state)
 {
     start(10);
@@ -261,7 +262,8 @@ static void test_empty_exec(void **state)
     end_well();
 }
 
-/* As an entry this splice without a base would stop all replicas. */
+/* MACHINE_ROWS is refused as a request. As a log entry, this splice without a base would stop all
+ * replicas. */
 static void test_rows_are_no_request(void **state)
 {
     BUFFER_AUTO struct buffer bytes = {0}, rows = {0};

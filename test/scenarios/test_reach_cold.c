@@ -1,13 +1,12 @@
-/* Reads and scripts that find out only while they run which rows they need: each one that is on
- * disk only is fetched, by the leader, by a replica that answers for itself, and for a transaction.
- */
+/* Reads and scripts that discover at run time which rows they need. Cold rows are fetched at the
+ * leader, at a replica that serves a local read, and for a transaction. */
 #include "call/call.h"
 #include "reach_rig.h"
 
 #define LINKS 12
 #define ROWS  1000
 
-/* In place of STRLEN: the value of a key names the next key, to the end. */
+/* Replaces STRLEN's handler. Follows a chain in which each value names the next key. */
 static void follow(struct call *c)
 {
     struct key key = *call_key(c, 1);
@@ -46,8 +45,8 @@ static uint64_t read_from_disk(void)
     return reads;
 }
 
-/* {t}0 names {t}1 and so on, and u0 names u1, which is in another partition. Values that come later
- * take their place in memory. */
+/* Stores two chains of keys: {t}0, {t}1, ... in one partition, and u0, u1, ... across partitions.
+ * Then evicts them from memory by writing other values. */
 static struct client *start_with_cold_rows(void)
 {
     rig.often_flush = true;
@@ -64,7 +63,7 @@ static struct client *start_with_cold_rows(void)
     return c;
 }
 
-/* Of all nodes: reads that found their row in memory and that did not, and rows read from files. */
+/* Sums over all nodes: cache hits, cache misses, and rows read from files. */
 struct reads {
     uint64_t hits, misses, from_files;
 };
@@ -82,8 +81,8 @@ static struct reads reads_now(void)
     return sum;
 }
 
-/* What a command reads is counted once a key, however often it is looked at until it is there, and
- * whatever else the cluster looks at. */
+/* A command counts one read per key, however often it looks the key up while loading it. The
+ * cluster's internal lookups don't count. */
 static void test_reads_are_counted_once(void **state)
 {
     static const struct {
@@ -95,7 +94,7 @@ static void test_reads_are_counted_once(void **state)
          4},
         {"EXISTS u1 u2 u3 u4 u5", ":5\r\n", 5},
         {"SET {t}new 1", "+OK\r\n", 0},
-        {"INCR {t}new", ":2\r\n", 3}, /* by each replica */
+        {"INCR {t}new", ":2\r\n", 3}, /* one read on each replica */
     };
     struct client *c = start_with_cold_rows();
     uint64_t misses = 0;
@@ -113,7 +112,7 @@ static void test_reads_are_counted_once(void **state)
     rig_end(&rig);
 }
 
-/* A transaction runs until it finds that it lacks a row, and again when it has all. */
+/* A transaction that lacks a row runs again once it has all rows. Its reads count only once. */
 static void test_transactions_count_once(void **state)
 {
     uint64_t hits = 0, misses = 0;
@@ -146,11 +145,11 @@ static void test_rows_found_on_the_way(void **state)
     rig_end(&rig);
 }
 
-/* A script writes, and then asks for rows that it has not declared: it begins anew for each of
- * them, and its write counts once. */
+/* A script writes, and then reads undeclared rows. It reruns for each of them, but its write is
+ * applied once. */
 static void test_scripts(void **state)
 {
-    static const char *const names[] = {"{t}", "u"}; /* of one partition, and of several */
+    static const char *const names[] = {"{t}", "u"}; /* keys in one partition, and in several */
     struct client *c = start_with_cold_rows();
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
         char line[256], last[64];
@@ -165,7 +164,7 @@ static void test_scripts(void **state)
         snprintf(line, sizeof(line), "GET %sruns", names[i]);
         client_expect(c, line, "$1\r\n1\r\n");
         push_out(c);
-        /* A key that the script has written is read as it wrote it, and else as it is on disk. */
+        /* A script reads its own writes, and reads other keys from disk. */
         snprintf(line, sizeof(line),
                  "EVAL \"redis.call('APPEND','%s0','+') return {redis.call('GET','%s0'),"
                  "redis.call('SETNX','%s1','lost')}\" 0",
@@ -178,10 +177,10 @@ static void test_scripts(void **state)
     rig_end(&rig);
 }
 
-/* A loop over many rows that it has not declared, most of them on disk only. */
+/* A script loops over many undeclared rows, most of them cold. */
 static void test_many_undeclared_rows(void **state)
 {
-    static const char *const names[] = {"{t}n", "n"}; /* of one partition, and of several */
+    static const char *const names[] = {"{t}n", "n"}; /* keys in one partition, and in several */
     struct client *c = start_with_cold_rows();
     for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
         char line[256];
@@ -202,7 +201,7 @@ static void test_many_undeclared_rows(void **state)
     rig_end(&rig);
 }
 
-/* What was flushed to disk, with no cache to speak of, is fetched where it is needed. */
+/* With a tiny cache, each node fetches the flushed rows that it needs from disk. */
 static void test_cold(void **state)
 {
     rig.often_flush = true;

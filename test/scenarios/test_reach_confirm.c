@@ -1,11 +1,11 @@
-/* After a start or a pause a node confirms its view before it serves keyspaces of MODE QUORUM
- * (route/reach_confirm.h): how long that takes, and that it serves in any case. */
+/* After a start or a pause, a node confirms its view before it serves quorum keyspaces
+ * (route/reach_confirm.h). These tests check how long that takes, and that the wait always ends. */
 #include "reach_rig.h"
 
 #define PAUSE_US 2000000
 #define QUICK_US 50000
 #define WAIT_US  2500000 /* half of cluster-timeout */
-#define ACTOR_US 500000  /* after a start, for the other owners' dots (replica/replica_life.c) */
+#define ACTOR_US 500000  /* the wait for other owners' dots at a start (replica/replica_life.c) */
 
 static int setup(void **state)
 {
@@ -64,7 +64,7 @@ static void test_alone_it_waits_once(void **state)
     client_free(c);
 }
 
-/* Pauses that follow one another don't hold a command for ever. */
+/* Repeated pauses don't delay a command forever. */
 static void test_the_wait_is_bounded(void **state)
 {
     struct client *c = client_at_one(&rig, 1);
@@ -83,7 +83,8 @@ static void test_the_wait_is_bounded(void **state)
     client_free(c);
 }
 
-/* The answers name a newer epoch: the write goes into the keyspace as it is after the flush. */
+/* The peers report a newer epoch. So the write waits, and goes into the incarnation after the
+ * flush. */
 static void test_waits_for_the_newer_state(void **state)
 {
     struct client *c = client_at_one(&rig, 1), *other = client_in_quorum(&rig, 2);

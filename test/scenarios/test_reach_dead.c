@@ -1,11 +1,11 @@
-/* Commands while nodes are dead or stand still, and after they come back: what was answered stays,
- * and nobody waits for longer than it takes. */
+/* Commands while nodes are dead or paused, and after they return. Acknowledged writes survive, and
+ * no client waits longer than necessary. */
 #include "command/front_state.h"
 #include "reach_rig.h"
 #include "route/reach.h"
 
-/* A leader dies: its keys are written again in well under a second after another node knows it,
- * and nothing that was answered is lost. */
+/* A leader dies. Its keys are served again within two seconds, and no acknowledged write is
+ * lost. */
 static void test_leader_dies(void **state)
 {
     rig_start(&rig, 8, 4, 3);
@@ -30,8 +30,8 @@ static void test_leader_dies(void **state)
     rig_end(&rig);
 }
 
-/* A leader that stood still while another one was elected shows nothing old when it goes on, though
- * it has heard of nothing yet. */
+/* A leader that was replaced while paused serves no stale read when it resumes, even before it
+ * receives any message. */
 static void test_lease_is_over(void **state)
 {
     rig_start(&rig, 10, 4, 3);
@@ -81,8 +81,8 @@ static void views_renew(void)
     rig_run(&rig, 10000);
 }
 
-/* Where a majority of a partition's replicas is known to be dead nobody waits for a leader; when it
- * is back, it serves at once. */
+/* Commands don't wait for a leader if a majority of the partition's replicas is known to be dead.
+ * The partition serves again as soon as a majority is back. */
 static void test_majority_dead(void **state)
 {
     static const char *const lines[] = {"GET k",  "SET k 2",
@@ -95,7 +95,7 @@ static void test_majority_dead(void **state)
     process_die(rig.p[2], PROCESS_KILL);
     process_die(rig.p[3], PROCESS_KILL);
     rig_run(&rig, 3000000);
-    assert_true(ask_timed(c[0], "SET k 2", "-") > 4000000); /* nobody knows yet */
+    assert_true(ask_timed(c[0], "SET k 2", "-") > 4000000); /* the deaths are not known yet */
     rig.dead = 1 << 2 | 1 << 3;
     views_renew();
     for (unsigned i = 0; i < 2; i++)
@@ -115,8 +115,8 @@ static void test_majority_dead(void **state)
     rig_end(&rig);
 }
 
-/* A node whose disk was replaced by an older copy of it gives ids to what it asks that it gave in a
- * later life already: it is served all the same, also when nobody else asks meanwhile. */
+/* A node that restarts from an old copy of its disk reuses request ids. Its requests are still
+ * served, even if no other node sends any meanwhile. */
 static void test_older_disk(void **state)
 {
     rig_start(&rig, 19, 4, 3);
@@ -137,7 +137,8 @@ static void test_older_disk(void **state)
     process_copy_free(copy);
     assert_int_equal(process_start(rig.p[4]), 0);
     for (unsigned i = 1; i <= 3; i++)
-        net_block(rig.net, 4, i); /* or its pings would find it out before a client asks */
+        /* or its pings would detect the reuse before a client's request */
+        net_block(rig.net, 4, i);
     rig_run(&rig, 1000000);
     net_heal(rig.net);
     assert_true(host_of(&rig, 4)->front->reach->rpc_last < last);
@@ -145,8 +146,8 @@ static void test_older_disk(void **state)
     assert_true(ask_timed(c, "MGET a b c d", "*4\r\n$1\r\n1\r\n") < 500000);
     assert_true(ask_timed(c, "INCR a", ":2\r\n") < 500000);
     assert_true(ask_timed(c, "MSET a 3 b 3 c 3 d 3", "+OK\r\n") < 500000);
-    /* Who told it need not have heard of the highest: answers to that one may still be under way.
-     */
+    /* The node skips far ahead. The peer that reported the reuse may not have seen the highest id,
+     * whose answer may still be in flight. */
     assert_true(host_of(&rig, 4)->front->reach->rpc_last > given + 1000000);
     client_free(c);
     rig_end(&rig);

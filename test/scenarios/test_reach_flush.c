@@ -1,8 +1,8 @@
-/* FLUSHDB in a cluster: a flush that was decided takes effect in each partition, whoever dies. */
+/* FLUSHDB in a cluster: a decided flush takes effect in each partition, whichever node dies. */
 #include "obedient_log.h"
 
-/* Whoever flushed the keyspace told no group of it: the first who knows of the new incarnation,
- * even by a read, closes the old one; nobody writes into it any more. */
+/* The flush's coordinator has notified no group. The first request with the new incarnation, even a
+ * read, closes the old incarnation to all writes. */
 static void test_flush_untold(void **state)
 {
     rig_start(&rig, 11, 4, 3);
@@ -37,7 +37,7 @@ static void test_flush_untold(void **state)
     rig_end(&rig);
 }
 
-/* Each partition's leader dies while it is told of the flush: the next one is told. */
+/* A leader dies while it is being notified of the flush. Its successor is notified instead. */
 static void test_flush_leader_dies(void **state)
 {
     rig_start(&rig, 16, 4, 3);
@@ -62,7 +62,7 @@ static void test_flush_leader_dies(void **state)
     rig_end(&rig);
 }
 
-/* A flush that the cluster log has taken is never said not to be carried out. */
+/* A flush that the cluster log has committed is never reported as not done. */
 static void test_flush_unconfirmed(void **state)
 {
     static const char uncertain[] = "-UNCERTAIN the flush is decided";

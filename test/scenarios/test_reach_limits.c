@@ -1,8 +1,7 @@
-/* Commands and replies that are too long for a link or a client, and writes that disks have no room
- * for. */
+/* Commands and replies that are too long for a link or a client, and writes to full disks. */
 #include "reach_rig.h"
 
-/* What would hold up the links between nodes is refused, whatever makes it. */
+/* A value that would clog the links between nodes is refused, whichever command creates it. */
 static void test_long_commands(void **state)
 {
     rig_start(&rig, 13, 4, 3);
@@ -38,8 +37,8 @@ static void test_long_commands(void **state)
     rig_end(&rig);
 }
 
-/* Replies of more than a message between nodes takes: a write that took effect is not said to be
- * refused, and a read before it costs it nothing. */
+/* Replies exceed the size limit of a message between nodes. An applied write is never reported as
+ * refused, and long reads earlier in its pipeline don't make it fail. */
 static void test_long_replies(void **state)
 {
     rig_start(&rig, 14, 4, 3);
@@ -72,8 +71,8 @@ static void test_long_replies(void **state)
     rig_end(&rig);
 }
 
-/* A reply that would go beyond client-output-buffer-limit ends the connection. It is never left out
- * in the middle of a pipeline, also when it is of this shard and others are waited for. */
+/* A reply that would exceed client-output-buffer-limit closes the connection. It is never just
+ * omitted from a pipeline, even if this shard produced it while other replies are pending. */
 static void test_output_limit(void **state)
 {
     rig_start(&rig, 15, 1, 1);
@@ -95,7 +94,8 @@ static void disks_short(unsigned nodes)
     rig_run(&rig, 10000);
 }
 
-/* One full disk stops nobody. With two of three full only deletes go on, over partitions too. */
+/* One full disk blocks no write. With two of three full, deletes are the only writes accepted, also
+ * across partitions. */
 static void test_disks_short(void **state)
 {
     static const char refused[] =

@@ -1,5 +1,4 @@
-/* Commands through the groups of a cluster while a link between two of its nodes is broken, or
- * holds back what is sent over it. */
+/* Commands in a cluster while a link between two nodes is broken or delays messages. */
 #include "reach_rig.h"
 
 #include "route/reach.h"
@@ -16,7 +15,8 @@ static void expect_all(struct client *c, const char *verb, const char *rest, con
     }
 }
 
-/* Two nodes do not hear each other, a third one hears both: all keys are reached through each. */
+/* Two nodes can't reach each other, but a third reaches both. Each of them still serves all
+ * keys. */
 static void test_one_link_broken(void **state)
 {
     rig_start(&rig, 31, 4, 3);
@@ -28,7 +28,7 @@ static void test_one_link_broken(void **state)
         net_block(rig.net, a, b);
         net_block(rig.net, b, a);
         for (unsigned i = 0; i < 2; i++) {
-            expect_all(c[i], "GET", "", "$1\r\n1\r\n"); /* finds out, too */
+            expect_all(c[i], "GET", "", "$1\r\n1\r\n"); /* also detects the broken link */
             expect_all(c[i], "SET", " 1", "+OK\r\n");
             client_expect(c[i], "MSET k0 1 k1 1 k2 1 k3 1 k4 1 k5 1", "+OK\r\n");
             client_expect(c[i], "DBSIZE", ":16\r\n");
@@ -40,9 +40,9 @@ static void test_one_link_broken(void **state)
     rig_end(&rig);
 }
 
-/* --- writes that are held up --- */
+/* --- delayed writes --- */
 
-#define HELD_US 7000000 /* longer than cluster-timeout, and the second after it */
+#define HELD_US 7000000 /* longer than cluster-timeout plus one second */
 
 /* Node 4 has no replica, so it forwards all writes. */
 static void start_with_outsider(uint64_t seed)
@@ -66,7 +66,7 @@ static void clog_from(unsigned node, uint64_t us)
             net_clog(rig.net, node, i, world_now_us(rig.world) + us);
 }
 
-/* Node 4 gives the write up; a later one at the leader stays when the first one has arrived. */
+/* Node 4 gives up on `write`. When it finally arrives, it must not overwrite a later write. */
 static void expect_later_stays(const char *write)
 {
     struct client *asker = client_connect(&rig, 4), *other = client_connect(&rig, leader_of_k());
@@ -102,7 +102,7 @@ static void test_late_through_third_node(void **state)
     net_block(rig.net, 4, leader);
     net_block(rig.net, 4, other);
     struct client *c = client_connect(&rig, 4);
-    client_expect(c, "GET k", "$5\r\nfirst\r\n"); /* finds the way */
+    client_expect(c, "GET k", "$5\r\nfirst\r\n"); /* finds the route via the third node */
     rig_run(&rig, 1000000);
     client_expect(c, "GET k", "$5\r\nfirst\r\n");
     client_expect(c, "SET k second", "+OK\r\n");
@@ -113,8 +113,8 @@ static void test_late_through_third_node(void **state)
     rig_end(&rig);
 }
 
-/* The asker's reading is of the leader's earlier process: the write is sent again, and counts once.
- */
+/* The sender's reading of the leader's clock predates the leader's reboot. The write is sent again,
+ * and applied once. */
 static void test_reading_of_earlier_boot(void **state)
 {
     rig_start(&rig, 35, 2, 1);
@@ -130,7 +130,8 @@ static void test_reading_of_earlier_boot(void **state)
     rig_end(&rig);
 }
 
-/* Readings are kept fresh, so a write after a long silence is not sent twice. */
+/* Readings of the peers' clocks are refreshed, so a write after a long idle time is not sent
+ * twice. */
 static void test_idle_asker(void **state)
 {
     start_with_outsider(36);
@@ -149,7 +150,7 @@ static void test_refresh_is_paced(void **state)
     start_with_outsider(38);
     for (unsigned node = 1; node <= 3; node++)
         net_clog(rig.net, node, 4, world_now_us(rig.world) + 10000000);
-    rig_run(&rig, 3000000); /* all readings are old */
+    rig_run(&rig, 3000000); /* all clock readings are old now */
     const struct reach *asker = host_of(&rig, 4)->front->reach;
     uint64_t before = asker->rpc_last;
     rig_run(&rig, UINT64_C(20) * REACH_TXN_SWEEP_US);
@@ -157,8 +158,8 @@ static void test_refresh_is_paced(void **state)
     rig_end(&rig);
 }
 
-/* At some ages of a reading, the allowance for drift would leave time to begin a write, but not to
- * commit it. */
+/* At some ages of a clock reading, the allowance for drift would leave time to begin a write, but
+ * not to commit it. */
 static void test_old_readings(void **state)
 {
     start_with_outsider(39);
@@ -188,7 +189,7 @@ static void test_refresh_passes_a_silent_node(void **state)
     rig_end(&rig);
 }
 
-/* Older builds send and read only the deadline by the asker's wall clock. */
+/* Older builds send and read a deadline only by the sender's wall clock. */
 static void test_older_builds(void **state)
 {
     start_with_outsider(37);
@@ -216,8 +217,8 @@ static uint64_t member_at(const struct group *g, unsigned node)
     return 0;
 }
 
-/* A leader that leaves has handed its leadership over and said goodbye, and its answer to a write
- * is still on its way: the client gets that one. */
+/* A leader hands over and announces that it has left while its answer to a write is in flight. The
+ * client still gets that answer. */
 static void test_goodbye(void **state)
 {
     rig_start(&rig, 33, 3, 3);

@@ -1,4 +1,5 @@
-/* AT LOCAL, which asks the node's own replica, and RECEIPT, which says how many have a write. */
+/* AT LOCAL, which reads the node's own replica, and RECEIPT, which reports how many replicas have a
+ * write. */
 #include "reach_rig.h"
 
 static void test_local_and_receipts(void **state)
@@ -9,7 +10,7 @@ static void test_local_and_receipts(void **state)
     unsigned leader = leader_of(&rig, key.partition), follower = leader % 3 + 1;
     struct client *c = client_connect(&rig, 4), *f = client_connect(&rig, follower);
     char want[256];
-    /* An error has what belongs to it, too, and the next reply is in its place. */
+    /* An error reply gets a receipt too, and the next reply follows intact. */
     struct slice error = client_ask(c, "SET k abc\r\nRECEIPT INCR k\r\nPING", 180);
     static const char begin[] = "+OK\r\n*2\r\n-ERR value is not an integer or out of range\r\n";
     static const char end[] = ":3\r\n+PONG\r\n";
@@ -46,7 +47,7 @@ static void test_local_and_receipts(void **state)
                   "-ERR receipt takes a command that writes keys\r\n"
                   "-ERR MAXSTALE is a number of milliseconds\r\n"
                   "-CROSSPARTITION at takes keys of one partition and database\r\n");
-    for (unsigned i = 1; i <= 4; i++) { /* alone it is behind soon, and says so */
+    for (unsigned i = 1; i <= 4; i++) { /* an isolated follower soon reports that it is stale */
         if (i == follower)
             continue;
         net_block(rig.net, follower, i);

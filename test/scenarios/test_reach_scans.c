@@ -1,5 +1,5 @@
-/* Commands over whole keyspaces of a cluster: they show the rows of all partitions, by the time
- * that each partition has agreed on. */
+/* Commands on whole keyspaces of a cluster. They return the rows of all partitions, and judge
+ * expiry by the time in each partition's log. */
 #include "reach_rig.h"
 
 static void test_whole(void **state)
@@ -42,7 +42,7 @@ static void test_whole(void **state)
         struct slice got = client_ask(c[i], "SCAN 0 COUNT 1000", 1200);
         assert_memory_equal(got.data, "*2\r\n$1\r\n0\r\n*100\r\n", 17);
     }
-    /* Most rows are of one partition, so it takes rounds. */
+    /* Most rows are in one partition, so the scan takes several rounds. */
     buffer_clear(&rows);
     buffer_printf(&rows, "*70\r\n");
     for (unsigned k = 0; k < 60; k++) {
@@ -69,8 +69,8 @@ static void test_whole(void **state)
     rig_end(&rig);
 }
 
-/* Scans and counts show rows as reads of single keys do, by the group's time: what a leader whose
- * clock is ahead showed as over is over at the next one, and what was is so in every command. */
+/* Scans and counts judge expiry by the group's time, as single-key reads do. Once a leader with a
+ * fast clock has shown a key as expired, it stays expired for every command at the next leader. */
 static void test_expiry_is_agreed(void **state)
 {
     static const char *const asks[] = {"DBSIZE", "RANGE - +", "GET k"};
@@ -95,7 +95,7 @@ static void test_expiry_is_agreed(void **state)
         uint64_t over_ms = strtoull((const char *)c->out.data + 1, NULL, 10) + 100;
         rig_run(&rig, (over_ms - process_wall_ms(rig.p[leader]) - 400) * 1000);
         sim_clock_step(process_clock(rig.p[leader]), world_now_us(rig.world), 400000);
-        rig_run(&rig, 20000); /* long enough for a turn to know */
+        rig_run(&rig, 20000); /* let a turn see the new time */
         client_expect(c, asks[first], none[first]);
         process_die(rig.p[leader], PROCESS_KILL);
         for (unsigned n = 0; n < ARRAY_SIZE(asks); n++)

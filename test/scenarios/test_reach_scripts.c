@@ -2,7 +2,7 @@
 #include "catalog/command.h"
 #include "reach_rig.h"
 
-/* A command as RESP, its words separated by |. */
+/* Sends `words`, separated by |, as a RESP command, and checks the reply. */
 static void expect(struct client *c, const char *words, const char *reply)
 {
     char text[1000], *rest = NULL, *argv[16];
@@ -33,7 +33,8 @@ static void test_any_node(void **state)
                "*2\r\n$1\r\na\r\n$1\r\n1\r\n");
         expect(c, "EVAL|return redis.call('INCR',KEYS[1])|1|a", ":2\r\n");
         client_expect(c, "GET a", "$1\r\n2\r\n");
-        /* Over partitions, also with keys that are not declared, and that other keys name. */
+        /* Scripts across partitions, also with undeclared keys and with key names read from
+         * values. */
         expect(c, "EVAL|return redis.call('INCRBY',KEYS[1],redis.call('GET',KEYS[2]))|2|a|b",
                ":4\r\n");
         expect(c,
@@ -44,7 +45,7 @@ static void test_any_node(void **state)
         expect(c, "EVAL|local k = redis.call('GET','next') redis.call('SET',k,'found') return k|0",
                "$1\r\nc\r\n");
         client_expect(c, "MGET a b c d", "*4\r\n$1\r\n5\r\n$1\r\n3\r\n$5\r\nfound\r\n$1\r\n5\r\n");
-        /* Blind writes, an error that keeps what was before, a limit that does not. */
+        /* Blind writes, and an error that keeps the script's earlier writes. */
         expect(c, "EVAL|redis.call('SET','x','1') redis.call('SET','y','2')|0", "$-1\r\n");
         expect(c, "EVAL|redis.call('SET',KEYS[1],'kept') error('end')|1|x",
                "-ERR user_script:1: end script: 75b7e7022b66ff7d58974939b4ced35fe3070618, on "
@@ -85,7 +86,7 @@ static void test_texts(void **state)
 #define LOADED(of) "$40\r\n" of "\r\n"
 #define NOSCRIPT   "-NOSCRIPT No matching script. Please use EVAL.\r\n"
 
-/* A text that any node was given is known at all, until SCRIPT FLUSH. */
+/* A script that any node has loaded is known to all nodes, until SCRIPT FLUSH. */
 static void test_texts_anywhere(void **state)
 {
     struct client *c[4];
@@ -111,7 +112,7 @@ static void test_texts_anywhere(void **state)
     client_expect(c[0], "MULTI\r\nSCRIPT LOAD 'return 1'\r\nEXEC",
                   "+OK\r\n+QUEUED\r\n*1\r\n" LOADED(ONE_SHA1));
     expect(c[1], "EVALSHA|" ONE_SHA1 "|0", ":1\r\n");
-    client_send(c[1], "EVALSHA " NONE_SHA1 " 0\r\n", 52); /* and goes before the answer */
+    client_send(c[1], "EVALSHA " NONE_SHA1 " 0\r\n", 52); /* disconnects before the reply */
     rig_run(&rig, 10);
     for (unsigned i = 0; i < 4; i++)
         client_free(c[i]);
@@ -125,7 +126,8 @@ static uint64_t took_ms(struct client *c, const char *words, const char *reply)
     return (world_now_us(rig.world) - begin_us) / 1000;
 }
 
-/* A member that hangs is waited for once, for a second, and has the texts later. */
+/* Only the first SCRIPT LOAD waits for a hung member, for a second. That member gets the scripts
+ * later. */
 static void test_texts_and_a_hanging_member(void **state)
 {
     rig_start(&rig, 8, 3, 3);
@@ -163,7 +165,7 @@ static void test_transactions(void **state)
     expect(c, "EVAL|return redis.call('GET','a')|0", "+QUEUED\r\n"); /* watched, and not declared */
     client_expect(c, "EXEC", "*1\r\n$1\r\n7\r\n");
     client_ask(c, "SESSION NEW", 11);
-    for (unsigned i = 0; i < 2; i++) /* carried out once */
+    for (unsigned i = 0; i < 2; i++) /* the repeated request is applied once */
         expect(c, "REQ|1|EVAL|return redis.call('INCR',KEYS[1]) + redis.call('INCR','free')|1|n",
                ":2\r\n");
     client_expect(c, "MGET n free", "*2\r\n$1\r\n1\r\n$1\r\n1\r\n");
@@ -172,7 +174,8 @@ static void test_transactions(void **state)
     rig_end(&rig);
 }
 
-/* Rounds are few when a script computes with what it reads, and numbers are not those of others. */
+/* A script that computes with many undeclared keys needs few rounds. Each call of a script gets
+ * different random numbers. */
 static void test_undeclared(void **state)
 {
     static const char fill[] = "EVAL|for i=1,1000 do redis.call('SET','u'..i,i) end|0";
@@ -192,8 +195,8 @@ static void test_undeclared(void **state)
     rig_end(&rig);
 }
 
-/* Scripts that write a mebibyte each get a batch each. Where a sync takes a second, those of
- * twelve clients take more than cluster-timeout: they are served all the same, at any node. */
+/* Each script writes a mebibyte, and so gets its own batch. With syncs of a second, twelve batches
+ * take longer than cluster-timeout. All clients are still served, at any node. */
 static void test_long_queue(void **state)
 {
     enum { CLIENTS = 12 };
@@ -227,7 +230,7 @@ static void test_long_queue(void **state)
     rig_end(&rig);
 }
 
-/* What a script leaves is what it said, wherever it ran: also lives, and what is gone. */
+/* A script's effects, including TTLs and deletes, are stored correctly through any node. */
 static void test_left_behind(void **state)
 {
     rig_start(&rig, 9, 3, 3);
@@ -257,9 +260,8 @@ static void test_left_behind(void **state)
     rig_end(&rig);
 }
 
-/* Many clients of all nodes on one key, each with its next command when it has the last reply: a
- * third of them plain ones. One script in each row asks for keys one after the other, which it has
- * not declared. */
+/* Many clients of all nodes increment one key, a third of the time by a plain INCR. A few scripts
+ * first follow a chain of undeclared keys. */
 static void test_hot_key(void **state)
 {
     enum { CLIENTS = 60, SCRIPTS = 20 };
@@ -307,7 +309,7 @@ static void test_hot_key(void **state)
     rig_end(&rig);
 }
 
-/* Each client of a batch gets the reply of its own text. */
+/* Each client of a batch gets the reply of its own script. */
 static void test_texts_of_one_batch(void **state)
 {
     struct client *c[10];

@@ -170,7 +170,8 @@ static void test_after_restart(void **state)
 
 static const struct relay_ops *real_relay;
 
-/* A loading shard follows no view. The main thread ends the loading just after it has looked. */
+/* Mocks a race: a loading shard finds no view to follow, and right after that check the main thread
+ * ends the loading. */
 static bool look_as_loading_ends(struct front *f)
 {
     f->node->loading = false;
@@ -196,8 +197,8 @@ static void test_loading_ends_in_pipeline(void **state)
     end(c);
 }
 
-/* The third founder drops all frames, and gossip says so. Node 4 has no replicas, so it has to
- * choose an owner; the groups have no leaders yet. */
+/* Node 3 is still bootstrapping and drops all frames, which gossip reports. Node 4 has no replicas,
+ * so it has to choose an owner. The groups have no leaders yet. */
 static void test_slow_founder(void **state)
 {
     for (unsigned seed = 0; seed < SEEDS; seed++) {

@@ -1,5 +1,5 @@
-/* The core of quorum replicas in the simulator's small world (sim/replica/replica_workload.c): the
- * first seeds. `torc-sim --workload replica` runs more. */
+/* Runs the first seeds of the simulator's workload for the core of quorum replicas
+ * (sim/replica/replica_workload.c). `torc-sim --workload replica` runs more. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -26,7 +26,7 @@ static void no_line(void *ctx, const char *text)
 {
 }
 
-/* The same with a trace, and after other runs. */
+/* A seed gives the same run when tracing is on, and after other runs. */
 static void test_replays(void **state)
 {
     struct run_options o = {.workload = &workload_replica};

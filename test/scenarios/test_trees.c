@@ -1,7 +1,7 @@
-/* The rows of collections through all that moves or deletes rows: flushes, compactions, FLUSHDB,
+/* Collections under every operation that moves or deletes rows: flushes, compactions, FLUSHDB,
  * SWAPDB, RENAME, expiry, the sweep, snapshots, restores, and crashes, also during a replay. Hashes
- * with tiny nodes are compared with a model, on a standalone node and in the cluster that it
- * becomes. */
+ * with tiny nodes are compared with a model, on a standalone node and after it has grown into a
+ * cluster. */
 #include "base/codec.h"
 #include "base/number.h"
 #include "trees_rig.h"
@@ -10,7 +10,7 @@
 #define DBS         2
 #define NAMES       5
 #define ELECTION_MS 4000
-#define SKEW_MS     500 /* a partition's time may be so far ahead of its leader's clock */
+#define SKEW_MS     500 /* the most that a partition's time is ahead of its leader's clock */
 
 /* --- the model --- */
 
@@ -72,7 +72,7 @@ static void write_one(void)
         say("PEXPIRE %s 20", names[i]);
         rig_run(&rig, t.nodes == 1 ? 50 : 50 + SKEW_MS);
         *k = (struct model_key){0};
-    } else if (pick < 13) { /* a replay may find the base of the next head expired */
+    } else if (pick < 13) { /* in a replay, the head that PERSIST builds on may have expired */
         say("PEXPIRE %s 1500", names[i]);
         if (say("PERSIST %s", names[i]) == 0)
             *k = (struct model_key){0};
@@ -145,7 +145,7 @@ static const char *model_standalone(uint64_t seed)
     return end();
 }
 
-/* The log of the first node has splices when it founds the cluster. */
+/* The first node's log has splices when that node bootstraps the cluster. */
 static const char *model_cluster(uint64_t seed)
 {
     begin_empty(seed, 4);
@@ -222,15 +222,15 @@ static void restore_hash(struct slice requests)
         send_request(request);
 }
 
-/* The hashes of a node with 4 partitions go to one with 16, between writes. The suites `backup` and
- * `restore` cover how `torc` finds these rows. */
+/* Hashes from a node with 4 partitions are restored on one with 16, between writes. The suites
+ * `backup` and `restore` cover how `torc` finds these rows. */
 static const char *model_restored(uint64_t seed)
 {
     struct buffer requests[DBS][NAMES] = {0};
     struct model_key saved[DBS][NAMES];
     begin_empty(seed, 4);
     write_some(60);
-    check_model(); /* it reads all rows into memory */
+    check_model(); /* also reads all rows into memory */
     assert_string_equal(t.fault, "");
     memcpy(saved, model.keys, sizeof(saved));
     for (unsigned db = 0; db < DBS; db++)
@@ -239,7 +239,7 @@ static const char *model_restored(uint64_t seed)
                 save_hash(db, names[i], &requests[db][i]);
     end();
 
-    begin_empty(seed * 2, 16); /* one shard */
+    begin_empty(seed * 2, 16); /* an even seed gives one shard */
     write_some(20);
     for (unsigned db = 0; db < DBS; db++) {
         say("SELECT %u", db);

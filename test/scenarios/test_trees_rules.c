@@ -1,11 +1,11 @@
-/* When the rows of a tree stay and when they go, one rule a scenario: FLUSHDB, high keyspace ids, a
- * replay after expiry, and the sweep. */
+/* When the rows of a tree are kept or deleted, with one scenario per rule: FLUSHDB, high keyspace
+ * ids, a replay after expiry, and the sweep. */
 #include "command/front_state.h"
 #include "machine/machine_private.h"
 #include "trees_rig.h"
 #include "types/nodes.h"
 
-#define LARGE 2500 /* fields: their nodes take several steps of the sweep */
+#define LARGE 2500 /* fields of a hash that takes several steps to sweep */
 
 static void begin(uint64_t seed)
 {
@@ -43,7 +43,8 @@ static const char *flushed_database(uint64_t seed)
     return end();
 }
 
-/* Released builds give out ids up to 2^32. Here database 0 gets that of the nodes of database 1. */
+/* Released builds assign keyspace ids up to 2^32. Here database 0 gets the id that the tree nodes
+ * of database 1 would use. */
 static const char *high_ids(uint64_t seed)
 {
     begin(seed);
@@ -69,7 +70,7 @@ static const char *high_ids(uint64_t seed)
     return end();
 }
 
-/* The replay flushes the head that has the TTL after that is over. */
+/* The replay flushes a head whose TTL has passed, before it reaches the PERSIST. */
 static const char *persisted_head(uint64_t seed)
 {
     begin(seed);
@@ -86,7 +87,8 @@ static const char *persisted_head(uint64_t seed)
     return end();
 }
 
-/* The sweep of a large tree is interrupted, and another tree's DEL is forgotten. */
+/* One crash interrupts the sweep of a large tree. Another comes between a small tree's DEL and its
+ * sweep. */
 static const char *interrupted_sweep(uint64_t seed)
 {
     begin(seed);
@@ -120,7 +122,7 @@ static const char *open_object(uint64_t seed)
     static const uint8_t object[HEAD_OBJECT_BYTES] = {1};
     BUFFER_AUTO struct buffer value = {0};
     uint8_t row_name[NODES_OWNER_KEY_BYTES], node_name[NODES_KEY_BYTES];
-    begin(seed * 2); /* one shard */
+    begin(seed * 2); /* an even seed gives one shard */
     struct cluster_host *h = host(1);
     struct key row = row_of(h, nodes_owner_key(row_name, object));
     struct key node = row_of(h, nodes_key(node_name, object, 1));
@@ -140,7 +142,7 @@ static const char *open_object(uint64_t seed)
     return end();
 }
 
-/* Only the row of the lock, which is all that a step looks at. */
+/* Writes or deletes only the lock's row, since a sweep step checks nothing else. */
 static void set_lock(const char *name, bool locked)
 {
     for (unsigned node = 1; node <= 3; node++) {

@@ -1,5 +1,5 @@
 /* Transactions on collections, and the keyspace's lane (route/lane_txn.h). Trees have tiny nodes.
- * The hash tags {a} to {d} are of four partitions. */
+ * The hash tags {a} to {d} map to four different partitions. */
 #include "base/logger.h"
 #include "base/planted.h"
 #include "obedient_log.h"
@@ -177,16 +177,16 @@ static void test_locks_more(void **state)
                                  "return redis.call('INCR', k)\" 2 a b";
     struct client *c = start(4);
     client_expect(c, "MSET a {b}1 {b}1 {a}2 {a}2 {b}3 {b}3 {a}4", "+OK\r\n");
-    client_expect(c, follow, ":1\r\n"); /* it begins anew for each */
+    client_expect(c, follow, ":1\r\n"); /* the transaction restarts for each new key */
     fill(c, "RPUSH c", 1, 1);
     uint64_t before = steps();
     client_expect(c, follow, ":2\r\n");
-    assert_in_range(steps() - before, 2 + 4 + 3, 2 + 4 + 4); /* LOCK, LOCK_MORE, the end */
+    assert_in_range(steps() - before, 2 + 4 + 3, 2 + 4 + 4); /* LOCK, LOCK_MORE, final steps */
     client_expect(c, "MGET a b {b}1 {a}4", "*4\r\n$4\r\n{b}1\r\n$-1\r\n$4\r\n{a}2\r\n$1\r\n2\r\n");
     end(c);
 }
 
-/* One run names all nodes of a level. */
+/* One run requests all nodes of a tree level, so there is one rerun per level. */
 static void test_a_run_a_level(void **state)
 {
     struct client *c = start(5);
@@ -313,7 +313,7 @@ static void test_contended_share(void **state)
     uint64_t shared = METRIC(lane_transactions) - txns_before;
     assert_in_range(shared, 1, 6);
     assert_in_range(METRIC(transaction_reruns) - reruns, 1, 8 * shared);
-    for (unsigned i = 0; i < WORKERS; i++) { /* a connection's order */
+    for (unsigned i = 0; i < WORKERS; i++) { /* each connection's order is kept */
         unsigned ids[4];
         assert_int_equal(
             sscanf(text_of(&w.c[i]->out), ":%u :%u :%u :%u", &ids[0], &ids[1], &ids[2], &ids[3]),
@@ -324,7 +324,7 @@ static void test_contended_share(void **state)
     assert_int_equal(advised(), host_of(&rig, 1)->front->reach->spaces.keyspace[0]);
     assert_non_null(strstr(logged(), "transactions in database 0 wait for one another"));
 
-    rig_run(&rig, 11000000); /* alone again, a connection does without the lane */
+    rig_run(&rig, 11000000); /* without contention, a connection bypasses the lane again */
     txns_before = METRIC(lane_transactions);
     client_expect(w.c[0], ENQUEUE "PING", ":182\r\n+PONG\r\n");
     assert_int_equal(METRIC(lane_transactions), txns_before);
@@ -365,7 +365,8 @@ static void test_pipelined_scripts_share_on_slow_links(void **state)
     end(c);
 }
 
-/* Each request keeps its own protocol, and of those that watch one version of a key one wins. */
+/* In a shared transaction each request keeps its RESP version. Of the EXECs that watch the same
+ * version of a key, exactly one succeeds. */
 static bool one_shared_exec_wins(void)
 {
     struct client *c = start(9);
@@ -375,7 +376,7 @@ static bool one_shared_exec_wins(void)
     client_ask(w.c[7], "HELLO 3", 10);
     client_expect(c, "SET d 0", "+OK\r\n");
     workers_ask(&w, "WATCH d\r\n");
-    say(w.c[0], "LMOVE b c LEFT LEFT\r\n"); /* the others wait for it, and so share */
+    say(w.c[0], "LMOVE b c LEFT LEFT\r\n"); /* the others queue up and share a transaction */
     uint64_t before = METRIC(lane_transactions);
     for (unsigned i = 1; i < WORKERS; i++)
         say(w.c[i], "MULTI\r\nINCR d\r\nLPUSH b x\r\nEXEC\r\nLMOVE none b LEFT LEFT\r\nPING\r\n");
@@ -397,7 +398,8 @@ static void test_shared_execs(void **state)
     assert_true(one_shared_exec_wins());
 }
 
-/* A script with a long chain of keys is left out, and one that writes too much fails alone. */
+/* A script with a long chain of keys is taken out of the shared transaction. One that writes too
+ * much fails without affecting the others. */
 static void test_one_holds_up_nobody(void **state)
 {
     struct client *c = start(10);
@@ -421,7 +423,7 @@ static void test_one_holds_up_nobody(void **state)
     end(c);
 }
 
-/* The lane locks its keys again as soon as it has released them. */
+/* Plain writes don't starve, although the lane relocks its keys as soon as it releases them. */
 static bool pops_get_their_turn(void)
 {
     struct client *c = start(11);
@@ -480,7 +482,7 @@ static void mover_ask(struct mover *m, struct prng *prng)
     else if (kind == 2)
         snprintf(line, sizeof(line), "MULTI\r\nRENAME %c t%c\r\nRENAME t%c %c\r\nEXEC\r\n", from,
                  to, to, from);
-    else /* a token names its next list, and a key that counts its moves */
+    else /* the token determines its next list, and the key that counts its moves */
         snprintf(line, sizeof(line),
                  "EVAL \"local x = redis.call('RPOP', KEYS[1]) if not x then return end "
                  "local n = redis.call('HINCRBY', 'job'..x, 'moves', 1) "
@@ -541,7 +543,8 @@ static void movers_run(struct mover *movers, uint64_t us, bool asks)
     }
 }
 
-/* Such a row is in nobody's way while the gate counts no transaction. */
+/* Checks directly for a leaked lock row, which blocks no command while the partition's gate counts
+ * no transaction. */
 static void check_no_lock_row(const char *name)
 {
     uint8_t bytes[MACHINE_LOCK_NAME_BYTES];
@@ -554,7 +557,7 @@ static void check_no_lock_row(const char *name)
         txn_wrong("the lock of %s is left behind", name);
 }
 
-/* What is wrong, or empty. */
+/* Returns a description of the failure, or an empty string. */
 static const char *movers_load(uint64_t seed, unsigned rounds)
 {
     struct mover movers[TXN_CLIENTS] = {0};

@@ -1,8 +1,8 @@
-/* For tests of the rows of collections: nodes whose trees have tiny nodes and whose replays flush
- * and crash, and one client.
+/* For tests of the rows of collections: one client, and servers that use tiny tree nodes and can
+ * flush and crash during a replay.
  *
- * A scenario notes its first fault and goes on to its end, so that expect_found() can expect one.
- */
+ * A scenario records its first fault and runs to its end, so that expect_found() can expect a
+ * fault. */
 #pragma once
 
 #include "base/planted.h"
@@ -12,19 +12,20 @@
 #include "support/skip.h"
 
 #define FIELDS  48
-#define PASS_MS 11000 /* on a disk that is short, a pass has begun and ended by then */
+#define PASS_MS 11000 /* time for a whole sweep pass to start and finish on a full disk */
 
 static struct {
     struct process_app app;
     struct cluster_conn conn;
     bool answered;
-    struct resp_reply reply; /* without its data and items */
-    unsigned fields[FIELDS]; /* of an array */
+    struct resp_reply reply; /* the last reply, without its data and items */
+    unsigned fields[FIELDS]; /* values by field number, if the last reply was an array */
     char fault[256];
-    unsigned replay_flush_in, replay_crash_in; /* one of so many records; 0: none */
-    unsigned replays_crashed, crashes_left;    /* of all starts; of this one */
-    uint64_t crash_from_lsn; /* not 0: each replay gets one record further than the last */
-    unsigned nodes;          /* that were started */
+    /* A replay flushes after 1 in N records, and crashes after 1 in N flushes; 0: never. */
+    unsigned replay_flush_in, replay_crash_in;
+    unsigned replays_crashed, crashes_left; /* crashes in all starts; crashes left for this start */
+    uint64_t crash_from_lsn; /* if not 0, each replay crashes one record later than the last */
+    unsigned nodes;          /* number of nodes started */
 } t;
 
 static void expect(bool holds, const char *fault)
@@ -119,7 +120,7 @@ static void begin_with(uint64_t seed, unsigned partition_count)
     t.app.replay = app_replay;
     partitions = partition_count;
     rig_start(&rig, seed);
-    /* Nothing is lost, so each command has a certain outcome. */
+    /* No frame is lost, so no command ends as uncertain. */
     net_set_rates(rig.net, &(struct net_rates){.delay_min_us = 200, .delay_mean_us = 1000});
     rig.sim.machine = NULL;
     rig.sim.commands = rig.sim.sync_always = true;
