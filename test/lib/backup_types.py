@@ -1,5 +1,5 @@
-"""Collections for the suites of backups: all types, small and as trees; what a server holds; clients that move elements between
-lists; and the rows that BACKUP READ gives."""
+"""Collections for the backup suites: sample keys of all types, both small and as trees; a dump of a server's contents; clients that
+move elements between lists; and the row format of BACKUP READ."""
 
 import collections
 import random
@@ -24,7 +24,7 @@ def use(server, keyspace="0"):
 
 
 def fill(server, keyspace="0", large=150):
-    """13 keys: each type as small:TYPE and large:TYPE, an empty stream, a tree that expires, and a string."""
+    """Writes 13 keys: each type as small:TYPE and large:TYPE, an empty stream, a tree with a TTL, and a string."""
     with use(server, keyspace) as conn:
         for size, count in ("small", 1), ("large", large):
             items = ["e%d" % n for n in range(count)]
@@ -45,7 +45,7 @@ def fill(server, keyspace="0", large=150):
 
 
 def contents(server, keyspace="0"):
-    """{key: (type, all that it holds, expiry)}"""
+    """Returns {key: (type, contents, expiry)}."""
     found = {}
     with use(server, keyspace) as conn:
         for key in conn.must("KEYS", "*"):
@@ -67,7 +67,7 @@ ELEMENTS = 240
 
 
 class Mover(load.Client):
-    """Moves elements between lists of different partitions, and leaves a tree to the sweep."""
+    """Moves elements between lists of different partitions. Also creates and deletes a tree, to keep the sweep busy."""
 
     def __init__(self, node, number, pause_s):
         super().__init__(lambda: node.connect(timeout_s=90), pause_s)
@@ -85,7 +85,7 @@ def moving(cluster, pause_s=0):
 
 
 def check_moved(server, store, *words):
-    """Restores it. Returns the lists, which hold each element exactly once."""
+    """Restores the backup, checks that the lists hold each element exactly once, and returns them."""
     with use(server) as conn:
         conn.must("FLUSHALL")
         Client(server)("backup", "restore", store, *words).expect(err="")
@@ -118,8 +118,8 @@ def encode_rows(rows):
 
 
 def backup_through(server, store, change, *words):
-    """A backup of a small standalone server, whose pages pass change(place, b"ROWS" or b"LOCKS", rows). Returns the rows that the
-    server gave: {place: rows}."""
+    """Backs up a small standalone server through a proxy that rewrites each page with change(place, b"ROWS" or b"LOCKS", rows). Returns
+    the server's original rows: {place: rows}."""
     asked, given = [], {}
 
     def on_reply(raw):
@@ -137,7 +137,7 @@ def backup_through(server, store, change, *words):
 
 
 def without_a_node(key):
-    """For backup_through(): the tree of that key loses one of its nodes."""
+    """Returns a `change` function for backup_through() that drops one node of the key's tree."""
     def change(place, part, rows):
         objects = [row.value[3:19] for row in rows if row.form == HEAD and row.key == key]
         lost = [row for row in rows if row.kind == ROW and row.form == NODE and row.key[1:17] in objects][-1:]

@@ -1,4 +1,4 @@
-"""A TCP load balancer for the clients of a job queue. It changes no byte, and keeps an account of what they were told."""
+"""A TCP load balancer for the clients of a job queue. It forwards bytes unchanged, and records errors and popped jobs."""
 
 import collections
 import contextlib
@@ -17,15 +17,15 @@ ERROR = re.compile(rb"(?:^|\r\n)-(ERR [^\r]{0,160}|[A-Z]+(?= ))")
 
 
 class Balancer(Listener):
-    """Each connection goes to the next of `ports` that accepts it, and ends when that server's end does."""
+    """Forwards each connection to the next of `ports` that accepts it, and closes it when that server does."""
 
     def __init__(self, ports):
         self.ports = ports
-        self.errors = collections.Counter()  # replies, by their first word; after ERR also by their text
+        self.errors = collections.Counter()  # error replies by their first word; ERR replies by their text
         self.broken = 0  # connections that a server ended, other than after QUIT
-        self.broken_pops = 0  # those of them whose BLPOP or BRPOP had no reply yet
+        self.broken_pops = 0  # broken connections whose BLPOP or BRPOP had no reply yet
         self.failed_pops = 0  # pops that got -UNCERTAIN, or whose client closed its connection first
-        self.popped = set()  # jobs that a reply to such a pop named
+        self.popped = set()  # jobs that BLPOP or BRPOP returned
         self._turns = itertools.count()
         self._lock = threading.Lock()
         super().__init__(self._serve)
@@ -44,7 +44,7 @@ class Balancer(Listener):
             ready = select.poll()
             ready.register(client, select.POLLIN)
             ready.register(server, select.POLLIN)
-            popping = False  # the libraries send a pop by itself, and its reply fits one segment
+            popping = False  # the libraries don't pipeline a pop, and its reply fits in one TCP segment
             quitting = False
             while True:
                 if server.fileno() in dict(ready.poll()):
@@ -55,7 +55,7 @@ class Balancer(Listener):
                 elif data := client.recv(1 << 16):
                     popping = popping or bool(POP.search(data))
                     quitting = quitting or bool(QUIT.search(data))
-                    with contextlib.suppress(ConnectionError):  # the next receive counts it
+                    with contextlib.suppress(ConnectionError):  # the next _receive() counts the broken connection
                         server.sendall(data)
                 else:
                     with self._lock:

@@ -1,4 +1,4 @@
-"""Chromium without a window, told what to do over a pipe.
+"""Headless Chromium, controlled over a pipe.
 
     with Browser() as browser:
         tab = browser.open("http://127.0.0.1:7402/", width=400)
@@ -6,7 +6,7 @@
         tab.troubles                  # errors and warnings of the page's console
         tab.picture("page.png")
 
-It reaches this machine only: other names and addresses are not found.
+The browser reaches only 127.0.0.1: other names and addresses fail to resolve.
 """
 
 import base64
@@ -21,7 +21,7 @@ import time
 from report import Failure, Skip, check
 from server import remove_dir, temp_dir
 
-ANSWER_S = 180  # how long a busy machine may take is no matter of correctness
+ANSWER_S = 180  # generous, since a busy machine must not fail a test
 FLAGS = ["--headless", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars",
          "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
          "--disable-extensions", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
@@ -35,7 +35,7 @@ class Browser:
         self.home = temp_dir("torc-browser")
         theirs_in, self.out = os.pipe()
         self.input, theirs_out = os.pipe()
-        # It reads descriptor 3 and writes 4; the shell puts them there.
+        # Chromium reads descriptor 3 and writes 4. The shell redirects these to the pipes.
         command = ["sh", "-c", 'exec "$@" 3<&%d 4>&%d' % (theirs_in, theirs_out), "sh", program, *FLAGS,
                    "--user-data-dir=" + self.home, "about:blank"]
         self.process = subprocess.Popen(command, pass_fds=(theirs_in, theirs_out), stdin=subprocess.DEVNULL,
@@ -52,17 +52,17 @@ class Browser:
 
     def __exit__(self, *_):
         try:
-            self.call("Browser.close")  # so it ends its own processes
+            self.call("Browser.close")  # lets Chromium stop its child processes
             self.process.wait(ANSWER_S)
         except (Failure, OSError, subprocess.TimeoutExpired):
-            os.killpg(self.process.pid, signal.SIGKILL)  # a group of its own: start_new_session
+            os.killpg(self.process.pid, signal.SIGKILL)  # start_new_session gave Chromium its own process group
             self.process.wait()
         os.close(self.out)
         os.close(self.input)
         remove_dir(self.home)
 
     def _answer(self, deadline):
-        """The next message; None if it was an event, which its tab has noticed."""
+        """Reads the next message and returns it. An event is passed to its tab instead, and None is returned."""
         while b"\0" not in self.read:
             left = deadline - time.monotonic()
             check(left > 0 and select.select([self.input], [], [], left)[0], "chromium does not answer")
@@ -78,7 +78,7 @@ class Browser:
         return None
 
     def call(self, method, session=None, **params):
-        """A command of the DevTools protocol, and its result."""
+        """Sends a DevTools protocol command and returns its result."""
         self.number += 1
         request = {"id": self.number, "method": method, "params": params}
         if session:
@@ -94,7 +94,7 @@ class Browser:
                 return message["result"]
 
     def open(self, url, width, height=900, dark=False, phone=False):
-        """A tab with the page, once all of it is loaded."""
+        """Opens the page in a new tab, and returns the tab once the page has loaded."""
         target = self.call("Target.createTarget", url="about:blank")["targetId"]
         session = self.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
         tab = self.tabs[session] = Tab(self, session, target)
@@ -106,7 +106,7 @@ class Browser:
         if error:
             raise Failure("%s: %s" % (url, error))
         deadline = time.monotonic() + ANSWER_S
-        while tab.url != url:  # until then questions go to the empty page before
+        while tab.url != url:  # until then, ask() would run in about:blank
             self._answer(deadline)
         tab.ask("document.readyState === 'complete' || new Promise((loaded) => addEventListener('load', () => loaded(true)))")
         return tab
@@ -143,7 +143,7 @@ class Tab:
         self.browser.call("Target.closeTarget", targetId=self.target)
 
     def picture(self, path):
-        """The whole page, also what one would have to scroll to."""
+        """Saves a screenshot of the whole page, including the part outside the viewport."""
         data = self.call("Page.captureScreenshot", format="png", captureBeyondViewport=True)["data"]
         with open(path, "wb") as file:
             file.write(base64.b64decode(data))

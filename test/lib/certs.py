@@ -1,4 +1,4 @@
-"""Certificates for tests, made with openssl: a CA, and what it signs."""
+"""A test CA and its certificates, made with openssl."""
 
 import os
 import time
@@ -10,7 +10,7 @@ NEW_KEY = "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"
 
 
 class Certs:
-    """A folder with ca.crt, and what sign() puts there: NAME.crt and NAME.key. With `above`, the CA is an intermediate one."""
+    """A folder with ca.crt, to which sign() adds NAME.crt and NAME.key. If `above` is given, it signs this CA as an intermediate."""
 
     def __init__(self, name="Test CA", days=30, above=None):
         self.dir = temp_dir("torc-certs")
@@ -26,7 +26,7 @@ class Certs:
         return self.path("ca.crt")
 
     def sign(self, name, days=20, names="DNS:localhost,IP:127.0.0.1", common=None):
-        """Returns the paths of certificate and key. days below 0: it has expired."""
+        """Returns the paths of a new certificate and its key. Negative `days` give an expired certificate."""
         with open(self.path("ext"), "w") as file:
             file.write("subjectAltName=%s\n" % names)
         self._openssl("req", *NEW_KEY, "-subj", "/CN=" + (common or name), "-keyout", self.path(name + ".key"), "-out", self.path("csr"))
@@ -41,7 +41,7 @@ class Certs:
         return self.path(name + ".crt"), self.path(name + ".key")
 
     def revoke(self, *certificates, stale=False):
-        """Returns the path of a new revocation list with these. stale: its next update is overdue."""
+        """Returns the path of a new CRL that revokes the certificates. With `stale`, the CRL's next update is overdue."""
         folder = temp_dir("torc-crl")
         ca = self._ca_command(folder)
         for certificate in certificates:
@@ -51,7 +51,7 @@ class Certs:
         return folder + "/crl"
 
     def join(self, name, *paths):
-        """Replaces the file `name` by these, one after the other. Returns its path."""
+        """Replaces the file `name` with the concatenation of `paths`. Returns its path."""
         with open(self.path("joined"), "wb") as joined:
             for path in paths:
                 with open(path, "rb") as part:
@@ -60,7 +60,7 @@ class Certs:
         return self.path(name)
 
     def _ca_command(self, folder):
-        """The first words of `openssl ca`, with an empty database in this folder."""
+        """Creates an empty CA database in the folder, and returns the `openssl ca` arguments that use it."""
         with open(folder + "/config", "w") as config, open(folder + "/index", "w"):
             config.write("[ca]\ndefault_ca = d\n[d]\ndatabase = %s/index\ndefault_md = sha256\ndefault_crl_days = 9\n" % folder)
             config.write("new_certs_dir = %s\nrand_serial = yes\npolicy = p\n[p]\ncommonName = supplied\n" % folder)

@@ -1,4 +1,4 @@
-"""Wall clocks of single processes that are wrong: lib/clock_ahead.c."""
+"""Gives individual processes a wrong wall clock, using lib/clock_ahead.c."""
 
 import os
 import shutil
@@ -8,7 +8,7 @@ from report import Skip
 
 
 def clock_library(where):
-    """For LD_PRELOAD, compiled in this folder."""
+    """Compiles the LD_PRELOAD library into the folder `where`, and returns its path."""
     if shutil.which("cc") is None:
         raise Skip("needs a C compiler")
     library = os.path.join(where, "clock_ahead.so")

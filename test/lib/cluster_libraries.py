@@ -1,7 +1,7 @@
-"""What the cluster clients of go-redis 9 and Lettuce 6 send, written after their sources: these need Go and Java.
+"""Imitations of the cluster clients of go-redis 9 and Lettuce 6, based on their sources. The real ones need Go and Java.
 
-Both have connections of their own for each master, and send a command with a key to the master of its slot. DBSIZE they send
-to all masters, and add up. Nothing tells these connections from those of the same library's plain client.
+Both keep separate connections to each master, and send a command with a key to the master of its slot. They send DBSIZE
+to all masters, and sum the replies. A server can't distinguish these connections from those of the same library's plain client.
 """
 
 import binascii
@@ -41,7 +41,7 @@ class ClusterLibrary:
 
 
 class GoRedis(ClusterLibrary):
-    """osscluster.go: loadState(), newClusterState(), ForEachMaster(); redis.go: initConn()."""
+    """Follows loadState(), newClusterState() and ForEachMaster() in osscluster.go, and initConn() in redis.go."""
 
     def connect(self, port):
         conn = Conn(port)
@@ -57,7 +57,7 @@ class GoRedis(ClusterLibrary):
 
 
 class Lettuce(ClusterLibrary):
-    """DefaultClusterTopologyRefresh, ClusterPartitionParser, RedisAdvancedClusterAsyncCommandsImpl.executeOnUpstream()."""
+    """Follows DefaultClusterTopologyRefresh, ClusterPartitionParser and RedisAdvancedClusterAsyncCommandsImpl.executeOnUpstream()."""
 
     def connect(self, port):
         conn = Conn(port)

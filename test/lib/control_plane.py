@@ -1,6 +1,6 @@
 """The control plane of a real Kubernetes on 127.0.0.1: etcd, kube-apiserver and kube-controller-manager.
 
-There is no scheduler and no kubelet, so no container runs. `bind()` and `report_ready()` say of a pod what these would.
+There is no scheduler and no kubelet, so no container runs. `bind()` and `report_ready()` update a pod in their place.
 """
 
 import json
@@ -19,7 +19,7 @@ CONTROLLERS = "serviceaccount,statefulset,deployment,replicaset,job,cronjob,endp
 
 
 def api_server(etcd_servers, port, certs, token, *more):
-    """kube-apiserver, for a user with that token and all rights."""
+    """Returns a Daemon for kube-apiserver, in which `token` authenticates an administrator."""
     certificate, key = certs.sign("apiserver")
     with open(tokens := certs.path("tokens"), "w", encoding="ascii") as file:
         file.write("%s,admin,admin,system:masters\n" % token)
@@ -67,7 +67,7 @@ class ControlPlane:
                        "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test", "namespace": namespace}}]}, file)
 
     def enter(self, namespace, labels):
-        """Makes the namespace. All later commands are about it."""
+        """Creates the namespace, and makes it the default for later commands."""
         self.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": labels}})
         self._write_config(namespace)
         self.until("the namespace's account", lambda: self.names("serviceaccounts"))
@@ -79,7 +79,7 @@ class ControlPlane:
         return self._run(["kubectl", "--kubeconfig", self.config, *words], stdin)
 
     def shell(self, command, cwd=None):
-        """A command of the manual. Its kubectl knows this API server and no other."""
+        """Runs a shell command from the manual. Its kubectl is configured for this API server only."""
         return self._run(["sh", "-ec", command], cwd=cwd)
 
     def create(self, body):
@@ -95,20 +95,20 @@ class ControlPlane:
         wait_for(what, lambda: self.controllers.check_running() and ready(), pause_s=0.2)
 
     def bind(self, pod):
-        """To a machine of its own. A pod without one is no endpoint of a service."""
+        """Binds the pod to a new Node. An unbound pod does not become an endpoint of a service."""
         machine = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "of-" + pod}}
         binding = {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": pod}, "target": {"kind": "Node", "name": "of-" + pod}}
         for body in machine, binding:
             self.create(body)
 
     def report_ready(self, pod, address, ready=True):
-        """Since long ago, so that nobody waits for minReadySeconds."""
+        """Sets the pod's Ready condition, backdated so that no controller waits for minReadySeconds."""
         condition = {"type": "Ready", "status": str(ready), "lastTransitionTime": "2000-01-01T00:00:00Z"}
         status = {"phase": "Running", "podIP": address, "podIPs": [{"ip": address}], "conditions": [condition]}
         self.kubectl("patch", "pod", pod, "--subresource=status", "--type=merge", "-p", json.dumps({"status": status})).expect()
 
     def evict(self, pod):
-        """What `kubectl drain` asks for each pod."""
+        """Requests the pod's eviction, as `kubectl drain` does."""
         body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
         path = "/api/v1/namespaces/%s/pods/%s/eviction" % (self.get("pod", pod)["metadata"]["namespace"], pod)
         return self.kubectl("create", "--raw", path, "-f", "-", stdin=json.dumps(body).encode())

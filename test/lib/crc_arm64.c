@@ -1,8 +1,8 @@
-/* The unit test of crc32c() that test/suites/portability compiles for arm64. It does without
+/* The unit test of crc32c() that test/suites/portability compiles for arm64. It does not use
  * cmocka, which the cross compiler lacks.
  *
- * Each CPU of qemu has the CRC instructions. With NO_HWCAP in the environment the program is told
- * that it has none: it is linked with --wrap=getauxval. */
+ * All CPUs of qemu have the CRC instructions. Setting NO_HWCAP in the environment hides them from
+ * the program, which is linked with --wrap=getauxval. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -19,7 +19,7 @@ unsigned long wrap_getauxval(unsigned long type)
 
 int main(void)
 {
-    static uint8_t bytes[7000]; /* two rounds of three lanes, and a rest */
+    static uint8_t bytes[7000]; /* two rounds of three lanes, and a remainder */
     CHECK(crc32c(0, "123456789", 9) == 0xe3069283);
     CHECK(crc32c(0, bytes, 32) == 0x8a9136aa); /* RFC 3720, appendix B.4 */
 

@@ -1,4 +1,4 @@
-"""Servers of other projects that a test finds on PATH. Each listens on 127.0.0.1 only, and is ended by its pid."""
+"""Runs other projects' servers from PATH. Each listens on 127.0.0.1 only, and is killed by its pid."""
 
 import os
 import subprocess
@@ -10,7 +10,7 @@ LOG_BYTES = 1500
 
 
 class Daemon:
-    """It gets `env` and nothing else of the user's environment: no proxy, no keys, no settings of another server."""
+    """A server process. It gets `env` and inherits only PATH, so it sees none of the user's proxies, keys or settings."""
 
     def __init__(self, *words, **env):
         self.words = words

@@ -10,7 +10,7 @@ from report import Failure, Skip
 TIMEOUT_S = 600
 NO_MIRROR = 3
 
-# What the package needs is resolved by its fields alone, and fetched; nothing is installed.
+# Resolves the package's dependencies from its control fields alone, and downloads them. Installs nothing.
 FETCH = """
 mount -t overlay none "$1" -o "lowerdir=$2,upperdir=$3,workdir=$4"
 mount -t proc proc "$1/proc"
@@ -25,7 +25,7 @@ apt --yes --download-only install "/root/$(basename "$5")" || exit 3
 
 
 def bare():
-    """The folder; it stays as it is."""
+    """Returns the root folder of the bare system, which callers must not modify."""
     target = os.path.join(CACHE, "debian-12")
     if os.path.isdir(target):
         return target
@@ -46,8 +46,8 @@ def bare():
 
 
 def with_package(path, folder):
-    """The layers of a bare Debian that has the package's file in /root, and what it depends on in apt's cache, as
-    overlayfs takes them. `folder` is an empty one."""
+    """Returns the overlayfs lowerdir of a bare Debian with the package in /root and its dependencies in apt's cache. `folder` must be
+    empty."""
     below = bare()
     parts = [os.path.join(folder, name) for name in ("root", "upper", "work")]
     for part in parts:

@@ -85,7 +85,7 @@ def encode(message):
 
 
 def fields(data):
-    """The values of each field, in a list."""
+    """Decodes a message into {field number: list of values}."""
     found, at = collections.defaultdict(list), 0
 
     def number():
@@ -109,12 +109,12 @@ def revision(response):
 
 
 def prefix(key):
-    """The first two fields of a Range, a Delete or a WatchCreate."""
+    """Returns the key and range end for a prefix: the first two fields of a Range, a Delete or a WatchCreate."""
     return [(1, key), (2, key[:-1] + bytes([key[-1] + 1]))]
 
 
 def events(response):
-    """(key, revision) of each."""
+    """Returns (key, revision) for each event of a watch response."""
     pairs = [fields(fields(event)[2][0]) for event in response[11]]
     return [(pair[1][0], pair[3][0]) for pair in pairs]
 
@@ -127,7 +127,7 @@ def framed(message):
 # --- HTTP/2 ---
 
 class Inflater:
-    """HPACK, by the library that torcd needs anyway."""
+    """An HPACK decoder. It uses libnghttp2, which torcd needs anyway."""
 
     class Pair(ctypes.Structure):
         _fields_ = [("name", ctypes.c_void_p), ("value", ctypes.c_void_p), ("name_len", ctypes.c_size_t), ("value_len", ctypes.c_size_t),
@@ -169,7 +169,7 @@ class Stream:
         self.window, self.data, self.headers, self.over = FIRST_WINDOW, bytearray(), {}, False
 
     def send_some(self, data, end=False):
-        """One frame, as far as the windows allow. Returns the rest."""
+        """Sends one frame with as much data as the flow-control windows allow. Returns the rest."""
         size = max(0, min(len(data), self.window, self.client.window, FRAME_BYTES))
         self.window -= size
         self.client.window -= size
@@ -210,7 +210,7 @@ class Stream:
 
 
 class Client:
-    """`window`: what the server may send on each stream until Stream.allow(). `tls`: an SSLContext."""
+    """An HTTP/2 connection. The server may send `window` bytes per stream until Stream.allow() grants more. `tls` is an SSLContext."""
 
     def __init__(self, server, window=WIDE, tls=None, host="127.0.0.1", **metadata):
         self.socket = socket.create_connection((host, server.etcd_port), timeout=WAIT_S)
@@ -234,7 +234,7 @@ class Client:
         self.socket.sendall(data)
 
     def read(self):
-        """One frame."""
+        """Reads and handles one frame."""
         head = self.file.read(9)
         if len(head) < 9:
             raise ConnectionError("the server has closed the connection")
@@ -260,7 +260,7 @@ class Client:
                 self.read()
 
     def ping(self):
-        """The server has read all that was sent."""
+        """Waits until the server has read everything sent so far."""
         before = self.pongs
         self.send(frame(PING, 0, 0, bytes(8)))
         while self.pongs == before:
@@ -293,7 +293,7 @@ class Client:
         return revision(self.call("KV/Put", [(1, key), (2, value)]))
 
     def watch(self, create, **more):
-        """A stream whose one watcher has been created."""
+        """Opens a Watch stream, and returns it once its watcher has been created."""
         stream = self.open("Watch/Watch", **more).send([(1, create)])
         created = stream.receive()
         check(created[3] == [1] and not created[4], "the watcher was not created: %s", dict(created))

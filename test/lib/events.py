@@ -1,9 +1,9 @@
-"""Events of keys as a subscriber sees them.
+"""Collects keyspace notifications as a subscriber.
 
-    with Events(server) as events:               # or several servers of a cluster: any of their events
+    with Events(server) as events:               # subscribes to all notifications
         events.of("SET", "k", "v")               # [(b"__keyspace@0__:k", b"set"), ...]
 
-What a command caused is known by a message that is published behind it.
+A marker message, published after each command, shows where that command's events end.
 """
 
 import time
@@ -14,7 +14,7 @@ from resp import ErrorReply
 
 class Events:
     def __init__(self, server, letters="KEA"):
-        self.sentinel = b"events-%d" % id(self)  # another one may listen at the same time
+        self.sentinel = b"events-%d" % id(self)  # unique, since another Events may be listening
         self.conn = server.connect()
         self.subscriber = server.connect()
         if letters is not None:
@@ -32,7 +32,7 @@ class Events:
         self.subscriber.close()
 
     def read(self):
-        """What has come, up to now."""
+        """Returns the events that have arrived since the last call."""
         self.marks += 1
         mark = b"%d" % self.marks
         self.conn.must("PUBLISH", self.sentinel, mark)
@@ -46,12 +46,12 @@ class Events:
             found.append((message[2], message[3]))
 
     def of(self, *command):
-        """The events of one command, whatever it answers."""
+        """Runs a command, ignores its reply, and returns its events."""
         self.conn.call(*command)
         return self.read()
 
     def wait(self, wanted, seconds=WAIT_S):
-        """Until so many have come."""
+        """Waits for `wanted` events or the timeout, and returns the events received."""
         found, deadline = [], time.monotonic() + seconds
         while len(found) < wanted and time.monotonic() < deadline:
             found += self.read()

@@ -1,6 +1,6 @@
-"""What Debian's prometheus-redis-exporter makes of a server.
+"""Scrapes a server with Debian's prometheus-redis-exporter.
 
-The package is unpacked, not installed: installed it would run as a service. It is fetched once, into TORC_TEST_CACHE."""
+The package is only unpacked, since installing it would start a service. It is fetched once, into TORC_TEST_CACHE."""
 
 import glob
 import os
@@ -32,7 +32,7 @@ def program():
         subprocess.run(["dpkg-deb", "-x", files[0], os.path.join(work, "root")], check=True, timeout=60)
         os.rename(os.path.join(work, "root"), target)
     except OSError:
-        check(os.path.exists(path), "can't unpack %s into %s", PACKAGE, target)  # else another run was faster
+        check(os.path.exists(path), "can't unpack %s into %s", PACKAGE, target)  # a concurrent run may have created it
     finally:
         shutil.rmtree(work, ignore_errors=True)
     return path
@@ -50,7 +50,7 @@ def scrape(port, password=""):
         try:
             with urllib.request.urlopen("http://%s/metrics" % web, timeout=WAIT_S) as reply:
                 return reply.read().decode()
-        except urllib.error.URLError:  # it does not listen yet
+        except urllib.error.URLError:  # the exporter is not listening yet
             return None
 
     try:

@@ -1,6 +1,7 @@
 """The profile `extras` of the differential test: GEO commands, SORT and HyperLogLogs."""
 
-# Around these, points and searches gather: the date line, both ends of the map, and a corner of cells of all sizes.
+# Points and searches cluster around these places, which include the date line, the map's top and bottom edges, and a corner shared by
+# geohash cells of all sizes.
 PLACES = [(180, 10), (-180, -40), (20, 85), (-100, -84), (0, 0), (13.4, 52.5), (100, 70)]
 LATITUDE_MAX = 85.05
 
@@ -20,7 +21,7 @@ class ExtraCommands:
         return "%s%d" % (prefix, self.random.randrange(count))
 
     def point(self):
-        """No two are equal, as Redis leaves ties in no certain order."""
+        """Returns a random point. Points must not coincide, since Redis returns ties in no defined order."""
         spread = 10 ** self.random.uniform(-3, 2.3)
         longitude, latitude = (at + self.random.uniform(-spread, spread) for at in self.random.choice(PLACES))
         if abs(latitude) > LATITUDE_MAX:

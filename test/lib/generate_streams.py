@@ -1,6 +1,6 @@
 """Random commands on streams, for the differential test: the profile `streams` of generate.py.
 
-Ids are explicit and small, so that both servers have the same ones and commands meet. Idle times are 0 or hours.
+Ids are explicit and small, so that both servers have the same ones and commands hit the same entries. Idle times are 0 or hours.
 """
 
 KEYS = ["s1", "s2", "s3"]
@@ -10,7 +10,7 @@ HOUR_MS = 3600000
 class StreamCommands:
     def __init__(self, rng):
         self.rng = rng
-        self.top = 1  # ids are near it
+        self.top = 1  # generated ids are close to this number
         self.makers = [self.add] * 6 + [self.read_group] * 4 + [self.group] * 2 + [self.info] * 3 + [
             self.delete, self.trim, self.set_id, self.range, self.read, self.ack, self.pending, self.claim, self.claim,
             self.autoclaim]

@@ -1,4 +1,4 @@
-"""Libraries that people use on top of Redis: which there are, what shows that they work, and docs/libraries.md made from it."""
+"""The list of third-party Redis libraries and the programs that test them. Also generates docs/libraries.md."""
 
 import collections
 import json
@@ -12,7 +12,8 @@ from programs import CLIENTS
 DOC = os.path.join(names.ROOT, "docs", "libraries.md")
 OWN = "libraries"  # the folder of test/client with a program for each kind of library
 
-# name: with a colon it is of a part of the library; program: the file below test/client that uses the library; package: its name at npm, or Debian's
+# `name` is "library" or "library: part". `program` is the test program below test/client. `package` is the Debian package, or empty for
+# a library from npm.
 Library = collections.namedtuple("Library", "name kind program package", defaults=("",))
 
 LOCKS, LIMITS, CACHES, SESSIONS = "locks", "limits", "caches", "sessions"
@@ -113,7 +114,7 @@ cluster clients. [Queues](queues.md) has the settings for job queues.
 
 
 def programs():
-    """The names of the programs that say of each library how it went, and their libraries."""
+    """Returns {program: its libraries} for the programs that print a result per library."""
     found = collections.defaultdict(list)
     for library in LIBRARIES:
         if os.path.dirname(library.program) == OWN:
@@ -148,7 +149,7 @@ def verdict(parts):
 
 
 def document():
-    """A row for each library, with what is to say of its parts."""
+    """Returns the text of docs/libraries.md: a row per library, which notes any parts that work only standalone."""
     parts = collections.defaultdict(list)
     for library in LIBRARIES:
         parts[whole(library)].append(library)
@@ -158,5 +159,5 @@ def document():
 
 
 def without_debian(text):
-    """The page without the versions of Debian's packages, which are as this machine has them."""
+    """Returns the page without the versions of Debian's packages, which vary by machine."""
     return re.sub(r"\| [^|]* \| Debian \|", "| Debian |", text)

@@ -1,4 +1,4 @@
-"""A TCP port on loopback for the servers that tests make up."""
+"""A TCP listener on loopback for mock servers."""
 
 import contextlib
 import socket

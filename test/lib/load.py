@@ -6,7 +6,7 @@
     cluster.check_no_errors(load.errors, "while a node restarted")
     load.check_kept(node.connect)
 
-Client has the thread, the connection and the account of errors and times. A test that needs other commands than Writer's derives
+Client has the thread, the connection and the record of errors and latencies. A test that needs other commands than Writer's derives
 from Client, and writes step().
 """
 
@@ -20,17 +20,17 @@ RECONNECT_S = 0.05
 
 
 class Client:
-    """`connect()` returns a connection that is ready for step(). If it raises OSError, Closed or AssertionError (Conn.must), the
-    server is not there or not ready: that is no error, and it is called again. A connection that breaks in step() is an error.
-    Any other exception ends the client, and fails the test.
+    """A background client. `connect()` returns a connection that is ready for step(). If it raises OSError, Closed or AssertionError
+    (Conn.must), the server is down or not ready, and the client retries without recording an error. A connection that breaks in step()
+    is recorded as an error. Any other exception ends the client, and fails the test.
 
-    `pause_s` between two steps leaves the processors to the servers."""
+    The client sleeps `pause_s` between steps, to leave CPU time to the servers."""
 
     def __init__(self, connect, pause_s=0.002):
         self.connect, self.pause_s = connect, pause_s
-        self.steps = 0  # that were completed
-        self.errors = []  # (begin, text)
-        self.times = []  # (begin, seconds) of each call() that was answered
+        self.steps = 0  # completed steps
+        self.errors = []  # (start time, text)
+        self.times = []  # (start time, seconds) of each call() that was answered
         self.ending = threading.Event()
         self.crash = None
         self.thread = threading.Thread(target=self._run, daemon=True)
@@ -39,7 +39,7 @@ class Client:
         raise NotImplementedError
 
     def call(self, conn, *command):
-        """Conn.call() that keeps the time, and the reply if it is an error."""
+        """Like Conn.call(), but records the latency and any error reply."""
         begin = time.monotonic()
         reply = conn.call(*command)
         self.times.append((begin, time.monotonic() - begin))
@@ -132,7 +132,7 @@ class Load:
 
     @property
     def errors(self):
-        """(begin, text) of all clients, the earliest first."""
+        """Returns (start time, text) for the errors of all clients, the earliest first."""
         return sorted(error for client in self.clients for error in list(client.errors))
 
     @property
@@ -140,7 +140,7 @@ class Load:
         return sum(client.steps for client in self.clients)
 
     def wait_steps(self, count, each=True):
-        """Until each client has completed so many more steps; or all of them together, where some have no server."""
+        """Waits until each client has completed `count` more steps. each=False counts their total, for when some have no server."""
         before = [client.steps for client in self.clients]
 
         def done():
@@ -151,12 +151,12 @@ class Load:
         wait_for("%d more steps of the clients" % count, done)
 
     def longest_s(self, begin=0.0, end=float("inf")):
-        """Of the calls that were under way between the two moments of time.monotonic()."""
+        """Returns the longest latency of the calls in progress between `begin` and `end`, which are time.monotonic() values."""
         return max((took for client in self.clients for at, took in list(client.times) if at < end and at + took > begin), default=0)
 
     def look(self, connect, most=None):
-        """Reads the keys of the Writers, or so many that were written last. Returns how many reads got an error, and the keys that
-        have something older than what was acknowledged, or never sent: (key, found, wanted)."""
+        """Reads the Writers' keys, or only the `most` latest. Returns the number of failed reads, and (key, found, wanted) for each key
+        whose value is older than the acknowledged one or was never sent."""
         known = sorted(((number, key, client) for client in self.clients if isinstance(client, Writer)
                         for key, number in dict(client.acknowledged).items()), key=lambda row: row[:2], reverse=True)[:most]
         check(known, "no write was acknowledged")
@@ -167,8 +167,8 @@ class Load:
         return sum(isinstance(value, ErrorReply) for value in values), wrong
 
     def check_kept(self, connect):
-        """No acknowledged write is lost. A server that has just started may refuse reads for a while; what it answers must be right
-        from the beginning."""
+        """Checks that no acknowledged write is lost. A server that has just started may refuse reads for a while, but must never return
+        a wrong value."""
         def answered():
             refused, wrong = self.look(connect)
             check(not wrong, "%d keys lack what was acknowledged: %s (key, found, wanted)", len(wrong), wrong[:3])

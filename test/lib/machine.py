@@ -1,5 +1,5 @@
-"""Machines with systemd, in namespaces: each on a copy of files that is gone with it. They share the network
-that own_network() makes, or each has one of Net, and reach nothing else.
+"""Machines that run systemd in namespaces, each on a throwaway overlay file system. They share the network of own_network(), or each
+uses a namespace of Net. They can reach nothing else.
 
 Needs root, overlayfs, cgroups of version 2, and systemd's program; Machine() and own_network() raise Skip where one is missing.
 """
@@ -17,7 +17,7 @@ SYSTEMD = "/lib/systemd/systemd"
 CLONE_NEWNS = 0x00020000
 CLONE_NEWNET = 0x40000000
 
-# A group of its own, so that the machine sees nothing of the others'.
+# Gives the machine its own cgroup, so that it does not see those of other machines.
 GROUP = """
 mount -t tmpfs none "$1"
 mkdir "$1/groups" "$1/upper" "$1/work" "$1/root"
@@ -27,7 +27,7 @@ echo $$ > "$1/groups/$2/cgroup.procs"
 exec unshare --mount --pid --uts --ipc --cgroup --fork --kill-child sh -euc "$3" - "$1" "$2" "$4"
 """
 
-# As systemd.io/CONTAINER_INTERFACE asks for it. None of this machine's services is started.
+# Boots systemd as systemd.io/CONTAINER_INTERFACE specifies. None of the host's services is started.
 BOOT = """
 root=$1/root
 mount -t overlay none "$root" -o "lowerdir=$3,upperdir=$1/upper,workdir=$1/work"
@@ -61,7 +61,7 @@ exec env -i container=torc-test PATH=/usr/sbin:/usr/bin:/sbin:/bin setpriv \\
     --bounding-set -sys_time,-sys_module,-sys_rawio,-syslog,-mknod /lib/systemd/systemd --unit=basic.target
 """
 
-# What is left of the group when all in it have ended. A machine that could not start may have none.
+# Removes the cgroup once its processes have exited. A machine that failed to start may have no cgroup.
 REMOVE = """
 mount -t cgroup2 none "$1" && test -d "$1/$2" || exit 0
 find "$1/$2" -depth -type d -exec rmdir {} +
@@ -83,7 +83,7 @@ def _clean_up():
 
 
 def need_overlay(below="/"):
-    """Skips the test unless a copy of this folder can be mounted, in namespaces of its own."""
+    """Skips the test unless an overlay of `below` can be mounted in new namespaces."""
     need("unshare", "mount")
     done = subprocess.run(["unshare", "--mount", "--pid", "--fork", "sh", "-euc", OVERLAY, "-", temp_dir(), below],
                           capture_output=True, text=True, check=False)
@@ -92,7 +92,7 @@ def need_overlay(below="/"):
 
 
 def own_network(*addresses):
-    """From now on this process, and what it starts, has a network of its own with these addresses, and no other."""
+    """Moves this process and its future children into an isolated network namespace with these addresses."""
     need("ip")
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(CLONE_NEWNET) != 0:
@@ -103,7 +103,7 @@ def own_network(*addresses):
 
 
 def own_hosts(line):
-    """From now on this thread, and what it starts, has another /etc/hosts: nobody else sees its names."""
+    """Gives this thread and its future children a private /etc/hosts that consists of `line`."""
     need("mount")
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(CLONE_NEWNS) != 0:
@@ -118,8 +118,8 @@ def own_hosts(line):
 
 
 class Machine:
-    """A machine on which systemd runs. `folder` is an empty one. `files`: what it has, as layers of overlayfs; else a copy of
-    this machine's. `within`: what a command begins with to run in the machine's network; else it has that of this process."""
+    """A machine that runs systemd. `folder` must be empty. `files` gives the overlayfs layers of its root, by default the host's root.
+    `within` is a command prefix that enters its network namespace; by default it shares this process's network."""
 
     def __init__(self, name, folder, files="/", within=()):
         if os.geteuid() != 0 or not os.access(SYSTEMD, os.X_OK):
@@ -127,7 +127,7 @@ class Machine:
         need_overlay()
         self.folder = folder
         self.group = "%s-%d" % (name, os.getpid())
-        self.log = open(os.path.join(folder, "log"), "w+", encoding="utf-8")  # below what is mounted there
+        self.log = open(os.path.join(folder, "log"), "w+", encoding="utf-8")  # the machine's tmpfs is mounted over this file
         command = [*within, "unshare", "--mount", "sh", "-euc", GROUP, "-", folder, self.group, BOOT, files]
         self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
         _machines.append(self)
@@ -139,7 +139,7 @@ class Machine:
             raise Skip("systemd in namespaces: %s" % said)
 
     def _first(self):
-        """Its first process, as seen from here; None: not yet."""
+        """Returns the host's pid for the machine's init process, or None if that has not started."""
         with open("/proc/%d/task/%d/children" % ((self.process.pid,) * 2), encoding="ascii") as children:
             return next(iter(children.read().split()), None)
 
@@ -158,7 +158,7 @@ class Machine:
         return done.returncode == 0
 
     def run(self, script, *arguments, status=0):
-        """What a shell there says to the script, both outputs."""
+        """Runs a shell script in the machine, and returns stdout and stderr combined."""
         done = subprocess.run(self._command("sh", "-eu", "-c", script, "-", *arguments), stdin=subprocess.DEVNULL,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300, check=False)
         if done.returncode != status:
@@ -166,18 +166,18 @@ class Machine:
         return done.stdout
 
     def put(self, path, text):
-        """A file there; its folder is made."""
+        """Writes a file in the machine, creating its folder."""
         self.run('mkdir -p "$(dirname "$1")"; printf %s "$2" > "$1"', path, text)
 
     def take(self, path, name):
-        """A file of this machine, there."""
+        """Copies the host's file `path` into the machine as `name`."""
         with open(path, "rb") as file:
             subprocess.run(self._command("sh", "-c", 'cat > "$1"', "-", name), stdin=file, check=True)
 
     def close(self):
         if self in _machines:
             _machines.remove(self)
-            self.process.kill()  # and with it the first process, so all of them
+            self.process.kill()  # also kills init, and so all of the machine's processes
             self.process.wait()
             self.log.close()
             remove = ["unshare", "--mount", "sh", "-c", REMOVE, "-", self.folder, self.group]

@@ -1,5 +1,5 @@
-"""The manifests of deploy/kubernetes as `kubectl kustomize` renders them, in so far as they use it: resources, patches that are
-merged, images. `kubectl` is not in Debian in a version that knows all of it; pods compares the two where there is one."""
+"""Renders deploy/kubernetes like `kubectl kustomize`, with only the features used there: resources, merge patches and images. Debian's
+`kubectl` is too old for some of them. The suite `pods` compares both results if a `kubectl` is available."""
 
 import os
 import re
@@ -17,7 +17,7 @@ def _load(path):
 
 
 def _merge(into, patch, name=""):
-    """A strategic merge: lists of named things are merged by their names, the patch's new ones first."""
+    """A strategic merge patch: the lists in MERGED_BY are merged by key, with the patch's new entries first."""
     if isinstance(into, dict) and isinstance(patch, dict):
         merged = dict(into)
         for key, value in patch.items():
@@ -46,7 +46,7 @@ def identity(document):
 
 
 def render(folder):
-    """{(kind, name): document}"""
+    """Returns {(kind, name): document}."""
     (wanted,) = _load(os.path.join(folder, "kustomization.yaml"))
     unknown = set(wanted) - {"apiVersion", "kind", "resources", "patches", "images"}
     assert not unknown, "%s: this reads no %s" % (folder, unknown)
@@ -62,7 +62,7 @@ def render(folder):
 
 
 def examples(page):
-    """The examples in YAML of a page of the manual, by their kinds; None: it has no kind."""
+    """Returns {kind: document} for the YAML examples on a page of the manual. An example without a kind has the key None."""
     with open(os.path.join(ROOT, page), encoding="utf-8") as file:
         blocks = re.findall(r"^```yaml\n(.*?)^```$", file.read(), re.M | re.S)
     return {document.get("kind"): document for document in map(yaml.safe_load, blocks)}

@@ -1,4 +1,4 @@
-"""Commands and settings as the manual shows them, so that a test does what its reader does. A page is named by its path in docs."""
+"""Extracts commands and settings from the manual, so that tests run what a reader would. `page` is a path relative to docs/."""
 
 import os
 import re
@@ -16,21 +16,21 @@ def _text(page):
 
 
 def inline(page, begin):
-    """The only code within a sentence there that begins so."""
+    """Returns the page's only inline code span that starts with `begin`."""
     found = re.findall(r"`(%s[^`]*)`" % re.escape(begin), BLOCK.sub("", _text(page)))
     check_equal(len(found), 1, "places of docs/%s with `%s...`" % (page, begin))
     return found[0]
 
 
 def block(page, words):
-    """The only block of code there that has these words."""
+    """Returns the page's only code block that contains `words`."""
     found = [text for text in BLOCK.findall(_text(page)) if words in text]
     check_equal(len(found), 1, "blocks of docs/%s with `%s`" % (page, words))
     return found[0]
 
 
 def command(page, begin):
-    """The only command there that begins so, with the lines that continue it, but without a comment behind it."""
+    """Returns the page's only command that starts with `begin`, with its continuation lines but without trailing comments."""
     text = block(page, begin)
     found = re.findall(r"^(?:\$ )?(%s(?:.*\\\n)*.*)$" % re.escape(begin), text, re.M)
     check_equal(len(found), 1, "commands of docs/%s that begin with `%s`" % (page, begin))

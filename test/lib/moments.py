@@ -1,5 +1,5 @@
-"""What backups are tested with: money moves between accounts that any node may lead, clients count upwards, and a restored
-server has to show one moment of both."""
+"""The workload for backup tests. Clients transfer money between accounts on any node, and write numbered keys. A restored server must
+show both as of a single point in time."""
 
 import bisect
 import json
@@ -14,12 +14,12 @@ from resp import ErrorReply
 
 ACCOUNTS = 30
 EACH = 1000
-HARMLESS = ("UNCERTAIN", "CLUSTERDOWN", "TRYAGAIN", "LOADING", "because of previous errors")  # the last: step() has judged them
+HARMLESS = ("UNCERTAIN", "CLUSTERDOWN", "TRYAGAIN", "LOADING", "because of previous errors")  # last: step() checked those errors
 
 
 class Mover(load.Client):
-    """One client: moves money between accounts, and counts upwards, one key after the other, so that of any two writes the
-    later one is in no backup without the earlier one."""
+    """Transfers money between accounts, and writes numbered keys in sequence. A backup with one of these keys must have all earlier
+    ones."""
 
     def __init__(self, cluster, number, keyspace, pause_s):
         super().__init__(self.connect_to_any, pause_s)
@@ -59,7 +59,7 @@ class Mover(load.Client):
 
 
 class Loaded(load.Load):
-    """Clients at work as long as the block runs."""
+    """Creates the accounts, and runs Movers during the `with` block."""
 
     def __init__(self, cluster, clients=4, keyspace="0", pause_s=0):
         accounts = [part for i in range(ACCOUNTS) for part in ("acc%d" % i, EACH)]
@@ -70,7 +70,7 @@ class Loaded(load.Load):
         return [client.count for client in self.clients]
 
     def counts_at(self, moment):
-        """What counts() was at this moment of time.time()."""
+        """Returns what counts() was at `moment`, a time.time() value."""
         return [bisect.bisect(client.counted_at, moment) for client in self.clients]
 
     def wait_busy(self):
@@ -105,7 +105,7 @@ def restore(server, store, *args):
 
 
 def check_moment(server, before, after, keyspace="0"):
-    """before, after: what clients had counted when the backup began, and when it had ended."""
+    """Checks that the server shows one point in time. `before` and `after` are the clients' counts at the backup's start and end."""
     with server.connect(timeout_s=30) as conn:
         values = conn.must("MGET", *("acc%d" % i for i in range(ACCOUNTS)))
         check_equal(sum(int(value) for value in values), ACCOUNTS * EACH, "the sum of all accounts")
@@ -123,7 +123,7 @@ def count_files(store, folder):
 
 
 def filling(rows, size=700):
-    """The commands that write so many values, which can't be compressed."""
+    """Yields commands that write `rows` incompressible values."""
     rng = random.Random(rows)
     for first in range(0, rows, 500):
         yield "MSET", *(part for i in range(first, min(rows, first + 500)) for part in (b"fill:%d" % i, rng.randbytes(size)))
@@ -136,6 +136,6 @@ def fill(server, rows, size=700):
 
 
 def fill_cluster(cluster, rows):
-    """As fill(), where an election may come at any moment."""
+    """Like fill(), but tolerates elections."""
     for command in filling(rows):
         cluster.replies(0, [command])

@@ -1,5 +1,5 @@
-/* For LD_PRELOAD: the name torc.test stands for several hosts, those of NAMES_MANY, as in DNS round
- * robin or with a headless service of Kubernetes. */
+/* For LD_PRELOAD: resolves torc.test to all hosts in NAMES_MANY, like DNS round robin or a headless
+ * Kubernetes service. */
 #include <dlfcn.h>
 #include <netdb.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-"""What `make package` makes of the build under test: by the first suite that asks, for all. torcd and torc stay as they are."""
+"""Packages the build under test as `make package` does, once for all suites. torcd and torc are not rebuilt."""
 
 import calendar
 import fcntl
@@ -20,14 +20,14 @@ _made = False
 
 
 def run(*command, **options):
-    """What it says, both outputs."""
+    """Runs a command that must succeed, and returns stdout and stderr combined."""
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, **options)
     check_equal(done.returncode, 0, "%s\n%s\nexit code" % (command[0], done.stdout[-3000:]))
     return done.stdout
 
 
 def _changed_s():
-    """When that which they are made of was changed last."""
+    """Returns the latest modification time of the packages' inputs."""
     files = [os.path.join(BUILD, folder, program) for folder in ("", "portable") for program in ("torcd", "torc")]
     for source in SOURCES:
         files += glob.glob(os.path.join(names.ROOT, source), recursive=True)
@@ -35,7 +35,7 @@ def _changed_s():
 
 
 def _environment():
-    """With it tools/build-name gives the name that torcd has, whichever commit is checked out by now."""
+    """Returns an environment in which tools/build-name gives torcd's build name, even if another commit is checked out now."""
     env = dict(os.environ, TORC_BUILD=BUILD, GIT_DIR=os.devnull)
     env.pop("SOURCE_DATE_EPOCH", None)
     with open(os.path.join(BUILD, "torcd"), "rb") as file:
@@ -46,7 +46,7 @@ def _environment():
 
 
 def made():
-    """The folder."""
+    """Builds the packages if they are out of date, and returns their folder."""
     global _made
     if not _made:
         if not os.access(os.path.join(BUILD, "CMakeCache.txt"), os.W_OK):

@@ -1,4 +1,4 @@
-"""Reading what a server shows over HTTP."""
+"""Fetches a server's HTTP pages."""
 
 import base64
 import http.client
@@ -6,24 +6,24 @@ import re
 
 from report import WAIT_S, wait_for
 
-FLAGS = ["--http-address", "127.0.0.1", "--http-port", "0"]  # the system chooses a port: port_of() tells it
+FLAGS = ["--http-address", "127.0.0.1", "--http-port", "0"]  # the system chooses a port, which port_of() returns
 
 
 def port_of(server):
-    """The one of the last start; None before it listens."""
+    """Returns the HTTP port that the server logged last, or None if it has logged none."""
     found = re.findall(r" http port=(\d+)", server.log_text())
     return int(found[-1]) if found else None
 
 
 def wait_port(server):
-    """The same, once it is there: a thread of its own writes the log, and clients may be answered before."""
+    """Like port_of(), but waits for the log line. A separate thread writes the log, so clients may be served before it appears."""
     wait_for("the port of HTTP in the log", lambda: port_of(server) or not server.alive())
     return port_of(server)
 
 
 def fetch(server, path, host="127.0.0.1", port=None, named=None, timeout_s=WAIT_S, secure=None, login=None, source=None):
-    """(status, content as text). `named`: what the request calls the host. `secure`: an SSLContext, for HTTPS; `login`:
-    user:password; `source`: the address it comes from."""
+    """Returns (status, body as text). `named` is the Host header, `secure` an SSLContext for HTTPS, `login` is user:password, and
+    `source` is the client's address."""
     port = port or wait_port(server)
     headers = {"Host": named} if named else {}
     if login:

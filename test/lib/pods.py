@@ -1,5 +1,5 @@
-"""Pods without a Kubernetes: network namespaces with the command, the environment, the secrets, the probes and the hook that
-manifests give them. As there, a pod that is started again has its name and its volume, and another address."""
+"""Simulates pods without Kubernetes: network namespaces with the command, environment, secrets, probes and hook from the manifests. As
+in Kubernetes, a restarted pod keeps its name and volume, but gets a new address."""
 
 import os
 import re
@@ -15,7 +15,7 @@ from server import temp_dir
 NAMESPACE = "shop"
 HOOK_S = 240
 
-# Folders of secrets stand in an /etc of the pod's own, with the files that `ip netns exec` has put there.
+# Mounts the secrets in a private /etc for the pod, keeping the files that `ip netns exec` has put there.
 MOUNT = """
 mount -t tmpfs none "$1"
 mkdir "$1/upper" "$1/work"
@@ -37,20 +37,20 @@ exec "$@"
 
 
 def image():
-    """What the image sets."""
+    """Returns the environment variables that the Dockerfile sets."""
     with open(os.path.join(names.ROOT, "deploy", "Dockerfile"), encoding="utf-8") as file:
         words = re.search(r"^ENV (.*)", file.read(), re.M)[1].split()
     return dict(word.split("=", 1) for word in words)
 
 
 class Secrets:
-    """{name: {key: text}}, and a folder for each that is mounted."""
+    """Kubernetes secrets as {name: {key: text}}. Each mounted secret gets a folder."""
 
     def __init__(self, **secrets):
         self.values = {name.replace("_", "-"): values for name, values in secrets.items()}
 
     def folder(self, volume):
-        """As the kubelet makes it: what is renewed comes by one change of the link."""
+        """Creates a secret's folder in the kubelet's layout, where an update swaps the single symlink `..data`."""
         folder = temp_dir("torc-secret")
         if volume["secretName"] not in self.values:
             check(volume.get("optional"), "there is no secret %s", volume["secretName"])
@@ -66,7 +66,7 @@ class Secrets:
 
 
 class Container:
-    """The first one of a pod's manifest, in namespace i of the net."""
+    """The first container of a pod's manifest, in namespace `i` of `net`."""
 
     def __init__(self, net, i, pod, secrets, name):
         self.net, self.i, self.name, self.secrets = net, i, name, secrets
@@ -101,19 +101,19 @@ class Container:
 
 
 class Pod:
-    """One of the StatefulSet. `of()` gives the container as the manifests have it when it starts."""
+    """A pod of the StatefulSet. At each start, `of(pod)` returns its Container from the current manifests."""
 
     def __init__(self, net, i, of):
         self.net, self.i, self.of = net, i, of
         self.name = "torc-%d" % i
         self.volume = temp_dir()
         self.process = self.container = None
-        self.log_start = 0  # where the lines of this process begin
-        self.ready = False  # the service leads clients to it
+        self.log_start = 0  # offset in the log where the current process's lines begin
+        self.ready = False  # whether the service routes clients to this pod
 
     @property
     def pid(self):
-        """The commands become torcd itself."""
+        """The pid of torcd, which the wrapper commands exec."""
         return self.process.pid
 
     def env(self):
@@ -127,7 +127,7 @@ class Pod:
                                             cwd=self.volume, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def run(self, *command, timeout_s=HOOK_S):
-        """What `kubectl exec` does."""
+        """Runs a command in the pod, like `kubectl exec`."""
         return subprocess.run(self.container.words(command), env=self.env(), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, text=True, check=False, timeout=timeout_s)
 
@@ -140,7 +140,7 @@ class Pod:
             return False
 
     def wait_wrong_name(self):
-        """Until it has found its name unknown, or with an address that is not its own. It is alive then."""
+        """Waits until torcd logs that its name is unknown or resolves to another machine. The liveness probe must still pass."""
         def found():
             with open(os.path.join(self.volume, "log"), "rb") as file:
                 file.seek(self.log_start)

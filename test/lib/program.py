@@ -1,4 +1,4 @@
-"""Runs the client torc, and says what is wrong with what it gave."""
+"""Runs the client torc, and checks its output and exit code."""
 
 import os
 import subprocess
@@ -9,9 +9,9 @@ from resp import DEFAULT_TIMEOUT_S
 from server import temp_dir
 
 TIMEOUT_S = 300
-# torc's default of 10 s ends before a node of Cluster() gives up. A later --timeout replaces this one.
+# torc's default timeout of 10 s is shorter than that of a Cluster() node. A later --timeout overrides this one.
 LONG_TIMEOUT = ["--timeout", "%ds" % DEFAULT_TIMEOUT_S]
-# Without a policy of its own, `torc backup create` gets only idle processor time, and a busy machine has none.
+# Unless it is given a scheduling policy, `torc backup create` uses only idle CPU time, and a busy machine has none.
 EQUAL_SHARE = ["chrt", "--batch", "0"]
 
 
@@ -43,7 +43,7 @@ def torc(*args, stdin=b"", env=None):
 
 
 class Client:
-    """torc with the options that name the server, and a timeout that only a hang reaches."""
+    """Runs torc against one server, with a timeout so long that only a hang reaches it."""
 
     def __init__(self, server):
         self.options = ["-h", "127.0.0.1:%d" % server.port, *LONG_TIMEOUT]

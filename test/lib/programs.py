@@ -1,4 +1,4 @@
-"""Programs that use real client libraries, of the system, of Debian's packages or of npm.
+"""Runs test programs that use real client libraries from the system, Debian's packages or npm.
 
 The npm packages are installed once per package-lock.json, into TORC_TEST_CACHE (default ~/.cache/torc-test).
 A test that needs a program or package that this machine lacks is skipped.
@@ -28,7 +28,7 @@ def need(*programs):
 
 
 def need_reference_redis():
-    """For comparisons in which later versions of Redis differ from 7.0, whose replies Torc gives."""
+    """Skips the test unless redis-server is version 7.0. Torc matches that version's replies, and later versions differ."""
     need("redis-server")
     version = subprocess.check_output(["redis-server", "--version"], text=True).partition(" v=")[2].split()[0]
     if not version.startswith("7.0."):
@@ -36,7 +36,7 @@ def need_reference_redis():
 
 
 def need_packages(*packages):
-    """Debian's, for libraries and modules."""
+    """Skips the test unless these Debian packages are installed. Meant for libraries and modules."""
     need("dpkg-query")
     listed = subprocess.run(["dpkg-query", "-W", "-f", "${Package} ${db:Status-Status}\\n", *packages], capture_output=True, text=True)
     missing = sorted({package for package in packages if package + " installed" not in listed.stdout.splitlines()})
@@ -54,7 +54,7 @@ def cache_folder(prefix):
 
 
 def run(command, stdin=None, timeout_s=TIMEOUT_S, cwd=None):
-    """The output of a program that must end with 0."""
+    """Runs a program that must exit with 0, and returns its stdout."""
     try:
         result = subprocess.run(command, input=stdin, capture_output=True, timeout=timeout_s, cwd=cwd)
     except FileNotFoundError:
@@ -67,7 +67,7 @@ def run(command, stdin=None, timeout_s=TIMEOUT_S, cwd=None):
 
 
 def by(interpreter):
-    """What runs a program of test/client with some words, and returns its output."""
+    """Returns a function that runs a program of test/client with this interpreter and returns its output."""
     return lambda program, *words: run([interpreter, os.path.join(CLIENTS, program)] + [str(word) for word in words])
 
 
@@ -75,7 +75,7 @@ python, php, ruby, perl = by("/usr/bin/python3"), by("php"), by("ruby"), by("per
 
 
 def node_directory(folder=CLIENTS):
-    """Where the npm packages of the folder's package-lock.json are installed; installs them if they are not."""
+    """Returns the directory with the npm packages of the folder's package-lock.json, installing them if needed."""
     need("node")
     with open(os.path.join(folder, "package-lock.json"), "rb") as lock:
         target = os.path.join(CACHE, "node-" + hashlib.sha256(lock.read()).hexdigest()[:16])
@@ -95,14 +95,14 @@ def node_directory(folder=CLIENTS):
         _unavailable[folder] = "no packages from npm's registry: %s" % failure
         raise Skip(_unavailable[folder]) from failure
     except OSError:
-        check(os.path.isdir(target), "can't put the npm packages into %s", target)  # else another run was faster
+        check(os.path.isdir(target), "can't put the npm packages into %s", target)  # a concurrent run may have created it
     finally:
         shutil.rmtree(work, ignore_errors=True)
     return target
 
 
 def node_command(program):
-    """What runs a program of test/client, or of a folder there that has packages of its own."""
+    """Returns the command that runs a Node.js program of test/client, or of a subfolder with its own packages."""
     source = os.path.dirname(os.path.join(CLIENTS, program))
     work = temp_dir("torc-node")
     for name in os.listdir(source):

@@ -1,4 +1,4 @@
-"""Keyspaces of MODE quorum for tests: how they are created, and connections and background writers (load.py) that use one."""
+"""Creates quorum keyspaces for tests, and connections and background writers (load.py) that use them."""
 
 from load import Load, Writer
 from report import WAIT_S, wait_for
@@ -6,13 +6,13 @@ from resp import ErrorReply
 
 
 def use(conn, keyspace):
-    """On a node that may not have heard of the keyspace yet."""
+    """Selects the keyspace, retrying until the node knows it."""
     wait_for("the keyspace %s is heard of" % keyspace, lambda: not isinstance(conn.call("KEYSPACE", "USE", keyspace), ErrorReply))
     return conn
 
 
 def connector(cluster, i, keyspace):
-    """A function that connects to the keyspace at node i, as load.py takes it."""
+    """Returns a `connect` function for load.py that uses the keyspace at node i."""
     return lambda: use(cluster.conn(i, timeout_s=WAIT_S), keyspace)
 
 
@@ -29,6 +29,6 @@ def takes_writes(cluster, i, keyspace, keys=200):
 
 
 def writers(cluster, keyspace, nodes, clients=3, pause_s=0.001):
-    """A Load of so many Writers at each of these nodes."""
+    """Returns a Load with `clients` Writers at each of `nodes`."""
     return Load(*(Writer(connector(cluster, node, keyspace), "n%d-%d" % (node, client), pause_s=pause_s)
                   for node in nodes for client in range(clients)))

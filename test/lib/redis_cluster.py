@@ -5,7 +5,7 @@ from server import Server
 
 
 class RedisCluster:
-    """Three of them with a third of the slots each."""
+    """Three redis-servers with a third of the slots each."""
 
     def __init__(self):
         self.nodes = [Server(redis=True, extra=["--cluster-enabled", "yes", "--cluster-node-timeout", "5000"])

@@ -3,7 +3,7 @@
 test/build-releases builds each release from git, once. TORC_TEST_CACHE then has a folder for it, with `torcd`, `torc` and the
 release's tree in `source`. The folder appears whole or not at all. A test whose release is not there is skipped.
 
-OLD_TORCD and OLD_TORC name other programs. Each takes the place of the release that has its version number, or else of the last one.
+OLD_TORCD and OLD_TORC override the programs. Each replaces that of the release with the same version, or else of the last release.
 """
 
 import collections
@@ -27,7 +27,7 @@ class Release(collections.namedtuple("Release", "commit version")):
         return os.path.join(CACHE, "release-" + self.name)
 
 
-# It knows no feature above 21, so it has no collections, no siblings and no election-timeout.
+# This release knows no wire feature above 21, so it has no collections, no siblings and no election-timeout.
 BEFORE_COLLECTIONS = Release("3ba37514a0380cf38f8c82beaf6fb9d7d6ccba73", "0.1.0")
 LAST = Release("8b2e3ee441bbd521f4ec336c59f0d0175daf18eb", "0.2.0")
 ALL = (BEFORE_COLLECTIONS, LAST)
@@ -47,7 +47,7 @@ def build(release):
     """Needs the release's commit. Raises Failure if it does not compile."""
     made = run(["git", "log", "-1", "--format=%ct", release.commit], cwd=ROOT).decode().strip()
     archive = run(["git", "archive", "--prefix=source/", release.commit], cwd=ROOT)
-    # The build takes its name from the release's time, not from the clone around it.
+    # The build's name must come from the release's commit time, not from the enclosing git clone.
     cmake = ["env", "GIT_DIR=" + os.devnull, "SOURCE_DATE_EPOCH=" + made, "cmake"]
     builds = os.path.join(ROOT, "build")
     os.makedirs(builds, exist_ok=True)
@@ -63,7 +63,7 @@ def build(release):
                 shutil.copy(os.path.join(tree, "build", "release", program), result)
         os.rename(result, release.folder)
     except OSError as error:
-        check(os.path.isdir(release.folder), "can't put it into %s: %s", release.folder, error)  # else another run was faster
+        check(os.path.isdir(release.folder), "can't put it into %s: %s", release.folder, error)  # a concurrent run may have won
     finally:
         shutil.rmtree(result, ignore_errors=True)
 

@@ -1,4 +1,4 @@
-"""Real stores of S3 on 127.0.0.1, where their programs are on PATH. Each begins with the empty bucket BUCKET."""
+"""Runs real S3 servers on 127.0.0.1, if their programs are on PATH. Each starts with the empty bucket BUCKET."""
 
 import json
 import os
@@ -16,12 +16,13 @@ from report import check
 from s3_store import BUCKET, botocore_signer, need_libcurl
 from server import free_port, temp_dir
 
-KEY_ID, SECRET = "GK" + "0123456789ab" * 2, "fedcba9876543210" * 4  # of the form that Garage wants
+KEY_ID, SECRET = "GK" + "0123456789ab" * 2, "fedcba9876543210" * 4  # in the format that Garage requires
 REGION = "home"
 
 
 class RealStore:
-    """`env` is what torc needs besides `url`. A subclass has `daemon`, `ready()`, `make_bucket()` and `set_quota(bytes or 0)`."""
+    """torc needs `url` and the variables in `env`. A subclass provides `daemon`, `ready()`, `make_bucket()` and `set_quota(bytes or
+    0)`."""
 
     def __init__(self, ca=None):
         need_libcurl()
@@ -48,7 +49,8 @@ class RealStore:
         self.daemon.start(self.ready)
 
     def request(self, method, path, body=b""):
-        """Signed by botocore, not by torc. `path` is encoded, and may have a query. Returns status and body."""
+        """Sends a request signed by botocore, not by torc. `path` must be URL-encoded, and may have a query. Returns status and
+        body."""
         signed = self.request_class(method, self.url + path, {"Content-Type": "application/octet-stream"}, body)
         self.auth.add_auth(signed)
         request = urllib.request.Request(signed.url, body, dict(signed.headers), method=method)
@@ -68,7 +70,7 @@ class RealStore:
 
 
 class Minio(RealStore):
-    """With `certs` it speaks https."""
+    """A MinIO server. It uses HTTPS if `certs` is given."""
 
     def __init__(self, certs=None):
         need("minio")

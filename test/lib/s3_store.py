@@ -1,6 +1,6 @@
-"""Stores of S3 on this machine: npm's s3rver, and a small one of our own that can fail.
+"""Local S3 servers: npm's s3rver, and a small mock with fault injection.
 
-What torc is started with names such a store always, also for STS: without AWS_ENDPOINT_URL it would ask Amazon's.
+torc's environment must always name a local server, also for STS: without AWS_ENDPOINT_URL, torc would contact Amazon.
 """
 
 import base64
@@ -21,13 +21,13 @@ from programs import CLIENTS, node_directory
 from report import WAIT_S, Skip, check, wait_for
 from server import free_port, temp_dir
 
-KEY_ID, SECRET = "S3RVER", "S3RVER"  # s3rver's own
+KEY_ID, SECRET = "S3RVER", "S3RVER"  # s3rver's built-in credentials
 BUCKET = "backups"
 FOREIGN = ("AWS_", "http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "no_proxy", "NO_PROXY")
 
 
 def botocore_signer(key_id, secret, region):
-    """botocore's signer, and its class of requests."""
+    """Returns botocore's signer and its request class."""
     try:
         from botocore.auth import S3SigV4Auth
         from botocore.awsrequest import AWSRequest
@@ -38,7 +38,7 @@ def botocore_signer(key_id, secret, region):
 
 
 def signed_by_botocore(method, path, headers, region):
-    """The signature of a request. `headers` are those that are signed."""
+    """Returns a request's signature. `headers` holds only the signed headers."""
     auth, request_class = botocore_signer(KEY_ID, SECRET, region)
     request = request_class(method, "http://" + headers["host"] + path, headers=headers)
     request.context["timestamp"] = headers["x-amz-date"]
@@ -46,7 +46,8 @@ def signed_by_botocore(method, path, headers, region):
 
 
 def signed_here(method, path, headers, region, secret=SECRET):
-    """The same by the standard library, for the quick tier. It trusts the request's own encoding of path and query."""
+    """Like signed_by_botocore(), but with only the standard library, for the quick tier. It trusts the request's own encoding of path
+    and query."""
     path, _, query = path.partition("?")
     names = sorted(headers)
     pairs = sorted(pair.partition("=") for pair in query.split("&") if pair)
@@ -68,14 +69,14 @@ def need_libcurl():
 
 
 def s3_env(store, **more):
-    """The environment of a torc that knows this store and no other."""
+    """Returns an environment that points torc at this store only."""
     env = {name: value for name, value in clean_env().items() if not name.startswith(FOREIGN)}
     return dict(env, **{"AWS_ENDPOINT_URL": store.url, "AWS_ENDPOINT_URL_STS": store.url, "AWS_ACCESS_KEY_ID": KEY_ID,
                         "AWS_SECRET_ACCESS_KEY": SECRET, **getattr(store, "env", {}), **more})
 
 
 class S3rver:
-    """s3rver knows its key, but takes any signature of version 4, and any contents."""
+    """Runs s3rver. It checks the key id, but verifies neither version 4 signatures nor contents."""
 
     def __init__(self):
         need_libcurl()
@@ -105,7 +106,7 @@ class S3rver:
 
 
 class Answer:
-    """What a fault makes of a request: another answer, with a status and a code of S3, or none."""
+    """An injected response: a status with an S3 error code or a body, raw bytes, or a hang."""
 
     def __init__(self, status=None, code=None, more="", raw=None, hang=False, body=None):
         self.status, self.code, self.more, self.raw, self.hang, self.body = status, code, more, raw, hang, body
@@ -117,24 +118,24 @@ def empty_page(token):
 
 
 class FaultyStore(http.server.ThreadingHTTPServer):
-    """Objects in memory. `signed()` gives the signature that a request must have. `fault(method, name)` may return an Answer."""
+    """An in-memory S3 server. `signed()` computes a request's expected signature. `fault(method, name)` may return an Answer."""
 
     daemon_threads = True
 
     def __init__(self, page=1000, fault=None, certificate=None, host="127.0.0.1", signed=signed_by_botocore):
         need_libcurl()
         if signed is signed_by_botocore:
-            botocore_signer(KEY_ID, SECRET, "")  # skips the test if it is missing
+            botocore_signer(KEY_ID, SECRET, "")  # skips the test if botocore is missing
         super().__init__((host, 0), Handler)
         self.signed = signed
         self.objects = {}  # key: (bytes, time)
         self.page, self.fault, self.etags = page, fault or (lambda method, name: None), True
         self.requests, self.wrong = [], []
-        self.empty_pages = 0  # that each list begins with
-        self.read = None  # (bytes, seconds): so much at a time of what is uploaded, and a pause
-        self.full = False  # as a bucket of Garage at its quota: it takes only empty objects
+        self.empty_pages = 0  # number of empty pages at the start of each listing
+        self.read = None  # throttles uploads: (bytes per read, seconds between reads)
+        self.full = False  # accept only empty objects, like a Garage bucket at its quota
         self.virtual = False  # the bucket is in the host's name, and never in the path
-        self.policy = lambda method, headers: None  # may return an Answer to a request that is signed well
+        self.policy = lambda method, headers: None  # may return an Answer to a correctly signed request
         self.sts = lambda form: Answer(404, body=b"")  # the Answer to a POST
         self.ending = threading.Event()
         if certificate:
@@ -155,7 +156,7 @@ class FaultyStore(http.server.ThreadingHTTPServer):
             check(not self.wrong, "requests are signed wrongly: %s", self.wrong[:3])
 
     def handle_error(self, request, client_address):
-        pass  # who is refused, or has read enough, hangs up
+        pass  # clients hang up when they are refused or have read enough
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -182,14 +183,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def handle_one(self):
         body = self.read_body()
-        self.path = self.path.removeprefix("http://" + self.headers["Host"])  # as a proxy is asked
+        self.path = self.path.removeprefix("http://" + self.headers["Host"])  # requests to a proxy have an absolute URL
         parts = urllib.parse.urlsplit(self.path)
         bucket, _, name = urllib.parse.unquote(parts.path)[1:].partition("/")
         if self.server.virtual:
             if not self.headers["Host"].startswith(BUCKET + "."):
                 return self.refuse(403, "SecondLevelDomainForbidden")
             bucket, name = BUCKET, urllib.parse.unquote(parts.path)[1:]
-        name = name.lstrip("/")  # as MinIO and Garage do with names, and not with the prefix of a list
+        name = name.lstrip("/")  # MinIO and Garage do this to object names, but not to a listing's prefix
         self.server.requests.append((self.command, name))
         fault = self.server.fault(self.command, name)
         if fault:
@@ -206,7 +207,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if not name:
             return self.list(dict(urllib.parse.parse_qsl(parts.query)))
         if self.command == "PUT":
-            if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():  # as with a default retention
+            if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():  # as default retention requires
                 return self.refuse(400, "InvalidRequest")
             if self.server.full and body:
                 return self.answer(403, b"<Error><Code>AccessDenied</Code><Message>Bucket size quota is reached</Message></Error>")

@@ -1,7 +1,7 @@
 """Rows of every kind that a release can store: written by the released build, compared by later ones.
 
-What is here stays as it is, or the archives of test/data/released no longer fit; a later release gets a sample of its own
-with what is new. Clusters of 3ba37514 and later also have a quorum keyspace and a user.
+Don't change these rows: the archives in test/data/released hold them. A later release gets its own sample
+for its new features. Clusters of 3ba37514 and later also have a quorum keyspace and a user.
 """
 
 import itertools
@@ -12,7 +12,7 @@ from resp import ErrorReply
 
 EXPIRES_S = 4102444800  # 2100-01-01
 SESSION_TTL_S = 1000000000
-KEYS_IN_0 = 4000 + 4 + 50 + 5  # users, odd keys, those that live, single ones
+KEYS_IN_0 = 4000 + 4 + 50 + 5  # user:*, unusual keys, keys with a TTL, individual keys
 CARTS, CARTS_DELETED = 500, 100
 VIEWS_PER_NODE = 14
 USER, PASSWORD = "reader", "sample"
@@ -23,7 +23,7 @@ def _value(i):
 
 
 def strings():
-    """(database, key, value), a database at a time."""
+    """Yields (database, key, value), grouped by database."""
     for i in range(4000):
         yield 0, b"user:%d" % i, _value(i)
     yield 0, b"", b"empty key"
@@ -57,7 +57,7 @@ def write(conn):
 
 
 def compare(conn):
-    """Every row, also those that must not be there."""
+    """Checks every row of the sample, and that the deleted ones are absent."""
     for database, rows in itertools.groupby(strings(), lambda row: row[0]):
         conn.must("SELECT", database)
         rows = list(rows)
@@ -82,7 +82,7 @@ def _check_error(reply, code, what):
 
 
 def write_cluster(conns):
-    """Through a connection to each of three nodes. All replicas have every write."""
+    """Writes the cluster-only rows to all replicas. `conns` has a connection to each of three nodes."""
     first = conns[0]
     first.must("ACL", "SETUSER", USER, "on", ">" + PASSWORD, "~user:*", "+get")
     first.must("KEYSPACE", "CREATE", "carts", "MODE", "quorum", "REPLICAS", 3)
@@ -99,7 +99,7 @@ def write_cluster(conns):
 
 
 def compare_quorum(conn, level="default"):
-    """Replicas that were restarted may refuse reads until they have heard one another. A wrong value fails at once."""
+    """Checks the quorum keyspace. Restarted replicas may refuse reads until they reach one another. A wrong value fails at once."""
     expected = [(("GET", "q%d" % i), _value(i)) for i in range(CARTS)]
     expected += [(("GET", "gone%d" % i), None) for i in range(CARTS_DELETED)]
     expected += [(("EXPIRETIME", "q1"), EXPIRES_S), (("EXPIRETIME", "q2"), -1), (("GET", "views"), b"%d" % (3 * VIEWS_PER_NODE)),
@@ -119,7 +119,7 @@ def compare_quorum(conn, level="default"):
 
 
 def compare_user(conn):
-    """The password and the rights. The connection is the user's afterwards."""
+    """Checks the user's password and permissions. Leaves the connection logged in as that user."""
     _check_error(conn.call("AUTH", USER, "not " + PASSWORD), b"WRONGPASS", "the user with a wrong password")
     check(not isinstance(conn.call("AUTH", USER, PASSWORD), ErrorReply), "the user's password is refused")
     check_equal(conn.call("GET", "user:1"), _value(1), "a key that the user may read")

@@ -1,5 +1,5 @@
-"""What releases from 8b2e3ee4 on store beside the rows of sample.py: small and large collections, a keyspace of one partition with a
-database number, and a history. A cluster also has siblings and an etcd store.
+"""Additions to sample.py for releases from 8b2e3ee4 on: small and large collections, a keyspace of one partition with a database
+number, and a history. A cluster also has siblings and an etcd store.
 
 These rows stay as they are, because the archives of test/data/released hold them.
 """
@@ -16,7 +16,7 @@ VISITORS = 20
 HISTORY_S = 366 * 86400
 EVENTS = 50
 SIBLINGS = [b"apples", b"pears"]
-ETCD_KEY, ETCD_VALUES = b"/color", (b"blue", b"green")  # of revisions 2 and 3
+ETCD_KEY, ETCD_VALUES = b"/color", (b"blue", b"green")  # the values at revisions 2 and 3
 
 
 def _value(i):
@@ -93,7 +93,7 @@ def compare(conn):
 
 
 def compare_feed(conn, cursor):
-    """The cursor gives each later write once, and no earlier one."""
+    """Checks that the feed returns each write after the cursor once, and none before it."""
     events = []
 
     def read_to_end():
@@ -111,12 +111,12 @@ def compare_feed(conn, cursor):
 
 
 def etcd_put(value):
-    """The command, with a PutRequest in protobuf's encoding."""
+    """Returns the command that sets ETCD_KEY, with a protobuf-encoded PutRequest."""
     return "ETCD", "WRITE", "store", "PUT", b"\x0a%c%s\x12%c%s" % (len(ETCD_KEY), ETCD_KEY, len(value), value)
 
 
 def _served(conn, *command):
-    """A read of a quorum keyspace, whose replicas may refuse it just after they have started."""
+    """Retries a read of a quorum keyspace, since replicas may refuse it just after a start."""
     def read():
         reply = conn.call(*command)
         check(not isinstance(reply, ErrorReply), "%s: %s", command[0], reply)
@@ -144,7 +144,7 @@ def compare_siblings(conn):
 
 
 def compare_etcd(conn, revision=None):
-    """The key at that revision, or now."""
+    """Checks ETCD_KEY's value at `revision`, by default the latest."""
     conn.must("SELECT", "etcd")
     reply = conn.must("ETCD", "GET", "store", ETCD_KEY, *(("REVISION", revision) if revision else ()))
     check_equal(reply, ETCD_VALUES[revision - 2 if revision else -1], "etcd's key")

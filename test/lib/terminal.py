@@ -1,4 +1,4 @@
-"""The client torc, or another program, at a terminal of its own."""
+"""Runs the client torc, or another program, in its own pseudo-terminal."""
 
 import contextlib
 import fcntl
@@ -19,7 +19,7 @@ from server import temp_dir
 class Terminal:
     def __init__(self, *args, columns=100, home=None, program=None):
         self.home = home or temp_dir("torc-home")
-        # libedit never gives back the names of the functions that are added to it
+        # libedit leaks the names of the functions that are registered with it.
         env = clean_env(TERM="xterm", ASAN_OPTIONS="detect_leaks=0")
         env["HOME"] = self.home
         try:
@@ -34,7 +34,7 @@ class Terminal:
         self.seen = b""
 
     def until(self, text, timeout_s=TIMEOUT_S):
-        """Waits until `text` was shown; returns what came up to it and forgets it."""
+        """Waits until `text` appears. Consumes and returns the output up to the end of `text`."""
         text = text.encode() if isinstance(text, str) else text
         deadline = time.monotonic() + timeout_s
         while text not in self.seen:
@@ -64,7 +64,7 @@ class Terminal:
         wait_for("the program waits", asleep)
 
     def end(self):
-        """Types ^D at a prompt, and returns the exit code. Until the line editor reads, the terminal keeps ^D for itself."""
+        """Types ^D at a prompt, and returns the exit code. First waits for raw mode, or the terminal driver would consume the ^D."""
         wait_for("the line editor reads", lambda: not termios.tcgetattr(self.fd)[3] & termios.ICANON)
         self.type(b"\x04")
         return self.wait()

@@ -1,7 +1,7 @@
 """The three tiers of tests, and which of them a suite has tests in.
 
-    quick       `make test`: no root, few packages, and no clock judges a result
-    faults      `make test-faults`: real processes under faults, and what is timed
+    quick       `make test`: no root, few packages, and no result depends on timing
+    faults      `make test-faults`: real processes under faults, and timed tests
     ecosystem   `make test-ecosystem`: other projects' libraries and tools, the browser, packages, pods
 
 The second line of a suite names its tiers: `# tiers: quick faults`. A test is in the first of them, unless Suite.test() is given
@@ -14,7 +14,7 @@ VARIABLE = "TORC_TEST_TIER"
 
 
 def of_suite(path):
-    """Raises ValueError for a suite that no tier would run."""
+    """Returns the suite's tiers. Raises ValueError if its `# tiers:` line is missing or invalid."""
     with open(path, encoding="utf-8") as file:
         file.readline()
         line = file.readline()
