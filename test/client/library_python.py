@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""What Debian's Python libraries do by scripts: locks of python3-redis, the cache of django-redis, the limits of flask-limiter.
+"""Tests Debian's Python libraries that use Lua scripts: python3-redis's locks, django-redis's cache and flask-limiter's limits.
 
-    library_python.py PORT [PORT...]      each port is a way to the same keys
+    library_python.py PORT [PORT...]      all ports serve the same keys
 """
 
 import sys
@@ -50,7 +50,7 @@ def locks():
 
 
 def counted():
-    """Many add to a number by GET and SET, each with the lock: no addition is lost."""
+    """Threads increment a counter by GET and SET under the lock. No increment may be lost."""
     def work(number):
         mine = client(number)
         for _ in range(ROUNDS):

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""python3-redis' cluster client over TLS, where certificates have names alone: redis_py_cluster_names.py HOST PORT CA"""
+"""Tests python3-redis's cluster client over TLS, with certificates that have host names but no IP addresses. Usage:
+redis_py_cluster_names.py HOST PORT CA"""
 
 import sys
 

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Messages through python3-redis (Debian's): redis_py_pubsub.py PORT [PORT ...]; publishers and subscribers at different
-nodes where there are several ports."""
+"""Tests pub/sub with Debian's python3-redis: redis_py_pubsub.py PORT [PORT ...]. With several ports, publishers and subscribers use
+different nodes."""
 
 import os
 import sys
@@ -10,7 +10,7 @@ import time
 import redis
 
 PORTS = [int(port) for port in sys.argv[1:]]
-COUNT = int(os.environ.get("MESSAGES", 2000))  # of each publisher
+COUNT = int(os.environ.get("MESSAGES", 2000))  # per publisher
 WAIT_S = 180
 
 
@@ -44,7 +44,7 @@ def subscribed(index, channels=(), patterns=()):
 
 
 def in_order():
-    """All that is published after the subscription comes, once, in the order of each publisher."""
+    """Every message published after the subscription arrives once, in its publisher's order."""
     listeners = [subscribed(i, ["news"]) for i in range(3)] + [subscribed(i, [], ["n*", "other:*"]) for i in range(3)]
 
     def publish(index):
@@ -71,7 +71,7 @@ def in_order():
 
 
 def handlers_and_threads():
-    """Callbacks, run_in_thread(), and a connection that goes on with commands when it has left."""
+    """Tests callbacks, run_in_thread(), and a subscriber's PING and UNSUBSCRIBE."""
     got = []
     pubsub = client(0).pubsub(ignore_subscribe_messages=True)
     pubsub.subscribe(**{"calls": got.append})
@@ -92,7 +92,7 @@ def handlers_and_threads():
 
 
 def in_transactions():
-    """What EXEC published comes when it was carried out, and can see what it wrote."""
+    """A message published in an EXEC arrives after the commit, so the subscriber can read the EXEC's writes."""
     listener = subscribed(1, ["jobs"])
     for number in range(50):
         with client(0).pipeline() as pipe:
@@ -108,7 +108,7 @@ def figures():
     check(counts == {b"figures:a": 1, b"figures:none": 0}, "PUBSUB NUMSUB: %s" % counts)
     check(sorted(client(0).pubsub_channels("figures:*")) == [b"figures:a", b"figures:b"], "PUBSUB CHANNELS")
     deadline = time.monotonic() + WAIT_S
-    while client(0).pubsub_numpat() > 1 and time.monotonic() < deadline:  # the server sees earlier subscribers close later
+    while client(0).pubsub_numpat() > 1 and time.monotonic() < deadline:  # the server may still count closed subscribers
         time.sleep(0.01)
     check(client(0).pubsub_numpat() == 1, "PUBSUB NUMPAT")
     check(client(0).publish("figures:a", "x") == 2, "receivers of PUBLISH")

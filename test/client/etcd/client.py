@@ -1,4 +1,4 @@
-"""python3-etcd3 against 127.0.0.1 and the port in the arguments."""
+"""Tests python3-etcd3 against 127.0.0.1, on the port given as the argument."""
 
 import sys
 

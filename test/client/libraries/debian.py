@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Debian's Python libraries on top of Redis, each used for its whole job.
+"""End-to-end tests of Debian's Python libraries that build on Redis.
 
-    debian.py [--only NAME] PORT [PORT...]      each port is a way to the same keys
+    debian.py [--only NAME] PORT [PORT...]      all ports serve the same keys
 
 Prints a line for each library: its name, a tab, and `ok` or what went wrong, in one line.
 """
@@ -76,7 +76,7 @@ def url(number):
 
 
 def counted(name, lock):
-    """Many add to a number by GET and SET, each with the lock: no addition is lost."""
+    """Threads increment a counter by GET and SET under the lock. No increment may be lost."""
     def work(number):
         mine = client(number)
         for _ in range(ROUNDS):
@@ -93,12 +93,12 @@ def counted(name, lock):
 
 
 def use_portalocker():
-    """Who subscribes to a channel has the lock: it is free as soon as the connection is gone."""
+    """The lock is held by subscribing to a channel, so it is released as soon as the connection closes."""
     def lock(number):
         return portalocker.RedisLock("portalocker", connection=client(number), thread_sleep_time=0.01, timeout=0.2, check_interval=0.01,
                                      unavailable_timeout=LIMIT_S)
 
-    first = lock(0).acquire(timeout=LIMIT_S)  # it begins anew when it asks for subscribers before it is one
+    first = lock(0).acquire(timeout=LIMIT_S)  # it retries if it counts the subscribers before its own SUBSCRIBE is done
     try:
         lock(1).acquire(fail_when_locked=True)
         check(False, "a lock that another has was taken")
@@ -260,7 +260,7 @@ def use_django_sessions():
 
 
 def use_socketio():
-    """Guests at two servers hear a program that has no guests. The guests are the servers' own queues of what they would send."""
+    """Clients of two servers receive the messages of a write-only emitter. The clients are mocks that record the outgoing packets."""
     async def talk():
         heard = [[], []]
         for number, packets in enumerate(heard):
@@ -275,7 +275,7 @@ def use_socketio():
             sid = server.manager.connect("guest%d" % number, "/")
             server.manager.enter_room(sid, "/", "room%d" % number)
         speaker = socketio.AsyncRedisManager(url(0), write_only=True)
-        while not all(heard):  # a server says nothing when it has subscribed
+        while not all(heard):  # a server gives no signal when its subscription is ready
             await speaker.emit("news", "all", namespace="/")
             await asyncio.sleep(0.01)
         await speaker.emit("news", "one", namespace="/", room="room1")
@@ -306,12 +306,12 @@ def use_channels_core():
 
 
 async def channel_layer(make):
-    """Each of two servers hears what is said to the group, once and in order."""
+    """Each of two servers receives the group's messages, once and in order."""
     layers = [make(0), make(1)]
     names = [await layer.new_channel() for layer in layers]
     for layer, name in zip(layers, names):
         await layer.group_add("kitchen", name)
-    # A layer does not wait for the answer to its SUBSCRIBE: what is said at another node just then may come too early.
+    # A layer does not wait for the reply to its SUBSCRIBE, so it may miss the first messages published at another node.
     for layer, name in zip(layers, names):
         hears = asyncio.create_task(layer.receive(name))
         while not hears.done():
@@ -365,7 +365,7 @@ def use_tooz_groups():
 
 
 def use_celery_results():
-    """Results of tasks; a program that waits for one is told of it by a message."""
+    """Celery's result backend, which notifies waiting clients by pub/sub."""
     one, other = [Celery("app", broker="memory://", backend=url(number)) for number in (0, 1)]
     ids = ["task-%d" % number for number in range(20)]
     results = [other.AsyncResult(each) for each in ids]
@@ -407,9 +407,9 @@ def use_rq():
 
 
 def limits_of_flask(strategy):
-    """Asks twice where one request is allowed."""
+    """Sends two requests against a limit of one."""
     app = flask.Flask("limits " + strategy)
-    app.testing = True  # errors are raised, and no pages
+    app.testing = True  # raise exceptions instead of serving error pages
     limiter = flask_limiter.Limiter(flask_limiter.util.get_remote_address, app=app, storage_uri=url(0), strategy=strategy,
                                     default_limits=["1 per hour"], key_prefix=strategy)
     app.add_url_rule("/", "page", lambda: "ok")
@@ -472,7 +472,7 @@ USES = {
 def main():
     settings.configure(SESSION_REDIS={"host": "127.0.0.1", "port": port(0), "db": 0, "prefix": "django"}, SECRET_KEY="a")
     django.setup()
-    logging.disable()  # RQ writes its log to the output
+    logging.disable()  # RQ would log to stdout
     for name, use in USES.items():
         if ONLY in (None, name):
             try:
@@ -481,7 +481,7 @@ def main():
             except Exception as error:  # whatever a library throws is its result
                 result = "%s: %s (%s)" % (type(error).__name__, error, " < ".join("%s:%d" % (os.path.basename(at.filename), at.lineno) for at in reversed(traceback.extract_tb(error.__traceback__)[-4:])))
             print("%s\t%s" % (name, json.dumps(result)[1:-1]), flush=True)
-    os._exit(0)  # some leave threads behind
+    os._exit(0)  # some libraries leave threads running
 
 
 main()

@@ -11,7 +11,7 @@ SENTINELS = ";".join("sentinel://127.0.0.1:%s/%s" % (port, os.environ["QUEUE_DB"
 app = Celery("queue_celery", broker=SENTINELS or URL)
 app.conf.task_acks_late = True
 app.conf.broker_pool_limit = 50
-# The tasks of a worker that has gone return to the queue after these times. The defaults are an hour and five minutes.
+# A dead worker's tasks are requeued after these timeouts. Their defaults are an hour and five minutes, respectively.
 app.conf.broker_transport_options = {"visibility_timeout": int(os.environ["QUEUE_REQUEUE_S"]), "unacked_mutex_expire": 5,
                                      "master_name": "mymaster"}
 work = app.task(name="work")(record)

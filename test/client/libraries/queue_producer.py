@@ -1,4 +1,4 @@
-"""What the Python programs of test/suites/queues share. The suite describes their input and output."""
+"""Code shared by the Python programs of test/suites/queues. The suite describes their input and output."""
 
 import concurrent.futures
 import os
@@ -19,7 +19,7 @@ def produce(enqueue):
             try:
                 enqueue(name)
                 break
-            except Exception as error:  # each library has its own
+            except Exception as error:  # each library has its own exception types
                 print("%s: %r" % (name, error), file=sys.stderr, flush=True)
                 time.sleep(0.1)
         record(name)
