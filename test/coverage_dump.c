@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 
-void __gcov_dump(void); /* of libgcov; only gcc has its header */
+void __gcov_dump(void); /* from libgcov; only gcc has its header */
 
 static sigset_t request;
 

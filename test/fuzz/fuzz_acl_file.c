@@ -1,5 +1,4 @@
-/* ACL files of any bytes: parsing never crashes, and what ACL SAVE writes reads as the same users.
- */
+/* Fuzzes ACL files. Parsing never crashes, and ACL SAVE's output parses to the same users. */
 #include "acl/users_file.h"
 #include "base/check.h"
 

@@ -1,5 +1,5 @@
-/* Tokens of sessions, as clients may make them up: the input is a token's bytes without its
- * checksum. What is accepted is given out again as a token that says the same. */
+/* Fuzzes session tokens, which clients can forge. The input is a token without its checksum. An
+ * accepted token must encode to an equivalent token. */
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/hash.h"

@@ -1,6 +1,6 @@
-/* What may come instead of a store's XML: reading it ends, texts are no longer than they were
- * written, groups are closed as they were opened, and an error shows nothing that moves a
- * terminal's cursor. Keys that are taken from it, or from JSON, can stand in a header. */
+/* Fuzzes an object store's XML replies. Parsing terminates, decoding never lengthens a text,
+ * elements nest properly, and errors have no terminal control characters. Access keys parsed from
+ * XML or JSON are valid in an HTTP header. */
 #include <stdlib.h>
 
 #include "base/check.h"

@@ -1,5 +1,5 @@
-/* Sets of dots from peers and from disk: what is accepted is the one encoding of its set, and
- * merging it into another one covers both. */
+/* Fuzzes encoded dot sets, as from peers or disk. Only the canonical encoding is accepted, and a
+ * merge of two sets covers both. */
 #include "base/check.h"
 #include "base/status.h"
 #include "replica/dots.h"
@@ -27,7 +27,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             dots_add(&other, (struct dot){a->actor, a->counter + 1});
     }
     dots_merge(&other, &d);
-    /* A hole that was filled never makes more ranges, so nothing had to be forgotten. */
+    /* Filling a gap never adds ranges, so the merge had to drop none. */
     CHECK(d.count == 0 || dots_cover(&other, &d));
     dots_free(&other);
     dots_free(&d);

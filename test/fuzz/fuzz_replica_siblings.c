@@ -1,6 +1,6 @@
-/* Contexts from clients, and records of siblings from peers and backups. The input is the text of a
- * context and two encoded records, the first two behind a byte with their length. What is accepted
- * can be read, edited and merged, and the results are accepted again. */
+/* Fuzzes contexts from clients, and sibling records from peers and backups. The input is a
+ * context's text and two encoded records; the first two parts have a length byte in front. Accepted
+ * input can be read, edited and merged, and the results are valid. */
 #include "base/check.h"
 #include "base/codec.h"
 #include "base/status.h"

@@ -1,8 +1,8 @@
-/* Any sequence of events at one replica of a quorum keyspace: messages of other owners with
- * arbitrary fields, between them what a caller may do. Nothing that arrives may crash it or fail a
- * CHECK, and whatever it sends other owners have to accept.
+/* Fuzzes the sequence of events at one replica of a quorum keyspace: arbitrary messages from other
+ * owners, mixed with local calls. No message may crash the replica or fail a CHECK, and every
+ * message that it sends must be valid.
  *
- * A byte of the input says what happens, the bytes behind it fill the fields. */
+ * One input byte selects the event, and the following bytes fill its fields. */
 #include "replica_world.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -225,7 +225,7 @@ static void take_fields(struct world *w, struct raft_message *m, struct buffer *
     }
 }
 
-/* As it comes from the wire: what a node refuses there never gets to a replica. */
+/* The message is encoded and decoded, so one that the decoder rejects never reaches the replica. */
 static void take_message(struct world *w)
 {
     BUFFER_AUTO struct buffer known = {0}, op = {0}, dots = {0}, bytes = {0};
@@ -302,7 +302,7 @@ static void client_asks(struct world *w)
     }
 }
 
-/* --- what else happens --- */
+/* --- other events --- */
 
 static void start(struct world *w, enum replica_past past)
 {
@@ -409,7 +409,7 @@ static void freeze(struct world *w)
     replica_keep(w->r);
 }
 
-/* What a turn's end does (src/group/quorums.c). */
+/* Mimics the end of a turn (src/group/quorums.c). */
 static void settle(struct world *w)
 {
     uint64_t puts = replica_puts(w->r);
@@ -427,7 +427,7 @@ static void settle(struct world *w)
         replica_synced(w->r, puts);
 }
 
-/* What others of the node ask. */
+/* Runs the queries that other modules make on a replica. */
 static void look(struct world *w)
 {
     struct key key = {.bytes = slice_str("a"), .keyspace = KEYSPACE, .partition = PLACE};

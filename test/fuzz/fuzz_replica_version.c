@@ -1,6 +1,5 @@
-/* Records of quorum keyspaces from peers: what is accepted can be settled, merged and edited, and
- * the result is accepted again. The input is two encoded records, behind the length of the first.
- */
+/* Fuzzes quorum records from peers. Accepted records can be settled, merged and edited, and the
+ * results are valid. The input is the first record's length, then two encoded records. */
 #include "base/check.h"
 #include "base/codec.h"
 #include "base/status.h"

@@ -1,9 +1,11 @@
-/* Whatever a client sends to the etcd port, the node comes to rest and frees what the client had.
+/* Fuzzes the etcd port. After any input the node must go idle and free the client's resources.
  *
- * Byte 0 of the input: bit 0 says that the rest are bytes of HTTP/2, else they are steps of calls
- * above it; bit 1 makes two shards; bit 2 turns the steps into frames of HTTP/2, since mutated
- * bytes seldom get past the library; bit 3 sets debug-tiny-nodes, so that watchers fall behind. A
- * step is: u8 call and what happens | u8 length | message. */
+ * Byte 0 of the input has flags:
+ *   bit 0  the rest is raw HTTP/2; otherwise it is steps of gRPC calls
+ *   bit 1  use two shards
+ *   bit 2  send the steps as HTTP/2 frames, since mutated bytes seldom get past the library
+ *   bit 3  set debug-tiny-nodes, so that watchers fall behind
+ * A step is: u8 call and action | u8 length | message. */
 #define FAKE_PARTITIONS_MAX 4096 /* each input makes a node */
 #include "handlers/fake_env.h"
 
@@ -37,7 +39,7 @@ enum {
     STEP_KINDS
 };
 
-/* What an operator does meanwhile. The length of the step's message chooses. */
+/* Admin commands that run between steps. The length of the step's message selects one. */
 static const char *const admin_commands[] = {
     "FLUSHALL\r\n",
     "ETCD INIT store\r\n",
@@ -97,7 +99,7 @@ static void read_all(struct grpc_call *call)
     struct slice rest = grpc_call_output(call), message;
     size_t len = rest.len;
     while (grpc_message_take(&rest, &message))
-        CHECK(message.len > 0); /* it has a header */
+        CHECK(message.len > 0); /* every response has a header */
     CHECK(rest.len == 0);
     grpc_call_sent(call, len);
 }

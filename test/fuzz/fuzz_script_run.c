@@ -1,6 +1,6 @@
-/* Scripts of any bytes: none crashes, ends late, keeps memory, or changes what the next one sees.
+/* Fuzzes scripts. None may crash, overrun its time limit, leak memory, or affect the next script.
  *
- * The clock is the processor time of this thread. A second late is much, but this build is slow. */
+ * The clock is this thread's CPU time. A whole second of overrun is allowed: this build is slow. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -14,7 +14,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* What a script can see, in a few words. */
+/* A script that returns a fingerprint of its environment. */
 static const char probe[] =
     "local t = {} "
     "for name, value in pairs(_G) do "
@@ -33,7 +33,7 @@ static uint64_t processor_ns(void *context)
     return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
 }
 
-/* The reply is one of some, by the first byte of the command. */
+/* The command's first byte selects a canned reply. */
 static int call(void *context, const struct script_call *c, struct slice *ret_reply)
 {
     static const char *const replies[] = {"+OK\r\n",

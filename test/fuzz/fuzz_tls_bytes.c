@@ -1,7 +1,6 @@
-/* What a stranger sends to either side of a TLS connection, in pieces: before, in and behind a
- * handshake. The first byte says when it begins, the second in which pieces it comes. Whatever
- * comes, a connection gives text only once its handshake is done, and then none that the other side
- * did not say. */
+/* Injects arbitrary bytes into either end of a TLS connection, before, during or after the
+ * handshake. The first byte selects when, the second the chunk size. A connection must yield
+ * plaintext only after its handshake, and only plaintext that the peer sent. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -15,7 +14,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct certs certs;
-static struct tls_context *contexts[2]; /* of a server, of a client */
+static struct tls_context *contexts[2]; /* server, client */
 
 static void clean_up(void)
 {
@@ -41,7 +40,7 @@ static void prepare(void)
     CHECK(tls_context_load(&client, &contexts[1], error) == 0);
 }
 
-/* One side's output to the other. */
+/* Feeds one side's output to the other. */
 static void pass(struct tls *from, struct tls *to)
 {
     struct slice out = tls_output(from);
@@ -64,7 +63,7 @@ static void take(struct tls *t, struct slice piece, bool *done)
             return;
         }
     }
-    CHECK(tls_read(t, text, sizeof(text), &len) < 0); /* nobody has the keys for any text */
+    CHECK(tls_read(t, text, sizeof(text), &len) < 0); /* the fuzzer lacks the session keys */
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -80,7 +79,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (unsigned i = 0; i < honest; i++)
         pass(ends[(i + 1) % 2], ends[i % 2]);
     bool done = tls_handshake(target) == 0;
-    MEM_AUTO uint8_t *bytes = mem_dup(data + 2, size - 2); /* reads beyond it are noticed */
+    MEM_AUTO uint8_t *bytes = mem_dup(data + 2, size - 2); /* so that ASan catches overreads */
     for (size_t at = 0; at < size - 2; at += step)
         take(target, slice_make(bytes + at, size - 2 - at < step ? size - 2 - at : step), &done);
     tls_feed_end(target);

@@ -1,5 +1,5 @@
-/* JSON of any bytes: cut into records and read, it never crashes, and an entry that was read comes
- * back as it was when it is exported. */
+/* Fuzzes JSON import. Splitting and parsing records never crashes, and a parsed entry survives a
+ * round trip through export. */
 #include "base/check.h"
 #include "transfer/jsonl.h"
 #include "transfer/records.h"

@@ -1,6 +1,6 @@
-/* A file of any bytes, as an import takes it: the first byte chooses the encoding and whether there
- * is a header, the second how much comes at once. Reading never crashes, portions of any size give
- * the same text and the same records, and what was read can be exported and read again. */
+/* Fuzzes the import of text files. The first byte selects the encoding and whether there is a
+ * header, the second the chunk size. Parsing never crashes, every chunk size gives the same text
+ * and records, and the records can be exported and parsed again. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -13,7 +13,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* The text of `bytes` in portions; ST_INVALID as the decoder says it. */
+/* Decodes `bytes` in chunks of `portion`. Returns ST_INVALID if the decoder rejects them. */
 static int decode(const char *encoding, struct slice bytes, size_t portion, struct buffer *out)
 {
     struct failure failure;

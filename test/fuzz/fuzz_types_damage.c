@@ -140,7 +140,7 @@ static void operate(struct collection *c, uint8_t kind, uint8_t a, uint8_t b)
     }
 }
 
-/* The head, or a node. */
+/* Returns the value of the head or of a node, selected by `number`. */
 static struct buffer *pick(struct fake *f, unsigned number)
 {
     struct buffer *value = &f->head;
@@ -165,7 +165,7 @@ static void damage(struct fake *f, uint8_t kind, const uint8_t *step)
     }
 }
 
-/* The input as it is: as a head, and as a splice onto itself. */
+/* Decodes the raw input as a head, and as a splice onto itself. */
 static void decode(struct slice bytes)
 {
     BUFFER_AUTO struct buffer out = {0};
@@ -205,7 +205,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         } else {
             fake_open(&f, type, &c);
             operate(&c, kind, step[1], step[2]);
-            if (step[3] >= 128) /* another in the same run, whatever the first has met */
+            if (step[3] >= 128) /* a second operation in this run, even if the first failed */
                 operate(&c, step[3] % 7, step[2], step[1]);
             int st = fake_commit(&f, &c);
             CHECK(damaged || st == 0 || st == ST_COLD);

@@ -1,6 +1,5 @@
-/* RESTORE payloads: dump_decode() takes any bytes. What it accepts is a sound collection or a
- * string, and survives DUMP and RESTORE. The checksum is put right first, or nothing would ever get
- * past it. */
+/* Fuzzes dump_decode() with RESTORE payloads. An accepted payload is a valid collection or string,
+ * and survives DUMP and RESTORE. The checksum is fixed up first, or no input would pass it. */
 #include "types/dump.h"
 #include "types/fake_rows.h"
 #include "types/verify.h"

@@ -1,5 +1,5 @@
-/* Snapshots of Redis: any bytes end with a status and a reason, and what is read does not depend on
- * the portions in which they arrive. */
+/* Fuzzes Redis RDB files. Parsing always ends with a status and a reason, and the result does not
+ * depend on the chunk size. */
 #include "base/check.h"
 #include "base/status.h"
 #include "types/rdb_file.h"
@@ -12,7 +12,7 @@ struct reading {
     struct rdb_in in;
     struct slice rest;
     size_t portion;
-    uint64_t sum; /* of all pieces */
+    uint64_t sum; /* checksum of all parsed pieces */
 };
 
 static int refill(struct rdb_in *in)

@@ -1,6 +1,5 @@
-/* The head of a request from a stranger at the HTTP port, whole and as it arrives: a part is never
- * judged otherwise than the whole, and what is taken lies within it. The first byte says in which
- * steps it grows. */
+/* Fuzzes HTTP request heads, parsed whole and incrementally. A prefix gives ST_AGAIN or the status
+ * of the whole, and parsed slices point into the input. The first byte sets the increment. */
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
@@ -10,7 +9,7 @@ static void check_within(struct slice part, const uint8_t *data, size_t size)
 {
     CHECK(part.data == NULL || part.len == 0 ||
           (part.data >= data && part.data + part.len <= data + size) ||
-          slice_equal(part, slice_str("/"))); /* of "http://host", which names no path */
+          slice_equal(part, slice_str("/"))); /* the default path, for "http://host" */
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -22,7 +21,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     size_t step = 1 + data[0];
     size--;
-    MEM_AUTO uint8_t *head = mem_dup(data + 1, size); /* reads beyond it are noticed */
+    MEM_AUTO uint8_t *head = mem_dup(data + 1, size); /* so that ASan catches overreads */
     int st = http_request_parse(slice_make(head, size), &whole), early = ST_AGAIN;
     for (size_t len = 0; len < size && early == ST_AGAIN; len += step) {
         early = http_request_parse(slice_make(head, len), &part);

@@ -1,6 +1,6 @@
-/* Runs a fuzz target once on each file of a folder, without libFuzzer: what `make test` and the
- * sanitizers' builds do with test/fuzz/corpus. The last name that is printed is that of the input
- * at which the target failed. */
+/* Runs a fuzz target once on each file of a directory, without libFuzzer. `make test` and the
+ * sanitizer builds replay test/fuzz/corpus this way. After a failure, the last name printed is the
+ * failing input. */
 #include <dirent.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -22,7 +22,7 @@ static void replay(const char *path)
     for (size_t n; (n = fread(part, 1, sizeof(part), file)) > 0;)
         buffer_append(&bytes, part, n);
     fclose(file);
-    /* Memory of exactly that size: a sanitizer sees who reads beyond. */
+    /* Allocate the exact size, so that a sanitizer catches overreads. */
     uint8_t *data = mem_alloc(bytes.len > 0 ? bytes.len : 1);
     if (bytes.len > 0)
         memcpy(data, bytes.data, bytes.len);

@@ -1,6 +1,6 @@
-/* What fuzz_replica_step.c has one replica stand on: rows of which some have to be fetched, a
- * clock, and a network that only remembers what was asked last. And the input, which is read as a
- * script: most numbers are small, or near those that the replica has. */
+/* The fake environment of the replica in fuzz_replica_step.c: rows (some cold), a clock, and a
+ * network that only records the last requests. Also reads the fuzz input as a script, in which most
+ * numbers are small or close to the replica's own. */
 #pragma once
 
 #include <stdlib.h>
@@ -14,14 +14,14 @@
 #include "replica/replica_private.h"
 
 #define PLACE    9u
-#define KEYSPACE 4u /* the next one is gone, the one behind it not heard of yet */
+#define KEYSPACE 4u /* KEYSPACE + 1 is dropped, KEYSPACE + 2 is not known yet */
 #define BEGIN_MS UINT64_C(1700000000000)
 #define SKEW_MS  40500
 #define CLIENTS  8u
 #define WALKS    3u
 
 struct row {
-    struct buffer key, record; /* empty: there is none, as is known */
+    struct buffer key, record; /* an empty record means that the key is known to be absent */
     uint32_t keyspace;
     bool cold;
 };
@@ -46,10 +46,10 @@ struct world {
     struct row *rows;
     unsigned rows_count;
     struct buffer state;
-    struct replay replay; /* of all that was put and kept */
+    struct replay replay; /* fed with all stored records and states */
     struct fetch *fetches;
     unsigned fetches_count;
-    struct replica_walk *walks[WALKS]; /* that want a page */
+    struct replica_walk *walks[WALKS]; /* walks that wait for a page */
     struct latest_pool latest;
     struct client clients[CLIENTS];
     struct prng random;
@@ -57,8 +57,8 @@ struct world {
     uint64_t sent[MESSAGE_Q_SCRUBBED - MESSAGE_Q_WRITE + 1]; /* the last id, stream or round */
     uint64_t sent_to[MESSAGE_Q_SCRUBBED - MESSAGE_Q_WRITE + 1];
     uint64_t source;
-    uint32_t page;  /* of rows that it wants */
-    uint64_t range; /* that it compares */
+    uint32_t page;  /* the page of rows that the replica last requested */
+    uint64_t range; /* the range that the replica is comparing */
 };
 
 /* --- the script --- */
@@ -94,7 +94,7 @@ static struct slice raw(struct world *w)
     return bytes;
 }
 
-/* --- what the replica stands on --- */
+/* --- the replica's callbacks --- */
 
 static uint64_t on_now_ms(void *ctx)
 {
@@ -137,7 +137,7 @@ static void on_put(void *ctx, const struct key *key, const struct record *record
 {
     struct world *w = ctx;
     struct buffer bytes = {0};
-    record_encode(&bytes, record); /* which may be that of the row */
+    record_encode(&bytes, record); /* copy first: `record` may point into the row */
     CHECK(version_check(record) == 0);
     replay_record(&w->replay, key, record);
     struct row *row = row_of(w, key, true);
