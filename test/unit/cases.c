@@ -1,10 +1,10 @@
-/* Chooses the cases that a unit test program runs. The linker puts this in front of cmocka's
- * runner. Both variables are lists of names with commas; CMake sets them from faults.txt.
+/* Selects the cases that a unit test program runs. The linker wraps cmocka's runner with this.
+ * Both variables are comma-separated lists of names; CMake sets them from faults.txt.
  *
  *   TORC_TEST_CASES_ONLY     run only these
  *   TORC_TEST_CASES_EXCEPT   run all but these
  *
- * Without them a program runs all its cases. It fails if the first one selects none. */
+ * Without them a program runs all its cases. It fails if TORC_TEST_CASES_ONLY matches none. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,7 +23,7 @@ runner __real__cmocka_run_group_tests, __wrap__cmocka_run_group_tests;
 
 static bool filtered, any_chosen;
 
-/* A program may have several groups of cases, so only its end can tell. */
+/* Checked at exit, because a program may run several groups of cases. */
 static __attribute__((destructor)) void fail_if_none_chosen(void)
 {
     if (!filtered || any_chosen)

@@ -1,5 +1,5 @@
-/* Users and their rights: rules as text and back, and what they allow. Texts and answers of the
- * tables were taken from redis-server 7.0.15, but for those marked as Torc's own. */
+/* Users and their rights: parsing and printing rules, and what they allow. Expected results come
+ * from redis-server 7.0.15, except those marked as Torc's own. */
 #include "acl/rights.h"
 
 #include <setjmp.h>
@@ -51,7 +51,7 @@ static void text_of(const struct user *u, char *text, size_t bytes)
     snprintf(text, bytes, "%.*s", (int)out.len, (const char *)out.data);
 }
 
-/* Letters: y command k key c channel w whole; '+' allowed. */
+/* Returns '+' if allowed, or what was denied: y command, k key, c channel, w whole keyspace. */
 static char ask(const struct user *u, const char *line)
 {
     char text[256];
@@ -65,7 +65,7 @@ static char ask(const struct user *u, const char *line)
     return "+ykcw"[rights_check(u, cmd, argv, argc, &arg)];
 }
 
-/* Keys that are counted or follow a word, and a destination's other rights than a source's. */
+/* Keys given by a count or after a keyword. Destinations need other rights than sources. */
 static void keys_of_collections(void **state)
 {
     static const char *const cases[] = {
@@ -115,7 +115,7 @@ static void rules_become_text(void **state)
         {"ON ~ ~ AllChannels +@ALL", "on ~ &* +@all"},
         {"on nopass ~* &* +@all", "on nopass ~* &* +@all"},
         {"+select|0 +select|0", "off resetchannels -@all +select|0"},
-        /* Torc's own: rules stay in their order, and those about what it lacks stay */
+        /* Torc's own: rules keep their order, and rules for unsupported commands are kept */
         {"+@read -get +config|get +hget -module", "off resetchannels -@all +@read -get +config|get "
                                                   "+hget -module"},
         {"+@all -hget|x", "off resetchannels +@all -hget"},
@@ -161,7 +161,7 @@ static void wrong_rules_are_refused(void **state)
         {"-select|0", "Error in ACL SETUSER modifier '-select|0': Unknown command or category name "
                       "in ACL"},
         {"+select|", "Error in ACL SETUSER modifier '+select|': Syntax error"},
-        /* Torc's own: a password is never said again */
+        /* Torc's own: errors never echo a password */
         {"<x", "Error in ACL SETUSER modifier '<': The password you are trying to remove from the "
                "user does not exist"},
         {"#$argon2id$v=19$m=99999999,t=2,p=1$c2FsdA$aGFzaA",
@@ -285,7 +285,7 @@ static void categories_are_of_the_table(void **state)
     assert_int_equal(category_find(slice_str("nosuch")), -1);
 }
 
-/* Rules that say nothing new are dropped: the text makes the same rights again, whatever came. */
+/* Redundant rules are dropped, but the printed rules must always parse to the same rights. */
 static void text_keeps_the_rights(void **state)
 {
     static const char *const names[] = {
@@ -317,7 +317,7 @@ static void text_keeps_the_rights(void **state)
 static void newer_rules_never_give_more(void **state)
 {
     struct user *u = user_read(slice_str("x"), slice_str("on nopass ~* &* +@all -nosuch"));
-    assert_int_equal(ask(u, "get a"), '+'); /* the command is not here */
+    assert_int_equal(ask(u, "get a"), '+'); /* denying an unknown command has no effect */
     user_unref(u);
     u = user_read(slice_str("x"), slice_str("on nopass ~* &* +@all -@nosuch"));
     assert_int_equal(ask(u, "get a"), 'y');
@@ -328,7 +328,7 @@ static void newer_rules_never_give_more(void **state)
     user_unref(u);
 }
 
-/* Builds without collections took any word behind the name of such a command. */
+/* Builds without collections accepted any subcommand of a collection command in a rule. */
 static void released_rules_are_taken(void **state)
 {
     static const struct {
@@ -344,7 +344,7 @@ static void released_rules_are_taken(void **state)
         {"~* +xinfo|bogus", "xinfo stream x", 'y'},
         {"~* +@all -xinfo|bogus -xgroup|", "xinfo stream x", '+'},
         {"~* +@all -xinfo|stream", "xinfo stream x", 'y'},
-        /* Categories have the new commands that they have in Redis. */
+        /* Collection commands are in the same categories as in Redis. */
         {"~* +@read", "hget x f", '+'},
         {"~* +@read", "blpop x 0", 'y'},
         {"~* +@read", "sort x", 'y'},

@@ -1,8 +1,8 @@
-/* BACKUP REPORT: what it makes all nodes say of the last backup, alone and in a cluster. */
+/* BACKUP REPORT: how nodes then show the last backup, standalone and in a cluster. */
 #include "cluster/cluster_backups.h"
 #include "handlers/fake_cluster.h"
 
-#define MOMENT "1699999000000" /* 16 min 40 s before the fake clock's begin */
+#define MOMENT "1699999000000" /* 16 min 40 s before the fake clock starts */
 
 static void make(const char *moment)
 {
@@ -11,7 +11,7 @@ static void make(const char *moment)
     fake_expect(client, line, "+OK\r\n");
 }
 
-/* None, made, failed, made again, restored for a trial. */
+/* The status line for each state: no backup, made, failed, made again, test-restored. */
 static void test_says(void **state)
 {
     expect_in("STATUS", "\nbackup      none yet\n");
@@ -30,7 +30,7 @@ static void test_says(void **state)
                            "\r\nbackup_failed:1\r\n");
 }
 
-/* One that takes long is still known when others were made meanwhile; another cluster's is not. */
+/* A slow verification counts even after newer backups. Another cluster's backup is refused. */
 static void test_verified_late(void **state)
 {
     make(MOMENT);
@@ -41,14 +41,14 @@ static void test_verified_late(void **state)
     }
     fake_expect(client, "BACKUP REPORT VERIFIED 1699999000002\r\n", "+OK\r\n");
     fake_expect(client, "BACKUP REPORT VERIFIED " MOMENT "\r\n", "+OK\r\n");
-    expect_in("INFO torc", "\r\nbackup_verified_ms:1699999000002\r\n"); /* not back */
+    expect_in("INFO torc", "\r\nbackup_verified_ms:1699999000002\r\n"); /* never decreases */
     make("1699999000005");
     static const char unknown[] = "-ERR that backup is not among the last five of these nodes\r\n";
     fake_expect(client, "BACKUP REPORT VERIFIED " MOMENT "\r\n", unknown);
     fake_expect(client, "BACKUP REPORT VERIFIED 7\r\n", unknown);
 }
 
-/* Whether it was only read or also restored: what was said last counts. */
+/* The latest verification counts, whether it only read the backup or also restored it. */
 static void test_verify_failed(void **state)
 {
     make(MOMENT);
@@ -67,12 +67,12 @@ static void test_verify_failed(void **state)
         expect_in("INFO torc", "\r\nbackup_verify_failed:0\r\n");
     }
     fake_expect(client, "BACKUP REPORT FAILED VERIFY\r\n", "+OK\r\n");
-    fake_expect(client, "BACKUP REPORT CHECKED 7\r\n", /* another cluster's changes nothing */
+    fake_expect(client, "BACKUP REPORT CHECKED 7\r\n", /* a foreign backup changes nothing */
                 "-ERR that backup is not among the last five of these nodes\r\n");
 }
 
-/* An archive is late by two points and five minutes until it is said to have stopped; a point by
- * itself changes nothing of that. */
+/* An archive is overdue after two intervals plus five minutes, unless it was reported as ended. A
+ * manually marked point does not affect that. */
 static void test_points(void **state)
 {
     fake_expect(client, "BACKUP REPORT ENDED\r\nBACKUP REPORT MARKED " MOMENT "\r\n",
@@ -93,7 +93,7 @@ static void test_points(void **state)
     expect_in("STATUS", "\npoints      not archived; the last one 2 min ago (");
 }
 
-/* Only the end of the same restore, or the operator, ends what status says of one. */
+/* Status shows a restore until that same restore ends or the operator dismisses it. */
 static void test_restore(void **state)
 {
     static const char *const ends[] = {"BACKUP REPORT RESTORED 7\r\n",
@@ -116,7 +116,7 @@ static void test_restore(void **state)
 
 static void test_archive_failed(void **state)
 {
-    fake_expect(client, "BACKUP REPORT FAILED ARCHIVE\r\n", "+OK\r\n"); /* none was expected */
+    fake_expect(client, "BACKUP REPORT FAILED ARCHIVE\r\n", "+OK\r\n"); /* no archive was running */
     expect_in("INFO torc", "\r\nbackup_point_due_ms:0\r\n");
     fake_expect(client,
                 "BACKUP REPORT ARCHIVED 1700000000000 60000\r\nBACKUP REPORT FAILED ARCHIVE\r\n",
@@ -154,7 +154,7 @@ static void test_bad_input(void **state)
     expect_in("INFO torc", "\r\nbackup_point_ms:0\r\nbackup_point_due_ms:0\r\n");
 }
 
-/* The cluster's log has it; what was reported when this node stood alone holds until then. */
+/* Reports go into the cluster log. Until the first one, the node's standalone report applies. */
 static void test_cluster(void **state)
 {
     cluster_backups_keep(node->node, NODE_BACKUPS_MADE, slice_str("moment=" MOMENT " keys=7"));
@@ -176,7 +176,7 @@ static void test_cluster(void **state)
     expect_in("BACKUP REPORT FAILED", "-CLUSTERDOWN the cluster log has no leader");
 }
 
-/* Words of builds to come, and none at all. */
+/* Parsing tolerates fields of future builds and empty values. */
 static void test_texts(void **state)
 {
     char text[CLUSTER_BACKUPS_TEXT_BYTES];
@@ -188,7 +188,7 @@ static void test_texts(void **state)
     assert_string_equal(text, "moment=12 bytes=5");
     for (unsigned i = 0; i < NODE_BACKUPS_VALUES; i++)
         b.values[i] = INT64_MAX;
-    cluster_backups_format(&b, NODE_BACKUPS_MADE, text); /* as many as fit */
+    cluster_backups_format(&b, NODE_BACKUPS_MADE, text); /* writes as many fields as fit */
     cluster_backups_keep(node->node, NODE_BACKUPS_MADE, slice_str(text));
     assert_int_equal(cluster_backups(node->node, NULL).values[NODE_BACKUPS_STILL_US], INT64_MAX);
 }

@@ -44,7 +44,7 @@ static void test_cursor_bytes(void **state)
     assert_int_equal(got.positions[1].number, positions[1].number);
     assert_int_equal(got.positions[1].crc, positions[1].crc);
     changes_cursor_free(&got);
-    for (size_t len = 0; len <= text.len; len++) { /* cut short, or of too many partitions */
+    for (size_t len = 0; len <= text.len; len++) { /* truncated, or too many partitions */
         got = (struct changes_cursor){0};
         assert_false(changes_cursor_decode(slice_make(text.data, len), 8 - len / text.len, &got));
         changes_cursor_free(&got);
@@ -64,7 +64,7 @@ static void test_ask_bytes(void **state)
         assert_false(history_ask_decode(slice_make(bytes.data, len), &got));
 }
 
-/* A blind write must fetch the key, to tell whether it is new, and the head. */
+/* A blind write must fetch the feed's head, and the key to find out whether it is new. */
 static void test_cold_rows(void **state)
 {
     begin();

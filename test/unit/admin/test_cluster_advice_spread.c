@@ -1,11 +1,11 @@
-/* The status tells of a keyspace whose transactions wait for one another. */
+/* Status advice for a keyspace whose transactions wait for one another. */
 #include "handlers/fake_cluster.h"
 
 #define ADVICE                                                                                   \
     "health      ok\nnext        transactions in database 0 wait for one another: use an empty " \
     "database after KEYSPACE ALTER n PARTITIONS 1 FLUSH\n"
 
-/* As the member said last. */
+/* Sets the contended keyspace in the member's latest load report. */
 static void set_spread(unsigned member, int64_t keyspace)
 {
     struct node_load *load = &node->node->loads[member];
@@ -18,7 +18,7 @@ static void set_spread(unsigned member, int64_t keyspace)
 
 static void test_other_members_lanes(void **state)
 {
-    set_spread(1, 1000); /* it was dropped */
+    set_spread(1, 1000); /* a dropped keyspace */
     assert_null(strstr(ask_text("STATUS"), "next"));
     set_spread(1, 1);
     set_spread(2, 1);

@@ -1,4 +1,4 @@
-/* Which builds the members run, as they tell each other. */
+/* How status shows the builds that the members report. */
 #include "base/build.h"
 #include "handlers/fake_cluster.h"
 
@@ -13,7 +13,7 @@ static void set_build(unsigned member, int64_t stamp)
     load->values[NODE_LOAD_build] = stamp;
 }
 
-/* An upgrade goes on as long as all is well: so health stays as it is. */
+/* Mixed builds don't affect health, since a rolling upgrade only continues while health is ok. */
 static void test_older(void **state)
 {
     int64_t now = build_stamp("0.1.0+20261222.085907"),
@@ -27,7 +27,7 @@ static void test_older(void **state)
                         "runs an older one\n");
     expect_in("STATUS",
               "\nbuilds      n1 and 1 more: 20261222.085907; older: n3 (20261221.000001)\n");
-    set_build(1, -1); /* so old that it does not say */
+    set_build(1, -1); /* too old to report its build */
     expect_in("CLUSTER STATUS", "n1: 20261222.085907; older: n2, n3 (20261221.000001)\r\n");
     set_build(1, now);
     set_build(2, now);

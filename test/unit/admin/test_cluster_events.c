@@ -1,4 +1,4 @@
-/* What the status page shows of a cluster made by hand: its events, and its keyspaces' sizes. */
+/* Events and keyspace sizes on the status page, in a fake cluster. */
 #include "cluster/cluster_events.h"
 #include "cluster/cluster_usage.h"
 #include "handlers/fake_cluster.h"
@@ -7,7 +7,7 @@
 
 static struct cluster_events *events;
 static uint64_t passed_s;
-static unsigned checked; /* events that a test has seen */
+static unsigned checked; /* number of events already checked */
 
 static struct cluster_view *view(void)
 {
@@ -20,7 +20,7 @@ static void look(uint64_t after_s)
     cluster_events_look(events, node->node, view(), passed_s * 1000000, BEGIN_MS + passed_s * 1000);
 }
 
-/* The events since the last call, oldest first. */
+/* Checks the events since the last call, oldest first. */
 static void expect_news(const char *wanted)
 {
     BUFFER_AUTO struct buffer news = {0};
@@ -64,7 +64,7 @@ static void test_failures(void **state)
     set_reach(2, CLUSTER_DEAD);
     look(5);
     look(100);
-    set_reach(2, CLUSTER_UNKNOWN); /* gossip has forgotten it */
+    set_reach(2, CLUSTER_UNKNOWN); /* gossip has forgotten n3 */
     look(100);
     expect_news("failure: Node n3 was declared dead. ");
     struct cluster_absence absence = cluster_events_absence(events, fake_member(2));
@@ -97,7 +97,7 @@ static void test_down_before_the_start(void **state)
     cluster_events_free(events);
 }
 
-/* Takes all moves to their end. */
+/* Completes all moves, and returns their number. */
 static unsigned finish_moves(void)
 {
     unsigned moved = 0, before;
@@ -155,7 +155,7 @@ static void test_join_and_leave(void **state)
     cluster_events_free(events);
 }
 
-/* Reports have their own time, also those from before the start. */
+/* Backup events carry the time of their report, even if it predates the node's start. */
 static void test_backups(void **state)
 {
     uint64_t *values = node->node->backups.values;
@@ -196,7 +196,7 @@ static bool owns(unsigned member, unsigned partition)
     return ring_set_has_node(&cluster_view_row(view(), partition)->owners, fake_member(member));
 }
 
-/* The member's report arrives in its encoded form. */
+/* Delivers a member's usage report through the encoder and decoder. */
 static void report(unsigned member, uint64_t keys)
 {
     BUFFER_AUTO struct buffer bytes = {0};
@@ -218,7 +218,7 @@ static void test_usage(void **state)
 {
     assert_false(usage_of(keyspace_zero()).known);
     report(0, 1000);
-    report(1, 900); /* older than this node's own number */
+    report(1, 900); /* staler than this node's own count */
     assert_int_equal(usage_of(keyspace_zero()).keys, 1000);
 
     fake_add(3);
@@ -243,7 +243,7 @@ static void test_usage(void **state)
     unsigned home = 0;
     while (owns(0, home))
         home++;
-    k.home = slot_home(home); /* only other nodes have it, and one of them is dead */
+    k.home = slot_home(home); /* only other nodes own this partition, and one of them is dead */
     report(1, 55);
     report(2, 55);
     u = usage_of(k);

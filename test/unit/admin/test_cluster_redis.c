@@ -1,11 +1,10 @@
-/* What client libraries made for Redis Cluster are told, and how commands about all keys answer
- * them. */
+/* Replies to Redis Cluster client libraries: the topology, and commands that span all keys. */
 #include <inttypes.h>
 #include <malloc.h>
 
 #include "handlers/fake_cluster.h"
 
-/* A node's other names, of which there are none: in RESP3 a map, as Redis 7.0 sends it. */
+/* A node's metadata, empty here, is a map in RESP3, as in Redis 7.0. */
 static void test_metadata_is_a_map(void **state)
 {
     static const char id[] = "0000000000000000000000001111000000000001\r\n";
@@ -74,7 +73,7 @@ static void test_one_master(void **state)
     }
 }
 
-/* node-redis is never sent to the node that it asked, while there is another one that lives. */
+/* node-redis is never directed to the node that it asked while another node is alive. */
 static void test_master_elsewhere(void **state)
 {
     static const char self[] = "$40\r\n0000000000000000000000001111000000000001\r\n";
@@ -91,7 +90,7 @@ static void test_master_elsewhere(void **state)
     fake_disconnect(c);
 }
 
-/* All commands of such a client go to its master: that is none whose disk does not answer. */
+/* node-redis sends all commands to its one master, so that must not be a node with a hung disk. */
 static void test_master_acknowledges(void **state)
 {
     struct fake_client *c = connect_as(kinds_node_redis[0], kinds_node_redis[1]);
@@ -130,7 +129,7 @@ static void test_info(void **state)
                               "cluster_slots_fail:16384\r\n");
 }
 
-/* Every slot in exactly one range of one node, and each node says which are its own. */
+/* Every slot is in exactly one range of one node, and each node's line lists its ranges. */
 static void test_nodes(void **state)
 {
     bool seen[SLOT_COUNT] = {0};
@@ -167,11 +166,11 @@ static void test_nodes(void **state)
     fake_reach[2] = CLUSTER_DEAD;
     fake_publish();
     expect_in("CLUSTER NODES", "10.0.0.1:7420@7421 master,fail - 0 ");
-    /* What the dead owned first, the others serve. */
+    /* The other nodes serve the dead node's slots. */
     assert_int_equal(count_of(ask_text("CLUSTER NODES"), "connected\n"), 1);
 }
 
-/* Who is known to lead serves, wherever that is known from. */
+/* The known leader serves a partition's slots, whatever the source of that knowledge. */
 static void test_who_serves(void **state)
 {
     for (unsigned i = 0; i < FAKE_PARTITIONS; i++)
@@ -192,14 +191,15 @@ static void test_who_serves(void **state)
     expect_begin(slots, "*2\r\n*5\r\n:0\r\n:16319\r\n");
     assert_non_null(strstr(slots, "*5\r\n:16320\r\n:16383\r\n*4\r\n$8\r\n10.0.0.1\r\n:7400\r\n"));
     assert_int_equal(count_of(ask_text("CLUSTER NODES"), " 16320-16383"), 1);
-    /* A dead leader's hint is worth nothing. */
+    /* A hint that names a dead leader is ignored. */
     fake_reach[2] = CLUSTER_DEAD;
     fake_publish();
     assert_null(
         strstr(ask_text("CLUSTER SLOTS"), "*5\r\n:0\r\n:16319\r\n*4\r\n$8\r\n10.0.0.1\r\n:7420"));
 }
 
-/* Of one machine: who listens to its clients only is at 127.0.0.1, wherever the nodes meet. */
+/* On one host, a node that accepts only local clients is listed at 127.0.0.1, whatever its peer
+ * address. */
 static void test_clients_here(void **state)
 {
     for (unsigned i = 0; i < FAKE_PARTITIONS; i++)
@@ -219,8 +219,8 @@ static void name_member(unsigned i, const char *name)
                              slice_str(name));
 }
 
-/* What redis-server 7.0 answers with cluster-announce-hostname set; but for a node without a name,
- * which is "?" there. */
+/* Replies match redis-server 7.0 with cluster-announce-hostname set, except that Redis shows "?"
+ * for a node without a hostname. */
 static void test_endpoints(void **state)
 {
     name_member(1, "n2.example");
@@ -231,7 +231,7 @@ static void test_endpoints(void **state)
     fake_expect(client, "CONFIG SET cluster-preferred-endpoint-type hostname\r\n", "+OK\r\n");
     expect_in("CLUSTER SLOTS", "*4\r\n$10\r\nn2.example\r\n:7410\r\n");
     expect_in("CLUSTER SLOTS", "*2\r\n$2\r\nip\r\n$8\r\n10.0.0.1\r\n");
-    expect_in("CLUSTER SLOTS", "*4\r\n$8\r\n10.0.0.1\r\n:7420\r\n"); /* n3 has none */
+    expect_in("CLUSTER SLOTS", "*4\r\n$8\r\n10.0.0.1\r\n:7420\r\n"); /* n3 has no hostname */
     expect_in("CLUSTER NODES", " 10.0.0.1:7410@7411,n2.example master");
     expect_in("CLUSTER NODES", " 10.0.0.1:7420@7421 master");
     expect_in("CLUSTER SHARDS", "endpoint\r\n$10\r\nn2.example\r\n$8\r\nhostname\r\n$10\r\nn2.ex");
@@ -260,7 +260,7 @@ static void defer_scans(void)
         node->shards[i].engine->defer_scans = true;
 }
 
-/* The client goes while its scans are under way. */
+/* Replaces the client, which disconnects while its scans are running. */
 static void another_client(void)
 {
     fake_disconnect(client);
@@ -276,7 +276,7 @@ static void test_keys_in_slots(void **state)
 {
     fake_cluster_free();
     node->node->cluster = NULL;
-    /* Written without a cluster: here it is this node's replica that is looked at. */
+    /* Write the keys standalone: the commands below read only the local replica. */
     fake_expect(client, "MSET {a}1 x {a}2 x {b}3 x {a}4 x\r\n", "+OK\r\n");
     fake_found(3);
     fake_expect(client,
@@ -291,7 +291,7 @@ static void test_keys_in_slots(void **state)
     fake_expect(client, "CLUSTER COUNTKEYSINSLOT 16384\r\nCLUSTER GETKEYSINSLOT 1 -1\r\n",
                 "-ERR Invalid slot\r\n-ERR Invalid number of keys\r\n");
     defer_scans();
-    fake_expect(client, "CLUSTER GETKEYSINSLOT 15495 2\r\n", ""); /* the client goes meanwhile */
+    fake_expect(client, "CLUSTER GETKEYSINSLOT 15495 2\r\n", ""); /* disconnect during the scan */
     another_client();
 }
 
@@ -302,8 +302,8 @@ static void work_scans(void)
     fake_settle(client);
 }
 
-/* More keys than one look at a partition takes: what was found so far is freed, too. Sanitizers see
- * a leak themselves, and have no mallinfo2(). */
+/* With more keys than one scan step takes, a disconnect also frees the partial result. Sanitizers
+ * lack mallinfo2(), but detect leaks themselves. */
 static void test_client_leaves_between_looks(void **state)
 {
     enum { KEYS = 5000, ROUNDS = 20, KEYS_BYTES = 4096 * 10 };
@@ -323,7 +323,7 @@ static void test_client_leaves_between_looks(void **state)
         defer_scans();
         fake_expect(client, "CLUSTER GETKEYSINSLOT 15495 60000\r\n", "");
         work_scans();
-        assert_int_equal(client->out.len, 0); /* there is more to look at */
+        assert_int_equal(client->out.len, 0); /* the scan is not finished */
         another_client();
         if (round == 0)
             before = mallinfo2().uordblks;

@@ -1,9 +1,9 @@
-/* Whether a node serves, as /healthz says it, in clusters made by hand. */
+/* Whether /healthz reports a node as serving, in fake clusters. */
 #include "cluster/cluster_serving.h"
 #include "handlers/fake_relay.h"
 #include "wire/version.h"
 
-/* NULL: it serves. */
+/* Checks why the node is not serving. NULL expects that it is serving. */
 static void expect_why(const char *wanted)
 {
     char why[200];
@@ -30,18 +30,18 @@ static void set_reach(enum cluster_reach second, enum cluster_reach third)
 static void test_cut_off(void **state)
 {
     expect_why(NULL);
-    set_reach(CLUSTER_SUSPECT, CLUSTER_SUSPECT); /* while the links stand */
+    set_reach(CLUSTER_SUSPECT, CLUSTER_SUSPECT); /* the links are still up */
     expect_why(NULL);
     set_reach(CLUSTER_DEAD, CLUSTER_ALIVE);
     expect_why(NULL);
     node->unlinked = fake_member(2);
     expect_why("this node reaches 1 of 3 members, and can use 0 of 256 partitions");
     node->unlinked = 0;
-    node->shards[0].shard->view->peers[1].unlinked = true; /* only its own link stands */
+    node->shards[0].shard->view->peers[1].unlinked = true; /* gossip reports a cut */
     expect_why("this node reaches 1 of 3 members, and can use 0 of 256 partitions");
 }
 
-/* Lost partitions take no node out, but a node that has only its own ones is out. */
+/* Lost partitions alone don't fail the check, but a node that can use only its own fails it. */
 static void test_some_partitions(void **state)
 {
     change("KEYSPACE CREATE one REPLICAS 1");

@@ -1,5 +1,4 @@
-/* What commands tell of a cluster made by hand: how it is and what to do, moves, plans, leaders,
- * and where a key is. */
+/* Admin commands in a fake cluster: health, advice, moves, plans, leaders, and key locations. */
 #include "cluster/cluster_health.h"
 #include "handlers/fake_cluster.h"
 #include "wire/version.h"
@@ -55,14 +54,14 @@ static void test_status(void **state)
     assert_non_null(strstr(text, "the cluster log has no majority"));
     fake_reach[1] = CLUSTER_DEAD;
     fake_reach[2] = CLUSTER_ALIVE;
-    fake_publish(); /* nor does a dead one with a majority */
+    fake_publish(); /* a dead log leader is not shown, even with a majority alive */
     expect_in("CLUSTER STATUS", "$10\r\nlog_leader\r\n$0\r\n\r\n");
     fake_reach[1] = fake_reach[2] = CLUSTER_DEAD;
-    fake_publish(); /* who led the log last leads it no more */
+    fake_publish(); /* without a majority, the last log leader is not shown */
     expect_in("CLUSTER STATUS", "$10\r\nlog_leader\r\n$0\r\n\r\n");
 }
 
-/* Of the cluster log. */
+/* Sets the voters of the cluster log. */
 static void set_voters(unsigned count, const unsigned *members)
 {
     struct cluster_command c = {.code = CLUSTER_VOTERS, .voters = {.voters = {.count = count}}};
@@ -78,7 +77,7 @@ static void set_hung(unsigned member)
         node->shards[i].shard->view->peers[member - 1].disk_hung = true;
 }
 
-/* A member whose disk does not answer is there, and counts for no majority. */
+/* A member with a hung disk is alive, but does not count toward a majority. */
 static void test_disk_hung(void **state)
 {
     set_hung(2);
@@ -90,7 +89,7 @@ static void test_disk_hung(void **state)
     expect_in("CLUSTER SAFE-TO-STOP n2",
               "-NOTSAFE without node n2, 256 partitions have no majority");
     fake_expect(client, "CLUSTER SAFE-TO-STOP n3\r\n", "+OK\r\n");
-    node->node->disk_hung = true; /* this one's, too */
+    node->node->disk_hung = true; /* this node's disk hangs, too */
     expect_in("CLUSTER STATUS", "$4\r\ndown\r\n");
     expect_in("STATUS", "health      down: 256 partitions have no majority");
     node->node->disk_hung = false;
@@ -106,7 +105,7 @@ static void test_damaged_files(void **state)
     expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n");
 }
 
-/* Where two nodes don't hear each other, the third one may not stop: neither of them could lead. */
+/* If two nodes can't reach each other, the third must not stop: neither of them could lead. */
 static void test_link_broken(void **state)
 {
     for (unsigned i = 0; i < node->count; i++)
@@ -120,7 +119,7 @@ static void test_link_broken(void **state)
     expect_in("CLUSTER STATUS", "$8\r\nmay_fail\r\n*2\r\n$2\r\nn2\r\n$2\r\nn3\r\n");
 }
 
-/* A process that was killed has no links at once; gossip takes it for alive for seconds. */
+/* A killed process loses its links at once, but gossip considers it alive for seconds. */
 static void test_link_gone(void **state)
 {
     node->unlinked = fake_member(2);
@@ -132,7 +131,7 @@ static void test_link_gone(void **state)
     expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n$7\r\nreasons\r\n*0\r\n");
     expect_in("CLUSTER STATUS", "$8\r\nmay_fail\r\n*0\r\n");
     expect_in("CLUSTER REMOVE n2 FORCE", "-ERR without node n2 the cluster log has no majority");
-    for (unsigned i = 0; i < node->count; i++) /* it is there: another link is the broken one */
+    for (unsigned i = 0; i < node->count; i++) /* n3 is up, and the broken link is another one */
         for (unsigned m = 0; m < 2; m++)
             node->shards[i].shard->view->peers[m].cut = true;
     fake_expect(client, "CLUSTER SAFE-TO-STOP n2\r\nCLUSTER SAFE-TO-STOP n3\r\n", "+OK\r\n+OK\r\n");
@@ -147,7 +146,7 @@ static bool plan_fatal(const char *text, const char *name)
     return field[strlen("fatal_before\r\n:")] == '1';
 }
 
-/* Status, plan and SAFE-TO-STOP say the same of each member. */
+/* Status, plan and SAFE-TO-STOP agree on each member. */
 static void test_one_truth(void **state)
 {
     static const char *const names[] = {"n1", "n2", "n3", "n4", "n5"};
@@ -178,7 +177,7 @@ static void test_one_truth(void **state)
     }
 }
 
-/* What STATUS says of the cluster is what CLUSTER STATUS says. */
+/* STATUS agrees with CLUSTER STATUS. */
 static void test_status_page(void **state)
 {
     expect_in("STATUS", "health      ok\n");
@@ -196,7 +195,8 @@ static void test_status_page(void **state)
     expect_in("CLUSTER SAFE-TO-STOP n2", "-NOTSAFE 128 partitions have no leader now");
 }
 
-/* Who is not taken in yet, or is being removed, is down, whatever it sees of the others. */
+/* A node that is not admitted yet, or is being removed, reports down even if it reaches the
+ * others. */
 static void test_status_of_no_member(void **state)
 {
     struct cluster_view *views[FAKE_SHARDS_MAX] = {0};
@@ -217,7 +217,7 @@ static void test_status_of_no_member(void **state)
                                 "this node is being removed from the cluster");
 }
 
-/* The sentence that the status page begins with. */
+/* Checks the first sentence of the status page. */
 static void expect_says(const char *text)
 {
     const struct shard *s = node->shards[0].shard;
@@ -232,7 +232,7 @@ static void expect_says(const char *text)
     assert_string_equal((const char *)says.data, text);
 }
 
-/* What to do, with the command that does it. */
+/* Status suggests the next step and its command. */
 static void test_next(void **state)
 {
     expect_says(
@@ -249,7 +249,7 @@ static void test_next(void **state)
     expect_says("All keys are served, but node n3 is dead. Next: start node n3 again, or remove it "
                 "if it is gone for good.");
     fake_reach[1] = CLUSTER_DEAD;
-    fake_publish(); /* neither can be done without */
+    fake_publish(); /* neither dead node can be removed */
     expect_says("Not all keys are served: 256 partitions have no majority of replicas, in keyspace "
                 "0. Next: this node may be cut off, as it reaches no majority of the voters: check "
                 "the network, and ask another node for its status.");
@@ -257,7 +257,7 @@ static void test_next(void **state)
     expect_in("CLUSTER STATUS", "start node n2 again: without it 256 partitions have no majority");
 }
 
-/* A state has the same word in the fields that programs read, in STATUS and on the page. */
+/* A state has one name in machine-readable fields, in STATUS and on the status page. */
 static void test_one_word_for_a_state(void **state)
 {
     expect_in("STATUS", "\nhealth      ok\n");
@@ -286,7 +286,7 @@ static void test_singular(void **state)
     expect_in("STATUS", "degraded: 2 partitions have replicas that differ");
 }
 
-/* n2 stands before n10, and who is dead leads nothing. */
+/* n2 sorts before n10, and a dead node leads no partitions. */
 static void test_members_order(void **state)
 {
     for (unsigned i = 3; i < 11; i++)
@@ -308,7 +308,7 @@ static void test_members_order(void **state)
     expect_in("CLUSTER STATUS", "$12\r\nleader_known\r\n:0\r\n");
 }
 
-/* Partitions that no replica is left of are listed, and given up only when that is said. */
+/* Partitions with no replica left are listed, and are given up only with FORCE. */
 static void test_acceptloss(void **state)
 {
     static const char none[] = "-ERR nothing of that is lost: CLUSTER STATUS says what is missing";
@@ -318,17 +318,17 @@ static void test_acceptloss(void **state)
     expect_in("CLUSTER ACCEPTLOSS ALL", "*6\r\n$4\r\nlost\r\n:0\r\n$10\r\npartitions\r\n*0\r\n");
     expect_in("CLUSTER ACCEPTLOSS ALL", "nothing is lost");
     uint64_t now_us = node->mono_us += 60000000;
-    set_voters(1, (const unsigned[]){0}); /* the log does without the others */
+    set_voters(1, (const unsigned[]){0}); /* the cluster log needs only n1 */
     fake_reach[1] = fake_reach[2] = CLUSTER_DEAD;
     fake_publish();
     expect_in("CLUSTER ACCEPTLOSS ALL",
               "the partitions without a majority still have some replicas");
     parts[7].leaderless_us = parts[9].leaderless_us = now_us - NODE_LEADERLESS_US;
-    parts[7].blank = 1; /* of partition 9 there are rows here */
+    parts[7].blank = 1; /* partition 9 still has rows here */
     expect_in("CLUSTER ACCEPTLOSS ALL",
               "$4\r\nlost\r\n:1\r\n$10\r\npartitions\r\n*1\r\n*8\r\n$9\r\npartition\r\n:7\r\n"
               "$8\r\nkeyspace\r\n$1\r\n0\r\n$5\r\nslots\r\n$7\r\n448-511\r\n$6\r\nowners\r\n*2\r\n"
-              "$2\r\nn2\r\n$2\r\nn3\r\n"); /* not n1, which never had any of it */
+              "$2\r\nn2\r\n$2\r\nn3\r\n"); /* not n1, which never had the data */
     expect_in("CLUSTER STATUS", "$22\r\nCLUSTER ACCEPTLOSS ALL\r\n");
     expect_in("CLUSTER ACCEPTLOSS 9", "$4\r\nlost\r\n:1\r\n");
     expect_in("CLUSTER ACCEPTLOSS 9", "a replica that survived: CLUSTER REBUILD keeps its data");
@@ -348,15 +348,14 @@ static void test_acceptloss(void **state)
     expect_in("CLUSTER ACCEPTLOSS 8 FORCE", none);
     expect_in("CLUSTER ACCEPTLOSS ALL FORCE", "+OK: 1 partitions begin anew, empty\r\n");
     const struct ring_map *map = cluster_state_map(fake_state);
-    assert_int_equal(ring_map_row(map, 0, 7)->owners.count, 1); /* who is heard */
+    assert_int_equal(ring_map_row(map, 0, 7)->owners.count, 1); /* only the reachable node */
     assert_int_equal(ring_map_row(map, 0, 9)->owners.count, 3);
     expect_in("CLUSTER ACCEPTLOSS 9 FORCE", "+OK: 1 partitions begin anew, empty; a replica that "
                                             "survived was dropped: CLUSTER REBUILD");
     assert_int_equal(ring_map_row(map, 0, 9)->owners.list[0].node, FAKE_SELF);
 }
 
-/* Owners that are all there, and know no leader: not at once, and only where too few of them do. */
-/* Right after its start a node does not know who leads, nor that nobody does. */
+/* Right after its start, a node does not know whether a partition has a leader. */
 static void test_leaders_not_found_yet(void **state)
 {
     node->node->parts[7].leader_found = node->node->parts[9].leader_found = 0;
@@ -368,7 +367,7 @@ static void test_leaders_not_found_yet(void **state)
                                 "this node is bootstrapping a new cluster from its own data\r\n");
 }
 
-/* A replica that has to catch up is of no majority yet: who waits for its answer waits long. */
+/* A replica that is catching up does not count toward a majority: its acknowledgments are slow. */
 static void test_late_replica(void **state)
 {
     const struct ring_row *row = cluster_view_row(node->shards[0].shard->view, 7);
@@ -386,13 +385,15 @@ static void test_late_replica(void **state)
     expect_in("CLUSTER STATUS", "1 partition has no majority of replicas, in keyspace 0");
 }
 
+/* With all owners up, a partition counts as leaderless only after a delay, and only if too few
+ * owners know a leader. */
 static void test_leaderless(void **state)
 {
     struct node_part *part = &node->node->parts[7];
     uint64_t now_us = node->mono_us += 60000000;
     expect_in("CLUSTER STATUS", "$14\r\nwithout_leader\r\n:0\r\n");
     part->leaderless_us = now_us - NODE_LEADERLESS_US;
-    expect_in("CLUSTER STATUS", "$2\r\nok\r\n"); /* the two others have one */
+    expect_in("CLUSTER STATUS", "$2\r\nok\r\n"); /* the other two owners know a leader */
     for (unsigned i = 0; i < FAKE_REPLICAS; i++)
         part->leaderless_told_us[i] = now_us - 1000000;
     expect_in("CLUSTER STATUS", "$4\r\ndown\r\n$7\r\nreasons\r\n*1\r\n$40\r\n"
@@ -400,7 +401,7 @@ static void test_leaderless(void **state)
     expect_in("CLUSTER STATUS", "$14\r\nwithout_leader\r\n:1\r\n");
     expect_in("CLUSTER INFO", "cluster_state:fail\r\ncluster_slots_assigned:16384\r\n"
                               "cluster_slots_ok:16320\r\n");
-    for (unsigned i = 0; i < FAKE_REPLICAS; i++) /* not said again */
+    for (unsigned i = 0; i < FAKE_REPLICAS; i++) /* the reports expire */
         part->leaderless_told_us[i] = now_us - NODE_LEADERLESS_TOLD_US;
     expect_in("CLUSTER STATUS", "$2\r\nok\r\n");
     expect_in("CLUSTER INFO", "cluster_state:ok\r\n");
@@ -420,7 +421,7 @@ static void test_moves(void **state)
     assert_int_equal(count_of(text, "$4\r\nfrom\r\n*1\r\n"), 2);
     expect_in("CLUSTER STATUS", "$6\r\nmoving\r\n:2\r\n");
     assert_int_equal(count_of(ask_text("CLUSTER MOVES"), "$9\r\nwaits_for\r\n$0\r\n\r\n"), 2);
-    fake_reach[3] = CLUSTER_DEAD; /* to whom they go */
+    fake_reach[3] = CLUSTER_DEAD; /* the target of the moves */
     fake_publish();
     assert_int_equal(
         count_of(ask_text("CLUSTER MOVES"), "$9\r\nwaits_for\r\n$15\r\nnode n4 is dead\r\n"), 2);
@@ -445,7 +446,7 @@ static void test_safe_to_stop(void **state)
     expect_in("CLUSTER STATUS", "$8\r\ndraining\r\n:1\r\n");
 }
 
-/* Data grows where a majority is there and has room. */
+/* Data may grow if a majority is up and has free disk space. */
 static void test_disks_short(void **state)
 {
     struct cluster_view *view = node->shards[0].shard->view;
@@ -465,7 +466,7 @@ static void test_disks_short(void **state)
     expect_in("CLUSTER STATUS", "$10\r\ndisk_short\r\n:1\r\n");
 }
 
-/* Whose disk is full does not count for a majority that takes writes. */
+/* A node with a full disk does not count toward a write majority. */
 static void test_safe_with_full_disk(void **state)
 {
     for (unsigned i = 0; i < node->count; i++)
@@ -499,13 +500,13 @@ static void test_plan(void **state)
                      5);
     assert_int_equal(bytes, copied * 1000000);
     assert_int_equal(rate, 32 << 20);
-    assert_int_equal(seconds, bytes / rate + 1); /* all of it goes into one */
-    assert_in_range(moves, 160, 205); /* a quarter of 768, and some slack of the bounds */
+    assert_int_equal(seconds, bytes / rate + 1); /* all data goes to one node */
+    assert_in_range(moves, 160, 205);            /* a quarter of 768, with some slack */
     assert_non_null(strstr(text, "$15\r\nsurvives_before\r\n:1\r\n$18\r\nsurvives_meanwhile\r\n"
                                  ":1\r\n$14\r\nsurvives_after\r\n:1\r\n"));
     assert_non_null(strstr(text, "$2\r\nto\r\n$5\r\nnew-1\r\n"));
     assert_non_null(strstr(text, "$8\r\nobstacle\r\n$0\r\n\r\n"));
-    assert_int_equal(fake_log.proposed, 0); /* only thought of */
+    assert_int_equal(fake_log.proposed, 0); /* a plan proposes nothing */
     text = ask_text("CLUSTER PLAN LEAVE n3");
     assert_non_null(strstr(text, "$14\r\nsurvives_after\r\n:0\r\n"));
     assert_non_null(strstr(text, "$22\r\nunder_replicated_after\r\n:256\r\n"));
@@ -551,7 +552,7 @@ static void test_explain(void **state)
     struct group g = {.self = FAKE_SELF, .leader = fake_member(1), .applied = 77};
     for (unsigned i = 0; i < node->count; i++)
         node->node->groups[i] = mem_zalloc(sizeof(struct groups));
-    node->node->groups[node_shard_index(node->node, 190)]->of[190] = &g; /* of foo */
+    node->node->groups[node_shard_index(node->node, 190)]->of[190] = &g; /* foo's partition */
     fake_reach[2] = CLUSTER_SUSPECT;
     fake_publish();
     const char *text = ask_text("EXPLAIN foo");

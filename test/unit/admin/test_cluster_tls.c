@@ -1,10 +1,10 @@
-/* What commands tell of certificates that expire and of links without TLS. */
+/* How commands report expiring certificates and links without TLS. */
 #include "cluster/cluster_tls.h"
 #include "handlers/fake_cluster.h"
 
 #define DAY_S 86400
 
-/* As the node said last: its certificate expires in so many seconds. */
+/* Fakes a report from the member that its certificate expires in `left_s` seconds. */
 static void set_expiry(unsigned member, int64_t left_s)
 {
     struct node_load *load = &node->node->loads[member];
@@ -20,7 +20,7 @@ static void expect_not_in(const char *line, const char *part)
     assert_null(strstr(ask_text(line), part));
 }
 
-/* Until one has expired health stays as it is: who stops nodes one by one waits for that. */
+/* Health stays ok until a certificate has expired, since rolling restarts wait for ok. */
 static void test_first_to_expire(void **state)
 {
     expect_not_in("STATUS", "certificate");
@@ -46,7 +46,7 @@ static void test_first_to_expire(void **state)
     expect_in("STATUS", "\ncertificate that of n2 EXPIRED 10 min ago (2023-11-14)\n");
     set_expiry(0, 0);
     expect_in("STATUS", "certificate of node n2 has expired, as on 1 more node\n");
-    fake_reach[2] = CLUSTER_DEAD; /* the first step is about the first reason */
+    fake_reach[2] = CLUSTER_DEAD; /* the first advice addresses the first reason */
     fake_publish();
     expect_in("STATUS", "next        renew the certificate of node n2");
 }
@@ -70,7 +70,7 @@ static void test_alone(void **state)
               "this node: it has expired\n");
 }
 
-/* On the way to TLS a node that has none is no trouble; where it is required, it is cut off. */
+/* A node without TLS is fine during a migration to TLS, but is cut off where TLS is required. */
 static void test_links(void **state)
 {
     expect_not_in("STATUS", "plain links");
@@ -92,19 +92,19 @@ static void test_links(void **state)
                         "n1; TLS fails: node n3 refuses");
     expect_in("STATUS", "next        renew the certificate of node n1, which node n2 refuses: "
                         "peer_tls_failed in the log of node n1 says why\n");
-    fake_reach[1] = CLUSTER_DEAD; /* that is the trouble then */
+    fake_reach[1] = CLUSTER_DEAD; /* the dead node is reported instead */
     fake_publish();
     expect_not_in("STATUS", "node n2 refuses");
     expect_in("STATUS", "\n            start node n2 again");
 }
 
-/* The others are there and go on without this node, whose own replicas find no leader. What it says
- * of the others follows from that: it is not said. */
+/* The other nodes carry on without this node, whose replicas find no leader. Status omits the
+ * problems of other nodes that merely follow from this isolation. */
 static void test_isolated(void **state)
 {
     static const char none[] = "health      down: this node can't serve its clients: ";
     node->unlinked = UINT64_MAX;
-    expect_in("STATUS", "health      ok\n"); /* links are made anew now and then */
+    expect_in("STATUS", "health      ok\n"); /* links reconnect now and then */
     expect_in("CLUSTER INFO", "cluster_state:ok\r\n");
     node->mono_us += 60000000;
     ask(client, "PING");
@@ -126,10 +126,10 @@ static void test_isolated(void **state)
     node->tls = ENV_TLS_FAILS;
     expect_in("STATUS",
               "serve its clients: node n1 refuses the certificate of node n2 and 1 more\n");
-    for (unsigned p = 0; p < 200; p++) /* that have their only replica here */
+    for (unsigned p = 0; p < 200; p++) /* partitions whose only replica is here */
         node->node->parts[p].leaderless_us = 0;
     expect_in("STATUS", "health      down: clients of this node can't use 56 partitions: ");
-    node->unlinked = fake_member(1); /* the third node passes on what they ask */
+    node->unlinked = fake_member(1); /* the third node forwards the requests */
     expect_not_in("STATUS", "clients of this node");
 }
 

@@ -5,7 +5,7 @@
 
 static struct cluster_warnings warnings;
 
-/* The page's first sentence. Health is ok all the same. */
+/* Checks the first sentence of the status page, and that health is still ok. */
 static void expect_says(const char *text)
 {
     const struct shard *s = node->shards[0].shard;
@@ -35,7 +35,7 @@ static void found_again(unsigned members)
     fake_found(members);
 }
 
-/* The command of the first warning is accepted as it stands. */
+/* Runs the command that the first warning suggests, which must work verbatim. */
 static void take_remedy(const char *command)
 {
     assert_string_equal(warnings.list[0].remedy.command, command);

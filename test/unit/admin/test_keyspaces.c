@@ -1,5 +1,5 @@
-/* KEYSPACE on a node alone and in a cluster made by hand, where no partition is asked: how many
- * keys there are is made up. Keyspaces of MODE quorum in what CLUSTER commands tell, and levels. */
+/* KEYSPACE, standalone and in a fake cluster with fake key counts. Also covers quorum keyspaces in
+ * the output of CLUSTER commands, and consistency levels. */
 #include "handlers/fake_relay.h"
 #include "wire/version.h"
 
@@ -49,14 +49,14 @@ static void test_keyspaces(void **state)
     expect_in("CLIENT INFO", " db=7 ");
 }
 
-/* Three members that know all features. */
+/* Makes all three members support all features. */
 static void allow_quorum(void)
 {
     node->group->relay = &part_ops;
     fake_features(wire_versions.features);
 }
 
-/* By the cluster's setting; what is there stays. */
+/* A cluster setting forbids new quorum keyspaces. Existing ones stay. */
 static void test_quorum_forbidden(void **state)
 {
     allow_quorum();
@@ -71,7 +71,7 @@ static void test_quorum_forbidden(void **state)
                 "+OK\r\n+OK\r\n");
 }
 
-/* A new keyspace can be used when its maker is told that it is there. */
+/* KEYSPACE CREATE replies only once the keyspace is usable. */
 static void test_quorum_owned(void **state)
 {
     allow_quorum();
@@ -130,17 +130,17 @@ static void test_quorum_keyspaces(void **state)
     fake_expect(client, "KEYSPACE DROP q\r\nKEYSPACE LIST\r\n", "+OK\r\n*1\r\n$1\r\n0\r\n");
 }
 
-/* An older member is asked for nothing of that. */
+/* Quorum keyspaces are refused while a member's build lacks them. */
 static void test_quorum_with_older_member(void **state)
 {
     allow_quorum();
     fake_features(wire_versions.features & ~(UINT64_C(1) << WIRE_FEATURE_QUORUM));
     fake_expect(client, "KEYSPACE CREATE q MODE quorum\r\nKEYSPACE LIST\r\n",
                 "-ERR node n1 does not know feature 12: upgrade it first\r\n*1\r\n$1\r\n0\r\n");
-    expect_in("CLUSTER STATUS", "$8\r\nfeatures\r\n*0\r\n"); /* nothing else is on, for good */
+    expect_in("CLUSTER STATUS", "$8\r\nfeatures\r\n*0\r\n"); /* no other feature was enabled */
 }
 
-/* Its partitions are placed, and nobody misses their leaders. */
+/* A quorum keyspace's partitions are placed, and are not reported as leaderless. */
 static void test_quorum_has_no_leaders(void **state)
 {
     allow_quorum();
@@ -156,7 +156,7 @@ static void test_quorum_has_no_leaders(void **state)
     assert_false(cluster_view_quorum(view, FAKE_PARTITIONS)); /* the cluster log */
     assert_true(cluster_view_quorum(view, FAKE_PARTITIONS + 1));
     assert_true(cluster_view_quorum(view, 2 * FAKE_PARTITIONS));
-    assert_false(cluster_view_quorum(view, 2 * FAKE_PARTITIONS + 1)); /* no layer's */
+    assert_false(cluster_view_quorum(view, 2 * FAKE_PARTITIONS + 1)); /* in no layer */
     assert_int_equal(cluster_view_row(view, FAKE_PARTITIONS + 1)->owners.count, 2);
     expect_in("CLUSTER STATUS", "$6\r\nplaced\r\n:512\r\n");
     expect_in("CLUSTER STATUS", "$14\r\nwithout_leader\r\n:0\r\n");
@@ -170,7 +170,7 @@ static void test_quorum_has_no_leaders(void **state)
     expect_in("CLUSTER SCRUB", "$9\r\nasked_for\r\n:512\r\n");
     expect_in("CLUSTER TRANSFER 257 n2", "-ERR partition 257 belongs to a keyspace of MODE quorum");
     expect_in("STATUS", "leads 256 of 256 partitions");
-    /* Who comes gets some of them, too. */
+    /* A joining node gets quorum partitions, too. */
     fake_add(3);
     fake_drive(2 * FAKE_PARTITIONS);
     fake_publish();
@@ -183,9 +183,9 @@ static void test_quorum_has_no_leaders(void **state)
     assert_true(moving[1] > 0);
 }
 
-/* In a quorum keyspace a replica that lacks writes takes others: it is said how many. One that may
- * have lost some in a power cut waits for those that know, and deletes wait for all: it is said for
- * whom. */
+/* A quorum replica that lacks writes still accepts new ones, and status shows how many it lacks. A
+ * replica that may have lost writes in a power cut waits for complete replicas, and purging deletes
+ * waits for all. Status names the nodes that they wait for. */
 static void test_quorum_lags(void **state)
 {
     allow_quorum();
@@ -212,10 +212,10 @@ static void test_quorum_lags(void **state)
     part->kept_us = node->mono_us;
     expect_in("STATUS", "deletes since 2026-01-01 00:00 UTC stay on disk in 1 partition of MODE "
                         "quorum: they wait for node n2");
-    part->kept_for = fake_member(9); /* removed since */
+    part->kept_for = fake_member(9); /* a node that has since been removed */
     expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n");
     part->kept_for = fake_member(1);
-    part->kept_us = 0; /* not said any more */
+    part->kept_us = 0; /* the report has expired */
     expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n");
     part->lags = UINT64_C(1) << NODE_DOUBT_SHIFT << at;
     expect_in("CLUSTER STATUS", "1 partition of MODE quorum may lack writes since a power cut, as "
@@ -227,11 +227,11 @@ static void test_quorum_lags(void **state)
     fake_reach[2] = CLUSTER_DEAD;
     fake_publish();
     expect_in("CLUSTER STATUS", "reads of several replicas wait for n3\r\n");
-    fake_expect(client, "CLUSTER REMOVE n3\r\n", "+OK\r\n"); /* which ends the doubt */
+    fake_expect(client, "CLUSTER REMOVE n3\r\n", "+OK\r\n"); /* removal ends the wait */
 }
 
-/* A node whose clock is far behind refuses what others write in quorum keyspaces: it is named, and
- * the other two are needed there. */
+/* A node whose clock is far behind refuses other nodes' quorum writes. Status names that node, and
+ * quorum keyspaces then need both other nodes. */
 static void test_quorum_clock_behind(void **state)
 {
     allow_quorum();
@@ -290,8 +290,7 @@ static void test_keyspaces_alone(void **state)
     expect_in("KEYSPACE CREATE d MODE quorum", "-ERR keyspaces of MODE quorum are for clusters");
 }
 
-/* Programs that say levels work without a cluster, too; a command is the same with and without one.
- */
+/* A standalone node accepts consistency levels, and they don't change a command's result. */
 static void test_levels_alone(void **state)
 {
     fake_expect(client,
@@ -306,7 +305,7 @@ static void test_levels_alone(void **state)
                 "+OK\r\n+QUEUED\r\n*1\r\n$1\r\n2\r\n");
 }
 
-/* Who is in a keyspace that is dropped is told, whatever takes its place. */
+/* A client of a dropped keyspace gets an error, even if another keyspace replaces it. */
 static void test_keyspace_dropped(void **state)
 {
     static const char gone[] = "-NOKEYSPACE the keyspace that this connection uses was dropped: "

@@ -1,5 +1,5 @@
-/* Backups in a directory: pages that are stored once, damage that is found, manifests that come
- * back as they were, and pruning that takes nothing that a backup needs. */
+/* Backups in a directory: page deduplication, damage detection, manifest round trips, and pruning
+ * that keeps everything a backup needs. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -49,7 +49,7 @@ static int close_place(void **state)
 
 /* --- rows --- */
 
-/* Cuts rows into pages as create does. `skip`: a row that is not there; ROWS: none. */
+/* Splits rows into pages as `backup create` does. Omits row `skip`; ROWS omits none. */
 static void make_pages(struct backup_keyspace *k, unsigned skip, uint64_t *ret_new)
 {
     BUFFER_AUTO struct buffer rows = {0};
@@ -90,7 +90,7 @@ static void test_only_what_changed(void **state)
     uint64_t all, again, changed;
     make_pages(&first, ROWS, &all);
     make_pages(&same, ROWS, &again);
-    make_pages(&other, 10, &changed); /* all rows behind it are elsewhere in their stream */
+    make_pages(&other, 10, &changed); /* shifts the offsets of all later rows */
     assert_true(first.page_count >= 3);
     assert_true(all > 0 && again == 0);
     assert_true(backup_sum_equal(&first.sum, &same.sum));
@@ -106,7 +106,7 @@ static void test_only_what_changed(void **state)
     free(other.pages);
 }
 
-/* Long pages take longer than the short ones behind them. */
+/* Pages stay in order, although long pages take longer to pack than the short ones after them. */
 static void test_pages_keep_their_order(void **state)
 {
     BUFFER_AUTO struct buffer rows = {0};
@@ -341,7 +341,7 @@ static void test_prune(void **state)
     store_list_free(&left);
 }
 
-/* As if nobody had written to it for `age_s`. */
+/* Creates a file that was last modified `age_s` seconds ago. */
 static void leave_file(const char *name, time_t age_s)
 {
     char path[160];
@@ -360,8 +360,8 @@ static bool has_file(const char *name)
     return access(path, F_OK) == 0;
 }
 
-/* Processes that were killed leave nothing for ever; what somebody still writes stays, and so do
- * files of others. */
+/* Leftovers of killed processes are eventually removed. Files still being written and foreign files
+ * stay. */
 static void test_left_behind(void **state)
 {
     char name[BACKUP_NAME_BYTES], films[160];
@@ -392,7 +392,7 @@ static void test_left_behind(void **state)
     backup_manifest_free(&m);
 }
 
-/* By age, the last one before the limit stays: moments behind the limit rest on it. */
+/* Pruning by age keeps the last backup before the cutoff: later points in time depend on it. */
 static void test_prune_by_age(void **state)
 {
     const uint64_t day_ms = 86400000, now_ms = (uint64_t)time(NULL) * 1000;
@@ -412,7 +412,7 @@ static void test_prune_by_age(void **state)
 
 /* --- points in time --- */
 
-/* "points/BACKUP/POINT", with one changed key. */
+/* Stores a point with one changed key. `object` is "points/BACKUP/POINT". */
 static void put_point(const char *object, const char *after)
 {
     static const char row[] = "\3\0\0\0"
@@ -463,14 +463,15 @@ static void test_point_names(void **state)
 
 static int restore_at(const char *at)
 {
-    struct client nobody = {0}; /* nothing is written before all is looked at */
+    struct client nobody = {0}; /* unconnected: all checks precede the first write */
     struct backup_point p;
     struct backup_restored ignored;
     return backup_restore_at(&nobody, store, at, &(struct backup_restore_options){0}, &why, &p,
                              &ignored);
 }
 
-/* Each point that is on the way counts, and no other one; they go with their backup. */
+/* A restore needs exactly the points that lead to its target. Points are pruned with their
+ * backup. */
 static void test_points(void **state)
 {
     char backup[2][BACKUP_NAME_BYTES], object[BACKUP_OBJECT_BYTES];
@@ -502,7 +503,7 @@ static void test_points(void **state)
     assert_int_equal(restore_at("three"), ST_CORRUPT);
     assert_non_null(strstr(why.text, "three is damaged"));
 
-    /* The latest point of all keeps its backup. */
+    /* The backup of the newest point is not pruned. */
     assert_int_equal(backup_prune(store, (struct backup_keep){.count = 1}, &why, &pruned), 0);
     assert_int_equal(pruned.backups, 0);
     assert_int_equal(store_remove(store, object, &why), 0);
@@ -540,7 +541,7 @@ static void test_prune_young_points(void **state)
     assert_int_equal(done.backups, 1);
 }
 
-/* No flipped bit changes what a manifest says. One without a checksum is read, too. */
+/* No bit flip silently changes a manifest. A manifest without a checksum is still readable. */
 static void test_manifest_bits(void **state)
 {
     BUFFER_AUTO struct buffer stored = {0}, text = {0}, other = {0};
@@ -563,7 +564,7 @@ static void test_manifest_bits(void **state)
     backup_manifest_free(&m);
 }
 
-/* What can't be looked at is not taken for absent. */
+/* An unreadable entry is an error, and is not treated as absent. */
 static void test_list_fails(void **state)
 {
     char path[160];
@@ -600,7 +601,8 @@ static void test_same_pid(void **state)
     assert_string_not_equal(strrchr(turns[0].name, '-'), strrchr(turns[1].name, '-'));
 }
 
-/* After an hour others take the process for dead: it must not go on by what it knew before. */
+/* After an hour without renewal, other processes presume this one dead, so it must not continue on
+ * stale state. */
 static void test_turn_lapses(void **state)
 {
     const uint64_t minute_ms = 60000;
@@ -631,7 +633,7 @@ static struct backup_page put_small(const char *object, const char *rows)
     return page;
 }
 
-/* A note goes with its page, and not before. */
+/* A damage note is pruned together with its page, not earlier. */
 static void test_prune_notes(void **state)
 {
     const struct backup_page pages[] = {put_small("backups/a", "old"),
@@ -647,7 +649,8 @@ static void test_prune_notes(void **state)
     assert_true(has_file(notes[1]));
 }
 
-/* Another version of zstd may store the page again, with another length than older backups say. */
+/* Another zstd version may rewrite a page, so its length can differ from that in older
+ * manifests. */
 static void test_other_length(void **state)
 {
     BUFFER_AUTO struct buffer rows = {0};
@@ -660,7 +663,8 @@ static void test_places(void **state)
 {
     const struct store_options look = {0}, create = {.create = true};
     struct store *s;
-    assert_int_equal(store_open(root, &create, &why, &s), ST_NOTFOUND); /* it holds another one */
+    /* root holds another store */
+    assert_int_equal(store_open(root, &create, &why, &s), ST_NOTFOUND);
     assert_non_null(strstr(why.text, "other files"));
     snprintf(place, sizeof(place), "%s/none", root);
     assert_int_equal(store_open(place, &look, &why, &s), ST_NOTFOUND);

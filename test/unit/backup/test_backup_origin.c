@@ -1,5 +1,5 @@
-/* A store after a loss: the new and empty cluster neither takes the lost one's place there by
- * itself, nor has its backups taken for those that are to come back. */
+/* The backup store of a lost cluster. A new, empty cluster must not take the store over
+ * automatically, and its backups must not be mistaken for the ones to restore. */
 #include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,7 +14,7 @@
 
 #define LOST  "00000000000000aa"
 #define FRESH "00000000000000bb"
-#define NODE  "00000000000000cc" /* it stood alone before it was a member of FRESH */
+#define NODE  "00000000000000cc" /* a standalone node that later joined FRESH */
 
 static char root[64];
 static struct store *store;
@@ -68,18 +68,17 @@ static void test_who_may_go_on(void **state)
 {
     char name[BACKUP_NAME_BYTES];
     bool fresh;
-    assert_int_equal(check(LOST), 0); /* the first one */
+    assert_int_equal(check(LOST), 0); /* the store is still empty */
     put(1000, LOST, 7, name);
     assert_int_equal(check(LOST), 0);
     assert_int_equal(check(""), 0);
     assert_int_equal(check(FRESH NODE), ST_EXISTS);
     assert_non_null(strstr(why.text, name));
     struct backup_origin node = origin(NODE);
-    assert_int_equal(backup_origin_follow(store, &node, &why, &fresh),
-                     0); /* restored while alone */
+    assert_int_equal(backup_origin_follow(store, &node, &why, &fresh), 0); /* restored standalone */
     assert_true(fresh);
     assert_int_equal(check(FRESH NODE), 0);
-    assert_int_equal(check(LOST), 0); /* until the other one has made a backup */
+    assert_int_equal(check(LOST), 0); /* allowed until FRESH has made a backup */
     put(2000, FRESH, 7, name);
     backup_origin_followed(store, &node);
     assert_int_equal(check(FRESH NODE), 0);
@@ -107,7 +106,7 @@ static void test_empty_is_not_restored(void **state)
 {
     char full[BACKUP_NAME_BYTES], name[BACKUP_NAME_BYTES];
     put(1000, LOST, 0, name);
-    assert_int_equal(choose(name, FRESH), 0); /* there is nothing else */
+    assert_int_equal(choose(name, FRESH), 0); /* the only backup */
     put(2000, "", 7, full);
     assert_int_equal(choose(full, FRESH), 0);
     put(3000, FRESH, 0, name);
@@ -145,7 +144,7 @@ static void test_prune_keeps_the_lost(void **state)
     put(3000, FRESH, 1, fresh[0]);
     assert_int_equal(backup_prune(store, keep, &why, &done), 0);
     assert_false(is_there(lost[2]));
-    put(4000, FRESH, 0, fresh[1]); /* its own cluster has no keys any more */
+    put(4000, FRESH, 0, fresh[1]); /* the same cluster is now empty */
     assert_int_equal(backup_prune(store, keep, &why, &done), 0);
     assert_false(is_there(fresh[0]));
     assert_true(is_there(fresh[1]));

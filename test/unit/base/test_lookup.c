@@ -18,7 +18,7 @@ static uint32_t numbers[NUMBERS];
 
 static uint64_t hash_of(uint32_t number)
 {
-    uint64_t hash = number % (NUMBERS / 3); /* three of each hash */
+    uint64_t hash = number % (NUMBERS / 3); /* three numbers share each hash */
     return hash * UINT64_C(0x9e3779b97f4a7c15);
 }
 
@@ -32,7 +32,7 @@ static void *find(const struct lookup *l, uint32_t number)
     return lookup_find(l, hash_of(number), same, &number);
 }
 
-/* Random additions and removals beside a plain array, also down to nothing. */
+/* Random additions and removals, down to an empty table, checked against a plain array. */
 static void against_a_model(bool shared)
 {
     struct lookup l = {0};
@@ -79,7 +79,7 @@ struct reading {
     uint64_t missed, rounds;
 };
 
-/* Even numbers are always there. */
+/* Reader thread. Even numbers are never removed, so it must always find them. */
 static void *read_on(void *ctx)
 {
     struct reading *r = ctx;

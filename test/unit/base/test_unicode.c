@@ -26,7 +26,7 @@ static void test_detect(void **state)
         {"\0\0\xfe\xff\0\0\0k", 8, UNICODE_UTF_32BE, 4},
         {"k\0e\0y\0,\0", 8, UNICODE_UTF_16LE, 0},
         {"\0k\0e\0y\0,", 8, UNICODE_UTF_16BE, 0},
-        {"#\0 \0\x16\x04", 6, UNICODE_UTF_16LE, 0}, /* a remark in Russian */
+        {"#\0 \0\x16\x04", 6, UNICODE_UTF_16LE, 0}, /* a comment in Russian */
         {"a\0", 2, UNICODE_UNSEEN, 0},
         {"", 0, UNICODE_UNSEEN, 0},
         {"\xe9t\xe9", 3, UNICODE_UNSEEN, 0},
@@ -48,7 +48,7 @@ static void put(enum unicode_form form, uint32_t unit, struct buffer *out)
         buffer_append_u8(out, (uint8_t)(unit >> 8 * (little ? i : bytes - 1 - i)));
 }
 
-/* Every character there is, against UTF-8 as RFC 3629 defines it: by how many bits it has. */
+/* Checks every code point against the UTF-8 encoding of RFC 3629. */
 static void test_all_characters(void **state)
 {
     for (int form = UNICODE_UTF_16LE; form <= UNICODE_UTF_32BE; form++) {
@@ -56,7 +56,7 @@ static void test_all_characters(void **state)
         for (uint32_t c = 0; c <= 0x110000; c++) {
             bool surrogate = c >= 0xd800 && c<0xe000, pair = c> 0xffff && form < UNICODE_UTF_32LE;
             if (pair && c > 0x10ffff)
-                break; /* there is no such pair */
+                break; /* beyond the range of surrogate pairs */
             buffer_clear(&wide);
             buffer_clear(&out);
             put(form, pair ? 0xd7c0 + (c >> 10) : c, &wide);
@@ -84,10 +84,10 @@ static void test_all_characters(void **state)
     }
 }
 
-/* A character whose last bytes are still to come stays in the text. */
+/* An incomplete character at the end stays in the input. */
 static void test_waits_for_the_rest(void **state)
 {
-    static const char text[] = "a\0\x3d\xd8\x00\xde"; /* a, and one beyond 16 bits */
+    static const char text[] = "a\0\x3d\xd8\x00\xde"; /* 'a' and a surrogate pair */
     for (size_t len = 0; len < sizeof(text); len++) {
         BUFFER_AUTO struct buffer out = {0};
         struct slice part = slice_make(text, len);

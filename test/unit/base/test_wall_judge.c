@@ -1,4 +1,5 @@
-/* A wall clock is judged by those of the other nodes, and the verdict outlives them. */
+/* A wall clock is checked against other nodes' clocks. The verdict stays when those nodes go
+ * down. */
 #include "base/wall_judge.h"
 
 #include <setjmp.h>
@@ -13,7 +14,7 @@
 #define BASE   INT64_C(1700000000000)
 #define SECOND UINT64_C(1000000)
 
-/* What is heard at that second: clocks relative to BASE. */
+/* Feeds clock samples, relative to BASE, to the judge at second `at_s`. */
 static void hear(struct wall_judge *j, unsigned at_s, int64_t own, size_t members, size_t count,
                  int64_t first, int64_t second)
 {
@@ -33,14 +34,14 @@ static void test_bad_stands_without_witnesses(void **state)
     assert_false(j.bad);
     hear(&j, 2, HOURS, 3, 2, 10, -10);
     assert_true(j.bad);
-    hear(&j, 3, HOURS, 3, 1, 10, 0); /* one has gone, then the other too */
+    hear(&j, 3, HOURS, 3, 1, 10, 0); /* one peer goes down, then the other */
     assert_true(j.bad);
     hear(&j, 100000, HOURS, 3, 0, 0, 0);
     assert_true(j.bad);
     assert_in_range(time_of(&j, HOURS) + SKEW, 0, 2 * SKEW);
 }
 
-/* It was stepped while nobody was there to be asked. */
+/* The clock is stepped while no peer is reachable. */
 static void test_step_alone(void **state)
 {
     struct wall_judge j = {0};
@@ -54,7 +55,7 @@ static void test_put_right(void **state)
     struct wall_judge j = {0};
     hear(&j, 1, HOURS, 3, 2, 0, 0);
     assert_true(j.bad);
-    assert_false(wall_judge_look(&j, 3600 * SECOND, BASE + HOURS / 2, SKEW)); /* by half of it */
+    assert_false(wall_judge_look(&j, 3600 * SECOND, BASE + HOURS / 2, SKEW)); /* half corrected */
     assert_true(wall_judge_look(&j, 3600 * SECOND, BASE + 100, SKEW));
     assert_int_equal(time_of(&j, 100), 100);
 }
@@ -64,14 +65,14 @@ static void test_majority_agrees(void **state)
     struct wall_judge j = {0};
     hear(&j, 1, HOURS, 5, 2, 0, 0);
     assert_true(j.bad);
-    hear(&j, 2, HOURS, 5, 1, HOURS, 0); /* two of five */
+    hear(&j, 2, HOURS, 5, 1, HOURS, 0); /* only two of five agree */
     assert_true(j.bad);
     assert_int_equal(time_of(&j, HOURS), 0);
     hear(&j, 3, HOURS, 5, 2, HOURS, HOURS + 100);
     assert_false(j.bad);
 }
 
-/* All clocks are set, one after the other: each is off until more than half have the new time. */
+/* All clocks are stepped in turn. Each counts as bad until a majority has the new time. */
 static void test_all_are_set(void **state)
 {
     struct wall_judge first = {0}, second = {0};
@@ -86,7 +87,7 @@ static void test_all_are_set(void **state)
     assert_false(first.bad);
 }
 
-/* Nobody can tell which of two is wrong: the earlier one is the time. */
+/* If only two clocks disagree, either could be wrong, so the earlier time is used. */
 static void test_doubt(void **state)
 {
     struct wall_judge j = {0};
@@ -99,7 +100,7 @@ static void test_doubt(void **state)
     j = (struct wall_judge){0};
     hear(&j, 1, 0, 3, 1, HOURS, 0);
     assert_int_equal(time_of(&j, 0), 0);
-    hear(&j, 2, 0, 3, 2, HOURS, HOURS); /* a third one says it */
+    hear(&j, 2, 0, 3, 2, HOURS, HOURS); /* a third clock breaks the tie */
     assert_true(j.bad);
     assert_int_equal(time_of(&j, 0), HOURS);
 }
@@ -111,7 +112,7 @@ static void test_alone_is_right(void **state)
     hear(&j, 2, HOURS, 1, 0, 0, 0);
     assert_false(j.bad);
     assert_int_equal(time_of(&j, HOURS), HOURS);
-    hear(&j, 3, HOURS, 2, 0, 0, 0); /* and says nothing of itself once there is another */
+    hear(&j, 3, HOURS, 2, 0, 0, 0); /* with a second member, its own clock is no evidence */
     assert_false(j.bad);
     assert_false(j.known);
 }
@@ -122,20 +123,21 @@ static void test_old_evidence(void **state)
     hear(&j, 1, 0, 3, 2, 0, 0);
     assert_false(wall_judge_look(&j, 2 * SECOND, BASE + 1000, SKEW));
     hear(&j, 3, 0, 3, 2, 0, 0);
-    assert_true(wall_judge_look(&j, 1003 * SECOND, BASE + 1000, SKEW)); /* it may be its rate */
+    assert_true(wall_judge_look(&j, 1003 * SECOND, BASE + 1000, SKEW)); /* could be drift */
     assert_false(wall_judge_look(&j, 1003 * SECOND, BASE + HOURS, SKEW));
 }
 
-/* A node that has been cut off for long: so much may be drift, but not within a second. */
+/* On a long-isolated node this offset could be drift, but not if it appears within a second. */
 static void test_step_is_no_drift(void **state)
 {
     struct wall_judge j = {0};
     hear(&j, 1, 0, 3, 2, 0, 0);
     assert_false(wall_judge_stepped(&j, 3600 * SECOND, BASE, SKEW));
     assert_true(wall_judge_stepped(&j, 3601 * SECOND, BASE + 60000, SKEW));
-    assert_false(wall_judge_stepped(&j, 3602 * SECOND, BASE + 60000, SKEW)); /* said once */
+    assert_false(wall_judge_stepped(&j, 3602 * SECOND, BASE + 60000, SKEW)); /* reported once */
     assert_true(j.bad);
-    assert_false(wall_judge_stepped(&j, 3603 * SECOND, BASE, SKEW)); /* not to a wrong time */
+    /* a correction is not reported */
+    assert_false(wall_judge_stepped(&j, 3603 * SECOND, BASE, SKEW));
     assert_false(j.bad);
 }
 
@@ -154,7 +156,8 @@ static void test_restart(void **state)
     assert_true(wall_judge_kept_differs(kept, wall_judge_keep(&again)));
 }
 
-/* The monotonic clock began anew: whether it was put right meanwhile is for a majority to say. */
+/* A reboot resets the monotonic clock, so a majority must decide whether the wall clock was
+ * fixed. */
 static void test_reboot(void **state)
 {
     struct wall_judge j = {0};
@@ -169,11 +172,11 @@ static void test_reboot(void **state)
     hear(&j, 3, 0, 3, 1, 0, 0);
     assert_false(j.bad);
     assert_int_equal(time_of(&j, 0), 0);
-    j = wall_judge_resume(wall_judge_kept_anew(-HOURS, BASE), SECOND); /* it was behind */
+    j = wall_judge_resume(wall_judge_kept_anew(-HOURS, BASE), SECOND); /* the clock was behind */
     hear(&j, 2, 0, 3, 0, 0, 0);
     assert_true(j.bad);
     assert_int_equal(time_of(&j, 0), 0);
-    hear(&j, 3, 0, 3, 1, HOURS, 0); /* and still is: one other clock is enough */
+    hear(&j, 3, 0, 3, 1, HOURS, 0); /* still behind: one peer is enough to confirm */
     assert_true(j.bad);
     assert_int_equal(time_of(&j, 0), HOURS);
 }

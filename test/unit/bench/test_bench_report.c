@@ -1,4 +1,4 @@
-/* The report of `torc bench` as JSON, whatever a server has said. */
+/* The JSON report of `torc bench` stays valid whatever text a server sent. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

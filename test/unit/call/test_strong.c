@@ -1,4 +1,4 @@
-/* Which commands need a strong keyspace: each one of the table, and the options that decide it. */
+/* Which commands need a strong keyspace: covers the whole table, and the options that matter. */
 #include "call/strong.h"
 
 #include <setjmp.h>
@@ -25,7 +25,7 @@ static const char *ask(const char *line)
     return command_needs_strong(cmd, argv, argc);
 }
 
-/* What a keyspace of MODE QUORUM has: with keys, or about all of its keys. */
+/* Commands on keys, or on the whole keyspace, that work in a quorum keyspace. */
 static const char works[] =
     " vget vset vdel get mget exists touch strlen getrange substr getbit bitcount bitpos "
     "bitfield_ro type ttl "
@@ -36,7 +36,7 @@ static const char works[] =
     "object|encoding "
     "object|freq "
     "object|idletime object|refcount ";
-/* What it has not. */
+/* Commands that need a strong keyspace. */
 static const char needs[] =
     " setnx msetnx getset getdel append setrange setbit bitfield bitop incrbyfloat rename renamenx "
     "copy move cas lcs watch multi req eval evalsha eval_ro evalsha_ro ";
@@ -56,7 +56,7 @@ static unsigned count_words(const char *list)
     return count;
 }
 
-/* So that nobody adds a command with keys without a word on this. */
+/* Fails if a new command with keys has not been classified. */
 static void test_every_command(void **state)
 {
     unsigned strong = 0, seen = 0;
@@ -90,10 +90,10 @@ static void test_every_command(void **state)
     }
     assert_non_null(strstr(ask("RESTORE k 0 \020hash REPLACE"), "streams need"));
     assert_int_equal(strong, count_words(needs));
-    assert_int_equal(seen, count_words(needs) + count_words(works)); /* all are commands */
+    assert_int_equal(seen, count_words(needs) + count_words(works)); /* no unknown names */
 }
 
-/* No command writes a plain record among siblings, or shows their packed value. */
+/* In a keyspace with siblings, no command writes a plain record or exposes the packed value. */
 static void test_siblings(void **state)
 {
     static const char allowed[] = " vget vset vdel get read mget exists touch type ttl pttl "

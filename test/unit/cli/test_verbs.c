@@ -1,4 +1,5 @@
-/* Whose words are whose, on the command line and at the prompt; several servers in one address. */
+/* Which words are CLI verbs and which are server commands, as arguments and at the prompt. Also
+ * addresses that list several servers. */
 #include "cli/args_parse.h"
 #include "cli/verbs.h"
 

@@ -95,7 +95,7 @@ static void test_moments(void **state)
     assert_int_equal(ms, 1800000000000);
     assert_int_equal(moment_parse(slice_str("1800000000"), true, false, &ms, &failure),
                      ENTRY_UNCLEAR);
-    /* An export has what the server was told, however far away. */
+    /* An export may hold any expiry that the server accepted, however distant. */
     assert_int_equal(moment_parse(slice_str("100000000000000"), false, false, &ms, &failure),
                      ENTRY_UNCLEAR);
     assert_int_equal(moment_parse(slice_str("100000000000000"), true, false, &ms, &failure), 0);

@@ -1,5 +1,5 @@
-/* Which records outlive a flush, and which keyspace a former incarnation was of: random histories
- * beside a model that remembers all of them. */
+/* Which records survive a flush, and which keyspace an old incarnation belonged to. Random
+ * histories are checked against a model that remembers every incarnation. */
 #include "cluster/cluster_flushes.h"
 
 #include "base/check.h"
@@ -15,7 +15,7 @@
 /* An incarnation that a keyspace of MODE QUORUM has, or had. */
 struct past {
     uint32_t keyspace, incarnation;
-    bool lost; /* a flush without a stamp came since, or the keyspace is dropped */
+    bool lost; /* followed by an unstamped flush, or the keyspace was dropped */
 };
 
 struct model {
@@ -23,7 +23,7 @@ struct model {
     struct prng random;
     struct past past[PAST_MAX];
     unsigned count;
-    uint64_t flushed[IDS_MAX]; /* by keyspace: the highest stamp since such a flush; 0: none */
+    uint64_t flushed[IDS_MAX]; /* per keyspace: highest stamp since an unstamped flush; 0: none */
     bool on;
 };
 
@@ -67,7 +67,7 @@ static void forget(struct model *m, uint32_t keyspace)
         m->past[i].lost |= m->past[i].keyspace == keyspace;
 }
 
-/* Of one, or of all: 0. */
+/* Flushes one keyspace, or all if `keyspace` is 0. */
 static void flush(struct model *m, uint32_t keyspace)
 {
     uint64_t stamp = m->on && prng_below(&m->random, 8) > 0 ? 1 + prng_below(&m->random, 1000) : 0;
@@ -99,7 +99,7 @@ static void advance(struct model *m)
     if (k == NULL && what < 6) {
         struct cluster_command c = {.code = CLUSTER_QUORUM_CREATE,
                                     .quorum_create = {.name = slice_str(name), .replicas = 3}};
-        if (what == 0) /* a strong one */
+        if (what == 0) /* a strong keyspace */
             c = (struct cluster_command){
                 .code = CLUSTER_KEYSPACE_CREATE,
                 .keyspace_create = {.name = slice_str(name), .mode = RING_STRONG, .replicas = 3}};
@@ -159,7 +159,7 @@ static void test_histories(void **state)
     }
 }
 
-/* Until all members know it a flush has no stamp. */
+/* Stamped flushes are refused until all members support them. */
 static void test_feature_first(void **state)
 {
     struct cluster_state *s = make_state();
@@ -170,8 +170,8 @@ static void test_feature_first(void **state)
     cluster_state_free(s);
 }
 
-/* A node that founds a cluster anew may have forgotten the last flushes, and still have rows of
- * them: their ids are not given again. Nothing changes where older builds may read that command. */
+/* A node that re-bootstraps a cluster may have lost the latest flushes but still hold their rows,
+ * so their ids are not reused. This does not apply while older builds may read the command. */
 static void test_founded_anew(void **state)
 {
     for (unsigned on = 0; on < 2; on++) {

@@ -1,4 +1,4 @@
-/* Clusters that are founded with keyspaces 0 to 15 of MODE QUORUM. */
+/* Clusters that are bootstrapped with keyspaces 0 to 15 in MODE QUORUM. */
 #include "cluster/cluster_founding.h"
 
 #include "base/check.h"
@@ -44,7 +44,7 @@ static void test_founded(void **state)
     }
     assert_int_equal(apply(s, &c).st, ST_EXISTS);
 
-    /* From the first command on only members that know the feature are let in. */
+    /* From the start, only nodes that support the feature are admitted. */
     c = make_add(1);
     assert_string_equal(
         apply(s, &c).why,
@@ -72,7 +72,7 @@ static void test_bytes(void **state)
     BUFFER_AUTO struct buffer bytes = {0};
     cluster_founding_put(&bytes, plain);
     cluster_founding_put(&bytes, strong);
-    assert_int_equal(bytes.len, 0); /* as builds before this one have it */
+    assert_int_equal(bytes.len, 0); /* the encoding of older builds */
     assert_true(cluster_founding_equal(cluster_founding_get(buffer_slice(&bytes)), strong));
     cluster_founding_put(&bytes, quorum);
     assert_int_equal(bytes.len, CLUSTER_FOUNDING_BYTES);
@@ -80,7 +80,8 @@ static void test_bytes(void **state)
     assert_false(cluster_founding_equal(plain, quorum));
 }
 
-/* A node that is told something else later says what holds; one that is told nothing is silent. */
+/* A node later started with other bootstrap settings reports the effective ones. A node without
+ * such settings reports nothing. */
 static void test_differs(void **state)
 {
     BUFFER_AUTO struct buffer incarnations = {0};
@@ -114,7 +115,7 @@ static void test_timed_bytes(void **state)
     static const struct cluster_founding usual = {.election_ms = 300}, slow = {.election_ms = 5000};
     BUFFER_AUTO struct buffer bytes = {0};
     cluster_founding_put(&bytes, usual);
-    assert_int_equal(bytes.len, 0); /* older builds can found with it */
+    assert_int_equal(bytes.len, 0); /* so older builds can join the bootstrap */
     assert_true(cluster_founding_equal(usual, (struct cluster_founding){0}));
     assert_false(cluster_founding_equal(usual, slow));
     cluster_founding_put(&bytes, slow);

@@ -1,5 +1,5 @@
-/* Keyspaces of MODE QUORUM in the cluster log: their numbers, where they are kept, what is refused;
- * and what levels mean. */
+/* Quorum keyspaces in the cluster log: how REPLICAS, READ and WRITE are stored and validated, and
+ * what consistency levels mean. */
 #include "cluster/cluster_numbers.h"
 
 #include "cluster_check.h"
@@ -62,7 +62,7 @@ static void expect(const struct cluster_state *s, const char *name, unsigned rep
     assert_int_equal(n.write, write);
 }
 
-/* An older build refuses these commands: so does this one, until none is there. */
+/* Older builds refuse these commands, so this build does too until all members are upgraded. */
 static void test_feature_first(void **state)
 {
     struct cluster_state *s = make_state(3 | CHECK_LAYERS);
@@ -81,7 +81,7 @@ static void test_numbers(void **state)
     expect(s, "0", 0, 0, 0);
     assert_null(cluster_state_setting(s, "quorum.2"));
     assert_int_equal(alter(s, q, 5, 0, 0, false).st, 0);
-    expect(s, "q", 5, 3, 3); /* a majority of those */
+    expect(s, "q", 5, 3, 3); /* READ and WRITE default to a majority */
     assert_int_equal(alter(s, q, 0, 1, 5, false).st, 0);
     expect(s, "q", 5, 1, 5);
     assert_string_equal(cluster_state_setting(s, "quorum.2"), "read=1 write=5");
@@ -96,7 +96,7 @@ static void test_numbers(void **state)
                         "READ 3 is more than the 2 replicas of keyspace r");
     assert_int_equal(create(s, "r/\1", 2, 3, 0).st, ST_INVALID);
 
-    /* The numbers of who shares its replicas have to fit, too. */
+    /* READ and WRITE of keyspaces that share q's replicas must fit, too. */
     assert_int_equal(create(s, "r", 3, 3, 0).st, 0);
     assert_int_equal(alter(s, q, 2, 0, 0, false).st, ST_RANGE);
     assert_string_equal(alter(s, q, 2, 0, 0, true).why,
@@ -113,7 +113,8 @@ static void put(struct cluster_state *s, const char *name, const char *value)
     assert_int_equal(apply(s, &c).st, 0);
 }
 
-/* Where they are kept there is room for what later builds add, and nothing is left behind. */
+/* The setting that stores READ and WRITE tolerates fields of later builds, and is removed when
+ * unused. */
 static void test_kept_in_settings(void **state)
 {
     struct cluster_state *s = make_quorum_state();
@@ -143,7 +144,7 @@ static void test_levels(void **state)
 {
     static const struct {
         const char *name;
-        unsigned of[4]; /* of 1, 2, 3 and 5 replicas */
+        unsigned of[4]; /* required replies with 1, 2, 3 and 5 replicas */
     } levels[] = {{"default", {0, 0, 0, 0}},
                   {"ONE", {1, 1, 1, 1}},
                   {"two", {2, 2, 2, 2}},
@@ -161,7 +162,7 @@ static void test_levels(void **state)
     assert_int_equal(cluster_level_find(slice_str("on")), -1);
 }
 
-/* Which numbers give up order, and which allow old reads. */
+/* Which READ and WRITE values give up ordering, and which allow stale reads. */
 static void test_promise(void **state)
 {
     char text[CLUSTER_PROMISE_BYTES];
@@ -186,7 +187,7 @@ static void test_siblings(void **state)
     assert_int_equal(apply(s, &c).st, ST_VERSION);
     assert_int_equal(apply(s, &on).st, 0);
     c.siblings_create.number = 20;
-    assert_int_equal(apply(s, &c).st, ST_VERSION); /* numbers are another feature */
+    assert_int_equal(apply(s, &c).st, ST_VERSION); /* database numbers need another feature */
     c.siblings_create.number = 0;
     uint64_t carts = apply(s, &c).value;
     assert_int_equal(alter(s, carts, 0, 0, 3, false).st, 0);

@@ -7,14 +7,14 @@
 #define NODES 9 /* 1 to 3 vote in the cluster log; the others have partition 0 */
 
 static struct cluster_state *s;
-static uint8_t layer; /* of the partition */
+static uint8_t layer; /* the tested partition's layer */
 
 static const struct ring_row *row(void)
 {
     return ring_map_row(cluster_state_map(s), layer, 0);
 }
 
-/* Each state must also come through its encoding unchanged. */
+/* Applies a command, and checks that the new state survives encoding and decoding. */
 static int obey(struct cluster_command c)
 {
     BUFFER_AUTO struct buffer bytes = {0};
@@ -68,7 +68,7 @@ static void place_at(const char *owners)
     assert_int_equal(switch_on(WIRE_FEATURE_REBUILD), 0);
 }
 
-/* anew: a bit for each node that gets a new replica. */
+/* `anew` has a bit for each node that gets a new replica. */
 static void move_to(const char *to, uint8_t anew)
 {
     struct cluster_command c = {
@@ -119,7 +119,7 @@ static struct cluster_survey log_of(uint64_t commit, uint64_t last_index, uint64
                                    .last_term = last_term};
 }
 
-/* 0: none is chosen yet. */
+/* Returns the chosen survivor, or 0 if there is none yet. */
 static uint64_t chosen(void)
 {
     bool done = ring_row_surveyed(row()) && row()->survey.best != 0;
@@ -135,7 +135,7 @@ static void test_what_is_lost(void **state)
     assert_int_equal(loss("4567"), CLUSTER_LOSS_ALL);
     uint64_t epoch = cluster_state_epoch(s);
     assert_int_equal(rebuild("4567"), ST_DENIED);
-    assert_int_equal(rebuild("1245"), ST_DENIED); /* the cluster log's majority */
+    assert_int_equal(rebuild("1245"), ST_DENIED); /* would lose the cluster log's majority */
     assert_int_equal(rebuild("44"), ST_INVALID);
     assert_int_equal(rebuild(""), ST_INVALID);
     assert_int_equal(cluster_state_epoch(s), epoch);
@@ -156,8 +156,8 @@ static void test_longest_log_wins(void **state)
     assert_int_equal(step_to(RING_SETTLED), 0);
 }
 
-/* Figure 3.7 of the dissertation: node 7 has an entry of a later term where another was committed.
- */
+/* Figure 3.7 of the Raft dissertation: node 7 has a later-term entry at an index where another
+ * entry was committed. */
 static void test_committed_entry_beats_later_term(void **state)
 {
     struct cluster_survey stale = log_of(9, 10, 3);
@@ -191,7 +191,7 @@ static void test_chosen_survivor_is_lost(void **state)
     assert_int_equal(chosen(), 8);
 }
 
-/* Its node may never be able to store a replica. */
+/* A survivor without data is left out, since its node may never be able to store a replica. */
 static void test_survivor_without_data_is_left_out(void **state)
 {
     place_at("4567");
@@ -213,7 +213,7 @@ static void test_no_survivor_has_data(void **state)
     assert_int_equal(step_to(RING_SETTLED), ST_INVALID);
 }
 
-/* The newcomer may have more than the owner that is left. */
+/* The joining replica may have more entries than the surviving owner. */
 static void test_joint_configuration(void **state)
 {
     place_at("456");
@@ -248,7 +248,7 @@ static void test_survivor_has_lost_its_replica(void **state)
     assert_int_equal(loss("45"), CLUSTER_LOSS_UNCOPIED);
 }
 
-/* A partition of MODE quorum is in that stage of a move from nodes 4, 5, 6 to nodes 6, 7, 8. */
+/* Brings a quorum partition to `stage` of a move from nodes 4, 5, 6 to nodes 6, 7, 8. */
 static void move_quorum(enum ring_stage stage)
 {
     struct cluster_command create = {
@@ -273,7 +273,8 @@ static void check_set(const struct ring_set *set, const char *digits)
         assert_int_equal(set->list[i].node, expected.list[i]);
 }
 
-/* As owners, newcomers would hold up reads until they have caught up. Leaving replicas survive. */
+/* The move continues: as owners, joining replicas would block reads until they catch up. Leaving
+ * replicas count as survivors. */
 static void test_quorum_move_goes_on(void **state)
 {
     static const struct {

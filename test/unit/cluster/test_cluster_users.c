@@ -1,4 +1,4 @@
-/* Users in the cluster log: the feature first, changes that race, and their bytes. */
+/* Users in the cluster log: the feature gate, racing changes, and the encoding. */
 #include "cluster_check.h"
 
 static struct cluster_state *make_state(uint64_t features)
@@ -43,7 +43,7 @@ static struct cluster_result drop(struct cluster_state *s, const char *names)
     return apply(s, &c);
 }
 
-/* "name=rules ..." */
+/* Checks the users against `wanted`, written as "name=rules ...". */
 static void expect(const struct cluster_state *s, const char *wanted)
 {
     struct slice users;
@@ -86,7 +86,7 @@ static void test_changes(void **state)
     assert_int_equal(drop(s, "z nobody a").value, 2);
     expect(s, "m=off");
 
-    /* Who knew older users is told. */
+    /* A change based on a stale epoch is refused. */
     struct cluster_command late = {.code = CLUSTER_USER_SET,
                                    .user_set = {.name = slice_str("m"), .epoch = 1}};
     assert_int_equal(apply(s, &late).st, ST_AGAIN);
@@ -120,7 +120,7 @@ static void test_bytes(void **state)
     struct cluster_state *s = make_state(wire_versions.features), *again;
     BUFFER_AUTO struct buffer before = {0}, bytes = {0}, same = {0};
     cluster_state_encode(&before, s);
-    assert_true(before.data[0] < 3); /* without users earlier builds read it */
+    assert_true(before.data[0] < 3); /* without users, older builds can read the state */
     assert_int_equal(switch_on(s).st, 0);
     assert_int_equal(set(s, "a", "on").st, 0);
     cluster_state_encode(&bytes, s);

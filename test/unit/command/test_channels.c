@@ -25,7 +25,7 @@ static struct topic *find(enum topic_kind kind, const char *name)
     return channels_find(&table, kind, channels_hash(table.seed, text), text);
 }
 
-/* Half of them patterns, whose stems are often alike. */
+/* Generates names. Half are patterns, which often share a literal prefix. */
 static void names_make(struct prng *prng)
 {
     static const char *const pieces[] = {"a", "b", "user:", "*", "?", "[ab]", "\\*", "news"};
@@ -35,7 +35,7 @@ static void names_make(struct prng *prng)
         for (unsigned j = 0; j < count; j++)
             strcat(names[i], pieces[prng_below(prng, i % 2 == 0 ? 8 : 3)]);
         for (unsigned j = 0; j < i; j++)
-            if (strcmp(names[i], names[j]) == 0) /* each once */
+            if (strcmp(names[i], names[j]) == 0) /* no duplicates */
                 snprintf(names[i], sizeof(names[i]), "%u*%u", i, i % 10);
     }
 }
@@ -70,7 +70,8 @@ static bool always_over(struct patterns_look *look)
     return true;
 }
 
-/* All that match and no other, whether the look is given up now and then or not. */
+/* Checks that exactly the matching patterns are found. With `hasty`, the search keeps yielding and
+ * resuming. */
 static void check_patterns(const char *name, bool hasty)
 {
     struct looking l = {.look = {.name = slice_str(name), .found = on_found}};
@@ -153,7 +154,7 @@ static void test_a_pinned_topic_stays(void **state)
     channels_done(&table);
 }
 
-/* The empty name is one too, and a stem longer than what counts is found by its beginning. */
+/* The empty name is valid. A literal prefix beyond the indexed length is found by its start. */
 static void test_odd_names(void **state)
 {
     char longer[200];

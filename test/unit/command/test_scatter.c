@@ -25,8 +25,8 @@
 
 static unsigned part_of[KEYS];
 static unsigned rounds, released;
-static bool silent;               /* it never answers */
-static unsigned long_from = KEYS; /* keys whose rows are longer than the limit */
+static bool silent;               /* the transport never answers */
+static unsigned long_from = KEYS; /* rows from this key on exceed the byte limit */
 
 struct round {
     struct engine_row rows[KEYS];
@@ -46,7 +46,7 @@ static bool is_within(const struct call_scan *ask, struct slice key)
            (!ask->has_end || slice_compare(key, ask->end) < 0);
 }
 
-/* false: the limit of bytes. */
+/* Returns false if the byte limit is exceeded. */
 static bool part_answer(const struct call_scan *ask, unsigned part, struct round *r, unsigned *at)
 {
     uint64_t bytes = 0;
@@ -82,7 +82,7 @@ static void part_ask(struct scatter *s)
     if (s->asked == NULL)
         s->asked = mem_alloc(sizeof(struct round));
     struct round *r = s->asked;
-    memset(r, 0xdd, sizeof(*r)); /* the last one's rows are gone */
+    memset(r, 0xdd, sizeof(*r)); /* poison: the previous round's rows are invalid */
     memset(r->parts, 0, sizeof(r->parts));
     s->part_count = s->ask.partition < 0 ? PARTS : s->ask.partitions > 1 ? s->ask.partitions : 1;
     s->parts = r->parts + (s->ask.partition < 0 ? 0 : s->ask.partition);
@@ -164,7 +164,7 @@ static void scatter_keys(struct prng *p)
         part_of[n] = (unsigned)prng_below(p, parts);
 }
 
-/* The rows that a scan must give, from the list of all keys. */
+/* Checks a scan's rows against the list of all keys. */
 static void expect_rows(const struct call_scan *what)
 {
     unsigned count = 0, left = 0;
@@ -214,7 +214,7 @@ static void test_merged_by_key(void **state)
     }
 }
 
-/* Partitions that are named come one behind the other, and the result says where it ends. */
+/* A scan of given partitions returns them in order, and the result says where it stopped. */
 static void test_partitions_in_order(void **state)
 {
     for (unsigned n = 0; n < KEYS; n++)
@@ -234,7 +234,8 @@ static void test_partitions_in_order(void **state)
     }
 }
 
-/* A cluster's parts whose rows are long are asked for fewer; what is merged has the limit, too. */
+/* In a cluster, parts with long rows are asked for fewer rows. The byte limit also applies to the
+ * merged result. */
 static void test_limit_of_bytes(void **state)
 {
     for (unsigned n = 0; n < KEYS; n++)

@@ -8,7 +8,7 @@
 #include "handlers/fake_cluster.h"
 #include "route/reach.h"
 
-/* Of a node's part in its cluster what keyspaces need: their changes go to the log. */
+/* The minimal relay that KEYSPACE commands need to send their changes to the cluster log. */
 static struct reach fake_part[FAKE_SHARDS_MAX];
 
 static bool part_look(struct front *f)

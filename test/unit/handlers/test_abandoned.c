@@ -10,7 +10,7 @@
 #define TURN_US    100000
 
 static struct fake_client *leaver;
-static uint64_t left_at_us; /* 0: it has not closed its connection */
+static uint64_t left_at_us; /* when `leaver` closed its connection; 0: still open */
 
 static uint64_t left_us(void *host)
 {
@@ -42,7 +42,7 @@ static int end(void **state)
     return teardown(state);
 }
 
-/* Time passes, and the shard has its turns. */
+/* Advances time while the shard keeps running turns. */
 static void run_us(uint64_t us)
 {
     for (; us > 0; us -= TURN_US) {
@@ -161,7 +161,7 @@ static void test_sent_after_stall(void **state)
     fake_expect(leaver, "SET k v\r\n", "+OK\r\n");
 }
 
-/* `cat commands | nc`: the end has arrived long before the node has worked through the input. */
+/* As with `cat commands | nc`: EOF arrives long before the node has processed the input. */
 static void test_long_pipeline_without_stall(void **state)
 {
     left_at_us = node->mono_us;

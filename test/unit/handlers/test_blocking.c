@@ -24,7 +24,7 @@ static int stop(void **state)
     return teardown(state);
 }
 
-/* With each of the digits 0 to 2 behind a % replaced by that shard's key. */
+/* Returns `text` with %0, %1 and %2 replaced by the key of that shard. */
 static const char *with_keys(const char *text)
 {
     static char out[2][256];
@@ -90,7 +90,7 @@ static void test_bulk_load_does_not_wait(void **state)
 static void test_push_between_try_and_wait(void **state)
 {
     begin("BLPOP %2 0\r\n");
-    expect(other, "RPUSH %2 x\r\n", ":1\r\n"); /* its shard runs the try first */
+    expect(other, "RPUSH %2 x\r\n", ":1\r\n"); /* shard 2 runs the pop attempt first */
     expect_later(client, "*2\r\n$1\r\n%2\r\n$1\r\nx\r\n");
 }
 
@@ -98,7 +98,7 @@ static void test_try_outlasts_timeout(void **state)
 {
     expect(client, "BLPOP %0 1\r\n", "");
     expect(other, "RPUSH %0 x\r\n", ":1\r\n");
-    fake_turn(client->home, client); /* sends the try */
+    fake_turn(client->home, client); /* sends the pop attempt */
     assert_true(exists(0));
     fake_sleep(client, 2000000);
     expect_later(client, "*2\r\n$1\r\n%0\r\n$1\r\nx\r\n");
@@ -153,7 +153,7 @@ static void test_waiting_is_neither_slow_nor_idle(void **state)
     expect_later(client, "*2\r\n$1\r\n%1\r\n$1\r\nx\r\n");
     expect(client, "SLOWLOG LEN\r\n", ":0\r\n");
     for (unsigned i = 0; i < SHARDS; i++)
-        assert_null(node->shards[i].shard->watchers); /* writes pay nothing any more */
+        assert_null(node->shards[i].shard->watchers); /* no overhead remains for writes */
 }
 
 int main(void)

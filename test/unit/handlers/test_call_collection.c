@@ -1,4 +1,4 @@
-/* Runs on collections: limits, damage, and the rows that they write. test_cold.c has cold nodes. */
+/* Collection commands: limits, damage, and the rows written. test_cold.c covers cold nodes. */
 #include <stdio.h>
 
 #include "handlers/fake_fixture.h"
@@ -26,7 +26,7 @@ static int begin(void **state)
     return 0;
 }
 
-/* The last live row whose key begins with this byte, among nodes or among keys. */
+/* Finds the last live row whose key starts with `first`, among tree nodes or user keys. */
 static struct fake_row *find_row(bool nodes, char first, unsigned *ret_count)
 {
     struct fake_row *found = NULL;
@@ -80,7 +80,7 @@ static void test_time_limit(void **state)
         "+OK\r\n+QUEUED\r\n+QUEUED\r\n"
         "-EXECABORT Transaction discarded because it ran for longer than script-time-max\r\n");
     expect_part("MULTI\r\nPING\r\nSET a 1\r\nLREM {t}list 0 element-0\r\nEXEC", "-EXECABORT");
-    node->look_us = 8000; /* the script itself is within its time when the command begins */
+    node->look_us = 8000; /* the script is still within its time limit when LREM begins */
     expect_part("EVAL \"redis.call('SET', 'a', 1) "
                 "return redis.pcall('LREM', '{t}list', 0, 'element-0')\" 0",
                 "-ERR The script was stopped");
@@ -104,7 +104,7 @@ static void test_full_disk(void **state)
     expect_part((const char *)line.data, "-DISKFULL");
 
     node->room_bytes = 0;
-    node->node->grow_lsn = node->node->grow_bytes = 0; /* what is left is kept for deletes */
+    node->node->grow_lsn = node->node->grow_bytes = 0; /* only the reserve for deletes is left */
     expect_part("RPUSH {t}list x", "-DISKFULL");
     expect_part("LREM {t}list 0 element-0", ":300\r\n");
 }
@@ -172,7 +172,7 @@ static void test_exec_puts_each_row_once(void **state)
     expect_part("INFO commandstats", "cmdstat_lset:calls=51,");
 }
 
-/* One round for the head, and one for each level of the tree. */
+/* One fetch round for the head, and one for each level of the tree. */
 static void test_range_asks_for_all_its_cold_nodes(void **state)
 {
     unsigned rounds = 0, nodes, levels = 0;
@@ -189,7 +189,7 @@ static void test_range_asks_for_all_its_cold_nodes(void **state)
     expect_part("INFO stats", "keyspace_hits:1\r\n");
 }
 
-/* With other random numbers, a run would meet nodes that the one before it did not fetch. */
+/* With different random numbers, a rerun would need nodes that the previous run did not fetch. */
 static void test_reruns_draw_the_same_numbers(void **state)
 {
     static const char *const lines[] = {
@@ -231,7 +231,7 @@ static void test_time_limit_holds_after_a_cold_key(void **state)
                 "-ERR The command ran for longer than 50 ms");
 }
 
-/* The leaf in which the area begins is cold, and that in which it ends is not. */
+/* The area's first leaf is cold, and its last leaf is in memory. */
 static void test_geo_search_reads_only_its_area(void **state)
 {
     expect_part("EVAL \"for i = 1, 3000 do redis.call('ZADD', 'z', i, 'far' .. i) end "

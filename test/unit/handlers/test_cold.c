@@ -1,5 +1,6 @@
-/* Every command, with every row on disk only when it is first looked at: the reply and the rows are
- * those of a node that has all in memory. Alone, in MULTI, and among others in one transaction. */
+/* Runs every command with all rows cold (on disk only). Replies and rows must match those of a node
+ * with everything in memory. Each command runs by itself, in MULTI, and with others in one
+ * transaction. */
 #include <stdio.h>
 
 #include "catalog/command.h"
@@ -7,7 +8,7 @@
 
 #define ARGS_MAX 16
 
-/* One or more for each command that has keys. D: what DUMP said of `b`. */
+/* At least one sample for each command with keys. D stands for the DUMP payload of `b`. */
 static const char *const samples[] = {
     "GET a",
     "GET none",
@@ -235,7 +236,7 @@ static const char *const samples[] = {
     "SORT_RO s ALPHA",
 };
 
-/* Texts that the samples name by a letter; the last two keys are not declared. */
+/* Scripts that the samples refer to by a letter. In `writes`, the last two keys are undeclared. */
 static const char writes[] = "redis.call('APPEND',KEYS[1],'x') "
                              "return {redis.call('GET',KEYS[1]),redis.call('SETNX','none2',1),"
                              "redis.call('INCR','a')}";
@@ -280,7 +281,7 @@ static void send_line(struct buffer *out, const char *line)
     }
 }
 
-/* Until the client has waited for all that it needs from disk. */
+/* Sends the commands, serves disk fetches until the client is idle, and returns the reply. */
 static struct slice reply_to(const struct buffer *sent)
 {
     buffer_clear(&client->out);
@@ -289,7 +290,7 @@ static struct slice reply_to(const struct buffer *sent)
          round++) {
         for (unsigned i = 0; i < node->count; i++)
             fake_engine_work(node->shards[i].engine);
-        fake_sleep(client, 0); /* what is due */
+        fake_sleep(client, 0); /* runs due timers */
     }
     assert_int_equal(client->state, SESSION_IDLE);
     return buffer_slice(&client->out);
@@ -322,7 +323,7 @@ static void begin(bool cold)
         fake_engine_all_cold(node->shards[i].engine, node->node->keyspaces.next_id - 1);
 }
 
-/* The reply, and what all keys are afterwards. */
+/* Runs the commands, and writes their replies and the resulting state of all keys to `out`. */
 static void run(const char *const *lines, unsigned count, bool multi, bool cold, struct buffer *out)
 {
     static const char *const look[] = {"MGET a b c d none none2",
@@ -380,7 +381,7 @@ static void test_each(void **state)
     for (unsigned i = 0; i < COUNT; i++) {
         compare(&samples[i], 1, false);
         compare(&samples[i], 1, true);
-        compare((const char *const[]){"PING", samples[i]}, 2, true); /* that is rehearsed */
+        compare((const char *const[]){"PING", samples[i]}, 2, true); /* forces a dry run */
     }
 }
 
@@ -396,7 +397,7 @@ static void test_all_in_one(void **state)
     compare(queued, count, true);
 }
 
-/* Keys mean others behind these. */
+/* Commands that change which keyspace later keys refer to. */
 static void test_keyspaces_change(void **state)
 {
     static const char *const lines[] = {
@@ -407,7 +408,7 @@ static void test_keyspaces_change(void **state)
     compare(lines, sizeof(lines) / sizeof(lines[0]), true);
 }
 
-/* So that no command with keys is left out. */
+/* Every command with keys must have a sample. */
 static void test_samples_are_complete(void **state)
 {
     for (unsigned i = 0; i < command_table_len; i++) {

@@ -12,9 +12,8 @@
 /* XREADGROUP descends three times in turn: to its group, to the entries, to the pending ones. */
 #define STREAM_WAITS_MAX 32
 
-/* "*" stands for about 40 members, each twice, from all over a collection; "**" for pairs of a
- * number and a member. Of a sample that begins with "?", which is random, only lengths are
- * compared. */
+/* "*" expands to about 40 members from all over a collection, each twice. "**" expands to pairs of
+ * number and member. A leading "?" marks a random result, for which only lengths are compared. */
 static const char *const samples[] = {
     "HSET h *",
     "HMSET h *",
@@ -161,7 +160,7 @@ static void fill_all(void)
     fill("ZADD z", 1, " %u m%u");
 }
 
-/* The keys that patterns of SORT name. */
+/* Creates the keys that SORT's patterns refer to. */
 static void fill_weights(void)
 {
     char line[64];
@@ -214,7 +213,7 @@ static unsigned send_sample(const char *sample)
     return waits;
 }
 
-/* The order of a hash or set depends on a random seed, so its lines are summed up. */
+/* The order of a hash or set depends on a random seed, so record an order-independent checksum. */
 static void note_reply(struct buffer *out, struct slice reply, bool ordered, bool random)
 {
     uint64_t sum = 0;

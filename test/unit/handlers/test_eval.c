@@ -1,5 +1,5 @@
-/* Scripts on a node that stands alone, where they meet rows that are on disk only, other shards and
- * limits. What they answer otherwise is compared with Redis by test/diff/scripts.txt. */
+/* Scripts on a standalone node: cold rows, other shards, and limits. test/diff/scripts.txt compares
+ * their other behavior with Redis. */
 #include <stdio.h>
 
 #include "command/atomic/eval.h"
@@ -57,7 +57,7 @@ static void test_undeclared_cold_keys(void **state)
     fake_expect(client, "GET runs\r\n", "$1\r\n1\r\n");
 }
 
-/* Each row names the next one: it takes a run for each. */
+/* Each value names the next key, so the script reruns once per key. */
 static void test_chain_of_cold_keys(void **state)
 {
     char line[64];
@@ -72,7 +72,7 @@ static void test_chain_of_cold_keys(void **state)
                 "0", "*2\r\n$4\r\nc200\r\n:200\r\n");
 }
 
-/* Absent for a moment, while rows are fetched, is not what a script acts on. */
+/* A cold key reads as absent until it is fetched. A run that saw this must have no effect. */
 static void test_cold_is_not_absent(void **state)
 {
     fake_expect(client, "SET guard held\r\nSET a 1\r\n", "+OK\r\n+OK\r\n");
@@ -123,7 +123,7 @@ static void test_keys(void **state)
     assert_true(contains(ask(client, "EXEC"), "not available in scripts inside MULTI"));
 }
 
-/* What is written while one shard still looks for its keys is in the list, or gone from it. */
+/* KEYS reflects writes and deletes that happen while a shard is still scanning. */
 static void test_keys_written_meanwhile(void **state)
 {
     static const char eval[] = "EVAL \"return #redis.call('KEYS','k*')\" 0\r\n";
@@ -146,7 +146,7 @@ static void test_keys_written_meanwhile(void **state)
     }
     work();
     assert_true(slice_equal(buffer_slice(&client->out), slice_str(":50\r\n")));
-    /* Nobody listens any more, also when the client goes away before the list is there. */
+    /* No write listener remains, even if the client disconnects before the scan ends. */
     buffer_clear(&client->out);
     fake_send(client, eval, sizeof(eval) - 1);
     fake_settle(client);
@@ -161,7 +161,7 @@ static void test_keys_written_meanwhile(void **state)
         assert_null(node_shard(node->node, i)->watchers);
 }
 
-/* What all lists of a node hold has a limit: those beyond it are errors, the others are whole. */
+/* A node's KEYS results share a memory limit. Those beyond it fail, and the others are complete. */
 static void test_keys_of_many_patterns(void **state)
 {
     enum { KEYS = 80, NAME_BYTES = 600 };        /* 64 patterns match 3 MB */
@@ -189,7 +189,7 @@ static void test_keys_of_many_patterns(void **state)
     }
 }
 
-/* Texts that one shard got are there for clients of all. */
+/* A script cached through one shard is available on all shards. */
 static void test_texts_of_all_shards(void **state)
 {
     static const char sha1[] = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"; /* return 1 */
@@ -217,7 +217,7 @@ static uint64_t holds(void)
     return sum;
 }
 
-/* A script runs at the shard of its keys, and stops the others only if it asks for theirs. */
+/* A script runs on its keys' shard, and stops other shards only if it accesses their keys. */
 static void test_at_the_keys_shard(void **state)
 {
     static const char other[] = "return redis.call('INCR',KEYS[1]) + redis.call('INCR','other')";
@@ -249,7 +249,7 @@ static void test_limits_leave_nothing(void **state)
     fake_expect(client, "EXISTS a\r\n", ":0\r\n");
 }
 
-/* Once, though the script runs anew for each cold key. */
+/* The message is published once, although the script reruns for each cold key. */
 static void test_publish(void **state)
 {
     struct fake_client *reader = fake_connect(node, 0), *writer = client;
@@ -301,7 +301,7 @@ static void test_cache_of_texts(void **state)
     assert_true(contains(info, "number_of_cached_scripts:"));
     assert_false(contains(info, "number_of_cached_scripts:0\r\n"));
     assert_false(contains(info, "number_of_cached_scripts:12\r\n"));
-    /* Loaded ones take their place, and stay: then a further one is refused. */
+    /* SCRIPT LOAD evicts scripts cached by EVAL. Loaded scripts stay, so it finally fails. */
     unsigned loaded = 0;
     for (bool refused = false; !refused; loaded += !refused) {
         BUFFER_AUTO struct buffer sent = {0};
@@ -314,12 +314,12 @@ static void test_cache_of_texts(void **state)
         refused = contains(buffer_slice(&client->out),
                            "-ERR the scripts that were loaded fill script-cache-bytes");
         assert_true(refused || contains(buffer_slice(&client->out), "$40\r\n"));
-        assert_true(loaded <= 5); /* of 200 KB in 1 MiB */
+        assert_true(loaded <= 5); /* 200 KB each, in a 1 MiB cache */
     }
     assert_true(loaded > 0);
 }
 
-/* The CONFIG SET makes the real run as tight as a slow moment would. */
+/* The CONFIG SET lowers the time limit, as if the real run were slower than the dry run. */
 static void test_rehearsed_script_may_be_slower(void **state)
 {
     char script[80], exec[200];
@@ -335,7 +335,7 @@ static void test_rehearsed_script_may_be_slower(void **state)
     assert_true(contains(ask(client, script), "script-time-max"));
 }
 
-/* In a cluster the next script waits when those of a turn took long, and not else. */
+/* In a cluster, the next script is delayed only if a turn's scripts took long. */
 static void test_pause(void **state)
 {
     const struct front *f = client->session->front;

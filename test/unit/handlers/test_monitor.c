@@ -23,7 +23,7 @@ static int teardown_monitor(void **state)
     return teardown(state);
 }
 
-/* The words of the lines that have come since the last call, each followed by a newline. */
+/* Returns the commands that the monitor received since the last call, one per line. */
 static const char *shown(void)
 {
     fake_collect(monitor);
@@ -101,7 +101,7 @@ static void test_a_monitor_only_listens(void **state)
     assert_true(contains(ask(monitor, "GET k"), "only PING / QUIT / RESET"));
     assert_true(contains(ask(monitor, "PING"), "+PONG\r\n"));
     assert_true(contains(ask(client, "CLIENT LIST"), " flags=O "));
-    assert_true(session_is_subscribed(monitor->session)); /* it has no idle timeout */
+    assert_true(session_is_subscribed(monitor->session)); /* so no idle timeout applies */
     fake_expect(monitor, "RESET\r\nGET k\r\n", "+RESET\r\n$-1\r\n");
     assert_false(monitor_is_on(client->home->front));
 }
@@ -133,7 +133,7 @@ static void test_a_slow_reader_is_closed(void **state)
     assert_true(monitor->killed);
 }
 
-/* Even without an output limit. */
+/* A full inbox closes monitors even without an output limit. */
 static void test_a_full_inbox_closes_its_monitors(void **state)
 {
     static const uint8_t lines[1 << 20];

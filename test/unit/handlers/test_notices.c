@@ -1,11 +1,12 @@
-/* Events of keys on a node alone; test/suites/events compares them with Redis, and has clusters. */
+/* Keyspace notifications on a standalone node. test/suites/events compares them with Redis, and
+ * covers clusters. */
 #include <stdio.h>
 
 #include "handlers/fake_fixture.h"
 
 static struct fake_client *subscriber;
 
-/* Until what it needs from disk has come. */
+/* Runs a command, and serves its disk fetches. */
 static void tell(const char *line)
 {
     ask(client, line);
@@ -33,7 +34,7 @@ static int leave(void **state)
     return teardown(state);
 }
 
-/* "set:k del:k ": what has come since it was looked at last, of __keyevent@0__. */
+/* Checks the __keyevent@0__ events since the last call, written as "set:k del:k ". */
 static void heard(const char *wanted)
 {
     char got[1024] = "";
@@ -67,8 +68,8 @@ static void test_commands(void **state)
     heard("");
 }
 
-/* Whether it is new is known of a key that is on disk only once it was fetched: it runs twice, and
- * tells once. */
+/* A cold key must be fetched to know whether it is new. The command runs twice, but notifies
+ * once. */
 static void test_cold_keys(void **state)
 {
     tell("MSET k 1 l 2");
@@ -80,7 +81,7 @@ static void test_cold_keys(void **state)
     heard("set:k set:k new:n set:n set:l keymiss:nothing ");
 }
 
-/* In the order in which they happened, once, though scripts may run more than once. */
+/* Events arrive in order and once, although scripts may rerun. */
 static void test_scripts_and_exec(void **state)
 {
     tell("SET cold 1");
@@ -89,7 +90,7 @@ static void test_scripts_and_exec(void **state)
     tell("EVAL \"redis.call('SET', 'a', 1) redis.call('INCR', 'cold') return "
          "redis.call('DEL', 'a')\" 0");
     heard("set:a incrby:cold del:a ");
-    tell("EVAL \"redis.call('SET', 'a', 1) error('no')\" 0"); /* what it wrote stays, as in Redis */
+    tell("EVAL \"redis.call('SET', 'a', 1) error('no')\" 0"); /* the write stays, as in Redis */
     heard("set:a ");
     tell("MULTI");
     tell("SET a 1");

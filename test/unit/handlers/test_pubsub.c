@@ -21,7 +21,7 @@ static int leave_all(void **state)
     return teardown(state);
 }
 
-/* What has come since it was looked at last. */
+/* Checks what the client received since the last call. */
 static void got(struct fake_client *c, const char *wanted)
 {
     fake_collect(c);
@@ -42,7 +42,7 @@ static void subscribe(struct fake_client *c, const char *line)
     buffer_clear(&c->out);
 }
 
-/* Wherever publisher and subscribers are. */
+/* Messages arrive whichever shards the publisher and subscribers are on. */
 static void test_all_shards(void **state)
 {
     struct fake_client *here = join(1), *first = join(0), *last = join(2), *pattern = join(2);
@@ -61,7 +61,8 @@ static void test_all_shards(void **state)
     fake_expect(client, "PUBSUB NUMSUB a b c\r\nPUBSUB NUMPAT\r\n",
                 "*6\r\n$1\r\na\r\n:3\r\n$1\r\nb\r\n:1\r\n$1\r\nc\r\n:0\r\n:2\r\n");
     fake_expect(client, "EVAL \"return redis.call('PUBLISH', 'c', '5')\" 0\r\n", ":1\r\n");
-    fake_expect(client, "PUBSUB CHANNELS a*\r\n", "*1\r\n$1\r\na\r\n"); /* of three shards, once */
+    /* on 3 shards, listed once */
+    fake_expect(client, "PUBSUB CHANNELS a*\r\n", "*1\r\n$1\r\na\r\n");
     fake_disconnect(others[--other_count]);
     fake_disconnect(others[--other_count]);
     fake_expect(client, "PUBLISH a 4\r\n", ":2\r\n");
@@ -80,7 +81,7 @@ static void test_sharded_channels_are_apart(void **state)
                 "*1\r\n$1\r\na\r\n*2\r\n$1\r\na\r\n:1\r\n");
 }
 
-/* The publisher has its own message before the reply, also inside EXEC, as in Redis 7.0. */
+/* The publisher receives its own message before the reply, also inside EXEC, as in Redis 7.0. */
 static void test_own_messages(void **state)
 {
     fake_send(client, "HELLO 3\r\nSUBSCRIBE a\r\n", 22);
@@ -93,7 +94,7 @@ static void test_own_messages(void **state)
                 ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\n3\r\n");
 }
 
-/* With RESP2 a subscriber is served a few commands, and others again once it has left. */
+/* A RESP2 subscriber may run only a few commands until it unsubscribes. */
 static void test_subscribed_state(void **state)
 {
     fake_expect(
@@ -136,7 +137,7 @@ static void test_limits(void **state)
     assert_true(contains(ask(c, line), "-ERR the name of a pattern has up to 1024 bytes"));
 }
 
-/* fsync always: nobody hears of a write that a crash could undo. */
+/* With fsync always, a message waits until the preceding write is durable. */
 static void test_messages_wait_for_writes(void **state)
 {
     struct fake_client *c = join(0);
@@ -159,13 +160,13 @@ static int setup_synced(void **state)
     return 0;
 }
 
-/* Many subscribers are served in slices. Who subscribes meanwhile gets later messages only, who
- * leaves gets none. */
+/* Delivery to many subscribers is time-sliced. A client that subscribes meanwhile gets only later
+ * messages, and one that unsubscribes gets none. */
 static void test_slices(void **state)
 {
     for (unsigned i = 0; i < MANY - 1; i++)
         subscribe(join(0), "SUBSCRIBE a");
-    node->look_us = PUBSUB_SLICE_US; /* the clock is looked at after 64 */
+    node->look_us = PUBSUB_SLICE_US; /* the clock is checked every 64 subscribers */
     buffer_clear(&client->out);
     fake_send(client, "PUBLISH a 1\r\n", 13);
     got(client, ":299\r\n");
@@ -187,8 +188,8 @@ static void test_slices(void **state)
         fake_sleep(client, 1000);
 }
 
-/* The small messages of a busy second, which other nodes have sent while this one stood still: what
- * is refused is taken as soon as some have left. */
+/* Other nodes sent a burst of small messages while this node stalled. Refused messages are accepted
+ * once some have been delivered. */
 static void test_burst_of_others(void **state)
 {
     enum { BURST = 100000 };
@@ -209,7 +210,7 @@ static void test_burst_of_others(void **state)
     assert_true(contains(info, "pubsub_delivered:100000\r\n"));
 }
 
-/* Who doesn't read is closed, others are not. */
+/* Only the subscriber that doesn't read is disconnected. */
 static void test_slow_subscribers(void **state)
 {
     fake_expect(client, "CONFIG SET client-output-buffer-limit \"pubsub 5000 0 0\"\r\n", "+OK\r\n");
@@ -225,7 +226,7 @@ static void test_slow_subscribers(void **state)
     assert_true(contains(ask(client, "INFO torc"), "output_limit_disconnections:1\r\n"));
 }
 
-/* Messages longer than a chunk are held once for all. */
+/* Subscribers share one copy of a message that is longer than a chunk. */
 static void test_long_messages_are_shared(void **state)
 {
     char message[20000 + 32];
@@ -243,7 +244,8 @@ static void test_long_messages_are_shared(void **state)
     assert_ptr_equal(iov[0][count - 1].iov_base, iov[1][count - 1].iov_base);
 }
 
-/* Comparing many patterns takes several turns; the reply counts all. EXEC does not wait. */
+/* Matching many patterns takes several turns, and the reply counts all matches. EXEC never
+ * yields. */
 static void test_many_patterns(void **state)
 {
     struct fake_client *c = join(0);
@@ -258,12 +260,13 @@ static void test_many_patterns(void **state)
     got(client, "");
     for (unsigned i = 0; i < 20; i++)
         fake_sleep(client, 1000);
-    got(client, ":3\r\n+PONG\r\n"); /* 1, 2, 12 */
+    got(client, ":3\r\n+PONG\r\n"); /* patterns *1*, *2*, *12* */
     node->look_us = 1;
     fake_expect(client, "MULTI\r\nPUBLISH 12 x\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n:3\r\n");
 }
 
-/* Thousands of names are taken and left in several turns; messages come between the replies. */
+/* Subscribing to or leaving thousands of channels takes several turns. Messages interleave with the
+ * replies. */
 static void test_long_commands(void **state)
 {
     struct fake_client *c = join(1);
@@ -296,7 +299,7 @@ static void test_long_commands(void **state)
     assert_true(contains(buffer_slice(&c->out), "$5\r\nc2999\r\n:0\r\n"));
     fake_expect(c, "GET k\r\n", "$-1\r\n");
     fake_send(client, "PUBSUB CHANNELS\r\n", 17);
-    fake_send(c, line.data, line.len); /* and goes in its middle */
+    fake_send(c, line.data, line.len); /* teardown disconnects mid-command */
 }
 
 int main(void)

@@ -1,4 +1,4 @@
-/* Whether the wall clock was set: asks carry a deadline by it only while it was not. */
+/* Detection of wall clock steps. Requests carry a wall clock deadline only while it is steady. */
 #include "handlers/fake_fixture.h"
 #include "route/reach.h"
 
@@ -10,7 +10,8 @@ static void pass_ms(uint64_t ms)
     node->wall_ms += ms;
 }
 
-/* A disk that hangs makes a turn of seconds. Right then old writes may wait for the node. */
+/* A hung disk makes a turn last seconds. That must not count as a clock step, since stale writes
+ * may be queued just then. */
 static void test_long_turn(void **state)
 {
     struct reach r = {.front = node->shards[0].front};

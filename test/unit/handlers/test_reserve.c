@@ -1,4 +1,4 @@
-/* What a standalone node takes when its disk or its memory is full. */
+/* Which commands a standalone node accepts when its disk or memory is full. */
 #include <stdio.h>
 
 #include "command/reserve.h"

@@ -1,5 +1,5 @@
-/* A node that does not hear what users may do now: how long it goes on by what it knows, and that
- * the audit log has how old that is. */
+/* A node that is cut off from ACL updates: how long it uses its stale rights, and that the audit
+ * log records their age. */
 #include "command/access/audit.h"
 #include "command/access/permit.h"
 #include "command/front_state.h"
@@ -9,7 +9,7 @@
 
 static struct fake_node *node;
 static struct fake_client *client; /* may do everything but flush */
-static struct buffer lines;        /* of the audit log */
+static struct buffer lines;        /* captured audit log */
 
 static bool take_line(struct slice line, bool needed)
 {
@@ -48,7 +48,7 @@ static void cut_off(void)
     node->shards[0].front->rights_since_us = node->mono_us;
 }
 
-/* A refusal is logged; returns whether its line has this text. */
+/* Provokes a denial, and returns whether its audit line contains `text`. */
 static bool refusal_has(const char *text)
 {
     buffer_clear(&lines);
@@ -77,7 +77,7 @@ static void test_local_reads_end(void **state)
     struct fake_client *other = fake_connect(node, 0); /* `default` may do everything */
     fake_expect(other, "AT LOCAL GET k\r\n", "$1\r\nv\r\n");
     fake_disconnect(other);
-    node->shards[0].front->rights_since_us = 0; /* it hears again */
+    node->shards[0].front->rights_since_us = 0; /* ACL updates arrive again */
     fake_expect(client, "AT LOCAL GET k\r\n", "$1\r\nv\r\n");
 }
 

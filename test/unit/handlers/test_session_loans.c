@@ -5,7 +5,7 @@
 
 static struct env_ops ops;
 static uint64_t busy, lent, woken; /* a bit for each shard */
-static unsigned refusals;          /* of the next tries to borrow */
+static unsigned refusals;          /* how many of the next loan attempts fail */
 static char letters[SHARDS];       /* a key of each shard */
 
 static bool latch(struct env *env, unsigned shard, uint64_t until_us)
@@ -211,7 +211,7 @@ static void test_writes_wait_for_the_lenders_flush(void **state)
     node->shards[0].engine->pressure = 0;
     fake_sleep(client, 50000);
     expect(client, "+OK\r\n");
-    node->shards[1].engine->pressure = 1000; /* not for that of the client's shard */
+    node->shards[1].engine->pressure = 1000; /* pressure on the client's own shard delays nothing */
     send_at_home(client, "SET @0 1\r\n");
     expect_in_the_end(client, "+OK\r\n");
 }

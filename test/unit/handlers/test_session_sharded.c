@@ -107,7 +107,7 @@ static void test_forwarded_to_cold_keys(void **state)
         slice_str("$1\r\n1\r\n$1\r\n2\r\n:4\r\n$1\r\n4\r\n$1\r\n4\r\n$1\r\n5\r\n+PONG\r\n")));
 }
 
-/* What is to be fetched is there when the fetch looks for it: so it ends while it is begun. */
+/* The keys are already in memory when the fetch starts, so it completes synchronously. */
 static void test_forwarded_to_keys_that_others_fetch(void **state)
 {
     fake_expect(client, "MSET a 1 b 2 c 3 d 4 e 5\r\n", "+OK\r\n");
@@ -121,7 +121,7 @@ static void test_forwarded_to_keys_that_others_fetch(void **state)
         assert_int_equal(node->shards[i].engine->fetched, 0);
 }
 
-/* What piles up while a client reads nothing, wherever: of its queue and its parts. */
+/* Replies for a client that reads nothing are bounded, in its queue and in forwarded parts. */
 static void test_forwarded_replies_are_bounded(void **state)
 {
     enum { VALUE = 4 << 20, GETS = 60, PAUSE = 32 << 20 };

@@ -42,7 +42,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* What two others show a node whose clock is so far ahead of theirs. */
+/* Returns the saved verdict on a clock that is `ahead_ms` ahead of two peers. */
 static uint64_t judged(int64_t ahead_ms)
 {
     struct wall_judge j = {0};
@@ -57,7 +57,7 @@ static bool good_after(uint64_t kept, int64_t own_ms)
     return wall_judge_look(&j, 1, own_ms, SKEW_MS);
 }
 
-/* In the same boot the judgement goes on: bad as the clock is, good once it was put right. */
+/* Within one boot the verdict carries over: the clock is bad until it is corrected. */
 static void test_same_boot(void **state)
 {
     struct place *p = *state;
@@ -68,8 +68,7 @@ static void test_same_boot(void **state)
     assert_true(good_after(kept, OWN_MS - HOUR_MS));
 }
 
-/* After a boot of the machine a clock that was off stays so, whatever it shows; a good one is
- * forgotten. */
+/* After a reboot, a bad verdict stays whatever the clock shows. A good verdict is discarded. */
 static void test_other_boot(void **state)
 {
     struct place *p = *state;
@@ -81,7 +80,7 @@ static void test_other_boot(void **state)
     assert_int_equal(clock_kept_read(p->disk, "another", OWN_MS), CLOCK_KEPT_NONE);
 }
 
-/* A damaged file says nothing. */
+/* A damaged file is ignored. */
 static void test_damaged(void **state)
 {
     static const char *const texts[] = {"", "\n", "zz 1 boot", "00000001", "\xff\xff\xff"};

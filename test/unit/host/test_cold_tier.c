@@ -15,7 +15,7 @@
 #include "host/cold_tier.h"
 #include "support/temp_dir.h"
 
-/* How many of this process' threads have that name, and the least of their nice values. */
+/* Counts this process's threads called `name`, and reports their lowest nice value. */
 static unsigned threads_named(const char *name, int *ret_nice)
 {
     unsigned count = 0;
@@ -50,7 +50,7 @@ static void test_compactions_are_nicer_than_who_opens(void **state)
     int before = getpriority(PRIO_PROCESS, 0), nice;
     assert_int_equal(cold_tier_open(&options, error, sizeof(error), &tier), 0);
     assert_int_equal(threads_named("rocksdb:low", &nice), 1);
-    assert_true(nice > before || nice == 19); /* there is nothing above it */
+    assert_true(nice > before || nice == 19); /* 19 is the maximum */
     assert_int_equal(getpriority(PRIO_PROCESS, 0), before);
     tier->ops->close(tier);
     temp_dir_remove(dir);

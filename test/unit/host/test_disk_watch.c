@@ -14,7 +14,7 @@
 struct frozen {
     atomic_bool frozen;
     atomic_uint probes;
-    atomic_bool others; /* sync something before each look */
+    atomic_bool others; /* other threads complete a sync before each check */
     uint64_t synced;
 };
 
@@ -66,8 +66,7 @@ static void test_hung_until_it_answers(void **state)
     disk_watch_free(w);
 }
 
-/* The process was stopped, or had no processor: nobody knows whether the disk would have answered.
- */
+/* Time in which the process was stopped or starved of CPU says nothing about the disk. */
 static void test_time_in_which_nobody_looked_does_not_count(void **state)
 {
     struct frozen f = {.frozen = true};
@@ -81,14 +80,14 @@ static void test_time_in_which_nobody_looked_does_not_count(void **state)
     disk_watch_free(w);
 }
 
-/* The log is written: nothing is probed, until it is not any more. */
+/* The disk is not probed while the log is being synced. */
 static void test_no_probes_while_others_sync(void **state)
 {
     struct frozen f = {.others = true};
     struct disk_watch *w = watch_start(&f);
     usleep(2500 * DISK_WATCH_PROBE_MS);
     assert_int_equal(atomic_load(&f.probes), 0);
-    disk_watch_ask(w); /* but for this */
+    disk_watch_ask(w); /* except on request */
     wait_probes(&f, 1);
     atomic_store(&f.others, false);
     wait_probes(&f, 3);

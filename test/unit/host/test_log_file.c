@@ -1,5 +1,5 @@
-/* The last lines of a process, however it ends. Each runs in a child whose standard error is a
- * pipe. */
+/* A process's last log lines are written however it ends. Each case runs in a child whose standard
+ * error is a pipe. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -22,9 +22,10 @@
 #define LINES 300 /* less than a pipe holds */
 
 static char output[1 << 16];
-static bool journal; /* standard error is what systemd's journal gave */
+static bool journal; /* pretend that standard error is systemd's journal */
 
-/* How the child ended, as wait() says it; `output` has what it wrote. full: nobody reads. */
+/* Returns the child's wait() status, and puts its log in `output`. With `full`, the pipe is full
+ * and never read. */
 static int end_of(void (*end)(void), bool full)
 {
     int fds[2], status;
@@ -44,7 +45,7 @@ static int end_of(void (*end)(void), bool full)
         snprintf(stream, sizeof(stream), "%ju:%ju", (uintmax_t)st.st_dev,
                  (uintmax_t)st.st_ino + !journal);
         setenv("JOURNAL_STREAM", stream, 1);
-        signal(SIGABRT, SIG_DFL); /* not cmocka's */
+        signal(SIGABRT, SIG_DFL); /* remove cmocka's handlers */
         signal(SIGSEGV, SIG_DFL);
         if (log_file_open("") != 0)
             _exit(99);

@@ -40,8 +40,8 @@ static void *free_writer(void *argument)
     return NULL;
 }
 
-/* Reads all that is still written; returns the numbers of the lines, in order, and -n where n lines
- * were dropped. */
+/* Drains the log into `numbers`: each line's number, or -n where n lines were dropped. Returns the
+ * count. */
 static unsigned read_all(struct pipe_log *p, int numbers[LINES_MANY], uint64_t *ret_told)
 {
     pthread_t thread;
@@ -74,7 +74,7 @@ static void test_who_logs_never_waits_for_the_reader(void **state)
     uint64_t told;
     pipe_log_open(&p);
     for (int i = 0; i < LINES_MANY; i++)
-        log_event(LOG_NOTICE, "line", "number=%d", i); /* returns, though nobody reads */
+        log_event(LOG_NOTICE, "line", "number=%d", i); /* must not block on the full pipe */
     assert_false(log_writer_wait(p.writer, 10));
     uint64_t dropped = log_writer_dropped(p.writer);
     assert_in_range(dropped, 1, LINES_MANY - 1);
@@ -84,7 +84,7 @@ static void test_who_logs_never_waits_for_the_reader(void **state)
     for (unsigned i = 0; i < count; i++) {
         if (numbers[i] >= 0)
             assert_int_equal(numbers[i], next);
-        next += numbers[i] < 0 ? -numbers[i] : 1; /* each gap is told of where it is */
+        next += numbers[i] < 0 ? -numbers[i] : 1; /* each gap is reported in place */
     }
     assert_int_equal(next, LINES_MANY);
 }
@@ -107,7 +107,7 @@ static void test_the_last_lines_are_written(void **state)
     assert_int_equal(read_all(&p, numbers, &told), 0);
 }
 
-/* Where they go elsewhere than the lines do. */
+/* A blocked stream of human-readable messages does not delay log lines that go elsewhere. */
 static void test_people_who_do_not_read_hold_up_no_lines(void **state)
 {
     int people[2], lines[2];
@@ -137,7 +137,7 @@ static void stand_still(void)
     sem_wait(&released);
 }
 
-/* Until `released` the thread takes nothing out of the buffer that is being filled. */
+/* Blocks the writer thread until `released` is posted, so that the buffer is not drained. */
 static void hold_thread(struct pipe_log *p)
 {
     sem_init(&held, 0, 0);
@@ -146,8 +146,7 @@ static void hold_thread(struct pipe_log *p)
     sem_wait(&held);
 }
 
-/* Who sends many lines that nobody needs leaves room for those without which something is refused.
- */
+/* A flood of optional lines leaves space for required lines, without which a request is refused. */
 static void test_needed_lines_have_room(void **state)
 {
     struct pipe_log p;

@@ -1,4 +1,4 @@
-/* Whom a wrong password keeps from trying another one. */
+/* Which clients have to wait after a wrong password. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Limits of control groups, read from files that the test makes. */
+/* cgroup limits, read from files that the test creates. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -31,7 +31,7 @@ static void file_make(const char *root, const struct file *f)
     assert_int_equal(fclose(out), 0);
 }
 
-/* On a machine of 64 GiB and 32 cores. The list ends with a file without a path. */
+/* Checks the limits on a machine with 64 GiB and 32 cores. A NULL path ends `files`. */
 static void expect(const struct file *files, uint64_t memory_bytes, unsigned cores)
 {
     char root[64];

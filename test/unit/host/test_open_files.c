@@ -1,4 +1,4 @@
-/* Who gets how many descriptors. */
+/* How file descriptors are divided among clients, the cold tier and HTTP. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,16 +19,16 @@ static void test_shares(void **state)
 {
     static const struct expected all[] = {
         {20000, 10000, true, false, 10000, 4096, false}, /* enough for all */
-        {5392, 1000, true, false, 1000, 4096, false},    /* just as many as are wanted */
-        {2048, 1000, true, false, 1000, 1008, false},    /* the cold tier makes do with less, */
-        {1200, 1000, true, false, 1000, 160, true},      /* and with few: a person is told */
-        {1024, 1000, true, false, 920, 64, true},        /* no less, but fewer clients */
-        {1024, 1000, false, false, 984, 0, true},        /* in memory only */
+        {5392, 1000, true, false, 1000, 4096, false},    /* exactly enough */
+        {2048, 1000, true, false, 1000, 1008, false},    /* the cold tier gets fewer */
+        {1200, 1000, true, false, 1000, 160, true},      /* so few that a warning is due */
+        {1024, 1000, true, false, 920, 64, true}, /* cold tier at its minimum: fewer clients */
+        {1024, 1000, false, false, 984, 0, true}, /* in memory only */
         {1024, 900, false, false, 900, 0, false},
-        {64, 10000, true, false, 21, 3, true}, /* the least that a server starts with */
+        {64, 10000, true, false, 21, 3, true}, /* the lowest limit that a server starts with */
         {30, 10, true, false, 0, 0, true},
-        {5464, 1000, true, true, 1000, 4096, false}, /* with readers of HTTP, who get theirs, */
-        {1024, 1000, false, true, 912, 0, true},     /* at the clients' cost */
+        {5464, 1000, true, true, 1000, 4096, false}, /* HTTP gets its own share */
+        {1024, 1000, false, true, 912, 0, true},     /* HTTP's share reduces the clients' */
         {64, 10000, true, true, 19, 2, true},
     };
     for (unsigned i = 0; i < sizeof(all) / sizeof(all[0]); i++) {

@@ -33,7 +33,7 @@ static void test_no_gap_is_read(void **state)
     inserts_free(in);
 }
 
-/* Every third key fails, until the server that has them is back. */
+/* Every third insert fails, as if its server were down for a while. */
 static void test_failed_keys_leave_room(void **state)
 {
     struct inserts *in = inserts_create(0, UINT64_MAX, true);
@@ -63,7 +63,7 @@ static void test_far_behind(void **state)
         inserts_end(in, key, true);
     }
     begin(in, INSERTS_AHEAD_MAX);
-    inserts_end(in, 0, true); /* has the same place in the ring */
+    inserts_end(in, 0, true); /* key 0 shares a ring slot with the newest key */
     assert_int_equal(inserts_there(in), INSERTS_AHEAD_MAX);
     inserts_free(in);
 }

@@ -1,4 +1,4 @@
-/* A thread of a load, with sockets whose other ends the test holds. */
+/* A load generator thread, on sockets whose other ends the test holds. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,7 +37,7 @@ static struct load_thread *create(struct load_field *f)
     return load_create(f, &plan, sockets);
 }
 
-/* Returns how much of a processor it took. */
+/* Runs the thread, and returns the fraction of a core that it used. */
 static double run(struct load_field *f, struct load_thread *t, uint64_t for_ns)
 {
     MEM_AUTO struct load_tally *tally = mem_zalloc(sizeof(*tally));
@@ -64,7 +64,7 @@ static void ask(struct load_thread *t)
     link_ask(t, t->ready[t->ready_out++ % load_slots(t)], &p);
 }
 
-/* What was set aside is asked again without a look at everything. */
+/* Deferred requests are retried without a scan of all links. */
 static void test_server_is_back(void **state)
 {
     MEM_AUTO struct load_field *f = mem_zalloc(sizeof(*f));

@@ -1,4 +1,4 @@
-/* Where replies end, whatever pieces they come in. */
+/* Finding the end of each reply, however the input is split. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,8 +10,8 @@
 
 #include "load/reply_end.h"
 
-/* Feeds `text` in pieces of that size, as a reader of a socket does, and says how each reply ended:
- * "." well, "n" nil, "e" error; "!" broken, "?" more is missing. */
+/* Feeds `text` in chunks of `piece` bytes, and writes a character for each reply: "." ok, "n" nil,
+ * "e" error, "!" malformed, "?" incomplete. */
 static void ends(const char *text, size_t piece, char *ret_ends)
 {
     struct reply_end r = {0};
@@ -82,7 +82,7 @@ static void test_long_line(void **state)
     assert_int_equal(reply_end_look(&r, line, REPLY_LINE_BYTES + 1, &used), REPLY_BROKEN);
 }
 
-/* What it says of an error is cut, not more. */
+/* A long error still parses; only its saved text is truncated. */
 static void test_long_error(void **state)
 {
     static char line[600];

@@ -1,5 +1,4 @@
-/* Which keys a load asks for: the shares that YCSB's laws promise, and never a key that is not
- * there. */
+/* Key distributions of the load generator: they match YCSB's, and never draw a missing key. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -39,7 +38,7 @@ static void test_uniform(void **state)
         assert_in_range(counts[i], 800, 1200);
 }
 
-/* The newest key first, and each with its share by the law. */
+/* The newest key is the most popular, and shares follow Zipf's law. */
 static void test_latest(void **state)
 {
     double sum = 0;
@@ -57,7 +56,7 @@ static int compare(const void *a, const void *b)
     return (int)(*(const unsigned *)b - *(const unsigned *)a);
 }
 
-/* The popular keys are anywhere; together they have at least what the law gives them. */
+/* Popular keys are scattered. Together they get at least their share by Zipf's law. */
 static void test_zipf(void **state)
 {
     unsigned most = 0, head = 0;

@@ -1,4 +1,4 @@
-/* The HTTP server over real sockets: answers, limits of readers and of time. */
+/* The HTTP server over real sockets: responses, the connection limit, and timeouts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,8 +14,8 @@
 
 #include "net/http.h"
 
-#define LONG_BYTES (8u << 20) /* no socket buffer holds that */
-#define WAIT_MS    60000      /* longer has failed */
+#define LONG_BYTES (8u << 20) /* larger than any socket buffer */
+#define WAIT_MS    60000      /* a longer wait is a failure */
 #define GET        "GET /page HTTP/1.1\r\nHost: a\r\n\r\n"
 
 static struct http *http;
@@ -62,7 +62,7 @@ static void say(int fd, const char *text)
     assert_int_equal(send(fd, text, strlen(text), MSG_NOSIGNAL), (ssize_t)strlen(text));
 }
 
-/* All until the end, and closes; negative: it broke. */
+/* Reads until EOF and closes `fd`. Returns the length, or a negative value on error. */
 static ssize_t hear(int fd, char *to, size_t bytes)
 {
     size_t len = 0;
@@ -92,7 +92,7 @@ static void test_answers(void **state)
     expect(GET, "HTTP/1.1 200 OK\r\n", "this is /page\n");
     expect("HEAD /page HTTP/1.1\r\nHost: a\r\n\r\n", "HTTP/1.1 200 OK\r\n", "");
     expect("hello\r\n", "HTTP/1.1 400 ", "this is not an HTTP/1.1 request\n");
-    /* The content that comes along is dropped, and takes no answer back. */
+    /* The request body is discarded, and the response still arrives. */
     expect("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello", "HTTP/1.1 405 ",
            "there are pages to read here only: GET or HEAD\n");
     http_stop(http);
@@ -125,14 +125,14 @@ static void test_long(void **state)
     http_stop(http);
 }
 
-/* Who is one too many is told so, and hears it; room that was given back is used again. */
+/* A client beyond the limit receives a 503. Freed slots are reused. */
 static void test_too_many(void **state)
 {
     int fds[HTTP_READERS_MAX];
     char text[4096];
     begin(60000, 0);
     for (unsigned i = 0; i < HTTP_READERS_MAX; i++) {
-        fds[i] = dial(); /* which does not read what it asks for */
+        fds[i] = dial(); /* a client that stops reading its response */
         say(fds[i], "GET /stuck HTTP/1.1\r\nHost: a\r\n\r\n");
         assert_int_equal(recv(fds[i], text, 1, 0), 1);
     }
@@ -147,7 +147,7 @@ static void test_too_many(void **state)
     http_stop(http);
 }
 
-/* Connections that ask nothing keep nobody out. */
+/* Idle connections don't lock other clients out. */
 static void test_idle_give_way(void **state)
 {
     int fds[100];
@@ -160,7 +160,7 @@ static void test_idle_give_way(void **state)
     http_stop(http);
 }
 
-/* Who sends nothing, and who takes nothing, is closed. */
+/* Clients that send nothing or read nothing are disconnected. */
 static void test_hangs(void **state)
 {
     char text[4096];
@@ -168,7 +168,8 @@ static void test_hangs(void **state)
     int silent = dial(), deaf = dial();
     say(deaf, "GET /long HTTP/1.1\r\nHost: a\r\n\r\n");
     assert_int_equal(hear(silent, text, sizeof(text)), 0);
-    /* It takes nothing meanwhile. The end waits behind the answer, but a send finds it closed. */
+    /* `deaf` must not read. Its EOF is queued behind the response, so detect the close by
+     * sending. */
     for (unsigned ms = 0; send(deaf, "x", 1, MSG_NOSIGNAL) == 1; ms += 10) {
         assert_true(ms < WAIT_MS);
         usleep(10000);
@@ -179,7 +180,7 @@ static void test_hangs(void **state)
     http_stop(http);
 }
 
-/* A stop waits for nobody. */
+/* Stopping does not wait for clients. */
 static void test_stop(void **state)
 {
     begin(60000, 60000);

@@ -1,4 +1,4 @@
-/* The loop over io_uring. What it shares with epoll is tested there (test_loop.c). */
+/* The event loop on io_uring. test_loop.c covers what it shares with epoll. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -106,7 +106,7 @@ static void peer_open(struct peer *p, char *data, size_t space)
     p->other = fds[1];
     assert_int_equal(loop_socket_add(loop, &p->socket, fds[0], &ops), 0);
     loop_receive(loop, &p->socket);
-    turn(); /* nothing is there: the ring takes it over */
+    turn(); /* no data yet, so the receive is armed in the ring */
     assert_true(p->socket.armed);
 }
 
@@ -132,7 +132,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* So one sync of the log covers all clients that were waiting. */
+/* One turn reads from all ready clients, so that one log sync covers them all. */
 static void test_one_turn_takes_all_that_came(void **state)
 {
     const unsigned count = 300;
@@ -159,7 +159,7 @@ static void test_requests(void **state)
         UNTIL(p->received_calls == i);
         assert_int_equal(p->last_received, 5);
         loop_send(loop, &p->socket, iov, 1 + (int)(i % 2));
-        assert_int_equal(p->sent_calls, i - 1); /* never from inside */
+        assert_int_equal(p->sent_calls, i - 1); /* the callback never runs inside loop_send() */
         loop_receive(loop, &p->socket);
         UNTIL(p->sent_calls == i);
         assert_int_equal(read(p->other, reply, sizeof(reply)), i % 2 ? 5 : 3);
@@ -167,7 +167,7 @@ static void test_requests(void **state)
     peer_close(p);
 }
 
-/* Larger than the ring's buffers, and taken in small pieces: all bytes come, in their order. */
+/* Data larger than the ring's buffers, read in small pieces, arrives complete and in order. */
 static void test_much(void **state)
 {
     static const size_t spaces[] = {100, 5000, 8192, 100000};
@@ -189,7 +189,8 @@ static void test_much(void **state)
     }
 }
 
-/* Who sends faster than the owner takes waits in its socket: the ring holds one buffer of it. */
+/* Backpressure: data that the owner has not asked for stays in the socket, except for one
+ * buffer. */
 static void test_nothing_is_taken_unasked(void **state)
 {
     struct peer *p = &peers[0];
@@ -211,7 +212,7 @@ static void test_nothing_is_taken_unasked(void **state)
     peer_close(p);
 }
 
-/* All at once have something, more than there are buffers. */
+/* More sockets have data at once than the ring has buffers. */
 static void test_buffers_run_out(void **state)
 {
     static char places[MANY][16];
@@ -232,7 +233,7 @@ static void test_buffers_run_out(void **state)
         peer_close(&peers[i]);
 }
 
-/* Owners that take no more hold them all: who else waits does so asleep, and is served. */
+/* Stalled owners hold all buffers. Another socket is still served, without busy waiting. */
 static void test_buffers_are_held(void **state)
 {
     static char places[MANY][4];
@@ -294,7 +295,7 @@ static void test_ends(void **state)
 {
     struct peer *p = &peers[0];
     struct iovec iov = {"x", 1};
-    peer_open(p, got, 10); /* the end, asked for */
+    peer_open(p, got, 10); /* EOF with a receive pending */
     assert_int_equal(write(p->other, "abc", 3), 3);
     shutdown(p->other, SHUT_WR);
     p->again = true;
@@ -303,7 +304,7 @@ static void test_ends(void **state)
     assert_int_equal(p->last_received, 0);
     peer_close(p);
 
-    peer_open(p, got, 10); /* nobody asks */
+    peer_open(p, got, 10); /* hangup with no receive pending */
     assert_int_equal(write(p->other, "abc", 3), 3);
     UNTIL(p->received_calls == 1);
     close(p->other);
@@ -315,7 +316,7 @@ static void test_ends(void **state)
     peer_close(p);
 }
 
-/* While a receive and a send are under way, and with bytes that the owner has not taken. */
+/* No I/O callback follows a close, even with a receive or send in flight, or with unread bytes. */
 static void test_nothing_after_close(void **state)
 {
     struct peer *p = &peers[0];
@@ -337,7 +338,7 @@ static void test_nothing_after_close(void **state)
     }
 }
 
-/* The thread has ended, and others close what is left. */
+/* Sockets can be closed after the loop's thread has left the ring. */
 static void test_close_without_the_ring(void **state)
 {
     peer_open(&peers[0], got, 10);
@@ -355,7 +356,7 @@ static void test_close_without_the_ring(void **state)
 
 static atomic_bool sleeps;
 
-/* The loop asks when it is about to sleep. A wake before that is meant to do nothing. */
+/* The loop calls this just before it sleeps. An earlier wake-up has no effect, by design. */
 static bool idle_and_tell(void *ctx)
 {
     atomic_store(&sleeps, true);

@@ -1,4 +1,4 @@
-/* Until when the links between two nodes worked: it takes both directions. */
+/* The time at which two nodes were last linked. It advances only while both directions work. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -26,7 +26,7 @@ static void answer(struct peers_task *task, struct peers *peers)
     atomic_store(&q->answered, true);
 }
 
-/* What `e` knows of node 2. */
+/* Returns when `e` was last linked with node 2. */
 static uint64_t linked_us(struct endpoint *e)
 {
     struct question q = {.task = {.run = answer}};
@@ -41,7 +41,7 @@ static void test_both_directions(void **state)
     struct peers_options ao = endpoint_options(&a, 1), bo = endpoint_options(&b, 2);
     endpoint_start(&a, &ao);
     endpoint_start(&b, &bo);
-    assert_int_equal(linked_us(&a), 0); /* there is to be none */
+    assert_int_equal(linked_us(&a), 0); /* no link is wanted yet */
     endpoint_knows(&a, 2, peers_port(b.peers));
     WAIT_UNTIL(endpoint_counters(&a).links_out == 1);
     uint64_t known_us = linked_us(&a);
@@ -56,7 +56,7 @@ static void test_both_directions(void **state)
     endpoint_stop(&a);
 }
 
-/* Answers and counts the pings on `out` for five seconds. `in`, unless NULL, is never silent. */
+/* Answers and counts the pings on `out` for five seconds. Keeps sending on `in`, unless NULL. */
 static unsigned count_pings(struct hand *out, struct hand *in)
 {
     unsigned pings = 0;

@@ -1,5 +1,5 @@
-/* A plain link gives way to one with TLS under load: every frame arrives, in order, and the shards
- * hear of no broken link. */
+/* A plain link is upgraded to TLS under load. Every frame arrives in order, and the shards see no
+ * link failure. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,11 +14,11 @@
 #include "tls/tls_context.h"
 
 #define FRAMES  3000
-#define PADDING 4000 /* so that much is under way when the link changes */
+#define PADDING 4000 /* so that much data is in flight during the switch */
 
 static struct certs certs;
-static struct tls_context *context, *strange; /* of one CA, and of another */
-static struct tls_context *unknown;           /* trusts the one, and is of the other */
+static struct tls_context *context, *strange; /* from the cluster's CA; from a foreign CA */
+static struct tls_context *unknown;           /* trusts our CA, but has a foreign certificate */
 
 static struct tls_context *good(void *ctx)
 {
@@ -49,7 +49,7 @@ static void tell(struct peers_task *task, struct peers *peers)
     atomic_store(&told->done, true);
 }
 
-/* Of the other one, as gossip does, again and again. */
+/* Informs `e` whether the other node accepts TLS, as gossip does periodically. */
 static void tell_tls(struct endpoint *e, bool takes)
 {
     uint64_t other = e->id.node == 1 ? 2 : 1;
@@ -73,14 +73,14 @@ static uint32_t group_of(const struct peers_frame *f)
     return group;
 }
 
-/* Stands between a and b for two connections: the plain one, then that with TLS. Where a says that
- * nothing follows, its connection is reset. */
+/* A proxy between a and b for two connections: the plain one, then the TLS one. When a shuts down
+ * its sending side, the proxy resets the connection. */
 struct relay {
     pthread_t thread;
     int listener;
     unsigned to;
-    atomic_int stuck; /* this connection is not read, 0: the plain one; -1: each is */
-    atomic_bool cut;  /* the plain one is closed */
+    atomic_int stuck; /* the connection that is not read: 0 plain, 1 TLS, -1 none */
+    atomic_bool cut;  /* closes the plain connection */
     atomic_bool stop;
 };
 
@@ -106,7 +106,7 @@ static void *relay_run(void *argument)
 {
     enum { PAIRS_END = 4 };
     struct relay *r = argument;
-    struct pollfd fds[PAIRS_END + 1]; /* a's side, b's side, both of the next, the listener */
+    struct pollfd fds[PAIRS_END + 1]; /* plain: a, b; TLS: a, b; the listener */
     unsigned count = 0;
     for (unsigned i = 0; i <= PAIRS_END; i++)
         fds[i] = (struct pollfd){.fd = i == PAIRS_END ? r->listener : -1, .events = POLLIN};
@@ -148,13 +148,13 @@ static void relay_stop(struct relay *r)
     pthread_join(r->thread, NULL);
 }
 
-/* relay: NULL, a dials b itself. */
+/* If `relay` is NULL, a dials b directly. */
 static void begin(struct endpoint *a, struct endpoint *b, struct tls_context *(*dialer)(void *ctx),
                   struct relay *relay)
 {
     struct peers_options ao = endpoint_options(a, 1), bo = endpoint_options(b, 2);
     ao.tls = bo.tls = TLS_OPTIONAL;
-    ao.limits.handshake_ms_max = ao.limits.idle_ms_max = 10 * WAIT_MS; /* it does not give up */
+    ao.limits.handshake_ms_max = ao.limits.idle_ms_max = 10 * WAIT_MS; /* never time out */
     ao.handlers.tls_context = dialer;
     bo.handlers.tls_context = good;
     endpoint_start(a, &ao);
@@ -162,18 +162,18 @@ static void begin(struct endpoint *a, struct endpoint *b, struct tls_context *(*
     unsigned port = peers_port(b->peers);
     endpoint_knows(a, 2, relay != NULL ? relay_start(relay, port) : port);
     WAIT_UNTIL(locked(a, &a->ups) == 1);
-    WAIT_UNTIL(peers_tls(a->peers, 2) == ENV_TLS_PLAIN); /* a tick has seen it */
+    WAIT_UNTIL(peers_tls(a->peers, 2) == ENV_TLS_PLAIN); /* updated by the next tick */
     WAIT_UNTIL(peers_plain(a->peers) == 2);
 }
 
-/* Sends them all, and says from the first third on that b takes TLS. */
+/* Sends all frames. After the first third, announces that b accepts TLS. */
 static void send_all(struct endpoint *a, struct endpoint *b)
 {
     for (uint32_t i = 0; i < FRAMES; i++) {
         send_groups(a, 2, &i, 1, PADDING);
         if (i >= FRAMES / 3 && i % 100 == 0)
             tell_takes_tls(a);
-        while (i > locked(b, &b->frames) + 200) /* no queue is to run over */
+        while (i > locked(b, &b->frames) + 200) /* don't overflow a queue */
             usleep(100);
     }
     WAIT_UNTIL(locked(b, &b->frames) == FRAMES);
@@ -195,14 +195,13 @@ static void test_nothing_lost(void **state)
     endpoint_stop(&a);
 }
 
-/* Before TLS is required a node that takes none goes on with its plain links; then it is cut off.
- */
+/* A node without TLS keeps its plain links until TLS is required. Then it is cut off. */
 static void test_takes_none(void **state)
 {
     struct endpoint a, b;
     begin(&a, &b, good, NULL);
     peers_set_tls(a.peers, TLS_REQUIRED);
-    WAIT_UNTIL(peers_tls(a.peers, 2) == ENV_TLS_FINE); /* it may take it: it was not heard yet */
+    WAIT_UNTIL(peers_tls(a.peers, 2) == ENV_TLS_FINE); /* b's TLS support is still unknown */
     tell_tls(&a, false);
     WAIT_UNTIL(peers_tls(a.peers, 2) == ENV_TLS_CUT);
     peers_set_tls(a.peers, TLS_OPTIONAL);
@@ -213,9 +212,8 @@ static void test_takes_none(void **state)
     endpoint_stop(&a);
 }
 
-/* A node that starts knows an address only, and begins with a plain link to it. That is for member
- * packets alone: the other node does not count it as one that lacks TLS, and the link for data with
- * TLS stands beside it. */
+/* A starting node knows only an address, and opens a plain link to it for gossip packets only. The
+ * other node does not count that link as lacking TLS. Data uses a separate TLS link. */
 static void test_begins_plain(void **state)
 {
     struct endpoint a, b;
@@ -255,7 +253,7 @@ static void test_lacks(void **state)
     endpoint_stop(&a);
 }
 
-/* Who has no certificate of the CA keeps his plain link. */
+/* A node without a certificate from the CA keeps its plain link. */
 static void test_refused(void **state)
 {
     struct endpoint a, b;
@@ -268,7 +266,7 @@ static void test_refused(void **state)
     endpoint_stop(&a);
 }
 
-/* Of a certificate that the other side refuses the dialer hears after its own handshake. */
+/* The dialer learns that its certificate was refused only after its own handshake is done. */
 static void test_refused_there(void **state)
 {
     struct endpoint a, b;
@@ -280,7 +278,7 @@ static void test_refused_there(void **state)
     endpoint_stop(&a);
 }
 
-/* What was under way may not have been read: the shards hear that the link broke. */
+/* After a reset, frames in flight may be lost, so the shards see a link failure. */
 static void test_reset(void **state)
 {
     struct endpoint a, b;
@@ -308,7 +306,7 @@ static unsigned beats_in(struct endpoint *a, struct endpoint *b)
     return locked(b, &b->frames);
 }
 
-/* Followers hear their leader while the plain link takes long to send what it has. */
+/* Heartbeats reach followers while the plain link is slow to drain. */
 static void test_heartbeats_pass(void **state)
 {
     struct endpoint a, b;
@@ -322,8 +320,8 @@ static void test_heartbeats_pass(void **state)
     relay_stop(&relay);
 }
 
-/* When the plain link breaks while the next one is being dialed, that one is the node's link: no
- * other is dialed beside it. */
+/* If the plain link breaks while the TLS link is being dialed, the TLS link takes over. No third
+ * link is dialed. */
 static void test_breaks_while_dialing(void **state)
 {
     struct endpoint a, b;
@@ -334,7 +332,7 @@ static void test_breaks_while_dialing(void **state)
     WAIT_UNTIL(endpoint_counters(&a).dials == 2);
     atomic_store(&relay.cut, true);
     WAIT_UNTIL(locked(&a, &a.downs) == 1);
-    WAIT_UNTIL(peers_plain(a.peers) == 0); /* a tick, and another one: it would have dialed */
+    WAIT_UNTIL(peers_plain(a.peers) == 0); /* wait two ticks, enough for a redial */
     tell_tls(&a, false);
     WAIT_UNTIL(peers_plain(a.peers) == 2);
     atomic_store(&relay.stuck, -1);

@@ -1,4 +1,4 @@
-/* Links between nodes: who is refused, and what a broken or hostile other side can do. */
+/* Links between nodes: which peers are refused, and what a broken or hostile peer can do. */
 #include <net/if.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,7 +12,7 @@
 
 static struct endpoint a, b;
 
-/* Frames that wait for the link are no reason to keep it. */
+/* Checks that the link is refused for reason `why`, even though frames are queued for it. */
 static void refused(struct peers_options *ao, struct peers_options *bo, enum handshake_refusal why)
 {
     const uint32_t group = 5;
@@ -26,7 +26,7 @@ static void refused(struct peers_options *ao, struct peers_options *bo, enum han
     assert_int_equal(b.refusal, why);
     assert_int_equal(endpoint_counters(&a).links_out, 0);
     assert_int_equal(endpoint_counters(&b).links_in, 0);
-    WAIT_UNTIL(endpoint_counters(&a).refusals[why] > 0); /* published now and then */
+    WAIT_UNTIL(endpoint_counters(&a).refusals[why] > 0); /* counters are published periodically */
     endpoint_stop(&a);
     endpoint_stop(&b);
 }
@@ -58,7 +58,7 @@ static void test_own_address(void **state)
     endpoint_start(&a, &o);
     struct peer_address self = loopback(peers_port(a.peers));
     peers_stream(a.peers, 0, 0, &self, slice_str("hello"));
-    WAIT_UNTIL(locked(&a, &a.refusals) == 2); /* by both its ends */
+    WAIT_UNTIL(locked(&a, &a.refusals) == 2); /* both ends refuse */
     assert_int_equal(a.refusal, HANDSHAKE_REFUSED_ITSELF);
     assert_int_equal(locked(&a, &a.streams), 0);
     endpoint_stop(&a);
@@ -79,7 +79,7 @@ static void test_next_version(void **state)
     endpoint_stop(&b);
 }
 
-/* One node has one link in: of its latest life, and of one process. */
+/* A peer has one inbound link, from its latest incarnation and from a single process. */
 static void test_lives(void **state)
 {
     struct hand first, second, third;
@@ -89,7 +89,7 @@ static void test_lives(void **state)
     unsigned port = peers_port(a.peers);
     assert_true(hand_dial(&first, port, &id, 1, SECRET));
     assert_int_equal(hand_receive(&first), SEALED_PONG);
-    assert_true(hand_dial(&second, port, &id, 1, SECRET)); /* the first broke, it thinks */
+    assert_true(hand_dial(&second, port, &id, 1, SECRET)); /* a redial replaces the first link */
     assert_int_equal(hand_receive(&second), SEALED_PONG);
     assert_true(hand_closed(&first));
     const struct {
@@ -97,13 +97,13 @@ static void test_lives(void **state)
         enum handshake_refusal why;
     } rows[] = {{5, 78, HANDSHAKE_REFUSED_CLONE},
                 {4, 77, HANDSHAKE_REFUSED_BOOT},
-                {6, 78, HANDSHAKE_REFUSED_CLONE}}; /* a copy: the life before is heard */
+                {6, 78, HANDSHAKE_REFUSED_CLONE}}; /* the previous boot is still connected */
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         uint8_t message[HANDSHAKE_BYTES], reply[HANDSHAKE_BYTES];
         bool has_reply;
         id.boot = rows[i].boot;
         id.process = rows[i].process;
-        assert_true(hand_dial(&third, port, &id, 1, SECRET)); /* until its proof was looked at */
+        assert_true(hand_dial(&third, port, &id, 1, SECRET)); /* refused only after its proof */
         assert_true(hand_read(&third, message, sizeof(message)));
         assert_int_equal(
             handshake_step(&third.shake, message, &third.cluster_mac.mac, reply, &has_reply),
@@ -120,7 +120,7 @@ static void test_lives(void **state)
     assert_int_equal(endpoint_counters(&a).links_in, 1);
     close(first.fd), close(second.fd), close(third.fd);
     WAIT_UNTIL(endpoint_counters(&a).links_in == 0);
-    id.boot = 7, id.process = 79; /* the one before has ended: this is no copy */
+    id.boot = 7, id.process = 79; /* the previous process is gone, so this is no clone */
     assert_true(hand_dial(&third, port, &id, 1, SECRET));
     assert_int_equal(hand_receive(&third), SEALED_PONG);
     close(third.fd);
@@ -139,7 +139,7 @@ static void test_garbage(void **state)
         hand_connect(&h, peers_port(a.peers));
         assert_true(hand_write(&h, lines[i], strlen(lines[i])));
         char byte;
-        assert_false(hand_read(&h, &byte, 1)); /* closed, and not a word */
+        assert_false(hand_read(&h, &byte, 1)); /* closed without a reply */
         close(h.fd);
     }
     WAIT_UNTIL(endpoint_counters(&a).lost_garbage == ARRAY_SIZE(lines));
@@ -147,8 +147,8 @@ static void test_garbage(void **state)
     o = endpoint_options(&a, 1);
     o.limits.handshake_ms_max = 2000;
     endpoint_start(&a, &o);
-    hand_connect(&h, peers_port(a.peers));   /* begins well, and stops */
-    (void)hand_write(&h, "TORL\1\0\1\0", 8); /* after a stall the link is closed already */
+    hand_connect(&h, peers_port(a.peers));   /* starts a valid handshake, then stalls */
+    (void)hand_write(&h, "TORL\1\0\1\0", 8); /* may fail if the timeout has already hit */
     assert_true(hand_closed(&h));
     close(h.fd);
     WAIT_UNTIL(endpoint_counters(&a).lost_timeout == 1);
@@ -166,7 +166,7 @@ static void test_without_secret_nothing_is_parsed(void **state)
     handshake_dial(&h.shake, &id, 1, nonce, message);
     assert_true(hand_write(&h, message, sizeof(message)));
     assert_true(hand_read(&h, message, sizeof(message)));
-    /* a proof of nothing, and a frame behind it */
+    /* an invalid proof, followed by a frame */
     struct frame_writer w = {0};
     const uint32_t group = 5;
     struct slice frame = make_frame(&w, 9, 1, &group, 1, 0);
@@ -186,7 +186,7 @@ static void test_without_secret_nothing_is_parsed(void **state)
     endpoint_stop(&a);
 }
 
-/* Killed in the middle of a frame, at every length a record can be cut at. */
+/* The peer dies in the middle of a frame, at every possible offset in the record. */
 static void test_cut(void **state)
 {
     struct handshake_id id = {WIRE_VERSION, CLUSTER, 9, 5, 77};
@@ -215,7 +215,7 @@ static void test_cut(void **state)
     endpoint_stop(&a);
 }
 
-/* With the keys, but what comes can't be: the link is ended, others go on. */
+/* An authenticated peer sends invalid records. Its link is closed, and other links continue. */
 static void test_bad_records(void **state)
 {
     struct handshake_id id = {WIRE_VERSION, CLUSTER, 9, 5, 77};
@@ -247,7 +247,7 @@ static void test_bad_records(void **state)
         WAIT_UNTIL(endpoint_counters(&a).lost_garbage == (unsigned)i + 1);
     }
     struct peers_counters c = endpoint_counters(&a);
-    assert_int_equal(locked(&a, &a.frames), 1); /* the first of the two */
+    assert_int_equal(locked(&a, &a.frames), 1); /* the first copy in case TWICE */
     assert_int_equal(c.links.refusals.counts[WIRE_REFUSED_MAC], 1);
     assert_int_equal(c.links.refusals.counts[WIRE_REFUSED_REPLAY], 1);
     assert_int_equal(c.links.refusals.counts[WIRE_REFUSED_LENGTH], 1);
@@ -273,7 +273,7 @@ static void test_unknown_kind_is_skipped(void **state)
     endpoint_stop(&a);
 }
 
-/* An acceptor that shakes hands and is silent then; a dialer that is: neither is kept. */
+/* A peer that goes silent after the handshake is dropped, whether it accepted or dialed. */
 static void test_half_open(void **state)
 {
     struct handshake_id id = {WIRE_VERSION, CLUSTER, 2, 5, 77};
@@ -289,7 +289,7 @@ static void test_half_open(void **state)
     assert_true(hand_accept(&h, listener, &id));
     hand_send(&h, SEALED_PONG, slice_str(""));
     WAIT_UNTIL(locked(&a, &a.ups) == 1);
-    for (int i = 0; i < 5; i++) { /* as long as it answers, it is kept */
+    for (int i = 0; i < 5; i++) { /* the link stays while pings are answered */
         assert_int_equal(hand_receive(&h), SEALED_PING);
         usleep(100000);
         assert_int_equal(locked(&a, &a.downs), 0);
@@ -297,14 +297,14 @@ static void test_half_open(void **state)
     }
     WAIT_UNTIL(locked(&a, &a.downs) == 1);
     close(h.fd);
-    assert_true(hand_accept(&h, listener, &id)); /* it is dialed again */
+    assert_true(hand_accept(&h, listener, &id)); /* a redials */
     assert_true(hand_closed(&silent));
     WAIT_UNTIL(endpoint_counters(&a).lost_timeout >= 2);
     close(h.fd), close(silent.fd), close(listener);
     endpoint_stop(&a);
 }
 
-/* Over the link that a node dialed it gets answers, no frames. */
+/* On a link that it dialed, a node accepts only replies, not frames. */
 static void test_frames_come_from_dialers(void **state)
 {
     struct handshake_id id = {WIRE_VERSION, CLUSTER, 2, 5, 77};

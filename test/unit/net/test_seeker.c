@@ -1,4 +1,4 @@
-/* Names of other nodes, by a resolver that the test plays. */
+/* Resolving other nodes' names, with a fake resolver. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,15 +20,15 @@
 #include "net/seeker.h"
 
 #define FOUND_MAX 32
-#define WAIT_MS   60000 /* a busy machine takes its time */
+#define WAIT_MS   60000 /* generous, for a busy machine */
 #define AHEAD_S   3600
 
 static _Atomic unsigned calls;
-static _Atomic int unknown_calls; /* so often the resolver knows nothing at first */
+static _Atomic int unknown_calls; /* how many of the next lookups fail */
 static _Atomic unsigned found_count;
 static char found[FOUND_MAX][PEER_ADDRESS_TEXT_BYTES];
 
-/* "many" stands for three nodes, one of them listed twice, in another order each time. */
+/* "many" resolves to three addresses, one of them twice, in a different order each time. */
 int getaddrinfo(const char *node, const char *service, const struct addrinfo *hints,
                 struct addrinfo **ret)
 {
@@ -87,8 +87,8 @@ static bool was_found(const char *text)
     return false;
 }
 
-/* A name that stands for all nodes: whoever is dead or this node itself, the others are found. The
- * first answers say nothing, and time is not measured by the wall clock. */
+/* All addresses of a name are reported, since some may be dead or this node's own. Failed lookups
+ * are retried, on a timer that ignores the wall clock. */
 static void test_all_addresses(void **state)
 {
     struct peer_address addresses[PEER_ADDRESSES_OF_NAME];
@@ -102,7 +102,7 @@ static void test_all_addresses(void **state)
     assert_true(was_found("127.0.0.1:7401"));
     assert_true(was_found("127.0.0.2:7401"));
     assert_true(was_found("127.0.0.3:7401"));
-    found_count = 0; /* who adds it again is told at once what is known */
+    found_count = 0; /* adding the name again reports the known addresses at once */
     assert_int_equal(seeker_add(s, slice_str("many"), true), 0);
     assert_true(found_count >= 3);
     assert_int_equal(seeker_drop(s, slice_str("many"), addresses), 3);

@@ -1,6 +1,6 @@
-/* TLS below the sockets of a loop, over real sockets: what is said arrives in both directions,
- * plain connections are served or refused, and handshakes that hang are ended. All of it over
- * epoll, and over io_uring where there is one. */
+/* TLS in the event loop, over real sockets: data arrives in both directions, plain connections are
+ * served or refused, and stalled handshakes time out. Runs on epoll, and on io_uring if
+ * available. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,7 +23,7 @@
 #include "support/skip.h"
 #include "tls/tls.h"
 
-#define LONG_BYTES (3u << 20) /* no socket buffer holds that */
+#define LONG_BYTES (3u << 20) /* larger than any socket buffer */
 #define PLAIN_ONLY "no\r\n"
 
 static struct certs certs;
@@ -55,7 +55,7 @@ static void work_now(void)
     }
 }
 
-/* --- a server that sends back what it gets --- */
+/* --- an echo server --- */
 
 struct echo {
     struct loop_socket socket;
@@ -130,7 +130,7 @@ static void on_told(struct tls_port *p, const struct loop_socket *socket, enum t
     told[event]++;
 }
 
-/* The client's end, which does not block. */
+/* Sets up a connection, and returns the client's non-blocking socket. */
 static int begin(struct work_queue *work, const char *refusal)
 {
     int fds[2];
@@ -232,7 +232,7 @@ static void text_is_echoed(void **state)
     echoes(&later);
 }
 
-/* The client waits for the server's end, with the connection below still open. */
+/* The client sends close_notify and waits for the server's, with the socket still open. */
 static void ends_behind_text(void **state)
 {
     struct iovec iov = {"hello", 5};
@@ -284,7 +284,7 @@ static void garbage_fails(void **state)
     end(fd);
 }
 
-/* The owner may close at any moment, also while another thread is at the handshake. */
+/* The owner may close the socket at any time, even while another thread runs the handshake. */
 static void closed_at_work(void **state)
 {
     int fd = begin(&later, NULL);
@@ -295,7 +295,7 @@ static void closed_at_work(void **state)
     loop_socket_close(loop, &echo.socket);
     loop_dispatch(loop);
     assert_true(echo.closed);
-    work_now(); /* the sanitizer sees that all is freed, once */
+    work_now(); /* the sanitizer checks for leaks and double frees */
     tls_port_free(&port);
     close(fd);
 }

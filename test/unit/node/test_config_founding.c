@@ -1,4 +1,4 @@
-/* Settings of nodes that bootstrap a cluster, judged together. */
+/* Validation of combinations of cluster bootstrap settings. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@
 
 static char error[CONFIG_ERROR_BYTES];
 
-/* torcd with these flags, separated by spaces. */
+/* Loads settings as torcd does from these space-separated flags. */
 static int load(struct settings *s, const char *flags)
 {
     MEM_AUTO char *text = mem_strdup(flags);
@@ -38,7 +38,7 @@ static void test_good(void **state)
         FOUNDS "--mode quorum --read-quorum 3 --virtual-nodes",
         FOUNDS "-read-quorum 2 -write-quorum 2",
         FOUNDS "--replicas 2",
-        "--mode quorum", /* of a cluster's node that no longer needs to be told with whom */
+        "--mode quorum", /* an existing member no longer needs a list of peers */
         "--mode strong --no-persistence",
         "--virtual-nodes=0 --weight 50",
     };
@@ -89,7 +89,7 @@ static void test_bad(void **state)
     }
 }
 
-/* The same words in a file and in a flag. */
+/* The setting means the same in a config file and as a flag. */
 static void test_virtual_nodes(void **state)
 {
     static const struct {

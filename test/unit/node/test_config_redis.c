@@ -25,7 +25,7 @@ static int read_file(const char *path, size_t max_bytes, char **ret_text, size_t
     return 0;
 }
 
-/* `torcd redis.conf [flag value]`. NULL: refused. */
+/* Loads settings as `torcd redis.conf [flag value]` does. Returns NULL if they are refused. */
 static struct settings *load(const char *text, char *flag, char *value)
 {
     char *argv[] = {"torcd", "redis.conf", flag, value, NULL};

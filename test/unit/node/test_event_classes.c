@@ -25,7 +25,7 @@ static void test_letters(void **state)
     shown_as("g$lshzxetd", "A");
     shown_as("KEAn", "AKE");
     shown_as("nK", "nK");
-    shown_as("Ag$lshzxeKEtmdn", "AKEm"); /* the longest that is taken apart */
+    shown_as("Ag$lshzxeKEtmdn", "AKEm"); /* every class letter at once */
     shown_as("g$lshzxetnKEm", "g$lshzxetnKEm");
 }
 

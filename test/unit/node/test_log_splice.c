@@ -1,4 +1,4 @@
-/* The replay of splices whose base is on disk only, missing or another one. */
+/* Replay of splices whose base record is cold, missing or the wrong one. */
 #include "base/splice.h"
 #include "node/log_splice.h"
 #include "node/node.h"
@@ -40,7 +40,7 @@ static void test_base_on_disk(void **state)
     finish(&f);
 }
 
-/* The row stays malformed, although the next splice names it and would fit. */
+/* The row stays marked as malformed, even if the next splice has it as its base and would fit. */
 static void test_wrong_base(void **state)
 {
     for (int missing = 0; missing < 2; missing++) {

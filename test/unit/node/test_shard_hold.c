@@ -1,5 +1,5 @@
-/* A shard that holds another one must not judge its rows by an earlier time than their owner has:
- * the owner has dropped the values of those that expired. */
+/* A shard that holds another shard must not check expiry with an earlier time than the owner's: the
+ * owner has already dropped the values of expired rows. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -116,7 +116,7 @@ static void test_a_stalled_holder_sees_no_emptied_row(void **state)
     struct key key = node_key(w.node, 0, slice_str("k"));
     key.partition = 1;
     shard_put(owner, &key, slice_make(value, sizeof(value)), BEGIN_MS + 1);
-    while (w.wall_ms < BEGIN_MS + STALL_MS) { /* the holder's turn has begun, and does not go on */
+    while (w.wall_ms < BEGIN_MS + STALL_MS) { /* the holder stalls within its turn */
         w.wall_ms++;
         turn(owner);
     }
@@ -127,7 +127,7 @@ static void test_a_stalled_holder_sees_no_emptied_row(void **state)
     assert_int_equal(shard_read(holder, &key, &record), ST_NOTFOUND);
     shard_release(&hold);
 
-    turn(holder); /* it does not take the stall for a clock that was set back */
+    turn(holder); /* must not mistake the stall for a backward clock step */
     assert_int_equal(holder->now_ms, w.wall_ms);
     world_stop(&w);
 }

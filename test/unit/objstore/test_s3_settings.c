@@ -1,5 +1,4 @@
-/* Whose keys are taken, and which address they go to: from texts and files alone, nothing is sent.
- */
+/* Which credentials and endpoint are chosen from the environment and files. Nothing is sent. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -59,7 +58,7 @@ static void test_environment(void **state)
     assert_int_equal(s3_settings_read(NULL, &why, &s), 0);
     assert_string_equal(s.keys.id, "id");
     assert_string_equal(s.keys.secret, "secret");
-    assert_string_equal(s.keys.token, ""); /* the other keys' */
+    assert_string_equal(s.keys.token, ""); /* the file's token belongs to other credentials */
     assert_string_equal(s.region, "us-east-1");
     assert_string_equal(s.endpoint, "");
     setenv("AWS_SESSION_TOKEN", "token", 1);
@@ -145,7 +144,7 @@ static void test_sources(void **state)
     refused(ST_INVALID, "must be auto, path or virtual");
 }
 
-/* A link to itself: not even root can open it. */
+/* The config file is a symlink loop, which not even root can open. */
 static void test_unreadable(void **state)
 {
     snprintf(path, sizeof(path), "%s/.aws/config", home);
@@ -155,7 +154,7 @@ static void test_unreadable(void **state)
     setenv("AWS_ACCESS_KEY_ID", "id", 1);
     setenv("AWS_SECRET_ACCESS_KEY", "secret", 1);
     assert_int_equal(s3_settings_read(NULL, &why, &s), 0);
-    setenv("AWS_CONFIG_FILE", path, 1); /* a file that was asked for is not skipped */
+    setenv("AWS_CONFIG_FILE", path, 1); /* an explicitly named file is not skipped */
     assert_true(s3_settings_read(NULL, &why, &s) < 0);
 }
 

@@ -1,6 +1,6 @@
-/* Signatures that others have made: the examples of Amazon's S3 API Reference ("Signature
- * Calculations for the Authorization Header: Transferring Payload in a Single Chunk"), and
- * botocore's of requests as backups make them. */
+/* Reference signatures: the examples of Amazon's S3 API Reference ("Signature Calculations for the
+ * Authorization Header: Transferring Payload in a Single Chunk"), and botocore's signatures of
+ * typical backup requests. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>

@@ -1,5 +1,5 @@
-/* Objects that several threads put: each once and whole, never two of one name at a time, and what
- * failed is said. */
+/* Parallel uploads: each object is put once and whole, puts of one name never overlap, and failures
+ * are reported. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -17,7 +17,7 @@
 static atomic_uint inside[NAMES], total, together, bad, most;
 static atomic_bool fails;
 
-/* "n" holds n + 1 times its own digit. */
+/* The object named by digit n contains that digit n + 1 times. */
 static int put(void *ctx, const char *name, struct slice bytes, struct failure *failure)
 {
     unsigned n = (unsigned)(name[0] - '0'), now = atomic_fetch_add(&together, 1) + 1;
@@ -61,9 +61,9 @@ static void test_all(void **state)
         usleep(100);
     assert_int_equal(store_queue_wait(q, &why), ST_IO);
     assert_string_equal(why.text, "no 1");
-    assert_int_equal(store_queue_wait(q, &why), 0); /* it was said */
+    assert_int_equal(store_queue_wait(q, &why), 0); /* a failure is reported once */
     bring(q, 2, 0);
-    bring(q, 2, ST_IO); /* once the first one has failed */
+    bring(q, 2, ST_IO); /* reports the previous put's failure */
     store_queue_free(q);
     assert_int_equal(together, 0);
 }

@@ -1,4 +1,4 @@
-/* What a store answers is read as written, and anything else is refused. */
+/* The XML that object stores send is parsed exactly, and anything else is refused. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>
@@ -9,7 +9,8 @@
 #include "base/status.h"
 #include "objstore/xml.h"
 
-/* "Error( Code=NoSuchKey )", or what xml_next() returned instead of an end. */
+/* Renders the document into `out`, like "Error( Code=NoSuchKey )". Returns any error of
+ * xml_next(). */
 static int read_all(const char *xml_text, struct buffer *out)
 {
     BUFFER_AUTO struct buffer text = {0};
@@ -54,7 +55,7 @@ static void test_refused(void **state)
         "<a/><a/>", "<a/>text", "<a>text<b/></a>", "<a", "<a x='", "<>x</>", "<!-- ", "<a>&x;</a>",
         "<a>&lt</a>", "<a>&#0;</a>", "<a>&#xd800;</a>", "<a>&#x110000;</a>", "<a>&#;</a>",
         "<a>&#-1;</a>", "<a>&#x 1;</a>", "<a>&#99999999999999999999;</a>",
-        /* a billion laughs */
+        /* the "billion laughs" attack */
         "<!DOCTYPE a [<!ENTITY x \"ha\"><!ENTITY y \"&x;&x;\">]><a>&y;</a>",
         "<!DOCTYPE a SYSTEM \"file:///etc/passwd\"><a/>", "<a><![CDATA[x]]></a>",
         "<a><a><a><a><a><a><a><a><a><a>1</a></a></a></a></a></a></a></a></a></a>"};

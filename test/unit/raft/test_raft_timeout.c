@@ -12,7 +12,7 @@
 #define VOTERS  3
 #define TIMEOUT (UINT64_C(30) * ELECTION)
 #define PROMISE (UINT64_C(10) * ELECTION)
-#define ROUND   (UINT64_C(2) * ELECTION + HEARTBEAT) /* the longest wait at the default */
+#define ROUND   (UINT64_C(2) * ELECTION + HEARTBEAT) /* the longest wait with default timeouts */
 
 static struct raft_limits limits[VOTERS + 1];
 
@@ -106,7 +106,8 @@ static void test_lowering_keeps_promises(void **state)
     cluster_free(c);
 }
 
-/* The messages of one frame arrive at the same time. An append makes no long promise. */
+/* A pulse makes the long promise even if it arrives in one frame with an append, which makes
+ * none. */
 static void test_pulse_beside_an_append_promises(void **state)
 {
     struct cluster *c = make_led(true);

@@ -1,5 +1,6 @@
-/* One replica with a row, and two others whose answers the test writes, in an order of its own.
- * replica.c and replica_messages.c are part of the program, so that bugs can be planted there. */
+/* Fixture: one real replica with one row. The test plays the two other replicas, and chooses the
+ * order of their replies. replica.c and replica_messages.c are compiled in, so that bugs can be
+ * planted there. */
 #pragma once
 
 #ifndef TORC_PLANTED
@@ -29,18 +30,18 @@
 struct hand {
     struct replica *core;
     struct prng random;
-    struct buffer state; /* as it was kept last */
+    struct buffer state; /* the last persisted state */
     struct buffer row;   /* the record under the key, encoded; empty: none */
     struct buffer scratch;
-    struct dots told; /* what it says that it has seen */
+    struct dots told; /* the dots that the replica reported as seen */
     uint64_t clock, now_us, asked, written;
-    bool beaten;                /* as its last answer says */
-    uint64_t merges_to;         /* 0: any stamp */
-    uint32_t heard_to;          /* of keyspaces; 0: of all */
-    uint32_t flushed, outlived; /* replica_ops.flushed */
-    bool anew;                  /* its node founds a cluster anew */
-    struct replica_walk *walk;  /* waits for its page */
-    struct replay *replay;      /* what its start finds in the log */
+    bool beaten;                /* the `beaten` flag of its last reply */
+    uint64_t merges_to;         /* highest stamp that the clock accepts; 0: any */
+    uint32_t heard_to;          /* highest keyspace id that the node knows; 0: all */
+    uint32_t flushed, outlived; /* results of replica_ops.flushed */
+    bool anew;                  /* the node is re-bootstrapping a cluster */
+    struct replica_walk *walk;  /* the walk that waits for a page */
+    struct replay *replay;      /* the log replay passed to the replica at start */
 };
 
 static struct key the_key(void)
@@ -49,7 +50,7 @@ static struct key the_key(void)
         .bytes = slice_str("k"), .hash = 1, .keyspace = KEYSPACE, .partition = PLACE};
 }
 
-/* --- what it stands on --- */
+/* --- the replica's callbacks --- */
 
 static int on_get(void *ctx, const struct key *key, enum replica_access how,
                   struct record *ret_record)
@@ -210,7 +211,7 @@ static void hand_end(struct hand *h)
     dots_free(&h->told);
 }
 
-/* The record that this one becomes under the hands of another replica. */
+/* Returns the record that results when another replica writes on top of `held`. */
 static struct record made(struct hand *h, const struct record *held, uint64_t actor, uint64_t stamp,
                           const char *value)
 {
@@ -227,7 +228,7 @@ static struct record made(struct hand *h, const struct record *held, uint64_t ac
     return edit.record;
 }
 
-/* A message of replica `from`, as of a floor. */
+/* Delivers a message from replica `from`, which reports `floor` as its floor. */
 static void tell(struct hand *h, uint64_t from, struct raft_message *m, const struct record *record,
                  uint64_t floor)
 {

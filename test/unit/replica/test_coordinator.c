@@ -1,7 +1,7 @@
 /* Reads and writes that a replica coordinates, with answers in awkward orders. */
 #include "hand.h"
 
-/* --- counters on a DEL that is forgotten meanwhile --- */
+/* --- counters based on a tombstone that is purged meanwhile --- */
 
 static void on_incr(struct replica_write *w, struct version_edit *edit)
 {
@@ -27,8 +27,8 @@ static int64_t number(struct hand *h)
     return r.value.data[0] - '0';
 }
 
-/* The same base with and without the DEL is no other one: nothing has beaten the increment, and it
- * is not made again. */
+/* Purging the tombstone does not change a counter's base. So the increment is not superseded, and
+ * is not repeated. */
 static void test_increment_counts_once(void **state)
 {
     struct hand h;
@@ -57,7 +57,8 @@ static void test_increment_counts_once(void **state)
     hand_end(&h);
 }
 
-/* Nor does it say so to another replica, which has forgotten the DEL already. */
+/* The replica does not report the increment as superseded to a peer that has purged the
+ * tombstone. */
 static void test_increment_not_beaten(void **state)
 {
     struct hand h;
@@ -81,7 +82,7 @@ static void on_read(struct replica_read *read, int st, const struct record *reco
     assert_true(slice_equal(record->value, slice_str("new")));
 }
 
-/* It has caught up since it asked, and then counts itself: as what it holds now, not then. */
+/* A replica that catches up during a read counts toward the quorum with its current record. */
 static void test_read_while_doubt_ends(void **state)
 {
     struct hand h;
@@ -93,7 +94,7 @@ static void test_read_while_doubt_ends(void **state)
     h.core->doubtful = true;
     assert_int_equal(replica_read(h.core, &read), 0);
     m.q_value.id = h.asked;
-    tell(&h, 2, &m, NULL, 0); /* it has the same: the newer one has not come there yet */
+    tell(&h, 2, &m, NULL, 0); /* replica 2 also still has the old record */
     assert_non_null(read.look);
     struct record new = made(&h, NULL, 3 << 20, 2, "new");
     tell_write(&h, 3, &new, 0);
@@ -106,7 +107,7 @@ static void test_read_while_doubt_ends(void **state)
     hand_end(&h);
 }
 
-/* Nor does it stamp writes for several replicas below what it may have forgotten. */
+/* A replica in doubt never stamps a multi-replica write below the stamps that it may have lost. */
 static void test_write_in_doubt(void **state)
 {
     struct hand h;
@@ -122,7 +123,7 @@ static void test_write_in_doubt(void **state)
     hand_end(&h);
 }
 
-/* --- records that it does not take --- */
+/* --- refused records --- */
 
 static void test_typed_record_is_refused(void **state)
 {

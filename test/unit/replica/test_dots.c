@@ -1,5 +1,5 @@
-/* Sets of dots against a table of flags: any order of adding and merging gives the same set and the
- * same bytes. What can't be kept is forgotten, never invented. Damaged bytes are refused. */
+/* Dot sets against a boolean table: any order of adds and merges gives the same set and encoding.
+ * On overflow dots are dropped, never invented. Damaged encodings are refused. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -205,7 +205,7 @@ static void test_many_ranges(void **state)
     for (uint64_t i = 1; i <= DOTS_RANGES_MAX + 10; i++)
         dots_add(&d, (struct dot){1, 2 * i + 10});
     assert_int_equal(dots_highest(&d, 1), 2 * DOTS_RANGES_MAX + 10);
-    dots_add(&d, (struct dot){1, 5}); /* a lower one takes the place of the highest */
+    dots_add(&d, (struct dot){1, 5}); /* a lower range evicts the highest */
     assert_true(dots_has(&d, (struct dot){1, 5}));
     assert_int_equal(dots_highest(&d, 1), 2 * (DOTS_RANGES_MAX - 1) + 10);
     BUFFER_AUTO struct buffer out = {0};
@@ -234,7 +234,8 @@ static void test_many_actors(void **state)
     dots_free(&d);
 }
 
-/* Whichever range has to go: the new one, or the highest. */
+/* A set is complete again once its dropped range is back, whether that was the new or the
+ * highest. */
 static void test_whole_again(void **state)
 {
     for (unsigned highest = 0; highest < 2; highest++) {
@@ -252,7 +253,7 @@ static void test_whole_again(void **state)
     }
 }
 
-/* Also where the dot that has no room was there before. */
+/* An overflow sets `forgot`, also if the dropped dot was already in the set. */
 static void test_forgotten(void **state)
 {
     struct dots d = {0}, other = {0};
@@ -275,7 +276,7 @@ static void test_forgotten(void **state)
     dots_free(&d);
 }
 
-/* --- bytes from outside --- */
+/* --- untrusted encodings --- */
 
 static void put_actor(struct buffer *out, uint64_t actor, const uint64_t *numbers, unsigned count)
 {

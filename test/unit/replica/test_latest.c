@@ -1,5 +1,5 @@
-/* The latest keys against a table of all that was ever seen: who has any of it gets a key for each
- * record that it lacks, or is told that the list does not go back so far. */
+/* The list of latest keys against a full history. An owner gets the key of each record that it
+ * lacks, or learns that the list does not reach back far enough. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,7 +20,7 @@
 struct written {
     struct dot dot;
     unsigned key;
-    bool several; /* dots */
+    bool several; /* the record has several dots */
 };
 
 struct model {
@@ -45,7 +45,7 @@ static void write_one(struct model *m, struct prng *random)
                           .key = (unsigned)prng_below(random, 500),
                           .several = prng_below(random, 10) == 0};
     if (prng_below(random, 5) == 0)
-        w->dot.counter++; /* one that was lost on the way */
+        w->dot.counter++; /* skip a dot, as if its write was lost */
     struct key key = key_of(w->key, text, sizeof(text));
     struct record record = {.actor = w->dot.actor,
                             .counter = w->dot.counter,
@@ -66,7 +66,7 @@ static bool has_key(struct slice keys, unsigned number)
     return false;
 }
 
-/* An owner that has all up to a moment, and some of what came later. */
+/* Returns the dots of an owner that has all records before `moment`, and some later ones. */
 static struct dots some_owner(const struct model *m, struct prng *random, unsigned moment)
 {
     struct dots has = {0};
@@ -123,7 +123,7 @@ static void test_owners_get_what_they_lack(void **state)
     assert_true(refused > 500);
 }
 
-/* A list that was begun again tells nothing of before. */
+/* A restarted list does not cover earlier records. */
 static void test_begins_anew(void **state)
 {
     struct prng random = prng_make(1);
@@ -152,7 +152,7 @@ static unsigned blocks_of(const struct latest *l)
     return count;
 }
 
-/* What all have seen goes, and who has seen it misses nothing by that. */
+/* Trimming drops the records that all owners have seen. Those owners miss nothing as a result. */
 static void test_trim(void **state)
 {
     struct prng random = prng_make(1);

@@ -1,4 +1,4 @@
-/* Rows of the conflict ledger: their order, their bytes, and what is no row. */
+/* Rows of the conflict ledger: order, encoding, and invalid input. */
 #include "replica/lost.h"
 
 #include <setjmp.h>
@@ -14,7 +14,7 @@ static struct record record_of(const char *value, uint64_t stamp)
     return (struct record){.value = slice_str(value), .actor = 7, .counter = 3, .stamp = stamp};
 }
 
-/* Rows of a key stand together, the latest first, and each keyspace has its own. */
+/* A key's rows are adjacent, newest first. Keyspaces don't mix. */
 static void test_order(void **state)
 {
     uint8_t early[LOST_KEY_BYTES], late[LOST_KEY_BYTES], other[LOST_KEY_BYTES],
@@ -45,7 +45,7 @@ static void test_bytes(void **state)
     assert_true(slice_equal(got.record.value, lost.record.value));
     assert_int_equal(got.record.stamp, 5);
 
-    /* The value goes to the end: of what comes before it nothing may be missing. */
+    /* The value takes the rest of the row. Any truncation before it is an error. */
     for (size_t len = 0; len < out.len - lost.record.value.len; len++)
         assert_int_equal(lost_read(slice_make(out.data, len), &got), ST_PROTOCOL);
     out.data[0] = 2;

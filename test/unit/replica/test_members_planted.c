@@ -1,5 +1,5 @@
-/* Who has to have a write while a partition moves. The check is able to fail: with the bug planted
- * in replica_members.c, which is part of this program, the former owners are enough. */
+/* Which replicas must acknowledge a write while a partition moves. To prove that the check can
+ * fail, a bug planted in replica_members.c (compiled in here) makes the old owners suffice. */
 #ifndef TORC_PLANTED
 #define TORC_PLANTED
 #endif
@@ -13,7 +13,7 @@
 
 #include "replica/replica_members.c"
 
-/* Of replicas 1 to 5, in slots 0 to 4, 1 to 3 are the owners, and 1, 4 and 5 are to be. */
+/* Replicas 1 to 5 are in slots 0 to 4. The partition moves from 1, 2, 3 to 1, 4, 5. */
 static void set_stage(struct replica *r, enum ring_stage stage)
 {
     struct ring_row row = {.epoch = 2, .stage = (uint8_t)stage};

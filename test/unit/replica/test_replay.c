@@ -1,5 +1,5 @@
-/* What a log tells of a replica: its dots, and the keys of its records as far back as they are sure
- * to be all. */
+/* What log replay recovers for a replica: its dots, and the keys of its records as far back as that
+ * list is known to be complete. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,10 +10,10 @@
 #include "replica/replay.h"
 
 #define ACTOR   77
-#define FOLLOWS 32 /* the flag, as replica_state.c has it */
+#define FOLLOWS 32 /* the state flag from replica_state.c */
 
 struct kept {
-    uint64_t id, counter; /* it has seen the actor's dots up to there */
+    uint64_t id, counter; /* the replica has seen ACTOR's dots up to `counter` */
     uint8_t flags;
 };
 
@@ -41,7 +41,7 @@ static void record(uint64_t counter)
                   &(struct record){.actor = ACTOR, .counter = counter, .stamp = counter});
 }
 
-/* How many keys an owner gets that has all up to this counter; -1: the list can't tell. */
+/* Returns how many keys an owner lacks that has all dots up to `counter`, or -1 if unknown. */
 static int keys_behind(uint64_t counter)
 {
     BUFFER_AUTO struct buffer keys = {0};
@@ -75,8 +75,8 @@ static void test_keys_go_back_to_the_first_state(void **unused)
     state((struct kept){.id = 1, .counter = 10});
     record(11);
     record(12);
-    state((struct kept){
-        .id = 1, .counter = 13, .flags = FOLLOWS}); /* that one was beaten on arrival */
+    state(
+        (struct kept){.id = 1, .counter = 13, .flags = FOLLOWS}); /* 13 was superseded on arrival */
     record(14);
     assert_int_equal(dots_contiguous(&replay.seen, ACTOR), 14);
     assert_int_equal(keys_behind(14), 0);

@@ -1,9 +1,10 @@
-/* What a replica knows after a start: from the state that it kept, an old copy of it, or none. */
+/* What a replica knows after a restart from its persisted state, a stale copy of it, or no
+ * state. */
 #include "hand.h"
 
 /* --- an old copy --- */
 
-/* The replica had a value, which was deleted since; all others have forgotten the DEL. */
+/* The replica holds a value that was since deleted, and all others have purged the tombstone. */
 static bool copy_is_outdated(void)
 {
     struct hand h;
@@ -23,7 +24,7 @@ static bool copy_is_outdated(void)
     return outdated;
 }
 
-/* Starts again after `count` writes of its own. Returns the actor of these. */
+/* Restarts the replica after `count` writes of its own. Returns the actor of those writes. */
 static uint64_t resume(struct hand *h, uint64_t count)
 {
     BUFFER_AUTO struct buffer kept = {0};
@@ -90,10 +91,10 @@ static void test_copy_hears_of_its_lost_writes(void **state)
     hand_end(&h);
 }
 
-/* --- what it has told --- */
+/* --- dots reported to peers --- */
 
-/* A record that was beaten is nowhere in the log. Others keep no list of what they were told that
- * it has: so it must still know of it after a start. */
+/* A superseded record is never logged. Peers stop listing records that the replica reported as
+ * seen, so it must still know the dot after a restart. */
 static void test_beaten_is_remembered(void **state)
 {
     struct hand h;
@@ -121,14 +122,14 @@ static void test_copy_begins_anew(void **state)
     planted_bug = PLANTED_none;
 }
 
-/* --- what others were told of a flush --- */
+/* --- flushes confirmed to peers --- */
 
 static void on_nothing(struct replica_read *read, int st, const struct record *record)
 {
     assert_null(record);
 }
 
-/* It has confirmed KEYSPACE. Then power is cut, and the node's map is one from before that. */
+/* The replica confirms KEYSPACE. After a power cut, the node restarts with an older map. */
 static int read_after_power_cut(void)
 {
     struct hand h;
@@ -145,10 +146,10 @@ static int read_after_power_cut(void)
     core_start(&h, REPLICA_SAFE, buffer_slice(&kept));
     read.key.keyspace = KEYSPACE - 1;
     int st = replica_read(h.core, &read);
-    assert_int_equal(replica_suffices(h.core, 1), st == 0); /* nor may it be read directly */
+    assert_int_equal(replica_suffices(h.core, 1), st == 0); /* direct reads follow the same rule */
     h.heard_to = KEYSPACE;
     replica_tick(h.core);
-    assert_int_equal(replica_read(h.core, &read), 0); /* this node has heard of it, too */
+    assert_int_equal(replica_read(h.core, &read), 0); /* the node now knows the flush, too */
     settle(&h);
     hand_end(&h);
     return st;
@@ -162,8 +163,8 @@ static void test_flush_is_remembered(void **state)
     planted_bug = PLANTED_none;
 }
 
-/* The same, and it knows of a later epoch. It would wait for good where the node founds a cluster
- * anew: nobody can tell of them any more. */
+/* As above, and the replica also knows a later epoch. If the node re-bootstraps a cluster, neither
+ * the flush nor the epoch will ever arrive, so the replica must not wait for them. */
 static void test_founds_anew(void **state)
 {
     for (unsigned anew = 0; anew < 2; anew++) {
@@ -192,14 +193,14 @@ static void test_founds_anew(void **state)
             buffer_append_slice(&kept, buffer_slice(&h.state));
             if (starts == 0)
                 replica_free(h.core);
-            h.anew = false; /* it has, and is killed */
+            h.anew = false; /* the node is killed after the re-bootstrap */
         }
         hand_end(&h);
     }
 }
 
-/* A flush that it had heard of in time when it confirmed that: however late it starts again,
- * nothing here outlives it. */
+/* If the replica learned of a flush in time and confirmed it, none of its records survives the
+ * flush, however late it restarts. */
 static void test_flush_heard_in_time(void **state)
 {
     struct hand h;
@@ -218,7 +219,7 @@ static void test_flush_heard_in_time(void **state)
     hand_end(&h);
 }
 
-/* --- lives --- */
+/* --- incarnations --- */
 
 static uint32_t life_from(struct hand *h, struct slice state)
 {
@@ -229,8 +230,8 @@ static uint32_t life_from(struct hand *h, struct slice state)
     return status.life;
 }
 
-/* Two that begin with the same copy of the disk are not taken for one another: the later one has
- * lost what the other may have answered. */
+/* Two starts from one disk copy get different incarnations: the second lacks what the first may
+ * have acknowledged. */
 static void test_copies_have_own_lives(void **state)
 {
     struct hand h;
@@ -242,8 +243,7 @@ static void test_copies_have_own_lives(void **state)
     hand_end(&h);
 }
 
-/* Of a write that was on its way when the disk was lost nobody can tell whether it was deleted
- * since. */
+/* A write that was in flight when the disk was lost is refused: it may have been deleted since. */
 static void test_nothing_takes_no_old_write(void **state)
 {
     struct hand h;
@@ -275,7 +275,7 @@ static bool follows(struct hand *h)
     return kept.follows;
 }
 
-/* A state says when it has dots that no record in the log tells of. */
+/* A persisted state shows whether it has dots that no logged record carries. */
 static void test_states_follow(void **state)
 {
     struct hand h;
@@ -284,7 +284,7 @@ static void test_states_follow(void **state)
     tell_write(&h, 2, &record, 0);
     BUFFER_AUTO struct buffer kept = {0};
     assert_true(follows(&h));
-    dots_free(&h.core->seen); /* as when there was no room for its dot */
+    dots_free(&h.core->seen); /* as if its dot was dropped on overflow */
     tell_write(&h, 2, &record, 0);
     assert_false(follows(&h));
     assert_true(follows(&h));
@@ -298,9 +298,9 @@ static void test_states_follow(void **state)
     hand_end(&h);
 }
 
-/* --- dots that had no room --- */
+/* --- dots dropped on overflow --- */
 
-/* Every second one of an actor, until the last one is forgotten. */
+/* Adds every second dot of one actor until the set overflows and drops the last. */
 static void overflow(struct dots *d)
 {
     for (uint64_t i = 1; i <= DOTS_RANGES_MAX + 1; i++)
@@ -328,7 +328,7 @@ static void test_start_recalls_what_was_forgotten(void **state)
     struct hand h;
     hand_start(&h);
     overflow(&h.core->seen);
-    dots_close(&h.core->seen, 2 << 20, 4 * DOTS_RANGES_MAX); /* they came back */
+    dots_close(&h.core->seen, 2 << 20, 4 * DOTS_RANGES_MAX); /* the dropped dots are back */
     restart(&h);
     assert_false(recalls(&h));
     dots_free(&h.core->seen);
@@ -362,7 +362,7 @@ static bool walks_within_a_minute(struct hand *h)
     return h->walk != NULL;
 }
 
-/* Dot 1 is of a write that no owner has, so its hole stays. */
+/* No owner has the write with dot 1, so that gap never closes. */
 static void test_recall_behind_a_hole_that_stays(void **state)
 {
     struct hand h;
@@ -370,7 +370,7 @@ static void test_recall_behind_a_hole_that_stays(void **state)
     struct record record = made(&h, NULL, 2 << 20, DELETED, "v");
     record.counter = 2 * DOTS_RANGES_MAX + 2;
     overflow(&h.core->seen);
-    assert_false(walks_within_a_minute(&h)); /* there would be no room again */
+    assert_false(walks_within_a_minute(&h)); /* the set would overflow again */
     for (uint64_t i = 2; i <= 2 * DOTS_RANGES_MAX; i++)
         dots_add(&h.core->seen, (struct dot){2 << 20, i});
     assert_true(walks_within_a_minute(&h));

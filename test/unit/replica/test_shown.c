@@ -1,4 +1,4 @@
-/* What was shown of a partition, beside a model that knows all dots. */
+/* The summary of a partition's writes that a client was shown, against a model with all dots. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@ static uint64_t actor(unsigned i)
     return ((uint64_t)i + 1) << 40 | i;
 }
 
-/* A replica may answer exactly when it has seen all up to what was shown. */
+/* A replica may answer if and only if it has seen all dots up to those shown. */
 static void test_within(void **state)
 {
     struct prng prng = prng_make(7);
@@ -58,7 +58,7 @@ static void test_limits(void **state)
         assert_false(shown_add(&s, (struct dot){actor(0), 6}));
     }
     assert_int_equal(s.count, SHOWN_ACTORS_MAX);
-    assert_int_equal(s.counter[0], 5 + 3 * SHOWN_ACTORS_MAX); /* those with news stay */
+    assert_int_equal(s.counter[0], 5 + 3 * SHOWN_ACTORS_MAX); /* recently updated actors stay */
     assert_int_equal(s.counter[1], 5);
     s.flags = SHOWN_MORE;
     struct shown more = {0};
@@ -89,11 +89,11 @@ static void test_bytes(void **state)
         assert_true(shown_cover(&back, &s) && shown_cover(&s, &back));
         out.data[prng_below(&prng, out.len)] ^= (uint8_t)(1 + prng_below(&prng, 255));
         bytes = buffer_slice(&out);
-        shown_decode(&bytes, &back); /* anything but a fault */
+        shown_decode(&bytes, &back); /* must not crash */
     }
 }
 
-/* Actors begin with the id of their replica: two of its lives may differ in the lower bits only. */
+/* An actor starts with its replica's id, so two incarnations may differ only in the low bits. */
 static void test_lives_of_one_replica(void **state)
 {
     const uint64_t former = UINT64_C(7) << 40 | 0x1234, present = UINT64_C(7) << 40 | 0x5678;
@@ -107,7 +107,7 @@ static void test_lives_of_one_replica(void **state)
     dots_free(&seen);
 }
 
-/* The stamp takes the place of the oldest actor at most, and an older build can parse the bytes. */
+/* The stamp evicts at most the oldest actor, and older builds can parse the encoding. */
 static void test_stamped(void **state)
 {
     for (unsigned count = 0; count <= SHOWN_ACTORS_MAX; count++) {

@@ -27,7 +27,7 @@ struct node {
     struct buffer bytes, scratch, context;
     struct record row;
     bool present;
-    struct version_edit edit; /* of its last write */
+    struct version_edit edit; /* the replica's last write */
 };
 
 #define NODE_AUTO __attribute__((cleanup(node_free)))
@@ -52,7 +52,7 @@ static void put(struct node *n, const struct record *r)
     version_add(&n->row, &n->seen);
 }
 
-/* Valid until the next call with this node. */
+/* The returned context is valid until the next call for this node. */
 static struct siblings_context context_of(struct node *n)
 {
     struct siblings_context context;
@@ -89,7 +89,7 @@ static int write_value(struct node *n, uint64_t now_ms, struct siblings_context 
     return st;
 }
 
-/* value NULL: a delete. */
+/* A NULL `value` deletes. */
 static void set(struct node *n, uint64_t now_ms, struct siblings_context context, const char *value,
                 uint64_t expire_ms)
 {
@@ -107,7 +107,7 @@ static enum version_merged take(struct node *n, const struct node *from, uint64_
     return how;
 }
 
-/* wanted: the values, each followed by @ and its expiry if it has one, and by a space. */
+/* `wanted` lists the values, each as "value " or "value@expiry ". */
 static void expect(const struct record *r, uint64_t now_ms, const char *wanted)
 {
     BUFFER_AUTO struct buffer live = {0}, text = {0};
@@ -183,7 +183,7 @@ static void test_context_of_unknown_writes(void **state)
     assert_false(shown_within(&b.edit.lacks, &b.seen));
     assert_true(shown_within(&b.edit.lacks, &a.seen));
 
-    /* Seen, and purged since. The context's dot does not get into the record. */
+    /* b has seen the dot and since purged it, so the context's dot is not added to the record. */
     dots_add(&b.seen, (struct dot){A, 1});
     set(&b, 2, context_of(&a), "y", 0);
     assert_true(slice_equal(context_of(&b).vector, slice_str("3-05be77c1d2:1")));
@@ -216,7 +216,7 @@ static void test_floor(void **state)
     set(&b, 1, blind, "old", 0);
     take(&a, &b, 0);
     set(&a, 5, context_of(&a), "new", 0);
-    /* The part of b is as young as the write that emptied it. */
+    /* b's part has the stamp of the write that emptied it. */
     assert_int_equal(take(&a, &b, 4), VERSION_FIRST);
     struct record r = a.row;
     assert_true(version_settle(&r, hlc_stamp(5, 0), &a.scratch));

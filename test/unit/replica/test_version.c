@@ -1,5 +1,5 @@
-/* Versions of records by examples: bytes, limits, numbers that leave 64 bits, what is refused.
- * Random histories are in test_version_random.c. */
+/* Record versions by example: encoding, limits, 64-bit overflow, and invalid records. Random
+ * histories are in test_version_random.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -69,11 +69,11 @@ static void test_plain(void **state)
 /* SET 10 by actor 1; INCRBY 5 and EXPIRE by actor 2 in one write; INCRBY -1 by actor 3. */
 static void test_layout(void **state)
 {
-    static const char expected[] = "\1\1\2\0\0\0\0\0\0\0\xac\2" /* kind; one dot beside its own */
-                                   "\2\0\0\1\0\0\0\0\0\1\0\0\0\0\0\0\0\4"   /* flags; base */
+    static const char expected[] = "\1\1\2\0\0\0\0\0\0\0\xac\2"           /* kind; one extra dot */
+                                   "\2\0\0\1\0\0\0\0\0\1\0\0\0\0\0\0\0\4" /* flags; base */
                                    "\0\0\2\0\0\0\0\0\2\0\0\0\0\0\0\0\xac\2" /* expiry */
-                                   "\2\12\0\0\0\0\0\0\0"                    /* two sums, on a 10 */
-                                   "\2\0\0\0\0\0\0\0\xac\2\5\0\0\0\0\0\0\0" /* 5 */
+                                   "\2\12\0\0\0\0\0\0\0" /* two sums; base value 10 */
+                                   "\2\0\0\0\0\0\0\0\xac\2\5\0\0\0\0\0\0\0"              /* 5 */
                                    "\3\0\0\0\0\0\0\0\1\377\377\377\377\377\377\377\377"; /* -1 */
     BUFFER_AUTO struct buffer scratch = {0};
     struct record r = set("10", at(1, 1, 4), 0);
@@ -107,9 +107,9 @@ static void test_refused(void **state)
     expect_refused(r, ST_PROTOCOL);
     r = plain;
     r.flags = RECORD_TOMBSTONE;
-    expect_refused(r, ST_PROTOCOL); /* it has a value */
+    expect_refused(r, ST_PROTOCOL); /* a tombstone with a value */
     r.flags = RECORD_VERSIONED;
-    expect_refused(r, ST_PROTOCOL); /* and no versions */
+    expect_refused(r, ST_PROTOCOL); /* versioned, but without versions */
     r.versions = slice_make("\3", 2);
     expect_refused(r, ST_VERSION);
 
@@ -123,10 +123,10 @@ static void test_refused(void **state)
     r.flags |= RECORD_TOMBSTONE;
     expect_refused(r, ST_PROTOCOL);
     r = parts;
-    r.stamp = STAMP(1) - 1; /* before its base */
+    r.stamp = STAMP(1) - 1; /* older than its base */
     expect_refused(r, ST_PROTOCOL);
     r = parts;
-    r.counter = 2; /* its dot is among the others then */
+    r.counter = 2; /* its own dot duplicates an extra dot */
     r.actor = 2;
     expect_refused(r, ST_PROTOCOL);
     for (size_t len = 1; len < parts.versions.len; len++) {
@@ -136,7 +136,7 @@ static void test_refused(void **state)
     }
 }
 
-/* No byte can be changed without another meaning, or it is refused. */
+/* Every bit flip either changes the meaning or is refused. */
 static void test_flipped(void **state)
 {
     BUFFER_AUTO struct buffer scratch = {0}, merged = {0};
@@ -189,7 +189,7 @@ static void test_floor(void **state)
     assert_false(version_settle(&r, STAMP(5), &scratch));
     assert_int_equal(version_merge(&deleted, NULL, STAMP(5), &scratch, &r), VERSION_NONE);
 
-    /* One replica still had the DEL when it added, the other had not. */
+    /* One replica still had the tombstone when it incremented, and the other had purged it. */
     BUFFER_AUTO struct buffer other = {0}, third = {0};
     struct record with = add(&deleted, 1, at(6, 1, 2), &scratch);
     struct record without = add(NULL, 2, at(6, 2, 1), &other);
@@ -210,7 +210,7 @@ static void test_expired(void **state)
     over = version_base(&counted);
     assert_int_equal(version_compare(&over, &expected), 0);
 
-    r = set("5", at(1, 1, 1), UINT64_MAX); /* beyond what stamps hold */
+    r = set("5", at(1, 1, 1), UINT64_MAX); /* beyond the range of stamps */
     assert_true(version_expired(&r).stamp > STAMP(HLC_WALL_MS_MAX - 1));
     assert_true(version_settle(&r, STAMP(10), &scratch));
 
@@ -219,8 +219,8 @@ static void test_expired(void **state)
     assert_false(version_settle(&r, STAMP(10), &scratch));
 }
 
-/* The expiry that a new number gets by itself gives way to one that was asked for elsewhere,
- * earlier or later. */
+/* A new counter's default expiry loses to an explicit one from another replica, whichever came
+ * first. */
 static void test_expiry_by_default(void **state)
 {
     BUFFER_AUTO struct buffer scratch = {0}, later = {0}, other = {0}, merged = {0};
@@ -234,7 +234,7 @@ static void test_expiry_by_default(void **state)
     struct record asked = a.record;
     begin(&a, &asked, at(2, 1, 2), &later);
     assert_int_equal(version_edit_expire(&a, 0), 0); /* PERSIST */
-    begin(&b, NULL, at(3, 2, 1), &other);            /* where neither is known yet */
+    begin(&b, NULL, at(3, 2, 1), &other);            /* a replica that has seen neither write */
     assert_int_equal(version_edit_add(&b, 1, &total), 0);
     assert_int_equal(version_edit_expire_default(&b, 103), 0);
     assert_int_equal(version_merge(&a.record, &b.record, 0, &merged, &both), VERSION_MIXED);
@@ -244,7 +244,7 @@ static void test_expiry_by_default(void **state)
     assert_int_equal(record_expiry(&both), 103);
 }
 
-/* A value may be in the same buffer that the new versions go to, which moves then. */
+/* The value may lie in the scratch buffer, which is reallocated when versions are appended. */
 static void test_scratch(void **state)
 {
     BUFFER_AUTO struct buffer scratch = {0}, behind = {0};
@@ -276,7 +276,7 @@ static void test_saturated(void **state)
     assert_int_equal(version_edit_add(&e, 1, &total), ST_RANGE);
     assert_false(e.changed);
     assert_int_equal(total, 1);
-    assert_int_equal(version_edit_add(&e, -1, &total), 0); /* 1 less than 4 too many */
+    assert_int_equal(version_edit_add(&e, -1, &total), 0); /* the true sum is now INT64_MAX + 3 */
     assert_int_equal(total, INT64_MAX);
     assert_int_equal(version_edit_add(&e, -10, &total), 0);
     assert_int_equal(total, INT64_MAX - 7);
@@ -293,7 +293,7 @@ static void test_no_number(void **state)
         begin(&e, &r, at(2, 1, 2), &scratch);
         assert_int_equal(version_edit_add(&e, 1, &total), ST_INVALID);
         assert_false(e.changed);
-        version_edit_set(&e, slice_str(values[i]), 0); /* and in the same write */
+        version_edit_set(&e, slice_str(values[i]), 0); /* also if set in the same write */
         assert_int_equal(version_edit_add(&e, 1, &total), ST_INVALID);
         expect_text(&e.record, values[i]);
     }
@@ -325,10 +325,10 @@ static void test_many_parts(void **state)
     begin(&e, &r, at(1000, 99, 1), &scratch);
     assert_int_equal(version_edit_add(&e, 1, &total), ST_LIMIT);
     assert_false(e.changed);
-    begin(&e, &r, at(1000, 100, 8), &scratch); /* it has a part already */
+    begin(&e, &r, at(1000, 100, 8), &scratch); /* this actor already has a part */
     assert_int_equal(version_edit_add(&e, 1, &total), 0);
 
-    /* Merging goes beyond it, up to a limit of its own. */
+    /* A merge may exceed VERSION_PARTS_MAX, up to VERSION_MERGED_MAX. */
     both = add_many(10000, 1, &scratch);
     for (unsigned i = 0; i < VERSION_MERGED_MAX / VERSION_PARTS_MAX + 1; i++) {
         buffer_clear(&other);

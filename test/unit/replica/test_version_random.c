@@ -1,8 +1,8 @@
 /* Random histories of one key on several replicas, against a model that knows only sets of writes.
  *
- * What a replica holds has to be a function of the writes that it knows: whatever the order and the
- * grouping of merges, doubled ones too, below a floor and while only some replicas know the floor.
- * And it has to be the same bytes. */
+ * A replica's record must depend, byte for byte, only on the writes that it knows. That holds for
+ * any order, grouping or repetition of merges, below a floor, and while only some replicas know the
+ * floor. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,14 +21,14 @@
 #define WRITES   160
 #define COPIES   24
 
-/* One write: a base of its own, or parts on another one. */
+/* One write. It starts a new base, or adds parts to an existing base. */
 struct write {
     struct version_base at, base;
     bool begins;  /* SET or DEL */
     bool deleted; /* the base is a DEL, or there is none */
-    bool word;    /* the base's value is no number */
+    bool word;    /* the base's value is not a number */
     int64_t number;
-    uint64_t expire_ms; /* of the base */
+    uint64_t expire_ms; /* the base's expiry */
     bool adds, expires;
     int64_t by;
     uint64_t expiry_ms;
@@ -38,8 +38,8 @@ struct known { /* writes that a record stands for, and those that they replaced 
     bool writes[WRITES];
 };
 
-struct copy {          /* of a replica's record, as a message has it */
-    struct buffer row; /* encoded; empty: there is none */
+struct copy {          /* a replica's record, as sent in a message */
+    struct buffer row; /* the encoded record; empty if absent */
     struct known known;
     uint64_t floor;
 };
@@ -66,7 +66,7 @@ struct view {
     struct version_base base, last;
     bool base_deleted;
     int64_t number;
-    uint64_t expire_ms, expiry_stamp; /* of the EXPIRE that set it */
+    uint64_t expire_ms, expiry_stamp; /* the expiry, and the stamp of the EXPIRE that set it */
     struct dots dots;
 };
 
@@ -86,7 +86,7 @@ static struct dot dot_of(struct version_base at)
     return (struct dot){at.actor, at.counter};
 }
 
-/* All writes on one base. */
+/* Combines all known writes on `base`. */
 static struct view view_base(const struct world *w, const struct known *known, uint64_t floor,
                              struct version_base base)
 {
@@ -139,13 +139,13 @@ static struct version_base view_expired(const struct view *v)
     return over;
 }
 
-/* Expired, and all is below the floor. */
+/* Whether the record expired at or below the floor. */
 static bool view_ended(const struct view *v, uint64_t floor)
 {
     return v->expire_ms != 0 && view_expired(v).stamp <= floor;
 }
 
-/* Free its dots. */
+/* The caller frees the result's dots. */
 static struct view view_of(const struct world *w, struct known known, uint64_t floor)
 {
     for (;;) {
@@ -176,7 +176,7 @@ static const struct record *row_of(const struct copy *c, struct record *r)
 
 static void keep_row(struct copy *c, const struct record *r)
 {
-    struct buffer row = {0}; /* r may have its slices in the old one */
+    struct buffer row = {0}; /* `r` may point into the old row */
     if (r != NULL) {
         assert_int_equal(version_check(r), 0);
         record_encode(&row, r);
@@ -222,7 +222,7 @@ static void check_copy(struct world *w, const struct copy *c)
     dots_free(&v.dots);
 }
 
-/* What `from` has goes into `to`. */
+/* Merges `from` into `to`. */
 static void merge_copy(struct world *w, struct copy *to, const struct copy *from)
 {
     struct record a, b, both;
@@ -383,7 +383,7 @@ static void see_stamps(struct world *w, struct replica *r)
     }
 }
 
-/* All know all writes: the floor rises, and some have heard of it. */
+/* Spreads all writes to all replicas, then raises the floor on some of them. */
 static void raise_floor(struct world *w)
 {
     for (unsigned round = 0; round < 2; round++) {
@@ -418,7 +418,7 @@ static void raise_floor(struct world *w)
     w->copy_count = 0;
 }
 
-/* All copies merged, in any order and grouping, some of them more than once. */
+/* Merges all copies in random order and grouping, some more than once. */
 static void merge_all(struct world *w, struct buffer *ret_row)
 {
     struct copy left[COPIES] = {0};

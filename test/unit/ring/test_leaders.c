@@ -1,9 +1,9 @@
-/* Leaderships are spread over the histories of clusters that grow and shrink. */
+/* Leaders stay evenly spread as clusters grow and shrink. */
 #include "placement_check.h"
 
 #include "ring/leaders.h"
 
-/* The rows as layers of a map: the same ones in each. */
+/* Builds a map in which every layer has the cluster's rows. */
 static struct ring_map *make_map(const struct cluster *c, unsigned layers)
 {
     struct ring_map *map = ring_map_create(c->partitions);
@@ -38,7 +38,7 @@ static void propose(struct cluster *c)
     c->placed = true;
 }
 
-/* How many each member leads. */
+/* Counts the partitions that each member leads. */
 static void count_leads(const struct cluster *c, unsigned layers, unsigned *ret_leads)
 {
     struct ring_map *map = make_map(c, layers);
@@ -57,8 +57,8 @@ static void count_leads(const struct cluster *c, unsigned layers, unsigned *ret_
     ring_map_free(map);
 }
 
-/* From three nodes on, one after the other comes: nobody ever leads more than two above its share,
- * which first owners would. */
+/* Nodes join one by one. From three nodes on, none leads more than two partitions above its share.
+ * Always choosing the first owner would exceed that. */
 static void test_growing(void **state)
 {
     unsigned first_owners_worst = 0;
@@ -86,7 +86,7 @@ static void test_growing(void **state)
     assert_true(first_owners_worst > 2);
 }
 
-/* By weight; who leaves or has no weight leads nothing that others can. */
+/* Leaders follow the weights. A leaving or zero-weight node leads only what no other node can. */
 static void test_weights(void **state)
 {
     unsigned leads[4] = {0};
@@ -98,7 +98,7 @@ static void test_weights(void **state)
     count_leads(&c, 1, leads);
     assert_in_range(leads[0], 63, 65);
     assert_in_range(leads[2], 127, 129);
-    c.members[2].state = RING_LEAVING; /* it has its replicas yet */
+    c.members[2].state = RING_LEAVING; /* it still has its replicas */
     count_leads(&c, 1, leads);
     assert_int_equal(leads[0], 128);
     assert_int_equal(leads[2], 0);

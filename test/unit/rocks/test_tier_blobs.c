@@ -1,5 +1,5 @@
-/* Large values in blob files: compactions leave them alone, their space comes back, they are
- * counted, and damage is an error. */
+/* Large values in blob files: compactions don't rewrite them, their space is reclaimed, size
+ * estimates include them, and damage is an error. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -24,7 +24,7 @@
 #include "store/record.h"
 #include "support/temp_dir.h"
 
-#define ROWS        100 /* of a keyspace */
+#define ROWS        100 /* per keyspace */
 #define VALUE_BYTES UINT64_C(10000)
 #define PATH_BYTES  128
 #define PLENTY      (UINT64_C(1) << 40)
@@ -32,13 +32,13 @@
 static struct fixture {
     char dir[64], why[256];
     struct tier *tier;
-    size_t random_bytes, zero_bytes; /* of each value */
+    size_t random_bytes, zero_bytes; /* per value */
     _Atomic uint32_t dropped;
     _Atomic uint64_t free_bytes, purge_before_ms;
     uint64_t now_ms;
 } f;
 
-/* This definition comes before libc's. */
+/* Overrides libc's statvfs(). */
 int statvfs(const char *restrict file, struct statvfs *restrict buf)
 {
     *buf = (struct statvfs){.f_bsize = 1, .f_frsize = 1, .f_bavail = f.free_bytes};
@@ -67,7 +67,7 @@ static const char *at(const char *name)
     return path;
 }
 
-/* Only the test begins compactions. */
+/* Reopens the tier with automatic compactions off. */
 static int reopen(const char *name)
 {
     char error[256];
@@ -147,7 +147,7 @@ static void expect_rows_from(uint32_t keyspace, uint8_t first)
         assert_int_equal(get(keyspace, i, false), 0);
 }
 
-/* Returns the status that ends it. */
+/* Scans all rows, and returns the status that ended the scan. */
 static int scan(struct tier_snapshot *snapshot, unsigned flags)
 {
     struct slice row = {0}, value;
@@ -159,20 +159,21 @@ static int scan(struct tier_snapshot *snapshot, unsigned flags)
     return st;
 }
 
-/* One whole pass. Returns whether it has compacted. */
+/* Runs a full purge pass. Returns whether it compacted anything. */
 static bool purge(unsigned percent)
 {
     struct tier_rocks *r = rocks_of(f.tier);
     uint64_t version = rocks_property(r, "rocksdb.current-super-version-number");
     tier_rocks_purge(f.tier, percent, f.now_ms += 3600000);
     rocks_purge_wait(r);
-    if (percent != TIER_ROCKS_PURGE_STOP) /* then no pass has run, and this would begin one */
+    /* after STOP no pass ran, and this call would start one */
+    if (percent != TIER_ROCKS_PURGE_STOP)
         tier_rocks_purge(f.tier, TIER_ROCKS_PURGE_NONE, f.now_ms);
     assert_false(r->purge.runs);
     return rocks_property(r, "rocksdb.current-super-version-number") != version;
 }
 
-/* The size of the blob files, in values. */
+/* Checks that the blob files are as large as `values` values. */
 static void expect_blobs(uint64_t values)
 {
     assert_in_range(rocks_property(rocks_of(f.tier), "rocksdb.live-blob-file-size"),
@@ -254,7 +255,7 @@ static void test_aged(void **state)
     oldest_blob(path);
     assert_int_equal(utimensat(AT_FDCWD, path, (struct timespec[2]){0}, 0), 0);
     assert_false(purge(TIER_ROCKS_PURGE_STOP));
-    assert_int_equal(link(path, at("link")), 0); /* as a checkpoint's, which keeps the space */
+    assert_int_equal(link(path, at("link")), 0); /* a checkpoint's hard link pins the space */
     assert_false(purge(TIER_ROCKS_PURGE_NONE));
     assert_int_equal(unlink(at("link")), 0);
     assert_true(purge(TIER_ROCKS_PURGE_NONE));
@@ -265,9 +266,9 @@ static void test_little_free_space(void **state)
 {
     put(1, ROWS, 0);
     put(1, 45, RECORD_TOMBSTONE);
-    f.free_bytes = 50 * VALUE_BYTES; /* the rest of the file does not fit */
+    f.free_bytes = 50 * VALUE_BYTES; /* the file's live values don't fit */
     assert_false(purge(TIER_ROCKS_PURGE_ANY));
-    f.free_bytes = 70 * VALUE_BYTES; /* it fits, and less garbage is allowed than usual */
+    f.free_bytes = 70 * VALUE_BYTES; /* they fit, and less garbage is allowed than usual */
     assert_int_equal(compact(), 0);
     expect_blobs(55);
 }
@@ -306,7 +307,7 @@ static void test_checkpoint(void **state)
     put(1, ROWS, 0);
     assert_int_equal(f.tier->ops->checkpoint(f.tier, at("copy")), 0);
     put(1, 60, RECORD_TOMBSTONE);
-    assert_false(purge(TIER_ROCKS_PURGE_ANY)); /* it would give no space back */
+    assert_false(purge(TIER_ROCKS_PURGE_ANY)); /* a purge would free no space */
     assert_int_equal(compact(), 0);            /* else each later checkpoint would keep the file */
     expect_blobs(40);
     assert_int_equal(reopen("copy"), 0);

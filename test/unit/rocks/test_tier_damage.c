@@ -1,5 +1,5 @@
-/* Whatever fails below the tier on RocksDB, a reader gets the right rows or an error: each kind of
- * block is damaged in each file in turn, and each read and each open of a scan fails in turn.
+/* Whatever fails below the RocksDB tier, a reader gets the right rows or an error. The tests damage
+ * each kind of block in each file, and fail each read and open of a scan in turn.
  *
  * The store has three levels. The last has several files, with a deleted range and the rows that it
  * hides. The one above has three files of newer values. Level 0 has another deleted range. */
@@ -25,27 +25,27 @@
 #include "support/temp_dir.h"
 
 #define ROWS          360
-#define NAME_BYTES    200 /* so long that a file's index has several parts */
+#define NAME_BYTES    200 /* long enough to split a file's index */
 #define VALUE_BYTES   1000
 #define FILES_MAX     16
 #define PATH_BYTES    128
 #define FOOTER_BYTES  53
 #define TRAILER_BYTES 5  /* behind each block: compression and checksum */
-#define FEW_OPEN      20 /* files_max with which most files are opened by their first reader */
+#define FEW_OPEN      20 /* a files_max so low that most files are opened on first read */
 
 struct store {
     char dir[64];
     struct tier *tier;
-    uint8_t version[ROWS]; /* of each row's value; 0: deleted */
+    uint8_t version[ROWS]; /* each row's value version; 0: deleted */
     char files[FILES_MAX][PATH_BYTES];
     unsigned files_count;
 };
 
-/* --- system calls that fail: these definitions come before libc's --- */
+/* --- failing system calls, which override libc's --- */
 
 enum fault { FAULT_NONE, FAULT_READ, FAULT_SHORT_READ, FAULT_OPEN, FAULT_FIRST_BLOCK };
 
-static _Thread_local enum fault fault; /* FAULT_NONE again once it has happened */
+static _Thread_local enum fault fault; /* reset to FAULT_NONE once it fires */
 static _Thread_local unsigned calls_before_fault;
 
 static bool fails(enum fault kind)
@@ -73,7 +73,7 @@ int open(const char *path, int flags, ...)
 
 int fsync(int fd)
 {
-    return 0; /* no power is cut here */
+    return 0; /* these tests need no durability */
 }
 
 int fdatasync(int fd)
@@ -92,7 +92,7 @@ static struct slice row_of(struct buffer *out, unsigned i)
     return buffer_slice(out);
 }
 
-/* It does not compress, and is no record that a compaction may forget. */
+/* Returns an incompressible value that no compaction may purge. */
 static struct slice value_of(struct buffer *out, unsigned i, uint8_t version)
 {
     struct prng p = prng_make(i + ROWS * version);
@@ -164,7 +164,7 @@ static void list_files(struct store *s)
     assert_in_range(at_level[6], 3, FILES_MAX);
 }
 
-/* Leaves it closed. */
+/* Builds the store, and leaves it closed. */
 static void store_make(struct store *s)
 {
     *s = (struct store){0};
@@ -186,7 +186,7 @@ static void store_make(struct store *s)
 
 /* --- readers: each returns 0 or the error that it met, and fails the test on a wrong row --- */
 
-static char what[2 * PATH_BYTES]; /* is being tried */
+static char what[2 * PATH_BYTES]; /* the current case, for failure messages */
 
 static int error_or_0(int st)
 {
@@ -293,7 +293,7 @@ static struct block handle(const uint8_t **at)
     return (struct block){offset, varint(at)};
 }
 
-/* The value of the block's first entry whose name begins with `prefix`; NULL: there is none. */
+/* Returns the value of the block's first entry whose name begins with `prefix`, or NULL. */
 static const uint8_t *entry(const uint8_t *file, struct block b, const char *prefix)
 {
     const uint8_t *at = file + b.at, *end = at + b.len - 4;
@@ -335,7 +335,7 @@ enum place {
     PLACES,
 };
 
-/* The offset of a byte in each place; 0 where the file has no such block. */
+/* Finds a byte offset in each kind of block; 0 if the file has no such block. */
 static void find_places(const char *path, uint64_t ret_at[PLACES])
 {
     static uint8_t file[1 << 20];
@@ -412,7 +412,7 @@ static void test_each_block(void **state)
         }
     }
     for (unsigned place = 0; place < PLACES; place++)
-        if (errors[place] == 0 && place != FILTER_PART && place != FILTER_TOP) /* not needed */
+        if (errors[place] == 0 && place != FILTER_PART && place != FILTER_TOP) /* optional blocks */
             fail_msg("no reader met the damage in place %u", place);
     assert_int_equal(store_open(&s, 0), 0);
     assert_int_equal(read_all_ways(&s), 0);
@@ -420,7 +420,7 @@ static void test_each_block(void **state)
     temp_dir_remove(s.dir);
 }
 
-/* The first call of that kind fails, then the second, until the scan makes no more. */
+/* Repeats a scan, failing its first call of `kind`, then its second, and so on to the last. */
 static void fail_each_call(struct store *s, enum fault kind, unsigned flags)
 {
     unsigned errors = 0;
@@ -432,7 +432,7 @@ static void fail_each_call(struct store *s, enum fault kind, unsigned flags)
         errors += scan(s, flags, false) != 0;
         bool happened = fault == FAULT_NONE;
         fault = FAULT_NONE;
-        assert_int_equal(scan(s, flags, false), 0); /* the error was that iterator's only */
+        assert_int_equal(scan(s, flags, false), 0); /* a new iterator is unaffected */
         store_close(s);
         if (!happened)
             break;
@@ -495,8 +495,8 @@ static void test_ingest(void **state)
     temp_dir_remove(s.dir);
 }
 
-/* Rows that were ingested into an empty store have sequence number 0. So had its snapshots, for
- * which RocksDB 7.8 drops those rows. */
+/* Rows ingested into an empty store get sequence number 0. Snapshots of that store used to get 0
+ * too, and RocksDB 7.8 drops those rows for such a snapshot. */
 static void test_first_snapshot(void **state)
 {
     struct store s = {0};

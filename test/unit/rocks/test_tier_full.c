@@ -1,8 +1,7 @@
-/* RocksDB on a disk that is full from any one of its writes and syncs on: the process goes on, all
- * works again when there is room, and the next start finds what was acknowledged.
+/* RocksDB on a disk that fills up at any one of its writes or syncs. The process survives, recovers
+ * once there is free space, and finds all acknowledged data after a restart.
  *
- * Each case is a process of its own. Many run at once, as they mostly wait for RocksDB to try
- * again. */
+ * Each case is a separate process. Many run at once, as they mostly wait for RocksDB to retry. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -29,28 +28,28 @@
 
 #define ROUNDS       3
 #define AT_ONCE      100
-#define CASE_SECONDS 60 /* longer has failed */
+#define CASE_SECONDS 60 /* a longer case is a failure */
 #define WAIT_MS      50
-#define DROPPED      2 /* a keyspace */
+#define DROPPED      2 /* id of a dropped keyspace */
 #define NEVER        1000000
 
 enum way {
     ONCE,     /* one call fails */
-    A_WHILE,  /* all do, also when RocksDB tries again; then there is room */
-    TO_CLOSE, /* all do, until the tier is closed */
-    TO_KILL,  /* all do, until the process ends without that */
+    A_WHILE,  /* all calls fail, including RocksDB's retries; then space is freed */
+    TO_CLOSE, /* all calls fail until the tier is closed */
+    TO_KILL,  /* all calls fail until the process exits without closing the tier */
 };
 
-/* In memory that the processes share. */
+/* The state of one case, in shared memory. */
 struct run {
     char dir[64];
     enum way way;
-    unsigned first; /* of the calls, the one that fails first */
+    unsigned first; /* index of the first failing call */
     _Atomic unsigned calls;
-    bool rows[ROUNDS + 1], meta[ROUNDS + 1]; /* acknowledged */
+    bool rows[ROUNDS + 1], meta[ROUNDS + 1]; /* which writes were acknowledged */
 };
 
-static struct run *_Atomic counted; /* NULL: there is room */
+static struct run *_Atomic counted; /* NULL: no call fails */
 
 static bool call_fails(void)
 {
@@ -62,7 +61,7 @@ static bool call_fails(void)
     return run->way == ONCE ? call == run->first : call >= run->first;
 }
 
-/* RocksDB's calls, too: these definitions come before libc's. A write that fails leaves a part. */
+/* These override libc's functions, also for RocksDB. A failing write is partial. */
 ssize_t write(int fd, const void *data, size_t len)
 {
     if (fd <= 2 || !call_fails())
@@ -74,7 +73,7 @@ ssize_t write(int fd, const void *data, size_t len)
 
 int fsync(int fd)
 {
-    return call_fails() ? -1 : 0; /* no power is cut here */
+    return call_fails() ? -1 : 0; /* these tests need no durability */
 }
 
 int fdatasync(int fd)
@@ -176,7 +175,7 @@ static void purge_a_file(struct tier *tier, const struct run *run)
         sleep_ms(1);
 }
 
-/* Each thing that has RocksDB write, and a meta row after each. */
+/* Runs each operation that makes RocksDB write, and puts a meta row after each. */
 static void write_all_kinds(struct tier *tier, struct run *run)
 {
     for (unsigned i = 0; i < ROUNDS; i++) {
@@ -205,7 +204,7 @@ static void works_again(struct tier *tier, struct run *run)
     while (!done(tier_rocks_level0_files(tier, 1)) || !compacted(tier))
         sleep_ms(WAIT_MS);
     struct tier_stats stats;
-    do { /* files are deleted again; each takes whole blocks, one is enough for these */
+    do { /* wait until obsolete files are deleted; each small file takes one whole block */
         sleep_ms(WAIT_MS);
         tier->ops->stats(tier, &stats);
     } while (tier_rocks_passing_bytes(tier) > 4 * stats.disk_bytes + (8 << 10));
@@ -243,7 +242,7 @@ static void start_again(struct run *run)
     tier->ops->close(tier);
 }
 
-/* Returns how many of them failed. */
+/* Runs `step` for each case in a child process. Returns how many failed. */
 static unsigned in_processes(void (*step)(struct run *), struct run *runs, unsigned count)
 {
     pid_t children[AT_ONCE];

@@ -1,4 +1,4 @@
-/* The space of expired, deleted and dropped rows comes back although nothing more is written. */
+/* The space of expired, deleted and dropped rows is reclaimed without further writes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,11 +15,11 @@
 #include "store/record.h"
 #include "support/temp_dir.h"
 
-#define ROWS        200 /* of a partition */
+#define ROWS        200 /* per partition */
 #define VALUE_BYTES 1000
 #define PART_BYTES  ((uint64_t)ROWS * VALUE_BYTES)
 #define EXPIRE_MS   5000
-#define WAIT_TURNS  6000 /* of 10 ms: longer has failed */
+#define WAIT_TURNS  6000 /* timeout, in turns of 10 ms */
 
 struct fixture {
     char dir[64];
@@ -112,7 +112,7 @@ static void pause_turn(void)
     nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
 }
 
-/* One whole pass. */
+/* Runs a full purge pass. */
 static void purge(struct fixture *f, unsigned percent)
 {
     struct rocks_purge *state = &rocks_of(f->tier)->purge;
@@ -131,7 +131,7 @@ static uint64_t live_bytes(struct fixture *f)
     return rocks_property(rocks_of(f->tier), "rocksdb.live-sst-files-size");
 }
 
-/* Calls `each`, if there is one, until the files have no more than so many bytes. */
+/* Waits until the files shrink to `bytes`. Calls `each`, unless NULL, on every turn. */
 static void shrinks_to(struct fixture *f, uint64_t bytes, void (*each)(struct fixture *f))
 {
     assert_true(each == NULL || live_bytes(f) > bytes);
@@ -155,7 +155,7 @@ static void test_expired(void **state)
     put(&f, 1, ROWS, ROWS * 3 / 4, RECORD_EXPIRES);
     put(&f, 2, ROWS, ROWS / 10, RECORD_EXPIRES);
     put(&f, 3, ROWS, 0, 0);
-    f.tier->ops->close(f.tier); /* the samples are in the files */
+    f.tier->ops->close(f.tier); /* the samples must survive a reopen */
     open_tier(&f);
     uint64_t version = rocks_property(rocks_of(f.tier), "rocksdb.current-super-version-number");
     purge(&f, TIER_ROCKS_PURGE_ANY);
@@ -172,7 +172,7 @@ static void test_expired(void **state)
     finish(&f);
 }
 
-/* Those of a quorum keyspace wait for its purge stamp. */
+/* Expired and deleted rows of a quorum keyspace wait for its purge stamp. */
 static void test_kept(void **state)
 {
     struct fixture f = {.purge_before_ms = EXPIRE_MS + 1};
@@ -190,7 +190,7 @@ static void test_kept(void **state)
     finish(&f);
 }
 
-/* As after a crash between the drop of a keyspace and that of its ranges. */
+/* Simulates a crash after a keyspace was dropped, but before its ranges were. */
 static void test_dropped_keyspace(void **state)
 {
     struct fixture f = {0};
@@ -213,7 +213,7 @@ static void test_expired_at_level0(void **state)
     finish(&f);
 }
 
-/* A rewrite would take room and give none back. */
+/* A file that a checkpoint pins is not rewritten: that would use space and free none. */
 static void test_checkpoint_holds(void **state)
 {
     struct fixture f = {.purge_before_ms = EXPIRE_MS + 1};
@@ -237,7 +237,7 @@ static void rewrite_after_a_second(struct fixture *f)
         pause_turn();
 }
 
-/* One small file of deletes is too little to be compacted by itself. */
+/* One small file of tombstones does not trigger an automatic compaction. */
 static void test_deleted(void **state)
 {
     struct fixture f = {0};

@@ -1,4 +1,4 @@
-/* A sample tells the share of a file's bytes that may go, and holds nothing of the values. */
+/* A sample estimates the share of a file's bytes that can be purged, and stores no value data. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -45,7 +45,7 @@ static void test_share_is_of_bytes(void **state)
     assert_int_equal(percent_expiring(&s), 0);
     add(&s, 10, 100000, RECORD_EXPIRES, false);
     assert_int_equal(percent_expiring(&s), 100);
-    add(&s, 10000, 32, 0, false); /* a thousand times the rows, and as many bytes */
+    add(&s, 10000, 32, 0, false); /* 1000 times the rows, but the same total bytes */
     assert_in_range(percent_expiring(&s), 46, 54);
     add(&s, 20, 100000, RECORD_EXPIRES, true);
     assert_in_range(percent_expiring(&s), 21, 29);

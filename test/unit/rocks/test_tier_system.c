@@ -1,4 +1,4 @@
-/* RocksDB under what the system gives and refuses: descriptors, quotas, locks. */
+/* RocksDB under OS limits: file descriptors, quotas, locks. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,12 +25,12 @@
 
 #define BULKS      200
 #define FILES_MAX  40
-#define LEVEL0     8    /* files there that set off a compaction */
-#define WAIT_TURNS 3000 /* of 20 ms: longer has failed */
+#define LEVEL0     8    /* number of level 0 files that triggers a compaction */
+#define WAIT_TURNS 3000 /* timeout, in turns of 20 ms */
 
-static _Atomic int write_error; /* what write() fails with; 0: it writes */
+static _Atomic int write_error; /* the errno that write() fails with; 0: it succeeds */
 
-/* RocksDB's writes, too: this definition comes before libc's. */
+/* Overrides libc's write(), also for RocksDB. */
 ssize_t write(int fd, const void *data, size_t len)
 {
     if (write_error != 0 && fd > 2) {
@@ -44,7 +44,7 @@ struct fixture {
     char dir[64], path[96], error[512];
     struct tier *tier;
     unsigned files_max;
-    _Atomic int failed; /* what the policy was told last */
+    _Atomic int failed; /* the last status passed to on_failed() */
 };
 
 static void on_failed(void *ctx, int st, const char *why)
@@ -86,7 +86,7 @@ static struct slice row_of(struct buffer *out, unsigned number)
     return buffer_slice(out);
 }
 
-/* Two rows: the bulks of neighbours overlap if `wide`, and are compacted into one another. */
+/* Ingests one row. `wide` adds a common second row, so that bulks overlap and must be merged. */
 static int put_bulk(struct fixture *f, unsigned number, bool wide)
 {
     BUFFER_AUTO struct buffer row = {0};
@@ -111,7 +111,7 @@ static void check_rows(struct fixture *f, unsigned count)
     }
 }
 
-/* How many descriptors there are, and of them how many of table files. */
+/* Returns the number of open descriptors. *ret_tables counts those of table files. */
 static unsigned descriptors(unsigned *ret_tables)
 {
     unsigned count = 0, tables = 0;
@@ -140,7 +140,7 @@ static void sleep_ms(unsigned ms)
     nanosleep(&(struct timespec){.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000L}, NULL);
 }
 
-/* RocksDB may have stopped, and tries to go on once a second. */
+/* Retries while the status is `meanwhile`: a stopped RocksDB tries to resume once a second. */
 static void put_bulk_soon(struct fixture *f, unsigned number, int meanwhile)
 {
     int st;
@@ -149,7 +149,7 @@ static void put_bulk_soon(struct fixture *f, unsigned number, int meanwhile)
     assert_int_equal(st, 0);
 }
 
-/* However many files there are, no more than so many are open, also after a start. */
+/* files_max bounds the open files however many exist, also after a restart. */
 static void test_files_bounded(void **state)
 {
     struct fixture f = {.files_max = FILES_MAX};
@@ -171,8 +171,8 @@ static void test_files_bounded(void **state)
     finish(&f);
 }
 
-/* What finds no descriptor fails, and says that it may work later; then it does. Compactions fail
- * meanwhile, too, and go on by themselves. */
+/* Without a free descriptor, operations fail with a retryable error and succeed later. Compactions
+ * also fail, and resume automatically. */
 static void test_descriptors_again(void **state)
 {
     struct fixture f = {.files_max = FILES_MAX};
@@ -183,7 +183,7 @@ static void test_descriptors_again(void **state)
     start(&f);
     for (; bulks < LEVEL0 - 2; bulks++)
         assert_int_equal(put_bulk(&f, bulks, true), 0);
-    for (unsigned spare = 0; spare < 8; spare++) { /* each step of the way meets it once */
+    for (unsigned spare = 0; spare < 8; spare++) { /* run out at each step in turn */
         limit_files(descriptors(&tables) - 1 + spare);
         for (unsigned i = 0; i < 4; i++) {
             int st = put_bulk(&f, bulks, true);
@@ -210,7 +210,7 @@ static void test_descriptors_again(void **state)
     finish(&f);
 }
 
-/* A quota is a full disk, for what is put and for compactions: once there is room all goes on. */
+/* Puts and compactions treat an exceeded quota like a full disk, and resume once space is free. */
 static void test_quota(void **state)
 {
     static const int errors[] = {EDQUOT, ENOSPC};
@@ -253,7 +253,7 @@ static void wait_for_errors(struct fixture *f, uint64_t count)
     assert_true(stats.background_errors >= enough);
 }
 
-/* Compactions that found no room for long write nothing, until they are told that there is. */
+/* After repeated failures on a full disk, compactions pause until free space is reported. */
 static void test_compactions_rest(void **state)
 {
     struct fixture f = {0};
@@ -277,8 +277,8 @@ static void test_compactions_rest(void **state)
     finish(&f);
 }
 
-/* The same directory, held by another process: RocksDB has other words for it than where this one
- * holds it. */
+/* Another process holds the directory lock. RocksDB's error text differs from that for a lock held
+ * by this process. */
 static void test_locked_by_another(void **state)
 {
     struct fixture f = {0};
@@ -306,7 +306,7 @@ static void test_locked_by_another(void **state)
     finish(&f);
 }
 
-/* RocksDB writes down the options that it goes by, its own defaults put in. */
+/* Checks RocksDB's OPTIONS file, which has the effective values, including defaults. */
 static void test_no_rewrite_by_itself(void **state)
 {
     static const char *const lines[] = {"\n  ttl=0\n", "\n  periodic_compaction_seconds=0\n"};

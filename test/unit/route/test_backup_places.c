@@ -1,5 +1,5 @@
-/* Whose images a backup reads when some owners fail a step. The route is a fake: its answers are
- * in a table. */
+/* Which owners' images a backup reads when some owners fail a step. A fake route answers from a
+ * table. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@
 #define ITEMS 7
 
 struct route {
-    struct buffer results[ITEMS]; /* empty: it has failed */
+    struct buffer results[ITEMS]; /* empty: the item failed */
 };
 
 enum route_outcome route_outcome(const struct route *r, unsigned item)
@@ -32,9 +32,9 @@ struct slice route_result(const struct route *r, unsigned item)
 static struct backup_place items[ITEMS];
 static struct backup_places places;
 static struct route route;
-static unsigned forgetful; /* a bit for each node that has had no room for some dots */
+static unsigned forgetful; /* a bit for each node whose dot set has overflowed */
 
-/* Nodes 1 to 3 own places 0 and 1, of which two are needed; place 2 has a leader. */
+/* Nodes 1 to 3 own quorum places 0 and 1, which each need two owners. Place 2 has a leader. */
 static int setup(void **state)
 {
     for (unsigned i = 0; i < 6; i++)
@@ -53,7 +53,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* For each item how many writes of its place the node has seen; -1: it fails. Node 9 leads. */
+/* seen[i] is how many writes item i's node has seen, or -1 if it fails. Node 9 is the leader. */
 static int answer(const int *seen)
 {
     teardown(NULL);
@@ -99,13 +99,14 @@ static void test_an_image_that_is_read_is_needed(void **state)
     assert_int_equal(answer((const int[]){4, 4, 5, 8, 7, 7, 0}), -1);
     assert_int_equal(backup_places_choose(&places, &route), -1);
     assert_int_equal(answer((const int[]){-1, 4, 5, -1, 7, 7, 0}), 3);
-    assert_int_equal(places.count, ITEMS); /* all are told to drop theirs */
+    assert_int_equal(places.count, ITEMS); /* all items stay, so that all images get dropped */
     assert_int_equal(answer((const int[]){-1, 4, 5, 8, 7, -1, 0}), -1);
     assert_int_equal(reader_of(0), 3);
     assert_int_equal(reader_of(1), 1);
 }
 
-/* At place 0 it may be the only one here with a write; at place 1 the two others are enough. */
+/* Node 2's dots have overflowed. At place 0 it may be the only responder that has some write. At
+ * place 1 the other two owners suffice. */
 static void test_an_owner_that_may_hold_more(void **state)
 {
     forgetful = 1 << 2;
@@ -119,14 +120,15 @@ static void test_an_owner_that_may_hold_more(void **state)
     assert_int_equal(backup_places_choose(&places, &route), 0);
 }
 
-/* Their dots are the same, but each may hold a write that the other lacks. */
+/* Two owners with overflowed dot sets report equal dots, but each may hold a write the other
+ * lacks. */
 static void test_two_owners_that_may_hold_more(void **state)
 {
     forgetful = 1 << 1 | 1 << 2;
     assert_int_equal(answer((const int[]){4, 4, -1, 7, 7, 7, 0}), -1);
     assert_int_equal(backup_places_choose(&places, &route), 0);
     setup(NULL);
-    forgetful = 1 << 2 | 1 << 3; /* with node 1 either is enough, if its own image is read */
+    forgetful = 1 << 2 | 1 << 3; /* node 1 plus either suffices, if the latter's image is read */
     assert_int_equal(answer((const int[]){4, 4, 4, 7, 7, 7, 0}), -1);
     assert_int_equal(backup_places_choose(&places, &route), -1);
     assert_int_not_equal(reader_of(0), 1);
@@ -155,7 +157,8 @@ static void test_no_room_for_an_actor_is_told(void **state)
     dots_free(&seen);
 }
 
-/* As in each long catch-up, whose records come in the order of their keys. */
+/* An overflow is not reported once the dropped dots are back. That happens in every long catch-up,
+ * since records arrive in key order. */
 static void test_dots_that_came_back_are_not_told(void **state)
 {
     struct dots seen = {0};

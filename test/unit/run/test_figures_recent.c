@@ -1,4 +1,4 @@
-/* Points of the last minutes, made of counters that grow, stand still or begin anew. */
+/* Metric samples of the last minutes, from counters that grow, stay constant or are reset. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -26,7 +26,7 @@ static void pass(uint64_t points)
 static void test_points(void **state)
 {
     now.at_us = 77;
-    now.node.metrics.commands_processed = 1000000; /* before anybody looked */
+    now.node.metrics.commands_processed = 1000000; /* before the first sample */
     figures_recent_add(&recent, &now);
     assert_int_equal(recent.count, 0);
 
@@ -50,12 +50,12 @@ static void test_points(void **state)
     assert_in_range(last()->read_p99_us, 5000, 5100);
     assert_int_equal(last()->write_p99_us, -1);
 
-    pass(1); /* nothing came */
+    pass(1); /* no requests */
     assert_int_equal(last()->requests_per_s, 0);
     assert_int_equal(last()->hit_permille, -1);
     assert_int_equal(last()->read_p99_us, -1);
 
-    now.node.metrics.commands_processed = 50; /* counted anew */
+    now.node.metrics.commands_processed = 50; /* the counter was reset */
     pass(1);
     assert_int_equal(last()->requests_per_s, 10);
 }

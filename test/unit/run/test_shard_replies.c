@@ -1,4 +1,4 @@
-/* Replies of a shard's thread beside syncs of its log, under `fsync always`. */
+/* When a shard's thread sends replies relative to its log syncs, under `fsync always`. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -29,7 +29,7 @@
 #include "run/shard_thread.h"
 
 #define PARTITIONS 16
-#define WAIT_MS    60000 /* longer has failed */
+#define WAIT_MS    60000 /* a longer wait is a failure */
 #define QUICK_US   1000  /* SYNC_QUICK_US of committer.c */
 
 static struct shard_thread_shared shared;
@@ -43,7 +43,7 @@ static atomic_bool gated; /* the thread's next sync waits for `go` */
 static atomic_uint syncs_by_shard;
 static sem_t entered, go;
 
-/* It takes next to nothing, so the shard's thread does it by itself. */
+/* A sync so fast that the shard's thread runs it inline. */
 static int quick_sync(struct disk_file *file)
 {
     struct timespec begin, now;
@@ -123,7 +123,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     struct shard_thread *t = shared.threads[0];
-    sem_post(&go); /* a test that failed may have left it waiting */
+    sem_post(&go); /* a failed test may have left the thread waiting */
     shard_thread_stop(t);
     executor_free(shared.executor);
     struct shard *shard = t->shard;
@@ -184,7 +184,7 @@ static void expect(int client, const char *reply)
 
 static int clients[2];
 
-/* On the shard's thread, so one turn takes both. */
+/* Runs on the shard's thread, so that both commands are read in one turn. */
 static void say_both(struct shard_thread *t, void *other)
 {
     atomic_store(&gated, true);
@@ -199,8 +199,8 @@ static uint64_t sync_us_total(void)
     return stats.sync_us_total;
 }
 
-/* Writes until the shard's thread is sure to do the next sync: it did the last one, which was too
- * quick to raise the mean above the limit. A sync that waited at the gate may have done that. */
+/* Writes until the next sync is sure to run on the shard's thread: the last one did, and was too
+ * fast to raise the mean above the limit. An earlier gated sync may have raised it. */
 static void learn_how_quick_the_disk_is(void)
 {
     unsigned syncs;
@@ -237,7 +237,7 @@ static void test_a_reply_waits_only_for_what_it_shows(void **state)
     close(clients[1]);
 }
 
-/* Else the next message could overtake it. */
+/* The reply to PUBLISH follows the delivery. Otherwise the next message could overtake this one. */
 static void test_who_publishes_is_answered_behind_the_message(void **state)
 {
     char byte;
@@ -277,7 +277,7 @@ static void resume(struct env_timer *timer)
     call_resume(atomic_load(&suspended));
 }
 
-/* The next turn takes the SET; and timers fire when all sessions have had their share of it. */
+/* The next turn reads the SET. Its timers fire after all sessions have run. */
 static void say_and_resume(struct env_timer *timer)
 {
     struct loop *loop = shared.threads[0]->loop;
@@ -292,7 +292,7 @@ static void arm(struct shard_thread *t, void *timer)
     loop_timer(t->loop, timer, loop_now(t->loop).mono_us);
 }
 
-/* As that of a write in a cluster, which is applied when the sessions have run. */
+/* Mimics the reply to a cluster write, which is applied after the turn's sessions have run. */
 static void test_a_late_reply_leaves_in_its_turn(void **state)
 {
     command_bind(DO_save, cmd_waits);

@@ -11,12 +11,12 @@
 
 #include "run/stand_in.h"
 
-#define TURNS 3 /* enough for what is written here */
+#define TURNS 3 /* enough for the requests in these tests */
 
 static const char *password; /* NULL: none is needed */
-static int given_back;       /* a descriptor; -1: none */
-static uint8_t protocol;     /* of it */
-static char input[200];      /* likewise */
+static int given_back;       /* the descriptor that was handed back; -1: none */
+static uint8_t protocol;     /* that connection's RESP version */
+static char input[200];      /* that connection's unprocessed input */
 
 static bool needs_password(void *ctx)
 {
@@ -78,7 +78,7 @@ static int client_new(struct stand_in *s)
     return fds[0];
 }
 
-/* What comes back within some turns; "(closed)" at the end of the connection. */
+/* Sends `text`, and returns what arrives within TURNS turns. EOF shows as "(closed)". */
 static const char *talk(struct stand_in *s, int fd, const char *text, bool certain)
 {
     static char reply[4096];
@@ -109,7 +109,7 @@ static void test_commands_that_are_answered(void **state)
     close(fd);
 }
 
-/* What libraries say and look at before they take a connection for good. */
+/* The commands that client libraries send and check when they connect. */
 static void test_what_clients_need_to_connect(void **state)
 {
     int fd = client_new(*state);
@@ -130,7 +130,7 @@ static void test_what_clients_need_to_connect(void **state)
     close(fd);
 }
 
-/* A shard's thread does not hear which database was chosen here. */
+/* A SELECT can't be handed over to a shard's thread, so that connection is closed instead. */
 static void test_another_database(void **state)
 {
     char byte;
@@ -142,7 +142,7 @@ static void test_another_database(void **state)
     close(fd);
     fd = client_new(*state);
     assert_string_equal(talk(*state, fd, "SELECT 3\r\n", false),
-                        ""); /* the disk may be slow only */
+                        ""); /* the disk may just be slow */
     stand_in_end(*state);
     assert_string_equal(input, "*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n");
     close(given_back);
@@ -166,7 +166,7 @@ static void test_the_password_is_asked_for(void **state)
     close(fd);
 }
 
-/* Until it is certain that the disk hangs, all but questions about it wait. */
+/* Until the disk is known to hang, all commands wait except health queries. */
 static void test_commands_wait_for_certainty(void **state)
 {
     int fd = client_new(*state);
@@ -176,7 +176,7 @@ static void test_commands_wait_for_certainty(void **state)
     close(fd);
 }
 
-/* Whoever takes the connection back goes on where this one was. */
+/* A connection is handed back with its protocol version and its pending input. */
 static void test_back_with_what_waits(void **state)
 {
     int fd = client_new(*state);
@@ -186,7 +186,7 @@ static void test_back_with_what_waits(void **state)
     assert_true(given_back >= 0);
     assert_int_equal(protocol, 3);
     assert_string_equal(input, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$3\r\na b\r\nGET k\r\nGE");
-    assert_int_equal(send(fd, "T k\r\n", 5, 0), 5); /* is for the other one */
+    assert_int_equal(send(fd, "T k\r\n", 5, 0), 5); /* goes to the new owner */
     assert_int_equal(recv(given_back, input, sizeof(input), 0), 5);
     close(given_back);
     close(fd);
@@ -211,7 +211,7 @@ static void test_limits(void **state)
     int fds[STAND_IN_CLIENTS_MAX + 1];
     for (int i = 0; i <= STAND_IN_CLIENTS_MAX; i++)
         fds[i] = client_new(*state);
-    assert_int_equal(recv(fds[0], line, 1, 0), 0); /* made room */
+    assert_int_equal(recv(fds[0], line, 1, 0), 0); /* the oldest client was evicted */
     assert_string_equal(talk(*state, fds[1], "PING\r\n", true), "+PONG\r\n");
     snprintf(line, sizeof(line), "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%u\r\n",
              STAND_IN_REQUEST_BYTES + 1);
@@ -220,7 +220,7 @@ static void test_limits(void **state)
         close(fds[i]);
 }
 
-/* A client that takes no replies, ends with QUIT, and sends on. */
+/* A client that reads no replies, sends QUIT, and keeps sending. */
 static void test_more_after_the_end(void **state)
 {
     static char many[20 * 200];
@@ -240,7 +240,7 @@ static void test_more_after_the_end(void **state)
     close(fds[0]);
 }
 
-/* Who begins with TLS is not heard here: it waits, and goes back as it came, or is closed. */
+/* The stand-in does not serve TLS. Such a client waits, and is handed back untouched or closed. */
 static void test_tls_waits(void **state)
 {
     char byte;
@@ -255,7 +255,7 @@ static void test_tls_waits(void **state)
     close(given_back);
     close(fd);
     given_back = -1;
-    fd = client_new(*state); /* says nothing: what it speaks is not known */
+    fd = client_new(*state); /* sends nothing, so its protocol is unknown */
     stand_in_turn(*state, 7001, false, 0);
     protocol = 9;
     stand_in_end(*state);

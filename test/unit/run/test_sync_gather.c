@@ -1,4 +1,4 @@
-/* A sync is put off only while frames come, and not for long. */
+/* A sync is delayed only while frames keep arriving, and only briefly. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Writes answers.def: what redis-server 7.0 replies to the scripts of answers.txt.
 
-Starts a server of its own on a socket in a directory for the time being, and ends it."""
+Runs its own server, on a socket in a temporary directory."""
 import pathlib
 import socket
 import subprocess
@@ -29,7 +29,7 @@ def scripts() -> list[bytes]:
 
 
 class Client:
-    """A connection that gives replies as they came."""
+    """A connection that returns raw replies."""
 
     def __init__(self, path: str) -> None:
         self.socket = socket.socket(socket.AF_UNIX)
@@ -38,7 +38,7 @@ class Client:
         self.file = self.socket.makefile("rb")
 
     def reply(self) -> bytes:
-        """One reply with all that is nested in it."""
+        """Reads one reply, including nested ones."""
         line = self.file.readline()
         kind, rest = line[:1], line[1:-2]
         if kind in b"$=" and int(rest) >= 0:
@@ -55,13 +55,13 @@ class Client:
 
 
 def literal(text: bytes) -> str:
-    """As a string of C."""
+    """Formats the bytes as a C string literal."""
     plain = {ord('"'): '\\"', ord("\\"): "\\\\", ord("\n"): "\\n", ord("\r"): "\\r", ord("?"): "\\?"}
     return '"' + "".join(plain.get(c) or (chr(c) if 32 <= c < 127 else f"\\{c:03o}") for c in text) + '"'
 
 
 def main() -> None:
-    """Asks for all scripts in both versions of the protocol."""
+    """Runs all scripts in RESP2 and RESP3, and writes the replies."""
     with tempfile.TemporaryDirectory() as directory:
         path = f"{directory}/socket"
         with subprocess.Popen(["redis-server", "--port", "0", "--unixsocket", path, "--save", "", "--dir", directory],
@@ -77,7 +77,7 @@ def main() -> None:
 
 
 def ask_all(client: Client, version: bytes) -> list[bytes]:
-    """The replies in that version."""
+    """Returns the replies to all scripts in the given RESP version."""
     client.ask(b"HELLO", version)
     replies = []
     for script in scripts():

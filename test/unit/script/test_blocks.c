@@ -8,7 +8,8 @@ static bool refuse(void *context, size_t bytes, bool full)
     return full;
 }
 
-/* Blocks keep their bytes while others come, grow, shrink and go; all memory is counted. */
+/* Blocks keep their contents while others are allocated, resized and freed. All memory is
+ * counted. */
 static void test_blocks(void **state)
 {
     static const size_t sizes[] = {1, 16, 17, 100, 512, 513, 4000, 100000};
@@ -26,7 +27,7 @@ static void test_blocks(void **state)
         size_t at = prng_below(&random, 200);
         size_t len = prng_below(&random, 4) == 0 ? 0 : sizes[prng_below(&random, 8)];
         uint8_t *data = blocks_alloc(b, held[at].data, held[at].len, len);
-        if (data == NULL && len > 0) { /* no room: the old block stands */
+        if (data == NULL && len > 0) { /* out of memory: the old block stays valid */
             assert_true(len > held[at].len);
             continue;
         }
@@ -52,7 +53,7 @@ struct node { /* as in tables.c */
     void *next;
 };
 
-/* Keys that are apart are quick to move; those of one chain take the square of their number. */
+/* Rehashing is fast for well-spread keys, and quadratic for keys in one collision chain. */
 static void test_moves(void **state)
 {
     struct node *nodes = mem_zalloc(sizeof(*nodes) * 65536);
@@ -60,13 +61,13 @@ static void test_moves(void **state)
         nodes[i] = (struct node){.value_type = 3, .key = i * 1.5, .key_type = 3};
     assert_true(tables_move_ns(nodes, 65536, 131072, 1) < 10000000);
     for (uint32_t i = 0; i < 65536; i++) {
-        uint32_t words[2] = {5 - (0x40000000 + i), 0x40000000 + i}; /* the sum says the place */
+        uint32_t words[2] = {5 - (0x40000000 + i), 0x40000000 + i}; /* equal sums collide */
         memcpy(&nodes[i].key, words, sizeof(words));
     }
     uint64_t ns = tables_move_ns(nodes, 65536, 131072, 1);
     assert_in_range(ns, 3000000000u, 6000000000u);
     for (int i = 0; i < 65536; i++)
-        nodes[i].value_type = 0; /* nil: they are not moved */
+        nodes[i].value_type = 0; /* nil entries are not moved */
     assert_int_equal(tables_move_ns(nodes, 65536, 131072, 1), 0);
     free(nodes);
 }

@@ -9,7 +9,7 @@
 #ifdef TORC_SANITIZED
 #define LATE_NS 400000000u
 #else
-#define LATE_NS 150000000u /* one call on a string of 30 MB takes up to half of it */
+#define LATE_NS 150000000u /* one call on a 30 MB string takes up to half of this */
 #endif
 
 static uint64_t processor_ns(void *context)
@@ -23,7 +23,7 @@ static const struct script_host host = {.now_ns = processor_ns, .call = world_ca
 
 /* NOLINTBEGIN(bugprone-suspicious-missing-comma): long scripts take two lines */
 static const char *const endless[] = {
-    /* loops of Lua, and what catches errors */
+    /* Lua loops, and constructs that catch errors */
     "while true do end",
     "while true do pcall(function() while true do end end) end",
     "while true do pcall(error) end",
@@ -93,11 +93,11 @@ static const char *const endless[] = {
     "local s = ('x'):rep(1e7) while true do string.format('%s %s', s, s) end",
     "local s = ('\\n'):rep(1e7) while true do string.format('%q', s) end",
     "while true do (''):rep(2147483647) end",
-    /* strings of the same hash, of which Lua looks at some characters only */
+    /* colliding strings: Lua hashes only some of their characters */
     "local t, n = {}, 0 while true do n = n + 1 local d = ('%08d'):format(n) "
     "t[n] = ('x'):rep(2000) .. d:gsub('.', "
     "'%0xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx') end",
-    /* numbers that come into one chain when the table grows to 2^17 nodes */
+    /* numbers that collide when the table grows to 2^17 nodes */
     "local t, m, high, sum = {}, 2^17 - 1, 0x40000000, 5 while true do sum = sum + m "
     "if sum >= 2^32 then sum = sum % m high = high + 1 end "
     "t[struct.unpack('<d', struct.pack('<I4I4', (sum - high) % 2^32, high))] = 1 end",

@@ -1,7 +1,7 @@
-/* Ways out of the sandbox: none changes what the next script sees, in the same interpreter. */
+/* Sandbox escape attempts. None may change what the next script in that interpreter sees. */
 #include "script/world.h"
 
-/* All names with their values, and what some functions do. */
+/* A script that lists all globals with their values, and the results of some functions. */
 static const char probe[] =
     "local t = {} "
     "for name, value in pairs(_G) do "
@@ -112,7 +112,7 @@ static void test_ways_out(void **state)
         bool renewed = world_run(&w, slice_str(ways[i]), &ignored) != 0 || ignored.len > 1000000;
         world_run(&w, slice_str(probe), &after);
         if (renewed || slice_equal(buffer_slice(&before), buffer_slice(&after)))
-            continue; /* a new interpreter has its functions elsewhere */
+            continue; /* a new interpreter has different function addresses */
         fprintf(stderr, "changed by: %s\n", ways[i]);
         changed++;
     }

@@ -1,6 +1,6 @@
 #include "script/world.h"
 
-/* A script runs with its keys and arguments, and reaches commands. */
+/* A script gets its keys and arguments, and can call commands. */
 static void test_run(void **state)
 {
     struct world w;
@@ -16,7 +16,8 @@ static void test_run(void **state)
     world_close(&w);
 }
 
-/* What the callback returns ends the script, whatever it catches; the next one runs. */
+/* An error status from the callback ends the script, despite pcall. The next script runs
+ * normally. */
 static void test_callback_ends(void **state)
 {
     struct world w;
@@ -105,7 +106,7 @@ static void test_long_reply(void **state)
     world_close(&w);
 }
 
-/* Redis ends here. */
+/* This script crashes Redis. */
 static void test_error_without_text(void **state)
 {
     struct world w;
@@ -148,7 +149,7 @@ static void test_compile(void **state)
     world_close(&w);
 }
 
-/* More texts than are kept: each still runs, and memory stays within bounds. */
+/* With more scripts than the cache holds, each still runs, and memory stays bounded. */
 static void test_many_texts(void **state)
 {
     struct world w;
@@ -189,7 +190,7 @@ static int hurried_call(void *context, const struct script_call *call, struct sl
     return 0;
 }
 
-/* A callback can bring the end nearer. */
+/* A callback can shorten the time limit. */
 static void test_hurry(void **state)
 {
     static const struct script_host host = {.now_ns = world_now, .call = hurried_call};
@@ -241,7 +242,7 @@ static void test_full_coroutines(void **state)
     world_close(&w);
 }
 
-/* What has no end gets an error at once, also where stock Lua uses up the C stack. */
+/* Unbounded recursion fails at once, even where stock Lua overflows the C stack. */
 static void test_too_deep(void **state)
 {
     struct world w;

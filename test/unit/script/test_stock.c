@@ -1,4 +1,4 @@
-/* Functions that were written anew do what stock Lua's do: random calls of both. */
+/* Compares the reimplemented library functions with stock Lua's on random calls. */
 #include <lua5.1/lauxlib.h>
 #include <lua5.1/lua.h>
 #include <lua5.1/lualib.h>
@@ -8,7 +8,7 @@
 
 #define ROUNDS 30000
 
-/* ARGV: two texts and a number. All results, with their types. */
+/* The calls to compare, by all results and their types. a and b are strings, n is a number. */
 /* NOLINTBEGIN(bugprone-suspicious-missing-comma): long scripts take two lines */
 static const char *const calls[] = {
     "string.find, a, b",
@@ -37,7 +37,7 @@ static const char *const calls[] = {
 };
 /* NOLINTEND(bugprone-suspicious-missing-comma) */
 
-/* Two results of 5.1 name functions by their address. */
+/* Wraps a call. Function results show only their type, since Lua 5.1 prints their address. */
 static const char frame[] = "local a, b, n = ARGV[1], ARGV[2], tonumber(ARGV[3]) "
                             "local function show(...) local t = {} for i = 1, select('#', ...) do "
                             "local v = select(i, ...) t[i] = type(v) .. "
@@ -52,7 +52,7 @@ static size_t random_text(struct prng *random, const char *alphabet, char *to)
     return len;
 }
 
-/* Mostly patterns that are valid. */
+/* Generates a pattern that is usually valid. */
 static size_t random_pattern(struct prng *random, char *to)
 {
     static const char *const items[] = {

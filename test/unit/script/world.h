@@ -1,4 +1,5 @@
-/* A database of a few commands behind an interpreter, and a clock that each look moves on. */
+/* Fixture: an interpreter, a fake database with a few commands, and a clock that advances on every
+ * read. */
 #pragma once
 
 #include <inttypes.h>
@@ -20,15 +21,15 @@
 struct world {
     struct script *script;
     struct script_memory memory;
-    uint64_t now_ns, look_ns; /* look_ns: what a look at the clock takes */
-    struct map *values;       /* char * */
+    uint64_t now_ns, look_ns; /* each clock read adds look_ns to now_ns */
+    struct map *values;       /* key to char * */
     struct buffer reply, log;
     uint8_t resp;
     int calls;
     struct slice keys[8], args[8];
     int key_count, arg_count;
     uint64_t time_ns_max;
-    uint64_t stalled_ns; /* of now_ns: without a processor */
+    uint64_t stalled_ns; /* the part of now_ns spent off the CPU */
 };
 
 static inline uint64_t world_now(void *context)
@@ -63,7 +64,7 @@ static inline void world_set(struct world *w, struct slice key, struct slice val
     free(map_put(w->values, key, copy));
 }
 
-/* Of commands on other types: always the same replies. */
+/* Returns fixed replies for commands on types other than strings. */
 static inline const char *world_canned(struct slice name, uint8_t resp)
 {
     static const char *const replies[][3] = {
@@ -97,7 +98,7 @@ static inline int world_call(void *context, const struct script_call *call, stru
         buffer_append_slice(&w->reply, argv[1]);
     else if (slice_is_word(argv[0], "cold"))
         return ST_COLD;
-    else if (slice_is_word(argv[0], "slow")) { /* as LCS of long values */
+    else if (slice_is_word(argv[0], "slow")) { /* like LCS on long values */
         w->now_ns += w->time_ns_max / 4;
         buffer_append_str(&w->reply, "+OK\r\n");
     } else if (slice_is_word(argv[0], "stall")) {
@@ -188,7 +189,7 @@ static inline int world_run(struct world *w, struct slice text, struct buffer *r
     return script_run(w->script, &run, reply);
 }
 
-/* One script, its status and its reply, both as they have to be. */
+/* Runs a script, and checks its status and reply. */
 static inline void world_expect(struct world *w, const char *text, int status, const char *expected)
 {
     BUFFER_AUTO struct buffer reply = {0};

@@ -1,4 +1,4 @@
-/* Waiting for rows that are on disk: once for all, with the reason why one could not be read. */
+/* Waiting for cold rows: one callback for all of them, with the error if a read failed. */
 #include "store/cold_rows.h"
 #include "store/engine_fixture.h"
 
@@ -15,7 +15,7 @@ static void on_rows(struct cold_rows *rows, int st)
     w->st = st;
 }
 
-/* "a" is on disk alone, and so may be "e", which is of the same partition. */
+/* Leaves "a" on disk only. The absent "e" is in the same partition, so it needs a disk read too. */
 static void begin(struct fixture *f)
 {
     start(f, false);
@@ -42,7 +42,7 @@ static void test_done_when_all_have_come(void **state)
     assert_int_equal(w.rows.left, 0);
     assert_true(ask(&f, &w, "a"));
     assert_true(ask(&f, &w, "e"));
-    assert_true(ask(&f, &w, "a")); /* named twice */
+    assert_true(ask(&f, &w, "a")); /* a duplicate */
     assert_int_equal(w.rows.left, 3);
     work_later_run(&f.later, 0);
     work_later_finish(&f.later, 0);
@@ -56,7 +56,7 @@ static void test_done_when_all_have_come(void **state)
     finish(&f);
 }
 
-/* As MGET does: it looks for all, waits for those that are on disk, and reads them. */
+/* Like MGET: looks up all keys, waits for the cold ones, and then reads them. */
 static void test_each_read_counts_once(void **state)
 {
     static const char *const names[] = {"a", "e", "new"};
@@ -85,7 +85,7 @@ static void test_each_read_counts_once(void **state)
     finish(&f);
 }
 
-/* A read that the disk alone can answer has looked for the row without it, and found nothing. */
+/* After a read returned ST_COLD, the fetch does not repeat the cache-only lookup. */
 static void test_looks_once_without_the_disk(void **state)
 {
     struct fixture f;
@@ -94,9 +94,9 @@ static void test_looks_once_without_the_disk(void **state)
     struct wait w = {.rows.done = on_rows};
     begin(&f);
     assert_int_equal(get(&f, "a", &r), ST_COLD);
-    tier_model_cached(f.model, 100); /* another look would find it */
+    tier_model_cached(f.model, 100); /* a second lookup would now succeed */
     assert_true(ask(&f, &w, "a"));
-    assert_false(ask(&f, &w, "a")); /* this is another one */
+    assert_false(ask(&f, &w, "a")); /* a new request does check the cache */
     work_later_all(&f.later);
     assert_int_equal(w.calls, 1);
     assert_int_equal(get(&f, "a", &r), 0);
@@ -120,7 +120,7 @@ static void test_errors(void **state)
         tier_model_fail(f.model, TIER_MODEL_GET, errors[1 - i], 1);
         work_later_all(&f.later);
         assert_int_equal(w.calls, 1);
-        assert_int_equal(w.st, ST_CORRUPT); /* that one is not over by itself */
+        assert_int_equal(w.st, ST_CORRUPT); /* the permanent error wins */
         ask(&f, &w, "a");
         work_later_all(&f.later);
         assert_int_equal(w.calls, 2);

@@ -1,5 +1,5 @@
-/* What an image has otherwise than an earlier one: with that, and the earlier one's rows, somebody
- * who reads no others has all rows. */
+/* Incremental images: the rows changed since an earlier image, applied to that image, give all
+ * current rows. */
 #include <stdio.h>
 
 #include "base/prng.h"
@@ -10,7 +10,7 @@
 #define ROUNDS 40
 #define PLACE  ('a' % PARTITIONS)
 
-struct rows { /* as the images show them: the counter of each record, 0: no row */
+struct rows { /* each record's counter as read from images; 0: no row */
     uint64_t counter[2][KEYS];
 };
 
@@ -28,7 +28,7 @@ static struct engine_image *image_of(struct fixture *f)
     return image;
 }
 
-/* Puts what the walk brings in place of what is there; returns how many rows it brought. */
+/* Applies the image's rows to `rows`, and returns how many there were. */
 static uint64_t take(struct fixture *f, struct engine_image *image, struct rows *rows,
                      uint64_t bytes_max)
 {
@@ -79,7 +79,7 @@ static void test_difference(void **state)
                 flush(&f);
         }
         struct engine_image *image = image_of(&f);
-        change(&f, &prng, ++counter); /* behind it: the next one brings that */
+        change(&f, &prng, ++counter); /* after this image, so it belongs to the next */
         uint64_t bytes_max = round % 2 == 0 ? 1 : 300;
         if (round > 0)
             assert_int_equal(engine_image_since(image, sequence), 0);
@@ -96,7 +96,8 @@ static void test_difference(void **state)
     finish(&f);
 }
 
-/* Nothing is left out in silence: where names are missing, it says so. */
+/* If the list of changed keys is incomplete, an incremental image fails instead of omitting
+ * rows. */
 static void test_unknown(void **state)
 {
     struct fixture f;
@@ -133,8 +134,8 @@ static void test_unknown(void **state)
     finish(&f);
 }
 
-/* Names from before the earliest image that somebody may ask about do not stay, nor do lists
- * without any. */
+/* Lists of changed keys are freed if they are empty or predate the oldest image still of
+ * interest. */
 static void test_dropped(void **state)
 {
     struct fixture f;
@@ -159,7 +160,7 @@ static void test_dropped(void **state)
     finish(&f);
 }
 
-/* A list that comes late, and goes, does not hide that a later generation has none. */
+/* A key list that arrives late and is dropped must not hide that a later generation has no list. */
 static void test_generation_without_names(void **state)
 {
     struct fixture f;
@@ -180,7 +181,7 @@ static void test_generation_without_names(void **state)
     finish(&f);
 }
 
-/* Freed while a page is read, and the engine while there are names. */
+/* Frees an image during a page read, and the engine while it holds key lists. */
 static void test_ends(void **state)
 {
     struct fixture f;

@@ -1,4 +1,4 @@
-/* When a key was flushed last: never too early, and seldom too late. */
+/* The estimate of when a key was last flushed is never too early, and seldom too late. */
 #include <stdio.h>
 
 #include "base/prng.h"
@@ -45,7 +45,7 @@ static void test_last_flush_is_known(void **state)
     finish(&f);
 }
 
-/* Of the oldest flushes only the latest that has no filter any more is known. */
+/* Old flushes lose their filters. Only the latest of those flushes is remembered. */
 static void test_old_filters_go(void **state)
 {
     struct fixture f;
@@ -66,7 +66,7 @@ static void test_old_filters_go(void **state)
     finish(&f);
 }
 
-/* Who keeps no deletes pays for no filter, and is in none. */
+/* A partition that keeps no tombstones causes no filter, and its keys are in none. */
 static void test_only_where_deletes_stay(void **state)
 {
     struct fixture f;

@@ -1,5 +1,5 @@
-/* A partition that keeps its deletes: what the engine makes of them in scans, counts and exports.
- * That they stay through flushes, compactions and crashes is shown by test_engine_random.c. */
+/* A partition that keeps its tombstones: how scans, counts and exports treat them.
+ * test_engine_random.c shows that they survive flushes, compactions and crashes. */
 #include <stdio.h>
 
 #include "store/engine_export.h"
@@ -40,8 +40,8 @@ static void scanned(struct engine_scan *scan, int st)
     assert_int_equal(scan->row_count, 1);
 }
 
-/* Who meets many deletes has them flushed and compacted away, but not where that would be in vain,
- * scan after scan. */
+/* A scan that meets many tombstones requests a flush and compaction, unless the partition keeps
+ * them: every scan would then repeat that in vain. */
 static void test_scans_leave_them(void **state)
 {
     struct fixture f;
@@ -82,7 +82,7 @@ static void counted(struct engine_count *count, int st)
 {
     assert_int_equal(st, 0);
     count->impl = NULL;
-    count->now_ms = 0; /* it came */
+    count->now_ms = 0; /* signals completion */
 }
 
 static uint64_t count_of(struct fixture *f)
@@ -95,7 +95,7 @@ static uint64_t count_of(struct fixture *f)
     return count.keys;
 }
 
-/* Wherever they are, and whether the number was known or is counted anew. */
+/* Counts exclude tombstones in memory and on disk, whether the count is cached or recomputed. */
 static void test_counts_leave_them_out(void **state)
 {
     struct fixture f;
@@ -117,14 +117,14 @@ static void test_counts_leave_them_out(void **state)
             engine_warm(f.e);
         turns_and_work(&f);
         assert_int_equal(count_of(&f), 1);
-        assert_int_equal(tier_model_rows(f.model), 6); /* and the watermark */
+        assert_int_equal(tier_model_rows(f.model), 6); /* including the watermark */
     }
     erase(&f, "a1");
     assert_int_equal(count_of(&f), 0);
     finish(&f);
 }
 
-/* --- to another node --- */
+/* --- export to another node --- */
 
 struct copy {
     struct buffer stream;

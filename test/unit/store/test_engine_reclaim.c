@@ -1,4 +1,4 @@
-/* The engine asks for compactions until the deletes of many nodes have reached the last level. */
+/* The engine requests compactions until the tombstones of many tree nodes reach the last level. */
 #include "store/engine_fixture.h"
 #include "store/engine_reclaim.h"
 

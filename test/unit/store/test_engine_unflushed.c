@@ -1,6 +1,6 @@
-/* Images that stand before their rows are flushed: whatever is written, flushed and read meanwhile,
- * in whatever order background work runs, a walk brings the rows as they were when the image was
- * made. And no flush begins for them alone. */
+/* Images that are ready before their rows are flushed. A walk returns the rows as of the image's
+ * creation, under any interleaving of writes, flushes, reads and background work. An image by
+ * itself starts no flush. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -16,10 +16,10 @@
 
 struct walk {
     struct engine_image *image; /* NULL: none */
-    unsigned rows[KEYS];        /* what it has to bring: the number of each value; 0: none */
-    unsigned next;              /* key that is to come */
+    unsigned rows[KEYS];        /* expected value number of each key; 0: absent */
+    unsigned next;              /* the next expected key */
     bool reading;
-    uint32_t generation; /* of the partition: no rows are promised once it has another one */
+    uint32_t generation; /* the partition's; once that changes, no rows are guaranteed */
     uint16_t partition;
 };
 
@@ -29,9 +29,9 @@ struct world {
     unsigned rows[KEYS], written;
     struct walk walks[IMAGES];
     struct engine_install *clearing; /* NULL: no partition is being emptied */
-    uint16_t cleared;                /* that one; nothing is written meanwhile */
-    unsigned above, ended; /* images that stood before their flush; that were read to their end */
-    unsigned replaced;     /* and whose partition was emptied meanwhile */
+    uint16_t cleared;                /* the partition being emptied; writes pause meanwhile */
+    unsigned above, ended; /* counts of images: ready before their flush; read to the end */
+    unsigned replaced;     /* count of images whose partition was emptied meanwhile */
 };
 
 static void moved(void *ctx)
@@ -58,7 +58,7 @@ static void change(struct world *w)
     if (prng_below(&w->prng, 4) == 0) {
         erase(&w->f, name);
     } else if (prng_below(&w->prng, 4) == 0) {
-        put_value(&w->f, name, slice_str(value), 1); /* it has expired */
+        put_value(&w->f, name, slice_str(value), 1); /* already expired */
     } else {
         put(&w->f, name, value);
         w->rows[key] = w->written;
@@ -81,7 +81,7 @@ static void begin(struct world *w, struct walk *walk)
             walk->rows[key] = w->rows[key];
 }
 
-/* Keys that the walk has passed, up to `key`, had no value. */
+/* Checks that the keys that the walk skipped, up to `key`, had no value. */
 static void pass(struct walk *walk, unsigned key)
 {
     for (; walk->next < key; walk->next++)
@@ -240,7 +240,7 @@ static struct engine_image *image_of(struct fixture *f)
     return image;
 }
 
-/* Nothing is written to the tier for an image alone, neither while it is there nor soon after. */
+/* An image by itself causes no write to the tier, while it exists or soon after. */
 static void test_flush_waits(void **state)
 {
     for (unsigned end = 0; end < 4; end++) {
@@ -255,13 +255,13 @@ static void test_flush_waits(void **state)
             turns_and_work(&f);
             assert_int_equal(tier_model_bulks(f.model), 0);
             put(&f, "a", "2");
-            image = image_of(&f); /* there is room for no third generation */
+            image = image_of(&f); /* forces a flush: two generations at most */
         } else if (end == 1) {
             engine_flush(f.e, f.lsn);
         } else if (end == 2) {
             f.now_ms += ENGINE_FLUSH_WAIT_MS;
         } else {
-            assert_int_equal(engine_image_since(image, 0), ST_NOTFOUND); /* nobody noted names */
+            assert_int_equal(engine_image_since(image, 0), ST_NOTFOUND); /* changes are untracked */
             engine_note_changed(f.e, true, 0);
             put(&f, "a", "2");
             struct engine_image *later = image_of(&f);
@@ -278,7 +278,8 @@ static void test_flush_waits(void **state)
     }
 }
 
-/* What waits counts as unflushed: together with what is written later it is half of the table. */
+/* A waiting generation counts as unflushed. It is flushed once it and later writes fill half the
+ * table. */
 static void test_waits_for_no_more_memory(void **state)
 {
     struct fixture f;
@@ -298,8 +299,7 @@ static void test_waits_for_no_more_memory(void **state)
     finish(&f);
 }
 
-/* The log that a waiting generation keeps is the node's: it grows while this shard writes nothing.
- */
+/* A waiting generation pins the node's shared log, which grows even if this shard is idle. */
 static void test_waits_for_no_more_log(void **state)
 {
     struct fixture f;
@@ -318,7 +318,7 @@ static void test_waits_for_no_more_log(void **state)
     finish(&f);
 }
 
-/* The order of many small rows takes memory, too. */
+/* The sort index of many small rows counts as memory, too. */
 static void test_order_counts(void **state)
 {
     struct fixture f;
@@ -348,7 +348,7 @@ static void test_order_counts(void **state)
     finish(&f);
 }
 
-/* Pages are not read behind the flushes of other shards: memory is held until they are there. */
+/* Page reads don't queue behind other shards' flushes, since they pin memory until they finish. */
 static void test_pages_are_read_soon(void **state)
 {
     struct fixture f;
@@ -364,8 +364,8 @@ static void test_pages_are_read_soon(void **state)
     finish(&f);
 }
 
-/* Rows of a keyspace that is dropped leave memory in steps: an image that is made meanwhile lacks
- * those that are left. */
+/* A dropped keyspace's rows are freed in steps. An image made meanwhile omits the remaining
+ * ones. */
 static void test_dropped_before(void **state)
 {
     struct fixture f;

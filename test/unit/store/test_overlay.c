@@ -1,4 +1,5 @@
-/* A write buffer above rows: the last write counts, a savepoint takes back what is behind it. */
+/* A write buffer above rows. The last write wins, and a rollback undoes writes since the
+ * savepoint. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -69,7 +70,7 @@ static void test_value_of_its_own(void **state)
     overlay_free(o);
 }
 
-/* Against an array, with as many rows as need an index. */
+/* Compares with an array, using enough rows that the overlay builds an index. */
 static void test_savepoints(void **state)
 {
     enum { KEYS = 200 };

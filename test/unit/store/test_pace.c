@@ -22,8 +22,8 @@ int sched_yield(void)
     return 0;
 }
 
-/* Ten seconds of steps. An offer keeps the thread away for taken_us, and it loses lost_us a step
- * whatever it does. Returns its share of the time in percent. */
+/* Simulates ten seconds of steps. Each yield costs the thread taken_us, and each step loses lost_us
+ * regardless. Returns the thread's CPU share in percent. */
 static uint64_t run(uint64_t taken_us, uint64_t lost_us, unsigned *ret_offered_percent)
 {
     struct pace_share share = {0};
@@ -53,7 +53,7 @@ static void test_offers_do_not_starve_it(void **state)
     unsigned offered;
     assert_in_range(run(4000, 0, &offered), 24, 25);
     assert_in_range(offered, 1, 10);
-    assert_int_equal(run(4000, 9 * STEP_US, &offered), 9); /* of ten without any offer */
+    assert_int_equal(run(4000, 9 * STEP_US, &offered), 9); /* a tenth, even without yielding */
     assert_int_equal(offered, 0);
 }
 
@@ -85,7 +85,7 @@ static unsigned yields_of_thread(void *nicer)
 static void test_only_threads_of_lower_priority(void **state)
 {
     assert_int_equal(yields_of_thread(NULL), 0);
-    if (nice(0) == 19) /* there is no lower one */
+    if (nice(0) == 19)
         skip_because("the process has the lowest priority already");
     assert_in_range(yields_of_thread(&yields), 1, 50);
 }

@@ -1,5 +1,5 @@
-/* Eviction against a model: rows keep their values while they move, only what the policy allows
- * goes, each such row is reported, and the ordered index stays exact, also while it is built. */
+/* Eviction against a model. Moved rows keep their values. Only rows that the policy allows are
+ * evicted, and each is reported. The ordered index stays exact, even while it is being built. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,7 +19,7 @@
 #include "support/skip.h"
 
 #define KEYS        6000
-#define NODE_EVERY  8 /* such a key is a tree node */
+#define NODE_EVERY  8 /* every 8th key is a tree node */
 #define LIMIT_BYTES (6u << 20)
 #define BIG_BYTES   70000
 
@@ -109,7 +109,7 @@ static void model_free(struct model *m)
     free(m);
 }
 
-/* false: it could not. */
+/* Evicts down to `bytes`. Returns false if that is impossible. */
 static bool shrink(struct model *m, uint64_t bytes)
 {
     while (table_usage(m->table).bytes > bytes)
@@ -155,13 +155,13 @@ static void test_a_kept_row_that_gets_a_ttl_can_go(void **state)
     struct model *m = model_make((struct evict_policy){EVICT_LRU, true});
     put(m, 1, 1000, 0);
     assert_false(shrink(m, 0));
-    put(m, 1, 990, 5); /* in place */
+    put(m, 1, 990, 5); /* overwrites in place */
     shrink(m, 0);
     assert_int_equal(m->evictions, 1);
     model_free(m);
 }
 
-/* All rows were used, so the first lap would free nothing. */
+/* All rows were recently used, so the first eviction pass would free nothing. */
 static void test_urgency_bounds_the_copying(void **state)
 {
     struct model *m = model_make((struct evict_policy){EVICT_LRU, false});
@@ -197,7 +197,7 @@ static bool gets_huge_pages(const void *at)
     return huge;
 }
 
-/* The system would make a huge page around each free chunk's header, and the process would grow. */
+/* The kernel must not back each free chunk's header with a huge page, or the process would grow. */
 static void test_memory_that_was_given_back_stays_free(void **state)
 {
     struct model *m = model_make((struct evict_policy){EVICT_LRU, false});

@@ -1,5 +1,5 @@
-/* A frozen generation is sorted in one of two ways, by how many rows it has: the order is the same.
- */
+/* A frozen generation's row count selects one of two sort methods. Both must give the same
+ * order. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@
 #define KEY_TEXT 40
 #define FILLER   9 /* the keyspace of rows that only make a table bigger */
 
-struct shape { /* of the keys in a round */
+struct shape { /* what the keys of one round look like */
     unsigned partitions, keyspaces;
     const char *prefix;
 };
@@ -34,7 +34,7 @@ static void put(struct table *t, uint16_t partition, uint32_t keyspace, const ch
     table_put(t, &key, &record, &before);
 }
 
-/* A key is in one partition only. */
+/* Puts a random key into both tables. A given key always gets the same partition. */
 static void put_drawn(struct table *few, struct table *many, const struct shape *s, struct prng *p)
 {
     char name[KEY_TEXT];
@@ -56,7 +56,7 @@ static int order(const struct key *a, const struct key *b)
     return slice_compare(a->bytes, b->bytes);
 }
 
-/* All rows of `few` are in `many`, in the same order, and nothing else but fillers is. */
+/* Checks that `many` has exactly the rows of `few`, in the same order, plus fillers. */
 static void assert_same(const struct table_frozen *few, const struct table_frozen *many)
 {
     uint64_t i = 0;

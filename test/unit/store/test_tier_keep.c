@@ -1,5 +1,5 @@
-/* Which rows a tier forgets where a partition keeps its deletes: the same in the model and in
- * RocksDB, also in compactions that come right after an opening. */
+/* Which rows a tier purges in a partition that keeps its tombstones. The model and RocksDB must
+ * agree, also in compactions right after an open. */
 #include "store/tier_keep.h"
 
 #include <setjmp.h>
@@ -17,10 +17,10 @@
 #include "store/record.h"
 #include "support/temp_dir.h"
 
-#define KEEPS      3 /* partitions */
+#define KEEPS      3 /* the partition that keeps tombstones; OTHER does not */
 #define OTHER      4
 
-#define WAIT_TURNS 3000 /* of 20 ms: longer has failed */
+#define WAIT_TURNS 3000 /* timeout, in turns of 20 ms */
 
 struct fixture {
     char dir[64];
@@ -41,12 +41,12 @@ static bool purge_tombstones(void *ctx)
 static const struct tier_policy policy = {.purge_before_ms = purge_before,
                                           .purge_tombstones = purge_tombstones};
 
-/* Stamped with a time in ms. */
+/* The test rows, with their stamps given in ms. */
 static const struct {
     const char *name;
     uint64_t stamp_ms, expire_ms;
     uint8_t flags;
-    bool purged; /* once the purge stamp is that of 1000 ms */
+    bool purged; /* expected once the purge stamp is at 1000 ms */
 } ROWS[] = {
     {"deleted", 1000, 0, RECORD_TOMBSTONE, true},
     {"deleted later", 1001, 0, RECORD_TOMBSTONE, false},
@@ -107,8 +107,8 @@ static bool has(struct fixture *f, uint16_t partition, size_t i)
     return st == 0;
 }
 
-/* Puts the rows again and compacts all that is there. RocksDB does by itself when so many files
- * have come over the last level: it has done when a row is gone that may go. */
+/* Puts the rows again and compacts everything. RocksDB compacts automatically after eight files,
+ * and has finished when a purgeable row is gone. */
 static void compact(struct fixture *f, uint16_t partition)
 {
     for (int i = 0; i < 8; i++)
@@ -138,7 +138,7 @@ static void tier_case(struct fixture *f)
     tier_keep_set(&f->tier->keep, KEEPS, hlc_stamp(1000, 0));
     compact(f, KEEPS);
     check_rows(f, true, true);
-    reopen(f); /* the stamp is not remembered */
+    reopen(f); /* the purge stamp is not persisted */
     assert_int_equal(tier_keep_purge(&f->tier->keep, KEEPS), 0);
     assert_int_equal(tier_keep_purge(&f->tier->keep, OTHER), TIER_PURGE_ALL);
     tier_keep_set(&f->tier->keep, KEEPS, TIER_PURGE_ALL);
@@ -164,7 +164,8 @@ static void test_rocks(void **state)
     temp_dir_remove(f.dir);
 }
 
-/* Before anybody knows, all stays; and a row that was not written by this code is an error. */
+/* Nothing is purged until the list of partitions is loaded. An unknown or damaged list is an
+ * error. */
 static void test_load(void **state)
 {
     static const uint8_t later[] = {2, 0, 0}, cut[] = {1, 7}, good[] = {1, 7, 0, 0xff, 0xff};

@@ -39,7 +39,7 @@ static void extend(X509 *cert, int nid, const char *value)
     X509_EXTENSION_free(extension);
 }
 
-/* issuer NULL: it signs itself, as a CA. */
+/* A NULL `issuer` makes a self-signed CA certificate. */
 static struct identity make(const char *name, const struct identity *issuer, long days)
 {
     static long serial = 1;

@@ -1,12 +1,11 @@
-/* Certificates for tests, made anew in a temporary folder.
+/* Test certificates, generated in a temporary directory.
  *
- *   ca.pem      a CA            other-ca.pem   another one
- *   node.pem    signed by it, for localhost, 127.0.0.1 and ::1
- *   client.pem, expired.pem     signed by it, too
- *   other.pem   signed by the other one
+ *   ca.pem, other-ca.pem      two CAs
+ *   node.pem                  signed by ca.pem, for localhost, 127.0.0.1 and ::1
+ *   client.pem, expired.pem   signed by ca.pem
+ *   other.pem                 signed by other-ca.pem
  *
- * Each file but those of the CAs holds its key, too; node.crt and node.key are the parts of
- * node.pem. */
+ * All files except the CAs' include the private key. node.crt and node.key are node.pem's parts. */
 #pragma once
 
 #define CERTS_PATH_MAX 128
@@ -17,5 +16,5 @@ struct certs {
 
 void certs_make(struct certs *certs);
 void certs_remove(struct certs *certs);
-/* The path of one of the files; good for the next few calls. */
+/* Returns the path of one of the files. It stays valid for the next few calls. */
 const char *certs_path(const struct certs *certs, const char *name);

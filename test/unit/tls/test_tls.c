@@ -1,5 +1,5 @@
-/* Two ends of a TLS connection, joined without a network: what is said arrives whole however the
- * bytes are cut, and who is not to be trusted gets no handshake. And which files are refused. */
+/* Two TLS endpoints, connected in memory. Data arrives intact however it is split, untrusted peers
+ * fail the handshake, and bad certificate files are refused. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -33,7 +33,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* "" for a file: none. */
+/* An empty file name means no file. */
 static int load(enum tls_role role, const char *cert, const char *key, const char *ca,
                 enum tls_ask ask, bool accept_expired, struct tls_context **ret)
 {
@@ -59,7 +59,7 @@ static struct tls_context *good(enum tls_role role, const char *cert, const char
     return context;
 }
 
-/* --- a network of two --- */
+/* --- two connected endpoints --- */
 
 struct pair {
     struct tls *client, *server;
@@ -78,7 +78,7 @@ static bool move(struct pair *p, struct tls *from, struct tls *to)
     return true;
 }
 
-/* What both say of the handshake. */
+/* Runs the handshake, and returns each side's status. */
 static void shake(struct pair *p, int *ret_client, int *ret_server)
 {
     int client = ST_AGAIN, server = ST_AGAIN;
@@ -93,7 +93,7 @@ static void shake(struct pair *p, int *ret_client, int *ret_server)
             break;
     }
     uint8_t byte;
-    size_t none; /* tickets come behind the handshake */
+    size_t none; /* session tickets follow the handshake */
     if (client == 0 && tls_read(p->client, &byte, 1, &none) != ST_AGAIN)
         client = ST_PROTOCOL;
     *ret_client = client;
@@ -211,7 +211,7 @@ static void certificates_are_checked(void **state)
 #define CLIENT(cert) good(TLS_AS_CLIENT, cert, "ca.pem", TLS_ASK_YES)
     expect(CLIENT("client.pem"), SERVER(TLS_ASK_YES), NULL, 0, 0);
     expect(CLIENT(""), SERVER(TLS_ASK_OPTIONAL), NULL, 0, 0);
-    /* A client of TLS 1.3 is done before the server has looked at it. */
+    /* A TLS 1.3 client finishes its handshake before the server checks the client's certificate. */
     expect(CLIENT(""), SERVER(TLS_ASK_YES), NULL, 0, ST_PROTOCOL);
     expect(CLIENT("other.pem"), SERVER(TLS_ASK_YES), NULL, 0, ST_PROTOCOL);
     expect(CLIENT("other.pem"), SERVER(TLS_ASK_OPTIONAL), NULL, 0, ST_PROTOCOL);

@@ -57,7 +57,7 @@ static void test_choose(void **state)
     }
 }
 
-/* The last line of a portion may go on: "hello" is cut off from "hello, world". */
+/* A chunk's last line may be incomplete: "hello" could continue as "hello, world". */
 static void test_cut_off(void **state)
 {
     const struct dialect_options part = {.no_header = true};

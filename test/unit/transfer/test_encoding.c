@@ -12,7 +12,7 @@
 
 #define TEXT "key,value\na,Caf\xc3\xa9 \xf0\x9f\x98\x80\n" /* é and a character beyond 16 bits */
 
-/* Bytes of every encoding, in portions of every size, give the same text. */
+/* Every encoding decodes to the same text, at every chunk size. */
 static void test_decode(void **state)
 {
     static const char utf16[] =

@@ -13,7 +13,7 @@
 #include "base/check.h"
 #include "base/prng.h"
 
-/* What jansson makes of a text, for which it has to be one object. */
+/* Whether jansson parses the text as a single object. */
 static bool jansson_takes(struct slice text)
 {
     json_t *root = json_loadb((const char *)text.data, text.len,
@@ -23,8 +23,7 @@ static bool jansson_takes(struct slice text)
     return object;
 }
 
-/* Another reader of JSON agrees on texts that are right, and on what a few changed bytes make of
- * them. */
+/* The scanner agrees with jansson on valid texts and on random mutations of them. */
 static void test_against_jansson(void **state)
 {
     static const char *const texts[] = {

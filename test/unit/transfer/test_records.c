@@ -11,7 +11,7 @@
 #include "base/buffer.h"
 #include "base/check.h"
 
-/* The records of a text, with a bar behind each, when it comes `portion` bytes at a time. */
+/* Splits `text` into records, fed `portion` bytes at a time. Writes a '|' after each record. */
 static void cut(enum records_kind kind, const char *text, size_t portion, struct buffer *out)
 {
     struct slice all = slice_str(text), have = slice_make(text, 0);
@@ -40,7 +40,7 @@ static void test_records(void **state)
     } cases[] = {
         {RECORDS_LINES, "a\nb\r\n\nc", "a\n|b\r\n|\n|c"},
         {RECORDS_LINES, "a\rb\r", "a\r|b\r|"},
-        {RECORDS_LINES, "set a \"x\ry\"", "set a \"x\ry\""}, /* data of a single line */
+        {RECORDS_LINES, "set a \"x\ry\"", "set a \"x\ry\""}, /* this CR is data */
         {RECORDS_CSV, "a,\"1\n2\"\nb,3\n", "a,\"1\n2\"\n|b,3\n|"},
         {RECORDS_CSV, "a,27\" wide\nb,\"\"\"\n\"\n", "a,27\" wide\n|b,\"\"\"\n\"\n|"},
         {RECORDS_CSV, "a,\"1\r2\"\rb,3\r", "a,\"1\r2\"\r|b,3\r|"},

@@ -18,12 +18,12 @@ struct fake_row {
 
 struct fake {
     struct tree_rows rows;
-    struct map *nodes;   /* struct fake_row by key */
-    struct buffer head;  /* empty: the key is absent */
-    struct buffer lent;  /* struct slice: the copies */
-    struct prng prng;    /* for random() */
-    uint64_t checks_max; /* check() fails when it is called more often in a run */
-    uint64_t gets, puts, removes, adopts, checks; /* in this run */
+    struct map *nodes;                            /* struct fake_row by key */
+    struct buffer head;                           /* empty: the key is absent */
+    struct buffer lent;                           /* struct slice for each copy handed out */
+    struct prng prng;                             /* for random() */
+    uint64_t checks_max;                          /* check() fails after this many calls in a run */
+    uint64_t gets, puts, removes, adopts, checks; /* call counts of the current run */
 };
 
 static inline struct fake *fake_of(struct tree_rows *rows)
@@ -121,7 +121,7 @@ static inline struct fake_row *fake_next(struct fake *f, size_t *at, struct slic
     return map_next(f->nodes, at, ret_key, &row) ? row : NULL;
 }
 
-/* Deletes the nodes of all objects but this one, which may be NULL. */
+/* Deletes the nodes of all objects except `object`, which may be NULL. */
 static inline void fake_sweep(struct fake *f, const uint8_t *object)
 {
     struct slice key;
@@ -155,7 +155,7 @@ static inline int fake_open(struct fake *f, enum head_type type, struct collecti
     return collection_open(c, &f->rows, f, type, &head);
 }
 
-/* Ends it, and returns its status. */
+/* Ends the run, and returns its status. */
 static inline int fake_commit(struct fake *f, struct collection *c)
 {
     struct slice head;
@@ -170,7 +170,7 @@ static inline int fake_commit(struct fake *f, struct collection *c)
     return f->rows.status;
 }
 
-/* Makes each node cold with this chance. */
+/* Makes each node cold with a probability of `percent`. */
 static inline void fake_chill(struct fake *f, struct prng *prng, unsigned percent)
 {
     struct fake_row *row;

@@ -54,7 +54,7 @@ static void fill(enum head_type type, struct tree_sizes sizes, uint64_t count)
     for (uint64_t i = 0; i < count; i++)
         add(i);
     assert_int_equal(fake_commit(&fake, &c), 0);
-    assert_int_equal(fake.puts, map_count(fake.nodes)); /* each once */
+    assert_int_equal(fake.puts, map_count(fake.nodes)); /* each node is written once */
 }
 
 static const char *verify(enum head_type type)
@@ -128,7 +128,8 @@ static void test_one_fetch_for_each_level(void **state)
     assert_int_equal(run_cold(TYPE_SET, read_most, &fetched), height);
     assert_true(fetched < map_count(fake.nodes) * 4 / 5);
     assert_int_equal(run_cold(TYPE_SET, add_many, &fetched), height);
-    assert_in_range(run_cold(TYPE_SET, pop_many, &fetched), height, height + 1); /* siblings */
+    /* +1 for siblings */
+    assert_in_range(run_cold(TYPE_SET, pop_many, &fetched), height, height + 1);
     assert_null(verify(TYPE_SET));
 }
 
@@ -170,7 +171,7 @@ static void test_a_large_range_of_a_cold_sorted_set(void **state)
     assert_int_equal(fake.gets + fake.removes + fake.head.len, 0);
 }
 
-/* Bytes of entries in leaves, in per cent of the room in all nodes. */
+/* Returns the bytes of leaf entries as a percentage of all nodes' capacity. */
 static uint64_t fullness(void)
 {
     struct head head;
@@ -222,7 +223,7 @@ static void test_long_elements(void **state)
     fake_open(&fake, TYPE_LIST, &c);
     type_list_insert(&c, 0, text(1));
     type_list_insert(&c, 2, text(2));
-    assert_true(fake.rows.unsaved_bytes < 100); /* the long one is not written again */
+    assert_true(fake.rows.unsaved_bytes < 100); /* the long element is not rewritten */
     assert_int_equal(fake_commit(&fake, &c), 0);
 
     fake_open(&fake, TYPE_LIST, &c);
@@ -369,7 +370,7 @@ static void test_a_missing_node_is_named(void **state)
     assert_string_equal(verify(TYPE_LIST), "a node is missing or malformed");
 }
 
-/* All that a sorted set's leaves hold is stored twice, so no change to one can pass. */
+/* A sorted set stores all leaf data twice, so verification detects any change to a leaf. */
 static void test_verify_finds_each_changed_byte_of_a_leaf(void **state)
 {
     struct fake_row *row;

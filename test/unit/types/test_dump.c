@@ -42,7 +42,7 @@ static void test_short_values_encode_as_redis_does(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof(golden) / sizeof(golden[0]); i++) {
         if (strlen(golden[i].value) > 20)
-            continue; /* Redis packs those */
+            continue; /* Redis compresses longer values */
         BUFFER_AUTO struct buffer out = {0};
         dump_encode(&out, slice_str(golden[i].value));
         assert_int_equal(out.len, golden[i].len);
@@ -64,7 +64,7 @@ static void test_round_trip_of_lengths(void **state)
     }
 }
 
-/* As CRC-64/Jones is defined, bit by bit. */
+/* A bitwise reference implementation of CRC-64/Jones. */
 static uint64_t crc_by_bits(const uint8_t *data, size_t len)
 {
     uint64_t crc = 0;
@@ -80,7 +80,7 @@ static void test_checksum_of_any_length(void **state)
 {
     for (size_t len = 0; len < 300; len++) {
         BUFFER_AUTO struct buffer out = {0};
-        size_t start = len % 9; /* at any address */
+        size_t start = len % 9; /* vary the alignment */
         for (size_t i = 0; i < start + len; i++)
             buffer_append_u8(&out, (uint8_t)(i * 37 ^ len));
         dump_seal(&out, start);
@@ -162,14 +162,14 @@ static void test_bad_collections(void **state)
 {
     expect_corrupt(BYTES("\2\2\1z\1z"));                                /* a member twice */
     expect_corrupt(BYTES("\4\2\1z\1y\1z\1x"));                          /* a field twice */
-    expect_corrupt(BYTES("\3\2\1z\0011\1z\0012"));                      /* in a sorted set */
+    expect_corrupt(BYTES("\3\2\1z\0011\1z\0012"));                      /* a zset member twice */
     expect_corrupt(BYTES("\5\1\1z\0\0\0\0\0\0\xf8\x7f"));               /* NaN */
-    expect_corrupt(BYTES("\3\1\1z\3nan"));                              /* as text */
+    expect_corrupt(BYTES("\3\1\1z\3nan"));                              /* NaN as text */
     expect_corrupt(BYTES("\1\x81\x7f\xff\xff\xff\xff\xff\xff\xff\1z")); /* 2^63 elements */
     expect_corrupt(BYTES("\1\1\xc3\2\x80\x03\0\0\0\0z"));               /* 48 MiB from two bytes */
-    expect_corrupt(BYTES("\x0b\x0a\2\0\0\0\xff\xff\xff\xff\5\0"));      /* an intset's count */
+    expect_corrupt(BYTES("\x0b\x0a\2\0\0\0\xff\xff\xff\xff\5\0"));      /* a wrong intset count */
     expect_corrupt(BYTES("\x10\x09\x09\0\0\0\1\0\7\1\xff")); /* a field without a value */
-    expect_corrupt(BYTES("\x14\x09\x09\0\0\0\1\0\7\2\xff")); /* a wrong length behind it */
+    expect_corrupt(BYTES("\x14\x09\x09\0\0\0\1\0\7\2\xff")); /* a wrong listpack back-length */
     expect_corrupt(BYTES("\x63\0"));                         /* no such type */
 }
 
@@ -209,7 +209,8 @@ static bool count_down(void *ctx)
     return --*(int *)ctx > 0;
 }
 
-/* A stream's entry is one piece, however many items it has. */
+/* The time limit also applies within a stream entry, which is one piece however many items it
+ * has. */
 static void test_time_limit_ends_it_within_an_entry(void **state)
 {
     BUFFER_AUTO struct buffer payload = {0};

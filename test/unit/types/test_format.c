@@ -1,4 +1,5 @@
-/* The stored bytes, which never change. They were worked out from the drawings in the headers. */
+/* The on-disk format, which must never change. Expected bytes come from the layouts in the
+ * headers. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +16,7 @@
 
 #define S(text) slice_make(text, sizeof(text) - 1)
 
-/* What random() gives below: the object id, and the seed. */
+/* The object id and the seed that the fake random() below produces. */
 #define OBJECT "\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0"
 #define SEED   "\x03\0\0\0\0\0\0\0"
 /* XXH3-64 with seed 3, upper half. */
@@ -137,7 +138,8 @@ static void insert(enum head_tree tree, struct slice key)
     tree_insert(&path, (struct leaf_entry){.key = key});
 }
 
-/* A stream has fields and a second tree in both forms, and stays when it is empty. */
+/* Inline or as a tree, a stream has head fields and a second tree. An empty stream is not
+ * deleted. */
 static void test_room_for_streams(void **state)
 {
     begin(TYPE_STREAM, (struct tree_sizes){.node_bytes = 10});
@@ -220,10 +222,10 @@ static void test_nodes_that_are_refused(void **state)
         S("\0\0\0\1x\0\2y"),   /* cut short */
         S("\0\0\0\1x\1\0y"),   /* a key, in a list */
         S("\0\0\0\1x\0\2yz"),  /* seven bytes */
-        S("\1\0\0\1x\0\1y"),   /* of the other tree */
+        S("\1\0\0\1x\0\1y"),   /* a node of the other tree */
         S("\0\1\0\3\1\2\6"),   /* its own child */
-        S("\0\1\0\3\2\2\6"),   /* a number that was never given out */
-        S("\0\xff\0\3\1\2\6"), /* too high */
+        S("\0\1\0\3\2\2\6"),   /* an unallocated node number */
+        S("\0\xff\0\3\1\2\6"), /* the level is too high */
     };
     for (int reverse = 0; reverse < 2; reverse++) {
         assert_int_equal(read_list(S("\0\0\0\1x\0\1y"), reverse), 0);

@@ -54,7 +54,7 @@ static void test_high_ranks(void **state)
     }
     memset(h.registers, 51, sizeof(h.registers));
     assert_int_equal(hyperloglog_estimate(&h), INT64_MAX);
-    h.registers[5] = 52; /* no hash gives that */
+    h.registers[5] = 52; /* no hash produces this value */
     hyperloglog_encode(&h, &value);
     assert_false(hyperloglog_merge(&(struct hyperloglog){0}, buffer_slice(&value)));
 }
@@ -94,7 +94,7 @@ static void test_damage(void **state)
     }
 }
 
-/* So many runs that a count of 32 bits comes round to exactly all registers. */
+/* The run lengths overflow a 32-bit sum, which wraps to exactly the number of registers. */
 static void test_runs_that_overflow(void **state)
 {
     BUFFER_AUTO struct buffer value = {0};

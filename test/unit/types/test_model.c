@@ -1,5 +1,6 @@
-/* Random commands on each type, beside an array. Nodes go cold between commands, a command is run
- * again until it meets none, and the whole collection is verified after each. */
+/* Random commands on each type, checked against an array. Nodes go cold between commands, and a
+ * command reruns until it meets no cold node. The whole collection is verified after each
+ * command. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,7 +24,7 @@
 #define ROUNDS_MAX 40
 
 struct item {
-    unsigned member, value; /* words */
+    unsigned member, value; /* indexes into words[] */
     double score;
 };
 
@@ -39,7 +40,7 @@ struct test {
     struct collection c;
     struct model model;
     struct prng prng;
-    unsigned words;     /* in use */
+    unsigned words;     /* how many words are in use */
     bool growing, flat; /* flat: all scores are equal */
 };
 
@@ -53,7 +54,7 @@ static struct map *word_numbers;
             fail_msg("seed %lu, step %lu: %s", (t)->seed, (t)->step, #condition); \
     } while (0)
 
-/* Empty, integers, short, with long common prefixes, and longer than any node. */
+/* Generates words: empty, integers, short, with long common prefixes, and longer than any node. */
 static int words_make(void **state)
 {
     word_numbers = map_create(0);
@@ -193,7 +194,7 @@ static void list_operation(struct test *t, bool adds)
         if (at < m->count)
             m->items[at] = item;
     } else if (adds && m->count < t->words && kind == 6 && collection_at(&t->c, 0, &element)) {
-        type_list_insert(&t->c, at, element.member); /* bytes of the list itself */
+        type_list_insert(&t->c, at, element.member); /* the value points into the list */
         model_insert(m, at, m->items[0]);
     } else if (adds && m->count < t->words) {
         type_list_insert(&t->c, at, word(item.member));
@@ -284,7 +285,7 @@ static void operation(struct test *t)
 
 /* --- commands --- */
 
-/* Returns how often it met cold nodes. */
+/* Runs a random command. Returns how often it met cold nodes. */
 static unsigned command(struct test *t)
 {
     const struct model model = t->model;
@@ -306,7 +307,7 @@ static unsigned command(struct test *t)
     return 0;
 }
 
-/* Returns whether it is a tree. */
+/* Compares the collection with the model. Returns whether it is stored as a tree. */
 static bool compare_all(struct test *t)
 {
     struct collection_walk walk;

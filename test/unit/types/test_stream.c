@@ -1,5 +1,5 @@
-/* Streams. Random changes run beside a model, on tiny nodes that go cold between commands. Further
- * cases count the rows that commands read and write in a large stream. */
+/* Streams. Random changes are checked against a model, on tiny nodes that go cold between commands.
+ * Other cases count the rows that commands read and write in a large stream. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 #include "types/type_stream_groups.h"
 #include "types/verify.h"
 
-#define IDS        150 /* the model's id n is n/3 - n%3 */
+#define IDS        150 /* model id n is the stream id with ms n / 3 and sequence n % 3 */
 #define NAMES      3
 #define STEPS      700
 #define SEEDS      4
@@ -62,7 +62,7 @@ static void append(unsigned n, size_t value_len)
                        (struct slice[]){slice_str("f"), slice_make(filler, value_len)}, 2);
 }
 
-/* --- beside the model --- */
+/* --- against the model --- */
 
 static void trim(struct model *m, uint64_t count, bool whole_leaves)
 {
@@ -152,7 +152,7 @@ static void compare_entries(const struct model *m, unsigned start, unsigned end)
     EXPECT(!type_stream_next(&walk, &entry));
 }
 
-/* `who` is NAMES for all consumers. */
+/* `who` indexes a consumer; the value NAMES selects all consumers. */
 static void compare_pending(const struct model *m, unsigned which, unsigned who, unsigned start,
                             unsigned end)
 {
@@ -317,7 +317,7 @@ static void test_large_reads_few_nodes(void **state)
     assert_int_equal(stream_pending_count(&c, names[1], &names[2]), LARGE);
     assert_in_range(fake.gets, 1, 8);
 
-    query.search = true; /* at a cold node it asks for a few leaves, not for all */
+    query.search = true; /* at a cold node, a search fetches only a few leaves */
     stream_pending_walk(&c, query, &walk);
     fake_chill(&fake, &fake.prng, 50);
     while (stream_pending_next(&walk, &pending))

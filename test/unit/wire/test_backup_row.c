@@ -1,4 +1,4 @@
-/* Rows of backups: what is written is read, and bytes that are none are told from the end. */
+/* Backup rows survive a round trip, and malformed bytes are distinguished from the end of input. */
 #include "wire/backup_row.h"
 
 #include <setjmp.h>

@@ -1,5 +1,5 @@
-/* Heads of HTTP requests: what is taken, and what is refused. Each is cut at every byte, too: no
- * part of a good one is refused, and a bad one gets the same verdict. */
+/* Which HTTP request heads are accepted or refused. Each is also cut at every byte: no prefix of a
+ * valid head is refused, and an invalid head always gets the same error. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
