@@ -8,14 +8,14 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-#define ERROR_REVISIONS     1000 /* after its call began, among which an error's revision is sought */
+#define ERROR_REVISIONS     1000 /* revisions after a call's start that may explain its error */
 
 #define ITEMS(buffer, type) ((type *)(buffer).data)
 #define COUNT(buffer, type) ((buffer).len / sizeof(type))
 #define TEXT(buffer)        (int)(buffer).len, (buffer).len > 0 ? (const char *)(buffer).data : ""
 
 struct revision {
-    size_t events, events_end; /* offsets in h->events, which has them as a WatchReply's */
+    size_t events, events_end; /* offsets in h->events, which is encoded as a WatchReply */
     struct buffer text;
     uint64_t seen_us;
     bool explained;
@@ -146,13 +146,13 @@ void etcd_history_watched(struct etcd_history *h, struct etcd_history_watch *w,
     buffer_append(&w->marks, &(struct mark){reached, w->text.len}, sizeof(struct mark));
 }
 
-/* Values are numbers that ascend with the calls. */
+/* Fails if a value is put twice. Each put writes a new number. */
 static void note_value(struct etcd_history *h, const Etcd__Event *event, const char *value)
 {
     size_t number = strtoull(value, NULL, 10);
     if (event->previous != NULL &&
         slice_equal(proto_slice(event->previous->value), proto_slice(event->pair->value)))
-        return; /* it was kept */
+        return; /* the put kept the old value */
     while (h->values.len <= number && number < 10000000)
         buffer_append_u8(&h->values, 0);
     if (number >= h->values.len || h->values.data[number]++ > 0)
@@ -207,7 +207,7 @@ static void run_at(const struct etcd_history *h, const struct etcd_history_call 
     etcd_model_run(&h->model, terms, c->call, buffer_slice(&c->request), ret_outcome);
 }
 
-/* Whether the call, if it meets the revision before, makes this one. */
+/* Returns true if running the call at revision - 1 produces `revision`. */
 static bool makes(const struct etcd_history *h, const struct etcd_history_call *c, int64_t revision)
 {
     ETCD_OUTCOME_AUTO struct etcd_model_outcome outcome = {0};
@@ -237,14 +237,14 @@ static void judge_reply(struct etcd_history *h, const struct etcd_history_call *
              outcome.error);
 }
 
-/* The model gets the compaction and the leases that favour the error. */
+/* Checks that the model can return the error, assuming the worst case for compaction and leases. */
 static void judge_error(struct etcd_history *h, const struct etcd_history_call *c)
 {
     struct etcd_history_call harsh = *c;
     int64_t last = etcd_model_revision(&h->model);
     if (c->error == ETCD_ERROR_COMPACTED && c->call == ETCD_CALL_RANGE &&
         c->compacting > c->before.revision)
-        return; /* between its pages */
+        return; /* a Compact may have run between two pages of the Range */
     if (c->error == ETCD_ERROR_COMPACTED)
         harsh.before.compacted = c->compacting;
     if (c->error == ETCD_ERROR_LEASE_NOT_FOUND)

@@ -7,7 +7,7 @@
 
 #define OPS_MAX 4
 
-/* Zero bytes and prefixes of one another, which the store has to keep in order. */
+/* The keys contain zero bytes and are prefixes of each other, to test the store's ordering. */
 static const struct slice keys[ETCD_MODEL_KEYS] = {
 #define KEY(text)                                 \
     {                                             \

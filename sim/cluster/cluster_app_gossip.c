@@ -1,15 +1,15 @@
-/* The simulated gossip of a cluster_sim (cluster_app.h): at each tick, every running node is told
- * which nodes it hears and what they say. Also the simulation's begin and end, which start and stop
- * that tick. */
+/* The simulated gossip of a cluster_sim (cluster_app.h). At each tick, every running node receives
+ * the reachability and metadata of its peers. cluster_sim_begin() and cluster_sim_end() start and
+ * stop the tick. */
 #include <stdio.h>
 
 #include "base/check.h"
 #include "sim/cluster/cluster_app.h"
 
 #define GOSSIP_US 200000
-#define DEAD_US   3000000 /* gossip takes for dead who is down so long */
+#define DEAD_US   3000000 /* gossip declares a node dead after this downtime */
 
-/* A member takes nothing from who was removed, and says so. */
+/* Returns true if `member` rejects `node` because that node was removed from the cluster. */
 static bool refuses(struct cluster_sim *s, unsigned member, unsigned node)
 {
     const struct cluster_state *state = cluster_sim_state(s, member);
@@ -24,10 +24,10 @@ static void gossip_to(struct cluster_sim *s, unsigned to)
     char addresses[CLUSTER_SIM_NODES][24];
     unsigned count = 0;
     uint64_t now_us = world_now_us(s->world);
-    uint64_t heard_us = cluster_sim_host(s, to)->shard->now_us; /* by that node's own clock */
+    uint64_t heard_us = cluster_sim_host(s, to)->shard->now_us; /* by the receiver's clock */
     for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
-        bool up = cluster_sim_runs(s, i) &&
-                  cluster_sim_life(s, i) != NULL; /* a disk may hang: others answer */
+        bool up =
+            cluster_sim_runs(s, i) && cluster_sim_life(s, i) != NULL; /* even if its disk hangs */
         up &= i != s->unseen;
         if (up)
             s->down_us[i] = now_us;
@@ -67,8 +67,8 @@ static void gossip_to(struct cluster_sim *s, unsigned to)
     cluster_gossip(cluster_sim_host(s, to)->cluster, all, count, clock_ok);
 }
 
-/* As run/server_watch.c and run/cluster_peers_listen.c do it: on threads that don't wait for the
- * disk. */
+/* Publishes whether the node's disk hangs. In the server, run/server_watch.c and
+ * run/cluster_peers_listen.c do this on threads that don't wait for the disk. */
 static void tell_disk(struct cluster_sim *s, unsigned i)
 {
     struct cluster_host *h = cluster_sim_runs(s, i) ? cluster_sim_life(s, i) : NULL;

@@ -57,7 +57,7 @@ static bool keeps_all(const struct cluster_host *h, unsigned node)
     return cluster_sim_removed(h) && (own == NULL || !ring_map_removed(own, node));
 }
 
-/* Of one partition, or the cluster log. */
+/* Returns why the group of a partition, or of the cluster log, has not settled; NULL if it has. */
 static const char *group_unsettled(struct cluster_sim *s, const struct cluster_state *state,
                                    unsigned partition, const struct ring_set *owners)
 {
@@ -69,9 +69,9 @@ static const char *group_unsettled(struct cluster_sim *s, const struct cluster_s
         struct group_status status = {0};
         if (h == NULL || s->cluster[i] != cluster_state_id(state))
             continue;
-        /* Who was removed and is back with an old copy of its disk is told by gossip, which is not
-         * here: its orphans take part in nothing. Nor do those of a node that was away then, and
-         * keeps all by the state that it had. */
+        /* Ignore the inactive replicas of removed nodes. A node that returns with an old copy of
+         * its disk learns of its removal from real gossip, which does not run here. A node that was
+         * down during its removal keeps all replicas of its old state. */
         bool member = ring_map_member(cluster_state_map(state), i) != NULL;
         if (g != NULL && !member && (group_raft(g) == NULL || keeps_all(h, i)))
             continue;
@@ -109,7 +109,7 @@ const char *cluster_sim_unsettled(struct cluster_sim *s, unsigned members)
         if (row->stage != RING_SETTLED ||
             row->owners.count != (count < replicas ? count : replicas))
             return "a row is not at rest";
-        if (!cluster_state_is_quorum(state, layer)) /* those have no groups: cluster_values.h */
+        if (!cluster_state_is_quorum(state, layer)) /* no Raft groups there: cluster_values.h */
             why = group_unsettled(s, state, slot_place(layer, p, s->partitions), &row->owners);
     }
     return why;

@@ -1,14 +1,13 @@
-/* A caller that makes backups: BACKUP BEGIN at any node, then all rows from the nodes that have
- * them. What it finds counts as one look at everything, made between BEGIN and its answer: at each
- * key and row, at all accounts, and at all lists. So the checkers say whether the moment was one:
- * nothing that was acknowledged before is missing, nothing that began later is there, and
- * transactions are whole. When anything fails there is no backup, and nothing is known of it.
+/* A client that makes backups: it sends BACKUP BEGIN to any node, then reads all rows from the
+ * nodes that hold them. The history records a backup as one read (its "look") of all keys, rows,
+ * accounts and lists, between BEGIN and its reply. So the checkers verify a point-in-time snapshot:
+ * it has all writes acknowledged before, none that began later, and only whole transactions. A
+ * backup that fails is not checked.
  *
- * Every other one reads only what has changed since the last one, where a node knows that, and
- * takes all else from there.
+ * Every second backup is incremental, where a node knows the changes since the previous one.
  *
- * Now and then it ends all sessions instead, as a restore does: clients whose numbered requests are
- * under way then don't know what became of them. */
+ * Sometimes the client ends all sessions instead, as a restore does. Numbered requests in flight
+ * then have an unknown outcome. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,16 +19,16 @@
 #include "wire/backup_row.h"
 
 #define BACKUP_MEAN_US 500000
-#define WAIT_US        20000000 /* for one answer */
-#define ENDS_EVERY     4        /* times */
-#define ENDS_OLD_MS    5000     /* sessions that are older */
+#define WAIT_US        20000000 /* timeout for one reply */
+#define ENDS_EVERY     4        /* one round in this many ends the sessions */
+#define ENDS_OLD_MS    5000     /* only sessions older than this are ended */
 
 struct place_rows {
     int64_t place;
     struct buffer rows;
 };
 struct all_rows {
-    int64_t id; /* of the backup; 0: none */
+    int64_t id; /* backup id; 0: none */
     struct place_rows *places;
     size_t count;
 };
@@ -40,18 +39,18 @@ struct callers_backup {
     struct world_event event;
     struct cluster_conn conn;
     bool busy, begun;
-    bool ends;         /* all sessions; there is no look */
-    size_t op, txn;    /* of its look, in the history and among transactions */
-    uint64_t answered; /* the clock when BEGIN was */
+    bool ends;         /* this round ends all sessions instead of making a backup */
+    size_t op, txn;    /* indexes of the backup's read in the history and in txns */
+    uint64_t answered; /* logical time of the reply to BEGIN */
     int64_t id;
     struct resp_reply what; /* the answer to BEGIN */
-    size_t node, place;     /* that is read */
+    size_t node, place;     /* indexes of the node and place being read */
     int64_t page;
-    bool rows;                 /* else LOCKS */
-    struct buffer locks, data; /* as BACKUP READ gives them */
-    struct buffer part;        /* of the place at hand */
-    bool since;                /* that is only what has changed */
-    struct all_rows last, now; /* now: as far as it was read */
+    bool rows;                 /* true: reading ROWS; false: LOCKS */
+    struct buffer locks, data; /* in the format of BACKUP READ */
+    struct buffer part;        /* rows read so far from the current place */
+    bool since;                /* `part` has only the changes since the last backup */
+    struct all_rows last, now; /* the last complete backup, and the one being read */
     uint64_t done;
 };
 
@@ -71,7 +70,7 @@ static void rows_free(struct all_rows *all)
     *all = (struct all_rows){0};
 }
 
-/* --- its look --- */
+/* --- the backup as a read in the history --- */
 
 static bool looks_at_lists(const struct cluster_callers *c)
 {
@@ -106,7 +105,7 @@ static void look_failed(struct callers_backup *b)
     again(b);
 }
 
-/* --- what is in it --- */
+/* --- checking the contents --- */
 
 static const struct resp_reply *field(const struct callers_backup *b, const char *name)
 {
@@ -118,7 +117,7 @@ static const struct resp_reply *field(const struct callers_backup *b, const char
     return &items[i + 1];
 }
 
-/* The number that rows of the keyspace have; -1: there was none. */
+/* Returns the keyspace's number in the backup's rows, or -1 if the backup lacks the keyspace. */
 static int64_t space_of(const struct callers_backup *b, const char *keyspace)
 {
     const struct resp_reply *all = field(b, "keyspaces");
@@ -138,7 +137,7 @@ static bool is_decided(const struct callers_backup *b, struct slice txn)
     return false;
 }
 
-/* The value of a key; len 0: none. */
+/* Returns the key's value in the backup, or an empty slice if it is absent. */
 static struct slice value_of(const struct callers_backup *b, const char *keyspace, const char *name)
 {
     int64_t space = space_of(b, keyspace);
@@ -234,7 +233,7 @@ static void judge(struct callers_backup *b)
     again(b);
 }
 
-/* --- what has changed --- */
+/* --- incremental backups --- */
 
 static struct buffer *last_rows(const struct callers_backup *b, int64_t place)
 {
@@ -254,7 +253,7 @@ static bool has_row(const struct buffer *rows, const struct backup_row *row)
     return false;
 }
 
-/* The place was read to its end. */
+/* Stores the rows of a fully read place. Merges an incremental read with the last backup. */
 static void end_place(struct callers_backup *b, int64_t place)
 {
     struct all_rows *now = &b->now;
@@ -276,7 +275,7 @@ static void end_place(struct callers_backup *b, int64_t place)
         world_mark(b->of->sim->world, "backup_of_changes");
 }
 
-/* --- reading it --- */
+/* --- reading the backup --- */
 
 static const struct resp_reply *places_of(const struct callers_backup *b)
 {
@@ -294,7 +293,7 @@ static void ask_page(struct callers_backup *b)
         b->id, places_of(b)->items[b->place].integer, b->rows ? "ROWS" : "LOCKS", b->page, since);
 }
 
-/* To the node that has the images; a node alone has them itself. */
+/* Connects to the next node that has images. An empty name means the connected standalone node. */
 static void next_node(struct callers_backup *b)
 {
     struct cluster_callers *c = b->of;
@@ -329,7 +328,7 @@ static void next_node(struct callers_backup *b)
 static void take_page(struct callers_backup *b, const struct resp_reply *r)
 {
     int64_t place = places_of(b)->items[b->place].integer;
-    if (b->since && b->page == 0 && r->type != RESP_REPLY_ARRAY) { /* it does not know */
+    if (b->since && b->page == 0 && r->type != RESP_REPLY_ARRAY) { /* changes unknown: read all */
         b->since = false;
         ask_page(b);
         return;
@@ -353,7 +352,7 @@ static void take_page(struct callers_backup *b, const struct resp_reply *r)
     next_node(b);
 }
 
-/* The reader's reply is gone when this returns. */
+/* Deep-copies a reply, since the original is valid only during the callback. */
 static void keep(struct resp_reply *to, const struct resp_reply *from)
 {
     *to = *from;
@@ -407,7 +406,7 @@ static void on_lost(void *ctx)
 
 static const struct cluster_conn_ops conn_ops = {.reply = on_reply, .lost = on_lost};
 
-/* By the clock that is furthest behind: whoever begins a session later is not refused. */
+/* Returns the lowest wall clock of all nodes, so that ENDSESSIONS refuses no later session. */
 static uint64_t least_wall_ms(const struct cluster_sim *s)
 {
     uint64_t least = UINT64_MAX;
@@ -422,7 +421,7 @@ static void fire(struct world_event *event)
 {
     struct callers_backup *b = container_of(event, struct callers_backup, event);
     struct cluster_callers *c = b->of;
-    if (b->busy) { /* no patience left */
+    if (b->busy) { /* timed out */
         look_failed(b);
         return;
     }
@@ -443,7 +442,7 @@ static void fire(struct world_event *event)
         cluster_conn_say(&b->conn, CLUSTER_CALLERS, "BACKUP BEGIN\r\n");
 }
 
-/* --- life --- */
+/* --- setup and teardown --- */
 
 void cluster_callers_back_up(struct cluster_callers *c)
 {

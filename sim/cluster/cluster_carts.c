@@ -10,24 +10,24 @@
 #include "sim/cluster/cluster_conn.h"
 
 #define CLIENTS       3u
-#define FIRST_CLIENT  70u /* in notes */
+#define FIRST_CLIENT  70u /* the first client's id in the trace */
 #define CARTS         2u
 #define WRITES_MAX    2048u
-#define AUDIT_WRITES  256u /* of them are left for the audit */
+#define AUDIT_WRITES  256u /* part of WRITES_MAX that is reserved for the audit */
 #define THINK_MEAN_US 80000
 #define PATIENCE_US   12000000 /* longer than cluster-timeout */
-#define FLOOR_GAP_US  10000000 /* between deletes that make the floor move */
+#define FLOOR_GAP_US  10000000 /* interval of the deletes that advance the floor */
 #define AUDIT_US      UINT64_C(400000000)
 #define USE           "KEYSPACE USE " CLUSTER_CARTS_SPACE "\r\n"
 
-/* Times are 0 until it happens. */
+/* A time is 0 until its event happens. */
 struct write {
     unsigned cart;
     bool deletes, adds;
-    bool removed;         /* a client has tried to remove the item that it added */
-    uint64_t promised_us; /* it was acknowledged at quorum */
-    bool named;           /* by the context of a write that was sent */
-    uint64_t replaced_us; /* such a write was acknowledged at quorum */
+    bool removed;         /* a client has tried to remove this write's item */
+    uint64_t promised_us; /* when the write was acknowledged at quorum */
+    bool named;           /* the context of a later write covers this one */
+    uint64_t replaced_us; /* when a covering write was acknowledged at quorum */
     uint64_t items[WRITES_MAX / 64];
 };
 
@@ -38,13 +38,13 @@ struct client {
     unsigned id;
     struct world_event event;
     struct cluster_conn conn;
-    /* under way */
+    /* the request in flight */
     enum ask ask;
-    unsigned replies; /* still to come; 0: it thinks */
+    unsigned replies; /* outstanding replies; 0: the client is idle */
     bool quorum, audits, failed;
     unsigned cart, write;
     uint64_t sent_us;
-    /* what it has read */
+    /* the result of the last read */
     struct buffer context;
     bool values[WRITES_MAX];
     uint64_t items[WRITES_MAX / 64];
@@ -59,8 +59,8 @@ struct cluster_carts {
     unsigned count;
     uint64_t done;
     bool awaits_floor;
-    uint64_t audit_us; /* when it began; 0: not yet */
-    unsigned audited;  /* carts */
+    uint64_t audit_us; /* when the audit began; 0: not yet */
+    unsigned audited;  /* number of carts audited */
 };
 
 static uint64_t below(struct cluster_carts *carts, uint64_t n)
@@ -84,7 +84,7 @@ static bool has_keyspace(const struct cluster_carts *carts, const char *name)
     return state != NULL && cluster_state_keyspace(state, slice_str(name)) != NULL;
 }
 
-/* --- asking --- */
+/* --- requests --- */
 
 static void next(struct client *c, enum ask ask, uint64_t after_us)
 {
@@ -98,7 +98,7 @@ static void think(struct client *c, enum ask ask)
     next(c, ask, 1 + below(c->of, 2 * THINK_MEAN_US));
 }
 
-/* Empties the cart, takes its oldest item out, or adds one. The audit only resolves. */
+/* Empties the cart, removes its oldest item, or adds one. An audit write only merges siblings. */
 static void write_new(struct client *c)
 {
     struct cluster_carts *carts = c->of;
@@ -158,7 +158,7 @@ static void fire(struct world_event *event)
 {
     struct client *c = container_of(event, struct client, event);
     struct cluster_carts *carts = c->of;
-    if (c->replies > 0) { /* no patience left */
+    if (c->replies > 0) { /* timed out */
         cluster_conn_close(&c->conn);
         think(c, ASK_READ);
         return;
@@ -179,9 +179,9 @@ static void fire(struct world_event *event)
     world_after(carts->sim->world, &c->event, PATIENCE_US);
 }
 
-/* --- answers --- */
+/* --- replies --- */
 
-/* A reply of VGET: the context, the values and their expiries. */
+/* Parses a VGET reply (context, values, expiries). Returns false if it is invalid. */
 static bool take_cart(struct client *c, const struct resp_reply *r)
 {
     struct cluster_carts *carts = c->of;
@@ -219,7 +219,8 @@ static void judge_read(const struct client *c)
     }
 }
 
-/* With one value or none, the context is to name as many actors. */
+/* Merges siblings. With awaits_floor, then waits until the context has no more actors than
+ * values. */
 static void audit_next(struct client *c, size_t values)
 {
     struct cluster_carts *carts = c->of;
@@ -292,7 +293,7 @@ static void on_reply(void *ctx, const struct resp_reply *r)
         return;
     c->of->done += !c->failed;
     if (c->failed)
-        cluster_conn_close(&c->conn); /* another node may do better */
+        cluster_conn_close(&c->conn); /* try another node */
     else if (c->ask == ASK_WRITE && c->quorum)
         on_written(c);
     if (!c->failed && c->ask == ASK_READ)
@@ -308,7 +309,7 @@ static void on_lost(void *ctx)
         think(c, ASK_READ);
 }
 
-/* --- outside --- */
+/* --- public functions --- */
 
 struct cluster_carts *cluster_carts_new(struct cluster_sim *s, const struct cluster_values *values)
 {

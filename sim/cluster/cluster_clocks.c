@@ -1,8 +1,8 @@
 #include "sim/cluster/cluster_clocks.h"
 
-#define SET_EVERY_US 300000 /* one after the other */
+#define SET_EVERY_US 300000 /* one clock is set per interval, round-robin */
 #define DRIFT_US     (SET_EVERY_US * CLUSTER_SIM_NODES * (uint64_t)SIM_CLOCK_DRIFT_PPM_MAX / 1000000)
-/* How far it may be ahead when it is set. Then it drifts, either way. */
+/* The largest offset that a clock is set to. It leaves a margin for drift in both directions. */
 #define OFF_US (SIM_CLOCK_SKEW_MS * UINT64_C(1000) - 2 * DRIFT_US)
 
 static void set(struct world_event *event)

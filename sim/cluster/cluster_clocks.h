@@ -1,8 +1,8 @@
-/* The clocks of a simulated cluster's machines as they are where each is set by a time server now
- * and then: both drift, and the wall clock jumps ahead or back when it is set. No two of them ever
- * differ by more than SIM_CLOCK_SKEW_MS, so all are right, and all of what is promised holds.
+/* Simulates clocks that a time server corrects periodically. Wall and monotonic clocks drift, and
+ * the wall clock jumps ahead or back when it is set. No two wall clocks differ by more than
+ * SIM_CLOCK_SKEW_MS, so all guarantees must hold.
  *
- * Clocks that are wrong: clock_forward and clock_back in sim/world/faults.h, and
+ * For faulty clocks see clock_forward and clock_back in sim/world/faults.h, and
  * sim/cluster/lives_workload.c. */
 #pragma once
 
@@ -12,9 +12,9 @@ struct cluster_clocks {
     struct cluster_sim *sim;
     struct prng random;
     struct world_event event;
-    unsigned next; /* whose is set then */
+    unsigned next; /* index of the node whose clock is set next */
 };
 
-/* Processes are there. In a third of the runs clocks stay as they are at first. */
+/* Call after creating the processes. In a third of the runs it leaves the clocks unchanged. */
 void cluster_clocks_begin(struct cluster_clocks *c, struct cluster_sim *s);
 void cluster_clocks_end(struct cluster_clocks *c);

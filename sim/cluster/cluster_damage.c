@@ -2,8 +2,10 @@
 
 #include "base/status.h"
 
-#define MEMBER_US (UINT64_C(20) * 1000000) /* before its disk is damaged: copies are as old */
-#define ROTTEN_US 5000000                  /* until a disk that rots is replaced, about */
+/* A node must be a member for this long before its disk is damaged, since a restored copy may be
+ * that old. */
+#define MEMBER_US (UINT64_C(20) * 1000000)
+#define ROTTEN_US 5000000 /* mean time until a corrupt disk is replaced */
 
 void cluster_damage_look(struct cluster_damage *d)
 {
@@ -12,7 +14,7 @@ void cluster_damage_look(struct cluster_damage *d)
         if (s != NULL && d->member_us[i] == 0 && cluster_state_member(s, i) != NULL)
             d->member_us[i] = world_now_us(d->sim->world);
     }
-    /* Not while it is down: what took the place of its disk may not start. */
+    /* The damage is not repaired while the node is down: it may fail to start on its new disk. */
     if (d->node != 0 && cluster_sim_host(d->sim, d->node) != NULL &&
         process_birth(d->sim->p[d->node]) != d->birth && cluster_sim_unsettled(d->sim, 0) == NULL) {
         world_mark(d->sim->world, "damage_mended");
@@ -34,7 +36,7 @@ bool cluster_damage_may(struct cluster_damage *d, unsigned node)
     return true;
 }
 
-/* It rots, or was found to: an empty disk takes its place. */
+/* Replaces a corrupt disk with an empty one, and starts the node. */
 static void replace(struct world_event *event)
 {
     struct cluster_damage *d = container_of(event, struct cluster_damage, event);
@@ -58,7 +60,7 @@ void cluster_damage_refused(struct cluster_damage *d, unsigned node, int st)
         return;
     }
     if (process_birth(p) != d->birth)
-        process_wipe(p); /* a copy that is no better */
+        process_wipe(p); /* the restored copy is unusable, too */
     world_after(d->sim->world, &d->event, 1 + prng_below(d->random, 2 * ROTTEN_US));
 }
 

@@ -1,6 +1,7 @@
-/* A disk of a cluster that was lost, replaced by an old copy or made to rot: one at a time, and
- * only where all that it held is on others. What rots is replaced by an empty one soon, lest
- * another is damaged before it was noticed. The node stays who it is, with another birth. */
+/* Controls disk damage in a cluster: a disk is lost, replaced by an old copy, or corrupted. Only
+ * one disk is damaged at a time, and only if other nodes have all its data. A corrupt disk is soon
+ * replaced by an empty one, so that undetected corruption can't overlap with the next damage. The
+ * node keeps its id, and its process_birth() changes. */
 #pragma once
 
 #include "sim/cluster/cluster_app.h"
@@ -8,21 +9,21 @@
 struct cluster_damage {
     struct world_event event;
     struct cluster_sim *sim;
-    struct prng *random;       /* the workload's */
-    bool (*spares)(void *ctx); /* whatever one node holds, others have, too */
+    struct prng *random;       /* owned by the workload */
+    bool (*spares)(void *ctx); /* returns true if any one node's data is also on other nodes */
     void *ctx;
-    unsigned node; /* 0: none */
-    bool any;      /* there was one */
+    unsigned node; /* the node with the damaged disk; 0: none */
+    bool any;      /* a disk was damaged in this run */
     uint64_t birth;
-    bool over;                                 /* no more of it */
-    uint64_t member_us[CLUSTER_SIM_NODES + 1]; /* since when it is one; 0: it is not */
+    bool over;                                 /* no further damage is allowed */
+    uint64_t member_us[CLUSTER_SIM_NODES + 1]; /* when each node became a member; 0: not yet */
 };
 
 /* The caller has set sim, random, spares and ctx. */
 void cluster_damage_init(struct cluster_damage *d);
-/* Asked now and then: notes who is a member, and whether the last damage is mended. */
+/* Call periodically. Records new members, and whether the last damage is repaired. */
 void cluster_damage_look(struct cluster_damage *d);
-/* As workload.may_damage and workload.refused; the node's number is one more than the process'. */
+/* These implement workload.may_damage and workload.refused. `node` is the process index plus 1. */
 bool cluster_damage_may(struct cluster_damage *d, unsigned node);
 void cluster_damage_refused(struct cluster_damage *d, unsigned node, int st);
 /* Whether the operator must not remove `node` now: another voter's disk is about to be replaced,

@@ -5,22 +5,22 @@
 #include "group/quorums.h"
 #include "replica/replica.h"
 
-#define WATCHED_US  15000000 /* where not all can be served */
-#define SERVED_US   60000000 /* clients give up a node that does not answer, and may try it again */
+#define WATCHED_US  15000000 /* length of the hang if not all requests can be served */
+#define SERVED_US   60000000 /* generous: clients may time out on the hung node repeatedly */
 #define LONG_US     600000000
 #define DOWN_MAX_US 5000000
-#define HANDOVER_US 200000 /* a vote; who lost its leader waits longer before there is one */
+#define HANDOVER_US 200000 /* time for one vote; shorter than an election timeout */
 
 /* --- groups --- */
 
-/* The node's replica. NULL: it has none. */
+/* Returns the node's replica of the place, or NULL. */
 static struct group *group_at(struct cluster_sim *s, unsigned place, unsigned node)
 {
     struct cluster_host *h = cluster_sim_life(s, node);
     return h != NULL ? groups_find(cluster_host_groups(h, place), place) : NULL;
 }
 
-/* Others are a majority of the voters that have the role, and able to lead. */
+/* Returns true if a majority of the voters with `role` can lead, not counting `node`. */
 static bool majority_goes_on(struct cluster_sim *s, const struct raft_config *config, uint8_t role,
                              unsigned node)
 {
@@ -36,7 +36,7 @@ static bool majority_goes_on(struct cluster_sim *s, const struct raft_config *co
     return 2 * well > voters;
 }
 
-/* While voters change, the old ones have to agree, too. */
+/* Returns true if the group has a majority without `node`; in a joint configuration, both. */
 static bool goes_on(struct cluster_sim *s, unsigned place, unsigned node)
 {
     const struct group *g = group_at(s, place, node);
@@ -65,8 +65,8 @@ static bool leads_any(struct cluster_sim *s, unsigned node)
     return false;
 }
 
-/* Since a power cut a replica of a quorum keyspace may lack what it acknowledged, and does not
- * count until it has caught up. */
+/* Returns true if a replica of a quorum keyspace may have lost acknowledged writes in a power cut.
+ * Such a replica does not count until it has caught up. */
 static bool any_in_doubt(struct cluster_sim *s)
 {
     for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
@@ -84,8 +84,8 @@ static bool any_in_doubt(struct cluster_sim *s)
     return false;
 }
 
-/* Some group may have fewer replicas: who needs it waits. And sessions of nodes whose clocks are
- * ahead are refused. */
+/* Returns true if all requests can be served without `node`. That needs a majority in each group,
+ * no replica in doubt, and synchronized clocks: sessions from a fast clock are refused. */
 static bool all_serve(struct cluster_sim *s, unsigned node)
 {
     uint64_t first_ms = UINT64_MAX, last_ms = 0;
@@ -110,7 +110,8 @@ static bool led_by_other(struct cluster_sim *s, unsigned place, unsigned node)
     return false;
 }
 
-/* Leaders hand over to those that the map prefers: for that moment nobody leads. */
+/* Returns true if the group has been leaderless only briefly, as in a handover to the preferred
+ * leader. */
 static bool is_handover(struct cluster_hang *h, unsigned place)
 {
     uint64_t now_us = world_now_us(h->sim->world), *since_us = &h->unled_us[place];
@@ -119,8 +120,9 @@ static bool is_handover(struct cluster_hang *h, unsigned place)
     return now_us - *since_us < HANDOVER_US;
 }
 
-/* A node that stands still may take itself for the leader until it goes on. Until it is due, only
- * notes since when nobody leads: a group that never got a leader hands nothing over. */
+/* Checks that other nodes lead the hung node's groups. While that node is blocked, its own claim to
+ * lead is ignored. Until `due`, only records since when each group is leaderless, so that a group
+ * that never got a leader does not pass for a handover. */
 static void check(struct cluster_hang *h, bool due)
 {
     struct cluster_sim *s = h->sim;

@@ -1,42 +1,42 @@
-/* A disk that hangs while all else is well, once a run's faults are healed: then it can be said
- * when others have to lead what its node leads. During the faults disks hang as well (disk_hang in
- * sim/world/faults.h), and what clients see is checked.
+/* Hangs one disk after a run's faults are healed. Only then is there a deadline for other nodes to
+ * take over its node's leaderships. Disks also hang during the faults (disk_hang in
+ * sim/world/faults.h), where only the clients' results are checked.
  *
- *   1. all is at rest; a node that leads something is drawn, and its disk answers nothing: syncs
- *      only, or writes too
- *   2. CLUSTER_HANG_LED_US later every group with a majority of voters beside that node is led by
- *      one of them, and stays so, but for moments in which one hands over to another
- *   3. clients are served by the others, where all groups have such a majority and clocks are right
- *   4. the disk goes on, or the node is killed and starts again
+ *   1. the cluster has settled; a random leader's disk stops completing syncs, or writes too
+ *   2. from CLUSTER_HANG_LED_US later, other nodes lead every group that has a majority of voters
+ *      without that node, except during brief handovers
+ *   3. the other nodes serve clients, if all groups have such a majority and clocks are correct
+ *   4. the disk resumes, or the node is killed and restarts
  *
  * Failures: `hung_leads`, and `hung_serves` when clients are not served. */
 #pragma once
 
 #include "sim/cluster/cluster_app.h"
 
-/* What docs/operations/recovery.md promises. */
+/* The failover time that docs/operations/recovery.md promises. */
 #define CLUSTER_HANG_LED_US 10000000
 
 struct cluster_hang {
     struct cluster_sim *sim;
-    struct cluster_hang_clients {                /* the workload's */
-        void (*mark)(void *ctx);                 /* progress counts from here on */
-        bool (*served)(void *ctx, unsigned but); /* since then by all nodes but this one */
+    struct cluster_hang_clients {                /* callbacks of the workload */
+        void (*mark)(void *ctx);                 /* starts measuring progress */
+        bool (*served)(void *ctx, unsigned but); /* all nodes except `but` served since mark() */
         void *ctx;
     } clients;
     struct prng random;
     enum { CLUSTER_HANG_COMES, CLUSTER_HANG_LASTS, CLUSTER_HANG_KILLED, CLUSTER_HANG_OVER } step;
-    bool marked, all; /* all can be served without the node */
+    bool marked, all; /* mark() was called; all requests can be served without the node */
     unsigned node;
     uint64_t since_us, start_us;
-    /* By place: since then nobody leads the group; 0: somebody does. One more: the cluster log. */
+    /* For each place and the cluster log: since when the group is leaderless; 0: it has a
+     * leader. */
     uint64_t unled_us[RING_LAYERS_MAX * CLUSTER_SIM_PARTITIONS + 1];
 };
 
 void cluster_hang_init(struct cluster_hang *h, struct cluster_sim *s,
                        const struct cluster_hang_clients *clients);
-/* All is at rest, and clients are served. false: it is over, or no group goes on without one of its
- * nodes. */
+/* Starts the hang. Call once the cluster has settled and serves clients. Returns false if the hang
+ * has already run, or no group can tolerate the loss of a node. */
 bool cluster_hang_begins(struct cluster_hang *h);
-/* Asked again and again: its steps are made here. false: it is over, or has not begun. */
+/* Poll this to take the next step. Returns false if the hang is over or has not begun. */
 bool cluster_hang_lasts(struct cluster_hang *h);

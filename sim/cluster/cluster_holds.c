@@ -5,7 +5,8 @@
 #include "node/timing.h"
 #include "sim/cluster/cluster_app.h"
 
-/* As the manual states it. Not the product's constant: a change of that must fail here. */
+/* The limit as the manual states it. The server's constant is not used, so changing it fails
+ * here. */
 static uint64_t limit_us(struct cluster_host *h)
 {
     uint32_t election_ms = timing_election_ms(h->node);

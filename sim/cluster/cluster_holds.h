@@ -14,15 +14,15 @@
 
 struct cluster_host;
 
-struct cluster_holds { /* of one host; zeroed at its start */
+struct cluster_holds { /* per host; zeroed when the host starts */
     uint32_t election_ms;
     struct cluster_hold {
         uint64_t since_us; /* 0: no write is held */
-        uint64_t index;    /* of the log's last entry then */
+        uint64_t index;    /* the log's last index at since_us */
     } places[CLUSTER_HOLDS_PLACES];
 };
 
-/* At the end of each turn. */
+/* Call at the end of each turn. */
 void cluster_holds_turn(struct cluster_host *h);
-/* The host has answered BACKUP BEGIN for a cluster with this still_us. */
+/* Checks the still_us in the host's reply to BACKUP BEGIN. For clusters only. */
 void cluster_holds_reported(struct cluster_host *h, uint64_t still_us);

@@ -4,13 +4,13 @@
 
 #include "node/timing.h"
 
-#define ONE_IN       2        /* runs */
-#define STEP_US      200000   /* of the wall clock: less than max-clock-skew */
-#define WRITE_US     3000000  /* left to the witness before the old writes are let go */
-#define ARRIVED_US   2000000  /* after that they have taken effect, if they ever do */
-#define DOWN_US      500000   /* a reboot */
-#define AGAIN_US     200000   /* after an error the witness is asked again */
-#define DRILL_US     90000000 /* all of it */
+#define ONE_IN       2        /* one run in this many has the drill */
+#define STEP_US      200000   /* wall clock step; less than max-clock-skew */
+#define WRITE_US     3000000  /* time to write "new" before the old writes are released */
+#define ARRIVED_US   2000000  /* released writes take effect within this time, or never */
+#define DOWN_US      500000   /* duration of a reboot */
+#define AGAIN_US     200000   /* delay before a retry at the witness node */
+#define DRILL_US     90000000 /* timeout of the whole drill */
 #define FIRST_CLIENT 100
 
 static uint64_t now_us(const struct cluster_late *l)
@@ -71,7 +71,8 @@ static void write_old(struct cluster_late *l, struct cluster_host *h, unsigned k
         cluster_conn_leave(&c->conn);
 }
 
-/* Asks the witness about each key, and again after an error. true: all were answered. */
+/* Sends the witness a command for each key, and retries on errors. Returns true once all
+ * succeed. */
 static bool witness_asked(struct cluster_late *l, const char *verb, const char *rest)
 {
     struct cluster_host *h = cluster_sim_host(l->sim, l->witness);
@@ -144,7 +145,7 @@ bool cluster_late_lasts(struct cluster_late *l)
     return l->step != CLUSTER_LATE_OVER;
 }
 
-/* The first three members that run, from a random one on. Returns how many there are. */
+/* Picks up to three running members, starting at a random node. Returns how many it found. */
 static unsigned draw_members(struct cluster_late *l, unsigned nodes[3])
 {
     unsigned first = (unsigned)prng_below(&l->random, CLUSTER_SIM_NODES), count = 0;

@@ -11,17 +11,17 @@
 
 #define THINK_MEAN_US 20000
 #define PATIENCE_US   12000000 /* longer than cluster-timeout */
-#define KEYS          8        /* of a client, at once */
-#define LOOKS_MAX     4        /* at a key that was seen gone */
+#define KEYS          8        /* keys that a client tracks at a time */
+#define LOOKS_MAX     4        /* reads of an expired key before it is dropped */
 #define SCRIPT_EVERY  3
 #define HOUR_MS       UINT64_C(3600000)
 #define SECONDS_MS    12000
 #define SLACK_US      ((SIM_CLOCK_SKEW_MS + CLUSTER_LIVES_APART_MS) * UINT64_C(1000))
 
-struct life {      /* times are the world's */
-    uint64_t name; /* 0: none */
+struct life {      /* a key with a TTL; times are simulated true time */
+    uint64_t name; /* the number in the key's name; 0: unused slot */
     uint64_t there_until_us, gone_from_us;
-    unsigned looks; /* since it was seen gone; 0: it was not */
+    unsigned looks; /* how often the key was found expired */
 };
 
 enum ask { ASK_SET, ASK_SET_TWO, ASK_EXPIRE, ASK_GET, ASK_TTL };
@@ -32,10 +32,10 @@ struct client {
     struct world_event event;
     struct cluster_conn conn;
     struct life keys[KEYS];
-    /* under way */
+    /* the request in flight */
     bool busy, refused;
     enum ask ask;
-    unsigned replies; /* that are still to come */
+    unsigned replies; /* outstanding replies */
     struct life *key, *other;
     uint64_t sent_us, life_ms;
 };
@@ -45,11 +45,11 @@ struct cluster_lives {
     struct prng random, script_random;
     struct client clients[CLUSTER_LIVES_CLIENTS];
     uint64_t names, done;
-    uint32_t wrote, read; /* bits: nodes that did since the mark */
+    uint32_t wrote, read; /* a bit for each node that served a write or read since the mark */
     bool died;
 };
 
-/* --- asking --- */
+/* --- requests --- */
 
 static void again(struct client *c)
 {
@@ -57,7 +57,7 @@ static void again(struct client *c)
     world_after(c->of->sim->world, &c->event, 1 + prng_below(&c->of->random, 2 * THINK_MEAN_US));
 }
 
-/* The connection, for so many replies. */
+/* Starts a request that expects `replies` replies. Returns the connection to send it on. */
 static struct cluster_conn *asks(struct client *c, unsigned replies)
 {
     c->busy = true;
@@ -67,7 +67,7 @@ static struct cluster_conn *asks(struct client *c, unsigned replies)
     return &c->conn;
 }
 
-/* Some seconds, in half of the cases few; or an hour, which no run lasts. */
+/* Returns a TTL of some seconds, biased to short ones, or of an hour, which outlasts any run. */
 static uint64_t draw_life_ms(struct prng *random)
 {
     if (prng_below(random, 3) == 0)
@@ -84,7 +84,7 @@ static struct life *free_key(struct client *c, const struct life *but)
     return NULL;
 }
 
-/* Whether the request is to be a script. */
+/* Decides at random whether to send the request as a script. */
 static bool is_script(struct client *c)
 {
     if (prng_below(&c->of->script_random, SCRIPT_EVERY) != 0)
@@ -93,7 +93,7 @@ static bool is_script(struct client *c)
     return true;
 }
 
-/* The script says how long the key lives, or until when by the time that it asks for. */
+/* The script sets a relative TTL, or an absolute expiry that it computes from TIME. */
 static void script_set(struct client *c)
 {
     if (c->other != NULL)
@@ -178,7 +178,7 @@ static void ask_about(struct client *c, struct life *key)
     }
 }
 
-/* Nobody knows what became of it, or it was not written. */
+/* Ends a request that failed or has an unknown outcome. Stops tracking the keys of a write. */
 static void forget(struct client *c)
 {
     if (c->ask == ASK_SET_TWO)
@@ -191,7 +191,7 @@ static void forget(struct client *c)
 static void fire(struct world_event *event)
 {
     struct client *c = container_of(event, struct client, event);
-    if (c->busy) { /* no patience left */
+    if (c->busy) { /* timed out */
         cluster_conn_close(&c->conn);
         forget(c);
         return;
@@ -208,7 +208,7 @@ static void fire(struct world_event *event)
     world_after(c->of->sim->world, &c->event, PATIENCE_US);
 }
 
-/* --- answers --- */
+/* --- replies --- */
 
 static void wrong(struct client *c, const char *checker, const char *what)
 {
@@ -243,7 +243,7 @@ static void seen_there(struct client *c)
         wrong(c, "lives_on", "it is there");
 }
 
-/* The time that is left, counted from some moment between question and answer. */
+/* Checks a PTTL result, which counts from some moment between request and reply. */
 static void seen_left(struct client *c, int64_t left_ms)
 {
     uint64_t now_us = world_now_us(c->of->sim->world), left_us = (uint64_t)left_ms * 1000;
@@ -279,7 +279,7 @@ static void failed(struct client *c, const struct resp_reply *r)
         world_fail(c->of->sim->world, "reply", "client %u: an error that none should get: %.*s",
                    c->id, (int)text.len, (const char *)text.data);
     world_mark(c->of->sim->world, text.data[0] == 'U' ? "answer_uncertain" : "answer_refused");
-    cluster_conn_close(&c->conn); /* others may do better */
+    cluster_conn_close(&c->conn); /* try another node */
     forget(c);
 }
 
@@ -335,7 +335,7 @@ static void on_lost(void *ctx)
 
 static const struct cluster_conn_ops conn_ops = {.reply = on_reply, .lost = on_lost};
 
-/* --- outside --- */
+/* --- public functions --- */
 
 struct cluster_lives *cluster_lives_new(struct cluster_sim *s)
 {

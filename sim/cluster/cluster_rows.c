@@ -2,7 +2,8 @@
 
 #include "ring/slot.h"
 
-/* *ret_more: there is such a key, at a node that runs at least. */
+/* Returns true if the owners of key k differ. *ret_more is false if k is past the last key, or no
+ * node runs. */
 static bool key_differs(struct cluster_sim *s, cluster_rows_key key_of, void *ctx, unsigned k,
                         bool *ret_more)
 {

@@ -40,7 +40,8 @@ static void row_name(struct buffer *out, const struct space *s, uint32_t keyspac
     row_key_encode(out, s->partition, generation, keyspace, key);
 }
 
-/* Of the keys that begin with `prefix`. It is walked to its end. */
+/* Iterates over the keys with `prefix`. The caller must walk to the end, which closes the
+ * iterator. */
 static struct walk walk_begin(const struct space *s, struct slice prefix)
 {
     BUFFER_AUTO struct buffer start = {0}, end = {0};
@@ -80,7 +81,7 @@ static uint64_t count_rows(const struct space *s, struct slice prefix)
 struct node_reader {
     struct tree_rows rows;
     struct space nodes;
-    struct buffer *values; /* that get() has returned */
+    struct buffer *values; /* copies of the values that get() has returned */
     size_t count;
 };
 
@@ -95,7 +96,7 @@ static int rows_get(struct tree_rows *rows, const void *owner, struct slice byte
         .partition = r->nodes.partition,
     };
     struct record record;
-    int st = engine_load(engine_of(&r->nodes), &key, &record); /* so the engine must know of it */
+    int st = engine_load(engine_of(&r->nodes), &key, &record); /* the engine must find it, too */
     if (st != 0 || (record.flags & RECORD_TOMBSTONE))
         return ST_NOTFOUND;
     r->values = mem_realloc(r->values, (r->count + 1) * sizeof(*r->values));

@@ -4,11 +4,12 @@
 
 #include "sim/cluster/cluster_app.h"
 
-/* NULL: each live collection passes verify_collection() and owns its object, and each node has an
- * object. With `swept`, each object belongs to a live collection, too. Else the first fault. */
+/* Returns the first fault, or NULL. Each live collection must pass verify_collection() and own its
+ * object, and each tree node must have an object. With `swept`, each object must also belong to a
+ * live collection. */
 const char *cluster_trees_fault(struct cluster_host *h, bool swept);
 
 /* How many rows the tier has in that keyspace, without tombstones. */
 uint64_t cluster_trees_rows(struct cluster_host *h, uint32_t keyspace);
-/* Of the live keys and the nodes of that incarnation, with their stamps. Replicas have the same. */
+/* Hashes the incarnation's live keys and tree nodes, with their stamps. Equal on all replicas. */
 uint64_t cluster_trees_hash(struct cluster_host *h, uint32_t incarnation);

@@ -14,28 +14,28 @@
 
 #define THINK_MEAN_US 20000
 #define PATIENCE_US   12000000 /* longer than cluster-timeout */
-#define OVER_US       11000000 /* twice cluster-timeout: on its way, and at its coordinator */
-#define KEYS          4        /* of a client; the last one is a counter */
-#define WRITES_MAX    4096     /* of one key; then it rests */
+#define OVER_US       11000000 /* twice cluster-timeout: in transit, then at the coordinator */
+#define KEYS          4        /* per client; the last one is a counter */
+#define WRITES_MAX    4096     /* per key; after that the key is only read */
 #define FLUSHES_MAX   16
-#define FLUSH_EVERY   500 /* requests, about, in the runs that have flushes */
+#define FLUSH_EVERY   500 /* mean requests between flushes, in runs that have flushes */
 #define TEXT_BYTES    256
 
-/* Write 0 is nothing, as it was at first. */
+/* Write 0 represents the key's initial absence. cluster_values.h defines "stands" and "beaten". */
 struct write {
     bool deletes;
     bool stands;
-    uint64_t beaten_us; /* reads and writes that are sent later know; 0: it is not */
-    uint64_t stands_us; /* since it is known */
-    uint64_t over_us;   /* from then on it can't be stamped anew, and so win late */
+    uint64_t beaten_us; /* requests sent after this must not see the write; 0: not beaten */
+    uint64_t stands_us; /* when `stands` became true */
+    uint64_t over_us;   /* after this the write can't get a new stamp and win late */
 };
 
 struct value {
     unsigned sent;
     struct write *writes;
-    uint64_t added, added_sent; /* of a counter */
-    unsigned flush;             /* the last one, as a write */
-    uint64_t flushed;           /* of `added`, when it was sent */
+    uint64_t added, added_sent; /* counter: sums of the acknowledged and the sent increments */
+    unsigned flush;             /* index of the last flush in `writes` */
+    uint64_t flushed;           /* `added` when the last flush was sent */
 };
 
 enum ask { ASK_MAKE, ASK_SET, ASK_DEL, ASK_ADD, ASK_GET, ASK_USE, ASK_FLUSH };
@@ -46,30 +46,30 @@ struct client {
     struct world_event event;
     struct cluster_conn conn;
     struct value values[KEYS];
-    /* under way */
+    /* the request in flight */
     bool busy;
-    char error[TEXT_BYTES]; /* the first; "": none */
+    char error[TEXT_BYTES]; /* the first error reply; "": none */
     enum ask ask;
-    unsigned replies; /* that are still to come */
+    unsigned replies; /* outstanding replies */
     struct value *value;
     unsigned owner, key, write;
-    uint64_t sent_us, added; /* a counter's, when it was asked for */
+    uint64_t sent_us, added; /* added: INCRBY's amount, or the acknowledged sum before a GET */
 };
 
-/* From when a FLUSHDB is sent until one is answered with OK some nodes know it and others do not: a
- * write may go into what is flushed or stay, and reads may show what was there before. One without
- * an answer may take effect later, or never. So another one is sent: its OK says that the former
- * did, or never will, for each names the epoch of the keyspace that it flushes. */
+/* Between a FLUSHDB and its OK, only some nodes know of the flush. A concurrent write may be
+ * flushed or survive, and reads may show old values. An unanswered flush may take effect later or
+ * never, so another one is sent. Its OK means that the earlier one took effect or never will,
+ * because each flush names the keyspace epoch that it applies to. */
 struct flushing {
-    uint64_t sent_us, over_us; /* the last one. sent_us 0: there was none; over_us 0: it lasts */
+    uint64_t sent_us, over_us; /* start (0: none yet) and end (0: running) of the last flush */
     bool asked;                /* a client waits for the answer */
-    bool open;                 /* nobody knows what became of it: it is to be sent again */
+    bool open;                 /* the outcome is unknown, so the flush must be sent again */
     unsigned left;
 };
 
-/* Of what is sent since then. */
+/* Requests sent after since_us must succeed: see cluster_values_demand(). */
 struct demand {
-    unsigned but; /* 0: none is made */
+    unsigned but; /* the exempt node; 0: nothing is demanded */
     bool reads;
     uint64_t since_us;
 };
@@ -81,9 +81,9 @@ struct cluster_values {
     struct demand demand;
     struct client clients[CLUSTER_VALUES_CLIENTS];
     uint64_t done;
-    uint32_t wrote, read; /* bits: nodes that did since the mark */
+    uint32_t wrote, read; /* a bit for each node that served a write or read since the mark */
     bool made, rests;
-    bool stamps; /* flushes have them: what is written long after them outlives them */
+    bool stamps; /* flush-stamps is on: writes made long after a flush survive it */
 };
 
 static struct world *world_of(const struct client *c)
@@ -91,7 +91,7 @@ static struct world *world_of(const struct client *c)
     return c->of->sim->world;
 }
 
-/* --- what is known --- */
+/* --- the model of writes --- */
 
 static void beat(struct write *w, uint64_t now_us)
 {
@@ -99,8 +99,8 @@ static void beat(struct write *w, uint64_t now_us)
         w->beaten_us = now_us;
 }
 
-/* The write was acknowledged, or a read has shown it: it wins over all that stood when that was
- * sent. */
+/* Records that a request sent at sent_us acknowledged or read write n. That write beats all writes
+ * that stood before sent_us. */
 static void won(struct cluster_values *of, struct value *v, unsigned n, uint64_t sent_us)
 {
     uint64_t now_us = world_now_us(of->sim->world);
@@ -119,7 +119,7 @@ static bool beside_flush(const struct client *c)
     return f->sent_us != 0 && (f->over_us == 0 || f->over_us >= c->sent_us);
 }
 
-/* Beside a flush it may be gone with that, and then has won over nothing. */
+/* A write concurrent with a flush may have been flushed, so it beats no other write. */
 static void acknowledged(struct client *c)
 {
     struct write *w = &c->value->writes[c->write];
@@ -139,7 +139,7 @@ static void wrong(struct client *c, const char *checker, int64_t shown)
                c->key);
 }
 
-/* shown 0: nothing is there. Which of several DELs that is nobody knows. */
+/* Checks a read. shown is 0 if the key is absent, which any of several DELs may explain. */
 static void seen(struct client *c, unsigned shown)
 {
     struct value *v = c->value;
@@ -175,12 +175,12 @@ static void seen_count(struct client *c, int64_t shown)
 
 /* --- flushes --- */
 
-/* To each key a flush is a DEL, and what was acknowledged before it never returns. */
+/* Models a flush as a DEL of each key. Writes acknowledged before it must never reappear. */
 static void flush_sent(struct cluster_values *v)
 {
     v->flush.asked = true;
     if (v->flush.open)
-        return; /* once more */
+        return; /* a retry of the same flush */
     v->flush.sent_us = world_now_us(v->sim->world);
     v->flush.over_us = 0;
     v->flush.left--;
@@ -206,7 +206,7 @@ static void flushed(struct cluster_values *v)
     }
 }
 
-/* One that was refused never took effect. error "": nobody answered. */
+/* A refused flush never took effect. `error` is "" if there was no reply. */
 static void flush_failed(struct cluster_values *v, const char *error)
 {
     v->flush.asked = false;
@@ -227,7 +227,7 @@ static bool flush_due(struct cluster_values *v)
            (f->open || (f->left > 0 && prng_below(&v->flush_random, FLUSH_EVERY) == 0));
 }
 
-/* --- asking --- */
+/* --- requests --- */
 
 static void again(struct client *c)
 {
@@ -236,7 +236,7 @@ static void again(struct client *c)
         world_after(world_of(c), &c->event, 1 + prng_below(&c->of->random, 2 * THINK_MEAN_US));
 }
 
-/* The connection, for so many replies. */
+/* Starts a request that expects `replies` replies. Returns the connection to send it on. */
 static struct cluster_conn *asks(struct client *c, unsigned replies)
 {
     c->busy = true;
@@ -285,7 +285,7 @@ static void ask(struct client *c)
                          "KEYSPACE CREATE " CLUSTER_VALUES_SPACE " MODE QUORUM REPLICAS 3\r\n",
                          c->of->stamps ? "yes" : "no");
     } else if (flush_due(c->of)) {
-        c->ask = ASK_USE; /* first, lest another keyspace is flushed */
+        c->ask = ASK_USE; /* must succeed first, or FLUSHDB would hit another keyspace */
         cluster_conn_say(asks(c, 1), c->id, USE);
     } else if (writes && c->value->sent < WRITES_MAX) {
         ask_write(c);
@@ -297,7 +297,7 @@ static void ask(struct client *c)
     }
 }
 
-/* It is in the keyspace. */
+/* Called after KEYSPACE USE has succeeded. */
 static void ask_flush(struct client *c)
 {
     const struct flushing *f = &c->of->flush;
@@ -330,7 +330,7 @@ static void look_demand(const struct client *c, const char *why)
 static void fire(struct world_event *event)
 {
     struct client *c = container_of(event, struct client, event);
-    if (c->busy) { /* no patience left */
+    if (c->busy) { /* timed out */
         look_demand(c, "no answer");
         if (c->ask == ASK_FLUSH)
             flush_failed(c->of, "");
@@ -346,13 +346,13 @@ static void fire(struct world_event *event)
     world_after(world_of(c), &c->event, PATIENCE_US);
 }
 
-/* --- answers --- */
+/* --- replies --- */
 
 static void failed(struct client *c)
 {
     static const char *const known[] = {"CLUSTERDOWN", "TRYAGAIN",
                                         "CLOCKSKEW",   "UNCERTAIN",
-                                        "LOADING",     "MOVED", /* of a node that was removed */
+                                        "LOADING",     "MOVED", /* from a removed node */
                                         "DISKFULL",    "ERR there is no keyspace"};
     bool fine = c->ask == ASK_MAKE;
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
@@ -365,7 +365,7 @@ static void failed(struct client *c)
     if (c->ask == ASK_MAKE && strstr(c->error, "exists already") != NULL)
         c->of->made = true;
     world_mark(world_of(c), c->error[0] == 'U' ? "answer_uncertain" : "answer_refused");
-    cluster_conn_close(&c->conn); /* others may do better */
+    cluster_conn_close(&c->conn); /* try another node */
     again(c);
 }
 
@@ -437,7 +437,7 @@ static void on_lost(void *ctx)
 
 static const struct cluster_conn_ops conn_ops = {.reply = on_reply, .lost = on_lost};
 
-/* --- outside --- */
+/* --- public functions --- */
 
 struct cluster_values *cluster_values_new(struct cluster_sim *s)
 {
@@ -514,7 +514,7 @@ const char *cluster_values_missing(const struct cluster_values *v, unsigned but)
     return NULL;
 }
 
-/* NULL: this node has none of the place, or it is not open yet. */
+/* Returns NULL if the node has no open replica of the place. */
 static struct replica *replica_at(const struct cluster_values *v, unsigned node, unsigned place)
 {
     struct cluster_host *h = cluster_sim_host(v->sim, node);
@@ -551,7 +551,7 @@ static const char *compare(const struct cluster_values *v, const char *space, bo
     return NULL;
 }
 
-/* What a node has of a key: false: it does not run. */
+/* Appends the node's row of the key to `out`. Returns false if the node is not running. */
 static bool row_at(const struct cluster_values *v, unsigned node, const struct cluster_keyspace *k,
                    const char *name, struct buffer *out)
 {

@@ -13,7 +13,7 @@
 #define PARTITIONS    4
 #define PATIENCE_MS   60000
 #define POLL_MS       50
-#define HEARD_MS      1000 /* after a cut nodes ask each other again by then */
+#define HEARD_MS      1000 /* nodes retry a restored link within this time */
 #define SKEW_US       450000
 #define COMMAND_BYTES 512
 

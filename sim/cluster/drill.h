@@ -22,25 +22,25 @@ struct drill_client {
     struct cluster_conn conn;
     unsigned node;
     bool answered;
-    struct buffer reply;       /* as text, with a NUL behind it */
-    uint64_t sent_ms, took_ms; /* of the last command */
+    struct buffer reply;       /* NUL-terminated text */
+    uint64_t sent_ms, took_ms; /* start and duration of the last command */
 };
 
 struct drill {
     struct cluster_sim sim;
     struct prng random;
-    const char *name; /* of the drill that runs */
+    const char *name; /* name of the running drill */
     /* Drawn by drill_next(). "@" in a command stands for the hash tag of a new set of keys, which
      * are in one partition. */
     unsigned tag, place;
     unsigned owner[DRILL_OWNERS]; /* the partition's nodes, in random order */
-    unsigned outsider;            /* the node without a replica of it */
+    unsigned outsider;            /* the node without a replica of the partition */
     struct drill_client clients[DRILL_CLIENTS_MAX];
     unsigned client_count;
     uint64_t commands;
 };
 
-struct drill *drill_new(struct world *w); /* founds the cluster, and creates the keyspace q */
+struct drill *drill_new(struct world *w); /* bootstraps the cluster; creates the keyspace q */
 void drill_free(struct drill *d);
 /* Heals the cluster, closes all connections, and draws new keys and roles. */
 void drill_next(struct drill *d);
@@ -49,7 +49,7 @@ void drill_next(struct drill *d);
 void drill_find_preferred(struct drill *d);
 bool drill_coin(struct drill *d);
 void drill_wait(struct drill *d, uint64_t ms);
-/* Fails the run unless it holds. */
+/* Fails the run with the message `what` if `holds` is false. */
 void drill_check(struct drill *d, bool holds, const char *what);
 
 /* --- faults. Nodes notice a cut only by missing answers. --- */
@@ -58,22 +58,22 @@ void drill_cut(struct drill *d, unsigned a, unsigned b);
 void drill_join(struct drill *d, unsigned a, unsigned b);
 void drill_isolate(struct drill *d, unsigned node);
 void drill_kill(struct drill *d, unsigned node);
-void drill_start(struct drill *d, unsigned node); /* returns when it serves clients */
+void drill_start(struct drill *d, unsigned node); /* waits until the node serves clients */
 /* Restores all links and nodes, and waits until the replicas have seen the same writes. */
 void drill_heal(struct drill *d);
 
 /* --- clients. They are valid until drill_next(). --- */
 
-struct drill_client *drill_connect(struct drill *d, unsigned node); /* to the keyspace q */
-/* A new connection that has the token of `from`. */
+struct drill_client *drill_connect(struct drill *d, unsigned node); /* selects the keyspace q */
+/* Opens a connection to `node` with the session token of `from`. */
 struct drill_client *drill_follow(struct drill_client *from, unsigned node);
 /* Returns the reply as text: "nil" for none, "-" before an error, spaces between items. */
 const char *drill_ask(struct drill_client *c, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-/* The same in two steps, so that other clients can act in between. */
+/* drill_ask() in two steps, so that other clients can act in between. */
 void drill_send(struct drill_client *c, const char *command);
 const char *drill_reply(struct drill_client *c);
-/* `wanted` is a pattern as for KEYS. */
+/* Fails the run unless the reply matches the glob pattern `wanted`. */
 void drill_expect(struct drill_client *c, const char *command, const char *wanted);
-/* Repeats the command until it has that reply, for up to a minute. */
+/* Repeats the command until its reply matches `wanted`, for up to a minute. */
 void drill_await(struct drill_client *c, const char *command, const char *wanted);

@@ -6,9 +6,9 @@
 
 #define AT_ONCE_MS     200  /* a few round trips and syncs; far below any timeout */
 #define GIVE_WAY_MS    1000 /* a fifth of cluster-timeout */
-#define RESEND_MS      500  /* a replica checks its open writes at least so often */
-#define LATER_MS       (SIM_CLOCK_SKEW_MS + 100) /* later by every clock */
-#define SYNCED_MS      1500                      /* with fsync everysec */
+#define RESEND_MS      500  /* longest interval between a replica's checks of open writes */
+#define LATER_MS       (SIM_CLOCK_SKEW_MS + 100) /* outlasts any clock skew */
+#define SYNCED_MS      1500                      /* fsync everysec has synced by then */
 #define STALL_MS       7000                      /* longer than a client waits for a reply */
 #define FLUSH_TAKES_MS 43000
 
@@ -27,7 +27,7 @@ static void write_first(struct drill_client *a, struct drill_client *b)
 
 /* --- levels --- */
 
-/* Each level waits for as many replicas as it says, and for no more. */
+/* Each level waits for exactly the number of replicas that it requires. */
 void drills_levels(struct drill *d)
 {
     struct drill_client *apart = drill_connect(d, d->owner[0]), *c = drill_connect(d, d->owner[1]);
@@ -67,7 +67,7 @@ void drills_too_few(struct drill *d)
     drill_expect(at[1], "AT all MGET @k @quorum @one", "old 1 1");
 }
 
-/* The other replicas serve at once when a node dies, before they know of it. */
+/* When a node dies, the other replicas serve without delay, even before they detect the failure. */
 void drills_no_wait(struct drill *d)
 {
     struct drill_client *at[] = {drill_connect(d, d->owner[1]), drill_connect(d, d->owner[2])};
@@ -116,8 +116,8 @@ void drills_uncertain(struct drill *d)
     drill_expect(c, "AT all MGET @held @sent", "second second");
 }
 
-/* Both sides of a split write at level one. The later SET or DEL stays, the other value is listed,
- * and counters keep the increments of both sides. */
+/* Both sides of a split write at level one. The later SET or DEL wins, CONFLICTS lists the other
+ * value, and counters keep the increments of both sides. */
 void drills_split(struct drill *d)
 {
     struct drill_client *at[] = {drill_connect(d, d->owner[0]), drill_connect(d, d->owner[1])};
@@ -152,7 +152,8 @@ void drills_split(struct drill *d)
     }
 }
 
-/* All replicas lose power, and one stays down. What needs a sure majority is refused at once. */
+/* All replicas lose power, and one stays down. Commands that need a majority of replicas that are
+ * sure to have lost no writes are refused at once. */
 void drills_power_cut(struct drill *d)
 {
     drill_expect(drill_connect(d, d->outsider), "SET @k 1", "OK");
@@ -237,7 +238,7 @@ static void isolate_known(struct drill *d, unsigned node)
     drill_wait(d, DRILL_DEAD_MS);
 }
 
-/* The reply waits for a replica that is slow to hear of the flush. Then the old value is gone
+/* FLUSHDB waits for a replica that receives the flush late. After the reply the old value is gone
  * there, and a new one stays. A replica that was down loses the old value, too. */
 void drills_flush(struct drill *d)
 {
@@ -257,8 +258,8 @@ void drills_flush(struct drill *d)
     drill_expect(drill_connect(d, d->owner[0]), "AT all GET @new", "nil");
 }
 
-/* A flush that is reported as decided takes effect. Either the client's node is cut off from the
- * cluster log, or the replicas are from each other. */
+/* A flush that is reported as decided takes effect. The drill cuts off either the client's node
+ * from the cluster log, or the replicas from each other. */
 void drills_flush_decided(struct drill *d)
 {
     struct drill_client *c = drill_connect(d, d->outsider);
@@ -271,7 +272,7 @@ void drills_flush_decided(struct drill *d)
     const char *reply = drill_ask(c, "FLUSHDB");
     bool decided = strstr(reply, "the flush is decided") != NULL;
     drill_check(d, reply[0] == '-', "a flush is acknowledged that no majority has confirmed");
-    drill_kill(d, d->outsider); /* it does not propose the flush again */
+    drill_kill(d, d->outsider); /* so that it can't propose the flush again */
     drill_heal(d);
     if (!decided)
         return;
@@ -279,7 +280,7 @@ void drills_flush_decided(struct drill *d)
     drill_expect(drill_connect(d, d->owner[0]), "AT all GET @k", "nil");
 }
 
-/* What a node that is cut off writes long after a flush is merged with what the others wrote. */
+/* An isolated node's writes from long after a flush are merged with the other nodes' writes. */
 void drills_flush_merged(struct drill *d)
 {
     struct drill_client *apart = drill_connect(d, d->owner[0]), *c = drill_connect(d, d->owner[1]);
@@ -297,8 +298,8 @@ void drills_flush_merged(struct drill *d)
     drill_await(c, "AT all MGET @old @kept @set @del", "nil apart later nil");
 }
 
-/* A new keyspace of the same name has nothing of a dropped one, not even what a node took before
- * it heard of the drop. */
+/* A keyspace that is dropped and created again is empty. It lacks even the writes that a node
+ * accepted before it learned of the drop. */
 void drills_drop(struct drill *d)
 {
     struct drill_client *apart = drill_connect(d, d->owner[0]), *c = drill_connect(d, d->owner[1]);

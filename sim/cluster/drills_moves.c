@@ -15,7 +15,8 @@ static unsigned partitions_of(struct drill *d, unsigned node)
     return count;
 }
 
-/* Returns when the node has no partitions, or has some again. */
+/* Sets the node's weight and waits for the moves. Checks that it has partitions only if weight >
+ * 0. */
 static void set_weight(struct drill *d, unsigned node, unsigned weight)
 {
     struct drill_client *c = drill_connect(d, d->outsider);

@@ -1,6 +1,6 @@
-/* Drills for what a client has seen before (docs/guarantees.md): read your writes, monotonic
- * reads, monotonic writes and writes follow reads, at level one, when another replica answers than
- * before. */
+/* Drills for the session guarantees (docs/guarantees.md): read your writes, monotonic reads,
+ * monotonic writes and writes follow reads. They run at level one, and switch replicas
+ * mid-session. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,11 +9,11 @@
 #include "command/token.h"
 #include "sim/cluster/drills.h"
 
-#define HEARD_MS 1000 /* a node asks a replica again that it could not reach */
+#define HEARD_MS 1000 /* a node retries an unreachable replica within this time */
 #define SLOW_US  150000
 #define HOUR_MS  3600000
 
-/* The outsider notices that the node is silent, if it asks that one first. */
+/* Isolates the node. Then a read makes the outsider notice that, if it prefers this node. */
 static void isolate_noticed(struct drill *d, unsigned node)
 {
     drill_isolate(d, node);
@@ -124,8 +124,9 @@ void drills_own_writes(struct drill *d)
     }
 }
 
-/* The same on one connection: its node returns to the replica that it prefers, which has none of
- * the writes so far. The first write there is the last one, and has to win. */
+/* Like drills_own_writes(), on one connection. The client's node switches back to its preferred
+ * replica, which has none of the earlier writes. The session's last write goes there and must
+ * win. */
 void drills_switched_writes(struct drill *d)
 {
     drill_find_preferred(d);
@@ -156,8 +157,8 @@ void drills_slow_holder(struct drill *d)
     drill_expect(drill_follow(c, d->owner[1]), "AT one GET @k", "new");
 }
 
-/* The only replica that has the write is down. A majority answers in its place. Without one, a
- * token is refused, and other connections get what there is. */
+/* The only replica that has the write is down, so a majority answers instead. Without a majority,
+ * reads with a token are refused, and other connections get the old value. */
 void drills_nobody_has_it(struct drill *d)
 {
     struct drill_client *c = drill_connect(d, d->owner[0]);
@@ -185,7 +186,7 @@ void drills_nobody_has_it(struct drill *d)
     drill_expect(token, "AT one GET @k", "10");
 }
 
-/* --- tokens that no node gave out --- */
+/* --- forged tokens --- */
 
 static uint64_t latest_clock_ms(struct drill *d)
 {
@@ -196,7 +197,7 @@ static uint64_t latest_clock_ms(struct drill *d)
     return latest_ms;
 }
 
-/* A connection at that node whose token names these places, and has that stamp. */
+/* Connects to `node` with a forged token that contains `places` and `stamp`. */
 static struct drill_client *forge_at(struct drill *d, unsigned node,
                                      const struct shown_places *places, uint64_t stamp)
 {
@@ -223,7 +224,7 @@ static struct drill_client *forge(struct drill *d, uint64_t stamp)
     return c;
 }
 
-/* A token had no room for this partition. It still shows what was written at quorum. */
+/* A full token omits this partition. Reads with it must still see the writes made at quorum. */
 void drills_full_token(struct drill *d)
 {
     struct drill_client *c = drill_connect(d, d->owner[1]);

@@ -8,13 +8,14 @@
 #include "sim/check/etcd_history.h"
 
 #define CALLERS       4
-#define WATCHERS      4 /* the first supplies the log */
+#define WATCHERS      4 /* the first one watches all keys and supplies the history's log */
 #define SECOND_US     UINT64_C(1000000)
 #define PATIENCE_US   (15 * SECOND_US)
 #define LAST_LEASE    (ETCD_HISTORY_LEASES - 1)
 #define LAST_TTL_S    3
 #define LEASE_LATE_US (2 * SECOND_US)
-/* Clocks drift by 5 %, and each jump after the first may take a lease up to 500 ms. */
+/* A lease's minimum duration. Clocks drift by 5 %, and each clock jump after the first may shorten
+ * a lease by up to 500 ms. */
 #define LEASE_SURE_US(ttl_s) ((ttl_s)*SECOND_US * 95 / 100 - SECOND_US / 2)
 
 enum { CODE_EXHAUSTED = 8, CODE_UNAVAILABLE = 14 };
@@ -25,16 +26,16 @@ struct client {
     unsigned id;
     struct cluster_host *host; /* NULL: not connected */
     struct grpc_client *connection;
-    struct grpc_call *stream; /* NULL: no call is under way */
+    struct grpc_call *stream; /* NULL: no call is in flight */
     struct buffer in;
     uint64_t called_us;
 
-    enum etcd_call call;              /* a caller's, */
-    struct etcd_history_call *record; /* on keys; */
-    int64_t number;                   /* else its lease or revision */
-    bool knew_lease;                  /* to have been granted, when the call began */
+    enum etcd_call call;              /* callers only: the current call */
+    struct etcd_history_call *record; /* NULL unless the call is on keys */
+    int64_t number;                   /* lease id, or the revision of a Compact */
+    bool knew_lease;                  /* the lease was known as granted before the call */
 
-    struct etcd_history_watch *watch; /* a watcher's */
+    struct etcd_history_watch *watch; /* watchers only */
     Etcd__WatchCreate create;
     Etcd__WatchCreate__Skip skip;
     uint64_t deaf_until_us;
@@ -48,9 +49,9 @@ struct etcd_clients {
     struct etcd_model_dice dice;
     int64_t ttls[ETCD_HISTORY_LEASES];
     uint64_t next_grant_us;
-    uint64_t last_granted_us; /* of LAST_LEASE */
-    int64_t last_put;         /* the revision of its key */
-    bool drained;             /* no lease was left when it was granted */
+    uint64_t last_granted_us; /* when LAST_LEASE was granted */
+    int64_t last_put;         /* revision of the put with LAST_LEASE */
+    bool drained;             /* all leases before LAST_LEASE have ended */
     struct client clients[CALLERS + WATCHERS];
 };
 
@@ -94,7 +95,7 @@ static void disconnect(struct client *a)
     a->host = NULL;
 }
 
-/* Mostly keeps the connection. false: the node is down. */
+/* Usually keeps the connection, or else picks a random node. Returns false if that node is down. */
 static bool connect_any(struct client *a)
 {
     static const struct grpc_host_ops ops = {.ready = on_ready, .close = on_close};
@@ -199,7 +200,7 @@ static void call_any(struct client *a)
     }
 }
 
-/* When all is well again: until no lease is left; then the last lease, and its key. */
+/* After healing: waits until no lease is left, then grants LAST_LEASE and puts a key with it. */
 static void call_last(struct client *a)
 {
     BUFFER_AUTO struct buffer request = {0};
@@ -344,7 +345,8 @@ static void begin_watch(struct client *a)
     send_watch(a, ETCD__WATCH__KIND_CREATE, &a->create.base);
 }
 
-/* No watcher stops reading while the cluster settles: it would find an error of that time later. */
+/* Randomly disconnects, requests progress, or pauses reading. No watcher pauses while the cluster
+ * settles: it could then read an old error when errors are no longer allowed. */
 static void stir_watch(struct client *a)
 {
     struct queue_scene *scene = a->all->scene;
@@ -359,7 +361,7 @@ static void stir_watch(struct client *a)
         process_ready(a->host->p);
 }
 
-/* false: the watch is over. */
+/* Returns false if the watch was canceled. */
 static bool take_watched(struct client *a, struct slice message)
 {
     PROTO_ARENA_AUTO struct proto_arena arena = {0};
@@ -380,7 +382,7 @@ static bool take_watched(struct client *a, struct slice message)
     return !reply->canceled;
 }
 
-/* --- all of them --- */
+/* --- callers and watchers --- */
 
 static void receive(struct client *a)
 {

@@ -7,14 +7,14 @@
 
 #define WRITERS     3
 #define READERS     2
-#define VALUES      10 /* keys k0 and so on; behind them comes each writer's counter */
+#define VALUES      10 /* keys k0 to k9; one counter key per writer follows */
 #define KEYS        (VALUES + WRITERS)
 #define ALL_KEYS    "k0 k1 k2 k3 k4 k5 k6 k7 k8 k9 k10 k11 k12"
 #define WRITES_MAX  20000
 #define INCR_SCRIPT "\"return redis.call('INCR', KEYS[1])\""
 
-struct write {     /* its number is the value */
-    uint16_t keys; /* a bit each */
+struct write {     /* a write stores its own index as the value */
+    uint16_t keys; /* a bit for each key written */
     enum queue_outcome outcome;
     uint16_t seen[READERS];
 };
@@ -26,7 +26,7 @@ struct writer {
 
 struct mirrored {
     uint32_t value;  /* 0: the key is absent */
-    bool from_event; /* not from the snapshot */
+    bool from_event; /* set by an event, not by the snapshot */
     int64_t expire_ms, cancelled_ms;
 };
 
@@ -36,7 +36,7 @@ struct reader {
     unsigned index;
     enum { STARTS, BEGINS, SCANS, FOLLOWS } state;
     struct buffer cursor;
-    uint32_t first_write; /* those from here on were sent after its cursor was made */
+    uint32_t first_write;                 /* the first write sent after the cursor was created */
     int64_t next[CLUSTER_SIM_PARTITIONS]; /* number of the next event; -1: not known */
     struct mirrored keys[KEYS];
     bool at_head, equal;
@@ -169,7 +169,7 @@ static void take_value(struct reader *x, unsigned key, uint32_t value)
     write->seen[x->index] |= (uint16_t)(1u << key);
 }
 
-/* kind, key, value, expiry, time, partition, number */
+/* The fields of `e`: kind, key, value, expiry, time, partition, number. */
 static void take_event(struct reader *x, const struct resp_reply *e)
 {
     struct world *w = x->of->scene->sim->world;
@@ -188,7 +188,7 @@ static void take_event(struct reader *x, const struct resp_reply *e)
         world_fail(w, "event",
                    "partition %" PRId64 " has event %" PRId64 " where %" PRId64 " is due",
                    e[5].integer, e[6].integer, *next);
-    /* With a short retention the events that show a stale due row may be gone. */
+    /* With a short retention, the events that mark a scheduled expiry as outdated may be gone. */
     if (expired && m->from_event && e[3].integer != m->expire_ms && !x->of->terms.brief)
         world_fail(w, "event", "k%u expires by a time that its last event does not have", key);
     if (expired && e[3].integer == m->cancelled_ms)
@@ -204,8 +204,9 @@ static void take_event(struct reader *x, const struct resp_reply *e)
     m->from_event = true;
 }
 
-/* first: it was sent behind the snapshot. A power cut between the two could undo what the snapshot
- * shows without a trace, so a reader that may meet one begins again. */
+/* `first` marks the read that directly follows the snapshot. A power cut between the two could
+ * silently roll back the snapshot's data. So where that is possible, the reader starts over if this
+ * read fails. */
 static void on_read(struct queue_client *a, uint32_t first, enum queue_outcome outcome,
                     const struct resp_reply *r)
 {
@@ -257,7 +258,7 @@ static void reader_ask(struct queue_client *a)
     }
 }
 
-/* --- the outside --- */
+/* --- public functions --- */
 
 struct feed_clients *feed_clients_new(struct queue_scene *scene, struct feed_terms terms)
 {

@@ -1,11 +1,11 @@
-/* The clients of the workload `feed`. Writers give each value a number of its own, and count.
- * Readers switch the history on, take a snapshot, and follow the feed at any node. A run fails as
+/* The clients of the workload `feed`. Writers store unique numbers and increment counters. Readers
+ * enable the history, take a snapshot, and follow the feed at any node. Failures:
  *
- *   event    an event is out of order, comes twice, shows what nobody wrote or what was refused, or
- *            says that a key expired which was deleted or written again in time
+ *   event    an event is out of order or duplicated, shows a write that was never sent or was
+ *            refused, or reports the expiry of a key that was deleted or overwritten in time
  *   missed   a counter skips a value, or an acknowledged write has no event
- *   gap      HISTORYGONE, although the retention is long and no data went back in time
- *   mirror   snapshot and feed do not come to equal the keyspace */
+ *   gap      HISTORYGONE, although the retention is long and no data was rolled back
+ *   mirror   snapshot plus feed do not converge to the keyspace */
 #pragma once
 
 #include "sim/cluster/queue_client.h"
@@ -18,8 +18,9 @@ struct feed_terms {
 
 struct feed_clients;
 
-/* Writers stop behind QUEUE_BUSY. In QUEUE_AUDIT readers compare their mirrors. */
+/* Writers stop after QUEUE_BUSY. In QUEUE_AUDIT readers compare their mirrors with the keyspace. */
 struct feed_clients *feed_clients_new(struct queue_scene *scene, struct feed_terms terms);
-void feed_clients_free(struct feed_clients *f); /* after the processes */
-/* Whether all mirrors were found equal to the keyspace. Then their events are checked for gaps. */
+void feed_clients_free(struct feed_clients *f); /* free the processes first */
+/* Returns true if all mirrors equal the keyspace. In that case it also checks for missing
+ * events. */
 bool feed_clients_agree(struct feed_clients *f);

@@ -14,22 +14,22 @@
 #define CLIENTS         4
 #define KEYS            40 /* "k00" ...; client i writes those that are i modulo CLIENTS */
 #define PAIRS           8  /* on a standalone node the first keys have a twin, "t00" ... */
-#define EXPIRING        4  /* and the next ones have a TTL */
+#define EXPIRING        4  /* on a standalone node: keys with a TTL, after the PAIRS */
 #define PIPELINE_MAX    5
 #define THINK_MEAN_US   20000
 #define PATIENCE_US     12000000 /* longer than cluster-timeout */
 #define TTL_MS          200
 #define TTL_US_MAX      235000 /* a clock drifts by 5 %, and is 5 % slower after it was set back */
 #define MAXSTALE_MS     200
-#define STALE_US_MAX    1500000 /* and a second until a leader that is cut off steps down */
-#define UNSYNCED_US_MAX 1300000 /* with fsync everysec */
+#define STALE_US_MAX    1500000 /* includes a second for an isolated leader to step down */
+#define UNSYNCED_US_MAX 1300000 /* the oldest write that fsync everysec may lose */
 #define TOKEN_BYTES     200
 
 enum kind {
     KIND_WRITE,
     KIND_GET,
-    KIND_KEYS,  /* and LIST */
-    KIND_RANGE, /* and PREFIX */
+    KIND_KEYS,  /* KEYS or LIST */
+    KIND_RANGE, /* RANGE or PREFIX */
     KIND_DBSIZE,
     KIND_SCAN,
     KIND_PAIR,
@@ -43,7 +43,7 @@ enum kind {
 struct request {
     enum kind kind;
     unsigned key;
-    size_t version; /* of a write; of a read: the versions from here on were sent behind it */
+    size_t version; /* write: its version; read: the first version sent after it */
 };
 
 struct client {
@@ -53,11 +53,11 @@ struct client {
     struct cluster_conn conn;
     struct request requests[PIPELINE_MAX];
     unsigned sent, answered;
-    bool failed; /* one of them was answered with an error */
+    bool failed; /* a request of the pipeline got an error */
     uint64_t called_us;
-    size_t floors[KEYS]; /* at the call, or at the start of the SCAN */
+    size_t floors[KEYS]; /* each key's oldest readable version when the call or SCAN began */
     bool scanned[KEYS];
-    struct request written; /* the last write that this connection had acknowledged */
+    struct request written; /* the last acknowledged write on this connection */
 };
 
 struct keys_clients {
@@ -66,9 +66,9 @@ struct keys_clients {
     bool standalone, timely;
     struct versions keys[KEYS];
     struct client clients[CLIENTS];
-    unsigned life, boot; /* of the standalone node at the last audit */
+    unsigned life, boot; /* the standalone node's start and boot counts at the last audit */
     uint64_t audited_us, acked_us;
-    uint32_t kinds; /* bits: answered since the mark */
+    uint32_t kinds; /* a bit for each kind answered since the mark */
     uint64_t done;
 };
 
@@ -94,7 +94,7 @@ static bool has_ttl(const struct keys_clients *c, unsigned key)
 
 /* --- checks --- */
 
-/* The number in a value; a text that no client wrote is a version that does not exist. */
+/* Returns the version number in a reply, or INT64_MAX for a text that no client wrote. */
 static int64_t version_in(const struct resp_reply *r)
 {
     int64_t number;
@@ -118,7 +118,7 @@ static void check_ttl(struct client *a, unsigned key, int64_t shown)
                    (a->called_us - version->acked_us) / 1000, TTL_MS);
 }
 
-/* Versions from `end` on were sent behind the read. false: the run has failed. */
+/* Versions from `end` on were sent after the read. Returns false if the run has failed. */
 static bool check_shown(struct client *a, const char *checker, unsigned key, size_t end,
                         int64_t shown)
 {
@@ -135,7 +135,7 @@ static bool check_shown(struct client *a, const char *checker, unsigned key, siz
     return world_failed(c->sim->world) == NULL;
 }
 
-/* -1: a twin. */
+/* Returns the key's index, or -1 for a twin. */
 static int key_named(struct client *a, const struct resp_reply *name)
 {
     int64_t key = name->len == 3 ? 10 * (name->data[1] - '0') + name->data[2] - '0' : -1;
@@ -210,7 +210,7 @@ static void check_restart(struct client *a, const struct resp_reply *r)
         a->floors[key] = versions_acked_before(v, newest_us);
         if (has_ttl(c, key) || !check_shown(a, "gap", key, v->count, shown))
             continue;
-        /* Which delete took effect can't be told, so a new one stands for it. */
+        /* It is unknown which delete took effect, so record a new one in its place. */
         const struct version absent = {.deletes = true};
         versions_settle(v, shown == VERSION_ABSENT ? versions_send(v, absent) : (size_t)shown);
     }
@@ -315,7 +315,7 @@ static void ask_any(struct client *a)
     }
 }
 
-/* Mostly keeps the connection. false: no node serves. */
+/* Usually keeps the connection. Returns false if it finds no serving node. */
 static bool connect_any(struct client *a, bool another)
 {
     struct keys_clients *c = a->of;
@@ -487,7 +487,7 @@ static void on_reply(void *ctx, const struct resp_reply *r)
 {
     struct client *a = ctx;
     CHECK(a->answered < a->sent);
-    if (process_dying(a->conn.host->p)) /* torcd exits at once where this one ends its turn */
+    if (process_dying(a->conn.host->p)) /* a real torcd would have exited before this reply */
         return;
     const struct request q = a->requests[a->answered++];
     if (r->type == RESP_REPLY_ERROR)
@@ -498,7 +498,7 @@ static void on_reply(void *ctx, const struct resp_reply *r)
         think(a);
 }
 
-/* --- life --- */
+/* --- public functions --- */
 
 struct keys_clients *keys_clients_new(struct cluster_sim *s, bool standalone, bool timely)
 {

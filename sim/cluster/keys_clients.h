@@ -27,6 +27,6 @@ struct keys_clients *keys_clients_new(struct cluster_sim *s, bool standalone, bo
 void keys_clients_free(struct keys_clients *c);
 
 void keys_clients_mark(struct keys_clients *c);
-/* Since the mark each kind of request has been answered without an error. */
+/* Returns true if each kind of request has succeeded since keys_clients_mark(). */
 bool keys_clients_served(const struct keys_clients *c);
 uint64_t keys_clients_done(const struct keys_clients *c);

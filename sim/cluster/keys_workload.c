@@ -10,14 +10,14 @@
 #define NODES      3
 #define PARTITIONS 8
 #define FAULTY_US  (UINT64_C(45) * 1000000)
-#define LIVELY_US  (UINT64_C(60) * 1000000) /* after healing */
+#define LIVELY_US  (UINT64_C(60) * 1000000) /* liveness deadline after healing */
 
 struct run {
     struct cluster_sim sim;
     struct keys_clients *clients;
     struct process *processes[NODES];
     unsigned nodes;
-    bool timely; /* as in sim/cluster/keys_clients.h */
+    bool timely; /* see keys_clients_new() */
     uint64_t deadline_us;
 };
 

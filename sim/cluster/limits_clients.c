@@ -12,13 +12,13 @@
 #define TAGS             3 /* keys begin with {0}, {1} or {2} */
 #define REQUESTS_MAX     2000
 #define MARKS_MAX        (2 * REQUESTS_MAX) /* request n has the marks 2n and 2n + 1 */
-#define LINES_MAX        10                 /* of a request, with MULTI and EXEC */
+#define LINES_MAX        10                 /* commands per request, including MULTI and EXEC */
 #define BULK_MEMBERS_MAX 50
 #define UNION_SETS_MAX   30
-#define SHORT_US         1500000 /* disks are short for up to so long, an eighth of the time */
+#define SHORT_US         1500000 /* longest disk shortage; they fill 1/8 of the time */
 #define RIVAL_US         10000   /* about as long as a write takes */
 #define RESERVE_BYTES    2000
-#define SETTLE_US        15000000 /* until no uncertain request can take effect any more */
+#define SETTLE_US        15000000 /* no uncertain request takes effect later than this */
 
 /* Runs ARGV, in which each command ends with ';'. Returns the number of errors that it has caught.
  * %s is one of `calls`. */
@@ -36,7 +36,7 @@ enum limit { LIMIT_VALUE, LIMIT_WRITES, LIMIT_TIME, LIMIT_MEMORY, LIMIT_DISK, LI
 
 static const struct {
     const char *name;
-    const char *words[2]; /* its errors contain one of these */
+    const char *words[2]; /* the limit's errors contain one of these */
 } limits[LIMIT_NONE] = {
     [LIMIT_VALUE] = {"refused_value", {"exceeds maximum allowed size", "value-bytes-max"}},
     [LIMIT_WRITES] = {"refused_writes", {"cluster-command-bytes-max"}},
@@ -50,9 +50,9 @@ enum shape { EXEC_OF_STRINGS, EXEC_OF_COLLECTIONS, EXEC_WITH_SCRIPT, SCRIPT_ALON
 struct mark {
     enum { MARK_KEY, MARK_BIT, MARK_MEMBER, MARK_FORMS } form;
     unsigned tag;
-    bool taken;                /* a later request deletes it */
-    bool stored;               /* at the end */
-    bool set_event, del_event; /* the feed has these; only for MARK_KEY */
+    bool taken;                /* a later request deletes the mark */
+    bool stored;               /* the final audit found the mark */
+    bool set_event, del_event; /* events seen in the feed; only for MARK_KEY */
 };
 
 struct request {
@@ -73,15 +73,15 @@ struct client {
 struct limits_clients {
     struct queue_scene *scene;
     struct client writers[WRITERS], rival, auditor;
-    unsigned rival_tag; /* TAGS: the rival has nothing to do */
+    unsigned rival_tag; /* hash tag of the rival's next write; TAGS: none */
     struct cluster_conn subscriber;
     struct world_event disks_event;
     bool disks_short;
     bool history;
-    struct buffer cursor; /* of the feed, from before the first request */
+    struct buffer cursor; /* feed cursor; starts before the first request */
     bool reached[LIMIT_NONE], accepted;
     uint64_t uncertain_us; /* when the last uncertain request ended */
-    unsigned unread;       /* replies that the audit lacks */
+    unsigned unread;       /* replies that the audit still needs */
     bool judged;
     uint32_t count; /* requests are numbered from 1 */
     struct request requests[REQUESTS_MAX];
@@ -149,7 +149,8 @@ static void on_answered(struct queue_client *a, uint32_t n, enum queue_outcome o
     world_mark(w, limits[limit].name);
 }
 
-/* What the run has not seen yet, or NULL. No setting limits the writes of a standalone node. */
+/* Returns an outcome that the run has not produced yet, or NULL. A standalone node has no
+ * LIMIT_WRITES. */
 static const char *unreached(const struct limits_clients *l)
 {
     for (enum limit i = 0; i < LIMIT_NONE; i++)
@@ -158,7 +159,7 @@ static const char *unreached(const struct limits_clients *l)
     return l->accepted ? NULL : "accepted";
 }
 
-/* --- requests: each command is written with " ; " behind it --- */
+/* --- requests: each command ends with " ; " --- */
 
 static void write_mark(struct limits_clients *l, uint32_t number, struct buffer *out)
 {
@@ -173,7 +174,7 @@ static void write_mark(struct limits_clients *l, uint32_t number, struct buffer 
         buffer_printf(out, "SADD {%u}members %u ; ", m->tag, number);
 }
 
-/* A full disk allows this command, and refuses those behind it. */
+/* Adds a DEL of an earlier mark. A full disk allows the DEL, but refuses the commands after it. */
 static void write_take(struct limits_clients *l, uint32_t n, unsigned tag, struct buffer *out)
 {
     for (uint32_t number = 2 * n - 1; number >= 2; number--) {
@@ -205,7 +206,8 @@ static void write_long_value(struct queue_scene *scene, struct request *q, unsig
         buffer_printf(out, "APPEND {%u}long %0*u ; ", tag, (int)bytes / 3, 0u);
 }
 
-/* Too large for one command, for their sum, or for neither. ZUNIONSTORE may also take too long. */
+/* Adds writes that exceed the size limit singly, only together, or not at all. ZUNIONSTORE may also
+ * take too long. */
 static void write_bulk(struct queue_scene *scene, unsigned tag, struct buffer *out)
 {
     unsigned sets = 1 + queue_draw(scene, UNION_SETS_MAX);
@@ -242,7 +244,7 @@ static void send_each(struct queue_client *a, const char *from, const char *to)
     }
 }
 
-/* The script declares a key of its second partition, or does not. */
+/* Whether the script declares a key of its second partition is random. */
 static void send_script(struct queue_client *a, queue_hear *hear, uint32_t n, const char *from,
                         const char *to)
 {
@@ -261,8 +263,8 @@ static void rival_ask(struct queue_client *a)
     l->rival_tag = TAGS;
 }
 
-/* Makes room for the writer's next APPEND. The rival takes that room again, perhaps between the
- * request's run in the lane and its entry. */
+/* Deletes the long value, so that the writer's next APPEND fits. The rival client fills it again,
+ * perhaps after the request runs in the lane and before its log entry applies. */
 static void race_rival(struct queue_client *a, unsigned tag)
 {
     struct limits_clients *l = clients_of(a);
@@ -331,8 +333,8 @@ static void writer_ask(struct queue_client *a)
     while (a->sent + LINES_MAX <= QUEUE_PIPELINE_MAX && queue_draw(l->scene, 3) > 0);
 }
 
-/* Says that most disks are short, or none, as run/server_room.c does. The fault `disk_full` hardly
- * refuses a request, because the log has spare segments. */
+/* Toggles a shortage of disk space on most nodes, by the fields that run/server_room.c sets. The
+ * fault `disk_full` rarely refuses a request, because the log has spare segments. */
 static void on_disks(struct world_event *event)
 {
     struct limits_clients *l = container_of(event, struct limits_clients, disks_event);
@@ -353,7 +355,7 @@ static void on_disks(struct world_event *event)
 
 /* --- the checker --- */
 
-struct effects { /* of one request: an example of each, or NULL */
+struct effects { /* one present and one absent effect of a request; NULL: none */
     const char *present, *absent;
 };
 
@@ -484,7 +486,7 @@ static void auditor_ask(struct queue_client *a)
     l->unread = a->sent;
 }
 
-/* --- the outside --- */
+/* --- public functions --- */
 
 static void client_begin(struct limits_clients *l, struct client *c,
                          void (*ask)(struct queue_client *a))

@@ -1,21 +1,20 @@
-/* Three nodes whose keys live for seconds or an hour, while nodes stop and one clock is wrong.
+/* Three nodes hold keys with TTLs of seconds or an hour, while nodes stop and one clock is wrong.
  *
- * The clocks are the workload's alone: all are right to within CLUSTER_LIVES_APART_MS, but for one
- * now and then, which is hours or seconds ahead or behind. A drill does that, and has another node
- * away meanwhile:
+ * Only this workload changes the clocks. They agree to within CLUSTER_LIVES_APART_MS, except during
+ * a drill, which sets one clock seconds or hours ahead or behind:
  *
- *   1. all three are up and hear one another; the clock of one is stepped
- *   2. nothing else happens for NOTICE_US: a majority is there that shows which clock is wrong
- *   3. another node stops, dies or is cut off: now there are one clock and another
- *   4. in half of the drills the node whose clock is wrong is killed and comes back meanwhile
- *   5. the other node is back; some time later the clock is put right
+ *   1. all three nodes are up and connected; one node's clock is stepped
+ *   2. nothing else happens for NOTICE_US, so that the majority detects the wrong clock
+ *   3. another node stops, dies or is cut off, which leaves two clocks that disagree
+ *   4. in half of the drills the node with the wrong clock is killed and restarts meanwhile
+ *   5. the other node returns; some time later the clock is corrected
  *
- * Other faults go on from step 3 on; kills make the clocks that order events resume ahead. But no
- * machine loses power: it would forget how its clock ran, and with one clock wrong and another node
- * away nobody could know the time.
+ * Other faults resume at step 3; after a kill a hybrid logical clock resumes ahead. Power cuts are
+ * excluded: the machine would lose its clock history, and with one clock wrong and another node
+ * down, no node could know the time.
  *
- * Checked: what sim/cluster/cluster_lives.h says of each key; after healing all nodes serve again,
- * and others take over from one whose disk hangs (sim/cluster/cluster_hang.h). */
+ * Checked: the rules of sim/cluster/cluster_lives.h for each key. After healing all nodes serve
+ * again, and others take over from a node whose disk hangs (sim/cluster/cluster_hang.h). */
 #include "sim/cluster/lives_workload.h"
 
 #include <stdlib.h>
@@ -31,12 +30,12 @@
 #define NODES      3
 #define PARTITIONS 8
 #define FAULTY_US  (UINT64_C(90) * 1000000)
-#define LIVELY_US  (UINT64_C(60) * 1000000) /* after healing */
+#define LIVELY_US  (UINT64_C(60) * 1000000) /* liveness deadline after healing */
 #define NOTICE_US  5000000
-#define FORGET_US  12000000 /* a clock that was put right is seen as right by then */
+#define FORGET_US  12000000 /* nodes trust a corrected clock again within this time */
 #define HOUR_MS    INT64_C(3600000)
-#define START_US   500000 /* between tries */
-/* So long another node is away: at least, and up to so much longer. */
+#define START_US   500000 /* delay between attempts to start a node */
+/* The other node is unavailable for AWAY_US, plus up to AWAY_MORE_US. */
 #define AWAY_US      2000000
 #define AWAY_MORE_US 15000000
 
@@ -44,10 +43,10 @@ enum step { STEP_AWAY, STEP_KILL, STEP_BACK, STEP_RIGHT, STEP_OVER };
 
 struct drill {
     struct world_event event;
-    enum step step;       /* the next one */
-    unsigned node, other; /* whose clock is wrong, and who goes; 0: none under way */
+    enum step step;       /* the next step */
+    unsigned node, other; /* the node with the wrong clock (0: no drill); the one that fails */
     int64_t off_ms;
-    bool cut; /* the other one is cut off, not down */
+    bool cut; /* `other` is cut off rather than down */
     struct prng random;
 };
 
@@ -125,13 +124,13 @@ static void other_goes(struct run *r)
                     prng_below(&d->random, 2) == 0 ? PROCESS_KILL : PROCESS_STOP);
 }
 
-/* false: its disk refuses for now. */
+/* Starts the node if it is down. Returns false if a disk fault prevents that for now. */
 static bool start(struct run *r, unsigned node)
 {
     return process_state(r->sim.p[node]) != PROCESS_DOWN || process_start(r->sim.p[node]) == 0;
 }
 
-/* How long until the next step. */
+/* Runs one step. Returns the delay until the next, or 0 when the drill is over. */
 static uint64_t step(struct run *r)
 {
     struct drill *d = &r->drill;
@@ -171,7 +170,7 @@ static void drill_fire(struct world_event *event)
         world_after(r->sim.world, event, delay_us);
 }
 
-/* While a majority has yet to show which clock is wrong, nothing else goes wrong. */
+/* A drill allows no fault until the wrong clock is detected, and no power cut at all. */
 static bool may_happen(void *run, const struct fault *fault)
 {
     static const uint64_t power_cuts =
@@ -180,14 +179,14 @@ static bool may_happen(void *run, const struct fault *fault)
     return d->node == 0 || (d->step != STEP_AWAY && !(power_cuts >> fault->kind & 1));
 }
 
-/* --- life --- */
+/* --- the run --- */
 
 static uint64_t wall_ms(void *ctx, unsigned node)
 {
     return process_wall_ms(((struct run *)ctx)->sim.p[node]);
 }
 
-/* Who stands still hears later, which for a datagram is never. */
+/* A datagram to a paused node counts as lost. */
 static bool reaches(void *ctx, unsigned from, unsigned to)
 {
     struct run *r = ctx;

@@ -104,7 +104,7 @@ static void ask(struct queue_client *a)
     } else if (what == 16) {
         queue_send(a, on_written, 0, "DEL %s", name);
         k->first = k->end;
-    } else if (what == 17) { /* longer than all jumps of clocks together */
+    } else if (what == 17) { /* a TTL longer than the sum of all clock jumps */
         queue_send(a, on_written, 0, "EXPIRE %s %u", name, 1000000 + queue_draw(a->scene, 1000));
     } else {
         queue_send(a, on_written, 0, what == 18 ? "PEXPIRE %s 300" : "SET %s string", name);

@@ -11,9 +11,9 @@ struct queue_bulk {
     struct queue_client client;
     struct queue_bulk_key {
         unsigned name, type;
-        uint32_t first, end;           /* its elements are these numbers */
-    } keys[QUEUE_BULK_KEYS], after[2]; /* after: two keys once the write under way is done */
-    unsigned changed[2];               /* which these are; perhaps the same */
+        uint32_t first, end;           /* the elements are the numbers in [first, end) */
+    } keys[QUEUE_BULK_KEYS], after[2]; /* after: two keys' state if the write in flight succeeds */
+    unsigned changed[2];               /* indexes in `keys` for after[]; may be equal */
     unsigned names;
 };
 

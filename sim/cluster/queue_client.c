@@ -60,7 +60,7 @@ static void on_reply(void *ctx, const struct resp_reply *r)
 {
     struct queue_client *a = ctx;
     struct world *w = a->scene->sim->world;
-    if (process_dying(a->conn.host->p)) /* torcd exits at once where this one ends its turn */
+    if (process_dying(a->conn.host->p)) /* a real torcd would have exited before this reply */
         return;
     world_note(w, 0, "client %u: reply %u: '%s' %" PRId64 ", %zu items", a->id, a->answered,
                r->data != NULL ? (const char *)r->data : "", r->integer, r->count);
@@ -81,7 +81,8 @@ static void on_selected(struct queue_client *a, uint32_t arg, enum queue_outcome
     a->scene->has_keyspace |= a->selected;
 }
 
-/* Mostly keeps the connection. false: no node serves. */
+/* Usually keeps the connection, or else picks a random node. Returns false if that node can't
+ * serve. */
 static bool connect_any(struct queue_client *a)
 {
     struct queue_scene *scene = a->scene;

@@ -12,12 +12,12 @@
 #define PRODUCER_US    200000
 #define CONSUMER_US    5000
 #define CALM_ROUNDS    20
-#define SLEEP_US_MAX   1000000 /* less than a wait lasts before it is renewed */
-#define FIFO_NEIGHBORS 200     /* a job is compared with so many later ones */
+#define SLEEP_US_MAX   1000000 /* shorter than the renewal interval of a blocked wait */
+#define FIFO_NEIGHBORS 200     /* number of later jobs that a job's order is checked against */
 
 enum kind { LIST, MOVED, ZSET, STREAM, KINDS };
 
-/* A push is these words, and the job's number once or twice. */
+/* A push command is the text `push`, followed by the job's number (twice for ZADD). */
 static const struct {
     const char *name, *push, *push_lua;
 } kinds[KINDS] = {
@@ -30,9 +30,9 @@ static const struct {
 struct job {
     enum kind kind;
     uint32_t burst;             /* the first job of its pipeline */
-    uint64_t sent_us, acked_us; /* of its push; 0: it is not acknowledged */
-    uint64_t asked_us, got_us;  /* of the pop that delivered it; 0: none has */
-    uint32_t kept;              /* its position from 1 among the kept jobs; 0: none */
+    uint64_t sent_us, acked_us; /* times of the push; acked_us 0: not acknowledged */
+    uint64_t asked_us, got_us;  /* times of the pop that delivered the job; 0: not delivered */
+    uint32_t kept;              /* 1-based position among the kept jobs; 0: not kept */
     bool refused;
     bool hash_failed; /* HSET was answered with an error */
     bool bare;
@@ -41,28 +41,28 @@ struct job {
 struct producer {
     struct queue_client client;
     struct queue_jobs *of;
-    enum kind kind;      /* while it is calm */
-    unsigned rounds;     /* likewise */
-    uint32_t first, end; /* its last jobs of that phase */
+    enum kind kind;      /* the producer's queue in QUEUE_CALM */
+    unsigned rounds;     /* bursts pushed in QUEUE_CALM */
+    uint32_t first, end; /* job numbers of the last burst in QUEUE_CALM */
 };
 
 struct consumer {
     struct queue_client client;
     struct queue_jobs *of;
     enum kind kind;
-    bool spare;     /* it stops when it is calm: a second waiter would hide a lost wake-up */
-    uint32_t job;   /* delivered, and its hash not yet read */
-    char entry[48]; /* that job's id in the stream */
+    bool spare;     /* idle in QUEUE_CALM: a second waiter would hide a lost wake-up */
+    uint32_t job;   /* a delivered job whose hash is not read yet; 0: none */
+    char entry[48]; /* stream entry id of `job` */
 };
 
 struct queue_jobs {
     struct queue_scene *scene;
     struct producer producers[KINDS];
     struct consumer consumers[2 * KINDS];
-    struct job *all; /* by number, from 1 */
+    struct job *all; /* indexed by job number, from 1 */
     uint32_t end;
     unsigned uncertain_pops[KINDS];
-    uint64_t pushed_us, empty_us[KINDS]; /* the last end of a push; the last call of an empty pop */
+    uint64_t pushed_us, empty_us[KINDS]; /* end of the last push; start of the last empty pop */
     bool has_group, audited;
 };
 
@@ -108,7 +108,7 @@ static void push(struct queue_client *a, enum style style, enum kind kind, uint3
         queue_send(a, on_pushed, n, "EXEC");
 }
 
-/* The queue is empty. Each pop that is uncertain or under way may have taken one job. */
+/* Call when the queue is empty. Each pop that is uncertain or in flight may have taken one job. */
 static void judge_losses(struct queue_jobs *j, enum kind kind)
 {
     unsigned missing = 0, pops = j->uncertain_pops[kind];
@@ -162,7 +162,7 @@ static void produce(struct queue_client *a)
     p->rounds++;
 }
 
-/* --- the verdict --- */
+/* --- final checks --- */
 
 static bool pushed_before(const struct job *a, const struct job *b)
 {
@@ -179,7 +179,7 @@ static void judge_job(struct queue_jobs *j, uint32_t n)
         FAIL(j, "twice", "job %u was in %s, although its push was refused", n, name);
     if (keeps && a->kept == 0 && (a->acked_us != 0 || a->got_us != 0))
         FAIL(j, "lost", "job %u of %s is not among the kept ones", n, name);
-    /* Only a cluster refuses a push for an earlier write that has failed. */
+    /* A cluster refuses a pipelined push after a failed HSET. A standalone node does not. */
     if (a->bare && !(a->hash_failed && j->scene->standalone))
         FAIL(j, "bare", "job %u of %s was delivered without its hash, whose HSET %s", n, name,
              a->hash_failed ? "failed" : "succeeded");
@@ -200,7 +200,8 @@ static void judge(struct queue_jobs *j)
         judge_losses(j, kind);
 }
 
-/* NULL: the run has failed. */
+/* Returns the job that the reply names. Fails the run and returns NULL if the queue never had
+ * it. */
 static struct job *job_in(struct queue_jobs *j, enum kind kind, const struct resp_reply *r)
 {
     uint32_t n = queue_number(r);
@@ -338,7 +339,7 @@ static void consume(struct queue_client *a)
             queue_send(a, NULL, 0, "XACK stream g %s", c->entry);
         c->job = 0;
     } else if (phase == QUEUE_AUDIT) {
-        /* A delivery that is still under way would count as a loss. */
+        /* A delivery that is still in flight would count as a loss. */
         if (c != j->consumers || j->audited || j->scene->waiting > 0)
             return;
         queue_send(a, NULL, 0, "MULTI");
@@ -357,7 +358,7 @@ static void consume(struct queue_client *a)
     }
 }
 
-/* --- life --- */
+/* --- public functions --- */
 
 struct queue_jobs *queue_jobs_new(struct queue_scene *scene)
 {

@@ -20,7 +20,7 @@ struct queue_serial {
     struct appender clients[CLIENTS];
     struct serial_txn txns[TXNS_MAX];
     uint32_t count;
-    uint32_t numbers[SERIAL_LISTS][TXNS_MAX]; /* of the last read of each list */
+    uint32_t numbers[SERIAL_LISTS][TXNS_MAX]; /* each list's elements, as last read */
     bool judged;
 };
 

@@ -8,4 +8,4 @@ struct queue_serial;
 
 struct queue_serial *queue_serial_new(struct queue_scene *scene);
 void queue_serial_free(struct queue_serial *s);
-bool queue_serial_judged(const struct queue_serial *s); /* which happens in QUEUE_DRAIN */
+bool queue_serial_judged(const struct queue_serial *s); /* true after the check in QUEUE_DRAIN */

@@ -27,9 +27,9 @@
 #define NODES      3
 #define PARTITIONS 8
 #define FAULTY_US  (UINT64_C(40) * 1000000)
-#define PHASE_US   (UINT64_C(90) * 1000000) /* at most, for each phase after healing */
-#define SETTLE_US  (UINT64_C(6) * 1000000)  /* until messages that were lost have timed out */
-#define CHECK_US   (UINT64_C(2) * 1000000)  /* between two checks of all trees */
+#define PHASE_US   (UINT64_C(90) * 1000000) /* deadline for each phase after healing */
+#define SETTLE_US  (UINT64_C(6) * 1000000)  /* lost messages have timed out after this */
+#define CHECK_US   (UINT64_C(2) * 1000000)  /* interval between checks of all trees */
 
 struct run {
     struct cluster_sim sim;
@@ -40,9 +40,9 @@ struct run {
     struct queue_jobs *jobs;
     struct queue_bulk bulks[2];
     struct queue_serial *serial;
-    struct etcd_clients *etcd;     /* NULL, or in place of those three */
-    struct feed_clients *feed;     /* the same */
-    struct limits_clients *limits; /* the same */
+    struct etcd_clients *etcd;     /* NULL except in the workload `etcd` */
+    struct feed_clients *feed;     /* NULL except in the workload `feed` */
+    struct limits_clients *limits; /* NULL except in the workload `limits` */
     uint64_t phase_us;             /* when the phase began */
 };
 
@@ -209,7 +209,7 @@ static void heal(void *run)
     r->phase_us = world_now_us(r->sim.world);
 }
 
-/* NULL: the stored rows are in order. Else what is not, so far. */
+/* Returns a fault in the stored rows, which may be temporary, or NULL. */
 static const char *trees_fault(struct run *r)
 {
     const char *fault = NULL;
@@ -218,7 +218,7 @@ static const char *trees_fault(struct run *r)
         struct cluster_host *h = cluster_sim_host(&r->sim, i);
         if (h == NULL)
             return "a node is down";
-        h->node->grow_bytes = 0; /* on a disk that is short the sweep's pass comes sooner */
+        h->node->grow_bytes = 0; /* a shortage of disk space makes the sweep run sooner */
         for (unsigned n = 0; n < h->shards; n++) {
             if (engine_flushed(h->parts[n].engine))
                 continue;

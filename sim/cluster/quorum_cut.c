@@ -2,8 +2,8 @@
 
 #include "base/check.h"
 
-#define DARK_US   1000000  /* until that node is back */
-#define KNOWN_US  10000000 /* since then all know who is away */
+#define DARK_US   1000000  /* downtime of the node that loses power */
+#define KNOWN_US  10000000 /* all nodes have detected the cut after this */
 #define SERVED_US 20000000
 
 static void connect(struct quorum_cut *c, bool on)
@@ -17,7 +17,7 @@ static void connect(struct quorum_cut *c, bool on)
     }
 }
 
-/* A member that runs, and is not this one. 0: there is none. */
+/* Returns a random running member other than `but`, or 0. */
 static unsigned draw(struct quorum_cut *c, unsigned but)
 {
     unsigned first = (unsigned)prng_below(&c->random, CLUSTER_SIM_NODES);
@@ -62,7 +62,7 @@ static void look(struct quorum_cut *c)
     } else if (passed_us >= KNOWN_US + SERVED_US) {
         cluster_values_demand(c->values, 0, false);
         connect(c, true);
-        cluster_values_mark(c->values); /* what comes next begins when all are served again */
+        cluster_values_mark(c->values); /* the next drill waits until all nodes serve again */
         c->step = QUORUM_CUT_OVER;
     }
 }

@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 
-#define HEARD_US 1000000 /* all nodes that run have a change by then */
+#define HEARD_US 1000000 /* a change reaches all running nodes within this time */
 #define DEAD_US  4000000
 #define LINKS_US 500000
 #define STEP_US  120000000
@@ -28,7 +28,7 @@ static bool each(struct quorum_missed *m, unsigned node, const char *before, con
     return cluster_talk_each(&m->talk, node, SPACE, KEYS, before, behind, node != m->node);
 }
 
-/* Nothing is kept for a node that is away, as its links break. */
+/* Pauses or kills the node. Blocks its links too, so that no messages queue up for it. */
 static void goes(struct quorum_missed *m)
 {
     for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++)
@@ -75,7 +75,7 @@ static void go(struct quorum_missed *m)
     const char *decision =
         m->drops ? "KEYSPACE DROP " SPACE "\r\n" CREATE : "KEYSPACE USE " SPACE "\r\nFLUSHDB\r\n";
     switch (m->step) {
-    case QUORUM_MISSED_CREATES: /* a reply may be lost, so the state says whether it is done */
+    case QUORUM_MISSED_CREATES: /* the reply may be lost, so check the cluster state */
         if (cluster_talk(&m->talk, m->friend, CREATE, false) &&
             cluster_state_keyspace(cluster_sim_newest(m->sim), slice_str(SPACE)) != NULL)
             enter(m, QUORUM_MISSED_FILLS);

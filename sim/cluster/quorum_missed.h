@@ -1,12 +1,12 @@
 /* A node misses a decision of the cluster log while it is down or paused, and gets clients before
- * it has heard the other nodes again.
+ * it has reconnected to the other nodes.
  *
- *   1. All is at rest. Another keyspace of MODE QUORUM gets values.
- *   2. A node is killed or paused, until the others take it for dead.
+ *   1. The cluster has settled. A new keyspace of MODE QUORUM gets values.
+ *   2. A node is killed or paused, until the others declare it dead.
  *   3. The keyspace is flushed, or dropped and created again.
- *   4. The node returns. Its links take a moment to work, and a client uses level one at once.
+ *   4. The node returns. Its links stall briefly, and a client uses level one at once.
  *
- * That client is not shown the old values, and what it writes stays. Else: `missed`. */
+ * That client must not see the old values, and its writes must survive. Failure: `missed`. */
 #pragma once
 
 #include "sim/cluster/cluster_talk.h"
@@ -25,16 +25,17 @@ struct quorum_missed {
         QUORUM_MISSED_READS,
         QUORUM_MISSED_OVER
     } step;
-    unsigned node, friend; /* the one that misses it, and another one */
+    unsigned node, friend; /* the node that misses the decision, and a healthy one */
     bool pauses, drops, writes;
-    uint64_t since_us; /* the step lasts */
+    uint64_t since_us; /* when the current step began */
     struct cluster_talk talk;
     unsigned written; /* a bit for each key whose write the node has acknowledged */
 };
 
 void quorum_missed_init(struct quorum_missed *m, struct cluster_sim *s);
 void quorum_missed_end(struct quorum_missed *m);
-/* All is at rest, and clients are served. false: it is over. */
+/* Starts the drill. Call once the cluster has settled and serves clients. Returns false if the
+ * drill has already run, or there are too few members. */
 bool quorum_missed_begins(struct quorum_missed *m);
-/* To be called again and again: it makes the steps. false: it is over, or has not begun. */
+/* Poll this to take the next step. Returns false if the drill is over or has not begun. */
 bool quorum_missed_lasts(struct quorum_missed *m);

@@ -5,12 +5,12 @@
 #include "base/check.h"
 #include "cluster/cluster_setting.h"
 
-#define TAKES_US 44000000 /* the flush, and what clocks may differ by */
+#define TAKES_US 44000000 /* how long a flush still deletes new writes, plus clock skew */
 #define DEAD_US  500000
-#define SHOWN_US 60000000 /* when all are connected again */
+#define SHOWN_US 60000000 /* deadline for the writes to appear after reconnecting */
 #define STEP_US  120000000
-#define HEARD_US 2000000 /* all nodes have the keyspace by then, and its values */
-#define ONE_IN   3       /* runs: it takes long */
+#define HEARD_US 2000000 /* all nodes have the keyspace and its values after this */
+#define ONE_IN   3       /* only one run in this many has the drill, as it is slow */
 #define KEYS     CLUSTER_TALK_KEYS
 #define SPACE    "outlive"
 #define CREATE \
@@ -46,9 +46,8 @@ static void enter(struct quorum_outlive *o, int step)
     o->since_us = now_us(o);
 }
 
-/* Of the keys, the first half was written again behind the flush, before the node wrote all it
- * could.
- */
+/* After the flush, the first half of the keys was set to "again". Then the isolated node set all
+ * keys that it could to "late". */
 static void judge(struct quorum_outlive *o)
 {
     bool all = true;
@@ -82,7 +81,7 @@ static void go(struct quorum_outlive *o)
 {
     uint64_t passed_us = now_us(o) - o->since_us;
     switch (o->step) {
-    case QUORUM_OUTLIVE_CREATES: /* a reply may be lost, so the state says whether it is done */
+    case QUORUM_OUTLIVE_CREATES: /* the reply may be lost, so check the cluster state */
         if (cluster_talk(&o->talk, o->friend, CREATE, false) && is_created(o))
             enter(o, QUORUM_OUTLIVE_FILLS);
         return;
@@ -104,7 +103,7 @@ static void go(struct quorum_outlive *o)
         if (passed_us >= TAKES_US)
             enter(o, QUORUM_OUTLIVE_WRITES);
         return;
-    case QUORUM_OUTLIVE_WRITES: /* what it does not own it can't write */
+    case QUORUM_OUTLIVE_WRITES: /* the node can write only the keys that it owns */
         if (!told_each(o, o->node, KEYS, "AT one SET", " late", false))
             return;
         o->written = o->talk.obeyed;

@@ -1,14 +1,14 @@
-/* What a node that is cut off writes long after a flush outlives it: chance hardly ever leaves a
- * node alone for so long.
+/* Checks that an isolated node's writes from long after a flush survive it. Random faults rarely
+ * isolate a node for long enough.
  *
- *   1. all is at rest; another keyspace of MODE QUORUM gets values, then a node is cut off
+ *   1. the cluster has settled; a new keyspace of MODE QUORUM gets values, then a node is cut off
  *   2. another node flushes the keyspace, and writes some of the keys again
- *   3. when the flush takes nothing more (relay/flush.c), the node that is cut off writes at level
- *      one, where it owns the keys
- *   4. it is back, and in half of the runs is killed at that moment
+ *   3. once the flush no longer covers new writes (relay/flush.c), the isolated node writes the
+ *      keys that it owns at level one
+ *   4. the node is reconnected, and in half of the runs is killed at that moment
  *
- * Soon all that it was told is written is there for everybody. What was there before the flush
- * never comes back. Else: `outlive`. */
+ * All writes that it acknowledged must soon be visible through other nodes. Values from before the
+ * flush must never reappear. Failure: `outlive`. */
 #pragma once
 
 #include "sim/cluster/cluster_talk.h"
@@ -28,15 +28,16 @@ struct quorum_outlive {
         QUORUM_OUTLIVE_READS,
         QUORUM_OUTLIVE_OVER
     } step;
-    unsigned node, friend; /* who is cut off, and another one */
-    uint64_t since_us;     /* the step lasts */
+    unsigned node, friend; /* the isolated node, and a connected one */
+    uint64_t since_us;     /* when the current step began */
     struct cluster_talk talk;
-    unsigned written; /* keys, a bit each, that the node has said it wrote */
+    unsigned written; /* a bit for each key whose write the node has acknowledged */
 };
 
 void quorum_outlive_init(struct quorum_outlive *o, struct cluster_sim *s);
 void quorum_outlive_end(struct quorum_outlive *o);
-/* All is at rest, and clients are served. false: it is over, or not in this run. */
+/* Starts the drill. Call once the cluster has settled and serves clients. Returns false if the
+ * drill has already run, or this run skips it. */
 bool quorum_outlive_begins(struct quorum_outlive *o);
-/* Asked again and again: its steps are made here. false: it is over, or has not begun. */
+/* Poll this to take the next step. Returns false if the drill is over or has not begun. */
 bool quorum_outlive_lasts(struct quorum_outlive *o);

@@ -5,8 +5,8 @@
 #include "base/hlc.h"
 
 #define AHEAD_US 60000000
-#define WRONG_US 300000 /* a clock is wrong for up to twice as long */
-#define GAP_US   100000 /* until the next one is: frames with the wrong time have arrived */
+#define WRONG_US 300000 /* a clock is wrong for one to two times this long */
+#define GAP_US   100000 /* between turns, so that frames with the wrong time arrive first */
 #define PAUSE_US 1500000
 
 static uint64_t now_us(const struct quorum_turns *t)

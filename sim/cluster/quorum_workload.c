@@ -1,29 +1,26 @@
 /* Four to six nodes with a keyspace of MODE QUORUM beside strong ones, under faults of all kinds.
  *
- * An operator changes how much nodes are to hold, and how many replicas the keyspace has, lets
- * nodes join and leave, and removes them, above all who is cut off: so partitions move all the
- * time, until all is well again. A disk may be lost, or replaced by an old copy.
+ * An operator changes node weights and the keyspace's replica count, lets nodes join and leave, and
+ * removes nodes, preferably isolated ones. So partitions keep moving until the faults are healed. A
+ * disk may be lost, or replaced by an old copy.
  *
- * In half of the seeds nodes sync what they answer (fsync always), and any of them may lose power,
- * all at once too. In the others they don't, and what two nodes that lose power had answered may be
- * lost: so there machines keep running, and only processes die.
+ * Half of the seeds use fsync always, and any nodes may lose power, even all at once. In the other
+ * seeds a power cut of two nodes could lose acknowledged writes, so only processes die there.
  *
- * Clocks drift and jump, but are right (sim/cluster/cluster_clocks.h).
+ * Clocks drift and jump within the allowed skew (sim/cluster/cluster_clocks.h).
  *
- * Then, while all is at rest, sim/cluster/quorum_missed.h and sim/cluster/quorum_outlive.h do what
- * chance hardly ever does, and sim/cluster/quorum_cut.h sees that a majority of the owners is
- * enough.
+ * Once the cluster has settled, sim/cluster/quorum_missed.h and sim/cluster/quorum_outlive.h
+ * arrange rare situations, and sim/cluster/quorum_cut.h checks that a majority of the owners is
+ * enough. Finally sim/cluster/cluster_late.h delays writes, and sim/cluster/quorum_turns.h makes
+ * clocks wrong in turn.
  *
- * At last sim/cluster/cluster_late.h holds writes up, and sim/cluster/quorum_turns.h makes clocks
- * wrong in turn.
- *
- * All the time the owners' rows are compared.
- *
- * Checked: what sim/cluster/cluster_values.h says of each key of that keyspace,
- * sim/cluster/cluster_carts.h of one with SIBLINGS, and sim/cluster/cluster_callers.h of a strong
- * one; no node stamps ahead of the clocks; no comparison finds a difference; after healing all
- * nodes serve again, all replicas have the same, and nodes serve while another one's disk hangs
- * (sim/cluster/cluster_hang.h). */
+ * Checked:
+ * - the quorum keyspace by sim/cluster/cluster_values.h, one with SIBLINGS by
+ *   sim/cluster/cluster_carts.h, and a strong one by sim/cluster/cluster_callers.h
+ * - no node's stamps run ahead of the clocks
+ * - scrubs, which compare the owners' rows throughout the run, find no difference
+ * - after healing all nodes serve again, and all replicas are equal
+ * - nodes serve while another node's disk hangs (sim/cluster/cluster_hang.h) */
 #include "sim/cluster/quorum_workload.h"
 
 #include <inttypes.h>
@@ -50,19 +47,21 @@
 
 #define NODES      6
 #define FOUNDERS   4
-#define REPLICAS   3 /* of the keyspace, in the end */
+#define REPLICAS   3 /* the keyspace's final replica count */
 #define PARTITIONS 8
-#define LAYER      1 /* of the keyspace: it is the first with a number of replicas of its own */
+#define LAYER      1 /* the keyspace's layer: the first with its own replica count */
 #define FAULTY_US  (UINT64_C(60) * 1000000)
-#define LIVELY_US  (UINT64_C(90) * 1000000) /* after healing */
-#define CHANGE_US  5000000                  /* between what the operator does, about */
-#define AHEAD_MS   (3 * SIM_CLOCK_SKEW_MS)  /* as right clocks differ: now, before, and when set */
+#define LIVELY_US  (UINT64_C(90) * 1000000) /* liveness deadline after healing */
+#define CHANGE_US  5000000                  /* mean time between operator actions */
+/* How far a stamp may be ahead: the clock skew now, the earlier skew, and the jump when a clock is
+ * set. */
+#define AHEAD_MS (3 * SIM_CLOCK_SKEW_MS)
 
 struct run {
     struct cluster_sim sim;
     struct cluster_values *values;
     struct cluster_carts *carts;
-    struct cluster_callers *callers; /* of keyspace 0, a strong one */
+    struct cluster_callers *callers; /* clients of the strong keyspace 0 */
     struct process *processes[NODES];
     struct cluster_hang hang;
     struct cluster_late late;
@@ -74,11 +73,11 @@ struct run {
     struct cluster_scrubs scrubs;
     struct cluster_clocks clocks;
     uint64_t deadline_us;
-    bool rests, idle, healed; /* idle: nobody waits for an answer since all rests */
+    bool rests, idle, healed; /* idle: the stopped callers have all their replies */
     struct world_event operator_event;
     struct prng random;
     struct cluster_proposal order;
-    struct cluster_host *ordered; /* where it is under way; NULL: nowhere */
+    struct cluster_host *ordered; /* the host that is proposing `order`, or NULL */
 };
 
 /* --- the operator --- */
@@ -107,10 +106,10 @@ static void give(struct run *r, const struct cluster_command *c)
 static void stopping(struct cluster_host *h)
 {
     struct run *r = h->sim->ctx;
-    r->ordered = r->ordered == h ? NULL : r->ordered; /* its memory is the process' */
+    r->ordered = r->ordered == h ? NULL : r->ordered; /* the proposal dies with the process */
 }
 
-/* One who stands outside comes in. */
+/* Lets one node join that is not in the cluster yet. */
 static void let_in(struct run *r)
 {
     for (unsigned i = 1; i <= NODES; i++) {
@@ -133,8 +132,8 @@ static void mark(struct run *r, const struct ring_member *m, enum ring_state sta
     give(r, &c);
 }
 
-/* Who holds data, and is to go on with that. With fewer than REPLICAS a partition could end with
- * two replicas, one of them on a disk that is damaged. */
+/* Counts the members that hold data and are not leaving. With fewer than REPLICAS, a partition
+ * could end up with two replicas, one of them on a damaged disk. */
 static unsigned staying(const struct cluster_state *s)
 {
     unsigned count, staying = 0;
@@ -144,8 +143,8 @@ static unsigned staying(const struct cluster_state *s)
     return staying;
 }
 
-/* Who is cut off leaves, or is taken for dead: its replicas are taken out, and it hears of that
- * later. */
+/* Marks an isolated member as leaving or as being removed. It loses its replicas, and learns of
+ * that later. Returns false if no member qualifies. */
 static bool take_out(struct run *r, const struct cluster_state *s)
 {
     unsigned count;
@@ -174,7 +173,7 @@ static void change_members(struct run *r, const struct cluster_state *s)
     else if (what < 6)
         mark(r, m, RING_REMOVING);
     else
-        mark(r, m, RING_ACTIVE); /* it stays after all */
+        mark(r, m, RING_ACTIVE); /* cancels a leave */
 }
 
 static void weigh(struct run *r, const struct ring_member *m, unsigned weight)
@@ -185,7 +184,7 @@ static void weigh(struct run *r, const struct ring_member *m, unsigned weight)
     give(r, &c);
 }
 
-/* Who holds nothing; NULL: all hold something. */
+/* Returns a member with weight 0, or NULL. */
 static const struct ring_member *find_empty(const struct cluster_state *s)
 {
     unsigned count;
@@ -218,7 +217,8 @@ static void set_replicas(struct run *r, const struct cluster_state *s, unsigned 
     give(r, &c);
 }
 
-/* What is left for the end: all nodes hold something, and any of them may fail. */
+/* Returns true if the final layout is in place: all members hold data, and the keyspace tolerates
+ * the loss of any one. */
 static bool is_restored(const struct cluster_state *s)
 {
     const struct cluster_keyspace *k =
@@ -246,8 +246,8 @@ static void change(struct run *r, const struct cluster_state *s)
         change_members(r, s);
 }
 
-/* All clocks are right. So no node stamps a write much later than any of them shows, after a power
- * cut neither: it would win over later ones. */
+/* All clocks are correct, so no stamp may be far ahead of the latest clock, even after a power cut.
+ * A write with such a stamp would win over later writes. */
 static void look_ahead(struct run *r)
 {
     uint64_t latest_ms = 0;
@@ -279,7 +279,8 @@ static void operate(struct world_event *event)
 
 /* --- disks --- */
 
-/* All replicas are there, and whatever was acknowledged is on two of three. */
+/* Returns true if one disk may be lost: all replicas exist, and two of three have each acknowledged
+ * write. */
 static bool spares_one(void *ctx)
 {
     struct run *r = ctx;
@@ -315,7 +316,7 @@ static void clients_mark(void *ctx)
     cluster_callers_mark(r->callers);
 }
 
-/* Who is not served; NULL: all are, by each node but this one. */
+/* Returns NULL if every node except `but` serves clients, or else what is not served. */
 static const char *unserved(const struct run *r, unsigned but)
 {
     const char *why = cluster_values_missing(r->values, but);
@@ -416,7 +417,7 @@ static bool strong_key(void *ctx, const struct cluster_host *h, unsigned i, char
     return cluster_callers_key(ctx, h, i, bytes, ret_key);
 }
 
-/* NULL: nobody waits, and all replicas have the same. */
+/* Returns NULL if no client waits and all replicas are equal, or else the problem. */
 static const char *at_rest(struct run *r)
 {
     if (!r->idle && !cluster_callers_idle(r->callers))
@@ -458,7 +459,7 @@ static bool finished(void *run)
         return false;
     if (why == NULL && !r->rests) {
         r->rests = true;
-        cluster_clocks_begin(&r->clocks, &r->sim); /* else they drift beyond the allowed skew */
+        cluster_clocks_begin(&r->clocks, &r->sim); /* keeps the drift within the allowed skew */
         r->deadline_us = world_now_us(r->sim.world) + LIVELY_US;
         cluster_values_rest(r->values);
         cluster_callers_quiet(r->callers);

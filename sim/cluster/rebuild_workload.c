@@ -32,13 +32,13 @@
 #define FOUNDERS   3
 #define TICK_US    20000
 #define FAULTY_US  (UINT64_C(25) * 1000000)
-#define LIVELY_US  (UINT64_C(150) * 1000000) /* after healing */
-#define COPIED_US  2000000                   /* survivors have what was written before step 2 */
+#define LIVELY_US  (UINT64_C(150) * 1000000) /* liveness deadline after healing */
+#define COPIED_US  2000000 /* time for survivors to get the writes before step 2 */
 #define LAG_US     250000
-#define ORDER_US   500000 /* between the operator's tries */
+#define ORDER_US   500000 /* delay between the operator's attempts */
 
 static const struct shape {
-    unsigned members, replicas; /* of keyspace 0 */
+    unsigned members, replicas; /* cluster size; replicas of keyspace 0 */
     unsigned apart;             /* replicas of a second keyspace; 0: there is none */
     unsigned lost;
     bool lossy, again;
@@ -69,14 +69,14 @@ struct run {
     const struct shape *shape;
     struct prng random;
     struct world_event event;
-    enum step step; /* the next one */
+    enum step step; /* the next step */
     uint64_t step_us, deadline_us;
     struct cluster_nodes lost;
     unsigned later; /* the node that is lost in the middle of the rebuild */
     bool early;     /* the lost nodes come back before they are forgotten */
     bool blocked[NODES + 1][NODES + 1];
     struct cluster_proposal order;
-    struct cluster_host *ordered_at; /* NULL: no order is under way */
+    struct cluster_host *ordered_at; /* the host that is proposing `order`, or NULL */
     bool quiet, audit;
 };
 
@@ -128,7 +128,7 @@ static void stopping(struct cluster_host *h)
 {
     struct run *r = h->sim->ctx;
     if (r->ordered_at == h)
-        r->ordered_at = NULL; /* its memory is the process' */
+        r->ordered_at = NULL; /* the proposal dies with the process */
 }
 
 static unsigned draw_survivor(struct run *r)
@@ -239,7 +239,7 @@ static uint64_t step_order(struct run *r, const struct cluster_state *s)
     return go_on(r, STEP_BACK, r->early ? prng_below(&r->random, 500000) : 0);
 }
 
-/* How long until the next one. */
+/* Runs one step. Returns the delay until the next. */
 static uint64_t step(struct run *r, const struct cluster_state *s)
 {
     switch (r->step) {
@@ -277,7 +277,8 @@ static uint64_t step(struct run *r, const struct cluster_state *s)
     }
 }
 
-/* Clients of a lost node mostly wait for a write, and would seldom show a stale read. */
+/* Checks directly that no partition has two leases. A lost node's clients mostly wait for a write,
+ * so they would rarely expose a stale read. */
 static void check_leases(struct run *r, const struct cluster_state *s)
 {
     for (unsigned i = 0; i < ring_map_layers(cluster_state_map(s)) * PARTITIONS; i++) {
@@ -313,7 +314,7 @@ static bool may_happen(void *run, const struct fault *fault)
     return ((struct run *)run)->step > STEP_FAULTS;
 }
 
-/* --- life --- */
+/* --- the run --- */
 
 static void *create(struct world *w, struct net **ret_net, struct process ***ret_processes,
                     unsigned *ret_count)
@@ -337,7 +338,7 @@ static void *create(struct world *w, struct net **ret_net, struct process ***ret
                                   .ctx = r};
     r->sim.shards = 1 + (unsigned)prng_below(&r->random, 2);
     r->sim.log_keep_bytes = prng_below(&r->random, 2) == 0 ? 500 : 20000;
-    /* At the default timeout a lease has mostly ended before a rebuild gets anywhere. */
+    /* With the default timeout, leases usually expire too early to overlap with a rebuild. */
     uint16_t election_ms = prng_below(&r->random, 3) == 0 ? 2000 : 0;
     r->callers = cluster_callers_new(&r->sim, 0, r->shape->apart != 0);
     if (r->shape->lossy)
@@ -442,7 +443,8 @@ const struct workload workload_rebuild = {
     .name = "rebuild",
     .about = "partitions that lose their majority, and are rebuilt from their survivors",
     .operations_min = 100,
-    /* Two or three nodes are left. Without a majority of clocks numbered requests are refused. */
+    /* No clock jumps: as few as two nodes remain, and numbered requests need a majority of correct
+     * clocks. */
     .without = 1u << FAULT_clock_forward | 1u << FAULT_clock_back,
     .create = create,
     .faulty_us = faulty_us,

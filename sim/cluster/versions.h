@@ -1,18 +1,18 @@
 /* The writes to one key that has a single writer, and which of them a read may show.
  *
  * Writes are numbered from 1 in the order in which they were sent, and a value is the number of its
- * write. Version 0 is the absence of the key at the start. The *floor* is the newest version that
- * was acknowledged or shown. A read may show a version from the floor at its call on, unless that
- * write was refused, and any write whose outcome is unknown. */
+ * write. Version 0 is the key's initial absence. The *floor* is the newest version that was
+ * acknowledged or shown. A read may show any version that was not refused and is at least the floor
+ * at the read's start. It may also show any write whose outcome is unknown. */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-/* What a read shows, if not the number of a version. */
+/* Read results other than a version number. */
 #define VERSION_ABSENT  INT64_C(0)
-#define VERSION_PRESENT INT64_C(-1) /* a list of keys without their values has it */
+#define VERSION_PRESENT INT64_C(-1) /* the key appears in a listing without values */
 
 enum version_state { VERSION_PENDING, VERSION_ACKED, VERSION_UNCERTAIN, VERSION_GONE };
 
@@ -34,11 +34,12 @@ void versions_free(struct versions *v);
 size_t versions_send(struct versions *v, struct version version);
 void versions_end(struct versions *v, size_t number, enum version_state state, uint64_t now_us);
 
-/* Whether a version below `end` explains `shown` to a read that began at `floor`. */
+/* Returns true if a version below `end` explains the result `shown`. `floor` is the floor at the
+ * read's start. */
 bool versions_may_show(const struct versions *v, size_t floor, size_t end, int64_t shown);
 void versions_shown(struct versions *v, size_t number);
 
-/* The newest version that was acknowledged before that time and is not gone. */
+/* Returns the newest version that was acknowledged before time_us and is not gone. */
 size_t versions_acked_before(const struct versions *v, uint64_t time_us);
 
 /* After a restart the key is at this version: no other one may be shown any more, and no

@@ -4,15 +4,15 @@
 
 #define STEP_US       100000
 #define STEPS_MAX     1200
-#define KEYS          2 /* the third one counts */
+#define KEYS          2 /* excludes the third key, which is a counter */
 #define WRITES        8
-#define MEETINGS      3 /* steps of the healing, at most */
+#define MEETINGS      3 /* most intermediate splits during healing */
 #define MEETING_STEPS 12
-#define APART_MS      2000 /* so much older than a moment are the writes when the sides meet */
+#define APART_MS      2000 /* minimum age of the writes when the sides reconnect */
 #define LOSS_PERMILLE 300
 #define FAULT_IN      4
 
-/* What a side has of a key before they meet. */
+/* One side's newest record of a key before the split heals. */
 struct side {
     bool there;
     struct record record;
@@ -48,9 +48,9 @@ static void pass(const struct replica_apart *a, uint64_t ms)
     steps(a, (unsigned)(ms * 1000 / STEP_US) + 1);
 }
 
-/* --- apart --- */
+/* --- during the split --- */
 
-/* Both sides have a replica. */
+/* Returns a random split, as a host mask, with at least one replica on each side. */
 static uint64_t any_split(const struct replica_apart *a)
 {
     uint64_t apart, all = 0;
@@ -73,7 +73,7 @@ static void write_apart(const struct replica_apart *a)
     }
 }
 
-/* The record lives as long as the run. */
+/* Returns the key's newest record on side `of`. Its memory is valid for the whole run. */
 static struct side look(const struct replica_apart *a, uint64_t apart, bool of, unsigned key)
 {
     struct side side = {0};
@@ -91,7 +91,7 @@ static struct side look(const struct replica_apart *a, uint64_t apart, bool of, 
     return side;
 }
 
-/* --- together --- */
+/* --- healing --- */
 
 static void meet(const struct replica_apart *a)
 {
@@ -125,7 +125,7 @@ static void check(const struct replica_apart *a, unsigned key, const struct side
 {
     const struct replica_rig *rig = a->rig;
     struct version_base mine = version_base(&side->record), theirs = version_base(&other->record);
-    /* A delete is not listed if the key was gone at the other side, too, maybe for a moment. */
+    /* The ledger omits a delete if the key was also absent on the other side, even briefly. */
     bool may_be_left_out = side->record.flags & (RECORD_TOMBSTONE | RECORD_EXPIRES);
     if (!side->there || !other->there || version_compare(&mine, &theirs) >= 0 || may_be_left_out)
         return;

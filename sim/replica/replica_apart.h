@@ -1,7 +1,7 @@
-/* Of the workload `replica`: both sides of a split write the same keys at one replica each. They
- * meet in any order: links come back one after the other, messages that were held up arrive,
- * replicas are killed, tables flushed. Then each replica must list what one side had in the end and
- * lost, and nothing that both sides knew. Begins and ends when all is well. */
+/* A phase of the workload `replica`: both sides of a split write the same keys at level one. The
+ * split heals in random order: links return one by one, delayed messages arrive, replicas are
+ * killed and tables flushed. Then each replica's conflict ledger must list the losing side's last
+ * write, and nothing that both sides knew. Begins and ends with healthy replicas. */
 #pragma once
 
 #include "sim/replica/replica_clients.h"
@@ -11,8 +11,8 @@ struct replica_apart {
     struct replica_clients *clients;
     struct prng *random;
     void *run;
-    void (*step)(void *run, uint64_t us); /* all that is sent arrives, and all is synced */
-    bool (*equal)(void *run);             /* all replicas are the same */
+    void (*step)(void *run, uint64_t us); /* delivers all messages, and syncs all logs */
+    bool (*equal)(void *run);             /* returns true if all replicas are equal */
 };
 
 void replica_apart(const struct replica_apart *a);

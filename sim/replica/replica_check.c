@@ -1,20 +1,20 @@
-/* CHECKS, by the name that a failure has:
+/* CHECKS, by failure name:
  *
  *   dot      one dot names two different records
- *   order    of two writes to a key at one replica the earlier one wins
- *   has      fewer replicas have a write than its answer says
- *   missed   INCR or EXPIRE at QUORUM takes a value for gone that was promised to be there
- *   later    of two writes answered at QUORUM, one after the other, the earlier one wins
- *   read     a read at QUORUM shows less than was promised
- *   session  a read shows less than its client was shown before
- *   early    a replica shows what it may still lose
- *   refused  a write was refused, and took effect
- *   synced   a power cut lost what was answered or shown with fsync always
- *   floor    deletes may be forgotten up to a stamp below which an owner lacks what another has
- *   below    a replica hears for the first time of a write from below its floor
- *   seen     a replica counts a write as seen that it neither holds nor has beaten
- *   lost     in the end a promised write is missing, or a deleted value is back
- *   twice    a counter has more than was added */
+ *   order    of two writes to a key at one replica, the earlier one wins
+ *   has      fewer replicas have a write than its reply says
+ *   missed   INCR or EXPIRE at QUORUM treats a promised value as absent
+ *   later    of two sequential writes acknowledged at QUORUM, the earlier one wins
+ *   read     a read at QUORUM misses a promised write
+ *   session  a read misses a write that its client has seen before
+ *   early    a replica shows a write that is not durable yet
+ *   refused  a write was refused, but took effect
+ *   synced   with fsync always, a power cut lost a write that was acknowledged or shown
+ *   floor    the floor for purging tombstones has passed a write that only some owners have
+ *   below    a replica first receives a write that is already below its floor
+ *   seen     a replica counts a write as seen, but holds neither it nor one that supersedes it
+ *   lost     at the end a promised write is missing, or a deleted value is back
+ *   twice    a counter exceeds the sum of its increments */
 #include "sim/replica/replica_check.h"
 
 #include <stdlib.h>
@@ -22,24 +22,24 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-#define DELETED   UINT64_MAX /* content of a base that is no value */
-#define KNOWN_MIN 1024u      /* slots; a power of two */
+#define DELETED   UINT64_MAX /* `content` of a base that is a deletion */
+#define KNOWN_MIN 1024u      /* initial size of the hash table; a power of two */
 
 enum part { PART_BASE = 1, PART_SUM, PART_EXPIRY, PART_WRITE };
 
-struct known { /* what a part was when it was first seen */
+struct known { /* a part of a record, as it was first seen */
     uint64_t actor, counter, stamp;
     uint64_t content;
     uint32_t key;
-    uint32_t part; /* 0: free */
+    uint32_t part; /* enum part; 0: free slot */
 };
 
 struct ended {
     struct meaning_dot by; /* records of earlier bases are not promised any more */
-    bool lost;             /* by a power cut */
+    bool lost;             /* a power cut has ended all promises of the key */
 };
 
-struct deletion { /* ends what is older, when the floor reaches `at` */
+struct deletion { /* ends the promises older than `by` when the floor reaches `at` */
     uint64_t at;
     struct meaning_dot by;
 };
@@ -57,7 +57,7 @@ struct replica_check {
     const struct meaning *promised[CHECK_KEYS_MAX];
     struct ended *ended[CHECK_KEYS_MAX];
     unsigned ended_count[CHECK_KEYS_MAX];
-    struct deletion *deletes[CHECK_KEYS_MAX]; /* above the floor */
+    struct deletion *deletes[CHECK_KEYS_MAX]; /* those that the floor has not reached yet */
     unsigned deletes_count[CHECK_KEYS_MAX];
     struct known *known;
     unsigned known_count, known_mask;
@@ -97,14 +97,15 @@ void check_free(struct replica_check *c)
 
 /* --- what is promised --- */
 
-/* Parts on a deletion below the floor count as parts on nothing, which may have expired as such. */
+/* Returns true if `e` ends the promise of `m`. A record based on a deletion below the floor counts
+ * as having no base, so the expiry of a record without a base ends it, too. */
 static bool ends(const struct replica_check *c, const struct ended *e, const struct meaning *m)
 {
     bool on_nothing = m->deleted && m->base.stamp <= c->floor;
     return meaning_compare(&m->base, &e->by) < 0 || (on_nothing && e->by.stamp == 0);
 }
 
-/* What of a record is still promised; of one from before `since` less may be. */
+/* Returns what is still promised of `m`, or NULL. Applies ended[key] from index `since` on. */
 static const struct meaning *alive(const struct replica_check *c, unsigned key,
                                    const struct meaning *m, unsigned since)
 {
@@ -170,7 +171,7 @@ static void grow(struct replica_check *c)
     free(old);
 }
 
-/* Whether it is seen for the first time. */
+/* Returns true if the part is new. Fails the run if its dot already names different content. */
 static bool first_seen(struct replica_check *c, unsigned key, enum part part, uint64_t actor,
                        uint64_t counter, uint64_t stamp, uint64_t content)
 {
@@ -178,7 +179,7 @@ static bool first_seen(struct replica_check *c, unsigned key, enum part part, ui
     struct known *slot = find(c, &k);
     k.content = content;
     if (slot->part == PART_BASE && stamp > slot->stamp && content == DELETED)
-        return false; /* the DEL that an expired record amounts to: it has the same dot */
+        return false; /* an expired record becomes a DEL with the same dot */
     if (slot->part != 0) {
         if (slot->key != key || slot->content != content || slot->stamp != stamp)
             world_fail(c->world, "dot", "%" PRIu64 ".%" PRIu64 " names two records", actor,
@@ -204,7 +205,7 @@ static void check_order(struct replica_check *c, unsigned key, const struct mean
     }
 }
 
-/* The record is a deletion, stands on one, or will be one. */
+/* Records a pending deletion if the record is a delete, is based on one, or will expire. */
 static void note_deletion(struct replica_check *c, unsigned key, const struct meaning *m)
 {
     struct deletion d = {.at = m->base.stamp, .by = m->base};
@@ -213,7 +214,7 @@ static void note_deletion(struct replica_check *c, unsigned key, const struct me
     if (m->expire_ms == 0)
         return;
     d.at = meaning_over(m);
-    d.by.counter++; /* what expires is over, too */
+    d.by.counter++; /* so that the expiring record's own promise ends, too */
     PUSH(c->deletes[key], c->deletes_count[key], d);
 }
 
@@ -241,7 +242,7 @@ void check_record(struct replica_check *c, unsigned key, const struct meaning *m
     PUSH(c->writes, c->writes_count, w);
 }
 
-/* A deletion that is forgotten by now has ended it. */
+/* Returns true if a deletion below the floor has superseded the record. */
 static bool purged(const struct replica_check *c, unsigned key, const struct meaning *m)
 {
     for (unsigned i = 0; i < c->ended_count[key]; i++) {
@@ -275,7 +276,7 @@ void check_wrote(struct replica_check *c, const struct check_answer *a)
     struct check_mark now = {.promised = a->record, .ended = c->ended_count[a->key]};
     unsigned has = 0;
     if (alive(c, a->key, a->record, a->mark.ended) == NULL)
-        return; /* a deletion that is forgotten by now has ended it while it was under way */
+        return; /* while the write was in flight, a deletion superseded it and was purged */
     for (unsigned i = 0; i < a->count; i++)
         has += !a->sure[i] || covers(c, a->key, a->rows[i], now);
     if (has < a->has) {
@@ -299,13 +300,13 @@ void check_built(struct replica_check *c, unsigned key, const struct meaning *m,
     if (before == NULL || (before->deleted && before->count == 0) ||
         (before->expire_ms != 0 && before->expire_ms <= now_ms) ||
         (m != NULL && meaning_compare(&m->base, &m->last) == 0))
-        return; /* in the last case a SET or DEL went out with it */
+        return; /* in the last case the command was batched with a SET or DEL */
     for (unsigned i = 0; i < c->writes_count; i++) {
         const struct meaning *other = c->writes[i].record;
         int order = meaning_compare(&other->base, &before->base);
         bool over = other->expire_ms != 0 && other->expire_ms <= now_ms;
         if (c->writes[i].key == key && other != m && (order > 0 || (order == 0 && over)))
-            return; /* it may have been deleted, replaced or over meanwhile */
+            return; /* the value may have been deleted, replaced or expired meanwhile */
     }
     if (m == NULL || meaning_compare(&m->base, &before->base) != 0)
         fail(c, "missed", key, "a live value is taken for gone", m, before);
@@ -390,7 +391,7 @@ void check_floor(struct replica_check *c, uint64_t floor)
     }
 }
 
-/* That nobody has seen is gone with its coordinator. */
+/* A write that no owner has seen was lost with its coordinator, and is ignored. */
 void check_below(struct replica_check *c, const struct dots *const *seen, unsigned owners)
 {
     for (unsigned i = 0; i < c->writes_count; i++) {

@@ -8,11 +8,11 @@
 #include "base/status.h"
 #include "sim/replica/replica_floor.h"
 
-#define VALUE_STEP \
-    CHECK_SET_MIN /* between two values that are set: increments in between are fewer */
+/* The gap between two SET values. It exceeds the number of increments between them. */
+#define VALUE_STEP    CHECK_SET_MIN
 #define VALUE_BYTES   24
 #define MORE_PERMILLE 300
-#define EXPIRE_MS     UINT64_C(1000000000000) /* far beyond a run */
+#define EXPIRE_MS     UINT64_C(1000000000000) /* a TTL far longer than a run */
 #define EXPIRE_STEPS  60
 
 static const char *const write_names[] = {"set", "del", "incr", "expire"};
@@ -21,10 +21,10 @@ struct call {
     struct replica_clients *clients;
     unsigned host, key, need;
     bool reads, begun;
-    bool session; /* it is the session's */
+    bool session; /* the call belongs to the session client */
     struct shown after;
     struct check_mark mark;
-    struct check_mark saw; /* by the session, when it began */
+    struct check_mark saw; /* what the session had seen when the call began */
     struct list_node link;
     union {
         struct replica_write write;
@@ -32,11 +32,11 @@ struct call {
     };
     enum client_write what;
     uint64_t value;
-    char text[VALUE_BYTES]; /* the same */
+    char text[VALUE_BYTES]; /* `value` in decimal */
     uint64_t expire_ms;
     unsigned runs;
     bool more;
-    struct call *refused; /* the one refused before this one */
+    struct call *refused; /* next in the list of refused SETs */
 };
 
 /* A client that goes from replica to replica, with a token (replica/shown.h). */
@@ -314,7 +314,7 @@ void clients_peek(struct replica_clients *c, unsigned host, unsigned key)
         check_held(rig->check, key, m, host_row(h, key, true));
 }
 
-/* --- ends --- */
+/* --- final checks and cancellation --- */
 
 void clients_end(struct replica_clients *c)
 {

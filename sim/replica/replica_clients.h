@@ -1,6 +1,5 @@
-/* Clients of the workload `replica`: they write and read at one replica each, at ONE, QUORUM and
- * ALL, and have each answer judged. Values that are set grow with time, so the order of two is
- * plain. */
+/* Clients of the workload `replica`. Each write or read goes to one replica, at ONE, QUORUM or ALL,
+ * and each reply is checked. SET values increase over time, so they show the order of writes. */
 #pragma once
 
 #include "sim/replica/replica_rig.h"
@@ -21,13 +20,13 @@ void clients_write(struct replica_clients *c, unsigned host, unsigned key, enum 
                    unsigned need, bool more);
 void clients_read(struct replica_clients *c, unsigned host, unsigned key, unsigned need);
 void clients_peek(struct replica_clients *c, unsigned host,
-                  unsigned key); /* what is here, at once */
-/* One that waits is gone. */
+                  unsigned key); /* immediate local read */
+/* Cancels the oldest pending request at the host, as if its client had disconnected. */
 void clients_hang_up(struct replica_clients *c, unsigned host);
-/* The replica has lost all that was under way there. */
+/* Drops the host's pending requests. Call when its replica dies or is removed. */
 void clients_forget(struct replica_clients *c, unsigned host);
 
-void clients_end(struct replica_clients *c); /* the last checks */
+void clients_end(struct replica_clients *c); /* runs the final checks */
 
 const struct client_counts *clients_counts(const struct replica_clients *c);
-int64_t clients_added(const struct replica_clients *c, unsigned key); /* by all increments */
+int64_t clients_added(const struct replica_clients *c, unsigned key); /* sum of all increments */

@@ -1,26 +1,27 @@
 /* DRILLS. In each, `one` and `other` are two replicas.
  *
  *   forgets   Of five replicas, `one` and `other` have a write, and `other` has acknowledged it.
- *             `other` loses it with its power, and learns from the other three, after which it is
- *             not in doubt any more. Then a third one acknowledges the write: that makes two of
- *             five, not three.
- *   told      Of three replicas, `one` and `other` have a write, and `other` loses it with its
- *             power. What `one` said before the write arrives late: `other` must not take it for
- *             an answer that ends its doubt, and show what it and the third one have.
- *   behind    The same write, stamped by a clock that is ahead. Then the third replica writes the
- *             key under an earlier stamp: `other` must not acknowledge that as it is.
- *   streams   `other` has missed writes, and has taken the first page of them when `one`, which
- *             sends them, dies and begins anew. A key of that page was written once more
- *             meanwhile. The first question arrives at `one` again, late, and then the one for the
- *             second page: pages of two snapshots must not be counted together.
- *   compared  The first replica has read its rows to compare them. The others hear of that late:
- *             once a key is deleted, and the delete is forgotten. Nobody has lost that key.
- *   leaves    `one` is cut off, and the partition is to move away from it. Then one side writes at
- *             level one and the other reads at all, or the reverse. If both are answered, the read
- *             shows the write: else `overlap`.
- *   fenced    `one` is cut off, and the partition moves away from `other`. Then these two meet,
- *             and are a majority of the row that `one` knows. They write, and a majority of the
- *             new owners reads: the same check. */
+ *             `other` loses it in a power cut, and catches up from the other three, which ends its
+ *             doubt. Then a third replica acknowledges the write: that makes two of five, not
+ *             three.
+ *   told      Of three replicas, `one` and `other` have a write, and `other` loses it in a power
+ *             cut. A version vector that `one` sent before the write arrives late. It must not
+ *             end the doubt of `other`, which would then serve a read with only the third replica.
+ *   behind    As in `told`, but a clock that is ahead stamps the write. Then the third replica
+ *             writes the key with an earlier stamp, which `other` must not acknowledge unchanged.
+ *   streams   `other` has missed writes, and has fetched their first page when the sender, `one`,
+ *             restarts. A key of that page was written again meanwhile. A late duplicate of the
+ *             first request reaches `one`, and then the request for the second page. Pages of two
+ *             snapshots must not be combined.
+ *   compared  The first replica has read its rows for a scrub. Its request reaches the others
+ *             only after a key was deleted and its tombstone purged. The scrub must not report
+ *             that key as lost.
+ *   leaves    `one` is cut off, and the partition starts to move away from it. Then one side
+ *             writes at ONE and the other reads at ALL, or the reverse. If both succeed, the read
+ *             must show the write. Failure: `overlap`.
+ *   fenced    `one` is cut off, and the partition moves away from `other`. Then these two connect,
+ *             and are a majority of the owners that `one` knows. They write, and a majority of the
+ *             new owners reads. The check is that of `leaves`. */
 #include "sim/replica/replica_drill.h"
 
 #include "sim/replica/replica_moves.h"
@@ -28,19 +29,19 @@
 
 #define STEP_US      50000
 #define STEPS_MAX    4000
-#define MOVE_STEPS   600 /* a move that waits for nobody takes fewer */
+#define MOVE_STEPS   600 /* more than an unblocked move takes */
 #define ANSWER_STEPS 10
-#define LONG_US      (UINT64_C(10000) * 1000000) /* a write does not end by itself */
-#define KEY          0                           /* the first one */
+#define LONG_US      (UINT64_C(10000) * 1000000) /* a write timeout that never fires */
+#define KEY          0                           /* drills use the first key */
 
 struct drill {
     const struct replica_apart *a;
     struct replica_rig *rig;
     unsigned one, other;
-    /* false: it is lost, or kept by the drill. NULL: all arrive. */
+    /* Message filter: returns false to drop or hold a message. NULL: all messages arrive. */
     bool (*arrives)(struct drill *d, const struct letter *letter, const struct raft_message *m);
-    struct letter kept; /* it arrives late */
-    bool heard;         /* what the drill waits for was sent */
+    struct letter kept; /* a message held for late delivery */
+    bool heard;         /* the message that the drill waits for was sent */
     uint64_t deleted;   /* the stamp of the delete */
 };
 
@@ -57,8 +58,8 @@ static bool crosses(const struct drill *d, const struct letter *letter)
     return (apart >> letter->from & 1) != (apart >> letter->to & 1);
 }
 
-/* What is under way arrives, but for what crosses the split. Logs are synced only where a replica
- * wants it, or with `syncs`. */
+/* Delivers the messages in flight, except those that cross the split. Logs are synced only if a
+ * replica requests it, or with `syncs`. */
 static void step(struct drill *d, bool syncs)
 {
     struct replica_rig *rig = d->rig;
@@ -81,7 +82,7 @@ static void step(struct drill *d, bool syncs)
         (syncs ? host_sync : host_turn)(&rig->hosts[i]);
 }
 
-/* false: it did not come to that. */
+/* Steps until is() holds. Returns false on a timeout or if the run has failed. */
 static bool until(struct drill *d, bool (*is)(struct drill *d), bool syncs)
 {
     unsigned left = STEPS_MAX;
@@ -90,7 +91,7 @@ static bool until(struct drill *d, bool (*is)(struct drill *d), bool syncs)
     return left > 0 && !fails(d);
 }
 
-/* Nothing that was held back or is under way arrives later. */
+/* Splits the network, and drops all messages that are held or in flight. */
 static void split(struct drill *d, uint64_t apart)
 {
     d->rig->net.held.count = d->rig->net.flying.count = 0;
@@ -146,15 +147,15 @@ static void some_steps(struct drill *d, unsigned count, bool syncs)
         step(d, syncs);
 }
 
-/* A write of `one` that `other` acknowledges, and then does not have any more. Those of `apart`
- * know nothing of it. */
+/* `one` writes, and `other` acknowledges the write and then loses power. The split `apart` hides
+ * the write from the other replicas. Returns true if `other` has lost the write. */
 static bool write_and_forget(struct drill *d, uint64_t apart)
 {
     split(d, apart);
     clients_write(d->a->clients, d->one, KEY, CLIENT_SET, d->rig->majority, false);
     if (!until(d, other_has, false))
         return false;
-    some_steps(d, 2, false); /* it has said so */
+    some_steps(d, 2, false); /* lets the acknowledgement arrive */
     cut_power(d, d->other);
     split(d, UINT64_C(1) << d->one);
     return !other_has(d);
@@ -201,7 +202,7 @@ static void told(struct drill *d)
     if (!write_and_forget(d, UINT64_C(1) << third))
         return;
     world_mark(rig->world, "drill_told");
-    step(d, true); /* `other` begins */
+    step(d, true); /* `other` finishes starting */
     replica_post(rig, &d->kept);
     some_steps(d, 40, true);
     clients_read(d->a->clients, d->other, KEY, rig->majority);
@@ -216,7 +217,7 @@ static void behind(struct drill *d)
     if (!write_and_forget(d, UINT64_C(1) << third))
         return;
     world_mark(rig->world, "drill_behind");
-    step(d, true); /* `other` begins */
+    step(d, true); /* `other` finishes starting */
     clients_write(d->a->clients, third, KEY, CLIENT_SET, rig->majority, false);
     some_steps(d, 40, true);
 }
@@ -251,7 +252,7 @@ static void streams(struct drill *d)
     struct replica_rig *rig = d->rig;
     split(d, UINT64_C(1) << d->other);
     write_all(d);
-    start_anew(d, d->one); /* all rows are walked through, unless its log has the latest keys */
+    start_anew(d, d->one); /* forces a full scan, unless the log has the latest keys */
     split(d, UINT64_C(1) << d->one | UINT64_C(1) << d->other);
     d->arrives = keeps_first;
     if (!until(d, was_heard, true))
@@ -321,7 +322,7 @@ static void compared(struct drill *d)
 
 /* --- leaves, fenced --- */
 
-/* Takes one of the hosts out of the set. */
+/* Removes a random host from the set, and returns it. */
 static unsigned draw(struct prng *random, uint64_t *inout_hosts)
 {
     uint64_t hosts = *inout_hosts;
@@ -331,14 +332,14 @@ static unsigned draw(struct prng *random, uint64_t *inout_hosts)
     return (unsigned)__builtin_ctzll(hosts);
 }
 
-/* These hosts hear neither the others nor the cluster log. */
+/* Isolates these hosts from the others and from the cluster log. */
 static void cut_off(struct drill *d, uint64_t hosts)
 {
     d->rig->unaware = hosts;
     split(d, hosts);
 }
 
-/* Whether the one request under way is answered without an error. */
+/* Runs a few steps. Returns true if the only request in flight has succeeded. */
 static bool is_answered(struct drill *d)
 {
     uint64_t before = clients_counts(d->a->clients)->answered;
@@ -346,7 +347,8 @@ static bool is_answered(struct drill *d)
     return clients_counts(d->a->clients)->answered > before;
 }
 
-/* The replica that coordinates a read holds what it has shown. */
+/* Checks that a read sees the preceding write. The read's result is taken from its coordinator,
+ * which stores what it shows. */
 static void overlap(struct drill *d, unsigned writer, unsigned writes, unsigned reader,
                     unsigned reads)
 {
@@ -378,7 +380,7 @@ static void moves_away(struct drill *d, struct prng *random, bool fenced)
         step(d, true);
     world_mark(rig->world, fenced ? "drill_fenced" : "drill_leaves");
     cut_off(d, fenced ? one | other : one);
-    some_steps(d, 2, true); /* the others have heard of the last stage */
+    some_steps(d, 2, true); /* lets the other hosts learn of the move's last stage */
     if (fenced)
         overlap(d, d->one, rig->majority, third, rig->majority);
     else if (prng_below(random, 2) == 0)
@@ -387,7 +389,7 @@ static void moves_away(struct drill *d, struct prng *random, bool fenced)
         overlap(d, third, rig->replicas, d->one, 1);
 }
 
-/* --- */
+/* --- choosing a drill --- */
 
 void replica_drill(const struct replica_apart *a)
 {

@@ -1,7 +1,8 @@
-/* Of the workload `replica`, when all else is over and all is well: in most runs one of DRILLS,
- * what chance hardly ever brings about. Then all must become well again.
+/* The last phase of the workload `replica`. Most runs end with one of the DRILLS in
+ * replica_drill.c, which arrange situations that random faults rarely produce. The replicas are
+ * healthy before it, and must converge after it.
  *
- * Its random numbers are its own: the run before it is the same with and without. */
+ * It has its own random generator, so it does not affect the earlier phases. */
 #pragma once
 
 #include "sim/replica/replica_apart.h"

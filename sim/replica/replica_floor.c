@@ -8,19 +8,19 @@ void host_hears(const struct replica_host *h, const struct meaning *m)
     struct replica_status status;
     struct dot dot = {m->last.actor, m->last.counter};
     if (h->core == NULL)
-        return; /* while it begins */
+        return; /* the replica is still starting */
     replica_status(h->core, &status);
     if (status.sure && !dots_has(replica_seen(h->core), dot))
         check_new_to(h->rig->check, h->i + 1, m, status.purge);
 }
 
-/* Owners that may have forgotten writes learn of them again. */
+/* Skips owners that may have lost writes, since they will fetch those again. */
 static void look_at_all_below(struct replica_rig *rig)
 {
     const struct dots *seen[REPLICA_HOSTS_MAX];
     unsigned owners = 0;
     if (!moves_rest(rig))
-        return; /* a newcomer stamps its first writes before it hears of the floor */
+        return; /* a new replica stamps its first writes before it learns the floor */
     for (unsigned i = 0; i < rig->count; i++)
         if (rig->hosts[i].core != NULL && moves_counts(rig, i) && host_sure(&rig->hosts[i]))
             seen[owners++] = replica_seen(rig->hosts[i].core);

@@ -1,10 +1,10 @@
-/* The floor below which deletes may be forgotten, at all replicas of the workload `replica`. */
+/* Tracks the floor, the stamp below which tombstones may be purged, in the workload `replica`. */
 #pragma once
 
 #include "sim/replica/replica_host.h"
 
-/* The checker learns how far the floor of any replica is, and looks at what is below it. */
+/* Passes the highest floor of any replica to the checker, and checks the writes below it. */
 void hosts_floor(struct replica_rig *rig);
-/* The core puts this record. Only afterwards it counts the record's dot as seen, so this can tell
- * whether the replica hears of the write for the first time. */
+/* Call when the core puts a record. The core marks its dot as seen only afterwards, so this can
+ * check writes that are new to the replica. */
 void host_hears(const struct replica_host *h, const struct meaning *m);

@@ -15,18 +15,18 @@
 
 #define LENT_BYTES      65536
 #define DISK_STEPS_MAX  12
-#define BEGIN_PERMILLE  300 /* a log that the core wants synced is in a step with this chance */
+#define BEGIN_PERMILLE  300 /* chance per step that a sync requested by the core happens */
 #define INLINE_PERMILLE 200 /* a cold row is read at once with this chance */
 #define ERRORS_PERMILLE 50
-#define FULL_PERMILLE   250 /* what a replica remembers can't be kept when a table was frozen */
+#define FULL_PERMILLE   250 /* chance that the replica's state is not saved after a freeze */
 #define WRONG_PERMILLE  100
-#define SLOW_PERMILLE   50       /* a page waits for those of other partitions, */
-#define SLOW_US_MAX     20000000 /* ... for longer than a replica asks in vain */
+#define SLOW_PERMILLE   50       /* chance that a page waits behind those of other partitions */
+#define SLOW_US_MAX     20000000 /* longest page delay; outlasts the requester's retries */
 #define LOOKS_MAX       12
 #define PAGE_ROWS       1
-#define LATEST_BLOCK    60                      /* bytes: two keys */
-#define LATEST_BLOCKS   50                      /* at most */
-#define LOST_KEEP_MS    UINT64_C(1000000000000) /* far beyond a run */
+#define LATEST_BLOCK    60                      /* block size in bytes; holds two keys */
+#define LATEST_BLOCKS   50                      /* most blocks in the pool of latest keys */
+#define LOST_KEEP_MS    UINT64_C(1000000000000) /* ledger retention: far longer than a run */
 
 static const char *const key_names[REPLICA_KEYS] = {"a", "b", "n"};
 
@@ -34,10 +34,10 @@ struct host_walk {
     struct host_walk *next;
     struct replica_host *host;
     struct replica_walk *walk;
-    bool begun, waits; /* waits: the next page is asked for */
-    uint64_t at;       /* step */
-    uint64_t slow_us;  /* nor before this time, until all is well */
-    unsigned key, end; /* the next row, and behind the last */
+    bool begun, waits; /* waits: the next page was requested */
+    uint64_t at;       /* earliest step for the next page */
+    uint64_t slow_us;  /* earliest time for the next page; ignored after healing */
+    unsigned key, end; /* the remaining rows are [key, end) */
     int rows[REPLICA_ROWS_MAX];
 };
 
@@ -65,7 +65,7 @@ static bool is_listed(const struct replica_rig *rig, struct slice key, unsigned 
     return i < rig->lost_count;
 }
 
-/* A key of the ledger gets its number when it is put first. */
+/* Returns the row number of a ledger key, and assigns one on first use. */
 static unsigned lost_number(struct replica_rig *rig, struct slice key)
 {
     unsigned i;
@@ -108,7 +108,7 @@ static bool chance(struct replica_host *h, unsigned permille)
 
 /* --- rows --- */
 
-/* What was lent is not valid any more. */
+/* Poisons the bytes that get() has returned, which are now invalid. */
 static void lent_over(struct replica_host *h)
 {
     memset(h->lent.data, 0xdd, h->lent.len);
@@ -139,7 +139,7 @@ static int on_get(void *ctx, const struct key *key, enum replica_access how,
         return ST_NOTFOUND;
     *ret_record = h->log[h->newest[k]].record;
     if (h->lent.cap - h->lent.len < ret_record->value.len + ret_record->versions.len)
-        lent_over(h); /* hundreds of reads ago: no call into the core makes so many */
+        lent_over(h); /* safe: no single call into the core reads enough to fill the buffer */
     ret_record->value = lend(h, ret_record->value);
     ret_record->versions = lend(h, ret_record->versions);
     return ST_OK;
@@ -166,7 +166,7 @@ static bool purge_tombstones(void *ctx)
     return true;
 }
 
-/* What the cold tier may forget goes, or stays. */
+/* Drops the key's row if the purge selects it and the cold tier's policy allows that. */
 static void purge_row(struct replica_host *h, unsigned key, struct host_entry *e)
 {
     BUFFER_AUTO struct buffer row = {0}, value = {0};
@@ -216,7 +216,7 @@ static void trace_put(struct replica_host *h, const struct host_entry *e)
     }
 }
 
-/* The log and the cold tier hold encoded records, so this does, too. */
+/* Encodes and decodes the record, as the real log and cold tier do. */
 static void on_put(void *ctx, const struct key *key, const struct record *record)
 {
     struct replica_host *h = ctx;
@@ -276,7 +276,7 @@ static void on_purge(void *ctx, uint64_t stamp)
     world_trace(h->rig->world, h->i + 1, "purge", {"stamp", stamp}, {"keys", e->keys});
 }
 
-/* --- what comes from the disk later --- */
+/* --- asynchronous disk reads --- */
 
 static void on_fetch(void *ctx, const struct key *key, struct replica_fetch *fetch)
 {
@@ -306,7 +306,7 @@ static void on_fetch_cancel(void *ctx, struct replica_fetch *fetch)
     }
 }
 
-/* One that is due, if there is one. */
+/* Completes one fetch that is due. Returns false if there is none. */
 static bool fetch_answer(struct replica_host *h)
 {
     for (unsigned i = 0; i < h->fetches_count; i++) {
@@ -323,7 +323,7 @@ static bool fetch_answer(struct replica_host *h)
     return false;
 }
 
-/* When the rate for rows lets a page go. */
+/* Returns the time at which the simulated rate limit releases a page. */
 static uint64_t slow_us(struct replica_host *h)
 {
     uint64_t now_us = world_now_us(h->rig->world);
@@ -390,7 +390,7 @@ static bool is_before(const struct key *key, struct slice from)
     return slice_compare(buffer_slice(&name), from) < 0;
 }
 
-/* The moment that is seen is somewhere between the beginning and the first page. */
+/* Takes the walk's snapshot, which may be from any time between its start and its first page. */
 static void walk_look(struct host_walk *w)
 {
     struct replica_host *h = w->host;
@@ -444,7 +444,8 @@ uint64_t host_wall_ms(const struct replica_host *h)
     return REPLICA_WALL_MS + world_now_us(h->rig->world) / 1000 + (uint64_t)h->skew_ms;
 }
 
-/* Durable at once. The clock runs on from here after a power cut. */
+/* Reserves stamps ahead, durably at once. After a power cut the clock resumes at the
+ * reservation. */
 static void reserve(struct replica_host *h)
 {
     uint64_t bound = hlc_stamp(host_wall_ms(h) + h->rig->ahead_ms, UINT16_MAX);
@@ -515,7 +516,7 @@ static void on_send(void *ctx, const struct raft_message *m)
     replica_net_send(&rig->net, rig->step, h->i, to, buffer_slice(&bytes));
 }
 
-/* Now and then what is known of the others is out of date. */
+/* Returns whether the replica is reachable. Until healing, the answer is sometimes wrong. */
 static bool on_there(void *ctx, uint64_t replica)
 {
     struct replica_host *h = ctx;
@@ -524,7 +525,7 @@ static bool on_there(void *ctx, uint64_t replica)
     return !h->rig->healed && chance(h, WRONG_PERMILLE) ? !there : there;
 }
 
-/* --- the ledger --- */
+/* --- the conflict ledger --- */
 
 static uint64_t on_lost(void *ctx, uint32_t keyspace, uint64_t bytes)
 {
@@ -554,7 +555,7 @@ bool host_lists_as(const struct replica_host *a, const struct replica_host *b)
     return true;
 }
 
-/* --- life --- */
+/* --- starts and crashes --- */
 
 static const struct replica_ops ops = {
     .get = on_get,
@@ -600,8 +601,8 @@ void host_free(struct replica_host *h)
     buffer_free(&h->lent);
 }
 
-/* The rows, as the log says; and the last state kept. What was flushed may
- * be cut off the log: then nobody tells of the dots that were put between the last state and the
+/* Rebuilds the rows from the log, and returns the last saved state. The log may be truncated at
+ * flushes. *ret_forgets is set if that hides dots that were put between the last state and a
  * flush. */
 static struct slice replay(struct replica_host *h, struct replay *found, bool *ret_forgets)
 {
@@ -634,7 +635,8 @@ static struct slice replay(struct replica_host *h, struct replay *found, bool *r
     return state;
 }
 
-/* The log as far as it can't be lost is what others may have seen. */
+/* Marks the whole log as written. Other replicas may now see its records, so the checker gets
+ * them. */
 static void written(struct replica_host *h)
 {
     for (; h->written < h->count; h->written++) {
@@ -669,7 +671,8 @@ void host_start(struct replica_host *h)
         .round_gap_us = rig->round_gap_us,
         .latest = &h->latest,
     };
-    if (start.state.len == 0 && h->past != REPLICA_NEW) { /* a newcomer */
+    /* no saved state: treated as a new replica */
+    if (start.state.len == 0 && h->past != REPLICA_NEW) {
         start.past = REPLICA_LOST;
         start.reserved = h->newcomer ? 0 : start.reserved;
     }
@@ -678,7 +681,7 @@ void host_start(struct replica_host *h)
     reserve(h);
     written(h);
     if (rig->always || h->past == REPLICA_CUT || h->past == REPLICA_LOST)
-        h->synced = h->count; /* a start syncs what it answers from */
+        h->synced = h->count; /* a start syncs the log before it serves from it */
     h->puts = h->durable = 0;
     world_trace(rig->world, h->i + 1, "start", {"past", h->past}, {"log", (uint64_t)h->count});
     if (forgets)
@@ -696,7 +699,7 @@ void host_start(struct replica_host *h)
                    "replica %u has forgotten the floor by which rows have left its disk", h->i + 1);
 }
 
-/* The log has lost its end, but what was purged of the rows on disk is gone. */
+/* Restores the purges from the log's lost tail: rows that were purged on disk stay gone. */
 static void purges_stay(struct replica_host *h, int end)
 {
     int flushed = -1;
@@ -710,7 +713,7 @@ static void purges_stay(struct replica_host *h, int end)
     }
 }
 
-/* From here on the log ends somewhere between `safe` and its end. */
+/* Frees the core, and truncates the log at a random point between `safe` and its end. */
 static void die(struct replica_host *h, int safe)
 {
     replica_free(h->core);
@@ -793,7 +796,7 @@ void host_flush(struct replica_host *h)
         return;
     host_turn(h);
     if (h->written < h->count)
-        return; /* tables are frozen when all that is in them is in the log */
+        return; /* a table is frozen only when all its rows are in the written log */
     uint64_t stamp = h->frozen;
     for (unsigned k = 0; k < rows_count(h); k++) {
         if (h->newest[k] >= 0 && h->log[h->newest[k]].record.stamp > stamp)
@@ -820,7 +823,7 @@ void host_step(struct replica_host *h)
         host_sync(h);
 }
 
-/* --- looking --- */
+/* --- inspection --- */
 
 const struct meaning *host_row(const struct replica_host *h, unsigned key, bool durable)
 {

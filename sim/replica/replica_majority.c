@@ -2,8 +2,8 @@
 
 #include "sim/replica/replica_moves.h"
 
-#define RESTS_MAX   50 /* times cluster-timeout, until all that was under way has ended */
-#define ROUNDS      20 /* so often each owner may refuse: clocks have to be reserved first */
+#define RESTS_MAX   50 /* longest wait for pending requests, in cluster-timeouts */
+#define ROUNDS      20 /* refusals allowed per owner, which may have to reserve stamps first */
 #define ASKED_KINDS 3
 
 enum asked { ASKED_SET, ASKED_DEL, ASKED_GET };
@@ -15,7 +15,7 @@ static bool fails(const struct replica_apart *a)
     return world_failed(a->rig->world) != NULL;
 }
 
-/* Fewer than half of the owners: a bit each. */
+/* Returns a random minority of the owners, as a host mask. */
 static uint64_t any_minority(const struct replica_apart *a)
 {
     const struct replica_rig *rig = a->rig;
@@ -36,7 +36,7 @@ static bool is_asked(const struct replica_rig *rig, uint64_t away, unsigned i)
     return moves_counts(rig, i) && (away >> i & 1) == 0;
 }
 
-/* Enough to read from. */
+/* Returns true if enough connected owners are sure of their data for a read at QUORUM. */
 static bool are_sure(const struct replica_rig *rig, uint64_t away)
 {
     unsigned sure = 0;
@@ -45,7 +45,7 @@ static bool are_sure(const struct replica_rig *rig, uint64_t away)
     return sure >= rig->majority;
 }
 
-/* What waits for a key goes on when the write before it has ended, which may want all owners. */
+/* Returns true if a request is pending. It may be queued behind a write that needs all owners. */
 static bool is_busy(const struct replica_rig *rig)
 {
     for (unsigned i = 0; i < rig->count; i++) {
@@ -70,7 +70,7 @@ static void wait_for_rest(const struct replica_apart *a, uint64_t away)
 
 enum outcome { ANSWERED, REFUSED, LATE };
 
-/* Nothing else is under way. */
+/* Runs one request to its end. No other request may be in flight. */
 static enum outcome ask(const struct replica_apart *a, unsigned host, unsigned key, enum asked what)
 {
     struct client_counts before = *clients_counts(a->clients);

@@ -1,15 +1,14 @@
-/* Of the workload `replica`: while a majority of the owners is connected, its clients are served,
- * whatever went wrong before and however long the others stay away.
+/* A phase of the workload `replica`. It checks that a connected majority of the owners serves
+ * clients, whatever failed before and however long the others stay unreachable.
  *
- * What has to be answered is exact only where nothing else goes on: no move, no message lost, no
- * further fault, and what was under way before has ended. A write that wants all owners, for one,
- * keeps later ones to its key waiting until its time is over. Then of the owners that are connected
+ * The check needs a quiet system: no move, no message loss, no further fault, and no pending
+ * request. For example, a write at ALL blocks later writes to its key until it times out. Then:
  *
- *   - one takes each SET and DEL, and answers it
- *   - one takes each GET, if as many of them as are needed have no doubt about what they hold
+ *   - some connected owner must accept and acknowledge each SET and DEL
+ *   - some connected owner must answer each GET, if enough of them are sure of their data
  *
- * One may refuse, as a client's node asks the next one then. Who takes a request has to carry it
- * out in time. Failures: `majority`. */
+ * An owner may refuse, since the client's node then tries the next one. An owner that accepts a
+ * request must complete it in time. Failure: `majority`. */
 #pragma once
 
 #include "sim/replica/replica_apart.h"

@@ -75,7 +75,8 @@ static bool among(const struct meaning_dot *list, unsigned count, const struct m
     return i < count;
 }
 
-/* The n dots that `versions` begins with, and the record's own, are exactly those of the parts. */
+/* Returns true if the record's own dot and the n leading dots of `versions` are exactly the dots of
+ * its parts. */
 static bool heads_all(const struct meaning *m, struct reader heads, uint64_t n)
 {
     struct meaning_dot list[MEANING_SUMS_MAX + 2] = {m->last}, own[MEANING_SUMS_MAX + 1];
@@ -172,7 +173,7 @@ const struct meaning *meaning_read(struct arena *a, const struct record *r, cons
     return m;
 }
 
-/* --- judging --- */
+/* --- comparing and merging --- */
 
 int meaning_compare(const struct meaning_dot *a, const struct meaning_dot *b)
 {
@@ -215,7 +216,7 @@ const struct meaning *meaning_settle(struct arena *a, const struct meaning *m, u
     return settled;
 }
 
-/* Both have the same base. */
+/* Merges two records that have the same base. */
 static const struct meaning *merge_parts(struct arena *a, const struct meaning *x,
                                          const struct meaning *y)
 {
@@ -267,7 +268,7 @@ bool meaning_covers(struct arena *a, const struct meaning *m, const struct meani
     return meaning_same(meaning_merge(a, m, wanted, floor), m);
 }
 
-/* --- for a person --- */
+/* --- printing --- */
 
 static void print_dot(struct buffer *out, const struct meaning_dot *d)
 {

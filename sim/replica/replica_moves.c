@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 
-#define FOLLOW_PERMILLE 60 /* in a step, that a replica hears of a new row */
+#define FOLLOW_PERMILLE 60 /* chance per step that a host learns of a new row of the map */
 #define BEGIN_PERMILLE  20
 #define BACK_PERMILLE   5
 #define STEP_PERMILLE   500
@@ -41,7 +41,7 @@ uint64_t moves_owners(const struct replica_rig *rig)
     return nodes;
 }
 
-/* Who stays keeps its replica; who comes gets a new one. */
+/* A node that remains an owner keeps its replica id. A new owner gets a new id. */
 void moves_begin(struct replica_rig *rig, uint64_t nodes)
 {
     struct ring_row *row = &rig->row;
@@ -67,7 +67,7 @@ static void begin(struct replica_rig *rig)
         moves_begin(rig, nodes);
 }
 
-/* As ring_map_step() does. */
+/* Advances the move to `stage`, as ring_map_step() does. */
 static void step(struct replica_rig *rig, enum ring_stage stage)
 {
     struct ring_row *row = &rig->row;
@@ -86,7 +86,8 @@ static void step(struct replica_rig *rig, enum ring_stage stage)
         row->other = (struct ring_set){0};
 }
 
-/* Its replica becomes what the row says: true: what was under way there is lost. */
+/* Applies the map's current row to the host. Returns true if that ends its replica, whose pending
+ * requests are then lost. */
 static bool follow(struct replica_rig *rig, struct replica_host *h)
 {
     uint64_t id = id_of(&rig->row, h->i);

@@ -7,7 +7,7 @@
 
 #define DOUBLED_PERMILLE 50
 #define LATE_PERMILLE    20
-#define LATE_MIN         20 /* steps */
+#define LATE_MIN         20 /* delay of a late message, in steps */
 #define LATE_MAX         400
 
 static void push(struct letters *l, const struct letter *letter)
@@ -27,7 +27,7 @@ static struct letter *letter_at(const struct letters *l, unsigned at)
     return &l->list[l->first + at];
 }
 
-/* The first takes its place. */
+/* Removes and returns the letter at `at`. The first letter fills the gap. */
 static struct letter pull(struct letters *l, unsigned at)
 {
     struct letter letter = *letter_at(l, at);

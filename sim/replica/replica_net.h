@@ -1,6 +1,6 @@
-/* What is under way between the replicas of the workload `replica`: lost, doubled, overtaken, late
- * by hundreds of steps, or held back by a split until it is over, as a connection that outlives it
- * does. Nothing arrives by itself: replica_net_take() says what does next. */
+/* The network of the workload `replica`. Messages are lost, duplicated, reordered, or delayed by
+ * hundreds of steps. Some are held until a split ends, as on a connection that survives it. The
+ * caller delivers messages itself, and gets the next one from replica_net_take(). */
 #pragma once
 
 #include <stdbool.h>
@@ -12,13 +12,13 @@
 
 struct letter {
     unsigned from, to;
-    uint64_t at; /* not before this step */
+    uint64_t at; /* earliest step for delivery */
     struct slice bytes;
 };
 
 struct letters {
     struct letter *list;
-    unsigned first, count, cap; /* those in use: [first, first + count) */
+    unsigned first, count, cap; /* the entries in use are [first, first + count) */
 };
 
 struct replica_net {
@@ -31,11 +31,11 @@ struct replica_net {
 
 void replica_net_free(struct replica_net *net);
 void replica_net_send(struct replica_net *net, uint64_t step, unsigned from, unsigned to,
-                      struct slice bytes);                       /* copied */
-void replica_net_split(struct replica_net *net, uint64_t apart); /* 0: whole again */
-/* What is late arrives now, when it is time. */
+                      struct slice bytes);                       /* copies the bytes */
+void replica_net_split(struct replica_net *net, uint64_t apart); /* 0 ends the split */
+/* Releases the delayed messages that are due at `step`. */
 void replica_net_step(struct replica_net *net, uint64_t step);
-/* The bytes are the arena's. false: nothing is there to arrive. */
+/* Takes the next message, whose bytes belong to the arena. Returns false if none is in flight. */
 bool replica_net_take(struct replica_net *net, struct letter *ret_letter);
-/* Each of those held back is lost with this chance. */
+/* Drops each message that a split holds back with this probability. */
 void replica_net_forget(struct replica_net *net, unsigned permille);

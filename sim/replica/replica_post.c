@@ -27,5 +27,5 @@ void replica_post(struct replica_rig *rig, const struct letter *letter)
                 {"bytes", letter->bytes.len});
     replica_message(rig->hosts[letter->to].core, &m);
     if (frame.len > 0)
-        memset(frame.data, 0xdd, frame.len); /* the message was only lent */
+        memset(frame.data, 0xdd, frame.len); /* exposes a core that keeps pointers into the frame */
 }

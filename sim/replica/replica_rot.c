@@ -28,7 +28,7 @@ static bool step(const struct replica_apart *a, unsigned *left)
     return --*left > 0 && world_failed(a->rig->world) == NULL;
 }
 
-/* The first replica that is there leads it, to its end. */
+/* Runs a complete comparison of rows. The first live replica leads it. */
 static void compare(const struct replica_apart *a)
 {
     struct replica_rig *rig = a->rig;
@@ -43,7 +43,7 @@ static void compare(const struct replica_apart *a)
         world_fail(rig->world, "scrub", "the rows of the replicas are not compared");
 }
 
-/* The disk has lost the row of a key, or changed a bit of its value. */
+/* Drops the key's row from the disk or, with `change`, flips a bit of its value. */
 static void spoil(struct replica_host *h, unsigned key, bool change)
 {
     struct host_entry *e = &h->log[h->newest[key]];
@@ -58,7 +58,7 @@ static void spoil(struct replica_host *h, unsigned key, bool change)
     e->record.value.data = value;
 }
 
-/* A row that all have and that stays; -1: there is none. */
+/* Returns a random key that has a value and no TTL, or -1. */
 static int any_row(const struct replica_apart *a, unsigned host, bool plain)
 {
     unsigned first = (unsigned)prng_below(a->random, REPLICA_KEYS);
@@ -80,7 +80,7 @@ static void rot(const struct replica_apart *a)
         host = (unsigned)prng_below(a->random, rig->count);
     while (rig->hosts[host].core == NULL);
     bool change = prng_below(a->random, 2) == 0;
-    int key = any_row(a, host, change); /* a sum is made of parts: its value alone says nothing */
+    int key = any_row(a, host, change); /* change no counter: its parts define its value */
     if (key < 0)
         return;
     struct record was = *host_record(&rig->hosts[host], (unsigned)key);

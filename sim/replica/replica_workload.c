@@ -1,28 +1,27 @@
 /* The workload `replica`: src/replica, the protocol core of quorum keyspaces, with 3 or 5 replicas
  * of one partition and three keys.
  *
- * It brings a small world of its own: no process, no disk, no thread, only steps. In each a client
- * writes or reads, messages arrive, a log is synced, or something breaks. So a run takes a
- * millisecond or so, and many thousand seeds can be tried.
+ * It simulates no processes, disks or threads, only steps. In each step a client writes or reads,
+ * messages arrive, a log is synced, or a fault happens. So a run takes about a millisecond, and
+ * many thousands of seeds can be tried.
  *
- *   replica_workload.c  what happens, and when
- *   replica_clients.c   writes and reads, and what came of them
+ *   replica_workload.c  the schedule of events and phases
+ *   replica_clients.c   writes, reads and their results
  *   replica_host.c      log, rows, disk and clock of a replica
- *   replica_floor.c     how far deletes may be forgotten, and what is below
- *   replica_moves.c     in some runs the partition moves between nodes
- *   replica_majority.c  then a minority stays away, and the others must serve
- *   replica_apart.c     in the end both sides of a split write, and what lost must be listed
- *   replica_rot.c       and a disk loses or changes a row, which a comparison must find
- *   replica_drill.c     at last, what chance hardly ever brings
- *   replica_net.c       messages: lost, doubled, overtaken, late, held back by splits
- *   replica_post.c      how they arrive
- *   replica_check.c     what was promised, and whether it is kept
- *   replica_meaning.c   what a record says
+ *   replica_floor.c     checks of the floor below which tombstones are purged
+ *   replica_moves.c     moves of the partition between nodes, in some runs
+ *   replica_majority.c  phase: a minority is unreachable, and the others must serve
+ *   replica_apart.c     phase: both sides of a split write, and losing writes must be listed
+ *   replica_rot.c       phase: a disk loses or corrupts a row, which a comparison must find
+ *   replica_drill.c     last phase: situations that random faults rarely produce
+ *   replica_net.c       messages: lost, duplicated, reordered, late, held back by splits
+ *   replica_post.c      message delivery
+ *   replica_check.c     the checker of promised writes
+ *   replica_meaning.c   an independent decoder of records
  *
- * Faults: the network's; kill -9; power cuts of one replica, a rack or all; clocks that differ;
- * rows that have to be fetched; reads of the disk that fail. In DRILLS what chance hardly brings is
- * brought about. Then the network heals: all replicas must become equal, hold what was promised,
- * and answer. */
+ * Faults: network faults; kill -9; power cuts of one replica, a rack or all; clock skew; cold rows;
+ * disk read errors. The DRILLS below arrange rare combinations. Then the network heals, and all
+ * replicas must converge, hold what was promised, and serve. */
 #include "sim/replica/replica_workload.h"
 
 #include <string.h>
@@ -37,26 +36,26 @@
 #include "sim/replica/replica_post.h"
 #include "sim/replica/replica_rot.h"
 
-/* What the core has by now. */
+/* Features of the core that the clients use. */
 #define WITH_COUNTERS  true
 #define WITH_EXPIRY    true
 
 #define STEPS          700
-#define BUSY_PERMILLE  20 /* other keys rest from now on */
-#define SKEW_STEPS     30 /* how far clocks differ */
-#define AHEAD_STEPS    40 /* how far they are reserved */
+#define BUSY_PERMILLE  20 /* chance per step that the set of written keys changes */
+#define SKEW_STEPS     30 /* the largest clock skew */
+#define AHEAD_STEPS    40 /* how far ahead clocks reserve stamps */
 #define TIMEOUT_STEPS  40
-#define ROUND_STEPS    50 /* at most, between rounds of the floor */
+#define ROUND_STEPS    50 /* longest interval between rounds that advance the floor */
 #define DRILL_BEGIN    100
 #define DRILL_TURN     140
 #define DRILL_END      400
 #define HEAL_STEP_US   100000
 #define HEAL_STEPS_MAX 1200
-#define COMPARED_STEPS 300 /* with comparisons of rows, once all else was tried */
+#define COMPARED_STEPS 300 /* length of the phase that compares rows under faults */
 #define COMPARE_IN     10
-#define FLOOR_CUT_RUNS 4  /* one in so many has power cuts where a floor has just risen */
-#define APART_RUNS     2  /* one in so many ends with a split that is looked at */
-#define SEEN_PERMILLE  50 /* steps with a look at what a replica counts as seen */
+#define FLOOR_CUT_RUNS 4  /* one run in this many cuts power just after a floor rises */
+#define APART_RUNS     2  /* one run in this many runs replica_apart() */
+#define SEEN_PERMILLE  50 /* chance per step of checking a replica's seen writes */
 
 enum { KEY_A = 1, KEY_B = 2, KEY_N = 4, KEYS_ALL = 7 };
 
@@ -66,11 +65,11 @@ struct run {
     struct prng random;
     unsigned busy;  /* bits of keys that are written */
     unsigned drill; /* 0: none */
-    bool moves;     /* the partition does */
+    bool moves;     /* the partition moves in this run */
     bool disk_lost;
-    bool cuts; /* power cuts happen, */
+    bool cuts; /* this run has power cuts */
     struct prng floor_random;
-    unsigned floor_cuts; /* ... with this chance in a thousand where a floor has just risen */
+    unsigned floor_cuts; /* chance in permille of a power cut just after a floor rises */
     uint64_t floors[REPLICA_HOSTS_MAX];
 };
 
@@ -97,7 +96,7 @@ static unsigned any_key(struct run *r, unsigned of)
     return key;
 }
 
-/* --- what happens --- */
+/* --- events --- */
 
 static void write_any(struct run *r)
 {
@@ -147,10 +146,11 @@ static void kill_one(struct run *r, struct replica_host *h)
     host_kill(h);
 }
 
-/* Replicas that do not count yet may have more: that is a write whose outcome is open again. */
+/* Reports the surviving rows to the checker. It ignores replicas that don't count toward a majority
+ * yet: a write that only they hold has an unknown outcome again. */
 static void look_what_is_left(struct run *r)
 {
-    hosts_floor(&r->rig); /* it may have risen in this step */
+    hosts_floor(&r->rig); /* the floor may have risen in this step */
     for (unsigned key = 0; key < REPLICA_KEYS; key++) {
         const struct meaning *left = NULL;
         for (unsigned i = 0; i < r->rig.count; i++)
@@ -176,7 +176,7 @@ static void power_cut(struct run *r, unsigned first, unsigned count)
     look_what_is_left(r);
 }
 
-/* Where the floor has just risen the log does not have it yet. */
+/* May cut the power of a replica whose floor has just risen and is not in its log yet. */
 static void cut_at_floor(struct run *r)
 {
     for (unsigned i = 0; i < r->rig.count; i++) {
@@ -190,7 +190,7 @@ static void cut_at_floor(struct run *r)
     }
 }
 
-/* Once in a run: a majority has the rest. */
+/* At most once per run, so that a majority keeps its data. */
 static void lose_disk(struct run *r, struct replica_host *h)
 {
     if (r->disk_lost)
@@ -234,12 +234,15 @@ static void look_at_seen(struct run *r, const struct replica_host *h)
 /* --- DRILLS: with five replicas --- */
 
 enum {
-    DRILL_NEWEST =
-        1, /* Only 1, 2 and 3 have the newest writes; 1 and 2 lose power, and 3 is cut off. */
-    DRILL_FORGETS, /* 1 and 2 are cut off; 2 acknowledges writes of 1, loses them with its power,
-                    * and learns from the others. */
-    DRILL_BEHIND,  /* 1 writes with a clock that is behind; the others have different writes that it
-                    * has missed. */
+    /* Only replicas 1, 2 and 3 have the newest writes. Then 1 and 2 lose power, and 3 is cut
+     * off. */
+    DRILL_NEWEST = 1,
+    /* Replicas 1 and 2 are cut off. 2 acknowledges writes of 1, loses them in a power cut, and
+     * catches up from the others. */
+    DRILL_FORGETS,
+    /* Replica 1 writes with a clock that is behind. The others have different writes that it has
+     * missed. */
+    DRILL_BEHIND,
 };
 
 static void drill_step(struct run *r)
@@ -292,7 +295,7 @@ static void time_passes(struct run *r, uint64_t us)
     }
 }
 
-/* Mostly short ones; now and then so long that all that is timed happens. */
+/* Returns a step's duration: usually short, sometimes long enough for all timers to fire. */
 static uint64_t any_time_us(struct run *r)
 {
     uint64_t x = below(r, 100);
@@ -310,7 +313,7 @@ static void fault_any(struct run *r, uint64_t x)
     } else if (x < 19) {
         unsigned count = many[below(r, 5)];
         if (r->moves && !r->rig.always && !moves_rest(&r->rig))
-            count = 1; /* more may lose what they hold: see replica_members.c */
+            count = 1; /* more cuts during a move may lose data: see replica_members.c */
         if (r->cuts)
             power_cut(r, any_host(r)->i, count == 0 ? r->rig.count : count);
     } else {
@@ -369,7 +372,7 @@ static const struct replica_host *first_host(const struct run *r)
     return h;
 }
 
-/* All replicas are the same, and have nothing left to do. */
+/* Returns true if all replicas are equal and idle. */
 static bool equal(struct run *r)
 {
     const struct replica_host *hosts = r->rig.hosts, *first = first_host(r);
@@ -429,7 +432,7 @@ static void check_bytes(struct run *r, unsigned key)
         const struct record *other = host_record(&r->rig.hosts[i], key);
         if (!meaning_same(host_row(&r->rig.hosts[i], key, true),
                           host_row(first_host(r), key, true)))
-            continue; /* one has forgotten already what the floor covers */
+            continue; /* one of the two has already purged data below the floor */
         if (!slice_equal(first->value, other->value) || first->stamp != other->stamp ||
             !slice_equal(first->versions, other->versions) || first->flags != other->flags ||
             record_expiry(first) != record_expiry(other) || first->actor != other->actor ||
@@ -461,7 +464,7 @@ static void heal(struct run *r)
             look_at_seen(r, &r->rig.hosts[i]);
 }
 
-/* Each replica writes and reads at all of them. */
+/* Checks that each replica can coordinate a write and a read at level ALL. */
 static void serve(struct run *r)
 {
     struct client_counts before = *clients_counts(r->clients);
@@ -483,7 +486,7 @@ static void serve(struct run *r)
                    answered, 2 * r->rig.replicas);
 }
 
-/* Rows are compared while all goes wrong that may: none is to be found different. */
+/* Compares rows while all kinds of faults happen. No comparison may report a difference. */
 static void compare(struct run *r)
 {
     r->rig.healed = false;
@@ -536,7 +539,7 @@ static void begin(struct run *r, struct world *w)
     r->floor_random = world_prng(w, "floor", 0);
     r->floor_cuts = r->cuts && prng_below(&r->floor_random, FLOOR_CUT_RUNS) == 0 ? 200 : 0;
     r->drill = rig->count == 5 && !r->moves ? (unsigned)below(r, 4) : 0;
-    if (r->drill == DRILL_FORGETS) /* what was begun before the turn is still under way after it */
+    if (r->drill == DRILL_FORGETS) /* requests must stay in flight past DRILL_TURN */
         rig->timeout_us = DRILL_END * r->rig.step_us;
     r->clients = clients_new(rig);
     for (unsigned i = 0; i < rig->count; i++) {

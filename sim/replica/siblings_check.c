@@ -10,30 +10,30 @@
 
 struct history {
     struct writes all;
-    struct writes read; /* by any of them */
+    struct writes read; /* the values that any write in `all` has read */
 };
 
-/* The writes that went out under one dot. */
+/* The writes that share one dot. */
 struct batch {
     struct dot dot;
     uint64_t stamp;
-    unsigned key, first; /* first: one of its own writes */
+    unsigned key, first; /* first: the id of the batch's first write */
     struct history history;
 };
 
 struct oracle {
     struct replica_rig *rig;
     struct oracle_write writes[SIBLINGS_WRITES_MAX];
-    uint64_t stamps[SIBLINGS_WRITES_MAX]; /* 0: it was never put */
+    uint64_t stamps[SIBLINGS_WRITES_MAX]; /* each write's stamp; 0: it was never put */
     struct batch *batches[2 * SIBLINGS_WRITES_MAX];
     unsigned batches_count;
-    struct batch edited[REPLICA_HOSTS_MAX]; /* not put yet; stamp 0: none */
+    /* each host's batch that is not put yet; stamp 0: none */
+    struct batch edited[REPLICA_HOSTS_MAX];
 };
 
-/* What a record says. */
 struct decoded {
     struct dot dots[PARTS_MAX];
-    unsigned count, empty; /* parts; of them without values */
+    unsigned count, empty; /* number of parts, and of parts without values */
     struct writes values;
 };
 
@@ -126,7 +126,7 @@ static void history_join(struct history *into, const struct history *from)
     writes_join(&into->read, &from->read);
 }
 
-/* A row also stands for all writes to its key that are in its host's partition clock. */
+/* A row's history also includes all writes to its key in its host's version vector. */
 static struct history history_of(const struct oracle *o, const struct replica_host *h, unsigned key,
                                  const struct decoded *d)
 {
@@ -155,7 +155,7 @@ void oracle_edited(struct oracle *o, const struct replica_host *h, const struct 
     writes_join(&b->history.read, &write->read);
 }
 
-/* The host puts the batch that it has edited. */
+/* Registers the host's edited batch when the host puts it. */
 static void batch_add(struct oracle *o, const struct replica_host *h)
 {
     struct batch *b = arena_dup(&o->rig->arena, &o->edited[h->i], sizeof(*b));
@@ -177,9 +177,9 @@ static void batch_add(struct oracle *o, const struct replica_host *h)
     o->batches[o->batches_count++] = b;
 }
 
-/* --- judging --- */
+/* --- checks --- */
 
-/* Whether a write with at most this stamp has read the value. */
+/* Returns true if a write with a stamp of at most `stamp` has read value `id`. */
 static bool was_read(const struct oracle *o, unsigned id, uint64_t stamp)
 {
     for (unsigned other = id + 1; other < SIBLINGS_WRITES_MAX; other++)
@@ -212,7 +212,8 @@ static unsigned next_only(const struct writes *a, const struct writes *b, unsign
 
 static const struct writes nothing;
 
-/* Below the floor a write has no dot in the record any more, and still counts. */
+/* Checks a record against its history. A write below the floor no longer has a dot in the record,
+ * but still replaces the values that it read. */
 static void judge(struct oracle *o, const struct replica_host *h, unsigned key,
                   const struct decoded *d)
 {

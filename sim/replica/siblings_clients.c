@@ -6,11 +6,11 @@
 #include "replica/siblings.h"
 
 #define CLIENTS        4u
-#define PATIENCE_STEPS 25 /* then a client goes on without its answer */
+#define PATIENCE_STEPS 25 /* a client's timeout for a reply */
 #define STALE_STEPS    300
 #define TTL_STEPS      200
 #define FLOOD_WRITES   (SIBLINGS_VALUES_MAX + 4)
-#define FLOOR_WRITES   128 /* numbers that only carts_move_floor() may use */
+#define FLOOR_WRITES   128 /* write numbers reserved for carts_move_floor() */
 
 /* What a client has read. */
 struct view {
@@ -20,24 +20,24 @@ struct view {
 };
 
 struct client {
-    const struct call *call; /* that it waits for */
-    const struct view *view; /* NULL: it reads next */
-    uint64_t busy_until;     /* step */
+    const struct call *call; /* the call that the client waits for */
+    const struct view *view; /* NULL: the next request is a read */
+    uint64_t busy_until;     /* the client sends nothing before this step */
 };
 
 struct call {
     struct carts *carts;
-    struct client *client; /* NULL: nobody waits */
+    struct client *client; /* NULL: no client waits for the reply */
     struct replica_host *host;
     unsigned need;
     struct replica_read read;
-    struct writes promised; /* when the read began */
+    struct writes promised; /* writes acknowledged at QUORUM before the read began */
     struct replica_write write;
     struct oracle_write what;
     struct siblings_context context;
     uint64_t ttl_ms;
     bool adds;
-    int st; /* of its last run */
+    int st; /* status of the last on_run() */
 };
 
 struct carts {
@@ -47,9 +47,9 @@ struct carts {
     struct prng random;
     struct client clients[CLIENTS];
     unsigned writes;
-    struct writes items[SIBLINGS_WRITES_MAX]; /* in the cart of each write */
+    struct writes items[SIBLINGS_WRITES_MAX]; /* the cart's items after each write */
     struct writes promised[REPLICA_KEYS];     /* writes that were acknowledged at QUORUM */
-    struct writes added[REPLICA_KEYS];        /* items likewise */
+    struct writes added[REPLICA_KEYS];        /* items whose addition was acknowledged at QUORUM */
     struct writes removed;                    /* items that a client has tried to remove */
     uint64_t answered;
 };
@@ -201,7 +201,7 @@ static void on_wrote(struct replica_write *w, int st)
         writes_add(&c->added[call->what.key], call->what.id);
 }
 
-/* call->what has its key, and call->context is set. */
+/* The caller has set call->what.key and call->context. */
 static void write_begin(struct carts *c, struct call *call)
 {
     CHECK(c->writes < SIBLINGS_WRITES_MAX);
@@ -237,7 +237,7 @@ static void change_cart(struct carts *c, struct call *call)
         writes_add(kept, c->writes);
 }
 
-/* Now and then a client mixes its keys up. If that is accepted it has read nothing of that key. */
+/* Sometimes uses the context of the wrong key. If that is accepted, the write counts as blind. */
 static void write_cart(struct carts *c, struct client *client, struct replica_host *h)
 {
     const struct view *view = client->view;
@@ -298,7 +298,7 @@ void carts_move_floor(struct carts *c, struct replica_host *h)
     write_begin(c, call);
 }
 
-/* --- the end --- */
+/* --- final checks --- */
 
 void carts_final(struct carts *c, const struct replica_host *h, unsigned key,
                  const struct record *record)

@@ -1,13 +1,13 @@
 /* The workload `siblings`: the hosts, network and moves of the workload `replica`, with a keyspace
- * that keeps concurrent values. siblings_clients.h has the clients, and siblings_check.h judges
- * each record that is put or shown.
+ * that keeps concurrent values. siblings_clients.h has the clients, and siblings_check.h checks
+ * each record that is put or read.
  *
- * Faults: lost, doubled and late messages; splits; kill -9; power cuts; lost disks; cold rows;
- * clocks that differ. Rounds of the floor are frequent. Records are held up and answers to reads
- * are lost for a while, so that both outlast such rounds. One run in eight has no faults.
+ * Faults: lost, duplicated and late messages; splits; kill -9; power cuts; lost disks; cold rows;
+ * clock skew. The floor advances in frequent rounds. Writes are delayed and replies to reads are
+ * dropped for long enough to span such rounds. One run in eight has no faults.
  *
  * After healing, the floor must pass all writes (`liveness`), and all replicas must have the same
- * bytes (`differ`). Rows are compared all the time, and at last a disk loses one (`scrub`). */
+ * bytes (`differ`). Rows are compared throughout, and at the end a disk loses one (`scrub`). */
 #include "sim/replica/siblings_workload.h"
 
 #include "base/check.h"
@@ -21,13 +21,13 @@
 #define SKEW_STEPS     10
 #define AHEAD_STEPS    40
 #define TIMEOUT_STEPS  40
-#define ROUND_STEPS    10 /* at most, between rounds of the floor */
+#define ROUND_STEPS    10 /* longest interval between rounds that advance the floor */
 #define LAG_STEPS      60
 #define LAGGING_MAX    256u
 #define DEAF_STEPS     150
 #define HEAL_STEP_US   200000
 #define HEAL_STEPS_MAX 1200
-#define FLOOR_STEPS    20 /* between deletes that make the floor move, while healing */
+#define FLOOR_STEPS    20 /* interval of the deletes that advance the floor during healing */
 
 struct run {
     struct replica_rig rig;
@@ -105,7 +105,7 @@ static void time_passes(struct run *r, uint64_t us)
 
 /* --- faults --- */
 
-/* One replica may forget what it has acknowledged, and no promise is lost. */
+/* Returns true if one replica can lose acknowledged writes without breaking a promise. */
 static bool spares_one(const struct run *r)
 {
     for (unsigned i = 0; i < r->rig.count; i++)
@@ -182,7 +182,8 @@ static void whole_step(void *run, uint64_t us)
         host_sync(&r->rig.hosts[i]);
 }
 
-/* All replicas have seen the same, and the floor of each has passed its carts. */
+/* Returns true if all replicas have seen the same writes, and each one's floor is past its
+ * carts. */
 static bool at_rest(struct run *r)
 {
     const struct dots *first = NULL;
@@ -284,7 +285,7 @@ static void begin(struct run *r, struct world *w)
                        : below(r, 2) == 0 ? 10
                                           : 1);
     rig->round_gap_us = (1 + below(r, ROUND_STEPS)) * rig->step_us;
-    rig->check = check_new(w, &rig->arena, rig->always); /* only follows the floor here */
+    rig->check = check_new(w, &rig->arena, rig->always); /* used only to track the floor */
     moves_init(rig);
     r->carts = carts_new(rig, r->plan);
     for (unsigned i = 0; i < rig->count; i++) {
@@ -307,7 +308,8 @@ static void run(struct world *w, struct workload_counts *ret_counts)
         step(&r);
     if (is_well(&r))
         heal(&r);
-    /* A mended row is compared with the lost one, which may hold values that have expired since. */
+    /* Skipped with TTLs: the repaired row must equal the lost one, whose values may expire
+     * meanwhile. */
     if (is_well(&r) && !r.plan.expires)
         replica_rot(&(struct replica_apart){
             .rig = &r.rig, .random = &r.random, .run = &r, .step = whole_step});

@@ -1,11 +1,11 @@
-/* Memory of one run that is given back all at once: for worlds that make thousands of small things
- * a second. What arena_alloc() gives is zeroed. */
+/* An arena allocator whose memory is freed all at once, for simulations that make thousands of
+ * small objects a second. arena_alloc() returns zeroed memory. */
 #pragma once
 
 #include <stddef.h>
 
 struct arena {
-    struct arena_chunk *chunks; /* the one in use first */
+    struct arena_chunk *chunks; /* a list; its head is the chunk in use */
 };
 
 void *arena_alloc(struct arena *a, size_t bytes);
