@@ -154,7 +154,7 @@ void collection_grow(struct collection *c, collection_add_fn *add)
     for (struct slice rest = buffer_slice(&leaf); leaf_take(&rest, &entry);)
         if (element_decode(&old, TREE_FIRST, entry, &element))
             add(c, &element);
-    if (collection_count(c) != old.roots[TREE_FIRST].count) /* malformed, or there twice */
+    if (collection_count(c) != old.roots[TREE_FIRST].count) /* a bad or duplicate entry */
         nodes_corrupt(n, 0);
 }
 
@@ -214,7 +214,7 @@ void collection_search(struct collection *c, uint64_t first, uint64_t count, boo
     walk->entries.search = true;
 }
 
-/* How many entries have a hash below this one. */
+/* Counts the entries whose hash is below `hash`. Returns false on failure. */
 static bool hash_rank(struct collection *c, uint64_t hash, uint64_t *ret_rank)
 {
     uint8_t key[ELEMENT_HASH_BYTES];
@@ -228,8 +228,8 @@ static bool hash_rank(struct collection *c, uint64_t hash, uint64_t *ret_rank)
     return true;
 }
 
-/* The cursor is the lowest hash that is still to come. A step takes all entries of a hash or none.
- */
+/* The cursor is the lowest hash not yet returned. Entries with equal hashes are returned in the
+ * same step. */
 uint64_t collection_scan(struct collection *c, uint64_t cursor, uint64_t count,
                          struct collection_walk *walk)
 {

@@ -1,5 +1,6 @@
-/* An open collection, and what all types can do: count, read and remove by rank, scan, copy. The
- * rest is in type_hash.h, type_set.h, type_list.h, type_zset.h, type_stream.h and sample.h.
+/* An open collection, and the operations common to all types: count, read and remove by rank, scan,
+ * copy. The rest is in type_hash.h, type_set.h, type_list.h, type_zset.h, type_stream.h and
+ * sample.h.
  *
  *     COLLECTION_AUTO struct collection hash;
  *     collection_open(&hash, rows, key, TYPE_HASH, found ? &record.value : NULL);
@@ -8,12 +9,14 @@
  *     if (collection_save(&hash, &head))
  *         put the head under the key, or delete the key if the head is empty
  *
- * Failures are noted in rows->status (tree_rows.h). Nothing is written before collection_save(),
- * which cannot fail anew. So a command saves all of its collections or none. It opens a key that
- * it changes only once, and after its first save it only saves and closes.
+ * Failures are recorded in rows->status (tree_rows.h). Nothing is written before collection_save(),
+ * which adds no failures of its own. So a command saves all of its collections or none. A command
+ * must not open a key twice if it changes that key. After its first save it may only save and
+ * close.
  *
- * Bytes that a function returns are valid until that collection changes or any is saved. They may
- * be passed to the change itself. Ranks begin at 0, in the order of element.h. */
+ * Bytes that a function returns are valid until that collection changes or any collection is saved.
+ * They may be passed as arguments to the call that makes the change. Ranks begin at 0, in the order
+ * of element.h. */
 #pragma once
 
 #include "types/element.h"
@@ -21,7 +24,7 @@
 
 struct collection {
     struct nodes nodes;
-    struct buffer key; /* for the key of an entry, and the saved head */
+    struct buffer key; /* scratch for an entry's key or the saved head */
 };
 
 #define COLLECTION_AUTO __attribute__((cleanup(collection_close)))
@@ -30,11 +33,12 @@ struct collection {
  * to the callbacks. On failure it returns the status, and the collection is open and empty. */
 int collection_open(struct collection *c, struct tree_rows *rows, const void *owner,
                     enum head_type type, const struct slice *head);
-void collection_close(struct collection *c); /* forgets what was not saved */
+void collection_close(struct collection *c); /* discards unsaved changes */
 
-/* Writes the changed nodes. The caller then stores the head, which is valid until the close. An
- * empty head means that the key is to be deleted. The rows of an object that the new head no longer
- * names are garbage, as after DEL. false: nothing has changed, or the run has failed. */
+/* Writes the changed nodes. The caller then stores *ret_head, which is valid until the close, or
+ * deletes the key if *ret_head is empty. If the new head no longer refers to an object, that
+ * object's rows are garbage, as after DEL. Returns false if nothing changed or the run has
+ * failed. */
 bool collection_save(struct collection *c, struct slice *ret_head);
 
 static inline uint64_t collection_count(const struct collection *c)
@@ -42,9 +46,9 @@ static inline uint64_t collection_count(const struct collection *c)
     return tree_count(&c->nodes, TREE_FIRST);
 }
 
-/* false: there is no such rank. */
+/* Returns false if the rank is out of range. */
 bool collection_at(struct collection *c, uint64_t rank, struct element *ret_element);
-/* Ranges are cut to the ranks that exist. Removing all elements reads no node. */
+/* The range is clamped to the existing ranks. Removing all elements reads no node. */
 void collection_remove(struct collection *c, uint64_t first, uint64_t count);
 /* `to` is empty and of the same type. A tree is copied into a new object. */
 void collection_copy(struct collection *to, struct collection *from);
@@ -58,7 +62,8 @@ struct collection_walk {
 /* `reverse` visits the same range from its end. */
 void collection_walk(struct collection *c, uint64_t first, uint64_t count, bool reverse,
                      struct collection_walk *walk);
-/* For a walk that is likely to be left early: it does not ask for all of its cold nodes at once. */
+/* Like collection_walk(), for a caller that may stop early: cold nodes are requested in batches
+ * instead of all at once. */
 void collection_search(struct collection *c, uint64_t first, uint64_t count, bool reverse,
                        struct collection_walk *walk);
 /* One step of HSCAN, SSCAN or ZSCAN: about `count` elements, or all of an inline collection.

@@ -11,7 +11,7 @@
 
 #define FOOTER_BYTES             10
 #define VERSION_MAX_BEFORE_TYPES 12
-#define UNPACKED_BYTES_MAX       ((uint64_t)64 << 20) /* of all strings in a collection */
+#define UNPACKED_BYTES_MAX       ((uint64_t)64 << 20) /* total decompressed size of a collection */
 
 /* --- DUMP --- */
 
@@ -104,7 +104,7 @@ static bool add_element(struct collection *c, const struct element *element)
 
 static void add_entry(struct collection *c, struct stream_entry entry)
 {
-    if (entry.words > ELEMENT_BYTES_MAX) { /* before a slice is allocated for each */
+    if (entry.words > ELEMENT_BYTES_MAX) { /* bounds the allocation below */
         nodes_fail(&c->nodes, ST_RANGE, 0);
         return;
     }

@@ -2,36 +2,38 @@
  *
  *   u8 type | value (rdb_value.h) | u16 RDB version | u64 CRC-64/Jones of all before
  *
- * What is written has version 10, and no compression. */
+ * Torc writes version 10, without compression. */
 #pragma once
 
 #include "types/rdb_value.h"
 
-/* What a payload has around the bytes of a string, at most. */
+/* The most bytes that a payload adds to a string value. */
 #define DUMP_OVERHEAD_BYTES_MAX 20
 
 void dump_encode(struct buffer *out, struct slice value);
-/* false: *out would be longer than bytes_max, and holds no payload. */
+/* Returns false if *out would exceed bytes_max. *out is then not a valid payload. */
 bool dump_encode_collection(struct buffer *out, struct collection *c, size_t bytes_max);
-/* Appends version and checksum to what stands in *out from `start` on. */
+/* Appends the version and checksum to the payload that begins at offset `start` of *out. */
 void dump_seal(struct buffer *out, size_t start);
 
-/* These two check nothing. */
-enum head_type dump_type(struct slice payload); /* 0: it is no collection that Torc stores */
-/* Whether builds without collections refuse it for its type or version. */
+/* dump_type() and dump_needs_types() do not validate the payload. */
+enum head_type dump_type(struct slice payload); /* 0: not a supported collection type */
+/* Whether builds without collections reject the payload because of its type or version. */
 bool dump_needs_types(struct slice payload);
 
 struct dump_target {
-    bool as_before_types; /* refuses what builds without collections refuse, with their status */
+    /* reject the same payloads as builds without collections, with the same status */
+    bool as_before_types;
     size_t string_bytes_max;
-    struct buffer *string;         /* is replaced by a string */
-    struct collection *collection; /* if there is a dump_type(): empty, and of that type */
-    bool (*going)(void *ctx);      /* as in struct rdb_in */
+    struct buffer *string;         /* receives a string value */
+    struct collection *collection; /* an empty collection of dump_type(), unless that is 0 */
+    bool (*going)(void *ctx);      /* cancellation check, as in struct rdb_in */
     void *ctx;
-    char refusal[RDB_REFUSAL_BYTES]; /* of ST_UNSUPPORTED: what the value is */
+    char refusal[RDB_REFUSAL_BYTES]; /* after ST_UNSUPPORTED: describes the value */
 };
 
-/* ST_PROTOCOL: version or checksum are wrong. ST_CORRUPT: bad data, a duplicate or a NaN score
- * included. ST_UNSUPPORTED. ST_LIMIT: a string is too long. ST_AGAIN: going() was false, or the
- * collection's run has failed. After a failure the collection must not be saved. */
+/* Errors: ST_PROTOCOL for a wrong version or checksum; ST_CORRUPT for bad data, including a
+ * duplicate or a NaN score; ST_UNSUPPORTED for a value that Torc can't store; ST_LIMIT for a string
+ * that is too long; ST_AGAIN if going() returned false or a collection operation failed. After an
+ * error the collection must not be saved. */
 int dump_decode(struct slice payload, struct dump_target *to);

@@ -16,14 +16,14 @@
 
 #include "types/head.h"
 
-#define ELEMENT_BYTES_MAX   ((size_t)8 * 1024 * 1024) /* of member and value together */
+#define ELEMENT_BYTES_MAX   ((size_t)8 * 1024 * 1024) /* member plus value */
 #define ELEMENT_HASH_BYTES  4
 #define ELEMENT_SCORE_BYTES 8
 
 struct element {
-    struct slice member; /* of a hash: the field */
-    struct slice value;  /* of a hash */
-    double score;        /* of a sorted set */
+    struct slice member; /* in a hash: the field name */
+    struct slice value;  /* hashes only */
+    double score;        /* sorted sets only */
 };
 
 uint32_t element_hash(const struct head *head, struct slice member);
@@ -31,6 +31,6 @@ uint64_t element_score_bits(double score);
 
 /* Whether this tree's keys begin with a hash. */
 bool element_is_hashed(const struct head *head, enum head_tree tree);
-/* false: the entry is malformed. */
+/* Returns false if the entry is malformed. */
 bool element_decode(const struct head *head, enum head_tree tree, struct leaf_entry entry,
                     struct element *ret_element);

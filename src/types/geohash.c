@@ -12,7 +12,7 @@
 #define DEGREE         (M_PI / 180)
 
 struct cell {
-    uint32_t x, y; /* from the west, from the south */
+    uint32_t x, y; /* counted from the south-west corner */
     int level;
 };
 
@@ -22,7 +22,7 @@ struct bounds {
 
 /* --- cells --- */
 
-/* On an axis from -max to max. `max` itself lies in a cell beyond the last. */
+/* The cell index on an axis from -max to max. `max` itself maps to one past the last cell. */
 static uint32_t step_of(double degrees, double max, int level)
 {
     return (uint32_t)ldexp((degrees + max) / (2 * max), level);
@@ -190,7 +190,7 @@ unsigned geohash_ranges(const struct geo_area *area, struct geo_range ret[GEOHAS
         uint64_t bits = cell_bits(cell_beside(middle, east, north));
         struct geo_range range = {(double)(bits << shift), (double)((bits + 1) << shift)};
         bool skip = needless && middle.level > 1;
-        for (unsigned earlier = 0; earlier < count; earlier++) /* coarse grids wrap onto it */
+        for (unsigned earlier = 0; earlier < count; earlier++) /* a coarse grid can repeat a cell */
             skip |= ret[earlier].first == range.first;
         if (!skip)
             ret[count++] = range;

@@ -19,8 +19,8 @@ struct geo_point {
 struct geo_area {
     struct geo_point centre;
     bool box;
-    double radius_m;          /* of a circle */
-    double width_m, height_m; /* of a box */
+    double radius_m;          /* used if !box */
+    double width_m, height_m; /* used if box */
 };
 
 struct geo_range {
@@ -37,6 +37,6 @@ void geohash_text(struct geo_point p, char ret_text[GEOHASH_TEXT_BYTES]);
 double geohash_distance_m(struct geo_point a, struct geo_point b);
 /* The distance from the centre is set if the point is inside. */
 bool geohash_inside(const struct geo_area *area, struct geo_point p, double *ret_distance_m);
-/* The disjoint ranges to search. Returns how many. Their order is that of Redis, because an
- * unsorted reply shows it. */
+/* Fills `ret` with the disjoint score ranges to search, and returns their number. The order matches
+ * Redis, because it is visible in unsorted replies. */
 unsigned geohash_ranges(const struct geo_area *area, struct geo_range ret[GEOHASH_RANGES_MAX]);

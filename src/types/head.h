@@ -9,22 +9,22 @@
  * Leaves and roots (refs) are drawn in leaf.h. The root of an empty tree is 0 0 0. The inline form
  * stores neither count nor length of the first leaf, so a change to it is one run of bytes.
  *
- * The fields are the type's own. Only streams and etcd's store have any, and only they may be
- * empty. */
+ * `fields` is type-specific data. Only streams and etcd's store use it, and only these two types
+ * may have no elements. */
 #pragma once
 
 #include "types/leaf.h"
 
 #define HEAD_OBJECT_BYTES 16
 
-/* The numbers are stored. */
+/* These values are stored on disk. */
 enum head_type {
     TYPE_HASH = 1,
     TYPE_SET = 2,
     TYPE_LIST = 3,
     TYPE_ZSET = 4,
     TYPE_STREAM = 5,
-    TYPE_ETCD = 6, /* etcd/state.h */
+    TYPE_ETCD = 6, /* see etcd/state.h */
 };
 
 enum head_tree { TREE_FIRST, TREE_SECOND, TREES };
@@ -38,7 +38,7 @@ struct head {
 
     uint8_t object[HEAD_OBJECT_BYTES]; /* this and the next three: tree form only */
     uint64_t seed;
-    uint64_t next_node; /* numbers begin at 1, and are never used again */
+    uint64_t next_node; /* next node number; they start at 1 and are never reused */
     uint64_t nodes;
 
     uint8_t fields_len;
@@ -50,18 +50,19 @@ static inline bool head_may_be_empty(enum head_type type)
     return type == TYPE_STREAM || type == TYPE_ETCD;
 }
 
-/* Of the value of a typed record. */
+/* `bytes` is the value of a record that holds a collection. */
 static inline bool head_is_etcd(struct slice bytes)
 {
     return bytes.len > 0 && bytes.data[0] == TYPE_ETCD;
 }
 
-/* Reads only the first byte. ST_CORRUPT, or ST_VERSION for an unknown type. */
+/* Reads only the first byte. Fails with ST_CORRUPT, or ST_VERSION for an unknown type. */
 int head_type(struct slice bytes, enum head_type *ret_type);
-/* Reads only the start. The object id of a head in tree form, else NULL. */
+/* Returns the object id of a head in tree form, else NULL. Does not decode the whole head. */
 const uint8_t *head_object(struct slice bytes);
-int head_decode(struct slice bytes, struct head *ret_head); /* ST_CORRUPT, ST_VERSION */
+/* Fails with ST_CORRUPT or ST_VERSION. */
+int head_decode(struct slice bytes, struct head *ret_head);
 void head_encode(struct buffer *out, const struct head *head);
 
-const char *head_type_name(enum head_type type);   /* as TYPE says it; "string" for 0 */
-uint64_t head_node_bytes(const struct head *head); /* of all entries in nodes; 0 while inline */
+const char *head_type_name(enum head_type type);   /* the reply of TYPE; "string" for 0 */
+uint64_t head_node_bytes(const struct head *head); /* total size of leaf entries; 0 if inline */

@@ -23,7 +23,7 @@
 
 enum encoding { DENSE, SPARSE };
 
-struct mark { /* what an element does to the registers */
+struct mark { /* the register that an element maps to, and its value for that register */
     unsigned index;
     uint8_t rank;
 };
@@ -146,7 +146,7 @@ static unsigned run_length(const struct hyperloglog *h, unsigned first)
     return end - first;
 }
 
-/* false: the registers do not fit this encoding. */
+/* Returns false if the registers do not fit the sparse encoding. */
 static bool encode_sparse(const struct hyperloglog *h, struct buffer *out)
 {
     write_header(out, SPARSE);

@@ -15,21 +15,22 @@
 #include "base/buffer.h"
 
 #define HYPERLOGLOG_REGISTERS 16384
-#define HYPERLOGLOG_BYTES_MAX (16 + HYPERLOGLOG_REGISTERS * 6 / 8) /* of an encoded value */
+#define HYPERLOGLOG_BYTES_MAX (16 + HYPERLOGLOG_REGISTERS * 6 / 8) /* encoded size */
 
 struct hyperloglog { /* all zero: empty */
     uint8_t registers[HYPERLOGLOG_REGISTERS];
     bool dense; /* a dense value was merged into it, so it stays dense */
 };
 
-/* Whether the header is right. The functions below take only such values. */
+/* Whether the value has a valid header. The functions below require one. */
 bool hyperloglog_is(struct slice value);
-/* Shortcuts that decode nothing. false: unknown. */
+/* Fast paths that do not decode all registers. They return false if they cannot tell. */
 bool hyperloglog_cached(struct slice value, int64_t *ret_estimate);
-bool hyperloglog_covers(struct slice value, struct slice element); /* adding it changes nothing */
+/* Whether adding the element would change nothing. */
+bool hyperloglog_covers(struct slice value, struct slice element);
 
-/* false: the value is damaged, and a part of it may have been merged. */
+/* Returns false if the value is corrupt. Part of it may have been merged by then. */
 bool hyperloglog_merge(struct hyperloglog *h, struct slice value);
 bool hyperloglog_add(struct hyperloglog *h, struct slice element); /* true: a register grew */
 int64_t hyperloglog_estimate(const struct hyperloglog *h);
-void hyperloglog_encode(const struct hyperloglog *h, struct buffer *out); /* replaces its bytes */
+void hyperloglog_encode(const struct hyperloglog *h, struct buffer *out); /* overwrites *out */

@@ -8,12 +8,12 @@
  *
  *   ref:    varint node number | varint entries in the leaves below | varint bytes of those entries
  *
- * Functions that take something off a slice trust nothing, and return false if it is malformed. */
+ * The leaf_take*() functions validate their input, and return false if it is malformed. */
 #pragma once
 
 #include "base/codec.h"
 
-#define LEAF_BYTES_MAX (UINT64_C(1) << 56) /* below one ref, so that sums do not overflow */
+#define LEAF_BYTES_MAX (UINT64_C(1) << 56) /* limit per subtree, so that sums do not overflow */
 
 struct leaf_entry {
     struct slice key, value;
@@ -47,7 +47,7 @@ static inline struct slice leaf_from(struct slice bytes, size_t offset)
     return offset == 0 ? bytes : slice_make(bytes.data + offset, bytes.len - offset);
 }
 
-/* varint length | bytes, inside a key or value. */
+/* Consumes one word (varint length | bytes) from a key or value. */
 static inline bool leaf_take_word(struct slice *in, struct slice *ret_word)
 {
     struct slice rest = *in;
@@ -71,8 +71,8 @@ void leaf_append(struct buffer *out, struct leaf_entry entry);
 void leaf_append_ref(struct buffer *out, struct leaf_ref ref);
 void leaf_append_child(struct buffer *out, struct slice separator, struct leaf_ref ref);
 
-/* Sets count and bytes of *ref to what these entries hold, or lead to if they are an inner node's.
- */
+/* Sets ref->count and ref->bytes to the totals of these entries or, if `inner`, of the leaves below
+ * them. */
 bool leaf_measure(struct slice entries, bool inner, struct leaf_ref *ref);
 
 /* The shortest prefix of `right` that sorts after `left`. */

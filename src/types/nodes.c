@@ -7,11 +7,11 @@
 #include "base/mem.h"
 #include "base/status.h"
 
-#define DRAFT_ROOM_BYTES 128 /* for further edits */
+#define DRAFT_ROOM_BYTES 128 /* spare capacity for further edits */
 
 struct draft {
     struct buffer value;
-    bool added; /* no row has it yet */
+    bool added; /* a new node, not yet stored as a row */
     bool dropped;
 };
 
@@ -98,7 +98,8 @@ bool nodes_fail(struct nodes *n, int st, uint64_t number)
         rows->failed_owner = n->owner;
         rows->failed_node = number;
     }
-    /* A change that a cold node cut short can look like damage to later ones. */
+    /* After ST_COLD, ST_CORRUPT does not stop the run: an edit interrupted by a cold node can look
+     * like corruption to later operations. */
     if (rows->status != ST_COLD || (st != ST_COLD && st != ST_CORRUPT))
         rows->stopped = true;
     return false;
@@ -194,7 +195,7 @@ void nodes_touch(struct nodes *n)
     if (n->changed)
         return;
     n->changed = true;
-    /* The record of the head may be gone by the time this collection is saved. */
+    /* Copy the inline leaves: the head's record may be freed before this collection is saved. */
     for (int tree = 0; tree < TREES; tree++) {
         buffer_append_slice(&n->leaves[tree], n->head.leaves[tree]);
         n->head.leaves[tree] = buffer_slice(&n->leaves[tree]);
@@ -247,7 +248,7 @@ void nodes_edit(struct nodes *n, struct tree_node *node, size_t offset, size_t e
     struct draft *draft = draft_find(n, node->number);
     if (draft == NULL)
         draft = draft_copy(n, node);
-    if (draft->dropped) { /* two refs led to it */
+    if (draft->dropped) { /* two refs point to this node */
         nodes_corrupt(n, node->number);
         n->rows->stopped = true;
         return;

@@ -23,30 +23,30 @@
 #define NODES_KEY_BYTES       (1 + HEAD_OBJECT_BYTES + 8)
 #define NODES_HEADER_BYTES    2
 #define NODES_LEVELS_MAX      48
-#define NODES_SPEND_BYTES     4096 /* so many more bytes count as one more node towards check() */
+#define NODES_SPEND_BYTES     4096 /* this many bytes count as one extra node in nodes_spend() */
 
 #define NODES_OWNER_KEY_BYTES (1 + HEAD_OBJECT_BYTES)
 
-/* An open object is garbage so long after its last write. */
+/* An object in state NODES_OPEN becomes garbage this long after its last write. */
 #define NODES_OPEN_MS (UINT64_C(24) * 3600 * 1000)
 
-/* The numbers are stored. */
+/* These values are stored on disk. */
 enum nodes_owner_state {
     NODES_OWNED = 1, /* garbage as soon as the key has no live head with this object */
-    NODES_DEAD = 2,  /* its nodes are being deleted; no head will name it again */
+    NODES_DEAD = 2,  /* its nodes are being deleted; no head will refer to it again */
     NODES_OPEN = 3,  /* a restore is writing its nodes; the head comes last */
 };
 
-struct nodes_totals { /* of some nodes of one object */
+struct nodes_totals { /* sums over a set of nodes of one object */
     uint64_t nodes;
-    uint64_t entries, bytes; /* in those that are leaves */
+    uint64_t entries, bytes; /* counted in leaves only */
 };
 
 struct nodes_owner {
     enum nodes_owner_state state;
     struct slice key;           /* borrowed */
-    struct nodes_totals totals; /* open only: of the nodes that it has so far */
-    uint64_t written_ms;        /* open only: when the last one came */
+    struct nodes_totals totals; /* NODES_OPEN only: the nodes written so far */
+    uint64_t written_ms;        /* NODES_OPEN only: when the last node was written */
 };
 
 struct nodes {
@@ -54,10 +54,10 @@ struct nodes {
     const void *owner;
     struct head head;
     bool changed;                /* there is something to save */
-    bool new_object;             /* it became a tree in this run */
+    bool new_object;             /* converted from inline to tree form in this run */
     uint64_t edits[TREES];       /* lets a walk assert that its tree did not change */
     struct map64 *drafts;        /* changed and dropped nodes by number; NULL: none */
-    struct buffer leaves[TREES]; /* hold head.leaves once `changed` is set */
+    struct buffer leaves[TREES]; /* own the bytes of head.leaves once `changed` is set */
     struct buffer scratch;       /* for tree_edit.c */
 };
 
@@ -72,24 +72,27 @@ struct slice nodes_key(uint8_t to[NODES_KEY_BYTES], const uint8_t *object, uint6
 bool nodes_key_decode(struct slice key, struct slice *ret_object, uint64_t *ret_number);
 struct slice nodes_owner_key(uint8_t to[NODES_OWNER_KEY_BYTES], const uint8_t *object);
 void nodes_owner_encode(struct buffer *out, const struct nodes_owner *owner);
-/* ST_CORRUPT, or ST_VERSION for an unknown state. */
+/* Fails with ST_CORRUPT, or ST_VERSION for an unknown state. */
 int nodes_owner_decode(struct slice bytes, struct nodes_owner *ret_owner);
-struct nodes_totals nodes_totals_of(const struct head *head); /* of all nodes of a tree */
+/* sums over all of the object's nodes */
+struct nodes_totals nodes_totals_of(const struct head *head);
 bool nodes_totals_equal(struct nodes_totals a, struct nodes_totals b);
-size_t nodes_bytes_max(const struct nodes *n); /* of a node's entries, for this type */
+size_t nodes_bytes_max(const struct nodes *n); /* size limit for one node's entries */
 
-/* Both note a failure in n->rows, and return false. */
+/* Both record a failure in n->rows, and return false. */
 bool nodes_fail(struct nodes *n, int st, uint64_t number);
 bool nodes_corrupt(struct nodes *n, uint64_t number);
-/* Counts the work on one node or key towards check(). false: the run has stopped. */
+/* Accounts for the work on one node or key, and calls ops->check() periodically. Returns false if
+ * the run has stopped. */
 bool nodes_spend(struct nodes *n, size_t bytes);
 
-/* These two check what they can without parsing the entries. false: it failed. */
+/* Both validate the node without parsing its entries, and return false on failure. */
 bool nodes_read_root(struct nodes *n, enum head_tree tree, struct tree_node *ret_node);
 bool nodes_read_child(struct nodes *n, const struct tree_node *parent, struct leaf_ref ref,
                       struct tree_node *ret_node);
 
-/* Replaces the entries' bytes from `offset` to `end`, and updates *node. `with` is not in it. */
+/* Replaces bytes [offset, end) of the node's entries, and updates *node. `with` must not point into
+ * the node. */
 void nodes_edit(struct nodes *n, struct tree_node *node, size_t offset, size_t end,
                 struct slice with);
 struct tree_node nodes_add(struct nodes *n, enum head_tree tree, unsigned level,
@@ -97,8 +100,8 @@ struct tree_node nodes_add(struct nodes *n, enum head_tree tree, unsigned level,
 void nodes_drop(struct nodes *n, uint64_t number); /* its entries stay readable */
 
 void nodes_touch(struct nodes *n);      /* to be called before the head is changed */
-void nodes_new_object(struct nodes *n); /* an inline head becomes one with two empty trees */
-void nodes_abandon(struct nodes *n);    /* it becomes empty and inline; the rows are garbage */
+void nodes_new_object(struct nodes *n); /* converts an inline head to two empty trees */
+void nodes_abandon(struct nodes *n);    /* resets to empty and inline; the rows become garbage */
 
 void nodes_save(struct nodes *n);
 void nodes_free(struct nodes *n);

@@ -4,7 +4,7 @@
 #include "base/status.h"
 
 #define INTEGER_TEXT_MAX 11    /* longer texts are never stored as integers */
-#define STEP_BYTES       65536 /* by which a string grows while it is read */
+#define STEP_BYTES       65536 /* a string is read in chunks of this size */
 
 #define LEN_14BIT        0x40
 #define LEN_32BIT        0x80
@@ -13,18 +13,19 @@
 #define ENC_INT16        0xc1
 #define ENC_INT32        0xc2
 #define ENC_LZF          0xc3
-#define LZF_RATIO_MAX    88 /* three bytes copy at most 264 */
+#define LZF_RATIO_MAX    88 /* a 3-byte back reference expands to at most 264 bytes */
 
 bool rdb_version_is_known(unsigned version)
 {
     return version <= RDB_VERSION_MAX || version == RDB_VERSION_VALKEY;
 }
 
-/* CRC-64/Jones, reflected, initial value 0, eight bytes at a time: bit by bit, the longest value
- * would hold its shard up for two seconds. crc_table[k][b]: byte b followed by k zero bytes. */
+/* CRC-64/Jones, reflected, initial value 0, eight bytes at a time. A bitwise CRC of the longest
+ * value would stall its shard for two seconds. crc_table[k][b] is the CRC of byte b followed by k
+ * zero bytes. */
 static uint64_t crc_table[8][256];
 
-/* Before main(): it never changes afterwards. */
+/* Runs before main(). The table is read-only afterwards. */
 __attribute__((constructor)) static void crc_table_build(void)
 {
     for (unsigned b = 0; b < 256; b++) {
@@ -228,7 +229,7 @@ static void read_packed(struct rdb_in *in, struct buffer *to)
     if (!admits(in, len, in->string_bytes_max) || !admits(in, len, in->unpack_bytes_left) ||
         !rdb_require(in, len / LZF_RATIO_MAX <= packed_len && packed_len / 2 <= len, malformed))
         return;
-    buffer_reserve(&packed, 1); /* so that it is not NULL */
+    buffer_reserve(&packed, 1); /* so that packed.data is not NULL */
     read_plain(in, packed_len, UINT64_MAX, &packed);
     if (in->status != 0)
         return;

@@ -3,9 +3,9 @@
  *   length:  00xxxxxx | 01xxxxxx xxxxxxxx | 0x80 be32 | 0x81 be64
  *   string:  length, bytes | 0xc0 i8 | 0xc1 i16 | 0xc2 i32 | 0xc3 packed length, length, LZF
  *
- * A reader trusts nothing. Its first failure stays in `status`; from then on reads return 0 or
+ * Input is untrusted. A reader's first failure stays in `status`; from then on reads return 0 or
  * nothing, so only loops need to check. Memory grows with the bytes that have arrived, never with
- * a length that is announced. */
+ * a declared length. */
 #pragma once
 
 #include "base/codec.h"
@@ -16,29 +16,30 @@
 
 struct rdb_in {
     struct slice ready;
-    /* Replaces `ready`, which is used up. Returns 0, ST_CLOSED at the end, or another failure.
-     * NULL: `ready` is all. */
+    /* Refills `ready` when it is empty. Returns 0, ST_CLOSED at the end of the input, or another
+     * error. NULL if `ready` holds the whole input. */
     int (*refill)(struct rdb_in *in);
     uint64_t string_bytes_max;
-    uint64_t unpack_bytes_left; /* for all LZF strings together */
+    uint64_t unpack_bytes_left; /* decompression budget for all LZF strings */
     unsigned version;
-    /* Asked for each piece and each item of a pack; false fails with ST_AGAIN. May be NULL. */
+    /* Cancellation check, called for each piece and each item of a pack. If it returns false, the
+     * read fails with ST_AGAIN. May be NULL. */
     bool (*going)(void *ctx);
     void *ctx;
 
-    /* All from here on begins as 0. */
-    int status;      /* ST_CORRUPT, ST_LIMIT, ST_VERSION, or that of a callback */
-    const char *why; /* for a person; NULL if a callback failed */
+    /* The remaining fields must start as 0. */
+    int status;      /* ST_CORRUPT, ST_LIMIT, ST_VERSION, or a callback's error */
+    const char *why; /* error message; NULL if a callback failed */
     uint64_t offset; /* bytes read */
-    uint64_t crc;    /* of those bytes; only with `refill` */
+    uint64_t crc;    /* checksum of the bytes read; computed only with `refill` */
 };
 
 bool rdb_version_is_known(unsigned version);
 uint64_t rdb_crc(uint64_t crc, struct slice bytes); /* CRC-64/Jones; begin with 0 */
 
-/* These three keep an earlier failure, and return whether there is none. */
+/* These three never overwrite an earlier failure. They return true if `status` is still 0. */
 bool rdb_fail(struct rdb_in *in, int status, const char *why);
-bool rdb_require(struct rdb_in *in, bool holds, const char *why); /* else ST_CORRUPT */
+bool rdb_require(struct rdb_in *in, bool holds, const char *why); /* ST_CORRUPT unless `holds` */
 bool rdb_going(struct rdb_in *in);
 
 bool rdb_at_end(struct rdb_in *in);

@@ -21,7 +21,7 @@ enum opcode {
     OP_END = 255,
 };
 
-/* 0: these are not the first bytes of a snapshot. */
+/* Returns the RDB version, or 0 if `magic` is not the start of a snapshot. */
 static unsigned version_of(struct slice magic)
 {
     if (magic.len < MAGIC_BYTES)
@@ -82,13 +82,13 @@ static void set_expiry(struct rdb_file *file, int64_t at_ms)
 static void skip_key_metadata(struct rdb_file *file)
 {
     for (uint64_t left = rdb_read_length(file->in); left > 0 && file->in->status == 0; left--) {
-        rdb_read_fixed(file->in, 4); /* its class */
+        rdb_read_fixed(file->in, 4); /* the metadata class */
         rdb_value_skip_module_fields(file->in);
         file->module_records++;
     }
 }
 
-/* The job's name, and its ranges of slots. */
+/* Skips the import job's name and slot ranges. */
 static void skip_slot_import(struct rdb_file *file)
 {
     rdb_read_string(file->in, &file->key);
@@ -99,7 +99,7 @@ static void skip_slot_import(struct rdb_file *file)
     file->slot_imports++;
 }
 
-/* false: it is no opcode. */
+/* Returns false if `opcode` is not one of the opcodes that can precede a key. */
 static bool read_operands(struct rdb_file *file, uint8_t opcode)
 {
     struct rdb_in *in = file->in;

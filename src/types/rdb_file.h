@@ -12,19 +12,19 @@
 struct rdb_file {
     struct rdb_in *in;
 
-    /* Of the current key: */
+    /* The current key: */
     uint64_t database;
     int64_t expires_at_ms; /* 0: never */
     uint8_t rdb_type;
     struct buffer key; /* the caller frees it */
 
-    /* What was passed over so far: */
+    /* Counts of the records skipped so far: */
     uint64_t functions, module_records;
-    uint64_t slot_imports; /* migrations of slots to this Valkey that were under way */
+    uint64_t slot_imports; /* Valkey's incoming slot migrations that were in progress */
 };
 
 bool rdb_file_is(struct slice beginning);
 
-/* Reads up to the next value, which the caller reads by rdb_value_read(). false: it has failed, or
- * the file has ended and its checksum is right. */
+/* Advances to the next value, which the caller reads with rdb_value_read(). Returns false on
+ * failure, or at the end of a file with a valid checksum. */
 bool rdb_file_next(struct rdb_file *file);

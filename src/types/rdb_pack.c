@@ -3,7 +3,7 @@
 #define PACK_END              0xff
 #define COUNT_UNKNOWN         UINT16_MAX
 #define LISTPACK_HEADER_BYTES 6
-#define BACK_BYTES_MAX        5 /* of the length behind a listpack's word */
+#define BACK_BYTES_MAX        5 /* size of the back-length that ends a listpack item */
 
 struct item {
     bool is_integer;
@@ -140,8 +140,9 @@ int64_t pack_integer(struct pack *pack)
 
 /* --- writing --- */
 
-/* A server computes the size of this length. Redis 7.0, whose version is written, takes a byte more
- * than needed for 2^14 - 1, 2^21 - 1 and 2^28 - 1. Later ones do not; the reader takes both. */
+/* Appends an item's back-length. Redis computes this field's size instead of parsing it. We write
+ * the format of Redis 7.0, which uses an extra byte for 2^14 - 1, 2^21 - 1 and 2^28 - 1. Later
+ * versions do not; our reader accepts both. */
 static void append_back(struct buffer *items, size_t start)
 {
     uint64_t len = items->len - start;

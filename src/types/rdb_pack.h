@@ -3,14 +3,14 @@
  *   intset:    u32 width | u32 count | integers of that width
  *   ziplist:   u32 bytes | u32 offset of the last item | u16 count | items | 0xff
  *     item:    length of the item before (u8, or 0xfe u32) | word
- *     word:    00xxxxxx, 01xxxxxx xxxxxxxx or 0x80 be32, and so many bytes
+ *     word:    00xxxxxx, 01xxxxxx xxxxxxxx or 0x80 be32, then that many bytes
  *              | 0xfe i8 | 0xc0 i16 | 0xf0 i24 | 0xd0 i32 | 0xe0 i64 | 0xf1 + (0 to 12)
  *   listpack:  u32 bytes | u16 count | items | 0xff
  *     item:    word | the word's length, seven bits a byte, the highest first
- *     word:    10xxxxxx, 1110xxxx xxxxxxxx or 0xf0 u32, and so many bytes
+ *     word:    10xxxxxx, 1110xxxx xxxxxxxx or 0xf0 u32, then that many bytes
  *              | 0xxxxxxx | 110xxxxx xxxxxxxx | 0xf1 i16 | 0xf2 i24 | 0xf3 i32 | 0xf4 i64
  *
- * A u16 count of 65535 says nothing. */
+ * A u16 count of 65535 means unknown. */
 #pragma once
 
 #include "base/number.h"
@@ -18,13 +18,13 @@
 
 enum pack_kind { PACK_INTSET = 1, PACK_ZIPLIST, PACK_LISTPACK };
 
-/* A position in an array; it may be copied. Failures are noted in *in. */
+/* A cursor into an array; it may be copied. Failures are recorded in *in. */
 struct pack {
     struct rdb_in *in;
     enum pack_kind kind;
     struct slice rest;
-    unsigned width; /* of an intset's integers */
-    uint64_t left;  /* items, as the header has it; UINT64_MAX: not known */
+    unsigned width; /* bytes per integer in an intset */
+    uint64_t left;  /* remaining items according to the header; UINT64_MAX: unknown */
 };
 
 struct pack pack_open(struct rdb_in *in, enum pack_kind kind, struct slice bytes);

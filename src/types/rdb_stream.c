@@ -4,7 +4,7 @@
 
 #include "types/rdb_pack.h"
 
-#define LISTPACK_ENTRIES 100 /* in what is written */
+#define LISTPACK_ENTRIES 100 /* entries per listpack when writing */
 #define ENTRY_HEAD_ITEMS 3   /* flags and id */
 
 enum { ENTRY_DELETED = 1, ENTRY_HAS_COMMON_FIELDS = 2 };
@@ -14,10 +14,10 @@ struct reader {
     struct rdb_in *in;
     uint8_t rdb_type;
     uint64_t length;      /* entries so far */
-    struct stream_id top; /* the last of them */
+    struct stream_id top; /* id of the last entry read */
 };
 
-/* A pending entry of a group, until a consumer names it. */
+/* A group's pending entry, buffered until the consumer that owns it is read. */
 struct delivery {
     struct stream_id id;
     uint64_t delivered_ms, deliveries;
@@ -37,7 +37,7 @@ static void copy_word(struct pack *from, struct buffer *words)
     leaf_append_word(words, pack_word(from, digits));
 }
 
-/* `common` is at the number of common fields. */
+/* `common` is a cursor positioned at the listpack's count of common fields. */
 static void read_entry(struct reader *r, struct pack *pack, struct pack common, struct stream_id id,
                        struct buffer *words)
 {
@@ -51,7 +51,7 @@ static void read_entry(struct reader *r, struct pack *pack, struct pack common, 
     for (uint64_t i = 0; i < count && r->in->status == 0; i++) {
         char digits[NUMBER_TEXT_MAX];
         struct slice field = pack_word(fields, digits);
-        if (!(flags & ENTRY_DELETED)) /* copying common fields for nothing could take long */
+        if (!(flags & ENTRY_DELETED)) /* needlessly copying common fields could be slow */
             leaf_append_word(words, field);
         copy_word(pack, words);
     }
@@ -95,7 +95,7 @@ static void read_counters(struct reader *r)
     require(r, rdb_read_length(r->in) == r->length);
     struct stream_counters counters = {.added = r->length, .last = read_id(r->in)};
     if (r->rdb_type >= RDB_STREAM_2) {
-        read_id(r->in); /* the first */
+        read_id(r->in); /* skip the first entry's id */
         counters.max_deleted = read_id(r->in);
         counters.added = rdb_read_length(r->in);
     }
@@ -232,7 +232,7 @@ static uint64_t append_entry(struct buffer *items, struct stream_id base, struct
     return count + 1;
 }
 
-/* It has no common fields. false: the walk has failed. */
+/* Appends a listpack without common fields. Returns false if the walk fails. */
 static bool append_listpack(struct buffer *out, struct collection_walk *walk, uint64_t entries,
                             size_t bytes_max)
 {

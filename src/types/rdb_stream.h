@@ -1,6 +1,6 @@
-/* Streams in RDB. Numbers are lengths (rdb_bytes.h), an id is two of them, a raw id is that of
- * stream_id.h, and a time is u64. `n * (x)` is a count, and so many x. [2] marks what begins with
- * RDB_STREAM_2.
+/* Streams in RDB. Numbers use the length encoding (rdb_bytes.h), an id is two numbers, a raw id is
+ * encoded as in stream_id.h, and a time is u64. `n * (x)` is a count followed by that many x. [2]
+ * marks a field added in RDB_STREAM_2, and so on.
  *
  *   stream:    n * (raw base id as a string | listpack) | length | last id
  *              | [2] first id | [2] highest deleted id | [2] entries added | n * (group)
@@ -17,5 +17,5 @@
 #include "types/rdb_value.h"
 
 void rdb_stream_read(struct rdb_value *v, uint8_t rdb_type);
-/* Appends it as RDB_STREAM_2. It stops early once *out is longer than bytes_max. */
+/* Appends the stream as RDB_STREAM_2. Stops early once *out exceeds bytes_max. */
 void rdb_stream_append(struct buffer *out, struct collection *stream, size_t bytes_max);

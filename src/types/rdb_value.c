@@ -13,7 +13,7 @@
 #define MODULE_NAME_CHARS 9
 
 enum { NODE_PLAIN = 1, NODE_PACKED };                              /* in RDB_LIST_LISTPACKS */
-enum { SCORE_NAN = 253, SCORE_INFINITE, SCORE_NEGATIVE_INFINITE }; /* as a text's length */
+enum { SCORE_NAN = 253, SCORE_INFINITE, SCORE_NEGATIVE_INFINITE }; /* special length bytes */
 enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
 enum { ARRAY_STRING, ARRAY_INTEGER, ARRAY_DOUBLE, ARRAY_SHORT_STRING };
 
@@ -21,9 +21,11 @@ static const char field_ttls[] = "a hash with field TTLs";
 
 static const struct encoding {
     enum head_type type;
-    enum pack_kind pack; /* 0: a count, and so many elements */
-    bool several;        /* a count, and so many packs */
-    bool expiries; /* each field has one, or 0. A hash keeps this encoding after its last TTL */
+    enum pack_kind pack; /* 0: not packed; a count is followed by the elements */
+    bool several;        /* a count is followed by that many packs */
+    /* Each field has an expiry time, or 0. A hash keeps this encoding after its last TTL is
+     * removed. */
+    bool expiries;
 } encodings[UINT8_MAX + 1] = {
     [RDB_LIST] = {.type = TYPE_LIST},
     [RDB_LIST_ZIPLIST] = {.type = TYPE_LIST, .pack = PACK_ZIPLIST},
@@ -135,7 +137,7 @@ static void read_collection(struct rdb_value *v, uint8_t rdb_type)
 {
     const struct encoding *encoding = &encodings[rdb_type];
     if (encoding->expiries)
-        rdb_read_fixed(v->in, 8); /* the earliest */
+        rdb_read_fixed(v->in, 8); /* skip the earliest expiry */
     uint64_t packs = encoding->several ? rdb_read_length(v->in) : encoding->pack != 0;
     uint64_t count = encoding->pack == 0 ? read_elements(v, rdb_type, rdb_read_length(v->in)) : 0;
     for (uint64_t i = 0; i < packs && v->in->status == 0; i++) {
@@ -203,7 +205,7 @@ void rdb_value_skip_module_fields(struct rdb_in *in)
     }
 }
 
-/* The id has the name in its upper 54 bits. */
+/* The upper 54 bits of the id encode the name of the module type. */
 static void skip_module(struct rdb_value *v)
 {
     static const char chars[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";

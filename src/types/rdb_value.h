@@ -49,10 +49,10 @@ enum piece_kind {
     PIECE_PENDING,
 };
 
-/* Its bytes are valid during the visit. */
+/* A piece's slices are valid only during the visit() call. */
 struct piece {
     enum piece_kind kind;
-    struct slice group_name; /* of a consumer or a pending entry */
+    struct slice group_name; /* for PIECE_CONSUMER and PIECE_PENDING */
     union {
         struct slice string;
         struct element element;
@@ -68,14 +68,14 @@ struct piece {
 
 struct rdb_value {
     struct rdb_in *in;
-    int (*visit)(void *ctx, const struct piece *piece); /* anything but 0 fails `in` */
+    int (*visit)(void *ctx, const struct piece *piece); /* a nonzero result aborts the read */
     void *ctx;
-    /* "", or what the value is that Torc can't store, as in "a hash with field TTLs". It was read
-     * to its end, and pieces that were visited are to be dropped. */
+    /* Describes a value that Torc can't store, such as "a hash with field TTLs"; otherwise "". Such
+     * a value is still read to its end, and the caller must discard the pieces it received. */
     char refusal[RDB_REFUSAL_BYTES];
 };
 
-/* 0 for a string, and for what Torc can't store. */
+/* Returns 0 for a string, and for types that Torc can't store. */
 enum head_type rdb_value_type(uint8_t rdb_type);
 /* An unknown type fails with ST_VERSION. */
 void rdb_value_read(struct rdb_value *v, uint8_t rdb_type);

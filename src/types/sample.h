@@ -1,6 +1,6 @@
-/* Random elements of a collection, each as likely as any other: HRANDFIELD, SRANDMEMBER, SPOP and
- * ZRANDMEMBER. Time and memory grow with the sample, not with the collection. The ranks depend only
- * on the random numbers and the count, so one run asks for all cold leaves. */
+/* Uniform random sampling of a collection, for HRANDFIELD, SRANDMEMBER, SPOP and ZRANDMEMBER. Time
+ * and memory grow with the sample, not with the collection. The ranks depend only on the random
+ * numbers and the count, so a single run requests all the cold leaves it needs. */
 #pragma once
 
 #include "types/collection.h"
@@ -9,16 +9,16 @@ struct sample {
     struct collection *collection;
     uint64_t left;
     bool distinct;
-    struct buffer ranks; /* uint64_t: those drawn, if distinct */
-    struct map64 *moved; /* of a Fisher-Yates shuffle: rank + 1 by position, where they differ */
+    struct buffer ranks; /* uint64_t ranks drawn so far, if `distinct` */
+    struct map64 *moved; /* sparse Fisher-Yates shuffle: position -> rank + 1, if moved */
 };
 
 #define SAMPLE_AUTO __attribute__((cleanup(sample_free)))
 
-/* Returns how many elements will come: `count`, unless the collection is empty, or has fewer and
- * they are to be distinct. It must not change until the last has come. */
+/* Returns the sample size: `count`, capped at the collection's size if `distinct`, and 0 for an
+ * empty collection. The collection must not change until the last element is drawn. */
 uint64_t sample_begin(struct sample *s, struct collection *c, uint64_t count, bool distinct);
 bool sample_next(struct sample *s, struct element *ret_element);
-/* Removes the distinct elements that have come. */
+/* Removes the elements drawn so far. Requires `distinct`. */
 void sample_remove(struct sample *s);
 void sample_free(struct sample *s);

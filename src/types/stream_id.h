@@ -12,7 +12,7 @@ struct stream_id {
     uint64_t ms, seq;
 };
 
-#define STREAM_ID_MIN ((struct stream_id){0, 0}) /* no entry has it */
+#define STREAM_ID_MIN ((struct stream_id){0, 0}) /* never the id of an entry */
 #define STREAM_ID_MAX ((struct stream_id){UINT64_MAX, UINT64_MAX})
 
 struct stream_range { /* both ends included */
@@ -36,10 +36,10 @@ static inline struct stream_id stream_id_max(struct stream_id a, struct stream_i
     return stream_id_less(a, b) ? b : a;
 }
 
-/* false: there is none, and *id is unchanged. */
+/* Both return false on overflow, and leave *id unchanged. */
 bool stream_id_next(struct stream_id *id);
 bool stream_id_previous(struct stream_id *id);
-/* The range of all higher ids. It is empty for the highest. */
+/* The range of all ids above `id`. Empty for STREAM_ID_MAX. */
 struct stream_range stream_range_after(struct stream_id id);
 
 /* "ms-seq", or "ms" with `default_seq`. */

@@ -9,8 +9,9 @@
 struct target {
     enum { BY_KEY, BY_KEY_UNSORTED, BY_RANK } by;
     struct slice key;
-    uint64_t rank;  /* within the node that is being searched */
-    uint64_t whole; /* stop above a subtree of at most so many entries that begins at the rank */
+    uint64_t rank; /* within the node that is being searched */
+    /* do not descend into a subtree that starts at `rank` and has at most this many entries */
+    uint64_t whole;
 };
 
 static uint64_t min(uint64_t a, uint64_t b)
@@ -20,7 +21,7 @@ static uint64_t min(uint64_t a, uint64_t b)
 
 /* --- seeking --- */
 
-/* The count of a ref, which follows the node number. 0: it is malformed. */
+/* Returns the count field of an encoded ref, or 0 if the ref is malformed. */
 static uint64_t ref_count(struct slice ref)
 {
     size_t at = 0;
@@ -33,7 +34,7 @@ static uint64_t ref_count(struct slice ref)
     return take_varint(&ref, &count) ? count : 0;
 }
 
-/* leaf_take(), with a short way for two lengths of one byte. */
+/* leaf_take(), with a fast path for one-byte key and value lengths. */
 static bool take_entry(struct slice *in, struct leaf_entry *ret_entry)
 {
     if (unlikely(in->len < 2 || (in->data[0] | in->data[1]) >= 0x80))
@@ -46,7 +47,7 @@ static bool take_entry(struct slice *in, struct leaf_entry *ret_entry)
     return true;
 }
 
-/* slice_compare(), without a call if the first bytes differ, as those of hashes do. */
+/* slice_compare(), with a fast path for keys whose first bytes differ, as hashed keys do. */
 static int compare_keys(struct slice a, struct slice b)
 {
     for (size_t i = 0; i < 2 && i < a.len && i < b.len; i++)
@@ -55,8 +56,8 @@ static int compare_keys(struct slice a, struct slice b)
     return slice_compare(a, b);
 }
 
-/* false, here and in the next: the node is malformed. A seek spends most of its time in this loop,
- * so only the child that it finds is parsed whole. */
+/* find_child() and find_entry() return false if the node is malformed. A seek spends most of its
+ * time in this loop, so only the matching child is fully parsed. */
 static __attribute__((flatten, noinline)) bool find_child(struct tree_step *step,
                                                           const struct target *target,
                                                           struct leaf_ref *ret_ref)
@@ -163,7 +164,7 @@ bool tree_seek_range(struct nodes *n, enum head_tree tree, uint64_t rank, uint64
                      struct tree_path *path)
 {
     if (rank > tree_count(n, tree)) {
-        CHECK(n->rows->status != 0); /* the rank was computed from a result that means nothing */
+        CHECK(n->rows->status != 0); /* only an earlier failure can produce such a rank */
         return false;
     }
     return seek(n, tree, (struct target){.by = BY_RANK, .rank = rank, .whole = count}, path);
@@ -176,8 +177,8 @@ bool tree_seek_rank(struct nodes *n, enum head_tree tree, uint64_t rank, struct 
 
 /* --- walking --- */
 
-/* Reads all nodes below `node` with ranks from `first` to before `end`, so that get() sees each
- * that is cold. Ranks count from the start of the node. */
+/* Reads all nodes below `node` that hold ranks [first, end), so that get() is called for each cold
+ * one. Ranks are relative to the node. */
 static void ask_below(struct nodes *n, const struct tree_node *node, uint64_t first, uint64_t end)
 {
     struct slice rest = node->entries;
@@ -218,8 +219,8 @@ void tree_walk(struct nodes *n, enum head_tree tree, uint64_t first, uint64_t co
     walk->ready = 0;
 }
 
-/* Finds the leaf of the next entry. Entries can only be parsed forward, so a walk in reverse notes
- * where those before it begin. */
+/* Finds the leaf of the next entry. Entries can only be parsed forward, so a reverse walk records
+ * the offsets of the preceding entries. */
 static bool walk_seek(struct tree_walk *walk)
 {
     struct tree_path path;

@@ -8,10 +8,10 @@
  *   below the next one. The separator of a node's first child is not used, and may be anything.
  * - A node is at most nodes_bytes_max() long, unless it is a leaf of one entry or has fewer than
  *   four children.
- * A node that shrinks below a quarter of that size is merged with a neighbour that has room.
+ * A node that shrinks below a quarter of that size is merged with a neighbour if they fit.
  *
- * Failures are noted in n->rows (tree_rows.h). No bytes in a row cause a crash or an endless loop,
- * but a read checks only what it passes, and not the order of keys. */
+ * Failures are recorded in n->rows (tree_rows.h). A corrupt row never causes a crash or an endless
+ * loop, but a read validates only the entries it visits, and not the key order. */
 #pragma once
 
 #include "types/nodes.h"
@@ -21,17 +21,17 @@
 struct tree_step {
     struct tree_node node;
     struct leaf_ref ref;
-    size_t previous, offset, end; /* where the entry before begins, and this one begins and ends */
+    size_t previous, offset, end; /* offsets: previous entry's start, this entry's start and end */
     uint64_t skipped;             /* leaf entries that come before this entry within the node */
-    struct slice separator;       /* of this entry, in an inner node */
+    struct slice separator;       /* this entry's key, in an inner node */
 };
 
-/* A position in a tree. It is valid until the tree changes, also by an edit at this position. */
+/* A position in a tree. Any change to the tree invalidates it, even an edit through this path. */
 struct tree_path {
     struct nodes *nodes;
     enum head_tree tree;
     uint64_t rank;
-    bool found; /* `entry` is what was sought; else this is where it would be inserted */
+    bool found; /* true: `entry` is the match; false: the path is the insertion point */
     struct leaf_entry entry;
     unsigned depth; /* 0: the tree has no node */
     struct tree_step steps[NODES_LEVELS_MAX];
@@ -42,39 +42,39 @@ static inline uint64_t tree_count(const struct nodes *n, enum head_tree tree)
     return n->head.roots[tree].count;
 }
 
-/* false: it failed, and *path is undefined. */
+/* Returns false on failure; *path is then undefined. */
 bool tree_seek(struct nodes *n, enum head_tree tree, struct slice key, struct tree_path *path);
-/* rank is at most the count. */
+/* `rank` must not exceed tree_count(). */
 bool tree_seek_rank(struct nodes *n, enum head_tree tree, uint64_t rank, struct tree_path *path);
-/* For an inline leaf in any order. A key that is absent belongs at the end. */
+/* Seeks in an unsorted inline leaf. If the key is absent, the path points to the leaf's end. */
 bool tree_seek_unsorted(struct nodes *n, enum head_tree tree, struct slice key,
                         struct tree_path *path);
-/* As tree_seek_rank(), but it stops above a subtree that begins at `rank` and has at most `count`
- * entries. */
+/* Like tree_seek_rank(), but does not descend into a subtree that starts at `rank` and has at most
+ * `count` entries. */
 bool tree_seek_range(struct nodes *n, enum head_tree tree, uint64_t rank, uint64_t count,
                      struct tree_path *path);
 
-/* The caller keeps keys in order. An entry's bytes may be in the tree itself. */
+/* The caller must keep keys in order. The new key or value may point into the tree itself. */
 void tree_insert(struct tree_path *path, struct leaf_entry entry);
 void tree_replace(struct tree_path *path, struct slice value);
 void tree_remove(struct tree_path *path);
 /* Leaves that lie wholly in the range are dropped without being read. */
 void tree_remove_range(struct nodes *n, enum head_tree tree, uint64_t first, uint64_t count);
 
-/* Visits a range of ranks; its tree must not change meanwhile. At a cold node it ends, and asks for
- * all nodes of the rest of the range. */
+/* Iterates over a range of ranks; the tree must not change meanwhile. At a cold node the walk ends,
+ * and requests all nodes of the remaining range. */
 struct tree_walk {
     struct nodes *nodes;
     enum head_tree tree;
-    uint64_t first, count; /* what is left */
+    uint64_t first, count; /* the remaining range */
     bool reverse;
-    bool search;     /* it may be left early, so it asks only for a few times what it has passed */
-    uint64_t passed; /* begins as the number of entries that the walk skips */
+    bool search; /* the caller may stop early, so read-ahead is limited to a multiple of `passed` */
+    uint64_t passed; /* entries visited, plus those that precede the range in walk order */
     uint64_t edits;
-    struct slice leaf;               /* forward: the rest of it */
+    struct slice leaf;               /* the current leaf; in a forward walk, its unread part */
     uint64_t ready;                  /* entries that can be taken without a seek */
-    uint64_t index;                  /* in reverse: in the leaf, of the entry taken last */
-    size_t offsets[TREE_WALK_BATCH]; /* in reverse: by index, modulo the size */
+    uint64_t index;                  /* reverse only: leaf index of the last entry returned */
+    size_t offsets[TREE_WALK_BATCH]; /* reverse only: ring of entry offsets, by leaf index */
 };
 
 void tree_walk(struct nodes *n, enum head_tree tree, uint64_t first, uint64_t count, bool reverse,

@@ -5,14 +5,14 @@
 #include "base/planted.h"
 #include "types/tree.h"
 
-struct change { /* to the entries in leaves */
+struct change { /* the difference in number and size of leaf entries */
     int64_t count, bytes;
 };
 
 /* --- splitting --- */
 
-/* Finds the boundary nearest the middle that leaves one entry on each side of a leaf, or two of an
- * inner node. The entries are well formed. */
+/* Finds the split point nearest the middle. Each side keeps at least one entry, or two in an inner
+ * node. The entries must be well formed. */
 static bool find_cut(struct slice entries, bool inner, size_t *ret_offset,
                      struct slice *ret_separator)
 {
@@ -73,20 +73,21 @@ struct sibling {
     struct tree_node node;
 };
 
-/* A merged node gets room to grow, so that it does not split again at once. */
+/* A merged node keeps some free space, so that it does not split again at once. */
 static size_t merged_bytes_max(const struct nodes *n)
 {
     return nodes_bytes_max(n) / 4 * 3;
 }
 
-/* Moves the entries of `right` to `left` if they fit. The scratch then has the child for both. */
+/* Moves the entries of `right` to `left` if they fit. n->scratch then holds the parent's entry for
+ * the merged node. */
 static bool join(struct nodes *n, struct sibling *left, const struct sibling *right)
 {
     struct slice rest = right->node.entries;
     struct leaf_entry first;
     if (left->node.number == right->node.number || !leaf_take(&rest, &first))
         return nodes_corrupt(n, right->node.number);
-    if (right->node.level > 0) /* its separator was not in use, and will be */
+    if (right->node.level > 0) /* a first child's separator is unused, but now needs a value */
         first.key = right->child.separator;
     leaf_append(&n->scratch, first);
     buffer_append_slice(&n->scratch, rest);
@@ -116,7 +117,7 @@ static bool merge(struct nodes *n, const struct tree_step *step, struct tree_ste
     if (!leaf_take_child(&rest, &other.child))
         return nodes_corrupt(n, parent->node.number);
     if (step->node.level == 0 && step->ref.bytes + other.child.ref.bytes > merged_bytes_max(n))
-        return false; /* known without reading it */
+        return false; /* too large to merge; no need to read the sibling */
     if (!nodes_read_child(n, &parent->node, other.child.ref, &other.node))
         return false;
     if (!(with_next ? join(n, &self, &other) : join(n, &other, &self)))
@@ -130,8 +131,8 @@ static bool merge(struct nodes *n, const struct tree_step *step, struct tree_ste
 
 /* --- from a node up to the root --- */
 
-/* Fills the scratch with the children that stand for an edited node. `parent` is NULL at the root.
- * false: it failed. */
+/* Splits, merges or drops an edited node as needed, and fills n->scratch with the entries that
+ * replace it in its parent. `parent` is NULL at the root. Returns false on failure. */
 static bool settle(struct nodes *n, struct tree_step *step, struct tree_step *parent, bool shrank)
 {
     struct slice separator = parent != NULL ? parent->separator : (struct slice){0};
@@ -158,7 +159,7 @@ static bool only_child(struct slice entries, struct leaf_ref *ret_ref)
     return true;
 }
 
-/* The children in the scratch, which are nodes of this level, become the tree. */
+/* Builds the root from the children in n->scratch, which are nodes at `level`. */
 static void set_root(struct nodes *n, enum head_tree tree, unsigned level)
 {
     struct leaf_ref *root = &n->head.roots[tree], ref = {0};
@@ -185,8 +186,8 @@ static void set_root(struct nodes *n, enum head_tree tree, unsigned level)
     }
 }
 
-/* The scratch replaces the run from `offset` to `end` of step `depth - 1`. With a depth of 0 it
- * replaces the root. */
+/* Replaces bytes [offset, end) of step `depth - 1` with n->scratch, and updates the ancestors. At
+ * depth 0, n->scratch replaces the root. */
 static void rewrite(struct tree_path *path, unsigned depth, struct change change)
 {
     struct nodes *n = path->nodes;
@@ -208,8 +209,8 @@ static void rewrite(struct tree_path *path, unsigned depth, struct change change
 
 /* --- inserting --- */
 
-/* Whether the entry in the scratch gets a new leaf beside this one, which then stays as it is. So a
- * tree that grows at one end has full leaves, and a long entry is not written again. */
+/* Whether the entry in n->scratch should go into a new leaf, leaving `leaf` unchanged. This keeps
+ * leaves full in a tree that grows at one end, and avoids rewriting a long entry. */
 static bool goes_beside(const struct tree_path *path, const struct tree_step *leaf)
 {
     const struct nodes *n = path->nodes;
@@ -221,7 +222,7 @@ static bool goes_beside(const struct tree_path *path, const struct tree_step *le
            n->scratch.len > max;
 }
 
-/* Puts the entry in the scratch into a new leaf, and fills the scratch with the children that
+/* Moves the entry from n->scratch into a new leaf, and fills n->scratch with the children that
  * replace the path's leaf. */
 static void add_leaf(struct tree_path *path, struct slice key)
 {
@@ -308,8 +309,8 @@ static void drop_subtree(struct nodes *n, const struct tree_node *parent, struct
     nodes_drop(n, ref.node);
 }
 
-/* Widens the step's run to all following entries or children that have at most `count` entries
- * together, and drops their subtrees. false: the node is malformed. */
+/* Extends the step's byte range over the following entries or children, up to `count` leaf entries
+ * in total, and drops their subtrees. Returns false if the node is malformed. */
 static bool take_run(struct nodes *n, struct tree_step *step, uint64_t count,
                      struct leaf_ref *ret_run)
 {
@@ -351,8 +352,8 @@ static void remove_runs(struct nodes *n, enum head_tree tree, uint64_t first, ui
     }
 }
 
-/* A leaf in which the range begins is cut last. Otherwise it would become sparse, and be merged
- * with one leaf of the range after the other. */
+/* The leaf in which the range starts is trimmed last. Otherwise it would become underfull, and be
+ * merged with each leaf of the range in turn. */
 void tree_remove_range(struct nodes *n, enum head_tree tree, uint64_t first, uint64_t count)
 {
     struct tree_path path;

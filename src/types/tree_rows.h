@@ -1,12 +1,13 @@
-/* What collections need from the command that uses them, and how its run has gone so far. All
- * collections of one run share one struct tree_rows.
+/* The storage callbacks that a command gives its collections, and the status of its run (one
+ * execution of the handler). All collections of one run share one struct tree_rows.
  *
  * The first failure stays in `status`. The operation that failed returns false or 0, and from then
- * on results mean nothing and no collection can be saved. So a handler need not check each step:
- * its caller looks at `status` once, and drops the reply unless it is 0.
+ * on results are undefined and no collection can be saved. So a handler need not check each step:
+ * its caller checks `status` once, and drops the reply unless it is 0.
  *
  *   ST_COLD     a node is not in memory. Later operations still run, so that one run asks get()
- *               for all cold nodes that it can name. After any other failure they return at once.
+ *               for all cold nodes that it can identify. After any other failure they return at
+ *               once.
  *   ST_CORRUPT  a head or node is missing or malformed
  *   ST_VERSION  a head has an unknown type or format
  *   ST_INVALID  a head has another type than the one asked for
@@ -22,10 +23,10 @@
 
 struct tree_rows;
 
-/* `owner` is what the collection was opened with. It tells the keyspace and partition of a row. */
+/* `owner` is the argument of collection_open(). It identifies a row's keyspace and partition. */
 struct tree_rows_ops {
-    /* 0, ST_NOTFOUND, ST_COLD or another failure. The value must stay valid until the next put(),
-     * remove() or adopt(). */
+    /* Returns 0, ST_NOTFOUND, ST_COLD or another error. The value must stay valid until the next
+     * put(), remove() or adopt(). */
     int (*get)(struct tree_rows *rows, const void *owner, struct slice key,
                struct slice *ret_value);
     /* Only collection_save() calls these three. They copy what they keep. The key that is removed
@@ -36,14 +37,16 @@ struct tree_rows_ops {
     /* Called after every TREE_ROWS_CHECK_NODES nodes; a long node counts as several. Anything but 0
      * stops the run. */
     int (*check)(struct tree_rows *rows);
-    /* For object ids, hash seeds and samples. A run that is repeated after ST_COLD has to get the
-     * same numbers, or it meets other cold nodes. No other run may get them: ids must be unique. */
+    /* For object ids, hash seeds and samples. A retry after ST_COLD must get the same sequence, or
+     * it would hit different cold nodes. Every other run must get a different one, so that ids are
+     * unique. */
     uint64_t (*random)(struct tree_rows *rows);
 };
 
-/* Sizes are not part of the format: any sizes read and change what others wrote. */
+/* These limits are not part of the format: data written with other limits can still be read and
+ * edited. */
 struct tree_sizes {
-    uint32_t node_bytes, zset_node_bytes; /* of entries; a longer node splits */
+    uint32_t node_bytes, zset_node_bytes; /* a node with more bytes of entries splits */
     uint32_t inline_bytes, hash_inline_bytes, hash_inline_fields;
 };
 #define TREE_SIZES_DEFAULT ((struct tree_sizes){2048, 1024, 4096, 65536, 128})
@@ -53,12 +56,12 @@ struct tree_rows {
     const struct tree_rows_ops *ops;
     struct tree_sizes sizes;
 
-    /* All from here on begins as 0. */
+    /* The remaining fields must start as 0. */
     int status;
-    const void *failed_owner; /* where `status` arose, for a log line */
+    const void *failed_owner; /* owner of the collection that failed, for logging */
     uint64_t failed_node;     /* 0: the head, or not known */
     bool stopped;             /* operations return at once */
-    uint64_t unsaved_bytes;   /* of the nodes that open collections have changed; for check() */
-    uint64_t unsaved_nodes;   /* how many those are, dropped ones included */
+    uint64_t unsaved_bytes;   /* size of the changed nodes of open collections; for check() */
+    uint64_t unsaved_nodes;   /* number of changed or dropped nodes */
     uint64_t unchecked_nodes;
 };

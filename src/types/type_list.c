@@ -55,7 +55,7 @@ uint64_t type_list_remove(struct collection *c, struct slice member, uint64_t li
         unseen = before - kept - run;
         collection_remove(c, reverse ? unseen : kept, run);
         if (collection_count(c) != before - run)
-            break; /* it failed */
+            break; /* the removal failed */
         removed += run;
     }
     return removed;

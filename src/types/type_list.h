@@ -1,13 +1,13 @@
-/* Lists. collection.h has the rules, and what all types can do: pops and LTRIM are
- * collection_remove(), and LPOS and LINSERT find their element by collection_search(). */
+/* Lists. See collection.h for the usage rules and common operations: pops and LTRIM use
+ * collection_remove(), and LPOS and LINSERT use collection_search(). */
 #pragma once
 
 #include "types/collection.h"
 
-/* The member gets this rank, which is at most the count. */
+/* Inserts the member at `rank`, which must not exceed the list's length. */
 void type_list_insert(struct collection *c, uint64_t rank, struct slice member);
-/* false: there is no such rank. */
+/* Returns false if the rank is out of range. */
 bool type_list_set(struct collection *c, uint64_t rank, struct slice member);
-/* Removes the first `limit` elements that equal `member`, or the last ones; UINT64_MAX: all.
- * Returns how many it removed. `member` is not in the list's own memory. */
+/* Removes the first `limit` elements that equal `member`, or the last ones if `reverse`. UINT64_MAX
+ * removes all. Returns the number removed. `member` must not point into the list. */
 uint64_t type_list_remove(struct collection *c, struct slice member, uint64_t limit, bool reverse);

@@ -75,7 +75,7 @@ struct stream_id type_stream_first_id(struct collection *c)
     return type_stream_at(c, 0, &first) ? first.id : STREAM_ID_MIN;
 }
 
-/* Sets *ret_rank to the number of entries with a lower id. false: it failed. */
+/* Sets *ret_rank to the number of entries with a lower id. Returns false on failure. */
 static bool rank_of(struct collection *c, struct stream_id id, uint64_t *ret_rank)
 {
     struct tree_path path;

@@ -1,4 +1,4 @@
-/* Streams: their entries and counters. collection.h has the rules; of its functions streams use
+/* Streams: their entries and counters. See collection.h for the usage rules; streams use its
  * count, walk and copy. Consumer groups are in type_stream_groups.h.
  *
  *   first tree:     key: id (stream_id.h)    value: varint length | word, for each field and value
@@ -17,16 +17,16 @@
 struct stream_counters {
     uint64_t added;
     struct stream_id last;
-    struct stream_id max_deleted; /* trimming does not count */
+    struct stream_id max_deleted; /* highest deleted id; not updated by trimming */
 };
 
 struct stream_entry {
     struct stream_id id;
-    uint64_t words;     /* fields and values in turn: even, and not 0 */
-    struct slice bytes; /* of the words that stream_entry_take() has not returned yet */
+    uint64_t words;     /* number of fields plus values: even, and not 0 */
+    struct slice bytes; /* the encoded words that stream_entry_take() has not returned yet */
 };
 
-struct stream_span { /* ranks */
+struct stream_span { /* a range of ranks */
     uint64_t first, count;
 };
 
@@ -34,23 +34,24 @@ struct stream_counters type_stream_counters(struct collection *c);
 /* The caller keeps `last` at or above the highest entry's id. */
 void type_stream_set_counters(struct collection *c, struct stream_counters counters);
 
-/* The id is above the last id, and becomes it. */
+/* `id` must be above the stream's last id, and becomes the new last id. */
 void type_stream_append(struct collection *c, struct stream_id id, const struct slice *words,
                         size_t count);
-bool type_stream_delete(struct collection *c, struct stream_id id); /* true: it was there */
+bool type_stream_delete(struct collection *c, struct stream_id id); /* true: the entry existed */
 /* Removes the first `count` entries, and returns how many it removed. `whole_leaves` rounds down to
  * the end of a leaf, so that most calls change nothing and the others rewrite no leaf. */
 uint64_t type_stream_trim(struct collection *c, uint64_t count, bool whole_leaves);
 
-/* false, from these two: there is no such entry. */
+/* Both return false if there is no such entry. */
 bool type_stream_get(struct collection *c, struct stream_id id, struct stream_entry *ret_entry);
 bool type_stream_at(struct collection *c, uint64_t rank, struct stream_entry *ret_entry);
 /* The id of the first entry; 0-0 if there is none. */
 struct stream_id type_stream_first_id(struct collection *c);
 
-/* The entries in the range; none if it fails. A range above the last id reads no node. */
+/* Converts an id range to a rank range, which is empty on failure. A range above the last id reads
+ * no node. */
 struct stream_span type_stream_span(struct collection *c, struct stream_range range);
 bool type_stream_next(struct collection_walk *walk, struct stream_entry *ret_entry);
 
-/* The next field or value. false: all were taken. */
+/* Consumes the next field or value. Returns false if none is left. */
 bool stream_entry_take(struct stream_entry *entry, struct slice *ret_word);

@@ -25,8 +25,9 @@ static bool seek(struct collection *c, struct tree_path *path)
     return tree_seek(&c->nodes, TREE_SECOND, buffer_slice(&c->key), path);
 }
 
-/* Seeks a group, or with `group` one of its consumers. This and the next are called in loops that
- * go on after the run has stopped, and must not copy a long name in each round then. */
+/* Seeks a group or, if `group` is given, one of its consumers. seek_name() and seek_id() return
+ * early once the run has stopped: callers' loops continue, and would copy a long name in each
+ * iteration. */
 static bool seek_name(struct collection *c, const struct slice *group, struct slice name,
                       struct tree_path *path)
 {
@@ -37,7 +38,7 @@ static bool seek_name(struct collection *c, const struct slice *group, struct sl
     return seek(c, path);
 }
 
-/* Seeks a pending entry, or with `consumer` its owner. */
+/* Seeks a pending entry or, if `consumer` is given, its TAG_OWNER entry. */
 static bool seek_id(struct collection *c, struct slice group, const struct slice *consumer,
                     struct stream_id id, struct tree_path *path)
 {
@@ -48,12 +49,12 @@ static bool seek_id(struct collection *c, struct slice group, const struct slice
     return seek(c, path);
 }
 
-/* The entries whose keys begin with c->key; none if it fails. */
+/* The ranks of the entries whose keys start with c->key. Empty on failure. */
 static struct stream_span prefix_span(struct collection *c)
 {
     struct tree_path first, end;
     bool has_first = seek(c, &first);
-    while (c->key.data[c->key.len - 1] == UINT8_MAX) /* it ends at the tag */
+    while (c->key.data[c->key.len - 1] == UINT8_MAX) /* stops at the tag byte at the latest */
         c->key.len--;
     c->key.data[c->key.len - 1]++;
     if (!seek(c, &end) || !has_first || end.rank < first.rank)
@@ -69,7 +70,7 @@ static void remove_prefix(struct collection *c, enum tag tag, struct slice group
     tree_remove_range(&c->nodes, TREE_SECOND, span.first, span.count);
 }
 
-/* Puts the value under the key that was sought last. true: the key is new. */
+/* Stores the value under c->key, the key of the last seek. Returns true if the key is new. */
 static bool put(struct collection *c, struct tree_path *path, struct slice value)
 {
     bool found = path->found;
@@ -92,7 +93,7 @@ static uint64_t walk_prefix(struct collection *c, struct stream_walk *walk)
     return span.count;
 }
 
-/* The key comes without its prefix. */
+/* Strips the prefix from the returned key. */
 static bool walk_next(struct stream_walk *walk, struct leaf_entry *ret_entry)
 {
     struct slice prefix;
@@ -185,7 +186,7 @@ bool stream_consumer_put(struct collection *c, struct slice group, struct stream
            put(c, &path, slice_make(value, sizeof(value)));
 }
 
-/* Removes a consumer's entries from the group's, and leaves their owners. */
+/* Removes a consumer's TAG_PENDING entries, but not its TAG_OWNER entries. */
 static void remove_owned(struct collection *c, struct slice group, struct slice consumer)
 {
     BUFFER_AUTO struct buffer ids = {0};
@@ -249,7 +250,7 @@ bool stream_pending_get(struct collection *c, struct slice group, struct stream_
            decode_pending(c, id, path.entry.value, ret_pending);
 }
 
-/* The consumer's name may be in the tree: the seek copies it before anything changes. */
+/* pending.consumer may point into the tree: the seek copies it before anything changes. */
 static void remove_owner(struct collection *c, struct slice group, struct stream_pending pending)
 {
     struct tree_path path;
@@ -306,7 +307,7 @@ uint64_t stream_pending_walk(struct collection *c, struct stream_pending_query q
     }
     tree_walk(&c->nodes, TREE_SECOND, start, count, query.reverse, &walk->entries);
     walk->entries.search = query.search;
-    walk->entries.passed = 0; /* what comes before the range says nothing about this search */
+    walk->entries.passed = 0; /* entries before the range must not increase the read-ahead */
     walk->collection = c;
     walk->group = query.group;
     walk->prefix_bytes = c->key.len - STREAM_ID_BYTES;
@@ -319,7 +320,7 @@ bool stream_pending_next(struct stream_walk *walk, struct stream_pending *ret_pe
     struct collection *c = walk->collection;
     struct leaf_entry entry;
     struct stream_id id;
-    while (walk_next(walk, &entry)) { /* after a cold node it goes on, to ask for the others */
+    while (walk_next(walk, &entry)) { /* continues after a cold node, to request the others */
         if (stream_id_take(&entry.key, &id) && entry.key.len == 0 &&
             (walk->by_owner ? stream_pending_get(c, walk->group, id, ret_pending)
                             : decode_pending(c, id, entry.value, ret_pending)))

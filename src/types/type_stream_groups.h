@@ -1,4 +1,4 @@
-/* The consumer groups of a stream, in its second tree. collection.h has the rules.
+/* The consumer groups of a stream, in its second tree. See collection.h for the usage rules.
  *
  *                  key                               value
  *   group          'G' | name                        last delivered id | u64 entries read
@@ -12,17 +12,17 @@
  *
  * Invariants: a consumer's group exists. A pending entry has exactly one 'O', whose consumer
  * exists. The stream's entry with that id may be gone. Callers put a group before its consumers,
- * and a consumer before its pending entries. Names that are passed to a change are not in the
- * stream's own memory. */
+ * and a consumer before its pending entries. Names passed to put() or remove() must not point into
+ * the stream. */
 #pragma once
 
 #include "types/type_stream.h"
 
-#define STREAM_UNKNOWN UINT64_MAX /* as the number of entries read */
+#define STREAM_UNKNOWN UINT64_MAX /* value of stream_group.read if it is unknown */
 
 struct stream_group {
     struct slice name;
-    struct stream_id last; /* that was delivered */
+    struct stream_id last; /* last delivered id */
     uint64_t read;         /* how many of the entries ever added are at or below `last` */
 };
 
@@ -37,10 +37,12 @@ struct stream_pending {
     uint64_t delivered_ms, deliveries;
 };
 
-/* get() and remove() return false if there is none. put() adds or replaces; true: it is new. */
+/* get() and remove() return false if the item is absent. put() adds or replaces, and returns true
+ * if the item is new. */
 bool stream_group_get(struct collection *c, struct slice name, struct stream_group *ret_group);
 bool stream_group_put(struct collection *c, struct stream_group group);
-bool stream_group_remove(struct collection *c, struct slice name); /* and all that it has */
+/* Also removes the group's consumers and pending entries. */
+bool stream_group_remove(struct collection *c, struct slice name);
 
 bool stream_consumer_get(struct collection *c, struct slice group, struct slice name,
                          struct stream_consumer *ret_consumer);
@@ -53,19 +55,19 @@ bool stream_pending_get(struct collection *c, struct slice group, struct stream_
 bool stream_pending_put(struct collection *c, struct slice group, struct stream_pending pending);
 bool stream_pending_remove(struct collection *c, struct slice group, struct stream_id id);
 
-/* Walks go by name or by id, and the stream must not change meanwhile. Each function that begins
- * one returns how many will come, in logarithmic time. */
+/* Walks are ordered by name or id, and the stream must not change meanwhile. Each *_walk() function
+ * returns the number of items, in logarithmic time. */
 struct stream_walk {
     struct tree_walk entries;
     struct collection *collection;
     struct slice group;
-    size_t prefix_bytes; /* of each key */
+    size_t prefix_bytes; /* length of the prefix that all keys of the walk share */
     bool by_owner;
 };
 
 struct stream_pending_query {
     struct slice group;
-    const struct slice *consumer; /* NULL: of all consumers */
+    const struct slice *consumer; /* NULL: all consumers */
     struct stream_range range;
     uint64_t limit;
     bool reverse;

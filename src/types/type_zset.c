@@ -3,7 +3,7 @@
 #include "base/check.h"
 #include "types/collection_private.h"
 
-/* Seeks in the first tree. c->key then has the key. `member` is not in c->key. */
+/* Seeks in the first tree, and leaves the key in c->key. `member` must not point into c->key. */
 static bool seek_ordered(struct collection *c, uint64_t score_bits, struct slice member,
                          struct tree_path *path)
 {
@@ -15,7 +15,7 @@ static bool seek_ordered(struct collection *c, uint64_t score_bits, struct slice
     return tree_seek(&c->nodes, TREE_FIRST, buffer_slice(&c->key), path);
 }
 
-/* The same for an element that has to be there. */
+/* Like seek_ordered(), but a missing element counts as corruption. */
 static bool seek_existing(struct collection *c, double score, struct slice member,
                           struct tree_path *path)
 {
@@ -23,8 +23,8 @@ static bool seek_existing(struct collection *c, double score, struct slice membe
            (path->found || nodes_corrupt(&c->nodes, 0));
 }
 
-/* Sets index->found, and the score if it is found. In tree form `index` is the member's position in
- * the second tree, and c->key has its key. false: it failed. */
+/* Sets index->found and, if found, *ret_score. In tree form `index` is the member's position in the
+ * second tree, and c->key holds its key. Returns false on failure. */
 static bool look_up(struct collection *c, struct slice member, struct tree_path *index,
                     double *ret_score)
 {
@@ -94,12 +94,13 @@ bool type_zset_set(struct collection *c, struct slice member, double score)
     if (!collection_admits(c, member.len))
         return false;
     if (!look_up(c, member, &index, &old)) {
-        seek_ordered(c, element_score_bits(score), member, &path); /* asks for these nodes, too */
+        /* request these cold nodes too */
+        seek_ordered(c, element_score_bits(score), member, &path);
         return false;
     }
     if (index.found && old == score)
         return false;
-    buffer_append_slice(&copy, member); /* it may be in a node that changes */
+    buffer_append_slice(&copy, member); /* `member` may point into a node that changes */
     member = buffer_slice(&copy);
 
     bytes_put_be64(bits, element_score_bits(score));
@@ -123,11 +124,12 @@ bool type_zset_set(struct collection *c, struct slice member, double score)
 uint64_t type_zset_below_score(struct collection *c, double score, bool or_equal)
 {
     struct tree_path path;
-    uint64_t bits = element_score_bits(score) + or_equal; /* infinity is not the highest number */
+    uint64_t bits = element_score_bits(score) + or_equal; /* no overflow, even for infinity */
     return seek_ordered(c, bits, (struct slice){0}, &path) ? path.rank : 0;
 }
 
-/* The first rank from `low` on whose member is not below this one, if the members ascend. */
+/* Returns the first rank from `low` on whose member is >= `member`, or > if `or_equal`. Assumes
+ * that members ascend. */
 static uint64_t bisect_members(struct collection *c, uint64_t low, struct slice member,
                                bool or_equal)
 {

@@ -1,20 +1,20 @@
-/* Sorted sets. collection.h has the rules, and what all types can do. A range by score or by member
- * is turned into two ranks here, and is then counted, walked or removed by rank. No score that is
- * passed in is NaN. */
+/* Sorted sets. See collection.h for the usage rules and common operations. A range by score or by
+ * member is converted to two ranks here, and is then counted, walked or removed by rank. Callers
+ * must not pass NaN scores. */
 #pragma once
 
 #include "types/collection.h"
 
-/* false, from these three: it is no member. */
+/* These three return false if the member is absent. */
 bool type_zset_score(struct collection *c, struct slice member, double *ret_score);
 bool type_zset_rank(struct collection *c, struct slice member, uint64_t *ret_rank,
                     double *ret_score);
 bool type_zset_remove(struct collection *c, struct slice member);
-/* true: it is new. The score that it has already changes nothing. */
+/* Returns true if the member is new. Setting an unchanged score writes nothing. */
 bool type_zset_set(struct collection *c, struct slice member, double score);
 
-/* How many elements have a lower score, or with `or_equal` no higher one. */
+/* Counts the elements with a score < `score`, or <= if `or_equal`. */
 uint64_t type_zset_below_score(struct collection *c, double score, bool or_equal);
-/* The same by member, in a set whose members ascend with their ranks, as they do when all scores
- * are equal. In other sets it is some number up to the count. */
+/* Like type_zset_below_score(), but compares members. They must ascend with their ranks, as they do
+ * when all scores are equal. Otherwise the result is unspecified, but at most the count. */
 uint64_t type_zset_below_member(struct collection *c, struct slice member, bool or_equal);

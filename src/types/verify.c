@@ -4,7 +4,7 @@
 #include "types/collection_private.h"
 #include "types/type_stream_groups.h"
 
-/* No build writes longer ones; the time of a check is bounded by them. */
+/* No build writes larger heads or nodes. These limits bound the verification time. */
 #define INLINE_HEAD_BYTES_MAX (128u << 10)
 #define NODE_ROW_BYTES_MAX    (8 * ELEMENT_BYTES_MAX)
 
@@ -12,7 +12,7 @@ struct verify {
     struct collection *collection;
     struct map64 *seen; /* node numbers */
     bool has_last;
-    struct slice last;  /* the key before */
+    struct slice last;  /* the previous key */
     struct slice floor; /* the highest separator so far */
 };
 
@@ -172,7 +172,7 @@ const char *verify_collection(struct collection *c, uint64_t node_rows)
     return n->head.is_inline && unique && has_duplicates(c) ? "a member is there twice" : NULL;
 }
 
-/* --- rows from outside --- */
+/* --- untrusted rows --- */
 
 static int no_limit(struct tree_rows *rows)
 {

@@ -3,12 +3,12 @@
 
 #include "types/collection.h"
 
-/* All of a collection, for tests and the simulator. It reads every node, so none may be cold.
+/* Verifies a whole collection, for tests and the simulator. Reads every node, so none may be cold.
  * `node_rows` is the number of rows whose key begins with 'N' and the collection's object id; 0 if
- * it is inline. The nodes were written with the sizes that the collection is opened with. Returns
- * NULL, or a sentence about the first fault. */
+ * it is inline. The collection must be opened with the tree_sizes it was written with. Returns
+ * NULL, or a description of the first fault. */
 const char *verify_collection(struct collection *c, uint64_t node_rows);
 
-/* For rows that come from outside, one at a time. Of an inline head all is checked. */
+/* Both validate a single untrusted row. An inline head is verified completely. */
 bool verify_head(struct slice bytes, struct head *ret_head);
 bool verify_node_row(struct slice value, struct nodes_totals *inout_totals);
