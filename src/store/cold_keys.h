@@ -1,5 +1,6 @@
-/* Keys that a command met on disk only: they are fetched together before it runs again. A zeroed
- * list is an empty one; it has copies of the keys' bytes, each key once. */
+/* The keys that a command needed but that were not in memory. They are fetched together before the
+ * command is retried. The list copies its keys and has no duplicates. A zeroed struct is an empty
+ * list. */
 #pragma once
 
 #include <stdbool.h>
@@ -14,8 +15,8 @@ struct cold_keys {
     size_t count, bytes;
 };
 
-bool cold_keys_add(struct cold_keys *list, const struct key *key); /* false: it was there */
+bool cold_keys_add(struct cold_keys *list, const struct key *key); /* false: already listed */
 bool cold_keys_has(const struct cold_keys *list, const struct key *key);
-/* `size_t at = 0; while (cold_keys_next(list, &at, &key))` visits all, in the order they came. */
+/* `size_t at = 0; while (cold_keys_next(list, &at, &key))` iterates in insertion order. */
 bool cold_keys_next(const struct cold_keys *list, size_t *at, struct key *ret_key);
 void cold_keys_clear(struct cold_keys *list); /* frees its memory, too */

@@ -12,7 +12,7 @@ struct cold_row {
     bool came;
 };
 
-/* Waits for nothing from now on. */
+/* Frees all waits and clears the status. */
 static void reset(struct cold_rows *rows)
 {
     for (struct cold_row *row; (row = rows->first) != NULL;) {

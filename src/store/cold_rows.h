@@ -1,7 +1,7 @@
-/* Rows that something waits for: those that are not in memory are read from disk, and `done` runs
- * when all have come. Who waits then looks again: rows may have left memory by that time.
+/* Waits for a set of rows. Those not in memory are read from disk, and done() runs when all reads
+ * have finished. The caller must then check again, because rows may have been evicted meanwhile.
  *
- * Belongs to the thread of the engine. A zeroed one waits for nothing. */
+ * Use only on the engine's thread. A zeroed struct has no pending reads. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,15 +9,16 @@
 #include "store/engine.h"
 
 struct cold_rows {
-    /* st: 0, or why a row could not be read; of several reasons ST_CORRUPT, or the last. More rows
-     * may be asked for in it. */
+    /* `st` is 0 or a read error. If several reads fail, ST_CORRUPT takes priority, else the last
+     * error. The callback may request more rows. */
     void (*done)(struct cold_rows *rows, int st);
     struct cold_row *first;
-    unsigned left; /* rows that have not come */
+    unsigned left; /* reads still in flight */
     int st;
 };
 
-/* Has the row read, unless that is not needed: false. done never runs from inside. */
+/* Starts reading the row. Returns false if no disk read is needed. Never calls done()
+ * synchronously. */
 bool cold_rows_ask(struct cold_rows *rows, struct engine *e, const struct key *key);
-/* done will not run. */
+/* Cancels all reads without calling done(). */
 void cold_rows_cancel(struct cold_rows *rows, struct engine *e);

@@ -1,14 +1,13 @@
-/* The names of keys that were put, a list for each frozen generation: so that an image can bring
- * what differs from an earlier one without reading all rows (engine_image_since()).
+/* Lists the keys written in each frozen generation, so that an incremental image can find the
+ * changes since an earlier image without reading all rows (engine_image_since()).
  *
- * They are taken from the generation behind its flush, on that thread: a put costs nothing more.
- * Deletes are in the lists like other puts. What leaves a partition otherwise is nothing that an
- * image has to bring: rows whose time is over, whose end is in the earlier image already, and those
- * of dropped keyspaces. A partition whose rows were replaced has another generation: the caller of
- * engine_image_since() looks at that.
+ * The flush thread builds the list after flushing the generation, so puts cost nothing extra.
+ * Deletes are listed like other puts. Other removals need no entry: the earlier image already has
+ * the expiry time of expired rows, and dropped keyspaces are not needed. Replacing a partition's
+ * rows changes its generation, which the caller of engine_image_since() checks.
  *
- * Lists that nobody can ask about any more go (engine_note_changed()). The others have a limit:
- * beyond it the oldest go, and what has changed since then is not known. */
+ * engine_note_changed() frees the lists that are no longer needed. Above the memory limit the
+ * oldest lists are freed too, and their changes become unknown. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -16,16 +15,16 @@
 #include "store/engine_image.h"
 #include "store/engine_private.h"
 
-#define SHARE 8 /* of the table's bytes are for names, at most */
+#define SHARE 8 /* the lists may use up to 1/SHARE of table_bytes */
 
 struct engine_changed {
     struct list_node link; /* in e->changed, oldest first */
-    uint64_t sequence;     /* of the generation */
-    bool cut;              /* there were too many */
+    uint64_t sequence;     /* the generation's sequence number */
+    bool cut;              /* the names exceeded the limit and were discarded */
     struct buffer names;   /* u32 length | u32 keyspace (big endian) | key; by partition */
     struct changed_part {
         uint16_t partition;
-        size_t end; /* in names; they begin where those of the partition before end */
+        size_t end; /* end offset in `names`; a part starts where the previous one ends */
     } * parts;
     unsigned parts_count;
 };
@@ -40,7 +39,7 @@ void engine_changed_free(struct engine_changed *c)
     free(c);
 }
 
-/* --- on the flush's thread --- */
+/* --- on the flush thread --- */
 
 static void add(struct engine_changed *c, const struct key *key)
 {
@@ -76,7 +75,7 @@ void engine_changed_collect(struct engine_generation *g)
     g->changed = c;
 }
 
-/* --- on the owner's --- */
+/* --- on the engine's own thread --- */
 
 static struct engine_changed *oldest(struct engine *e)
 {

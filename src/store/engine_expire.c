@@ -1,4 +1,4 @@
-/* Active expiry: each turn looks through a part of the table for records whose TTL is over. */
+/* Active expiry: each turn scans a part of the table for expired records. */
 #include "store/engine_private.h"
 
 void engine_expiry_watch(struct engine *e, struct engine_expiry *x)
@@ -7,8 +7,8 @@ void engine_expiry_watch(struct engine *e, struct engine_expiry *x)
     table_expire_within(e->table, x != NULL ? ENGINE_EXPIRY_WATCHED_MS : TABLE_EXPIRE_WITHIN_MS);
 }
 
-/* A record has expired: its value is of no use any more. Over a tier it stays as the marker that
- * hides the row below and becomes a tombstone when flushed. */
+/* Handles an expired record, whose value is no longer needed. With a cold tier, the record stays as
+ * a marker that hides the row on disk, and becomes a tombstone when flushed. */
 enum table_verdict engine_expired(void *ctx, const struct key *key, const struct record *record,
                                   bool clean)
 {
@@ -22,7 +22,8 @@ enum table_verdict engine_expired(void *ctx, const struct key *key, const struct
         engine_keyspace(e, key->keyspace)->tally.unknown = true;
         return TABLE_KEEP;
     }
-    e->counted.expired += !row_keyspace_is_nodes(key->keyspace); /* events are no keys */
+    /* Expired change feed events do not count as expired keys. */
+    e->counted.expired += !row_keyspace_is_nodes(key->keyspace);
     engine_keyspace_expired(e, key, record, clean);
     if (e->expiry != NULL)
         e->expiry->over(e->expiry, key, record->expire_ms, 0);

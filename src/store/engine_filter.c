@@ -1,5 +1,5 @@
-/* Each filter is a Bloom filter of blocks of 32 bytes. A key sets one bit in each of the eight
- * words of its block: so a look takes one line of memory, and is wrong for one key in a hundred. */
+/* Each filter is a blocked Bloom filter with 32-byte blocks. A key sets one bit in each of the
+ * eight words of its block. A lookup reads one cache line, and has a false positive rate of 1%. */
 #include "store/engine_filter.h"
 
 #include <stdlib.h>
@@ -9,12 +9,12 @@
 
 #define WORDS       8
 #define KEY_BITS    10
-#define FILTERS_MAX 64 /* a look asks all of them */
-#define SHARE       64 /* of the table's bytes are for filters, at most */
+#define FILTERS_MAX 64 /* a lookup probes every filter */
+#define SHARE       64 /* filters may use up to 1/SHARE of table_bytes */
 
 struct engine_filter {
     struct list_node link; /* in e->filters, oldest first */
-    uint64_t sequence;     /* of the generation */
+    uint64_t sequence;     /* the generation's sequence number */
     uint64_t blocks;
     uint32_t (*bits)[WORDS];
 };
@@ -54,7 +54,7 @@ void engine_filter_free(struct engine_filter *f)
     free(f);
 }
 
-/* --- on the flush's thread --- */
+/* --- on the flush thread --- */
 
 static bool any_keeps(const struct flush *flush)
 {
@@ -69,7 +69,7 @@ void engine_filter_collect(struct engine_generation *g)
     const struct flush *flush = &g->flush;
     if (g->table == NULL || g->filter != NULL || !any_keeps(flush))
         return;
-    const struct flush_watermark *w = flush->watermarks; /* by partition, as the rows are */
+    const struct flush_watermark *w = flush->watermarks; /* sorted by partition, like the rows */
     uint64_t rows = table_frozen_count(g->table), count = 0;
     MEM_AUTO uint64_t *hashes = mem_alloc(rows * sizeof(*hashes));
     for (uint64_t i = 0; i < rows; i++) {
@@ -95,7 +95,7 @@ void engine_filter_collect(struct engine_generation *g)
     }
 }
 
-/* --- on the owner's --- */
+/* --- on the engine's own thread --- */
 
 static void drop_oldest(struct engine *e)
 {

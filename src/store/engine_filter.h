@@ -1,15 +1,15 @@
-/* Which keys were flushed when, in some ten bits a key: so that a replica which has missed a record
- * knows, without reading the row that it has on disk, that this is older.
+/* Records which flush wrote each key, in about ten bits per key. A replica that missed a record can
+ * then tell that its own row on disk is older, without reading that row.
  *
- * Only of partitions that keep their deletes (engine_keep_deleted()). Each frozen generation with
- * rows of them leaves a filter behind its flush, on that thread: a put costs nothing more. The
- * oldest go when there are too many. */
+ * Covers only partitions that keep tombstones (engine_keep_deleted()). The flush thread builds a
+ * filter after flushing each generation with such rows, so puts cost nothing extra. The oldest
+ * filters are dropped when there are too many. */
 #pragma once
 
 #include <stdint.h>
 
 #include "store/engine.h"
 
-/* Where the key's row is not in memory, the one on disk was frozen by then: as engine_freezes()
- * counts. May be too high. */
+/* For a key that is not in memory: an upper bound on the generation in which its row on disk was
+ * frozen, as numbered by engine_freezes(). */
 uint64_t engine_filter_last(const struct engine *e, const struct key *key);

@@ -2,16 +2,16 @@
 
 #include "store/engine_private.h"
 
-#define EVICT_STEP_ROWS 4096 /* a turn */
+#define EVICT_STEP_ROWS 4096 /* eviction work per turn, in rows */
 #define SLACK_PART      32
-#define COLD_KEYS_PART  32 /* of the cache, at most */
+#define COLD_KEYS_PART  32 /* the cold-key filter may use up to 1/32 of the cache */
 
 static uint64_t less(uint64_t a, uint64_t b)
 {
     return a > b ? a - b : 0;
 }
 
-/* With a limit, writers wait until the turn's end has judged the memory again. */
+/* With a limit, writers wait until the end of the turn rechecks memory usage. */
 static void limit_reset(struct engine *e)
 {
     struct engine_limit *l = &e->limit;
@@ -60,7 +60,7 @@ struct table_usage engine_usage(const struct engine *e)
     return table_usage(e->table);
 }
 
-/* --- over a tier --- */
+/* --- with a cold tier --- */
 
 static void cache_yield(struct engine *e)
 {
@@ -69,7 +69,7 @@ static void cache_yield(struct engine *e)
     uint64_t indexes = table.index_bytes + table.ordered_bytes + table.ghost_bytes + e->sort_bytes +
                        e->changed_bytes + e->filters_bytes + e->cold_keys.bytes;
     uint64_t cache_bytes = less(e->options.cache_bytes, indexes);
-    table_cache_limit(e->table, cache_bytes > 0 ? cache_bytes : 1); /* 0 would keep nothing */
+    table_cache_limit(e->table, cache_bytes > 0 ? cache_bytes : 1); /* 0 would disable the cache */
     table_spare_limit(e->table, e->options.table_bytes + cache_bytes);
 }
 
@@ -92,13 +92,13 @@ static void on_evicted(void *ctx, const struct key *key, const struct record *re
     e->limit.watcher->evicted(e->limit.watcher, key);
 }
 
-/* The limit, and the nodes that the sweep is about to delete. */
+/* The memory limit, plus the size of the tree nodes that the sweep is about to delete. */
 static uint64_t target_bytes(const struct engine *e)
 {
     return e->limit.bytes + (e->heads != NULL ? e->heads->garbage_bytes : 0);
 }
 
-/* false: it is above the target, and can free nothing more. */
+/* Returns false if usage is above the target and nothing more can be freed. */
 static bool evict_some(struct engine *e, uint64_t urgent_bytes)
 {
     uint64_t bytes;
@@ -111,8 +111,8 @@ static bool evict_some(struct engine *e, uint64_t urgent_bytes)
     return true;
 }
 
-/* After the limit was lowered the ceiling comes down by half of what is freed, so writers go on
- * meanwhile. */
+/* After the limit is lowered, the ceiling for writers drops by only half of the bytes freed, so
+ * writes can continue during eviction. */
 static bool evict_turn(struct engine *e)
 {
     struct engine_limit *l = &e->limit;
@@ -128,7 +128,7 @@ static bool evict_turn(struct engine *e)
     l->ceiling_bytes = ceiling > l->bytes + slack ? ceiling : l->bytes + slack;
     if (l->refuses || u.bytes >= l->ceiling_bytes)
         l->full_bytes = 0;
-    else /* a new chunk counts there at once as a whole */
+    else /* one extra chunk, because table_active_bytes() counts a new chunk in full */
         l->full_bytes =
             table_active_bytes(e->table) + (l->ceiling_bytes - u.bytes) + TABLE_CHUNK_BYTES;
 

@@ -1,24 +1,24 @@
-/* An engine's memory, while it runs: the sizes of table and cache over a tier, and without a tier
- * a limit that evicts keys or refuses writes. */
+/* Changes an engine's memory limits at run time. With a cold tier, these are the table and cache
+ * sizes. Without one, a single limit evicts keys or refuses writes. */
 #pragma once
 
 #include "store/engine.h"
 #include "store/table_evict.h"
 
-/* As in engine_options. `strict`: the cache is smaller by what the indexes take, and free memory
- * beyond the two sizes goes back to the system. */
+/* The sizes are as in engine_options. If `strict`, index memory is deducted from the cache, and
+ * free memory beyond the two sizes is returned to the OS. */
 void engine_resize(struct engine *e, uint64_t table_bytes, uint64_t cache_bytes, bool strict);
-/* Gives up the filter of cold keys, as when it is full: the tier is asked for absent keys too.
- * Simulations have too few keys to evict any, and reach the code for cold reads this way. */
+/* Discards the cold-key filter as if it were full, so lookups of absent keys read the tier too.
+ * Simulations use this to exercise cold reads, because they have too few keys to evict any. */
 void engine_saturate(struct engine *e);
 
-/* Told of each key that is evicted, before it goes. Must not call the engine. */
+/* evicted() is called before each key is evicted. It must not call the engine. */
 struct engine_evictions {
     void (*evicted)(struct engine_evictions *x, const struct key *key);
 };
 
-/* Without a tier. From now on engine_limit() bounds the memory, in place of table_bytes and
- * cache_bytes; x == NULL ends that.
+/* Enables eviction in an engine without a cold tier. engine_limit() then bounds the memory instead
+ * of table_bytes and cache_bytes. x == NULL disables eviction.
  *
  * Each engine_turn() frees a bounded amount while engine_usage() is above the limit. Writers may
  * get ahead of that by a 32nd of the limit and two chunks; then engine_pressure() makes them wait.

@@ -8,7 +8,8 @@
 #include "store/engine_limit.h"
 #include "store/engine_private.h"
 
-/* What the first row of the range is of, or with TIER_ITER_REVERSE the last; ST_NOTFOUND. */
+/* Finds the partition and keyspace of the first row in the range, or of the last with
+ * TIER_ITER_REVERSE. Returns ST_NOTFOUND if the range is empty. */
 static int first_row(struct engine *e, struct slice start, struct slice end, unsigned flags,
                      uint16_t *ret_partition, uint32_t *ret_keyspace)
 {
@@ -26,7 +27,7 @@ static int first_row(struct engine *e, struct slice start, struct slice end, uns
     return st;
 }
 
-/* Behind the last row that the tier has of any partition. */
+/* Sets e->used to one past the highest partition that has rows in the tier. */
 static int find_used(struct engine *e)
 {
     const struct slice none = slice_make(NULL, 0);
@@ -64,8 +65,8 @@ static int load_watermarks(struct engine *e)
     return 0;
 }
 
-/* The lowest id in [first, behind) of any row in the partition, or with TIER_ITER_REVERSE the
- * highest; -1 when there is none. */
+/* Sets *ret_id to the lowest keyspace id in [first, behind) that has a row in the partition, or to
+ * the highest with TIER_ITER_REVERSE; -1 if there is none. */
 static int first_keyspace(struct engine *e, uint16_t partition, uint32_t first, uint32_t behind,
                           unsigned flags, int64_t *ret_id)
 {
@@ -81,8 +82,8 @@ static int first_keyspace(struct engine *e, uint16_t partition, uint32_t first, 
     return 0;
 }
 
-/* Ids are given out in ascending order, so a keyspace above all that the tier has in its half is a
- * new one, whose keys can be counted from the first on. */
+/* Finds the highest stored keyspace id in each half of the id space (keys, tree nodes). Ids are
+ * assigned in ascending order, so any higher id is a new keyspace, whose key count starts at 0. */
 static int load_keyspaces(struct engine *e, uint16_t partition)
 {
     static const uint32_t bounds[] = {0, ROW_KEYSPACE_NODES, ROW_KEYSPACE_OWN_FIRST};

@@ -19,7 +19,8 @@ int engine_random(struct engine *e, uint32_t keyspace, uint64_t random, uint64_t
     uint64_t keys, expiring;
     if (engine_count_known(e, keyspace, &keys, &expiring) == 0 && keys == 0)
         return ST_NOTFOUND;
-    /* As likely from the tier as its rows are many: the caller then scans from a random place. */
+    /* Choose the cold tier in proportion to its share of the rows. On ST_COLD the caller scans from
+     * a random position. */
     struct table_stats stats;
     table_stats(e->table, &stats);
     uint64_t all = stats.records + e->tier_rows_estimate;
@@ -28,7 +29,7 @@ int engine_random(struct engine *e, uint32_t keyspace, uint64_t random, uint64_t
     struct random_want want = {.keyspace = keyspace, .now_ms = now_ms};
     struct key key;
     if (table_random(e->table, random, random_accept, &want, &key) != 0)
-        return ST_COLD; /* few live ones among many others */
+        return ST_COLD; /* too few rows in memory are live keys of this keyspace */
     buffer_append_slice(out, key.bytes);
     return 0;
 }

@@ -2,11 +2,11 @@
 
 #include "store/engine_scan.h"
 
-#define PAUSE_MS 1000  /* of the deletes */
-#define CHECK_MS 60000 /* between two looks at the size of the tier */
+#define PAUSE_MS 1000  /* time without deletes before reclaiming starts */
+#define CHECK_MS 60000 /* interval between checks of the tier's size */
 
-/* A compaction that was asked for moves tombstones down by one level only. So the request is
- * repeated until the tier has not shrunk for as many times as it can have levels. */
+/* A requested compaction moves tombstones down by only one level. So the request is repeated until
+ * the tier fails to shrink REPEATS times in a row, once for each possible level. */
 #define REPEATS   6
 #define REPEAT_MS 10000
 

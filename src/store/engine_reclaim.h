@@ -6,6 +6,6 @@
 
 struct engine;
 
-/* So many nodes of trees were just deleted. Once such deletes pause, and are a good part of the
- * tier, the engine flushes them and asks for compactions. */
+/* Reports that `rows` tree nodes were just deleted. Once such deletes pause, and cover a large part
+ * of the tier, the engine flushes them and requests compactions. */
 void engine_reclaim_note(struct engine *e, uint64_t rows);

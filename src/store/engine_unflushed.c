@@ -18,7 +18,8 @@ void engine_unflushed_open(struct engine_unflushed *u, const struct engine *e, u
     for (struct list_node *node = e->frozen.root.prev; node != &e->frozen.root; node = node->prev) {
         const struct engine_generation *g = list_entry(node, struct engine_generation, link);
         const struct flush_watermark *w = watermark_of(g, partition);
-        /* Rows of a partition that was replaced since are not flushed, either. */
+        /* If the partition was replaced since the freeze, skip its stale rows, as the flush
+         * does. */
         if (g->sequence > sequence || g->table == NULL || w == NULL || w->stale)
             continue;
         struct unflushed_run *run = &u->runs[u->count++];
@@ -42,7 +43,7 @@ static void encode(struct unflushed_run *run, const struct key *key)
     row_key_encode(&run->row, key->partition, run->watermark.generation, key->keyspace, key->bytes);
 }
 
-/* Goes to the first row >= row. */
+/* Sets run->next to the first row >= `row`. */
 static void find(struct unflushed_run *run, struct slice row)
 {
     uint64_t low = 0, high = table_frozen_count(run->g->table);
@@ -68,8 +69,8 @@ static void pass_keyspace(struct unflushed_run *run, uint32_t keyspace)
     find(run, buffer_slice(&end));
 }
 
-/* Takes the row `next`, or the first behind it that is not dropped, if it is one of the
- * partition's. */
+/* Loads the row at run->next, skipping dropped keyspaces. run->there is false at the end of the
+ * partition. */
 static void take(const struct engine_unflushed *u, struct unflushed_run *run)
 {
     run->there = false;
@@ -97,7 +98,8 @@ void engine_unflushed_seek(struct engine_unflushed *u, struct slice row)
     }
 }
 
-/* The least row, of equal ones the newest; NULL: none. */
+/* Returns the run with the smallest current key, preferring the newest on ties. NULL if all runs
+ * are exhausted. */
 static const struct unflushed_run *first(const struct engine_unflushed *u)
 {
     const struct unflushed_run *least = NULL;

@@ -5,8 +5,8 @@
 
 #define HASH_BITS       5
 #define GROWTH          4
-#define WORD_HASHES     4  /* then a level is full: 0.5 % false positives */
-#define WORD_HASHES_MAX 24 /* of a level that has no successor: more than 50 % */
+#define WORD_HASHES     4  /* hashes per word at which a level is full: 0.5 % false positives */
+#define WORD_HASHES_MAX 24 /* limit if no level can be added: over 50 % false positives */
 
 static uint64_t bits_of(uint64_t hash)
 {

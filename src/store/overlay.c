@@ -6,15 +6,15 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-#define FEW       8 /* rows that are found without an index */
+#define FEW       8 /* up to this many rows are searched linearly, without an index */
 #define KEEP_ROWS 1024
 
 struct row {
-    struct key key; /* bytes: own copy */
+    struct key key; /* key.bytes is an owned copy */
     struct record record;
-    uint8_t *value; /* own copy; NULL: empty */
-    uint64_t save;  /* the savepoint behind which it was written last */
-    bool written;   /* else it was taken back */
+    uint8_t *value; /* owned copy; NULL if empty */
+    uint64_t save;  /* value of overlay.save at the row's last write */
+    bool written;   /* false: the write was undone */
 };
 
 struct before { /* a row as it was at the savepoint */
@@ -33,9 +33,9 @@ struct savepoint {
 struct overlay {
     struct row *rows;
     uint32_t count, cap;
-    uint32_t *index; /* number of a row + 1 by hash, 0: none; NULL while there are few */
+    uint32_t *index; /* hash table of row index + 1, or 0 if free; NULL up to FEW rows */
     uint32_t index_mask;
-    struct buffer undo; /* struct before */
+    struct buffer undo; /* undo log: an array of struct before */
     struct savepoint savepoints[OVERLAY_SAVEPOINTS_MAX];
     unsigned depth;
     uint64_t save; /* the highest number of a savepoint so far */
@@ -192,7 +192,7 @@ void overlay_undo(struct overlay *o)
     CHECK(o->depth > 0);
     const struct before *undo = (const struct before *)(const void *)o->undo.data;
     size_t kept = o->savepoints[o->depth - 1].undo_count;
-    for (size_t i = kept; i < o->undo.len / sizeof(*undo); i++) { /* each row is there once */
+    for (size_t i = kept; i < o->undo.len / sizeof(*undo); i++) { /* at most one entry per row */
         struct row *row = &o->rows[undo[i].row];
         o->bytes -= row_bytes(row);
         free(row->value);
@@ -214,7 +214,7 @@ void overlay_pop(struct overlay *o)
     for (size_t i = kept; i < o->undo.len / sizeof(*undo); i++) {
         if (undo[i].save < outer)
             undo[kept++] = undo[i];
-        else /* the outer savepoint has an older state of that row, or there is none */
+        else /* the outer savepoint already has an older state of the row, or does not exist */
             free(undo[i].value);
     }
     o->undo.len = kept * sizeof(*undo);

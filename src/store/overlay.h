@@ -1,10 +1,9 @@
-/* A write buffer above rows: what commands write here is seen by those that follow them, and put
- * into the engine later, all in one turn, or never.
+/* A write buffer on top of the stored rows. Later commands see its writes. The writes are
+ * eventually applied to the engine, all in one turn, or discarded.
  *
- * It holds what was written and nothing else. Who reads looks here first, then at the rows below:
- * in the engine, or where a transaction keeps what partitions sent. A savepoint takes back what was
- * written behind it. Rows come out in the order in which they were first written, so all replicas
- * put them alike. */
+ * The overlay holds only written rows. Readers check it first, and then the engine or the rows that
+ * a transaction received from partitions. Writes can be rolled back to a savepoint. Rows are
+ * iterated in the order of their first write, so all replicas apply them in the same order. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,10 +16,10 @@ struct overlay;
 
 struct overlay *overlay_create(void);
 void overlay_free(struct overlay *o);  /* NULL is allowed */
-void overlay_clear(struct overlay *o); /* and its memory serves again */
+void overlay_clear(struct overlay *o); /* empties the overlay for reuse */
 
-/* What was written last under the key, deletes too (RECORD_TOMBSTONE). false: nothing was. The
- * value is valid until the key is written again. */
+/* Gets the last record written under the key, which may be a RECORD_TOMBSTONE. Returns false if the
+ * key was not written. The value is valid until the key is written again. */
 bool overlay_get(const struct overlay *o, const struct key *key, struct record *ret_record);
 /* Copies key and record; record->value may be what overlay_get() returned. */
 void overlay_put(struct overlay *o, const struct key *key, const struct record *record);
@@ -28,18 +27,18 @@ void overlay_put(struct overlay *o, const struct key *key, const struct record *
 /* Savepoints form a stack. */
 #define OVERLAY_SAVEPOINTS_MAX 4
 void overlay_save(struct overlay *o); /* drops all savepoints, and sets one */
-void overlay_push(struct overlay *o); /* sets one inside the others */
-void overlay_undo(struct overlay *o); /* goes back to the innermost one, which stays */
-void overlay_pop(struct overlay *o);  /* drops the innermost one, and keeps what was written */
+void overlay_push(struct overlay *o); /* adds a nested savepoint */
+void overlay_undo(struct overlay *o); /* rolls back to the innermost savepoint, which stays */
+void overlay_pop(struct overlay *o);  /* drops the innermost savepoint; keeps the writes */
 
 /* `size_t at = 0; while (overlay_next(o, &at, &key, &record))` visits all that was written. */
 bool overlay_next(const struct overlay *o, size_t *at, struct key *ret_key,
                   struct record *ret_record);
-/* The same for what was written behind the only savepoint. *ret_before is what the overlay had
- * under the key at the savepoint; NULL: nothing. */
+/* Like overlay_next(), for the rows written since the savepoint; there must be exactly one.
+ * *ret_before is the overlay's record for the key at the savepoint, or NULL if it had none. */
 bool overlay_next_saved(const struct overlay *o, size_t *at, struct key *ret_key,
                         struct record *ret_record, const struct record **ret_before);
-uint64_t overlay_bytes(const struct overlay *o); /* of the keys and values that it holds */
-/* Of all that was ever put since it was made or cleared, and how often that was. */
+uint64_t overlay_bytes(const struct overlay *o); /* size of the current keys and values */
+/* Total bytes and number of all puts since the overlay was created or cleared. */
 uint64_t overlay_put_bytes(const struct overlay *o);
 uint64_t overlay_puts(const struct overlay *o);

@@ -5,10 +5,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#define STEP_BYTES (32u << 10) /* between two offers */
-#define ROW_BYTES  128         /* a row takes as long as so many more bytes */
+#define STEP_BYTES (32u << 10) /* work between two chances to yield */
+#define ROW_BYTES  128         /* fixed cost of a row, in bytes of work */
 #define SHARE_PART 4
-#define IDLE_US    500000 /* a thread that was away for so long had nothing to do */
+#define IDLE_US    500000 /* a longer gap between calls means that the thread was idle */
 
 enum kind { UNKNOWN, URGENT, BACKGROUND };
 

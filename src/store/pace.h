@@ -1,26 +1,27 @@
-/* Long passes over rows offer their processor to other threads every so often.
+/* Makes long passes over rows yield the CPU periodically.
  *
- * A lower priority is not enough for that: a thread that Linux has let run keeps its processor
- * until the next tick, up to 4 ms, while a shard waits. Here it keeps it for about 100 µs.
+ * A low priority is not enough: once scheduled, a thread keeps the CPU until Linux's next tick, up
+ * to 4 ms, while a shard waits. Yielding cuts this to about 100 µs.
  *
- * Only threads with a lower priority than the process has do so, and only while they run for at
- * least a quarter of the time: so on a busy machine they get what their priority gives them. */
+ * Only threads with a lower priority than the process yield, and only while they run at least a
+ * quarter of the time. On a busy machine they therefore still get their priority's share. */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-/* A thread is ahead of its quarter, or behind it, by at most so much. */
+/* Bounds how far a thread can be ahead of or behind its 25% CPU share. */
 #define PACE_CREDIT_US 50000
 
-/* The calling thread has worked on a row of so many bytes. It holds no lock. */
+/* Reports that this thread has processed a row of this size. May yield, so the caller must hold no
+ * lock. */
 void pace_row(size_t bytes);
 
-/* What pace_row() decides by. Zeros at first. */
+/* Per-thread state of pace_row(). Starts zeroed. */
 struct pace_share {
-    uint64_t wall_us, ran_us; /* when it was asked last */
-    int64_t credit_us;        /* so long it may still be without a processor */
+    uint64_t wall_us, ran_us; /* clock readings at the last pace_may_yield() */
+    int64_t credit_us;        /* how much longer the thread can afford to be off the CPU */
 };
 
 /* wall_us: a monotonic clock. ran_us: the thread's processor time. */

@@ -1,25 +1,25 @@
 /* The chunks of the active generation wait in three queues. Eviction walks the oldest chunk of one
- * of them, the victim. Each row either goes, or is copied to the end of a queue, so the chunk
+ * of them, the victim. Each row is either evicted or copied to the end of a queue, so the chunk
  * becomes free as a whole.
  *
  *   put ──> NEW ──(LFU: used, or a ghost)──> MAIN        KEPT: what the policy may not evict
  *
  * LRU is CLOCK in NEW alone: a row that was used since the last lap gets another one. LFU is
  * S3-FIFO as in table_cache.c, but a ghost is recognized when it reaches the end of NEW, so puts do
- * not look for it. TTL evicts the rows that expire no later than a quarter of a sample. */
+ * not look for it. TTL evicts the rows that expire no later than the first quartile of a sample. */
 #include "store/table_evict.h"
 
 #include <stdlib.h>
 
 #include "store/table_private.h"
 
-#define NEW_PART         10 /* of the evictable memory is for NEW, with LFU */
-#define HOLES_PART       16 /* more holes than this part are closed before a row is evicted */
+#define NEW_PART         10 /* with LFU, NEW gets 1/10 of the evictable memory */
+#define HOLES_PART       16 /* if holes exceed 1/16 of the memory, compact before evicting */
 #define COMPACT_ROWS     32
-#define COPY_ROW_BYTES   512 /* copying so many bytes counts as one more row of work */
+#define COPY_ROW_BYTES   512 /* copying this many bytes counts as one more row of work */
 #define SPARED_BYTES_MAX (16u << 20)
 #define TTL_SAMPLES      16
-/* The index does not shrink, so it counts with at most this much a row. */
+/* The index never shrinks, so its usage is counted as at most this many bytes per row. */
 #define INDEX_RECORD_BYTES 16
 
 void table_evict_policy(struct table *t, struct evict_policy policy)
@@ -63,13 +63,14 @@ struct table_usage table_usage(const struct table *t)
     if (t->evict.policy.order == EVICT_NOTHING)
         u.kept_bytes = u.bytes - u.hole_bytes;
     else if (!t->evict.policy.volatile_only)
-        u.kept_bytes = 0; /* tree nodes go with their heads */
+        u.kept_bytes = 0; /* tree nodes are freed when their head is evicted */
     return u;
 }
 
 /* --- holes --- */
 
-/* If all chunks together have that part of holes, some chunk has. They are checked in turn. */
+/* If holes exceed 1/HOLES_PART of all chunks, they do so in at least one chunk. Chunks are checked
+ * round-robin. */
 static unsigned holes_close(struct table *t)
 {
     if (!list_empty(&t->garbage)) {
@@ -120,7 +121,8 @@ static struct chunk *oldest_of(const struct table *t, enum queue queue)
     return node != NULL ? list_entry(node, struct chunk, queue_link) : NULL;
 }
 
-/* NULL: there is none. Other orders than LFU find in MAIN only what has become evictable. */
+/* Returns NULL if no chunk is evictable. Except with LFU, MAIN holds only rows that were kept
+ * earlier and have become evictable. */
 static struct chunk *victim_choose(const struct table *t)
 {
     struct chunk *fresh = oldest_of(t, QUEUE_NEW), *main = oldest_of(t, QUEUE_MAIN);
@@ -137,7 +139,7 @@ static void victim_begin(struct table *t, struct chunk *c, bool urgent)
     bool expiry_walks = t->expire_number == c->number && t->expire_offset > 0;
     if (x->policy.volatile_only && c->expire_ms == EXPIRE_NEVER && !expiry_walks &&
         !chunk_busy(t, c)) {
-        chunk_requeue(t, c, QUEUE_KEPT); /* no row in it has a TTL */
+        chunk_requeue(t, c, QUEUE_KEPT); /* no row in the chunk has a TTL */
         return;
     }
     CHECK(!list_linked(&c->garbage));
@@ -153,9 +155,9 @@ static void victim_begin(struct table *t, struct chunk *c, bool urgent)
         ghosts_resize(t, rows / 2);
 }
 
-/* --- its rows --- */
+/* --- the victim's rows --- */
 
-/* The queue that the row moves to, with fewer uses; QUEUES: it is evicted. */
+/* Decays the row's use count. Returns the queue that the row moves to, or QUEUES to evict it. */
 static enum queue row_judge(struct table *t, struct row *r, uint64_t hash)
 {
     const struct evict *x = &t->evict;
@@ -181,7 +183,7 @@ static enum queue row_judge(struct table *t, struct row *r, uint64_t hash)
     return QUEUES;
 }
 
-/* Returns the bytes that it has copied. */
+/* Evicts or moves the row. Returns the number of bytes copied. */
 static uint32_t row_take(struct table *t, struct row *r, table_evicted *evicted, void *ctx)
 {
     struct evict *x = &t->evict;

@@ -19,7 +19,7 @@ void tier_keep_done(struct tier_keep *k)
     *k = (struct tier_keep){0};
 }
 
-/* --- said and asked --- */
+/* --- purge stamps --- */
 
 static uint64_t *kept_make(struct tier_keep *k)
 {
@@ -30,7 +30,7 @@ static uint64_t *kept_make(struct tier_keep *k)
     if (__atomic_compare_exchange_n(&k->kept, &kept, made, false, __ATOMIC_ACQ_REL,
                                     __ATOMIC_ACQUIRE))
         return made;
-    free(made); /* another thread was first */
+    free(made); /* another thread won the race */
     return kept;
 }
 
@@ -52,7 +52,7 @@ uint64_t tier_keep_purge(const struct tier_keep *k, uint16_t partition)
     return kept == NULL ? TIER_PURGE_ALL : ~__atomic_load_n(&kept[partition], __ATOMIC_ACQUIRE);
 }
 
-/* --- stored --- */
+/* --- the meta row --- */
 
 bool tier_keep_changed(const struct tier_keep *k, struct buffer *out, uint64_t *ret_changes)
 {
@@ -100,7 +100,7 @@ bool tier_may_forget(const struct tier_keep *k, const struct tier_policy *policy
     if (row_key_decode(row, &partition, &generation, &keyspace, &key) != 0 ||
         keyspace == ROW_KEYSPACE_META)
         return false;
-    if (keyspace == ROW_KEYSPACE_LOST && key.len >= 4) /* it goes with what it is about */
+    if (keyspace == ROW_KEYSPACE_LOST && key.len >= 4) /* dropped with the keyspace in its key */
         keyspace = bytes_get_be32(key.data);
     if (policy->keyspace_dropped != NULL && policy->keyspace_dropped(policy->ctx, keyspace))
         return true;
