@@ -11,7 +11,7 @@
 #include "base/status.h"
 
 #define HEADER_BYTES 30
-#define RECORD_BYTES 32 /* before the key */
+#define RECORD_BYTES 32 /* a record's header, which precedes the key */
 #define FOOTER_BYTES 32
 #define CHUNK_BYTES  (16u << 10)
 

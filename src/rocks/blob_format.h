@@ -15,11 +15,13 @@
 extern "C" {
 #endif
 
-/* As rocks_verify_table(). */
+/* Like rocks_verify_table(), for a blob file. */
 int blob_format_verify(const char *path, char *why, size_t why_bytes);
-/* Adds the lengths of the file's first value to the sums; nothing if it can't be read. */
+/* Adds the uncompressed and stored sizes of the file's first value to the two sums. Does nothing if
+ * the value can't be read. */
 void blob_format_sample(const char *path, uint64_t *raw_bytes, uint64_t *stored_bytes);
-/* The stored length of the value that a table refers to; 0 for bytes that are no reference. */
+/* Returns the stored size of the value that a blob reference points to, or 0 if the reference is
+ * malformed. */
 uint64_t blob_format_referred_bytes(const char *reference, size_t len);
 
 #ifdef __cplusplus

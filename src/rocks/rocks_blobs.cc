@@ -1,5 +1,5 @@
-/* The wrapped functions are internal to RocksDB, and are declared here by their symbols. A version
- * that has others fails to link. */
+/* The wrapped functions are internal to RocksDB, and are declared here by their mangled names. A
+ * RocksDB version with different signatures fails to link. */
 #include "rocks/rocks_blobs.h"
 
 #include <cinttypes>
@@ -21,7 +21,7 @@ extern "C" {
 using rocksdb::Slice;
 using rocksdb::Status;
 
-/* As RocksDB's db/c.cc has it. */
+/* Must match the definitions in RocksDB's db/c.cc. */
 struct rocksdb_t {
     rocksdb::DB *rep;
 };
@@ -38,7 +38,7 @@ using add_blob = Status(void *builder, const Slice &key, const Slice &value,
 add_blob real_add_blob __asm__("__real_" ADD_BLOB);
 add_blob wrap_add_blob __asm__("__wrap_" ADD_BLOB);
 
-/* BlobSource::GetBlob(), which gets, iterators and compactions call. */
+/* BlobSource::GetBlob(). Called by point reads, iterators and compactions. */
 #define GET_BLOB                                                                               \
     "_ZN7rocksdb10BlobSource7GetBlobERKNS_11ReadOptionsERKNS_5SliceEmmmmNS_15CompressionTypeE" \
     "PNS_18FilePrefetchBufferEPNS_13PinnableSliceEPm"
@@ -56,10 +56,11 @@ constexpr uint64_t BLOB_FILE_BYTES = 64 << 20;
 constexpr char FILTER_NAME[] = "torc.policy";
 
 class filter;
-thread_local const filter *running; /* of the compaction on this thread */
+thread_local const filter *running; /* the filter of this thread's compaction */
 
-/* Of one compaction. For a row in a blob file RocksDB calls FilterBlobByKey(). If that does not
- * decide, it reads the blob, which is when its file is known, and then calls FilterV2(). */
+/* The filter for one compaction. For a row in a blob file RocksDB first calls FilterBlobByKey(). On
+ * kUndetermined it reads the blob, and then calls FilterV2(). Only that read reveals the blob's
+ * file. */
 class filter : public rocksdb::CompactionFilter
 {
   public:
@@ -127,7 +128,7 @@ class filter : public rocksdb::CompactionFilter
 
     const rocks_blobs_rules rules_;
     std::set<uint64_t> victims_;
-    mutable state blob_ = NONE; /* of the current row */
+    mutable state blob_ = NONE; /* what happens to the current row's blob */
 };
 
 class filters : public rocksdb::CompactionFilterFactory

@@ -16,7 +16,7 @@
 extern "C" {
 #endif
 
-#define ROCKS_BLOB_BYTES_MIN 8192 /* of an encoded record */
+#define ROCKS_BLOB_BYTES_MIN 8192 /* smallest encoded record for a blob file */
 
 struct rocks_blob_file {
     uint64_t number, bytes, garbage_bytes;
@@ -25,18 +25,20 @@ struct rocks_blob_file {
 /* Called on the thread of a compaction. */
 struct rocks_blobs_rules {
     void *ctx;
-    /* Whether the row is dropped. A value in a blob file is not read for this, and is empty. */
+    /* Whether to drop the row. A value in a blob file is not read; it is passed as empty. */
     bool (*may_forget)(void *ctx, const char *key, size_t key_len, const char *value,
                        size_t value_len);
     /* Whether a value of at least ROCKS_BLOB_BYTES_MIN goes into a blob file. */
     bool (*separates)(const char *key, size_t key_len, const char *value);
-    /* At its start: the files from which it moves the values that it meets. For free(). */
+    /* Called when a compaction starts. Returns the blob files that it should move values out of.
+     * The caller frees the array. */
     struct rocks_blob_file *(*victims)(void *ctx, size_t *ret_count);
 };
 
 void rocks_blobs_options(rocksdb_options_t *options, const struct rocks_blobs_rules *rules);
 
-/* The blob files of the newest version, oldest first. For free(); NULL if there are none. */
+/* Returns the database's current blob files, oldest first, or NULL if there are none. The caller
+ * frees the array. */
 struct rocks_blob_file *rocks_blobs_list(rocksdb_t *db, size_t *ret_count);
 
 #ifdef __cplusplus

@@ -1,5 +1,5 @@
-/* The wrapped functions are internal to RocksDB, and are declared here by their symbols. These are
- * the same in versions 7.8 and 11.8; a version that has others fails to link. */
+/* The wrapped functions are internal to RocksDB, and are declared here by their mangled names. The
+ * names are identical in versions 7.8 and 11.8; a version with different ones fails to link. */
 #include "rocks/rocks_errors.h"
 
 #include <cstring>
@@ -8,8 +8,8 @@
 /* IOStatus BlockFetcher::ReadBlockContents(): reads a block of any kind, and checks its length and
  * its checksum. */
 #define READ_BLOCK "_ZN7rocksdb12BlockFetcher17ReadBlockContentsEv"
-/* NewErrorInternalIterator<Slice>(const Status &, Arena *): makes what stands in for the iterator
- * of a file that can't be opened. */
+/* NewErrorInternalIterator<Slice>(const Status &, Arena *): creates the placeholder iterator for a
+ * file that can't be opened. */
 #define OPEN_FAILED                                                                          \
     "_ZN7rocksdb24NewErrorInternalIteratorINS_5SliceEEEPNS_20InternalIteratorBaseIT_EERKNS_" \
     "6StatusEPNS_5ArenaE"

@@ -11,14 +11,15 @@
 #ifdef __cplusplus
 #include <rocksdb/io_status.h>
 
-/* The first failure since rocks_errors_begin(); OK when there was none, or outside of a watch. */
+/* The first failure since rocks_errors_begin(). OK if there was none, or outside a begin/end
+ * pair. */
 rocksdb::IOStatus rocks_errors_first();
 
 extern "C" {
 #endif
 
-/* Around calls of RocksDB by this thread; not nested. rocks_errors_end() returns NULL, or the first
- * failure as the C API tells errors: a text for rocksdb_free(). */
+/* Bracket this thread's RocksDB calls with these two; pairs do not nest. rocks_errors_end() returns
+ * NULL, or the first failure's message, to be freed with rocksdb_free() as in the C API. */
 void rocks_errors_begin(void);
 char *rocks_errors_end(void);
 

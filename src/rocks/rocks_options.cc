@@ -6,7 +6,7 @@
 #include <rocksdb/cache.h>
 #include <rocksdb/db.h>
 
-/* As RocksDB's db/c.cc has it. */
+/* Must match the definitions in RocksDB's db/c.cc. */
 struct rocksdb_t {
     rocksdb::DB *rep;
 };
@@ -14,7 +14,7 @@ struct rocksdb_cache_t {
     std::shared_ptr<rocksdb::Cache> rep;
 };
 
-constexpr double FILTERS_AND_INDEXES = 0.9; /* of the cache; half is RocksDB's default */
+constexpr double FILTERS_AND_INDEXES = 0.9; /* share of the cache; RocksDB's default is 0.5 */
 
 void rocks_options_set(rocksdb_t *db, const char *name, const char *value, char **error)
 {
@@ -23,9 +23,9 @@ void rocks_options_set(rocksdb_t *db, const char *name, const char *value, char 
         *error = strdup(st.ToString().c_str());
 }
 
-/* There is no other way to ask. Resume() does nothing where all is well, or where the failure is
- * one that lasts. It recovers by itself only where RocksDB is stopped and no thread sees to that.
- */
+/* RocksDB has no direct query for this. Resume() does nothing if the database is healthy or the
+ * failure is permanent. It runs a recovery itself only if RocksDB is stopped and no thread is
+ * recovering it. */
 bool rocks_recovers(rocksdb_t *db)
 {
     return db->rep->Resume().IsBusy();

@@ -1,4 +1,4 @@
-/* What RocksDB's C API can't set or ask. */
+/* Options and queries that RocksDB's C API lacks. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,18 +9,18 @@
 extern "C" {
 #endif
 
-/* Of an open database as a whole. *error as the C API has it: NULL, or a text for rocksdb_free().
- */
+/* Sets a database-wide option on an open database. On failure *error is a message, to be freed with
+ * rocksdb_free() as in the C API. */
 void rocks_options_set(rocksdb_t *db, const char *name, const char *value, char **error);
 
-/* Whether a write has failed, and a thread of RocksDB tries to go on from there. */
+/* Whether a RocksDB thread is trying to recover from a failed write. */
 bool rocks_recovers(rocksdb_t *db);
 /* Whether the recovery from a failed manifest expects file deletions to be disabled, and enables
  * them. Later versions would leave them disabled. */
 bool rocks_recovery_enables_deletions(void);
 
-/* For blocks of files. Those of filters and indexes stay before rows do: each read needs several of
- * them, and one row only. */
+/* Creates the block cache. Filter and index blocks have priority over data blocks: each read needs
+ * several of them, but only one row. */
 rocksdb_cache_t *rocks_cache_create(size_t bytes);
 
 #ifdef __cplusplus

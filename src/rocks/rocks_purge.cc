@@ -12,7 +12,7 @@
 #include "rocks/blob_format.h"
 #include "rocks/tier_sample.h"
 
-/* As RocksDB's db/c.cc has it. */
+/* Must match the definitions in RocksDB's db/c.cc. */
 struct rocksdb_t {
     rocksdb::DB *rep;
 };
@@ -23,7 +23,7 @@ struct rocksdb_options_t {
 namespace
 {
 
-constexpr size_t GENERATION_BYTES = 6; /* of a row key: partition and generation (record.h) */
+constexpr size_t GENERATION_BYTES = 6; /* row key prefix: partition and generation (record.h) */
 
 class sampler : public rocksdb::TablePropertiesCollector
 {
@@ -31,11 +31,11 @@ class sampler : public rocksdb::TablePropertiesCollector
     rocksdb::Status AddUserKey(const rocksdb::Slice &key, const rocksdb::Slice &value,
                                rocksdb::EntryType type, rocksdb::SequenceNumber, uint64_t) override
     {
-        if (type == rocksdb::kEntryRangeDeletion) { /* the value is its end */
+        if (type == rocksdb::kEntryRangeDeletion) { /* `value` is the end of the range */
             drops_generation_ |= key.difference_offset(value) < GENERATION_BYTES;
             return rocksdb::Status::OK();
         }
-        /* An older version of a row is there for a snapshot, and no filter is asked about it. */
+        /* An older version of a row is kept for a snapshot; the compaction filter never sees it. */
         bool stays = type != rocksdb::kEntryPut || key == previous_;
         if (type == rocksdb::kEntryBlobIndex && key != previous_)
             add_blob(key, blob_format_referred_bytes(value.data(), value.size()));

@@ -12,15 +12,15 @@
 extern "C" {
 #endif
 
-/* Files written with these options get a sample. One that has a deleted range of whole generations
- * is compacted into the next level, until the range has met all rows that it hides. */
+/* Adds a sample to each file written with these options. A file with a range deletion of whole
+ * generations is compacted down, level by level, until all rows under the range are gone. */
 void rocks_purge_options(rocksdb_options_t *options);
 
-/* What one keyspace of a partition has in blob files. A table stores its runs as ROCKS_RUNS_NAME,
- * whose number is that of the format. */
+/* A run holds the blob bytes of one keyspace in one partition. A table stores its runs in the
+ * property ROCKS_RUNS_NAME, whose suffix is the format version. */
 #define ROCKS_RUNS_NAME "torc.blobs.1"
 struct rocks_run {
-    char prefix[10];  /* of the row keys */
+    char prefix[10];  /* row key prefix: partition, generation, keyspace */
     uint8_t bytes[8]; /* u64, little endian */
 };
 
@@ -28,19 +28,20 @@ struct rocks_file {
     const char *path;
     int level;
     uint64_t bytes;
-    const char *first, *last, *sample; /* first and last key; sample NULL: written without one */
+    const char *first, *last, *sample; /* first and last key; `sample` is NULL if absent */
     size_t first_len, last_len, sample_len;
     uint64_t oldest_blob; /* the number of the oldest blob file that it refers to; 0: none */
     const struct rocks_run *runs;
     size_t runs_count;
 };
 
-/* The file is borrowed for the call of `each`. Reads the end of every file that is not open. */
+/* Calls `each` for every table; `file` is valid only during the call. Reads the footer of every
+ * table that is not open. */
 void rocks_purge_list(rocksdb_t *db, void (*each)(void *ctx, const struct rocks_file *file),
                       void *ctx, char **error);
 
-/* Compacts the keys [first, last] into the last level, and rewrites its files that have them.
- * Blocks while a thread of RocksDB does it. */
+/* Compacts the keys [first, last] into the last level, and rewrites that level's files that contain
+ * them. Blocks until a RocksDB thread has finished. */
 void rocks_purge_range(rocksdb_t *db, const char *first, size_t first_len, const char *last,
                        size_t last_len, char **error);
 

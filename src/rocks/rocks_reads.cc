@@ -1,4 +1,4 @@
-/* In C++, as the C API has no files to derive from. */
+/* In C++, because the C API cannot subclass RocksDB's file classes. */
 #include "rocks/rocks_reads.h"
 
 #include <cerrno>
@@ -17,8 +17,7 @@ namespace
 
 thread_local bool nowait;
 
-/* Succeeds only when the system has the file's entry in memory; where it can't tell (before Linux
- * 5.12), never. */
+/* Succeeds only if the path is in the kernel's dentry cache. Always fails before Linux 5.12. */
 int open_cached(const char *name)
 {
     struct open_how how = {};
@@ -27,7 +26,8 @@ int open_cached(const char *name)
     return (int)syscall(SYS_openat2, AT_FDCWD, name, &how, sizeof(how));
 }
 
-/* RocksDB looks for a table that is missing once more under LevelDB's name, and reports that. */
+/* RocksDB retries a missing table with LevelDB's extension .ldb, and reports that name. Restore the
+ * .sst name. */
 std::string missing_name(const std::string &name)
 {
     size_t dot = name.rfind('.');
@@ -67,7 +67,7 @@ class random_file : public rocksdb::FSRandomAccessFile
                                rocksdb::IODebugContext *) override
     {
         if (nowait)
-            return rocksdb::IOStatus::OK(); /* it is only a hint, and may wait for the disk */
+            return rocksdb::IOStatus::OK(); /* readahead() is only a hint, and may block */
         return readahead(fd_, (off_t)offset, n) == 0 ? rocksdb::IOStatus::OK() : failed(errno);
     }
 
@@ -76,7 +76,7 @@ class random_file : public rocksdb::FSRandomAccessFile
         static const int advice[] = {POSIX_FADV_NORMAL, POSIX_FADV_RANDOM, POSIX_FADV_SEQUENTIAL,
                                      POSIX_FADV_WILLNEED, POSIX_FADV_DONTNEED};
         if (rocksdb::Slice(name_).ends_with(".blob"))
-            return; /* RocksDB's iterators don't read ahead in these, so the system has to */
+            return; /* RocksDB's iterators don't read ahead in blob files, so the kernel has to */
         posix_fadvise(fd_, 0, 0, advice[pattern]);
     }
 
@@ -87,9 +87,8 @@ class random_file : public rocksdb::FSRandomAccessFile
     }
 
   private:
-    /* All of it or nothing: the system gives a part where it has no more in memory. A file system
-     * that can't tell counts as one that has nothing there, and errors are left to a read that
-     * waits. */
+    /* Returns true only if all n bytes were in the page cache. A short read or a file system
+     * without RWF_NOWAIT counts as a miss. Errors are left for a blocking read to report. */
     bool read_cached(uint64_t offset, size_t n, char *scratch) const
     {
         const struct iovec to = {scratch, n};
@@ -97,7 +96,7 @@ class random_file : public rocksdb::FSRandomAccessFile
                preadv2(fd_, &to, 1, (off_t)offset, RWF_NOWAIT) == (ssize_t)n;
     }
 
-    /* Less than n at the file's end only; -1: errno. */
+    /* Returns fewer than n bytes only at the end of the file, or -1 with errno set. */
     ssize_t read_up_to(uint64_t offset, size_t n, char *scratch) const
     {
         size_t done = 0;
@@ -147,7 +146,7 @@ class file_system : public rocksdb::FileSystemWrapper
         result->reset(new random_file(name, fd));
         return rocksdb::IOStatus::OK();
     }
-    /* Asked before a blob file is opened. */
+    /* RocksDB calls this before it opens a blob file. */
     rocksdb::IOStatus GetFileSize(const std::string &name, const rocksdb::IOOptions &options,
                                   uint64_t *bytes, rocksdb::IODebugContext *debug) override
     {

@@ -1,8 +1,8 @@
 /* Reads of RocksDB's files that don't wait for the disk.
  *
- * RocksDB knows two ways to look for a row: in its own cache, or with whatever reads it takes. In
- * between lies what the system has in memory of its files, which after a start is all that there
- * is: a few microseconds away, and not worth another thread. */
+ * RocksDB can either search only its block cache, or do blocking reads. This adds a third mode,
+ * which also reads from the kernel's page cache, the only warm cache after a restart. Such a read
+ * takes a few microseconds, too little to hand to another thread. */
 #pragma once
 
 #include <stdbool.h>
@@ -12,17 +12,17 @@
 
 #include <rocksdb/file_system.h>
 
-/* The default file system, but for files that are read at random. rocks_files_env() has it. */
+/* The default file system, with our own random-access files. Used by rocks_files_env(). */
 std::shared_ptr<rocksdb::FileSystem> rocks_reads_file_system();
 
 extern "C" {
 #endif
 
-/* A longer read takes too long for who can't wait, from memory too. */
+/* The largest non-blocking read. Larger ones take too long even from the page cache. */
 #define ROCKS_READS_NOWAIT_MAX (64u << 10)
 
-/* From now on a read by this thread that would wait for the disk fails instead, and what asked for
- * it ends with "Operation timed out"; until it is told otherwise. */
+/* Sets this thread's read mode. While `wait` is false, a read that would block on the disk fails,
+ * and the RocksDB call returns "Operation timed out". */
 void rocks_reads_wait(bool wait);
 
 #ifdef __cplusplus

@@ -14,7 +14,7 @@ extern "C" {
 #include "base/status.h"
 }
 
-constexpr double ANY_BITS_PER_KEY = 10; /* a reader takes the number from the file */
+constexpr double ANY_BITS_PER_KEY = 10; /* arbitrary: a reader uses the file's own value */
 
 /* VerifyChecksum() leaves out the partitions of the filter. Open() reads them if it has a filter
  * policy, but drops their errors: rocks_errors.h catches these. */

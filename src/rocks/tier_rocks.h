@@ -7,59 +7,58 @@ struct tier_rocks_options {
     const char *path;     /* created when missing and `create` is set; its parent must exist */
     uint64_t cache_bytes; /* block cache */
     int background_threads;
-    unsigned files_max; /* open at a time, but for those in use at the moment; 0: any number */
+    unsigned files_max; /* limit on open files, except those in active use; 0: unlimited */
     bool create;
-    uint64_t keep_free_bytes; /* a bulk that leaves less on the disk fails: ST_NOSPACE */
+    uint64_t keep_free_bytes; /* a bulk load that would leave less free fails: ST_NOSPACE */
     bool compact_later;       /* no compaction until tier_rocks_compact() */
     struct tier_policy policy;
 };
 
-/* In the background, rows older than that move to the last level, and what they delete or overwrite
- * leaves the disk. Once rows that expire were put, files of that age are also rewritten without
- * what policy lets go. 0: neither. To be called now and then, from any thread; it may write to the
- * disk. */
+/* Enables background compaction of rows older than `older_than_s` into the last level, which frees
+ * the data they delete or overwrite. Once rows with a TTL have been written, files of that age are
+ * also rewritten to drop what the policy allows. 0 disables both. Call periodically, from any
+ * thread; may write to disk. */
 int tier_rocks_rewrite(struct tier *t, uint64_t older_than_s);
 
 #define TIER_ROCKS_PURGE_ANY  1
-#define TIER_ROCKS_PURGE_NONE 101 /* but for blob files that are due by their age */
-#define TIER_ROCKS_PURGE_STOP 102 /* not even those */
-/* In the background, files are rewritten of which policy lets at least `percent` go, by an
- * estimate. Files that a checkpoint shares are left alone. To be called often, from one thread,
- * with the percentage that holds from now on; it does not block. now_ms never goes back. */
+#define TIER_ROCKS_PURGE_NONE 101 /* purge only blob files that are due because of their age */
+#define TIER_ROCKS_PURGE_STOP 102 /* purge nothing at all */
+/* Rewrites, in the background, each file of which the policy would drop an estimated `percent` or
+ * more. Skips files shared with a checkpoint. Call often, from one thread, with the current
+ * threshold; does not block. now_ms must be monotonic. */
 void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms);
 
-/* Begins the compactions that compact_later held back. Again as often as one likes, from any
- * thread; it may write to the disk. */
+/* Starts the compactions that compact_later deferred. Idempotent and thread-safe; may write to
+ * disk. */
 int tier_rocks_compact(struct tier *t);
 
-/* Room on the disk; from any thread. A compaction takes no more than compact_bytes before it gives
- * back what it read. passing_bytes are of files that are being written, or go when nobody reads
- * them any more; it reads the directory. */
+/* Disk usage; thread-safe. compact_bytes is the most space that a compaction needs before it frees
+ * its inputs. passing_bytes is the size of transient files: those being written, or to be deleted
+ * after their last reader. Computing it reads the directory. */
 uint64_t tier_rocks_compact_bytes(struct tier *t);
 uint64_t tier_rocks_passing_bytes(struct tier *t);
-uint64_t tier_rocks_live_bytes(struct tier *t); /* of its files, without those that pass */
-bool tier_rocks_compacts(struct tier *t);       /* right now */
-/* As keep_free_bytes of the options, for bulks to come. */
+uint64_t tier_rocks_live_bytes(struct tier *t); /* size of all files except transient ones */
+bool tier_rocks_compacts(struct tier *t);       /* whether a compaction is running */
+/* Changes options.keep_free_bytes for future bulk loads. */
 void tier_rocks_keep_free(struct tier *t, uint64_t bytes);
-/* As cache_bytes of the options, from now on; from any thread. */
+/* Changes options.cache_bytes; thread-safe. */
 void tier_rocks_cache_bytes(struct tier *t, uint64_t bytes);
-/* As files_max of the options, from now on. It may write to the disk; again as often as one likes,
- * from one thread. */
+/* Changes options.files_max. May be called repeatedly, from one thread; may write to disk. */
 int tier_rocks_files_max(struct tier *t, unsigned files);
-/* So many files may wait at level 0 before they are compacted; 0: as many as ever. Fewer take less
- * room, and more writing. */
+/* Sets how many level-0 files trigger a compaction; 0 restores the default. Fewer files use less
+ * space, but cause more writes. */
 int tier_rocks_level0_files(struct tier *t, unsigned files);
-/* Files above the last level are compacted into the next one, in the background. Again until there
- * are none: then nothing is left of what was deleted or overwritten. now_ms never goes back.
- * Compactions that find no room are tried for some seconds, and then rest for a minute, or until
- * tier_rocks_reclaimed() says that there is room. */
+/* Compacts the files above the last level one level down, in the background. Repeat until none is
+ * left to free all deleted or overwritten data. now_ms must be monotonic. Compactions that run out
+ * of space are retried for some seconds. They then pause for a minute, or until
+ * tier_rocks_reclaimed() reports free space. */
 void tier_rocks_reclaim(struct tier *t, uint64_t now_ms);
 void tier_rocks_reclaimed(struct tier *t);
-/* Whether it takes no writes since one has failed. It goes on by itself when it has a little room.
- */
+/* Whether the tier rejects writes because one has failed. It resumes by itself once some disk space
+ * is free. */
 bool tier_rocks_recovers(struct tier *t);
 
-/* On failure `error` says why, for a person. ST_NOTFOUND: nothing there and `create` not set;
- * ST_LOCKED, ST_CORRUPT, ST_IO. */
+/* On failure `error` holds a message. Returns ST_NOTFOUND if there is no database and `create` is
+ * not set. Other errors: ST_LOCKED, ST_CORRUPT, ST_IO. */
 int tier_rocks_open(const struct tier_rocks_options *options, char *error, size_t error_bytes,
                     struct tier **ret_tier);

@@ -28,11 +28,11 @@
 #include "rocks/tier_rocks_private.h"
 #include "store/record.h"
 
-#define GARBAGE_PERCENT     50 /* of a victim: moving the rest writes no more than it gives back */
-#define GARBAGE_PERCENT_MIN 10 /* as free space runs out */
-#define VICTIMS_FREE_PART   8  /* of the free space: victims may have so many bytes */
-#define SIZES_STALE_PART    32 /* of the blob bytes: after such a change sizes are read again */
-#define SIZES_STALE_S       60 /* after a smaller one */
+#define GARBAGE_PERCENT     50 /* victim threshold: moving the rest writes no more than it frees */
+#define GARBAGE_PERCENT_MIN 10 /* the threshold falls to this as free space runs out */
+#define VICTIMS_FREE_PART   8  /* victims may total 1/8 of the free space */
+#define SIZES_STALE_PART    32 /* reread the sizes when the blob bytes change by 1/32 */
+#define SIZES_STALE_S       60 /* after this long, any change causes a reread */
 #define SAMPLED_FILES_MAX   64
 
 static uint64_t least(uint64_t a, uint64_t b)
@@ -56,7 +56,7 @@ static const char *path_of(const struct tier_rocks *r, uint64_t number, char pat
 struct candidate {
     struct rocks_blob_file file;
     bool aged;
-    bool shared; /* with a checkpoint, which keeps its space for now */
+    bool shared; /* a checkpoint links to the file, so deleting it frees no space yet */
 };
 
 static int best_first(const void *a, const void *b)
@@ -125,7 +125,8 @@ struct rocks_victims rocks_victims_pick(struct tier_rocks *r)
         v.aged |= c->aged;
         v.bytes += c->shared ? 0 : c->file.bytes;
         v.garbage_bytes += c->shared ? 0 : c->file.garbage_bytes;
-        /* What is moved must fit: the compaction may carry the deletes that free the disk. */
+        /* The moved values must fit on disk: this compaction may carry the deletes that free
+         * space. */
         bool fits =
             v.count == 0 && !c->shared ? live_bytes < spare : moved_bytes + live_bytes < spare / 2;
         if (!fits || bytes >= bytes_max)
@@ -139,7 +140,7 @@ struct rocks_victims rocks_victims_pick(struct tier_rocks *r)
     return v;
 }
 
-/* None after a compaction has failed: without them the next one may fit on the disk. */
+/* Returns no victims after a failed compaction: without them the next one may fit on the disk. */
 static struct rocks_blob_file *victims(void *rocks, size_t *ret_count)
 {
     struct tier_rocks *r = rocks;
@@ -155,7 +156,8 @@ static struct rocks_blob_file *victims(void *rocks, size_t *ret_count)
 
 /* --- opening --- */
 
-/* Not meta rows, a partition's own rows, or the nodes of collections, which change often. */
+/* Never separates meta rows, a partition's internal rows, or collection nodes, which change
+ * often. */
 static bool separates(const char *key, size_t key_len, const char *value)
 {
     uint16_t partition;
@@ -194,7 +196,7 @@ int rocks_blobs_open(struct tier_rocks *r, char *error, size_t error_bytes)
         bool damaged = stat(path_of(r, files[i].number, path), &info) == 0
                            ? (uint64_t)info.st_size != files[i].bytes
                            : errno == ENOENT;
-        if (!damaged || !rocks_blobs_has(r, files[i].number)) /* compactions may run already */
+        if (!damaged || !rocks_blobs_has(r, files[i].number)) /* may just have been compacted */
             continue;
         snprintf(error, error_bytes, "Corruption: %s is missing or has a wrong size", path);
         st = ST_CORRUPT;
@@ -208,7 +210,8 @@ int rocks_blobs_open(struct tier_rocks *r, char *error, size_t error_bytes)
 
 /* --- sizes --- */
 
-/* Bytes of values for a thousand in blob files, by the first values of some files. */
+/* Estimates the uncompressed bytes per 1,000 stored blob bytes, from the first value of some
+ * files. */
 static uint64_t raw_permille(struct tier_rocks *r)
 {
     char path[PATH_MAX];
@@ -231,7 +234,7 @@ static int by_prefix(const void *a, const void *b)
     return memcmp(a, b, ROW_KEY_PREFIX_BYTES);
 }
 
-/* Asks every table, and opens those that are not open. */
+/* Reads the properties of every table, opening it if necessary. */
 static void sizes_read(struct tier_rocks *r, uint64_t of_bytes)
 {
     struct rocks_blobs *b = &r->blobs;

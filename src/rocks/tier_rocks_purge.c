@@ -1,9 +1,10 @@
-/* Gives back the space of rows that the policy lets go, where no compaction would meet them.
+/* Reclaims the space of rows that the policy allows to drop, but that no regular compaction would
+ * reach.
  *
- * A pass judges the sample of each file (tier_sample.h) as the compaction filter judges rows. It
- * has the files of the last level rewritten that are worth it, the best one first. Files of the
- * levels above span many of those, so they are judged together, against the size of the whole tier.
- * It also has the tables rewritten that refer to victims among the blob files (tier_rocks_blobs.c).
+ * A pass applies the compaction filter's rule to each file's sample (tier_sample.h). It rewrites
+ * the last-level files that reach the threshold, highest percentage first. Upper-level files
+ * overlap many last-level files, so their total is compared with the size of the whole tier. A pass
+ * also rewrites the tables that refer to victims among the blob files (tier_rocks_blobs.c).
  *
  * A pass has a thread of its own, which waits while RocksDB's threads compact. */
 #include <stdlib.h>
@@ -18,11 +19,11 @@
 #include "rocks/tier_rocks_private.h"
 #include "rocks/tier_sample.h"
 
-#define PAUSE_MS      5000 /* between passes; below FULL_TRY_MS, so that one falls into each try */
-#define PAUSE_FILE_MS 10   /* and so much more for each file that the last one looked at */
-#define AGE_PASSES    2    /* in the time after which blob files are due by their age */
+#define PAUSE_MS      5000 /* between passes; below FULL_TRY_MS, so each try includes a pass */
+#define PAUSE_FILE_MS 10   /* extra pause per file that the last pass examined */
+#define AGE_PASSES    2    /* checks for aged blob files per rewrite_after_s */
 
-/* Behind all rows, and before the meta rows: compacting these would flush the memtable. */
+/* Sorts after all data rows and before the meta rows, whose compaction would flush the memtable. */
 static const uint8_t ROWS_END[] = {0xff, 0xfe};
 
 struct file {
@@ -30,7 +31,7 @@ struct file {
     struct buffer first, last;
     uint64_t bytes, oldest_blob;
     int level;
-    unsigned percent; /* of it may go */
+    unsigned percent; /* estimated share of the file that can be dropped */
 };
 
 struct pass {
@@ -40,7 +41,8 @@ struct pass {
     int last_level;
 };
 
-/* Rewriting a table makes garbage of the blobs of its dropped keyspaces, and moves no others. */
+/* The share of blob bytes that belong to dropped keyspaces. Rewriting the table turns those blobs
+ * into garbage, and moves no others. */
 static unsigned dropped_blobs_percent(const struct pass *p, const struct rocks_file *f)
 {
     uint64_t bytes = 0;
@@ -71,7 +73,7 @@ static void file_add(void *ctx, const struct rocks_file *from)
         f->percent =
             tier_sample_percent(from->sample, from->sample_len, rocks_may_forget, p->rocks);
     else if (atomic_load(&p->rocks->expiring))
-        f->percent = TIER_ROCKS_PURGE_ANY; /* an older build wrote it: worth a try on a full disk */
+        f->percent = TIER_ROCKS_PURGE_ANY; /* older build's file: worth a try on a full disk */
     f->percent += (100 - f->percent) * dropped_blobs_percent(p, from) / 100;
     f->oldest_blob = from->oldest_blob;
 }
@@ -89,7 +91,7 @@ static bool is_worth(const struct pass *p, uint64_t percent)
     return percent >= atomic_load(&p->rocks->purge.percent);
 }
 
-/* It is still there, and no checkpoint has a link to it that would keep its space. */
+/* Whether the file still exists, and no checkpoint has a hard link that would keep its space. */
 static bool gives_space(const struct file *f)
 {
     struct stat info;
@@ -136,7 +138,8 @@ static bool may_refer(const struct file *f, const struct rocks_victims *v)
     return f->oldest_blob != 0 && f->oldest_blob <= v->newest;
 }
 
-/* Returns whether it was worth it to the end. */
+/* Rewrites the tables that may refer to the victims. Returns false on an error, or if the gain is
+ * below the purge threshold. */
 static bool rewrite_referrers(const struct pass *p, const struct rocks_victims *v, char **error)
 {
     uint64_t bytes = v->bytes + 1;
@@ -152,8 +155,8 @@ static bool rewrite_referrers(const struct pass *p, const struct rocks_victims *
     return *error == NULL;
 }
 
-/* One round of victims. Returns whether the best one is gone. A value that only a snapshot sees is
- * not moved, so the next try waits for the end of that snapshot. */
+/* Collects one set of victims. Returns whether the best victim was deleted. A value that only a
+ * snapshot sees is not moved, so the next attempt waits until that snapshot is released. */
 static bool purge_blobs(struct tier_rocks *r, char **error)
 {
     uint64_t snapshot = rocks_property(r, "rocksdb.oldest-snapshot-sequence");
@@ -193,7 +196,7 @@ static void *pass_run(void *argument)
     if (atomic_load(&r->purge.percent) == TIER_ROCKS_PURGE_STOP)
         rocksdb_free(error); /* the tier may be closing */
     else
-        rocks_status(r, error); /* tells of it; the next pass tries again */
+        rocks_status(r, error); /* reports any error; the next pass retries */
     pass_done(&p);
     r->purge.files = p.count;
     atomic_store(&r->purge.ended, true);
@@ -223,7 +226,8 @@ void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms)
     purge->ages = every_ms != 0 && (purge->aged_ms == 0 || now_ms - purge->aged_ms >= every_ms);
     if (purge->ages)
         purge->aged_ms = now_ms;
+    /* If the thread can't be created, a later call tries again. */
     if (percent != TIER_ROCKS_PURGE_NONE ||
         (purge->ages && rocks_property(r, "rocksdb.live-blob-file-garbage-size") > 0))
-        purge->runs = pthread_create(&purge->thread, NULL, pass_run, r) == 0; /* else next time */
+        purge->runs = pthread_create(&purge->thread, NULL, pass_run, r) == 0;
 }

@@ -1,16 +1,16 @@
 /* The calls that write RocksDB's WAL or manifest: meta rows, ingests, options, flushes.
  *
- * When such a write finds no room, RocksDB stops, and its recovery thread tries each second to make
- * both files anew (rocks_files.h). In version 7.8 that recovery has faults, most of which fail an
- * assertion that Debian's library is built with. This file works around them:
+ * When such a write runs out of space, RocksDB stops, and its recovery thread tries each second to
+ * recreate both files (rocks_files.h). In version 7.8 that recovery has faults, most of which fail
+ * an assertion that Debian's library is built with. This file works around them:
  *
  *   - The manifest must not be written during a recovery. So these calls hold a mutex, and are
  *     refused while one runs.
  *   - A WAL that failed stays in use if the memtable is empty. So an unlogged write comes first.
  *   - If the manifest fails in SetOptions() or early in an ingest, no recovery begins. So stop()
  *     begins one, with file deletions disabled as RocksDB expects.
- *   - Closing during a recovery waits for ever. So the recovery is let finish with writes that are
- *     discarded: the next start recovers as from a crash.
+ *   - Closing during a recovery waits for ever. So the recovery is allowed to finish with its
+ *     writes discarded: the next start recovers as from a crash.
  *
  * Not covered: a memtable that is switched between the unlogged write and a put that fails, and a
  * call of rocks_recovers() in the moment in which a recovery thread is started. */
@@ -24,17 +24,18 @@
 #include "rocks/tier_rocks.h"
 #include "rocks/tier_rocks_private.h"
 
-#define OWN_ROOM_BYTES (4u << 20) /* more than compactions write meanwhile */
+#define OWN_ROOM_BYTES (4u << 20) /* more than compactions can consume during one call */
 #define CLOSE_STEP_MS  10
 
-/* What is likely to fail is not begun: until there is room, nothing could be ingested after it. */
+/* Used to refuse a write that is likely to fail: its failure would block all ingests until space is
+ * freed. */
 static bool disk_full(const struct tier_rocks *r)
 {
     struct statvfs fs;
     return statvfs(r->path, &fs) == 0 && (uint64_t)fs.f_bavail * fs.f_frsize < OWN_ROOM_BYTES;
 }
 
-/* Deletes the meta row without a name, which is never there. */
+/* A no-op write: deletes the meta row with the empty name, which never exists. */
 static void write_nothing(struct tier_rocks *r, const rocksdb_writeoptions_t *how, char **error)
 {
     rocksdb_delete(r->db, how, (const char *)ROCKS_META_PREFIX, sizeof(ROCKS_META_PREFIX), error);
@@ -50,7 +51,7 @@ int rocks_sequence_begin(struct tier_rocks *r)
 
 static void stop(struct tier_rocks *r)
 {
-    char *error = NULL; /* each call frees the one before */
+    char *error = NULL; /* a failing call frees the previous message */
     write_nothing(r, r->write_unlogged, &error);
     if (rocks_recovery_enables_deletions())
         rocksdb_disable_file_deletions(r->db, &error);
@@ -60,7 +61,7 @@ static void stop(struct tier_rocks *r)
     rocksdb_free(error);
 }
 
-/* 0: turn_end() has to follow. */
+/* If this returns 0, the caller must call turn_end(). */
 static int turn_begin(struct tier_rocks *r)
 {
     pthread_mutex_lock(&r->turn);

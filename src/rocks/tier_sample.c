@@ -5,8 +5,7 @@
 #include "base/check.h"
 #include "store/record.h"
 
-#define KEY_BYTES \
-    (ROW_KEY_PREFIX_BYTES + 4) /* a row of ROW_KEYSPACE_LOST names its keyspace next */
+#define KEY_BYTES (ROW_KEY_PREFIX_BYTES + 4) /* + the keyspace id in a ROW_KEYSPACE_LOST key */
 
 static void pick(uint8_t to[TIER_SAMPLE_ROW_BYTES], struct slice row, struct slice value)
 {

@@ -1,9 +1,9 @@
-/* A sample of the rows of one file of the cold tier, from which the share of the file that may be
- * forgotten is estimated without reading it.
+/* A sample of the rows in one cold-tier file. It estimates how much of the file can be dropped,
+ * without reading the file.
  *
  * Rows are picked at equal distances in bytes: at least half of TIER_SAMPLE_ROWS_MAX, unless the
- * file has fewer bytes. Of each only what tier_may_forget() looks at is kept, and none of the
- * value. It is stored with the file as TIER_SAMPLE_NAME, whose number is that of the format:
+ * file has fewer bytes. Only the fields that tier_may_forget() checks are kept, not the value. The
+ * sample is stored in the file property TIER_SAMPLE_NAME, whose suffix is the format version:
  *
  *   for each row: u8 length | first bytes of the row key | u8 length | record without its value */
 #pragma once
@@ -21,14 +21,14 @@
 extern "C" {
 #endif
 
-struct tier_sample { /* zeros at first */
-    uint64_t bytes;  /* of all rows so far */
+struct tier_sample { /* starts zeroed */
+    uint64_t bytes;  /* total size of the rows added so far */
     unsigned shift;  /* a row is picked at each multiple of 1 << shift bytes */
     unsigned count;
     uint8_t rows[TIER_SAMPLE_ROWS_MAX][TIER_SAMPLE_ROW_BYTES];
 };
 
-/* The file's next row. `stays`: no policy lets it go, whatever it holds. */
+/* Adds the file's next row. `stays` means that the row can't be dropped, whatever its contents. */
 void tier_sample_add(struct tier_sample *s, const char *row, size_t row_len, const char *value,
                      size_t value_len, bool stays);
 /* Returns the length. */
@@ -36,7 +36,8 @@ size_t tier_sample_encode(const struct tier_sample *s, char out[TIER_SAMPLE_BYTE
 
 typedef bool tier_sample_judge(void *ctx, const char *row, size_t row_len, const char *value,
                                size_t value_len);
-/* The percentage of the sampled rows for which `judge` is true; 0 for bytes that are no sample. */
+/* Returns the percentage of sampled rows for which `judge` is true, or 0 if the sample is
+ * malformed. */
 unsigned tier_sample_percent(const char *encoded, size_t len, tier_sample_judge *judge, void *ctx);
 
 #ifdef __cplusplus
