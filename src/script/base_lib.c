@@ -1,10 +1,10 @@
-/* Global functions that read or write tables past their metatables, run what they are given as
- * text, or steer the collection of garbage. */
+/* Replacements for Lua's global functions that bypass metatables, load source code, or control the
+ * garbage collector. */
 #include <limits.h>
 
 #include "script/state.h"
 
-/* Proxies stand for the tables behind them. */
+/* Given a proxy, iterates over the table that it wraps. */
 static int base_next(lua_State *L)
 {
     luaL_checktype(L, 1, LUA_TTABLE);
@@ -73,7 +73,7 @@ static int base_setmetatable(lua_State *L)
     return 1;
 }
 
-/* Stock Lua's computes the number of results in an int, which may overflow. */
+/* Stock Lua's unpack() computes the number of results in an int, which may overflow. */
 static int base_unpack(lua_State *L)
 {
     luaL_checktype(L, 1, LUA_TTABLE);
@@ -89,7 +89,7 @@ static int base_unpack(lua_State *L)
     return (int)count;
 }
 
-/* The collection of garbage runs as it does without them. */
+/* Scripts can't control the collector: every option except "count" is a no-op. */
 static int base_collectgarbage(lua_State *L)
 {
     static const char *const options[] = {"stop", "restart",  "collect",    "count",
@@ -105,7 +105,7 @@ static int base_collectgarbage(lua_State *L)
     return 1;
 }
 
-/* --- texts of functions --- */
+/* --- loading source code --- */
 
 #define PIECE_BYTES 16384 /* parsed between two checks of the time limit */
 
@@ -114,7 +114,8 @@ struct piece {
     bool started, timed;
 };
 
-/* A space before what begins like bytecode makes it a text, with the error of one. */
+/* Input that starts like bytecode gets a leading space, so Lua parses it as source and reports a
+ * syntax error. */
 static const char *read_piece(lua_State *L, void *context, size_t *ret_len)
 {
     struct piece *p = context;
@@ -136,7 +137,7 @@ static const char *read_piece(lua_State *L, void *context, size_t *ret_len)
 
 int load_text(lua_State *L, struct slice text, const char *name, bool timed)
 {
-    /* The parser of 5.1 keeps names that the collector does not see. */
+    /* Lua 5.1's parser holds strings that the garbage collector does not see. */
     lua_gc(L, LUA_GCSTOP, 0);
     struct piece piece = {.text = text, .timed = timed};
     int st = lua_load(L, read_piece, &piece, name);
@@ -161,7 +162,8 @@ static int base_loadstring(lua_State *L)
     return load_or_nil(L, slice_make(text, len), luaL_optstring(L, 2, text));
 }
 
-/* Appends what the function on the stack's bottom returns until its end. */
+/* Calls the reader function at stack index 1 until it returns nil or "", and concatenates the
+ * results. */
 static int read_all(lua_State *L)
 {
     luaL_Buffer text;
@@ -180,7 +182,7 @@ static int read_all(lua_State *L)
     return 1;
 }
 
-/* All pieces are asked for first, so that no function runs inside the parser. */
+/* Reads all pieces first, so that no Lua function runs inside the parser. */
 static int base_load(lua_State *L)
 {
     luaL_checktype(L, 1, LUA_TFUNCTION);

@@ -1,11 +1,12 @@
-/* The library bit, as Lua BitOp 1.0 behaves: whole numbers of 32 bits with a sign.
+/* The `bit` library, compatible with Lua BitOp 1.0: operations on signed 32-bit integers.
  *
- * Written anew, as the original reads past its buffer in bit.tohex(x, -2^31). */
+ * Reimplemented because the original reads past its buffer in bit.tohex(x, -2^31). */
 #include <string.h>
 
 #include "script/state.h"
 
-/* The lowest 32 bits, rounded to a whole number: they are the last ones of the sum's fraction. */
+/* Rounds the argument to an integer and returns its low 32 bits. Adding 2^52 + 2^51 moves them to
+ * the low bits of the mantissa. */
 static uint32_t bits_at(lua_State *L, int arg)
 {
     double sum = luaL_checknumber(L, arg) + 0x1.8p52;
@@ -94,7 +95,7 @@ static int bit_bswap(lua_State *L)
     return push_bits(L, __builtin_bswap32(bits_at(L, 1)));
 }
 
-/* The last n digits; negative: in upper case. */
+/* Formats the last |n| hex digits, in upper case if n is negative. */
 static int bit_tohex(lua_State *L)
 {
     uint32_t bits = bits_at(L, 1);

@@ -45,7 +45,8 @@ void blocks_free(struct blocks *b)
     free(b);
 }
 
-/* Whether so many more bytes may be taken from the system, for a block of that size. */
+/* Charges `bytes` to the memory limit, for a block of size `block_bytes`. Returns false if
+ * refused. */
 static bool take(struct blocks *b, size_t bytes, size_t block_bytes)
 {
     struct script_memory *m = b->memory;

@@ -1,11 +1,12 @@
 /* The memory of one Lua state.
  *
- * Small blocks come from slabs and go back to a list of their size; larger ones come from
+ * Small blocks come from slabs and go back to a free list for their size; larger ones come from
  * malloc(3). So all of it can be given back at once, without a walk over the objects: struct blocks
  * is freed in place of lua_close(3). No object in it may own anything outside.
  *
- * What is taken counts in the node's struct script_memory. Once `limited`, growing fails beyond its
- * limit, and when `refuse` says so; it is asked for each BLOCKS_ASK_BYTES that were taken. */
+ * Allocations are charged to the node's struct script_memory. While `limited` is set, they fail
+ * above its limit, or if refuse() returns true. refuse() is called after every BLOCKS_ASK_BYTES
+ * allocated. */
 #pragma once
 
 #include <stdbool.h>
@@ -20,8 +21,8 @@
 #define BLOCKS_ASK_BYTES   (64u << 10)
 
 struct blocks_slab;
-struct blocks_large {                  /* before the block */
-    struct blocks_large *next, **link; /* link: what points at this one */
+struct blocks_large {                  /* header of a large block */
+    struct blocks_large *next, **link; /* link: the pointer that points to this header */
     size_t bytes;
     uint64_t pad; /* blocks are aligned to 16 bytes */
     uint8_t data[];
@@ -34,13 +35,14 @@ struct blocks {
     struct script_memory *memory;
     struct blocks_slab *slabs;
     struct blocks_large *large;
-    struct blocks_large *vectors; /* those that may be one of a large table, see tables.h */
-    uint8_t *fresh, *fresh_end;   /* of the newest slab, never given out */
+    struct blocks_large *vectors; /* blocks that may be a large table's node array (tables.h) */
+    uint8_t *fresh, *fresh_end;   /* the unused part of the newest slab */
     struct blocks_free *free[BLOCKS_CLASSES];
     uint64_t used_bytes;  /* counted in memory->used_bytes */
-    uint64_t asked_bytes; /* taken since `refuse` was asked */
+    uint64_t asked_bytes; /* allocated since the last call of refuse() */
     bool limited;
-    /* true: fail. bytes: of the block that is to be taken. */
+    /* Returns true to fail the allocation. `bytes` is the block's size; `full` means that it
+     * exceeds the limit. */
     bool (*refuse)(void *context, size_t bytes, bool full);
     void *context;
 };

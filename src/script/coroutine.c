@@ -1,5 +1,5 @@
-/* coroutine.resume() and wrap(), which catch errors, and say which coroutine runs: the limits need
- * that. */
+/* Replacements for coroutine.resume() and wrap(). They catch errors, and report the running
+ * coroutine to limits.c. */
 #include "script/state.h"
 
 static const char *status_of(lua_State *L, lua_State *co)
@@ -16,8 +16,8 @@ static const char *status_of(lua_State *L, lua_State *co)
     return lua_gettop(co) == 0 ? "dead" : "suspended";
 }
 
-/* Lua ends the process when there is no memory for a coroutine that does not run. So its stack
- * grows beyond the limit: by 128 KiB at most. */
+/* Lua exits the process if an allocation fails for a coroutine that is not running. So its stack
+ * may exceed the memory limit, by at most 128 KiB. */
 static bool has_room(lua_State *co, int count)
 {
     struct blocks *b = script_of(co)->blocks;
@@ -27,12 +27,12 @@ static bool has_room(lua_State *co, int count)
     return room;
 }
 
-/* Moves `count` arguments over; pushes what it yields or returns, and says how much that is. -1: an
- * error, which is pushed. */
+/* Resumes `co` with `count` arguments. Pushes the values that it yields or returns, and returns
+ * their number. On an error, pushes the error and returns -1. */
 static int resume(lua_State *L, lua_State *co, int count)
 {
     const char *status = status_of(L, co);
-    if (!has_room(co, count + 1)) /* or an error's text */
+    if (!has_room(co, count + 1)) /* one extra slot for an error message */
         luaL_error(L, "too many arguments to resume");
     if (status[0] != 's') {
         lua_pushfstring(L, "cannot resume %s coroutine", status);
@@ -90,7 +90,8 @@ static int coroutine_wrap(lua_State *L)
     return 1;
 }
 
-/* For the same reason these texts of lua_resume() are there from the beginning. */
+/* Preallocates lua_resume()'s error messages, because a failed allocation there would exit the
+ * process (see has_room()). */
 static void keep_texts(lua_State *L)
 {
     static const char *const texts[] = {"C stack overflow", "error in error handling"};

@@ -1,7 +1,8 @@
-/* The library cjson, as lua-cjson 2.1 behaves: settings and writing. json_decode.c reads.
+/* The `cjson` library, compatible with lua-cjson 2.1: settings and encoding. Decoding is in
+ * json_decode.c.
  *
- * It is written anew because the original takes memory that no limit sees, loses it when an
- * allocation fails, and ends the process when there is none. */
+ * Reimplemented because the original bypasses the memory limit, leaks when an allocation fails, and
+ * exits the process when out of memory. */
 #include "script/json.h"
 
 #include <limits.h>
@@ -105,7 +106,7 @@ static void write_number(struct writer *w, int index)
         w->out->len += (size_t)snprintf(to, 32, "%.*g", c->precision, number);
 }
 
-/* How many elements the table on the top has as an array; -1: it is an object. */
+/* Returns the array length of the table on top of the stack, or -1 to encode it as an object. */
 static int array_length(struct writer *w)
 {
     int max = 0, items = 0;
@@ -183,7 +184,7 @@ static void write_table(struct writer *w)
     w->depth--;
 }
 
-/* The one on the top; it stays there. */
+/* Encodes the value on top of the stack, without popping it. */
 static void write_value(struct writer *w)
 {
     script_step(w->L, w->s, 4);
@@ -203,7 +204,7 @@ static void write_value(struct writer *w)
     case LUA_TNIL:
         write_raw(w, "null");
         break;
-    default: /* cjson.null is a pointer to nothing */
+    default: /* cjson.null is a NULL light userdata */
         if (lua_type(w->L, -1) != LUA_TLIGHTUSERDATA || lua_touserdata(w->L, -1) != NULL)
             refuse(w, -1, "type not supported");
         write_raw(w, "null");
@@ -222,7 +223,7 @@ static int encode(lua_State *L)
     return 1;
 }
 
-/* --- settings: each function sets what it is given and returns what holds --- */
+/* --- settings: each function applies its arguments, if any, and returns the current values --- */
 
 static struct json_config *config_of(lua_State *L, int args_max)
 {
@@ -321,7 +322,7 @@ void json_open(lua_State *L)
     struct json_config *config = lua_newuserdata(L, sizeof(*config));
     *config = defaults;
     struct script *s = script_of(L);
-    if (s->json == NULL) /* the first is the table that all scripts see */
+    if (s->json == NULL) /* the first instance is the global `cjson` */
         s->json = config;
     for (size_t i = 0; i < ARRAY_SIZE(functions); i++) {
         lua_pushvalue(L, -1);

@@ -3,7 +3,7 @@
 
 #include <stdbool.h>
 
-enum json_invalid { /* NaN and infinities */
+enum json_invalid { /* how NaN and infinities are encoded */
                     JSON_INVALID_REFUSED,
                     JSON_INVALID_WRITTEN,
                     JSON_INVALID_NULL,
@@ -14,6 +14,6 @@ struct json_config {
     int encode_depth_max, decode_depth_max;
     int encode_invalid; /* enum json_invalid */
     int decode_invalid; /* 0 or 1 */
-    int keep_buffer;    /* changes nothing here */
+    int keep_buffer;    /* accepted, but has no effect */
     int precision;
 };

@@ -1,7 +1,7 @@
-/* cjson.decode(): as lua-cjson 2.1 reads, with its errors.
+/* cjson.decode(): compatible with lua-cjson 2.1, including its error messages.
  *
- * A string of Lua ends with a NUL, and a NUL ends the text. So the character behind the one that
- * was looked at can always be read. */
+ * Lua strings are NUL-terminated, and parsing stops at a NUL. So one character of lookahead is
+ * always safe. */
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -30,12 +30,12 @@ struct reader {
     const struct json_config *config;
     const char *start, *at;
     int depth;
-    /* the token */
+    /* the current token */
     enum token token;
     const char *token_at;
     const char *error; /* T_ERROR: what is wrong */
     double number;     /* T_NUMBER, T_BOOLEAN */
-    struct slice text; /* T_STRING: of the source or in s->text, until the next one */
+    struct slice text; /* T_STRING: points into the input or s->text; valid until the next token */
 };
 
 static void push_value(struct reader *r);
@@ -76,7 +76,7 @@ static int read_unit(const char *at)
     return unit;
 }
 
-/* Appends the character of \uXXXX or of a pair of them, as UTF-8. */
+/* Decodes \uXXXX, or a surrogate pair, and appends it as UTF-8. */
 static bool read_unicode(struct reader *r, struct text *out)
 {
     int code = read_unit(r->at);
@@ -156,7 +156,7 @@ static void read_string(struct reader *r)
 
 /* --- other tokens --- */
 
-/* strtod(3) reads it, but JSON has no such number. */
+/* Whether this is a number that strtod(3) accepts but JSON forbids. */
 static bool is_invalid_number(const char *at)
 {
     if (*at == '+')
@@ -246,7 +246,7 @@ static void descend(struct reader *r)
     next(r);
 }
 
-/* false: it is behind the last element. */
+/* Returns false after the last element. */
 static bool next_element(struct reader *r, enum token end, const char *expected)
 {
     next(r);

@@ -1,35 +1,37 @@
-/* The end of a script, and who looks at the clock for it.
+/* Aborts a script at its limits. The time limit is checked in three places:
  *
- * - A hook of Lua, each so many instructions. An instruction may take long: it may compare strings
- *   of megabytes. So their number follows the time that the last ones took, and it is small from
- * the moment on when the script takes a large block.
+ * - A Lua hook runs every N instructions. One instruction can be slow, such as comparing megabyte
+ *   strings. So N adapts to the measured time, and drops as soon as the script allocates a large
+ *   block.
  * - C functions count their steps: script_step().
- * - The allocator asks when it takes memory from the system. */
+ * - The allocator checks when it takes memory from the system. */
 #include "base/status.h"
 #include "script/state.h"
 #include "script/tables.h"
 
-#define INSTRUCTIONS_MAX   1000
-#define LARGE_BYTES        (1u << 20) /* a block behind which there are at most ... */
+#define INSTRUCTIONS_MAX 1000
+/* Allocating a block of this size lowers the hook interval to INSTRUCTIONS_LARGE. */
+#define LARGE_BYTES        (1u << 20)
 #define INSTRUCTIONS_LARGE 10
 #define HUGE_BYTES         (8u << 20)
-#define HOOK_NS_MIN        20000 /* between two hooks: below it, more instructions */
+#define HOOK_NS_MIN        20000 /* hooks closer together than this double the interval */
 #define HOOK_NS_MAX        200000
 #define TEXT_BYTES_MIN     1024
 #define EXCUSED_NS_MAX     50000000
-#define RAN_READ_NS        10000000 /* between two reads of the processor time, a system call */
+#define RAN_READ_NS        10000000 /* interval for reading the CPU time, a system call */
 
 _Noreturn void script_end(lua_State *L, int status)
 {
     struct script *s = script_of(L);
     if (s->ended == 0)
         s->ended = status;
-    lua_pushlightuserdata(L, NULL); /* needs no memory */
+    lua_pushlightuserdata(L, NULL); /* does not allocate */
     lua_error(L);
     CHECK(!"lua_error() does not return");
 }
 
-/* The run's time is over. true: it has waited for a processor for most of it, and goes on. */
+/* Called at the deadline. Extends it once, and returns true, if the script spent most of its time
+ * waiting for a CPU. */
 static bool excuse(struct script *s, uint64_t now_ns)
 {
     uint64_t half_ns = s->run->time_ns_max / 2;
@@ -93,7 +95,7 @@ void limits_begin(struct script *s)
     }
 }
 
-/* The growth of a table that would go on beyond the limit is not begun. */
+/* Times the script out now if a table's rehash would run past the deadline. */
 static void look_at_tables(struct script *s, size_t new_nodes)
 {
     uint64_t most_ns = 0;
@@ -103,7 +105,7 @@ static void look_at_tables(struct script *s, size_t new_nodes)
     }
     if (most_ns == 0)
         return;
-    uint64_t now_ns = look(s); /* which may move until_ns */
+    uint64_t now_ns = look(s); /* may extend until_ns */
     if (now_ns + most_ns >= s->until_ns && s->ended == 0)
         s->ended = ST_TIMEOUT;
 }

@@ -16,7 +16,7 @@ void match_init(struct match *m, lua_State *L, struct slice text)
 
 /* --- single characters --- */
 
-/* Behind the item of one character that begins at p: x, %x or [set]. */
+/* Returns the end of the single-character item that starts at p: x, %x or [set]. */
 static const char *item_end(struct match *m, const char *p)
 {
     char first = *p++;
@@ -29,7 +29,7 @@ static const char *item_end(struct match *m, const char *p)
         return p;
     if (*p == '^')
         p++;
-    do { /* a ] that comes first is one of the set */
+    do { /* a leading ] is a member of the set */
         if (*p == '\0')
             luaL_error(m->L, "malformed pattern (missing ']')");
         if (*p++ == '%' && *p != '\0')
@@ -78,7 +78,7 @@ static bool in_class(int c, int class)
     return in != (isupper(class) != 0);
 }
 
-/* p: at the [; last: at its ]. */
+/* `p` points to the opening [, and `last` to the closing ]. */
 static bool in_set(int c, const char *p, const char *last)
 {
     bool in = true;
@@ -170,13 +170,13 @@ static const char *close_capture(struct match *m, const char *at, const char *p)
     return end;
 }
 
-/* %1 to %9: the same text again. */
+/* %1 to %9: a back reference to a capture. */
 static const char *again(struct match *m, const char *at, char digit)
 {
     int i = digit - '1';
     if (i < 0 || i >= m->count || m->captures[i].len == MATCH_OPEN)
         luaL_error(m->L, "invalid capture index");
-    size_t len = (size_t)m->captures[i].len; /* of a position: longer than any text */
+    size_t len = (size_t)m->captures[i].len; /* MATCH_POSITION becomes huge, and never matches */
     if ((size_t)(m->end - at) < len || memcmp(m->captures[i].at, at, len) != 0)
         return NULL;
     script_step(m->L, m->s, (unsigned)(len / 32));
@@ -215,8 +215,8 @@ static bool frontier(struct match *m, const char *at, const char *p, const char 
     return !in_set(before, p, p_end - 1) && in_set(here, p, p_end - 1);
 }
 
-/* What begins with % and is more than one character. true: *at and *p are behind it, *at is NULL
- * when it does not match. */
+/* Handles %b, %f and back references; returns false for any other item. Advances *at and *p past
+ * the item, or sets *at to NULL on a mismatch. */
 static bool special(struct match *m, const char **at, const char **p)
 {
     char kind = (*p)[1];

@@ -1,7 +1,7 @@
 /* Lua's patterns, as Lua 5.1 matches them.
  *
- * Stock Lua's matcher can use up the C stack, and can take for ever: this one ends with an error at
- * MATCH_DEPTH_MAX nested items, and looks at the clock. */
+ * Stock Lua's matcher can overflow the C stack or run forever. This one raises an error at
+ * MATCH_DEPTH_MAX nested items, and checks the time limit. */
 #pragma once
 
 #include "script/state.h"
@@ -30,5 +30,6 @@ const char *match_at(struct match *m, const char *at, const char *pattern);
 
 /* Pushes capture i, or the whole match from `at` to `end` when there is none and i is 0. */
 void match_push(struct match *m, int i, const char *at, const char *end);
-/* Pushes all captures; `whole`: the match itself when there are none. Returns how many. */
+/* Pushes all captures and returns their number. If there are none and `whole` is set, pushes the
+ * whole match. */
 int match_push_all(struct match *m, const char *at, const char *end, bool whole);

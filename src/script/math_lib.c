@@ -1,4 +1,4 @@
-/* math.random() and math.randomseed(): the numbers of Redis for the same seed. */
+/* math.random() and math.randomseed(). A given seed yields the same sequence as in Redis. */
 #include <limits.h>
 #include <math.h>
 

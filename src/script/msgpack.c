@@ -1,4 +1,4 @@
-/* The library cmsgpack, as lua-cmsgpack 0.4 behaves: MessagePack without bin and ext.
+/* The `cmsgpack` library, compatible with lua-cmsgpack 0.4: MessagePack without bin and ext.
  *
  * A table whose keys are 1 to n is an array, others are maps. Numbers take the shortest form that
  * keeps their value; whole ones are integers. What is nested deeper than 16 tables becomes nil. */
@@ -18,7 +18,7 @@ struct writer {
 
 static void write_value(struct writer *w, int depth);
 
-/* A type's byte and the last `len` bytes of the value, in network order. */
+/* Writes the type byte, then the low `len` bytes of `value` in network order. */
 static void write_head(struct writer *w, unsigned type, uint64_t value, unsigned len)
 {
     text_append_char(w->L, w->out, (char)type);
@@ -83,7 +83,8 @@ static void write_string(struct writer *w)
     script_step(w->L, w->s, (unsigned)(len / 64));
 }
 
-/* How many elements the table on the top has; *ret_array: its keys are 1 to that. */
+/* Counts the elements of the table on top of the stack. *ret_array is true if its keys are 1 to
+ * that count. */
 static unsigned count_elements(struct writer *w, bool *ret_array)
 {
     unsigned count = 0;
@@ -125,7 +126,7 @@ static void write_table(struct writer *w, int depth)
     }
 }
 
-/* Pops it. */
+/* Encodes and pops the value on top of the stack. */
 static void write_value(struct writer *w, int depth)
 {
     script_step(w->L, w->s, 4);
@@ -266,7 +267,7 @@ static void push_typed(struct reader *r, uint8_t type)
     case 0xd2:
         lua_pushnumber(L, (int32_t)take_number(r, 4));
         break;
-    case 0xcf: /* signed, too, there */
+    case 0xcf: /* uint64: lua-cmsgpack also reads it as signed */
     case 0xd3:
         lua_pushnumber(L, (lua_Number)(int64_t)take_number(r, 8));
         break;
@@ -306,8 +307,8 @@ static void push_value(struct reader *r)
         push_typed(r, type);
 }
 
-/* The values from that offset on. limit 0 and offset 0: all; otherwise the offset behind them comes
- * first, or -1 at the end. */
+/* Unpacks up to `limit` values from `offset`. The first result is the next offset, or -1 at the
+ * end. If both arguments are 0, unpacks all values and returns no offset. */
 static int unpack_from(lua_State *L, int limit, int offset)
 {
     size_t len;

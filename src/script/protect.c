@@ -1,4 +1,4 @@
-/* Functions of Lua that catch errors. The end of a script passes through all of them. */
+/* Replacements for pcall() and xpcall(), which must not catch the error that aborts a script. */
 #include "script/state.h"
 
 void protect_pass(lua_State *L)
@@ -8,11 +8,11 @@ void protect_pass(lua_State *L)
         script_end(L, ended);
 }
 
-/* As in Redis, an error's table {err=text} becomes its text. */
+/* As in Redis, an error table {err=text} is returned as its text. */
 static int protect_pcall(lua_State *L)
 {
     luaL_checkany(L, 1);
-    lua_pushboolean(L, 1); /* the first result; there may be no room behind many */
+    lua_pushboolean(L, 1); /* the first result; pushed now, as the others may fill the stack */
     lua_insert(L, 1);
     int st = lua_pcall(L, lua_gettop(L) - 2, LUA_MULTRET, 0);
     protect_pass(L);
@@ -29,8 +29,8 @@ static int protect_pcall(lua_State *L)
     return 2;
 }
 
-/* Upvalue: the script's handler. It does not see the end of a script, which comes while hooks are
- * off: a loop in it would never end. */
+/* Upvalue: the script's error handler. It is skipped when the script is aborted: hooks are off
+ * then, so a loop in the handler could never be stopped. */
 static int protect_handle(lua_State *L)
 {
     if (script_of(L)->ended != 0)
@@ -49,7 +49,7 @@ static int protect_xpcall(lua_State *L)
     lua_pushboolean(L, 1);
     lua_insert(L, 1);
     lua_pushcclosure(L, protect_handle, 1);
-    lua_insert(L, 2); /* true, handler, function */
+    lua_insert(L, 2); /* stack: true, handler, function */
     int st = lua_pcall(L, 0, LUA_MULTRET, 2);
     protect_pass(L);
     lua_remove(L, 2);

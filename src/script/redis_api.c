@@ -7,12 +7,12 @@
 #include "script/sha1.h"
 #include "script/state.h"
 
-#define REDIS_VERSION     "7.0.15" /* whose names and errors these are */
+#define REDIS_VERSION     "7.0.15" /* the version whose API and errors we emulate */
 #define REDIS_VERSION_NUM 0x0007000f
 
 enum { REPL_NONE = 0, REPL_AOF = 1, REPL_REPLICA = 2, REPL_ALL = 3 };
 
-#define HASH_BYTES   (64u << 10) /* hashed between two looks at the clock */
+#define HASH_BYTES   (64u << 10) /* bytes hashed between two time checks */
 #define NUMBER_BYTES 32          /* a number as "%.17g", with its terminator */
 
 void push_error(lua_State *L, struct slice text)
@@ -53,8 +53,8 @@ static size_t format_number(char *to, lua_Number number)
     return (size_t)snprintf(to, NUMBER_BYTES, "%.17g", number);
 }
 
-/* The arguments from the first one on, as slices in s->argv. false: one is no string or number, or
- * there is none; then an error was pushed. */
+/* Converts all Lua arguments to slices in s->argv. Pushes an error and returns false if there are
+ * none, or if one is neither a string nor a number. */
 static bool take_arguments(lua_State *L, struct script *s, int *ret_argc)
 {
     int argc = lua_gettop(L);
@@ -84,7 +84,8 @@ static bool take_arguments(lua_State *L, struct script *s, int *ret_argc)
     return true;
 }
 
-/* The error reply's text, and the place of the call as handle_error() would name it. */
+/* Saves the error reply's text in s->error, with the call's source position as handle_error() would
+ * report it. */
 static void keep_error(lua_State *L, struct script *s, struct slice reply)
 {
     lua_Debug at;
@@ -235,7 +236,7 @@ static int redis_setresp(lua_State *L)
     return 0;
 }
 
-/* What a script writes is replicated, whatever it asks for. */
+/* Only validates the flags: a script's writes are always replicated. */
 static int redis_set_repl(lua_State *L)
 {
     if (lua_gettop(L) != 1)

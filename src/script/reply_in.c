@@ -1,11 +1,11 @@
-/* Replies of commands as values of Lua, as Redis converts them.
+/* Converts command replies to Lua values, as Redis does.
  *
  *   +text {ok=text}   -text {err=text}   :1 number   $ string   * table   $-1 *-1 false
  * after redis.setresp(3) also
  *   _ nil   #t true   ,1.5 {double=}   (1 {big_number=}   = {verbatim_string={format=, string=}}
  *   % {map={k=v}}   ~ {set={k=true}}   | attributes: left out
  *
- * The bytes are those of this server's handlers: what is wrong with them is a bug. */
+ * The input comes from this server's own handlers, so a malformed reply is a bug. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -81,7 +81,7 @@ static void push_pairs(lua_State *L, struct reader *r, const char *name, int64_t
             value(L, r);
         else
             lua_pushboolean(L, 1);
-        if (lua_isnil(L, -2)) /* no key of a table */
+        if (lua_isnil(L, -2)) /* nil can't be a table key */
             lua_pop(L, 2);
         else
             lua_rawset(L, -3);

@@ -1,7 +1,8 @@
-/* Values of Lua as replies, as Redis converts them. Metatables are not looked at.
+/* Converts Lua values to replies, as Redis does. Metatables are ignored.
  *
- * How many elements a table has is known only behind them. So s->body gets the reply without the
- * headers of its aggregates, and s->heads says where they belong; both are joined at the end. */
+ * A table's element count is known only after its elements are encoded. So s->body gets the reply
+ * without the headers of its aggregates, and s->heads says where they belong; both are joined at
+ * the end. */
 #include <math.h>
 #include <stdio.h>
 #include <string.h>
@@ -10,7 +11,7 @@
 #include "script/state.h"
 
 struct head {
-    size_t at; /* in the body */
+    size_t at; /* offset in s->body */
     uint32_t count;
     char type;
 };
@@ -33,7 +34,7 @@ static void add_bulk(struct buffer *b, struct slice text)
     buffer_append(b, "\r\n", 2);
 }
 
-/* A line can't hold line ends: they become spaces. */
+/* Replaces CR and LF with spaces, because a RESP line can't contain them. */
 static void flatten(struct buffer *b, size_t from)
 {
     for (size_t i = from; i < b->len; i++)
@@ -85,7 +86,7 @@ static struct slice string_at(lua_State *L, int index)
     return slice_make(text, len);
 }
 
-/* As x86 converts what does not fit, on all machines. */
+/* Out-of-range values become INT64_MIN on every platform, as on x86. */
 static int64_t truncated(lua_Number number)
 {
     return number >= -0x1p63 && number < 0x1p63 ? (int64_t)number : INT64_MIN;
@@ -131,7 +132,7 @@ static void array(lua_State *L, struct script *s)
     end(s, head, count);
 }
 
-/* Of {map={}} and {set={}}: the table inside is on the top. */
+/* Encodes {map={}} or {set={}}. The inner table is on top of the stack. */
 static void pairs(lua_State *L, struct script *s, bool map)
 {
     size_t head = begin(s, map ? '%' : '~');
@@ -171,7 +172,8 @@ static bool verbatim(lua_State *L, struct script *s)
     return both;
 }
 
-/* Tables with one of these fields, in this order, are no arrays. */
+/* If the table has this special field, encodes it as that reply type instead of an array, and
+ * returns true. The first match in table()'s list wins. */
 static bool special(lua_State *L, struct script *s, const char *field)
 {
     get_field(L, -1, field);
@@ -207,7 +209,7 @@ static void table(lua_State *L, struct script *s)
     array(L, s);
 }
 
-/* Pops it. */
+/* Encodes and pops the value on top of the stack. */
 static void value(lua_State *L, struct script *s)
 {
     size_t text = lua_type(L, -1) == LUA_TSTRING ? lua_objlen(L, -1) : 0;

@@ -1,13 +1,13 @@
-/* What a script can name, and that it can't change it for the next one.
+/* The globals that a script can access. They are read-only, so that no script affects the next.
  *
  * Lua 5.1 has no read-only tables. So a script sees proxies: empty tables whose metatables read
- * from the table behind them and refuse writes. Functions that would bypass metatables look for
+ * from the wrapped table and refuse writes. Functions that would bypass metatables check for
  * proxies themselves. */
 #include <lua5.1/lualib.h>
 
 #include "script/state.h"
 
-static const char proxy_tag; /* its address is the key of the table behind, in the metatable */
+static const char proxy_tag; /* its address is the metatable key for the wrapped table */
 
 static int refuse_write(lua_State *L)
 {

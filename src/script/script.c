@@ -8,9 +8,9 @@
 #include "script/state.h"
 
 #define CHUNK              "@user_script"
-#define TEXT_BYTES_KEPT    (64u << 10) /* of each buffer */
-#define KEPT_BYTES_MAX     (8u << 20)  /* of a state between two scripts, besides compiled ones */
-#define COMPILED_BYTES_MAX (16u << 20) /* compiled scripts; then all are forgotten */
+#define TEXT_BYTES_KEPT    (64u << 10) /* larger buffers are freed after a run */
+#define KEPT_BYTES_MAX     (8u << 20)  /* memory kept between runs, besides compiled scripts */
+#define COMPILED_BYTES_MAX (16u << 20) /* above this, all compiled scripts are dropped */
 
 struct compiled {
     char sha1[SCRIPT_SHA1_BYTES];
@@ -26,7 +26,7 @@ static void text_free(struct script *s)
 
 /* --- the state --- */
 
-/* What a script raised, with the place where it did: {err=, source=, line=}. */
+/* Converts a raised error to a table with its source position: {err=, source=, line=}. */
 int handle_error(lua_State *L)
 {
     if (script_of(L)->ended != 0)
@@ -98,7 +98,7 @@ static int body(lua_State *L)
     if (s->ended != 0)
         return lua_error(L);
     if (st == 0) {
-        lua_replace(L, 2); /* as deep in the stack as in Redis, whose limit then ends nesting */
+        lua_replace(L, 2); /* match Redis' stack depth, so replies have the same nesting limit */
         lua_settop(L, 2);
         reply_out(L, reply);
     } else {
@@ -107,7 +107,7 @@ static int body(lua_State *L)
     return 0;
 }
 
-/* Otherwise Lua calls exit(3). */
+/* Without a panic handler Lua would call exit(3). */
 static int on_panic(lua_State *L)
 {
     CHECK(!"an error outside of a protected call");
@@ -135,7 +135,7 @@ static void drop_state(struct script *s)
         free(compiled);
     map_free(s->compiled);
     s->last = NULL;
-    blocks_free(s->blocks); /* all of lua's memory is there */
+    blocks_free(s->blocks); /* frees all of Lua's memory */
     s->lua = s->running = NULL;
     s->json = NULL;
     s->text = (struct text){0};
@@ -153,7 +153,7 @@ static void need_state(struct script *s)
     s->lua = lua_newstate(blocks_alloc, s->blocks);
     CHECK(s->lua != NULL);
     lua_atpanic(s->lua, on_panic);
-    lua_pushboolean(s->lua, 0); /* luaL_ref() counts on */
+    lua_pushboolean(s->lua, 0); /* fill the REGISTRY_* slots, so that luaL_ref() skips them */
     for (int i = 1; i < REGISTRY_COUNT; i++) {
         lua_pushvalue(s->lua, -1);
         lua_rawseti(s->lua, LUA_REGISTRYINDEX, i);
@@ -185,7 +185,7 @@ void script_free(struct script *s)
 
 /* --- compiling --- */
 
-/* Keeps to the limits of the run, as a text may be long. */
+/* Compiles under the run's limits, because the source may be long. */
 static int load(struct script *s, struct slice text)
 {
     s->blocks->limited = true;
@@ -251,7 +251,7 @@ static void trim(struct buffer *b)
         buffer_free(b);
 }
 
-/* Returns what the run's function has to return. */
+/* Finishes a run. Returns the status for script_run() or script_compile(). */
 static int end(struct script *s, int st, struct buffer *reply)
 {
     s->run = NULL;
@@ -265,7 +265,7 @@ static int end(struct script *s, int st, struct buffer *reply)
             drop_state(s);
         return st;
     }
-    drop_state(s); /* an error may have gone through anything */
+    drop_state(s); /* the abort may have left the Lua state inconsistent */
     if (s->ended == ST_TIMEOUT)
         buffer_append_str(reply, "-ERR The script was stopped, as it ran for longer than "
                                  "script-time-max. It has changed nothing.\r\n");

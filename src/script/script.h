@@ -1,16 +1,16 @@
-/* An interpreter of scripts: Lua 5.1 with the names, conversions and errors of Redis 7.0.
+/* The script interpreter: Lua 5.1 with the API, conversions and errors of Redis 7.0.
  *
- * A shard has one. It reaches the database through one callback, script_host.call, and has no idea
- * of what stands behind it. Texts are the caller's: it hands the text in with each run, and the
- * interpreter keeps what it compiled by the text's SHA-1.
+ * Each shard has one interpreter. Its only access to the database is the callback script_host.call.
+ * The caller owns the source and passes it with each run; the interpreter caches the compiled code
+ * by SHA-1.
  *
  * Guaranteed
  * - A script can't change what the next one sees, and can't reach anything but its arguments, its
  *   memory and the callback.
- * - It ends: at its limit of time, of memory, or when the callback says so. A script can't catch
- *   such an end, nor delay it.
+ * - A script is aborted at its time or memory limit, or when the callback fails. It can't catch or
+ *   delay the abort.
  * - The same text, arguments, seed and replies of the callback give the same calls and reply.
- * Not guaranteed: that nothing was called before an end. The caller undoes it.
+ * Not guaranteed: an aborted script may already have run commands. The caller must undo them.
  *
  * One thread at a time. The callback must not run another script with the same interpreter. */
 #pragma once
@@ -24,17 +24,17 @@
 
 #define SCRIPT_SHA1_BYTES      40 /* hexadecimal digits, lower case, no terminator */
 #define SCRIPT_REPLY_BYTES_MAX (64u << 20)
-#define SCRIPT_LOG_BYTES_MAX   (16u << 10) /* of one redis.log(); the rest is cut off */
+#define SCRIPT_LOG_BYTES_MAX   (16u << 10) /* longer redis.log() messages are truncated */
 
 struct script;
 
-/* What the interpreters of a node may take together. Shared by their threads. */
+/* The memory budget shared by all interpreters of a node, across threads. */
 struct script_memory {
     _Atomic uint64_t used_bytes;
     _Atomic uint64_t bytes_max; /* may change at any time */
 };
 
-enum script_level { /* of redis.log() */
+enum script_level { /* log levels for redis.log() */
                     SCRIPT_DEBUG,
                     SCRIPT_VERBOSE,
                     SCRIPT_NOTICE,
@@ -44,32 +44,32 @@ enum script_level { /* of redis.log() */
 struct script_call {
     const struct slice *argv; /* as the script passed them, numbers as text; argc >= 1 */
     int argc;
-    uint8_t resp;    /* 2; 3 after redis.setresp(3) */
-    bool asks_right; /* redis.acl_check_cmd(): nothing is carried out; the reply is :1 or :0 */
+    uint8_t resp;    /* RESP version: 2, or 3 after redis.setresp(3) */
+    bool asks_right; /* redis.acl_check_cmd(): only check permissions, and reply :1 or :0 */
 };
 
 struct script_host {
-    uint64_t (*now_ns)(void *context); /* monotonic; context: of the run */
-    /* The thread's processor time, or NULL. A run whose time is over, and that had a processor for
-     * less than half of it, may go on for a moment: a short script outlasts a stall. */
+    uint64_t (*now_ns)(void *context); /* monotonic clock; gets script_run.context */
+    /* Returns the thread's CPU time; may be NULL. A run that reaches its deadline with less than
+     * half of its time on a CPU gets a brief extension, so that a short script survives a stall. */
     uint64_t (*ran_ns)(void *context);
-    /* Carries out a command and returns 0 and its reply in the protocol's bytes, errors as well;
-     * they stay valid until the next call. What it returns instead, a negative status, ends the
-     * script: script_run() returns it. So ST_COLD says "run it again when the row is there".
-     * ST_CLOSED comes with an error reply, which the script ends with. */
+    /* Executes a command. Returns 0 and sets *ret_reply to its RESP reply, which may be an error
+     * and is valid until the next call. A negative status aborts the script, and script_run()
+     * returns that status. ST_COLD means "retry when the row is in memory". With ST_CLOSED,
+     * *ret_reply is the error that the script fails with. */
     int (*call)(void *context, const struct script_call *call, struct slice *ret_reply);
     void (*log)(void *context, enum script_level level, struct slice text); /* or NULL */
 };
 
-/* Both are the caller's, and outlive the interpreter. */
+/* The caller owns `host` and `memory`, which must outlive the interpreter. */
 struct script *script_create(const struct script_host *host, struct script_memory *memory);
 void script_free(struct script *s);
 
 void script_sha1(struct slice text, char ret_sha1[SCRIPT_SHA1_BYTES]);
 
-/* What the line `#!lua flags=...` at the beginning of a text says. */
+/* Flags from a script's first line, `#!lua flags=...`. */
 enum script_flag {
-    SCRIPT_SHEBANG = 1, /* there is one */
+    SCRIPT_SHEBANG = 1, /* the script has a shebang line */
     SCRIPT_NO_WRITES = 2,
     SCRIPT_ALLOW_OOM = 4,
     SCRIPT_ALLOW_STALE = 8,
@@ -78,30 +78,31 @@ enum script_flag {
 };
 
 struct script_run {
-    const char *sha1;  /* of the text: SCRIPT_SHA1_BYTES */
-    struct slice text; /* looked at when it is not compiled yet */
+    const char *sha1;  /* SHA-1 of `text`, SCRIPT_SHA1_BYTES long */
+    struct slice text; /* the source; read only if it is not compiled yet */
     const struct slice *keys, *args;
     int key_count, arg_count;
-    uint8_t resp;         /* of the client: 2 or 3 */
-    uint64_t time_ns_max; /* from now on */
-    uint64_t seed;        /* of math.random() */
-    void *context;        /* of the callbacks */
+    uint8_t resp;         /* the client's RESP version: 2 or 3 */
+    uint64_t time_ns_max; /* time limit, from the start of the run */
+    uint64_t seed;        /* seed for math.random() */
+    void *context;        /* passed to the script_host callbacks */
 };
 
-/* Compiles run->text, if that was not done yet, and returns 0. Otherwise it appends an error's
- * reply: ST_INVALID, ST_TIMEOUT or ST_NOMEM. Arguments are not looked at: EVAL needs no call of
- * this, SCRIPT LOAD has nothing else. */
+/* Compiles run->text unless it is cached, and returns 0. On failure, appends an error reply and
+ * returns ST_INVALID, ST_TIMEOUT or ST_NOMEM. Ignores keys and args. SCRIPT LOAD calls only this;
+ * EVAL need not call it. */
 int script_compile(struct script *s, const struct script_run *run, unsigned *ret_flags,
                    struct buffer *reply);
 
-/* Runs a script and appends its reply in the protocol's bytes.
- *   0            it ended by itself; the reply may be an error, and what it called stands
+/* Runs a script and appends its RESP reply. Returns:
+ *   0            the script finished; its writes are kept, even if the reply is an error
  *   ST_INVALID   it does not compile; the reply says why
- *   ST_TIMEOUT, ST_NOMEM, ST_LIMIT   its time, the memory or SCRIPT_REPLY_BYTES_MAX ended it; the
- *                reply says so, and what it called has to be undone
- *   ST_CLOSED    of script_host.call; its error is appended as if the script had not caught it
+ *   ST_TIMEOUT, ST_NOMEM, ST_LIMIT   it hit the time or memory limit, or SCRIPT_REPLY_BYTES_MAX;
+ *                the reply says so, and the caller must undo its writes
+ *   ST_CLOSED    from script_host.call; its error is appended as if the script had not caught it
  *   else         what script_host.call returned; nothing is appended */
 int script_run(struct script *s, const struct script_run *run, struct buffer *reply);
 
-/* From within a callback: the run ends at that time of now_ns() instead, if that is earlier. */
+/* Moves the run's deadline to `until_ns`, on the now_ns() clock, if that is earlier. Call it from a
+ * callback. */
 void script_hurry(struct script *s, uint64_t until_ns);

@@ -12,7 +12,7 @@ static const struct {
              {"no-cluster", SCRIPT_NO_CLUSTER},
              {"allow-cross-slot-keys", SCRIPT_CROSS_SLOT}};
 
-/* Cuts off the text up to one of the characters, which is dropped. */
+/* Consumes and returns the text up to the first character from `ends`. The delimiter is dropped. */
 static struct slice cut(struct slice *rest, const char *ends)
 {
     size_t len = 0;

@@ -1,8 +1,8 @@
-/* What the files of this directory share: the interpreter's state, and how a script is ended.
+/* Internal to this directory: the interpreter's state, and how a script is aborted.
  *
- * A script ends for good when s->ended is a status. Then an error is on its way up to script_run(),
- * and nothing on the way may stop it: functions that catch errors call protect_pass() at once. The
- * state is thrown away afterwards. */
+ * A script is aborted once s->ended is nonzero. A Lua error then propagates to script_run(), and
+ * nothing may stop it: functions that catch errors call protect_pass() at once. The Lua state is
+ * discarded afterwards. */
 #pragma once
 
 #include <lua5.1/lauxlib.h>
@@ -15,7 +15,8 @@
 #include "script/blocks.h"
 #include "script/script.h"
 
-/* A text that is being made, in the state's memory. One at a time: no Lua code runs meanwhile. */
+/* A string builder in the Lua state's memory. There is only one, so no Lua code may run while it is
+ * in use. */
 struct text {
     char *data;
     size_t len, cap;
@@ -25,31 +26,31 @@ struct script {
     const struct script_host *host;
     struct script_memory *memory;
     struct blocks *blocks;
-    lua_State *lua;       /* NULL: the next use makes one */
-    struct map *compiled; /* SHA-1 -> struct compiled, of this state */
+    lua_State *lua;       /* NULL: created on next use */
+    struct map *compiled; /* SHA-1 -> struct compiled; freed with `lua` */
     uint64_t compiled_bytes;
-    const struct compiled *last; /* looked for; NULL: none of this state */
+    const struct compiled *last; /* result of the last lookup in `compiled`, or NULL */
 
-    /* of the run */
+    /* the current run */
     const struct script_run *run; /* NULL: none */
-    uint64_t until_ns, hook_ns;   /* hook_ns: the last hook */
-    uint64_t ran_ns, ran_next_ns; /* of the thread, shortly before the run; when it is read again */
-    bool final;                   /* until_ns is not moved any more */
-    int instructions;             /* between two hooks */
-    lua_State *running;           /* the coroutine */
+    uint64_t until_ns, hook_ns;   /* the deadline; time of the last hook call */
+    uint64_t ran_ns, ran_next_ns; /* thread CPU time shortly before the run; when to reread it */
+    bool final;                   /* until_ns can no longer be extended */
+    int instructions;             /* Lua instructions between two hook calls */
+    lua_State *running;           /* the running coroutine */
     int ended;                    /* 0, or the status that script_run() returns */
-    struct buffer error;          /* its text, with ST_CLOSED */
-    uint8_t resp;                 /* in which the script gets replies */
+    struct buffer error;          /* the error message, if `ended` is ST_CLOSED */
+    uint8_t resp;                 /* RESP version of the replies that the script gets */
     uint64_t random;
-    unsigned steps; /* of C functions since the clock was looked at, see script_step() */
+    unsigned steps; /* work in C functions since the last time check; see script_step() */
     struct text text;
-    struct json_config *json; /* of the table `cjson`, in the state's memory */
+    struct json_config *json; /* settings of the global `cjson`, in Lua's memory */
 
-    struct buffer argv, numbers; /* of the call */
-    struct buffer body, heads;   /* of the reply, see reply_out.c */
+    struct buffer argv, numbers; /* arguments of the current redis.call() */
+    struct buffer body, heads;   /* the reply being built; see reply_out.c */
 };
 
-enum { /* in LUA_REGISTRYINDEX; luaL_ref() counts from behind them */
+enum { /* fixed slots in LUA_REGISTRYINDEX; luaL_ref() allocates after them */
        REGISTRY_GLOBALS = 1,
        REGISTRY_HANDLER,
        REGISTRY_BODY,
@@ -63,17 +64,17 @@ static inline struct script *script_of(lua_State *L)
     return ((struct blocks *)blocks)->context;
 }
 
-/* Ends the run. Needs no memory. */
+/* Aborts the run. Does not allocate. */
 _Noreturn void script_end(lua_State *L, int status);
 void script_check_time(lua_State *L);
 
-/* limits.c; before a run, and whenever another coroutine goes on */
+/* limits.c: call limits_begin() before a run, and limits_running() at each coroutine switch. */
 void limits_begin(struct script *s);
 void limits_running(lua_State *L);
-bool limits_refuse(void *script, size_t bytes, bool full); /* of struct blocks */
+bool limits_refuse(void *script, size_t bytes, bool full); /* the blocks.refuse callback */
 
-/* Hooks do not run inside C functions. So one that may take long counts its steps of some
- * nanoseconds each, and the clock is looked at after this many. */
+/* Hooks do not run inside C functions. So a slow C function counts its steps, of a few nanoseconds
+ * each, and the time limit is checked after this many. */
 #define STEPS_MAX 10000
 static inline void script_step(lua_State *L, struct script *s, unsigned steps)
 {
@@ -82,7 +83,8 @@ static inline void script_step(lua_State *L, struct script *s, unsigned steps)
         script_check_time(L);
 }
 
-/* Room for so many bytes behind the text; the caller adds what it wrote to len. */
+/* Reserves `bytes` at the end of the text. The caller adds the number of bytes written to
+ * t->len. */
 char *text_grow(lua_State *L, struct text *t, size_t bytes);
 static inline char *text_reserve(lua_State *L, struct text *t, size_t bytes)
 {
@@ -100,25 +102,26 @@ static inline void text_append_char(lua_State *L, struct text *t, char c)
     t->len++;
 }
 
-/* sandbox.c: everything that a script can name. Called in protected mode. */
+/* sandbox.c: creates all globals that a script can access. Called in protected mode. */
 void sandbox_open(lua_State *L);
-/* Replaces the table on the top by a proxy: an empty table that reads from it, and refuses writes.
- */
+/* Replaces the table on top of the stack with a proxy: an empty table that forwards reads to it,
+ * and refuses writes. */
 void proxy_wrap(lua_State *L);
-/* Pushes the table behind the proxy at the index. false: it is none, and nothing is pushed. */
+/* Pushes the table wrapped by the proxy at `index`. Returns false, and pushes nothing, if the value
+ * is not a proxy. */
 bool proxy_open(lua_State *L, int index);
 
-/* If there is one on the top, the table behind it takes its place. */
+/* If the top of the stack is a proxy, replaces it with the wrapped table. */
 void proxy_replace(lua_State *L);
-/* Raises the error of a write to a read-only table if there is a proxy at the index. */
+/* Raises the "readonly table" error if the value at `index` is a proxy. */
 void proxy_refuse(lua_State *L, int index);
 
 /* These replace global functions. */
 void base_open(lua_State *L);
-void protect_open(lua_State *L); /* those that catch errors */
-/* Has to follow whatever caught errors: goes on with the script's end. */
+void protect_open(lua_State *L); /* pcall() and xpcall() */
+/* Rethrows if the script is being aborted. Must follow every call that catches errors. */
 void protect_pass(lua_State *L);
-/* These replace functions of the library whose table is on the top. */
+/* These replace functions in the library table on top of the stack. */
 void string_open(lua_State *L);
 void table_open(lua_State *L);
 void math_open(lua_State *L);
@@ -130,17 +133,18 @@ void msgpack_open(lua_State *L);
 void struct_open(lua_State *L);
 
 int json_decode(lua_State *L);
-void json_reset(struct script *s); /* settings that a script changed */
+void json_reset(struct script *s); /* restores cjson's default settings */
 void random_seed(struct script *s, uint32_t seed);
 
-/* Takes the line off the text and says its flags; ST_INVALID and an error's reply. */
+/* Strips the shebang line from *text and parses its flags. On failure, appends an error reply and
+ * returns ST_INVALID. */
 int shebang_read(struct slice *text, unsigned *ret_flags, struct buffer *reply);
 
-/* script.c: makes of an error what script_run() replies, {err=, source=, line=}. */
+/* script.c: converts an error to the table {err=, source=, line=} for script_run()'s reply. */
 int handle_error(lua_State *L);
 
-/* lua_load() of a text: bytecode is a text with an error. timed: within the time limit of the
- * script that runs. */
+/* lua_load() for source code only: bytecode gives a syntax error. If `timed`, the running script's
+ * time limit applies. */
 int load_text(lua_State *L, struct slice text, const char *name, bool timed);
 
 /* redis_api.c: pushes the table `redis`. */
@@ -148,9 +152,9 @@ void redis_api_open(lua_State *L);
 /* Pushes {err = "CODE text"}; a text that begins with '-' has a code, others get ERR. */
 void push_error(lua_State *L, struct slice text);
 
-/* reply_in.c: pushes the value that stands for the reply. */
+/* reply_in.c: converts a RESP reply to a Lua value, and pushes it. */
 void reply_in(lua_State *L, struct slice reply);
 
-/* reply_out.c: the value on the top as a reply, appended; it is popped. */
+/* reply_out.c: pops the top of the stack, and appends it as a RESP reply. */
 void reply_out(lua_State *L, struct buffer *reply);
 void reply_out_error(struct buffer *reply, struct slice text); /* "CODE text" */

@@ -1,4 +1,5 @@
-/* Functions of the library string that stock Lua can't end: those with patterns, and rep(). */
+/* Replacements for the `string` functions that can't be interrupted in stock Lua: pattern matching
+ * and rep(). */
 #include "script/match.h"
 
 static struct slice text_at(lua_State *L, int arg)
@@ -8,7 +9,7 @@ static struct slice text_at(lua_State *L, int arg)
     return slice_make(text, len);
 }
 
-/* A position from the end when it is negative, as an offset within [0, len]. */
+/* Converts a Lua position, which counts from the end if negative, to an offset in [0, len]. */
 static size_t offset_at(lua_State *L, int arg, size_t len)
 {
     lua_Integer at = luaL_optinteger(L, arg, 1);
@@ -71,7 +72,7 @@ static int string_match(lua_State *L)
     return find_or_match(L, false);
 }
 
-/* Upvalues: text, pattern, offset of the next look. */
+/* Upvalues: text, pattern, offset of the next search. */
 static int gmatch_next(lua_State *L)
 {
     struct slice text;
@@ -83,7 +84,7 @@ static int gmatch_next(lua_State *L)
         const char *end = match_at(&m, at, pattern);
         if (end == NULL)
             continue;
-        lua_pushinteger(L, end - m.text + (end == at)); /* behind an empty match */
+        lua_pushinteger(L, end - m.text + (end == at)); /* step past an empty match */
         lua_replace(L, lua_upvalueindex(3));
         return match_push_all(&m, at, end, true);
     }
@@ -112,7 +113,7 @@ static void add_text(struct match *m, luaL_Buffer *out, const char *at, const ch
             luaL_addchar(out, text[i]);
             continue;
         }
-        i++; /* behind the last one there is a NUL */
+        i++; /* safe at the end: the string is NUL-terminated */
         if (text[i] < '0' || text[i] > '9') {
             luaL_addchar(out, text[i]);
         } else if (text[i] == '0') {
@@ -165,7 +166,7 @@ static int string_gsub(lua_State *L)
     match_init(&m, L, text);
     luaL_Buffer out;
     luaL_buffinit(L, &out);
-    const char *at = m.text, *copied = m.text; /* copied: what is before it is in `out` */
+    const char *at = m.text, *copied = m.text; /* text before `copied` is already in `out` */
     int count = 0;
     while (count < max) {
         const char *end = match_at(&m, at, pattern);

@@ -1,10 +1,10 @@
-/* The library struct, as Redis has it: values as the bytes of a C struct.
+/* The `struct` library, compatible with Redis: packs values as the bytes of a C struct.
  *
  *   < >     little, big endian (native)      ![n]    align to at most n bytes (1; `!` alone: 8)
  *   b h i l signed integers                  B H I L T   unsigned ones
  *   i[n] I[n]   of n bytes (4)               f d     float, double
  *   c[n]    n characters (1); 0: packing takes the whole string, unpacking as many as the number
- *           before said                      s       a string and a NUL
+ *           just parsed                      s       a string and a NUL
  *   x       a NUL                            space   nothing */
 #include <ctype.h>
 #include <limits.h>
@@ -30,7 +30,7 @@ static void format_init(struct format *f, lua_State *L)
                          .align = 1};
 }
 
-/* Digits of the format, or what holds without them. */
+/* Parses a number in the format string. Returns `none` if no digit follows. */
 static int read_number(struct format *f, int none)
 {
     if (!isdigit((unsigned char)*f->at))
@@ -102,7 +102,7 @@ static void control(struct format *f, char option)
 
 /* --- packing --- */
 
-/* As x86 converts, on all machines. */
+/* Out-of-range values convert as on x86, on every platform. */
 static uint64_t integer_of(lua_Number n)
 {
     if (n >= 0x1p63)
@@ -216,7 +216,7 @@ static void take_bytes(const struct format *f, const char *data, char *to, size_
         to[i] = data[swap ? size - 1 - i : i];
 }
 
-/* Pushes what the option stands for; returns how many bytes it took. */
+/* Pushes the value for this format option. Returns the number of bytes consumed. */
 static size_t unpack_option(struct format *f, char option, const char *data, size_t len,
                             size_t size)
 {

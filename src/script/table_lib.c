@@ -1,4 +1,5 @@
-/* Functions of the library table that take long on large tables, or write past metatables. */
+/* Replacements for the `table` functions that are slow on large tables, or whose writes bypass
+ * metatables. */
 #include "script/state.h"
 
 static int length(lua_State *L, int arg)
@@ -91,9 +92,9 @@ static int table_maxn(lua_State *L)
     return 1;
 }
 
-/* --- sort: the steps of Lua 5.1, so that elements that compare equal end in the same order --- */
+/* --- sort: Lua 5.1's algorithm, so that equal elements end up in the same order --- */
 
-/* Arguments of sort(): the table, the function or nil. */
+/* Stack index 1 holds the table, and index 2 the comparison function or nil. */
 static bool less(lua_State *L, struct script *s, int a, int b)
 {
     if (!lua_isnil(L, 2)) {
@@ -116,7 +117,7 @@ static void put_two(lua_State *L, int top, int below)
     lua_rawseti(L, 1, below);
 }
 
-/* Puts the elements a < b into order; true: they were not. */
+/* Orders the elements at indexes a < b. Returns true if it swapped them. */
 static bool order(lua_State *L, struct script *s, int a, int b)
 {
     lua_rawgeti(L, 1, a);
@@ -131,7 +132,7 @@ static bool order(lua_State *L, struct script *s, int a, int b)
 
 static void next_pair(lua_State *L, struct script *s, int low, int high, int *i, int *j)
 {
-    /* the pivot is on the top */
+    /* the pivot is on top of the stack */
     while (lua_rawgeti(L, 1, ++*i), less(L, s, -1, -2)) {
         if (*i > high)
             luaL_error(L, "invalid order function for sorting");
@@ -144,7 +145,7 @@ static void next_pair(lua_State *L, struct script *s, int low, int high, int *i,
     }
 }
 
-/* Divides [low, high], whose ends and middle are in order; returns where the pivot is. */
+/* Partitions [low, high], whose ends and middle are already ordered. Returns the pivot's index. */
 static int divide(lua_State *L, struct script *s, int low, int high)
 {
     int i = (low + high) / 2, j = high - 1;

@@ -7,7 +7,7 @@
 
 #define SAMPLES 1024
 #define SEEN    4096 /* a power of two */
-#define STEP_NS 2    /* along a chain */
+#define STEP_NS 2    /* cost of one step along a collision chain */
 
 struct node { /* as in Lua's lobject.h */
     uint64_t value;
@@ -19,7 +19,7 @@ struct node { /* as in Lua's lobject.h */
 
 _Static_assert(sizeof(struct node) == TABLES_NODE_BYTES, "as Lua lays it out");
 
-/* Where Lua puts a number: the first place of its chain. */
+/* The bucket that Lua hashes a numeric key to. */
 static uint32_t place(double key, size_t nodes)
 {
     uint32_t words[2];
@@ -33,7 +33,7 @@ uint64_t tables_move_ns(const void *vector, size_t nodes, size_t new_nodes, uint
     struct {
         uint32_t place, count;
     } seen[SEEN] = {0};
-    uint64_t numbers = 0, pairs = 0; /* pairs: of samples in one chain */
+    uint64_t numbers = 0, pairs = 0; /* pairs: sample pairs that collide */
     struct prng random = prng_make(seed);
     for (int i = 0; i < SAMPLES; i++) {
         const struct node *node = &from[prng_below(&random, nodes)];
