@@ -34,8 +34,8 @@ const char *etcd_error_text(enum etcd_error error)
     return errors[error].text;
 }
 
-/* It reads only the kinds of the operations, so that the port need not decode the request. What it
- * can't read counts as a write. */
+/* Reads only the operation kinds, so that the port need not decode the request. Anything malformed
+ * counts as a write. */
 static enum etcd_subcommand txn_subcommand(struct slice txn, unsigned depth)
 {
     enum etcd_subcommand most = ETCD_READ;

@@ -9,26 +9,26 @@
  *   joined, with the last revision. Only RANGE and REVOKE return cursors.
  *
  * ETCD EVENTS key revision position [RANGE first end] [BLOCK ms]
- *                              ->  [newest revision, compacted, next revision, next position,
- * events] The events from that position of that revision on, with previous values;
- * etcd_event_next() takes them apart. Begin at position 0, and go on with the two `next` numbers.
- * All events before those have been returned, or lay outside RANGE (whose arguments are as in the
- * message Range). A reply ends at the first border between revisions after ETCD_PAGE_BYTES or
- * ETCD_PAGE_ENTRIES. It ends inside a revision (next position > 0) only at four times that. If
- * revision < compacted, the events are gone: there are none, and `next` is what was asked for. With
- * BLOCK (0: no limit) it waits until that revision exists, and replies null at the timeout.
+ *     ->  [newest revision, compacted, next revision, next position, events]
+ *   Returns the events from that revision and position on, with previous values; etcd_event_next()
+ *   parses them. Begin at position 0, and continue with the two `next` numbers. All earlier events
+ *   have been returned, or lay outside RANGE (whose arguments are as in the message Range). A reply
+ *   ends at the first revision boundary after ETCD_PAGE_BYTES or ETCD_PAGE_ENTRIES. It ends inside
+ *   a revision (next position > 0) only at four times these limits. If revision < compacted, the
+ *   reply has no events, and `next` repeats the request. With BLOCK (0: no limit) the command waits
+ *   until that revision exists, and replies null at the timeout.
  *
  * ETCD DUE key seconds     ->  1 if UPKEEP has work, else 0. A read, which also fetches its rows.
  * ETCD UPKEEP key seconds  ->  1 if more work is left, else 0. Repeating it is harmless.
  *   One step: advances the lease clock, ends expired leases, deletes compacted versions, and
- *   compacts what is older than `seconds` (0: never). Send DUE every ETCD_UPKEEP_MS. After a 1 send
- *   UPKEEP, and after its 1 begin again at once.
+ *   compacts what is older than `seconds` (0: never). Send DUE every ETCD_UPKEEP_MS. If it returns
+ *   1, send UPKEEP. If UPKEEP returns 1, send DUE again at once.
  *
- * ETCD INIT key [REVISION n]  ->  the revision. Makes the store unless it is there. REVISION raises
+ * ETCD INIT key [REVISION n]  ->  the revision. Creates the store if it is absent. REVISION raises
  *   the revision to n, and compacts to it.
  * ETCD GET key name [REVISION n]  ->  the value, or null
- * ETCD RANGE key first end [REVISION n] [LIMIT n]  ->  [[name, value, revision] ...]; "" is no
- * bound
+ * ETCD RANGE key first end [REVISION n] [LIMIT n]  ->  [[name, value, revision] ...]
+ *   An empty `first` or `end` means no bound.
  *
  * Errors of the store are `-ETCD <gRPC status code> <text>`, from ETCD_ERRORS; nothing was written.
  * All other errors are those of any command on a collection. */
@@ -91,7 +91,7 @@ enum etcd_call { ETCD_CALLS(X) ETCD_CALL_COUNT };
 enum etcd_error { ETCD_OK, ETCD_ERRORS(X) };
 #undef X
 
-/* Each subcommand also takes the calls of those before it. */
+/* Each subcommand also accepts the calls of those before it. */
 enum etcd_subcommand { ETCD_READ, ETCD_FREE, ETCD_WRITE };
 
 const char *etcd_call_name(enum etcd_call call);
@@ -99,8 +99,9 @@ const char *etcd_subcommand_name(enum etcd_subcommand subcommand);
 int etcd_error_code(enum etcd_error error);
 const char *etcd_error_text(enum etcd_error error);
 
-/* The first subcommand that takes the call. A Txn is a READ if no branch writes, and a FREE if none
- * puts. A malformed request gets its error from whichever is returned. */
+/* Returns the first subcommand that accepts the call. A Txn is a READ if no branch writes, and a
+ * FREE if none puts. For a malformed request, the returned subcommand reports the error when it
+ * runs. */
 enum etcd_subcommand etcd_subcommand(enum etcd_call call, struct slice request);
 
 struct etcd_event { /* borrows from the reply */
@@ -108,8 +109,8 @@ struct etcd_event { /* borrows from the reply */
     bool deleted;
     struct slice key;
     struct slice message; /* an Event */
-    size_t short_len;     /* so many of its bytes are the same Event without `previous` */
+    size_t short_len;     /* length of `message` without its trailing `previous` field */
 };
 
-/* Takes the next of the `events` of ETCD EVENTS. false: there is none. */
+/* Consumes the next event from the `events` of an ETCD EVENTS reply. Returns false at the end. */
 bool etcd_event_next(struct slice *events, struct etcd_event *ret_event);

@@ -4,13 +4,14 @@
 #include "base/planted.h"
 #include "etcd/proto.h"
 
-#define PREVIOUS_ENTRIES 4 /* reading a previous value counts as so many entries of a page */
+#define PREVIOUS_ENTRIES 4 /* cost of reading a previous value, in page entries */
 #define SWEEP_EVENTS     256
-#define SWEEP_BYTES      (4u << 20) /* that a step reads */
+#define SWEEP_BYTES      (4u << 20) /* read limit for one sweep step */
 
 /* --- events --- */
 
-/* A Txn can put a key and then delete it. The previous value is that before the revision. */
+/* Appends the key's value from before this revision. Skips versions of the same revision, because a
+ * Txn can put a key and then delete it. */
 static void append_previous(struct etcd *e, const struct etcd_change *change, struct buffer *out)
 {
     struct etcd_change older = *change;
@@ -62,7 +63,7 @@ void etcd_history_read(struct etcd *e, struct etcd_keys keys, struct etcd_positi
 
 /* --- compaction --- */
 
-/* A compaction that waits keeps its place, so that frequent ones do not put off the work. */
+/* A pending compaction is not replaced, so that frequent compactions cannot postpone the sweep. */
 static void schedule(struct etcd *e)
 {
     if (e->head.pending == 0 && e->head.compacted > e->head.floor) {
@@ -82,8 +83,8 @@ enum etcd_error etcd_history_compact(struct etcd *e, int64_t revision)
     return ETCD_OK;
 }
 
-/* It begins when the oldest event is a tenth too old, so that it does not write all the time. A
- * step reads a few events, at growing distances, and passes a quarter of the old ones or more. */
+/* Starts only when the oldest event is 10% older than keep_ms, to avoid constant writes. Each step
+ * probes a few events at growing distances, and compacts at least a quarter of the old events. */
 static bool compact_by_age(struct etcd *e, int64_t keep_ms)
 {
     struct etcd_changes changes;

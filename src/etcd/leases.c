@@ -6,8 +6,8 @@
 
 #define STEP_MS_MIN      (ETCD_UPKEEP_MS * 3 / 4) /* so that a timer that fires early finds work */
 #define STEP_LEASES      256
-#define ID_NAME_BYTES    9  /* an 'A' name up to its key */
-#define ORDER_NAME_BYTES 17 /* a 'D' name */
+#define ID_NAME_BYTES    9  /* 'A' | lease: the prefix before the key (state.h) */
+#define ORDER_NAME_BYTES 17 /* 'D' | deadline | lease */
 
 struct lease {
     int64_t id, ttl_s, deadline_ms;
@@ -78,7 +78,7 @@ static void lease_renew(struct etcd *e, struct lease *l, struct buffer *out)
 static void walk_keys(struct etcd *e, int64_t id, struct tree_walk *walk)
 {
     uint64_t first = etcd_entry_rank(e, TREE_FIRST, id_name(e, 'A', id));
-    struct slice end = id == -1 ? etcd_name(e, 'A' + 1) /* the highest as a be64 */
+    struct slice end = id == -1 ? etcd_name(e, 'A' + 1) /* -1 sorts last as a be64 */
                                 : id_name(e, 'A', (int64_t)((uint64_t)id + 1));
     etcd_entry_walk(e, first, etcd_entry_rank(e, TREE_FIRST, end), walk);
 }
@@ -96,7 +96,7 @@ static bool next_key(struct tree_walk *walk, struct slice *ret_key)
     return true;
 }
 
-/* The lease that ends first; its TTL is not read. */
+/* Gets the lease with the earliest deadline. Does not fill in ttl_s. */
 static bool lease_first(struct etcd *e, struct lease *ret_lease)
 {
     struct tree_path path;
@@ -109,7 +109,8 @@ static bool lease_first(struct etcd *e, struct lease *ret_lease)
     return true;
 }
 
-/* One step of a lease's end. Adds the deleted keys to *deleted. true: keys are left. */
+/* Does one step of revoking a lease, and adds the number of deleted keys to *deleted. Returns true
+ * if keys remain. */
 static bool lease_end(struct etcd *e, struct lease *l, unsigned *deleted)
 {
     BUFFER_AUTO struct buffer keys = {0};
@@ -172,7 +173,7 @@ enum etcd_error etcd_lease_revoke(struct etcd *e, int64_t id, bool again, bool *
     bool found = lease_get(e, id, &l);
     if (!found && !again)
         return ETCD_ERROR_LEASE_NOT_FOUND;
-    /* Upkeep may have finished it meanwhile, and a Grant may have taken its id. */
+    /* Between two calls, upkeep may have removed the lease, and a Grant may have reused its id. */
     *ret_more = found && !(again && l.deadline_ms != 0) && lease_end(e, &l, &(unsigned){0});
     return ETCD_OK;
 }

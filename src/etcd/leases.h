@@ -1,13 +1,14 @@
-/* Leases. Grant, KeepAlive and the end of a lease are writes to the store, so an election renews
- * nothing, and a deposed leader ends nothing.
+/* Leases. Grant, KeepAlive and expiry are writes to the store. So an election renews no lease, and
+ * a deposed leader expires none.
  *
- * Deadlines are times of the lease clock. Each of these writes, and upkeep, moves that clock by the
- * time since its last step, but by LEASE_STEP_MS_MAX at most; a deadline has that much to spare. So
- * neither an outage nor a jump of the wall clock ends a lease early. Each further jump ahead
- * between two renewals can take as much from it.
+ * Deadlines use a separate lease clock. Each of these writes, and upkeep, advances that clock by
+ * the elapsed wall time, capped at LEASE_STEP_MS_MAX. Each deadline includes that much slack, so
+ * neither an outage nor one jump of the wall clock ends a lease early. Each further forward jump
+ * between two renewals can shorten the lease by up to that cap.
  *
  * A lease ends in two stages. It gets the deadline 0, and counts as absent from then on. Its keys
- * are then deleted, at most LEASE_STEP_KEYS a revision, and its entries go with the last of them.
+ * are then deleted, at most LEASE_STEP_KEYS per revision. The lease's entries are deleted with the
+ * last key.
  *
  *   'L' entry:  varint TTL in seconds | varint deadline
  *
@@ -19,19 +20,19 @@
 
 #define LEASE_STEP_MS_MAX 500
 #define LEASE_STEP_KEYS   1000
-#define LEASE_TTL_S_MIN   2 /* both as in etcd */
+#define LEASE_TTL_S_MIN   2 /* both TTL limits match etcd's */
 #define LEASE_TTL_S_MAX   INT64_C(9000000000)
 
 bool etcd_lease_lives(struct etcd *e, int64_t id);
 
 enum etcd_error etcd_lease_grant(struct etcd *e, const Etcd__Grant *grant, struct buffer *out);
 void etcd_lease_keep_alive(struct etcd *e, int64_t id, struct buffer *out);
-/* `again`: an earlier call has left keys. *ret_more: so has this one. */
+/* Sets *ret_more if keys remain. The caller then repeats the call with `again` set. */
 enum etcd_error etcd_lease_revoke(struct etcd *e, int64_t id, bool again, bool *ret_more);
 enum etcd_error etcd_lease_time_to_live(struct etcd *e, const Etcd__TimeToLive *ask,
                                         struct buffer *out);
 enum etcd_error etcd_lease_list(struct etcd *e, struct buffer *out);
 
-/* Steps the clock if that is due, and ends some leases that have expired, each in a revision of its
- * own. true: more have expired. */
+/* Advances the lease clock if due, and revokes some expired leases, each in its own revision.
+ * Returns true if more have expired. */
 bool etcd_lease_upkeep(struct etcd *e);

@@ -81,7 +81,7 @@ void proto_put_bytes(struct buffer *out, unsigned field, struct slice bytes)
 size_t proto_begin(struct buffer *out, unsigned field)
 {
     buffer_append_varint(out, field << 3 | WIRE_LENGTH);
-    buffer_append_u8(out, 0); /* room for a length below 128 */
+    buffer_append_u8(out, 0); /* placeholder for a one-byte length */
     return out->len;
 }
 

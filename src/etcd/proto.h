@@ -12,13 +12,14 @@
 struct proto_arena { /* all zero: empty */
     struct proto_block *blocks;
     size_t bytes;
-    bool full; /* a message failed for lack of room, and may be well-formed */
+    bool full; /* decoding hit the size limit; the message may be well-formed */
 };
 
 #define PROTO_ARENA_AUTO __attribute__((cleanup(proto_arena_free)))
 void proto_arena_free(struct proto_arena *arena);
 
-/* The message lives in the arena, and borrows nothing. NULL: it is malformed, or arena->full. */
+/* Decodes into the arena; the result does not point into `bytes`. Returns NULL if the message is
+ * malformed or the arena is full. */
 void *proto_unpack(struct proto_arena *arena, const ProtobufCMessageDescriptor *type,
                    struct slice bytes);
 void proto_pack(struct buffer *out, const ProtobufCMessage *message); /* appends */
@@ -42,10 +43,10 @@ void proto_end(struct buffer *out, size_t begun);
 
 struct proto_field {
     unsigned number;
-    int64_t value;      /* of a varint */
-    struct slice bytes; /* of a field with a length; borrowed */
+    int64_t value;      /* value of a varint field */
+    struct slice bytes; /* value of a length-delimited field; borrowed */
 };
 
-/* Takes the next field of a message that has only those two kinds. false: the end, or malformed
- * bytes, which stay in *rest. */
+/* Consumes the next field, which must be a varint or length-delimited. Returns false at the end, or
+ * at malformed bytes, which stay in *rest. */
 bool proto_next(struct slice *rest, struct proto_field *ret_field);

@@ -5,21 +5,21 @@
 #include "base/planted.h"
 #include "etcd/versions.h"
 
-#define VALUE_ENTRIES 4 /* reading a value counts as so many entries of a page */
+#define VALUE_ENTRIES 4 /* cost of reading a value, in page entries */
 
-struct progress { /* the cursor is these numbers, and the next key */
+struct progress { /* a cursor encodes these numbers, followed by the next key */
     int64_t revision, header_revision;
     int64_t count, counted; /* counted: `count` is final */
-    int64_t matched;        /* keys within the bounds, until one exceeds the limit */
+    int64_t matched;        /* keys that pass the revision filters; stops at limit + 1 */
 };
 
 #define PROGRESS_NUMBERS (sizeof(struct progress) / sizeof(int64_t))
 
 struct hit {
     struct etcd_version version;
-    int64_t number;     /* what it is sorted by: this, */
-    struct slice value; /* or this, */
-    size_t index;       /* and then the order of keys */
+    int64_t number;     /* sort key for numeric sorts */
+    struct slice value; /* sort key when sorting by value */
+    size_t index;       /* position in key order; breaks ties */
 };
 
 void etcd_reply_free(struct etcd_reply *reply)
@@ -67,8 +67,9 @@ static void append_end(struct buffer *out, const Etcd__Range *r, const struct pr
 
 /* --- in the order of keys --- */
 
-/* The count is that of the live keys, with the later events undone. It stays unknown if those are
- * more work than the scan. Kubernetes asks for it with each page of a list. */
+/* Computes the total count without a scan: takes the number of live keys, and undoes the events
+ * after p->revision. Gives up if that is more work than scanning. Kubernetes asks for the count
+ * with each page of a list. */
 static void count_ahead(struct etcd *e, struct etcd_keys keys, const struct etcd_scan *scan,
                         struct progress *p)
 {
@@ -98,7 +99,7 @@ static bool wants_more(const Etcd__Range *r, const struct progress *p)
     return !r->count_only && !exceeds_limit(r, p->matched);
 }
 
-/* from: empty at the beginning. cursor NULL: there are no pages. */
+/* `from` is the key to resume at, or empty for the first page. A NULL `cursor` disables paging. */
 static enum etcd_error read_in_order(struct etcd *e, const Etcd__Range *r, struct slice from,
                                      struct progress *p, struct buffer *out, struct buffer *cursor)
 {
@@ -169,7 +170,7 @@ static struct hit hit_make(struct etcd *e, const Etcd__Range *r, const struct et
     return (struct hit){*v, numbers[r->by], by_value ? change.value : slice_str(""), index};
 }
 
-/* Without an order or a bound etcd sorts only the first keys, one more than the limit. */
+/* Without a sort order or a revision filter, etcd sorts only the first limit + 1 keys. */
 static enum etcd_error collect(struct etcd *e, const Etcd__Range *r, struct progress *p,
                                struct buffer *hits)
 {

@@ -1,6 +1,6 @@
 /* Range: the keys as they were at one revision.
  *
- * In the order of keys a reply comes in pages. The cursor holds the revision and the counts so far,
+ * Replies in key order are paged. The cursor holds the revision and the counts so far,
  * so writes go on between pages, and the store keeps nothing for a reader. A later page may read
  * below the compacted revision for as long as upkeep has deleted nothing there (history.h). */
 #pragma once
@@ -12,15 +12,15 @@
 
 struct etcd_reply {
     int64_t revision;
-    struct buffer body, cursor; /* as commands.h says */
+    struct buffer body, cursor; /* see ETCD READ in commands.h */
 };
 
 #define ETCD_REPLY_AUTO __attribute__((cleanup(etcd_reply_free)))
 void etcd_reply_free(struct etcd_reply *reply);
 
-enum etcd_error etcd_range_check(const Etcd__Range *range); /* what needs no store */
+enum etcd_error etcd_range_check(const Etcd__Range *range); /* validates without the store */
 enum etcd_error etcd_range_page(struct etcd *e, const Etcd__Range *range, struct slice cursor,
                                 struct etcd_reply *reply);
-/* Appends a whole RangeReply without its header. Unless it names a revision, it sees the open one.
- */
+/* Appends an unpaged RangeReply without its header. Unless the request names a revision, it sees
+ * the writes of the open revision. */
 enum etcd_error etcd_range(struct etcd *e, const Etcd__Range *range, struct buffer *out);

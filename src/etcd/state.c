@@ -14,7 +14,7 @@ bool etcd_head_decode(const struct head *head, struct etcd_head *ret_head)
         return false;
     for (size_t i = 0; i < HEAD_NUMBERS; i++) {
         uint64_t number = bytes_get_u64(head->fields + i * sizeof(number));
-        if (number > ETCD_REVISION_MAX + ETCD_REVISION_MAX / 2) /* sums stay in range */
+        if (number > ETCD_REVISION_MAX + ETCD_REVISION_MAX / 2) /* so that sums can't overflow */
             return false;
         numbers[i] = (int64_t)number;
     }

@@ -9,16 +9,16 @@
  *                        'V' | escaped key | be64 revision  a version that this revision ended
  *   second tree          be64 revision | be32 position      an event, with the value (versions.h)
  *
- * Failures of rows are noted as tree_rows.h says, and then results mean nothing. A function that
- * returns an enum etcd_error may have changed the collection before: the caller does not save it.
- * No stored bytes cause a crash or an endless loop. */
+ * Row failures are recorded as in tree_rows.h, and make later results undefined. A function that
+ * returns an etcd_error other than ETCD_OK may already have changed the collection, so the caller
+ * must not save it. Corrupt data never causes a crash or an endless loop. */
 #pragma once
 
 #include "etcd/commands.h"
 #include "types/collection.h"
 
 #define ETCD_REVISION_MAX   (INT64_C(1) << 62)
-#define ETCD_BODY_BYTES_MAX (60u << 20) /* of a reply that is not paged */
+#define ETCD_BODY_BYTES_MAX (60u << 20) /* size limit for an unpaged reply */
 #define ETCD_GRACE_MS       60000
 
 /* 0 <= swept_revision, floor <= compacted <= revision. */
@@ -26,34 +26,34 @@ struct etcd_head {
     int64_t revision;
     int64_t compacted;           /* no new read may ask for a lower revision */
     int64_t floor;               /* from this revision on all versions and events are still there */
-    int64_t pending, pending_ms; /* the next floor, and since when it waits; 0: none */
-    int64_t swept_revision, swept_position; /* what earlier events ended has been deleted */
-    int64_t clock_ms, clock_at_ms;          /* the lease clock, and the time of its last step */
+    int64_t pending, pending_ms; /* the next floor, and when it was scheduled; 0: none */
+    int64_t swept_revision, swept_position; /* the next event for the sweep (history.h) */
+    int64_t clock_ms, clock_at_ms; /* the lease clock, and the wall time of its last step */
 };
 
 struct etcd {
     struct nodes *nodes;
     struct etcd_head head;
     int64_t now_ms;
-    int64_t grace_ms;          /* for which compacted versions stay, for Ranges under way */
-    uint64_t page_entries;     /* ETCD_PAGE_ENTRIES; tests set this and the grace lower */
-    uint64_t step_bytes;       /* of changed nodes, at which work that comes in steps stops */
-    uint32_t events;           /* written so far for revision head.revision + 1 */
+    int64_t grace_ms;          /* how long compacted versions stay for Ranges in progress */
+    uint64_t page_entries;     /* ETCD_PAGE_ENTRIES; tests lower this and grace_ms */
+    uint64_t step_bytes;       /* incremental work stops at this many bytes of changed nodes */
+    uint32_t events;           /* number of events in the open revision, head.revision + 1 */
     struct buffer name, bytes; /* scratch: the key and the value of an entry */
 };
 
 #define ETCD_AUTO __attribute__((cleanup(etcd_close)))
 
-/* An empty inline collection, as that of an absent key, becomes a new store at revision 1. */
+/* If `c` is empty and inline, as for an absent key, it becomes a new store at revision 1. */
 void etcd_open(struct etcd *e, struct collection *c, uint64_t now_ms);
 void etcd_close(struct etcd *e);
 /* Ends the open revision if it has events, and writes e->head into the collection if it differs. */
 void etcd_commit(struct etcd *e);
 
-/* false: the fields are malformed. */
+/* Returns false if the fields are malformed. */
 bool etcd_head_decode(const struct head *head, struct etcd_head *ret_head);
 void etcd_head_encode(const struct etcd_head *from, struct head *head);
-/* Goes on at a higher revision, with all earlier ones compacted. */
+/* Jumps to a higher revision, and marks all earlier ones as compacted. */
 void etcd_head_raise(struct etcd_head *head, int64_t revision);
 
 static inline bool etcd_failed(const struct etcd *e)
@@ -61,7 +61,8 @@ static inline bool etcd_failed(const struct etcd *e)
     return e->nodes->rows->status != 0;
 }
 
-/* A step that exceeded the limit of a command would fail for ever. */
+/* Whether incremental work must stop. A step above a command's write limit would fail on every
+ * retry. */
 static inline bool etcd_step_is_full(const struct etcd *e)
 {
     return e->nodes->rows->unsaved_bytes >= e->step_bytes;
@@ -75,22 +76,22 @@ static inline int64_t etcd_revision(const struct etcd *e)
 
 /* --- entries, for the other files of the store --- */
 
-/* These build a name in e->name, and return all of it so far. */
+/* These build an entry's name (its tree key) in e->name, and return the name so far. */
 struct slice etcd_name(struct etcd *e, char kind);
 struct slice etcd_name_add(struct etcd *e, struct slice bytes);
 struct slice etcd_name_add_number(struct etcd *e, int64_t number);
 
-/* false: it is absent, or the run has failed. */
+/* Returns false if the entry is absent, or the run has failed. */
 bool etcd_entry_get(struct etcd *e, enum head_tree tree, struct slice name,
                     struct slice *ret_value);
 void etcd_entry_put(struct etcd *e, enum head_tree tree, struct slice name, struct slice value);
 void etcd_entry_remove(struct etcd *e, enum head_tree tree,
-                       struct slice name); /* it must be there */
+                       struct slice name); /* the entry must exist */
 /* The number of entries before that name; 0 if the run has failed. */
 uint64_t etcd_entry_rank(struct etcd *e, enum head_tree tree, struct slice name);
-/* Of the first tree, from one rank to before another. It asks for few cold nodes at first. */
+/* Walks ranks [first, end) of the first tree. Its read-ahead of cold nodes starts small. */
 void etcd_entry_walk(struct etcd *e, uint64_t first, uint64_t end, struct tree_walk *walk);
 
-/* Numbers as varints. false: they are malformed. */
+/* Encode and decode numbers as varints. Decoding returns false on malformed input. */
 void etcd_numbers_append(struct buffer *out, const int64_t *numbers, size_t count);
 bool etcd_numbers_take(struct slice *in, int64_t *ret_numbers, size_t count);

@@ -5,7 +5,7 @@
 #include "etcd/range.h"
 #include "etcd/versions.h"
 
-#define COMPARE_BYTES 64 /* what one comparison of keys counts for in nodes_spend() */
+#define COMPARE_BYTES 64 /* fixed cost of one key comparison, for nodes_spend() */
 
 /* --- Put --- */
 
@@ -20,7 +20,8 @@ static enum etcd_error check_put(const Etcd__Put *put)
     return put->key.len > ETCD_KEY_BYTES_MAX ? ETCD_ERROR_KEY_TOO_LONG : ETCD_OK;
 }
 
-/* If both the key and the lease are missing, etcd names the key in a Txn, and else the lease. */
+/* If both the key and the lease are missing, etcd reports the missing key inside a Txn, and the
+ * missing lease otherwise. */
 static enum etcd_error run_put(struct etcd *e, const Etcd__Put *put, bool in_txn,
                                struct buffer *out)
 {
@@ -81,10 +82,10 @@ struct run {
     struct etcd *store;
     struct proto_arena *arena;
     struct map64 *nested;     /* Etcd__Txn by the address of its Etcd__Op; NULL: none */
-    struct buffer puts, dels; /* struct etcd_keys */
-    struct buffer held;       /* a byte for each Txn that runs, in the order of the request */
+    struct buffer puts, dels; /* arrays of struct etcd_keys */
+    struct buffer held;       /* a byte per executed Txn, in order: whether its conditions held */
     size_t next_held;
-    enum etcd_error of_range; /* etcd reports it only if no Put fails */
+    enum etcd_error of_range; /* the first Range error; etcd reports it only if no Put fails */
 };
 
 struct branch {
@@ -98,7 +99,7 @@ static struct branch branch_of(const Etcd__Txn *txn, bool held)
                 : (struct branch){txn->otherwise, txn->n_otherwise};
 }
 
-/* NULL: it is another kind of operation. */
+/* Returns NULL if `op` is not a nested Txn. */
 static const Etcd__Txn *nested_of(const struct run *run, const Etcd__Op *op)
 {
     return op->kind_case == ETCD__OP__KIND_TXN ? map64_get(run->nested, (uintptr_t)op) : NULL;
@@ -119,7 +120,7 @@ static enum etcd_error check_op(struct run *run, const Etcd__Op *op, size_t ops_
     case ETCD__OP__KIND_TXN:
         break;
     default:
-        return ETCD_ERROR_KEY_NOT_FOUND; /* as etcd says of an empty one */
+        return ETCD_ERROR_KEY_NOT_FOUND; /* etcd's error for an empty operation */
     }
     if (depth == ETCD_TXN_DEPTH_MAX)
         return ETCD_ERROR_TOO_DEEP;
@@ -132,7 +133,8 @@ static enum etcd_error check_op(struct run *run, const Etcd__Op *op, size_t ops_
     return check_txn(run, txn, ops_max, depth + 1);
 }
 
-/* The longest of a Txn's three lists counts, and leaves the rest to each nested Txn. */
+/* The longest of a Txn's three lists counts against ops_max. Each nested Txn may use the
+ * remainder. */
 static enum etcd_error check_txn(struct run *run, const Etcd__Txn *txn, size_t ops_max,
                                  unsigned depth)
 {
@@ -158,8 +160,8 @@ static void push_keys(struct buffer *list, ProtobufCBinaryData first, ProtobufCB
     buffer_append(list, &keys, sizeof(keys));
 }
 
-/* Whether one of the puts from offset `puts` on is among the list's keys from `from` to `to`. As in
- * etcd, a delete of all keys from one on conflicts with nothing. */
+/* Whether a put at byte offset `puts` or later overlaps an entry in bytes [from, to) of `list`. As
+ * in etcd, an open-ended delete conflicts with nothing. */
 static bool collides(struct run *run, size_t puts, const struct buffer *list, size_t from,
                      size_t to)
 {
@@ -177,8 +179,8 @@ static bool collides(struct run *run, size_t puts, const struct buffer *list, si
     return false;
 }
 
-/* etcd's rule: a put may not meet another one or a delete, unless they are in the two branches of
- * one Txn. Nested Txns are compared in their order, before the branch's own puts. */
+/* etcd's rule: a put must not overlap another put or a delete, unless they are in opposite branches
+ * of one Txn. Nested Txns are checked in order, before the branch's own puts. */
 static bool has_duplicates(struct run *run, struct branch b)
 {
     const size_t puts = run->puts.len, dels = run->dels.len;
@@ -241,7 +243,7 @@ static bool holds_for(struct etcd *e, const Etcd__Condition *c, const struct etc
     }
 }
 
-/* Without any key the numbers are 0, and no relation of the value holds. */
+/* If no key matches, numeric fields compare as 0, and every value comparison fails. */
 static bool holds(struct etcd *e, const Etcd__Condition *c)
 {
     const struct etcd_keys keys = {proto_slice(c->key), proto_slice(c->end)};
@@ -272,8 +274,8 @@ static void decide(struct run *run, const Etcd__Txn *txn)
 
 static enum etcd_error run_txn(struct run *run, const Etcd__Txn *txn, struct buffer *out);
 
-/* The header of a nested Txn's reply is empty. The others have the revision after the operation,
- * so the header comes last. */
+/* The reply's header is written last, because it holds the revision after the operation. For a
+ * nested Txn the header is empty. */
 static enum etcd_error run_op(struct run *run, const Etcd__Op *op, struct buffer *out)
 {
     struct etcd *e = run->store;

@@ -7,7 +7,7 @@
 
 enum etcd_error etcd_put(struct etcd *e, const Etcd__Put *put, struct buffer *out);
 enum etcd_error etcd_delete(struct etcd *e, const Etcd__Delete *del, struct buffer *out);
-/* All conditions, also those of nested ones, see the store as it was before. The nested ones are
- * decoded into the arena. */
+/* All conditions, including those of nested Txns, see the store as it was before the Txn. Nested
+ * Txns are decoded into the arena. */
 enum etcd_error etcd_txn(struct etcd *e, struct proto_arena *arena, const Etcd__Txn *txn,
                          struct buffer *out);

@@ -4,9 +4,9 @@
 #include "etcd/proto.h"
 
 #define EVENT_NAME_BYTES 12
-#define ENDED_TAIL_BYTES 10   /* of a 'V' name: 00 00, and the revision */
-#define RUN_ENTRIES_MAX  16   /* of one key that a scan passes; then it seeks */
-#define CHUNK_EVENTS_MAX 1024 /* that a walk asks for at once */
+#define ENDED_TAIL_BYTES 10   /* suffix of a 'V' name: 00 00, and the revision */
+#define RUN_ENTRIES_MAX  16   /* after this many versions of one key, a scan seeks instead */
+#define CHUNK_EVENTS_MAX 1024 /* the most events that one walk requests */
 
 enum { LIVE, ENDED };
 
@@ -31,7 +31,7 @@ static struct slice live_name(struct etcd *e, struct slice key)
     return etcd_name_add(e, key);
 }
 
-/* Sorts before the entries of this key, and behind those of all lower keys. */
+/* A name that sorts before this key's 'V' entries, and after those of all lower keys. */
 static struct slice ended_prefix(struct etcd *e, struct slice key)
 {
     etcd_name(e, 'V');
@@ -135,7 +135,7 @@ bool etcd_change_get(struct etcd *e, struct etcd_place place, struct etcd_change
     struct leaf_entry entry = {.key = event_name(name, place.revision, place.position)};
     if (etcd_entry_get(e, TREE_SECOND, entry.key, &entry.value))
         return change_decode(e, entry, ret_change);
-    nodes_corrupt(e->nodes, 0); /* no effect after a cold node */
+    nodes_corrupt(e->nodes, 0); /* ignored if the cause was a cold node */
     return false;
 }
 
@@ -175,8 +175,8 @@ static bool see_live(struct etcd_scan *scan, struct leaf_entry entry)
     return true;
 }
 
-/* A key may have any number of versions, so after a few the walk jumps to the one that may be
- * visible, or behind the last. */
+/* A key may have any number of versions. After RUN_ENTRIES_MAX, the walk jumps to the version that
+ * may be visible, or past the last one. */
 static bool see_ended(struct etcd_scan *scan, struct leaf_entry entry)
 {
     struct etcd *e = scan->store;
@@ -242,7 +242,7 @@ void etcd_scan_begin(struct etcd *e, struct etcd_keys keys, struct slice from, i
         etcd_entry_walk(e, 0, 0, &scan->walks[i]);
     }
     begin_live(scan, keys, from);
-    bool settled = scan->has[LIVE] && scan->heads[LIVE].visible; /* its only key is found */
+    bool settled = scan->has[LIVE] && scan->heads[LIVE].visible; /* single-key read, found */
     if (revision < etcd_revision(e) && !settled)
         begin_ended(scan, keys, from);
 }
@@ -283,8 +283,8 @@ void etcd_changes_begin(struct etcd *e, int64_t revision, int64_t position, uint
     tree_walk(e->nodes, TREE_SECOND, 0, 0, false, &changes->walk);
 }
 
-/* At a cold node a walk asks for all that it covers. So it covers about a page of average events.
- */
+/* At a cold node a walk requests its whole range. So each walk is limited to about one page of
+ * average-sized events. */
 bool etcd_changes_next(struct etcd_changes *changes, struct etcd_change *ret_change)
 {
     struct etcd *e = changes->store;
@@ -313,7 +313,7 @@ bool etcd_changes_peek(const struct etcd_changes *changes, uint64_t ahead,
 
 /* --- writing --- */
 
-/* value NULL: a delete. */
+/* A NULL `value` deletes the key. */
 static void write_version(struct etcd *e, struct slice key, const struct slice *value,
                           int64_t lease)
 {
