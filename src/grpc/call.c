@@ -1,8 +1,8 @@
 /* A call: gRPC's framing, the stream's window, its memory, and how it ends.
  *
- * A small message fits the window that every stream has. A large one gets a window for all of it at
- * once, while its client has less than LARGE_BYTES_MAX of them. So interleaved requests can't use
- * up the memory with halves that never finish. */
+ * A small message fits in the default flow-control window. A large message is granted a window for
+ * its full size at once, while the client's grants total less than LARGE_BYTES_MAX. So interleaved
+ * requests can't fill the memory with partial messages that never complete. */
 #include <stdlib.h>
 
 #include "acl/user.h"
@@ -10,23 +10,23 @@
 #include "grpc/private.h"
 #include "grpc/watch.h"
 
-#define CALL_BYTES       1024        /* what a stream costs here and in HTTP/2, about */
-#define SMALL_BYTES_MAX  (32u << 10) /* of a message */
+#define CALL_BYTES       1024        /* approximate memory per stream, including HTTP/2 */
+#define SMALL_BYTES_MAX  (32u << 10) /* longer messages count as large */
 #define LARGE_BYTES_MAX  (16u << 20)
-#define OUTPUT_BYTES_MAX (256u << 10) /* with more of it unsent, a stream begins no response */
-#define TINY_BYTES       64           /* the same with debug-tiny-nodes */
+#define OUTPUT_BYTES_MAX (256u << 10) /* with more unsent output, a stream starts no response */
+#define TINY_BYTES       64           /* replaces OUTPUT_BYTES_MAX with debug-tiny-nodes */
 #define BUFFER_KEEP      1024
 #define INCOMPLETE_S     10
 #define DEFER_S          5
-#define HEAD_BYTES_MAX   64 /* of the prefix and the header of a response */
+#define HEAD_BYTES_MAX   64 /* a response's gRPC prefix plus its Header */
 
 _Static_assert(SMALL_BYTES_MAX + GRPC_WINDOW_STEP < GRPC_WINDOW_BYTES, "it needs no update");
 
-/* Error replies of commands, by how they begin. */
+/* Maps commands' error replies, by prefix, to gRPC statuses. */
 static const struct {
     const char *begin;
     enum grpc_code code;
-    const char *text; /* NULL: the reply's own */
+    const char *text; /* NULL: use the reply's text */
 } errors[] = {
     {"UNCERTAIN ", GRPC_UNAVAILABLE, "etcdserver: request timed out"},
     {"CLUSTERDOWN ", GRPC_UNAVAILABLE, NO_LEADER_TEXT},
@@ -65,7 +65,8 @@ void grpc_call_count(struct grpc_call *call)
     call->counted_body = call->body.len;
 }
 
-/* Drops the first *inout_used bytes, once that costs no more than they did. */
+/* Drops the first *inout_used bytes once they are at least half of the buffer, which amortizes the
+ * copy. */
 static void buffer_drop(struct buffer *b, size_t *inout_used)
 {
     size_t left = b->len - *inout_used;
@@ -78,7 +79,7 @@ static void buffer_drop(struct buffer *b, size_t *inout_used)
         buffer_free(b);
 }
 
-/* --- the window --- */
+/* --- flow control --- */
 
 static void allow(struct grpc_call *call)
 {
@@ -110,7 +111,7 @@ static void end_large(struct grpc_call *call)
 
 /* --- requests --- */
 
-/* Looks at the prefix of the next message. false: the call is refused. */
+/* Validates the prefix of the next message. Returns false if the call is refused. */
 static bool check_prefix(struct grpc_call *call, struct slice input)
 {
     size_t len = bytes_get_be32(input.data + 1), bytes = GRPC_PREFIX_BYTES + len;
@@ -129,7 +130,7 @@ static bool check_prefix(struct grpc_call *call, struct slice input)
     return !call->finished;
 }
 
-/* false: no whole message is there. */
+/* Returns false if no complete message is buffered, or the call is refused. */
 static bool take_message(struct grpc_call *call)
 {
     struct slice rest = input_of(call), message;
@@ -154,7 +155,7 @@ bool grpc_call_has_room(const struct grpc_call *call)
     return call->out.len - call->out_sent < most;
 }
 
-/* Whether it is up to the client to go on. */
+/* Whether the call is waiting for the client's next message. */
 static bool wants_message(const struct grpc_call *call)
 {
     return !call->finished && call->request.data == NULL && call->asker.count == 0 &&
@@ -179,7 +180,7 @@ void grpc_call_pump(struct grpc_call *call)
         return;
     if (call->method->streams == 0 || input_of(call).len > 0)
         grpc_call_finish(call, GRPC_INTERNAL, "torc: the stream ended before its request did");
-    else if (call->watch == NULL) /* watchers outlive the requests */
+    else if (call->watch == NULL) /* a watch continues after the client half-closes */
         grpc_call_finish(call, GRPC_OK, "");
 }
 
@@ -306,7 +307,7 @@ void grpc_call_sent(struct grpc_call *call, size_t bytes)
         watch_stream_wake(call->watch);
 }
 
-/* --- the end --- */
+/* --- finishing, creating and freeing --- */
 
 static void release(struct grpc_call *call)
 {

@@ -1,14 +1,16 @@
-/* Who a call is: the user of its token, else of the client's certificate, else `default` if that
- * needs no password. Clients spread their calls over the nodes, so no node stores a token:
+/* Authentication. A call runs as the user of its token, else of the client's certificate, else
+ * `default` if that needs no password. Clients spread their calls over the nodes, so no node stores
+ * a token:
  *
  *   hexadecimal of: be64 expiry in ms | MAC | user's name
  *
  * The MAC is BLAKE2b, keyed by the cluster's secret, of the expiry, the name and the user's
- * passwords. So a changed password ends its tokens.
+ * passwords. So changing a password invalidates the user's tokens.
  *
  * The hashes that ACL LIST shows must not be enough to make a token. So without a secret, a
- * standalone node draws a key at each start. A member signs with its own random key, and accepts
- * the keys that the other nodes announce in gossip, which never leaves the machine then.
+ * standalone node generates a key at each start. A member signs with its own random key, and
+ * accepts the keys that the other nodes announce in gossip. Without a secret, gossip never leaves
+ * the machine.
  *
  * Older builds know only the key of the empty secret. While such a member serves the port, all
  * nodes use that key, so that a token works everywhere. That member would accept a token made from
@@ -24,7 +26,7 @@
 #include "command/unconfirmed.h"
 #include "grpc/private.h"
 
-#define TOKEN_MS         (UINT64_C(24) * 3600 * 1000) /* not all clients ask for another one */
+#define TOKEN_MS         (UINT64_C(24) * 3600 * 1000) /* long, as some clients never renew */
 #define MAC_BYTES        16
 #define TOKEN_HEAD_BYTES (8 + MAC_BYTES)
 #define TOKEN_BYTES_MAX  (TOKEN_HEAD_BYTES + USER_NAME_BYTES_MAX)
@@ -89,7 +91,8 @@ static void make_mac(const struct grpc_port *port, const uint8_t key[GRPC_SECRET
     crypto_generichash_final(&state, ret_mac, MAC_BYTES);
 }
 
-/* Whether Authenticate could accept the user. One for certificates has no secret to prove. */
+/* Whether Authenticate could accept the user. A certificate-only user has no password, and gets no
+ * token. */
 static bool has_tokens(const struct grpc_port *port, const struct user *u)
 {
     if (u == NULL || !u->on)
@@ -126,7 +129,7 @@ static bool is_signed_by_peer(const struct grpc_port *port, const struct user *u
     return false;
 }
 
-/* NULL: it is forged, expired or outdated. */
+/* Returns NULL if the token is forged, expired or outdated. */
 static const struct user *user_of_token(const struct grpc_port *port, struct slice token)
 {
     uint8_t bytes[TOKEN_BYTES_MAX], key[GRPC_SECRET_BYTES];
@@ -182,7 +185,8 @@ void grpc_login_take(struct grpc_call *call, struct slice message)
     pool_ask(&call->client->pools[POOL_LOGINS], &call->asker, NULL, argv, ARRAY_SIZE(argv));
 }
 
-/* The token is for the user as it was before the check: a later change of it ends the token. */
+/* The token is signed for the user as it was before the password check, so any password change
+ * since then invalidates it. */
 void grpc_login_done(struct pool_asker *asker, struct resp_reply *reply)
 {
     struct grpc_call *call = container_of(asker, struct grpc_call, asker);
@@ -196,7 +200,7 @@ void grpc_login_done(struct pool_asker *asker, struct resp_reply *reply)
 
 /* --- other calls --- */
 
-/* By way of a session, which has the rules for that, and writes the audit log. */
+/* Uses a temporary session, which applies the certificate login rules and writes the audit log. */
 void grpc_login_certificate(struct grpc_client *client, const char *name)
 {
     static const struct session_host_ops unused = {0};
@@ -276,7 +280,8 @@ static bool may_go_on(const struct grpc_call *call)
     return grpc_login_may(call, argv, ARRAY_SIZE(argv));
 }
 
-/* Ends what only outdated users admitted. A write may be under way, so the code is UNAVAILABLE. */
+/* Ends the calls that were admitted only because the user table was stale. A write may be in
+ * flight, so the code is UNAVAILABLE. */
 static void follow_provisional(struct grpc_port *port, bool confirmed)
 {
     const struct users *users = port->front->users;

@@ -1,4 +1,4 @@
-/* What responses say of the node and its cluster: the header, MemberList and Status. */
+/* Node and cluster information in responses: the header, MemberList and Status. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -7,7 +7,7 @@
 #include "cluster/cluster_look.h"
 #include "grpc/private.h"
 
-/* The first 3.5 from which kube-apiserver trusts progress requests. */
+/* The first etcd 3.5 release whose progress requests kube-apiserver trusts. */
 #define ETCD_VERSION "3.5.13"
 #define TERM         1 /* no client depends on it, and a revision is not tied to a term */
 #define ID_DIGITS    16
@@ -39,8 +39,8 @@ void grpc_put_header(const struct grpc_port *port, struct buffer *out, int64_t r
     proto_end(out, begun);
 }
 
-/* Nodes have the same TLS settings, so the scheme is that of this connection. port 0: the host has
- * one. */
+/* All nodes have the same TLS settings, so the URL uses this connection's scheme. If `port` is 0,
+ * `host` already includes the port. */
 static void put_member(const struct grpc_client *client, struct buffer *out, uint64_t id,
                        const char *name, const char *host, unsigned port)
 {

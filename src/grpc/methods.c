@@ -1,16 +1,16 @@
-/* The table of methods, and those that are commands of the store. */
+/* The table of gRPC methods, and the handlers that turn calls into ETCD commands. */
 #include "grpc/private.h"
 #include "grpc/watch.h"
 
-#define SHORT_BYTES_MAX    1024 /* of messages that are a few numbers */
+#define SHORT_BYTES_MAX    1024 /* limit for messages that hold only a few numbers */
 #define LOGIN_BYTES_MAX    8192
 #define WATCH_BYTES_MAX    (4 * ETCD_KEY_BYTES_MAX)
-#define RENEWALS_MAX       64          /* of one stream at a time */
-#define ALWAYS_BYTES       (64u << 10) /* a response that needs no room in client-output-memory */
+#define RENEWALS_MAX       64          /* lease renewals in flight per stream */
+#define ALWAYS_BYTES       (64u << 10) /* responses up to this size bypass client-output-memory */
 #define RESPONSE_BYTES_MAX (512u << 20)
 
-enum { RANGE_STALE_OK = 7 };                       /* the field */
-enum { REPLY_REVISION, REPLY_BODY, REPLY_CURSOR }; /* the items */
+enum { RANGE_STALE_OK = 7 };                       /* field number in Range */
+enum { REPLY_REVISION, REPLY_BODY, REPLY_CURSOR }; /* indexes in an ETCD reply */
 
 static struct grpc_call *call_of(struct pool_asker *asker)
 {
@@ -62,8 +62,8 @@ static void reply_whole(struct grpc_call *call, const struct resp_reply *reply)
     grpc_reply_end(call, begun);
 }
 
-/* Writes are not paused, or a long response would hold up the renewals of leases. So a client that
- * reads nothing loses their long responses. */
+/* Writes are never paused, because a large response would then delay lease renewals. Instead, a
+ * client that does not read loses large write responses. */
 static bool write_response_fits(struct grpc_call *call, size_t bytes)
 {
     if (bytes > SHORT_BYTES_MAX && grpc_client_is_full(call->client) &&
@@ -140,7 +140,8 @@ static void take_nothing(struct grpc_call *call, struct slice message)
     grpc_call_finish(call, GRPC_OK, "");
 }
 
-/* gRPC's own health check, which Kubernetes' probes use. It says only that the node has started. */
+/* The standard gRPC health check, used by Kubernetes probes. Reports only whether the node has
+ * started. */
 static void take_health(struct grpc_call *call, struct slice message)
 {
     enum { STATUS = 1, SERVING = 1, NOT_SERVING = 2 };

@@ -8,15 +8,15 @@
 #include "command/access/permit.h"
 
 #define BATCH_BYTES_MAX (4u << 20)
-#define IDLE_S          10 /* then a session is freed */
+#define IDLE_S          10 /* a session that is idle for this long is freed */
 #define PIECES          16
 
 struct pool_command {
     struct list_node link;       /* in the pool's queue, then in its session's `sent` */
-    struct list_node asker_link; /* unless it was cancelled */
+    struct list_node asker_link; /* in asker->commands, unless cancelled */
     struct pool_asker *asker;    /* NULL: cancelled */
     const struct user *user;
-    struct buffer bytes; /* empty once a session has them */
+    struct buffer bytes; /* the RESP command; empty once fed to a session */
 };
 
 enum keyspace { KEYSPACE_NONE, KEYSPACE_ASKED, KEYSPACE_SELECTED };
@@ -86,7 +86,7 @@ static void command_answer(struct pool_command *command, struct resp_reply *repl
     asker->done(asker, reply);
 }
 
-/* Not those that the askers add meanwhile. */
+/* Fails all commands in the list, except those that the done() callbacks add meanwhile. */
 static void commands_fail(struct list_head *commands, struct slice error)
 {
     struct resp_reply reply = {RESP_REPLY_ERROR, .data = (uint8_t *)error.data, .len = error.len};
@@ -214,7 +214,8 @@ static void ask_keyspace(struct pool_session *ps)
     feed(ps, &bytes);
 }
 
-/* false: the user was deleted while its command waited. */
+/* Switches the session to `user`. Returns false if the user was deleted while the command was
+ * queued. */
 static bool become(struct pool_session *ps, const struct user *user)
 {
     const struct pool_set *set = ps->pool->set;
@@ -267,7 +268,7 @@ static void take_reply(struct pool_session *ps, struct resp_reply *reply)
     }
     if (failed && reply_begins(resp_reply_text(reply), "NOKEYSPACE "))
         ps->keyspace = KEYSPACE_NONE;
-    if (!list_empty(&ps->sent)) /* else it says why the session closes */
+    if (!list_empty(&ps->sent)) /* an unsolicited reply says why the session closes */
         command_answer(list_entry(list_first(&ps->sent), struct pool_command, link), reply);
 }
 
@@ -290,7 +291,7 @@ static void take_replies(struct pool_session *ps)
         ps->closed |= st != ST_AGAIN;
     }
     if (session_output_pending(ps->session) > 0)
-        want_replies(ps->pool); /* they wait for a commit */
+        want_replies(ps->pool); /* the pending replies wait for a commit */
     else
         ps->closed |= ps->state == SESSION_CLOSING;
 }
@@ -315,7 +316,7 @@ static bool has_work(const struct pool *pool)
     return !list_empty(&pool->queue) && !pool->paused;
 }
 
-/* Frees closed sessions, and lists the pool if the next turn can do something for it. */
+/* Frees closed sessions, and marks the pool runnable if it has work for the next turn. */
 static void pool_settle(struct pool *pool)
 {
     for (unsigned i = 0; i < pool->options.sessions_max; i++) {

@@ -2,7 +2,8 @@
  * a pool has a queue and a few sessions. An idle session takes the next commands of one user.
  *
  * Sessions are made when they are needed, and freed when they have been idle for a while. Each
- * first selects the keyspace of the setting etcd-keyspace, which takes no right of the user. */
+ * first selects the keyspace of the setting etcd-keyspace, which needs no permission of the
+ * user. */
 #pragma once
 
 #include "base/list.h"
@@ -17,8 +18,8 @@ struct pool_set { /* what the pools of a port share */
     struct front *front;
     struct grpc_port_options options;
     struct user *own;          /* the user of the port's own commands */
-    struct list_head runnable; /* struct pool */
-    struct list_head replying; /* ... that may have replies */
+    struct list_head runnable; /* pools with work for the next turn */
+    struct list_head replying; /* pools that may have replies */
 };
 
 struct pool_options {
@@ -37,13 +38,14 @@ struct pool {
     bool paused;
 };
 
-/* Embedded in what sends commands. Those that it queues in a row are answered in order. */
+/* Embedded in each object that sends commands. Commands that it queues consecutively are answered
+ * in order. */
 struct pool_asker {
-    /* Once for each command, never from inside pool_ask(). It may keep reply->items[i].data, by
-     * setting that to NULL. */
+    /* Called once per command, never from inside pool_ask(). The callback may take ownership of
+     * reply->items[i].data by setting it to NULL. */
     void (*done)(struct pool_asker *asker, struct resp_reply *reply);
     struct list_head commands;
-    unsigned count; /* of commands that wait for `done` */
+    unsigned count; /* number of unanswered commands */
 };
 
 void pool_set_init(struct pool_set *set, struct front *front,
@@ -53,13 +55,15 @@ void pool_set_run(struct pool_set *set);
 void pool_set_collect(struct pool_set *set);
 
 void pool_init(struct pool *pool, struct pool_set *set, const struct pool_options *options);
-void pool_free(struct pool *pool);               /* its askers are cancelled; not from a `done` */
-void pool_pause(struct pool *pool, bool paused); /* while paused it begins no batch */
-void pool_tick(struct pool *pool);               /* each second */
+/* Cancel the pool's askers first. Must not be called from done(). */
+void pool_free(struct pool *pool);
+void pool_pause(struct pool *pool, bool paused); /* a paused pool starts no batch */
+void pool_tick(struct pool *pool);               /* call once a second */
 
 void pool_asker_init(struct pool_asker *asker,
                      void (*done)(struct pool_asker *, struct resp_reply *));
-/* Copies the words. `user` stays valid until the reply; NULL: the port itself asks. */
+/* Queues a command, copying argv. `user` must stay valid until the reply; NULL means the port's own
+ * user. */
 void pool_ask(struct pool *pool, struct pool_asker *asker, const struct user *user,
               const struct slice *argv, unsigned argc);
-void pool_cancel(struct pool_asker *asker); /* what a session has taken still runs */
+void pool_cancel(struct pool_asker *asker); /* commands already fed to a session still run */

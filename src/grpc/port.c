@@ -13,7 +13,7 @@
 #include "grpc/watch.h"
 
 #define CLIENT_OUTPUT_BYTES_MAX (64u << 20) /* beyond it the client's reads and watchers wait */
-#define UNREAD_S                2 /* a call whose output has not moved for so long is not read */
+#define UNREAD_S                2           /* output stuck for this long counts as unread */
 
 /* --- memory --- */
 
@@ -36,7 +36,8 @@ bool grpc_client_is_full(const struct grpc_client *client)
     return client->output_bytes > CLIENT_OUTPUT_BYTES_MAX;
 }
 
-/* Pages of unfinished responses pause nothing: only more reads can finish them. */
+/* `body`, the pages of unfinished responses, does not count towards pausing reads: only more reads
+ * can finish those responses. */
 void grpc_client_count_output(struct grpc_client *client, int64_t out, int64_t body)
 {
     client->output_bytes += (uint64_t)out;
@@ -144,7 +145,8 @@ bool grpc_client_is_admitted(const struct grpc_client *client)
 
 /* --- upkeep --- */
 
-/* A cluster syncs each write of a strong keyspace. Without persistence no store outlives a cut. */
+/* A cluster syncs each write of a strong keyspace. Without persistence, no store survives a power
+ * cut. */
 bool grpc_port_is_unsafe(const struct grpc_port *port)
 {
     const struct node *node = port->front->node;
@@ -202,7 +204,7 @@ static void each_second(struct grpc_port *port)
         close_unread(port);
 }
 
-/* Times are counted in ticks, so a pause of this process is held against no client. */
+/* Timeouts are counted in ticks, so a stall of this process does not time out clients. */
 static void on_tick(struct env_timer *timer)
 {
     struct grpc_port *port = container_of(timer, struct grpc_port, timer);
@@ -247,7 +249,7 @@ void grpc_port_free(struct grpc_port *port)
     pool_free(&port->upkeep_pool);
     pool_set_free(&port->pools);
     users_unref(port->users);
-    explicit_bzero(port, sizeof(*port)); /* for its secrets */
+    explicit_bzero(port, sizeof(*port)); /* wipes the token keys */
     free(port);
 }
 

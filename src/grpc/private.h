@@ -24,7 +24,7 @@ enum grpc_code {
     GRPC_UNAUTHENTICATED = 16,
 };
 
-/* etcd's texts, which clients compare. */
+/* These must match etcd's messages, because clients compare them. */
 #define TOO_MANY_TEXT  "etcdserver: too many requests"
 #define NO_LEADER_TEXT "etcdserver: no leader"
 #define DENIED_TEXT    "etcdserver: permission denied"
@@ -37,19 +37,19 @@ struct grpc_port {
     struct pool upkeep_pool;
     struct pool_asker upkeep;
     bool upkeep_writes;    /* the command under way is UPKEEP, not DUE */
-    unsigned upkeep_pause; /* ticks */
+    unsigned upkeep_pause; /* ticks until upkeep resumes after an error */
     struct watches *watches;
     struct list_head clients;
     struct list_head deferred; /* calls whose command is sent again at the next tick */
     struct env_timer timer;
     uint64_t ticks;
-    uint64_t bytes;      /* of requests and watchers */
-    struct users *users; /* by which the rights of streaming calls were checked */
-    /* The keys of tokens: */
+    uint64_t bytes;      /* memory used by requests and watchers */
+    struct users *users; /* the user table that streaming calls were last checked against */
+    /* Keys for signing tokens: */
     uint8_t cluster_secret[GRPC_SECRET_BYTES], standalone_secret[GRPC_SECRET_BYTES];
     bool secret_is_own;
     bool draining;
-    bool provisional; /* some client or call may be */
+    bool provisional; /* some client or call may have its `provisional` flag set */
 };
 
 enum grpc_pool { POOL_READS, POOL_LOCAL_READS, POOL_WRITES, POOL_LOGINS, POOL_COUNT };
@@ -62,24 +62,25 @@ struct grpc_client {
     struct list_head calls;
     struct list_head large; /* calls that wait for the window of a large request */
     struct pool pools[POOL_COUNT];
-    uint64_t bytes;        /* of requests and watchers */
-    uint64_t large_bytes;  /* of these, large requests that have their window */
-    uint64_t output_bytes; /* of responses that are not sent */
-    char *certified;       /* the user of its certificate; NULL: none */
+    uint64_t bytes;        /* memory used by requests and watchers */
+    uint64_t large_bytes;  /* part of `bytes`: large requests that were granted a window */
+    uint64_t output_bytes; /* size of unsent responses */
+    char *certified;       /* name of the user that its certificate logs in; NULL: none */
     bool peer_local, tls, closed, admitted;
-    bool provisional; /* its certificate was refused by users that may be outdated */
+    bool provisional; /* its certificate was refused, based on a user table that may be stale */
     char peer[SESSION_ADDRESS_BYTES], local[SESSION_ADDRESS_BYTES];
 };
 
 struct grpc_method {
     const char *path;
-    /* A unary call keeps its message. That of a streaming call is valid until this returns. */
+    /* Handles a request. In a unary call `message` stays valid; in a streaming call, only until
+     * take() returns. */
     void (*take)(struct grpc_call *call, struct slice message);
     void (*done)(struct pool_asker *asker, struct resp_reply *reply);
-    uint32_t bytes_max; /* of a message */
-    unsigned streams;   /* so many of its commands may be under way; 0: it is unary */
+    uint32_t bytes_max; /* size limit for a request message */
+    unsigned streams;   /* limit on a streaming call's commands in flight; 0: unary */
     enum etcd_call call;
-    bool is_public; /* it has no user, and runs no command */
+    bool is_public; /* needs no login, and runs no command */
 };
 
 struct grpc_call {
@@ -94,17 +95,17 @@ struct grpc_call {
 
     struct buffer in;
     size_t in_taken;
-    size_t large;         /* the next message with its prefix, if it has got a window for that */
-    struct slice request; /* of a unary call, in `in`; data NULL: it has not come */
+    size_t large; /* size of the large message that was granted a window, with prefix; or 0 */
+    struct slice request; /* a unary call's message, in `in`; data is NULL until it arrives */
     struct buffer out;
     size_t out_sent;
-    struct buffer body; /* of a response that is put together from pages */
+    struct buffer body; /* a response being assembled from pages */
     uint64_t counted, counted_out, counted_body;
     unsigned age_s, incomplete_s, unread_s;
 
     enum grpc_pool pool;
     bool needs_leader, ended, finished;
-    bool provisional; /* its login is: command/unconfirmed.h */
+    bool provisional; /* the login is provisional; see command/unconfirmed.h */
     enum grpc_code code;
     char *text;
 };
@@ -116,41 +117,44 @@ static inline const struct settings *grpc_settings(const struct grpc_port *port)
 
 /* --- port.c --- */
 
-/* For requests and watchers. false: a limit refuses so many more bytes. */
+/* Memory accounting for requests and watchers. Returns false if `bytes` more would exceed a
+ * limit. */
 bool grpc_client_fits(const struct grpc_client *client, uint64_t bytes);
 void grpc_client_count(struct grpc_client *client, int64_t bytes);
 void grpc_client_count_output(struct grpc_client *client, int64_t out, int64_t body);
-bool grpc_port_has_room(const struct grpc_port *port);       /* in client-output-memory */
-bool grpc_client_is_full(const struct grpc_client *client);  /* of its own unsent responses */
-bool grpc_client_has_room(const struct grpc_client *client); /* by both limits */
-/* A power cut could lose acknowledged writes, and then their revisions would be given again. */
+bool grpc_port_has_room(const struct grpc_port *port);       /* below client-output-memory */
+bool grpc_client_is_full(const struct grpc_client *client);  /* too much unsent output */
+bool grpc_client_has_room(const struct grpc_client *client); /* neither limit is reached */
+/* Whether a power cut could lose acknowledged writes, whose revisions would then be reused. */
 bool grpc_port_is_unsafe(const struct grpc_port *port);
 
 /* --- call.c --- */
 
-void grpc_call_pump(struct grpc_call *call);           /* takes the messages that it can */
-bool grpc_call_has_room(const struct grpc_call *call); /* its own output is short enough for more */
-void grpc_call_count(struct grpc_call *call);          /* after `body` has changed */
+void grpc_call_pump(struct grpc_call *call);           /* processes buffered request messages */
+bool grpc_call_has_room(const struct grpc_call *call); /* its unsent output is below the limit */
+void grpc_call_count(struct grpc_call *call);          /* recounts memory after `body` changes */
 /* A response is a header and the fields that are appended to call->out between these two. */
 size_t grpc_reply_begin(struct grpc_call *call, int64_t revision);
 void grpc_reply_end(struct grpc_call *call, size_t begun);
-/* The same for a unary call's long response, which is not copied again. */
+/* Build a unary call's large response page by page, then send it without another copy. */
 void grpc_reply_add_page(struct grpc_call *call, struct slice fields);
 void grpc_reply_pages(struct grpc_call *call, int64_t revision);
-/* Ends the call, unless it has ended. Frees call->watch. */
+/* Finishes the call, unless it is already finished. Frees call->watch. */
 void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *text);
 void grpc_call_refuse(struct grpc_call *call, enum etcd_error error);
 void grpc_call_fail(struct grpc_call *call, const struct resp_reply *error);
-/* As etcd does, a call waits for a node that is starting and, unless it needs a leader, for one:
- * a unary call for some seconds, a watch without limit. false: it is to fail with that error. */
+/* Schedules a retry after a transient error. As in etcd, a call waits for the node to start and,
+ * unless needs_leader is set, for a leader. A unary call waits some seconds, a watch without limit.
+ * Returns false if the call must fail with `error`. */
 bool grpc_call_defer(struct grpc_call *call, const struct resp_reply *error);
 void grpc_call_resume(struct grpc_call *call);
-void grpc_call_tick(struct grpc_call *call); /* each second */
+void grpc_call_tick(struct grpc_call *call); /* call once a second */
 
 /* --- methods.c --- */
 
 const struct grpc_method *grpc_method_find(struct slice path); /* NULL: none */
-const char *grpc_method_instead(struct slice path);            /* what to use in its place */
+/* The error message for an unsupported method, which suggests an alternative. */
+const char *grpc_method_instead(struct slice path);
 
 /* --- members.c --- */
 
@@ -162,7 +166,8 @@ void grpc_put_status(const struct grpc_port *port, struct buffer *out, int64_t r
 
 void grpc_login_secret(struct grpc_port *port, struct slice secret, bool is_own);
 void grpc_login_certificate(struct grpc_client *client, const char *name);
-void grpc_login_call(struct grpc_call *call, struct slice token); /* sets its user, or ends it */
+/* Authenticates the call: sets call->user, or finishes the call with an error. */
+void grpc_login_call(struct grpc_call *call, struct slice token);
 void grpc_login_take(struct grpc_call *call, struct slice message);
 void grpc_login_done(struct pool_asker *asker, struct resp_reply *reply);
 /* After users have changed: ends the streaming calls that their users may no longer make. */

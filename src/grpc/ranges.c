@@ -32,7 +32,7 @@ static bool is_prefix(struct slice key, struct slice end)
            end.data[end.len - 1] == key.data[key.len - 1] + 1;
 }
 
-/* Its bytes are: key | end | u32 length of the key. */
+/* range->bytes holds: key | end | u32 length of the key. */
 static struct range *range_create(struct ranges *r, struct slice key, struct slice end)
 {
     size_t len = key.len + end.len;

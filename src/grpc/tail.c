@@ -8,7 +8,7 @@
 
 #define BLOCK_MS    "1000"
 #define OPTIONS_MAX 3
-#define TINY_BYTES  1024 /* of the ring with debug-tiny-nodes, so that watchers fall behind */
+#define TINY_BYTES  1024 /* ring size with debug-tiny-nodes, so that watchers fall behind */
 
 static struct tail_event *events_of(const struct tail *t)
 {
@@ -56,7 +56,7 @@ void tail_ask(struct pool *pool, struct pool_asker *asker, const struct user *us
     pool_ask(pool, asker, user, argv, 5 + count);
 }
 
-/* Only a read that does not block tells the newest revision of a quiet store. */
+/* Only a non-blocking read returns the newest revision of an idle store. */
 static void read_on(struct tail *t, bool blocks)
 {
     const struct slice options[] = {slice_str("BLOCK"), slice_str(BLOCK_MS)};
@@ -143,7 +143,7 @@ const struct tail_event *tail_from(const struct tail *t, int64_t revision, size_
     return *ret_count > 0 ? events_of(t) + low : NULL;
 }
 
-/* A read that was cancelled blocks its session for up to BLOCK_MS, so there are several. */
+/* The pool has several sessions, because a cancelled read blocks its session for up to BLOCK_MS. */
 void tail_init(struct tail *t, struct pool_set *set, const struct tail_ops *ops)
 {
     *t = (struct tail){.ops = ops};

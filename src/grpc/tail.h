@@ -1,7 +1,8 @@
-/* The node's tail: it follows the store's events by ETCD EVENTS, and keeps the newest in a ring.
+/* Tails the store's events for this node with ETCD EVENTS, and keeps the newest in a ring.
  *
- * Its owner takes each new event once, by tail_next(). Only then does the tail drop old events and
- * read on. Every read is linearizable. While the store is quiet, a read confirms that each second.
+ * The owner consumes each new event once, with tail_next(). Only then does the tail drop old events
+ * and read more. Every read is linearizable. While the store is idle, one read per second confirms
+ * that nothing has changed.
  */
 #pragma once
 
@@ -15,15 +16,17 @@ enum tail_item { TAIL_NEWEST, TAIL_COMPACTED, TAIL_REVISION, TAIL_POSITION, TAIL
 struct tail;
 
 struct tail_ops {
-    /* Events from that revision on were compacted before they were read. It goes on behind them. */
+    /* Events from `revision` on were compacted before they were read. The tail resumes after the
+     * newest revision. */
     void (*skipped)(struct tail *t, int64_t revision);
-    /* It has stopped, because the store is gone. error NULL: it was replaced by an older one. */
+    /* The tail has stopped, because the store is gone. `error` is NULL if a store with a lower
+     * revision replaced it. */
     void (*lost)(struct tail *t, const struct resp_reply *error);
 };
 
 struct tail_event {
     struct etcd_event event;
-    uint8_t *block; /* the reply that ends with this event, to be freed with it; else NULL */
+    uint8_t *block; /* in a reply's last event: the reply's buffer, freed with it; else NULL */
 };
 
 struct tail {
@@ -31,13 +34,13 @@ struct tail {
     struct pool pool;
     struct pool_asker asker;
     bool running;
-    bool has_news;              /* tail_next() has not returned false since the last reply */
-    int64_t revision, position; /* of the next event to be read */
+    bool has_news;              /* tail_next() has not returned NULL since the last reply */
+    int64_t revision, position; /* where the next read starts */
     int64_t first;              /* the ring has all events from this revision on */
-    int64_t announced;          /* all events before this revision have been taken */
-    unsigned silent_ticks;      /* since the last read that succeeded */
+    int64_t announced;          /* tail_next() has returned all events before this revision */
+    unsigned silent_ticks;      /* ticks since the last successful read */
     struct buffer ring;         /* struct tail_event */
-    size_t oldest, taken;       /* indexes in the ring */
+    size_t oldest, taken;       /* ring indexes: oldest kept event; next one for tail_next() */
     size_t bytes;
 };
 
@@ -47,16 +50,17 @@ void tail_start(struct tail *t, int64_t revision);
 void tail_stop(struct tail *t);
 void tail_tick(struct tail *t); /* repeats a read that has failed */
 
-/* NULL: there is no new event. Events stay in place until the next call or reply. */
+/* Returns the next new event, or NULL. It is valid until the next call or reply. */
 const struct etcd_event *tail_next(struct tail *t);
-/* All that was read is taken, and ends with a whole revision: t->revision - 1. */
+/* Whether all events read have been consumed, and end with the complete revision t->revision -
+ * 1. */
 static inline bool tail_is_settled(const struct tail *t)
 {
     return t->running && !t->has_news && t->position == 0;
 }
-/* The ring from that revision on, which is at least t->first. */
+/* Returns the ring's events from `revision` on. Requires revision >= t->first. */
 const struct tail_event *tail_from(const struct tail *t, int64_t revision, size_t *ret_count);
 
-/* ETCD EVENTS with these options, for the tail and for others. */
+/* Sends ETCD EVENTS with these options. Also used by watch.c. */
 void tail_ask(struct pool *pool, struct pool_asker *asker, const struct user *user,
               int64_t revision, int64_t position, const struct slice *options, unsigned count);

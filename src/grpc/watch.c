@@ -8,15 +8,15 @@
 #include "grpc/tail.h"
 #include "node/timing.h"
 
-#define TURN_US            2000        /* for announcing events, and again for serving them */
-#define RESPONSE_BYTES     (1u << 20)  /* a response is cut at the first border behind it */
-#define REVISION_BYTES_MAX (64u << 20) /* of one watcher's events */
-#define WATCHER_BYTES      384         /* with its range and its entries in maps, about */
-#define READS_MAX          4           /* of watchers that are behind, at a time */
+#define TURN_US            2000        /* time per turn to announce events; as much to serve them */
+#define RESPONSE_BYTES     (1u << 20)  /* a longer response ends at the next revision boundary */
+#define REVISION_BYTES_MAX (64u << 20) /* limit on one watcher's events in one revision */
+#define WATCHER_BYTES      384         /* approximate memory, including range and map entries */
+#define READS_MAX          4           /* concurrent catch-up reads for watchers that are behind */
 #define PROGRESS_TICKS     (5 * GRPC_TICKS_PER_S)
 #define NO_LEADER_US       3000000
-/* A response costs its client several times as much as an event in it. So a round that has served
- * many watchers is followed by a pause, in which events gather. */
+/* For a client, a response costs several times as much as one event in it. So a round that has
+ * served many watchers is followed by a pause, to batch events. */
 #define PAUSE_RESPONSES_MIN 250
 #define PAUSE_US_A_RESPONSE 40
 #define PAUSE_US_MAX        50000
@@ -37,13 +37,13 @@ struct watcher {
     struct range *range;
     struct list_node link; /* in range->idle, or in its stream's `due` or `behind` */
     int64_t id;
-    int64_t next;  /* it has had all events before that revision */
-    int64_t floor; /* the lowest revision that progress may name */
+    int64_t next;  /* all events before this revision have been sent */
+    int64_t floor; /* the lowest revision that a progress response may report */
     bool idle;
-    bool skips[2]; /* by etcd_event.deleted */
+    bool skips[2]; /* event filters, indexed by etcd_event.deleted */
     bool wants_previous, may_fragment, wants_progress;
-    bool had_events;   /* since the last periodic progress */
-    bool progress_due; /* periodic */
+    bool had_events;   /* events were sent since the last periodic progress check */
+    bool progress_due; /* a periodic progress response is due */
 };
 
 struct watch_stream {
@@ -54,13 +54,13 @@ struct watch_stream {
     struct map64 *watchers;      /* by id */
     int64_t next_id;
     struct list_head due, behind;
-    struct watcher *creating; /* its revision is being read; NULL: that of a progress request is */
-    int64_t progress;         /* a request for it waits for that revision; 0: none does */
+    struct watcher *creating; /* waits for watch_ask_revision(); NULL for a progress request */
+    int64_t progress;         /* the revision that a progress request waits for; 0: none */
     uint64_t born_tick;
 
-    struct pool_asker read; /* of `reader`; its events gather in call->body */
+    struct pool_asker read; /* the catch-up read for `reader`; events collect in call->body */
     struct watcher *reader;
-    int64_t unfinished; /* the revision that is being read on; 0: none */
+    int64_t unfinished; /* the revision that is only partly read; 0: none */
 };
 
 struct watches {
@@ -70,10 +70,10 @@ struct watches {
     struct pool reads;
     struct list_head streams;
     struct list_head ready;   /* streams that have something to do */
-    struct list_head waiting; /* ... after the tail's next news, or the next tick */
-    struct buffer events;     /* of a response */
+    struct list_head waiting; /* streams to retry after the tail's next reply or the next tick */
+    struct buffer events;     /* scratch for one response's events */
     uint64_t watchers;
-    uint64_t responses; /* with events, since `ready` was last empty */
+    uint64_t responses; /* responses with events since `ready` was last empty */
     struct env_timer pause;
 };
 
@@ -97,7 +97,7 @@ static void watcher_move(struct watcher *w, struct list_head *to)
     list_push_back(to, &w->link);
 }
 
-/* Nothing in its range has happened before that revision that it has not had. */
+/* Marks the watcher as due. It must have received all events of its range before `revision`. */
 static void watcher_wake(struct watcher *w, int64_t revision)
 {
     w->next = revision > w->next ? revision : w->next;
@@ -147,7 +147,7 @@ static void watcher_free(struct watcher *w)
 
 /* --- responses --- */
 
-/* flag: the field that is set; 0: none. */
+/* `flag` is the number of a boolean field to set; 0: none. */
 static size_t reply_begin(struct watch_stream *s, int64_t revision, int64_t id, unsigned flag)
 {
     size_t begun = grpc_reply_begin(s->call, revision);
@@ -191,7 +191,7 @@ static void add_event(const struct watcher *w, const struct etcd_event *e, struc
     metrics_add(&w->stream->call->port->metrics->etcd_watch_events, 1);
 }
 
-/* At least one event, and no further one that would exceed RESPONSE_BYTES. */
+/* The length of the next fragment: as many events as fit in RESPONSE_BYTES, but at least one. */
 static size_t fragment_len(struct slice events)
 {
     struct proto_field field;
@@ -202,7 +202,7 @@ static size_t fragment_len(struct slice events)
     return len;
 }
 
-/* These are all its events up to that revision. */
+/* `events` must be all of the watcher's unsent events up to and including `revision`. */
 static void reply_events(struct watcher *w, struct slice events, int64_t revision)
 {
     struct grpc_call *call = w->stream->call;
@@ -240,7 +240,7 @@ static void take_page(struct watch_stream *s, const struct resp_reply *items)
     struct buffer *events = &s->call->body;
     struct etcd_event e;
     int64_t revision = items[TAIL_REVISION].integer, position = items[TAIL_POSITION].integer;
-    if (s->unfinished != 0 && revision > s->unfinished) { /* later ones are read again */
+    if (s->unfinished != 0 && revision > s->unfinished) { /* later revisions are reread */
         revision = s->unfinished + 1;
         position = 0;
     }
@@ -336,7 +336,7 @@ static bool has_room(const struct watch_stream *s)
     return grpc_call_has_room(s->call) && grpc_client_has_room(s->call->client);
 }
 
-/* false: the time is over. */
+/* Returns false if the turn's time budget is used up. */
 static bool serve_stream(struct watches *all, struct watch_stream *s, uint64_t until_us)
 {
     for (struct list_node *node; has_room(s) && (node = list_first(&s->due)) != NULL;) {
@@ -377,7 +377,7 @@ static bool may_serve(const struct watches *all)
 
 static void on_pause_over(struct env_timer *timer)
 {
-    /* The turn that it causes serves. */
+    /* Nothing to do: the timer causes a turn, which calls watches_serve(). */
 }
 
 static void end_round(struct watches *all)
@@ -444,7 +444,7 @@ void watch_stream_free(struct watch_stream *s)
     free(s);
 }
 
-/* Linearizable, and with the user's rights. */
+/* The read is linearizable, and runs with the user's permissions. */
 void watch_ask_revision(struct grpc_call *call)
 {
     tail_ask(&call->client->pools[POOL_READS], &call->asker, call->user, INT64_MAX, 0, NULL, 0);
@@ -522,7 +522,8 @@ static void finish_create(struct watch_stream *s, int64_t newest, int64_t compac
         cancel_compacted(w, newest, compacted);
         return;
     }
-    w->range->last = tail->revision - (tail->position == 0); /* its past may not be known */
+    /* A new range has no record of earlier events, so assume that the latest one matched. */
+    w->range->last = tail->revision - (tail->position == 0);
     watcher_wake(w, 0);
 }
 
