@@ -9,7 +9,7 @@ set(CMAKE_C_EXTENSIONS ON)
 set(CMAKE_CXX_STANDARD 17) # RocksDB's headers; clang's default is older
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(TORC_SANITIZE "" CACHE STRING "sanitizers, as -fsanitize takes them")
-set(TORC_DEBUG_LEVEL "$ENV{TORC_DEBUG_LEVEL}" CACHE STRING "for -g in release builds; 1 has only lines, and compiles faster")
+set(TORC_DEBUG_LEVEL "$ENV{DEBUG_LEVEL}" CACHE STRING "for -g in release builds; 1 has only lines, and compiles faster")
 set(TORC_ROCKSDB "" CACHE PATH "prefix of another RocksDB than the system's: see CONTRIBUTING.md")
 option(TORC_WERROR "warnings are errors; the presets turn it on" OFF)
 option(TORC_FUZZ "build the libFuzzer targets (clang)" OFF)
