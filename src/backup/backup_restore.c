@@ -26,7 +26,7 @@
 #include "client/quote.h"
 #include "client/sink.h"
 
-#define SESSION_AHEAD_MS 60000 /* how far a session's claimed start may be after its real one */
+#define SESSION_AHEAD_MS 60000 /* how far ahead a client may date the start of its SESSION */
 /* VSET's limits for one key, as in replica/siblings.h. */
 #define KEY_VALUES_MAX 64u
 #define KEY_BYTES_MAX  (1u << 20)

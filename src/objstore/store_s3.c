@@ -147,7 +147,7 @@ static int s3_sync(struct store_place *p, struct failure *failure)
 struct page {
     struct store_list *list;
     size_t prefix_bytes; /* length of the prefix to strip from keys */
-    size_t keys, below;  /* `below` omits a folder key equal to the prefix */
+    size_t keys, below;  /* keys on this page: all, and without the folder's own marker */
     size_t all_keys;     /* keys on all pages so far */
     unsigned empty;      /* consecutive pages without a key */
     bool goes_on;

@@ -16,10 +16,10 @@
 #include "wire/version.h"
 
 #define TEXT_SENT_BYTES_MAX 1024 /* EVALSHA of a text up to this size is sent as EVAL */
-/* Requests that are sent together are answered together. So a connection sends as many scripts at a
- * time as take WINDOW_US, estimated from its last ones. A shared transaction takes about ten rounds
- * even for one script, so it gets WINDOW_SPREAD_US: if these rounds took half of the time, the
- * window would stay at one script. */
+/* A connection sends its scripts in windows, and each window is answered as a whole. Its size is
+ * estimated from the last one, so that it takes WINDOW_US. Shared transactions aim at
+ * WINDOW_SPREAD_US: they take about ten round trips even for one script, which could otherwise keep
+ * the size at one. */
 #define WINDOW_US        1000000
 #define WINDOW_SPREAD_US 5000000
 #define WINDOW_FIRST     4

@@ -19,7 +19,7 @@
 #define COPY_ROW_BYTES   512 /* copying this many bytes counts as one more row of work */
 #define SPARED_BYTES_MAX (16u << 20)
 #define TTL_SAMPLES      16
-/* The index never shrinks, so its usage is counted as at most this many bytes per row. */
+/* The most index bytes counted per row. The index never shrinks, so eviction can't free more. */
 #define INDEX_RECORD_BYTES 16
 
 void table_evict_policy(struct table *t, struct evict_policy policy)
