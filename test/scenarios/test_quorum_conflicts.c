@@ -206,7 +206,7 @@ static void test_many(void **state)
     apart(first, then);
     struct client *c = client_at_one(&rig, 2);
     assert_int_equal(says(c, "CONFLICTS", "$5\r\nvalue\r\n$1\r\na\r\n"), 1000);
-    assert_int_equal(says(c, "CONFLICTS k1199", "$5\r\nkey\r\n"), 0);
+    assert_int_equal(says(c, "CONFLICTS k1199", "$3\r\nkey\r\n"), 1);
     assert_int_equal(says(c, "CONFLICTS k1199", "$5\r\nk1199\r\n"), 1);
     client_free(c);
     rig_end(&rig);
