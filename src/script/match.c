@@ -102,7 +102,7 @@ static bool in_set(int c, const char *p, const char *last)
     return !in;
 }
 
-static bool one(int c, const char *p, const char *p_end)
+static bool one(struct match *m, int c, const char *p, const char *p_end)
 {
     switch (*p) {
     case '.':
@@ -110,6 +110,7 @@ static bool one(int c, const char *p, const char *p_end)
     case '%':
         return in_class(c, (uint8_t)p[1]);
     case '[':
+        script_step(m->L, m->s, (unsigned)((p_end - p) / 4));
         return in_set(c, p, p_end - 1);
     default:
         return (uint8_t)*p == c;
@@ -121,7 +122,7 @@ static bool one(int c, const char *p, const char *p_end)
 static const char *longest(struct match *m, const char *at, const char *p, const char *p_end)
 {
     ptrdiff_t count = 0;
-    while (at + count < m->end && one((uint8_t)at[count], p, p_end))
+    while (at + count < m->end && one(m, (uint8_t)at[count], p, p_end))
         count++;
     script_step(m->L, m->s, (unsigned)(count < STEPS_MAX ? count : STEPS_MAX));
     for (; count >= 0; count--) {
@@ -138,7 +139,7 @@ static const char *shortest(struct match *m, const char *at, const char *p, cons
         const char *end = match(m, at, p_end + 1);
         if (end != NULL)
             return end;
-        if (at >= m->end || !one((uint8_t)*at, p, p_end))
+        if (at >= m->end || !one(m, (uint8_t)*at, p, p_end))
             return NULL;
     }
 }
@@ -259,7 +260,7 @@ static const char *match_items(struct match *m, const char *at, const char *p)
             return longest(m, at, p, p_end);
         if (*p_end == '-')
             return shortest(m, at, p, p_end);
-        bool here = at < m->end && one((uint8_t)*at, p, p_end);
+        bool here = at < m->end && one(m, (uint8_t)*at, p, p_end);
         if (*p_end == '+')
             return here ? longest(m, at + 1, p, p_end) : NULL;
         if (*p_end == '?') {
