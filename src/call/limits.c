@@ -3,8 +3,8 @@
 #include "node/config.h"
 #include "node/timing.h"
 
-#define REHEARSED_TIME_FACTOR 10
-#define CLUSTER_TIME_NS       100000000 /* a script's time limit at the default election timeout */
+#define REHEARSED_EXTRA_NS UINT64_C(10000000000) /* well within what /livez allows */
+#define CLUSTER_TIME_NS    100000000 /* a script's time limit at the default election timeout */
 
 /* The shard sends no heartbeats while a script runs. */
 static uint64_t cluster_time_ns(const struct call *c)
@@ -17,7 +17,7 @@ uint64_t call_time_ns_max(const struct call *c, bool in_cluster)
     uint64_t ns = (uint64_t)call_settings(c)->script_time_max * 1000000;
     /* The real run after a rehearsal can't be undone, so it must not fail for being slower. */
     if (c->script != NULL && c->script->rehearsed)
-        return ns * REHEARSED_TIME_FACTOR;
+        return ns + REHEARSED_EXTRA_NS;
     return in_cluster && ns > cluster_time_ns(c) ? cluster_time_ns(c) : ns;
 }
 
