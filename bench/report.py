@@ -301,7 +301,7 @@ ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for eve
 def origin(machine: Result, body: Blocks) -> str:
     """Names the commit, the machine, and the versions of the servers that `body` mentions."""
     versions = ", ".join(" ".join(one) for one in machine["versions"].items() if one[0] in "".join(body))
-    return text(f"""Commit: `{machine['commit']}`. {f'Peers: {versions}.' if versions else ''} Machine: {machine['cores']} cores
+    return text(f"""Commit: `{machine.get('commit', 'unknown')}`. {f'Peers: {versions}.' if versions else ''} Machine: {machine['cores']} cores
                 ({machine['processor']}), {machine['memory_bytes'] / MIB / 1024:.0f} GiB, Linux {machine['linux']},
                 {machine['file_system']}.""")
 
