@@ -78,6 +78,8 @@ struct session {
 
     enum session_wait wait;
     uint64_t due_us;
+    uint64_t
+        unconfirmed_us; /* when it began to wait for a confirmed cluster state; 0: it has not */
     uint64_t unknown_since_us; /* when it began to wait for the cluster's state; 0: not waiting */
     struct fetch *fetch;
     struct gather *gather;  /* commands that run elsewhere, until all are answered */

@@ -6,8 +6,10 @@
 #include "call/db_number.h"
 #include "command/cluster_call.h"
 #include "command/gather.h"
+#include "node/timing.h"
 
-#define POLL_US 5000
+#define POLL_US    5000
+#define RESUMED_US 250000 /* a command sent this soon after the wait is the one that waited */
 
 enum cluster_trust unconfirmed_trust(const struct front *f)
 {
@@ -48,9 +50,20 @@ bool unconfirmed_waits(struct session *s, const struct call *c)
 {
     if (!depends_on_state(c))
         return false;
-    if (!gather_first(s))
-        session_delay(s, POLL_US);
+    if (gather_first(s))
+        return true;
+    if (s->unconfirmed_us == 0)
+        s->unconfirmed_us = front_now_us(s->front);
+    session_delay(s, POLL_US);
     return true;
+}
+
+uint64_t unconfirmed_take_due_us(struct session *s)
+{
+    uint64_t timeout_us = timing_command_us(s->front->node), now_us = front_now_us(s->front);
+    uint64_t due_us = s->unconfirmed_us + timeout_us;
+    s->unconfirmed_us = 0;
+    return now_us < s->due_us + RESUMED_US && due_us > now_us + timeout_us / 4 ? due_us : 0;
 }
 
 /* Whether a newer state might have this keyspace: the name is unknown here, but valid. Every number

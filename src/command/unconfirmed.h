@@ -20,6 +20,9 @@ enum cluster_trust unconfirmed_trust(const struct front *f);
 bool unconfirmed_logs_in(const struct call *c);
 /* Call while front->trust is CLUSTER_STARTING. Returns true if the session was parked to retry. */
 bool unconfirmed_waits(struct session *s, const struct call *c);
+/* Call once if session.unconfirmed_us is set. Returns the deadline of the commands that have
+ * waited, as their wait counts towards cluster-timeout. Returns 0 if the wait ended a while ago. */
+uint64_t unconfirmed_take_due_us(struct session *s);
 /* Call while the state is unconfirmed. Returns true if the command selects an unknown keyspace. It
  * then gets an error and the connection closes, so that no later command runs in the wrong
  * keyspace. */

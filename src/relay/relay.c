@@ -540,6 +540,8 @@ static bool relay_send(struct gather *g)
     y->begin_us = front_now_us(g->front);
     if (unlikely(y->flags & CMD_PUSH))
         relay_mark_pushes(y);
+    if (unlikely(g->session->unconfirmed_us != 0) && y->txn == NULL)
+        route_hurries(y->route, unconfirmed_take_due_us(g->session));
     bool over = y->txn != NULL ? txn_go(y->txn, on_done, y) : route_go(y->route, on_done, y);
     return over && is_answered(y);
 }
