@@ -51,11 +51,12 @@ run({
   bottleneck: {
     plainOnly: true,
     use: async () => {
-      const limiters = [0, 1].map((n) => new Bottleneck({
-        id: 'bottle', datastore: 'ioredis', clearDatastore: n === 0, clientOptions: address(n), maxConcurrent: 1,
-      }));
+      const limiters = [];
       atEnd(() => Promise.all(limiters.map((limiter) => limiter.disconnect(false))));
-      for (const limiter of limiters) await limiter.ready();
+      for (const n of [0, 1]) { // in turn, or the first one may clear the second one's registration
+        limiters.push(new Bottleneck({ id: 'bottle', datastore: 'ioredis', clearDatastore: n === 0, clientOptions: address(n), maxConcurrent: 1 }));
+        await limiters[n].ready();
+      }
       let working = 0;
       await Promise.all([...Array(ALLOWED).keys()].map((n) => limiters[n % 2].schedule(async () => {
         working += 1;
