@@ -4,6 +4,8 @@
 
 #include "group/group.h"
 
+struct shard;
+
 struct machine_gate {
     uint32_t txns;      /* transactions that hold locks here */
     uint32_t decisions; /* commit decisions stored in this partition */
