@@ -1,4 +1,5 @@
 /* Recovery: replays the commit log into the shards' tables and groups. */
+#include "base/check.h"
 #include "base/planted.h"
 #include "base/status.h"
 #include "node/log_splice.h"
@@ -172,6 +173,7 @@ void node_recovered(struct node *node)
 {
     plain_end(node);
     keyspaces_skip_used(node);
+    CHECK(node->shards > 0);
     for (unsigned i = 0; i < node->shards; i++)
         engine_warm(node->shard[i]->engine);
     node_keyspaces_install(&node->keyspaces_durable, &node->keyspaces);
