@@ -92,7 +92,7 @@ void call_node_put(struct call *c, const struct key *owner, struct slice name, s
  * ST_AGAIN comes only from call_reach(). Tree node sizes and these limits come from the settings:
  *
  *              standalone           in a cluster (the place has `spaces`)
- *   time       script-time-max      also a third of election-timeout
+ *   time       script-time-max      the same (call/limits.c)
  *   reply      64 MiB               64 MiB
  *   writes     256 MiB, free space  cluster-command-bytes-max
  *

@@ -46,7 +46,7 @@ struct call_place {
      * generates object ids. NULL: each run gets different numbers. */
     struct prng *random;
     unsigned tier_reads; /* for engine_look_bounded() */
-    uint64_t spent_ns;   /* time used by long runs on collections, which share one limit */
+    uint64_t spent_ns;   /* time used by scripts and long commands, which share one limit */
     bool counts_errors;  /* count errors in INFO, since replies go straight to a client */
     bool local;
     bool late; /* a row has expired by the clock but not by the log: MACHINE_LATE */

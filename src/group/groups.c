@@ -9,6 +9,7 @@
 #include "base/status.h"
 #include "group/group_prefetch.h"
 #include "group/group_private.h"
+#include "node/busy.h"
 #include "node/node.h"
 #include "node/timing.h"
 
@@ -26,6 +27,13 @@ static void on_timer(struct env_timer *timer)
 {
 }
 
+static uint64_t busy_us(const struct raft_excuses *excuses, uint64_t node, uint32_t group,
+                        uint64_t heard_us)
+{
+    const struct groups *gs = container_of(excuses, struct groups, excuses);
+    return busy_excuse_us(gs->shard->node, node, group, heard_us);
+}
+
 int groups_create(const struct groups_options *options, struct groups **ret_groups)
 {
     struct shard *s = options->shard;
@@ -33,6 +41,8 @@ int groups_create(const struct groups_options *options, struct groups **ret_grou
         return ST_INVALID;
     struct groups *gs = mem_zalloc(sizeof(*gs));
     gs->options = *options;
+    gs->excuses.busy_us = busy_us;
+    gs->options.limits.excuses = &gs->excuses;
     gs->shard = s;
     gs->heartbeat_ms = options->limits.heartbeat_ms;
     uint64_t kept = __atomic_load_n(&s->node->clock_kept, __ATOMIC_RELAXED);
@@ -323,9 +333,10 @@ static void retime(struct groups *gs)
     quorums_retime(gs);
 }
 
+/* What became due during a long turn waits for the next one, which reads the messages first. */
 static void ticks(struct groups *gs)
 {
-    uint64_t now_us = gs->shard->now_us;
+    uint64_t now_us = shard_turn_us(gs->shard);
     for (unsigned i = 0; i < gs->count; i++) { /* each once at most */
         struct heap_node *top = heap_top(&gs->due);
         if (top == NULL || top->key > now_us || !groups_room(gs, 0))
@@ -506,7 +517,7 @@ void groups_turn(struct groups *gs)
     gs->in_turn = false;
     bool room = groups_room(gs, 0);
     arm(gs, !list_empty(&gs->busy) || quorums_busy(gs) || !list_empty(&gs->finished) ||
-                (room && groups_rewrite_idle(gs)));
+                s->late_us != 0 || (room && groups_rewrite_idle(gs)));
 }
 
 /* --- the log's beginning --- */

@@ -157,7 +157,7 @@ static void pulse_send(struct groups *gs, const struct groups_pair *pair, bool w
 void groups_pulse_turn(struct groups *gs)
 {
     uint64_t now_us = gs->shard->now_us;
-    if (now_us < groups_pulse_due_us(gs))
+    if (shard_turn_us(gs->shard) < groups_pulse_due_us(gs))
         return;
     gs->pulse_us = timing_next_us(now_us, interval_us(gs));
     bool room = groups_room(gs, 0);

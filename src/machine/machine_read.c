@@ -54,6 +54,7 @@ static enum machine_outcome read_command(struct machine *m, struct group *g,
     m->reply.version = o->version;
     struct reply_mark mark = reply_mark(&m->reply);
     machine_run_item(m, &place, &item, group_now_ms(g), &call);
+    m->read_ns = place.spent_ns;
     if (call.status != 0 || place.odd) {
         reply_truncate(&m->reply, mark);
         notices_cut(place.notices, noted);

@@ -171,7 +171,7 @@ static void on_record(struct peer_link *link, uint8_t kind, struct slice payload
         if (!link->pong_queued) /* who pings without end is answered once */
             peer_link_send_empty(link, SEALED_PONG);
         link->pong_queued = true;
-    } else if (kind == SEALED_FRAME || kind == SEALED_MEMBER) {
+    } else if (kind == SEALED_FRAME || kind == SEALED_MEMBER || kind == SEALED_BUSY) {
         if (link->set->ops->record(link, kind, payload) < 0)
             peer_link_close(link, PEER_LINK_GARBAGE);
     } else if (kind == SEALED_PART || kind == SEALED_LAST_PART) {

@@ -68,7 +68,7 @@ struct peer_link_counters {
 
 struct peer_link_ops {
     void (*up)(struct peer_link *link);
-    /* A frame or a member packet; borrowed. Negative: ends the link as garbage. */
+    /* A frame, member packet or busy signal; borrowed. Negative: ends the link as garbage. */
     int (*record)(struct peer_link *link, enum sealed_kind kind, struct slice payload);
     void (*ended)(struct peer_link *link, enum peer_link_end end);
 };
@@ -96,7 +96,7 @@ struct peer_link {
     void *owner; /* the caller's */
     uint64_t id; /* of all links ever of this set; not 0 */
     struct peer_address address;
-    bool dialed, up, paused, finishing, pong_queued;
+    bool dialed, up, paused, finishing, pong_queued, signal_queued;
     bool referred;           /* `address` is the client port that led to this link */
     bool held;               /* only heartbeats and votes leave */
     bool told_end;           /* the other side was told that nothing follows */
@@ -131,6 +131,8 @@ int peer_link_accept(struct peer_link_set *set, int fd, const struct peer_addres
 
 /* Takes `out` over. false: the queue is full, `out` is freed. */
 bool peer_link_send(struct peer_link *link, struct peer_out *out);
+/* Sends a busy signal ahead of all frames, unless the link is not up or one is still queued. */
+void peer_link_signal(struct peer_link *link, struct slice signal);
 void peer_link_pause(struct peer_link *link);  /* no more records come */
 void peer_link_resume(struct peer_link *link); /* they do again */
 /* While held it stands and takes output, but sends only heartbeats and votes: they may go before

@@ -107,6 +107,15 @@ bool peer_link_send(struct peer_link *link, struct peer_out *out)
     return true;
 }
 
+void peer_link_signal(struct peer_link *link, struct slice signal)
+{
+    if (!link->up || link->signal_queued || link->output_ends_us != 0 || peer_link_ending(link))
+        return;
+    struct peer_out *out = peer_out_make(0, SEALED_BUSY, signal);
+    out->urgent = link->signal_queued = true;
+    enqueue_first(link, out);
+}
+
 void peer_link_send_plain(struct peer_link *link, const uint8_t message[HANDSHAKE_BYTES])
 {
     enqueue_first(link, peer_out_make_plain(slice_make(message, HANDSHAKE_BYTES)));
@@ -188,6 +197,8 @@ void peer_link_sent(struct loop_socket *socket, ssize_t result)
         link->head = out->behind;
         if (out->kind == SEALED_PONG)
             link->pong_queued = false;
+        if (out->kind == SEALED_BUSY)
+            link->signal_queued = false;
         if (out->kind == SEALED_PING && link->waits_us == 0)
             link->waits_us = peer_link_now_us(link);
         link->long_bytes -= peer_out_long(out) ? out->len : 0;

@@ -11,10 +11,12 @@
 #include "base/status.h"
 #include "net/peers_private.h"
 #include "net/thread.h"
+#include "node/timing.h"
 
 #define TASKS_MAX     65536 /* frames in the mailbox, beside their limit in bytes */
 #define BACKLOG       128
 #define TICK_US       100000
+#define TICK_PHASE_US (BUSY_TURN_US + 5000)
 #define FREE_PORTS    8 /* tried when any will do: what TCP has free may be taken for UDP */
 #define LOOPBACK      "127.0.0.1 -::1"
 #define EVERYWHERE    "*"
@@ -405,7 +407,11 @@ static void on_tick(struct env_timer *timer)
         tls_port_end_revoked(&p->tls, context);
         tls_context_unref(context);
     }
-    loop_timer(p->loop, timer, loop_now(p->loop).mono_us + TICK_US);
+    /* Shards send pulses at multiples of TICK_US. A turn that has kept one from doing so counts as
+     * long by the next tick. */
+    uint64_t every_us = peers_busy_look(p) ? BUSY_LOOK_US : TICK_US;
+    uint64_t due_us = timing_next_us(loop_now(p->loop).mono_us - TICK_PHASE_US, every_us);
+    loop_timer(p->loop, timer, due_us + TICK_PHASE_US);
 }
 
 static void *body(void *argument)

@@ -24,6 +24,7 @@
 #include "cluster/cluster_name.h"
 #include "net/peer_address.h"
 #include "net/peer_link.h"
+#include "node/busy.h"
 #include "node/config.h"
 
 #define PEERS_MAX       1024 /* nodes */
@@ -62,7 +63,9 @@ struct peers_handlers {
     void (*copied)(void *ctx, bool there, const struct peer_address *address);
     /* Who was dialed takes nothing without TLS, which this node has none of. */
     void (*wants_tls)(void *ctx, const struct peer_address *address);
-    void (*turn)(void *ctx); /* at each turn's end */
+    void (*turn)(void *ctx);                  /* at each turn's end */
+    struct busy_look (*busy_look)(void *ctx); /* at each tick; see node/busy.h */
+    int (*busy_heard)(void *ctx, uint64_t node, struct slice signal); /* negative: it is garbage */
     /* The certificate for one link, a reference; not NULL unless `tls` is off. */
     struct tls_context *(*tls_context)(void *ctx);
     /* What people call the node, for log lines; may be NULL. */

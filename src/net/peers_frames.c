@@ -12,6 +12,7 @@ struct shares {
     uint32_t count[PEERS_SHARDS_MAX];
     size_t bytes[PEERS_SHARDS_MAX];
     unsigned shards, last; /* how many have something; one of them */
+    uint64_t shedding;     /* peers_busy_shedding() */
 };
 
 void peers_frame_free(struct peers_frame *frame)
@@ -56,15 +57,23 @@ static void hand_over(struct peers *p, unsigned shard, struct peers_frame *frame
     peers_frame_free(frame);
 }
 
-static int share_out(struct frame frame, unsigned shards, struct wire_refusals *refusals,
-                     struct shares *ret_shares)
+static bool is_shed(const struct shares *s, unsigned shard, struct slice message)
 {
-    struct shares s = {0};
+    return unlikely(s->shedding >> shard & 1) &&
+           (message_code(message) == MESSAGE_APPEND || message_code(message) == MESSAGE_SNAPSHOT);
+}
+
+static int share_out(struct frame frame, unsigned shards, uint64_t shedding,
+                     struct wire_refusals *refusals, struct shares *ret_shares)
+{
+    struct shares s = {.shedding = shedding};
     struct slice message;
     uint32_t group;
     int st;
     while ((st = frame_skip(&frame, refusals, &group, &message)) == 0) {
         unsigned shard = group % shards;
+        if (is_shed(&s, shard, message))
+            continue;
         s.shards += s.count[shard] == 0;
         s.last = shard;
         s.count[shard]++;
@@ -85,6 +94,8 @@ static void split(struct peers *p, struct frame frame, const struct shares *shar
     uint32_t group;
     while (frame_skip(&frame, NULL, &group, &message) == 0) {
         unsigned shard = group % p->options.shards;
+        if (is_shed(shares, shard, message))
+            continue;
         if (parts[shard] == NULL) {
             parts[shard] = frame_make(p, FRAME_HEADER_BYTES + shares->bytes[shard]);
             parts[shard]->len = FRAME_HEADER_BYTES; /* so far */
@@ -110,8 +121,9 @@ int peers_frame_in(struct peers *p, struct peer_link *link, struct slice bytes)
     int st = frame_parse(bytes, p->links.self.cluster, p->links.self.node, refusals, &frame);
     if (st == 0 && frame.head.from != link->handshake.peer.node)
         st = wire_refuse(refusals, WIRE_REFUSED_SOURCE, ST_PROTOCOL);
-    if (st == 0 && p->options.shards > 1)
-        st = share_out(frame, p->options.shards, refusals, &shares);
+    uint64_t shedding = unlikely(p->stalled != 0) ? peers_busy_shedding(p, bytes.len) : 0;
+    if (st == 0 && (p->options.shards > 1 || shedding != 0))
+        st = share_out(frame, p->options.shards, shedding, refusals, &shares);
     if (st < 0) {
         p->counters.frames_refused++;
         return st == ST_DENIED ? 0 : st; /* of another cluster: we may have joined one since */
@@ -119,7 +131,7 @@ int peers_frame_in(struct peers *p, struct peer_link *link, struct slice bytes)
     p->counters.frames_in++;
     if (p->options.handlers.frame == NULL)
         return 0;
-    if (shares.shards > 1) {
+    if (shares.shards > 1 || shedding != 0) {
         split(p, frame, &shares);
     } else {
         struct peers_frame *whole = frame_make(p, bytes.len);

@@ -430,10 +430,12 @@ static int on_record(struct peer_link *link, enum sealed_kind kind, struct slice
 {
     struct peers *p = of_link(link);
     link->used_us = now_us(p);
-    if (kind == SEALED_FRAME && p->options.tls == TLS_REQUIRED && link->socket.layer == NULL)
+    if (kind != SEALED_MEMBER && p->options.tls == TLS_REQUIRED && link->socket.layer == NULL)
         return refuse_plain(p, link);
     if (kind == SEALED_FRAME) /* only from dialers: see peer_link.h */
         return link->dialed ? ST_PROTOCOL : peers_frame_in(p, link, payload);
+    if (kind == SEALED_BUSY)
+        return link->dialed ? ST_PROTOCOL : peers_busy_in(p, link, payload);
     if (payload.len > DATAGRAM_STREAM_BYTES_MAX)
         return ST_PROTOCOL;
     if (p->options.handlers.stream != NULL)

@@ -58,6 +58,7 @@ struct peers {
     atomic_uint lack;            /* ... and why */
     unsigned pending;            /* accepted, not proved */
     bool paused;                 /* some link is */
+    uint64_t stalled;            /* of the last busy_look() */
     struct prng prng;
     struct env_timer tick;
     uint64_t logged_us; /* the last line about someone that is no node of ours */
@@ -139,6 +140,13 @@ tls_port_told peers_tls_told;
 int peers_frame_in(struct peers *p, struct peer_link *link, struct slice bytes);
 bool peers_may_resume(const struct peers *p);
 void peers_resume(struct peers *p);
+
+/* peers_busy.c: busy shards. */
+bool peers_busy_look(struct peers *p); /* at each tick. true: the next one is due sooner */
+int peers_busy_in(struct peers *p, const struct peer_link *link, struct slice signal);
+/* The shards whose appends and snapshot chunks in this frame are to be dropped, a bit each. Else
+ * the input of one busy shard would pause the links for all. Raft sends such messages again. */
+uint64_t peers_busy_shedding(const struct peers *p, size_t frame_bytes);
 
 /* peers_udp.c: a socket beside each listener, on its address and port. ST_EXISTS: taken. */
 int peers_udp_open(struct peers *p, int listener_fd);

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "node/busy.h"
 #include "ring/map.h"
 
 int node_create(const struct node_options *options, struct node **ret_node)
@@ -19,6 +20,7 @@ int node_create(const struct node_options *options, struct node **ret_node)
         slot_place(slot_layers(options->partitions, RING_LAYERS_MAX), 0, options->partitions);
     node->leader_hints = mem_zalloc(node->places * sizeof(*node->leader_hints));
     node->parts = mem_zalloc(node->places * sizeof(*node->parts));
+    node->busy = busy_create();
     node->durable = options->durable;
     node->upgraded = options->upgraded;
     node->commit_on_sync = options->commit_on_sync;
@@ -48,6 +50,7 @@ void node_free(struct node *node)
     buffer_free(&node->plain_row); /* where the replay has failed */
     free(node->leader_hints);
     free(node->parts);
+    busy_free(node->busy);
     free(node);
 }
 

@@ -233,6 +233,7 @@ struct node {
     /* Shards that still apply what their log held at the start; such a node takes no leaderships
      * either (group/groups_catchup.c). Atomic. */
     unsigned applying;
+    struct busy *busy; /* node/busy.h */
     uint64_t hash_seed, actor, hlc_floor;
     enum identity_log log_past; /* what a replay found; set before groups_recover() */
     uint64_t hlc_reserved; /* stamps stay below; moved on, once persisted, by node_hlc_reserved() */

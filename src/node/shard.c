@@ -124,14 +124,22 @@ static void clock_update(struct shard *s)
     s->now_us = mono_us;
     if (s->now_ms >= node_clock_ms(s->node) + CLOCK_TOLD_MS)
         __atomic_store_n(&s->node->clock_ms, s->now_ms, __ATOMIC_RELAXED);
+    hlc_reserved(&s->hlc, __atomic_load_n(&s->node->hlc_reserved, __ATOMIC_RELAXED));
+    s->quorum_clock.reserved = s->hlc.reserved;
+}
+
+void shard_turn_late(struct shard *s)
+{
+    uint64_t begin_us = shard_turn_us(s);
+    clock_update(s);
+    s->late_us = s->now_us - begin_us;
 }
 
 void shard_turn_begin(struct shard *s)
 {
     s->turn++;
+    s->late_us = 0;
     clock_update(s);
-    hlc_reserved(&s->hlc, __atomic_load_n(&s->node->hlc_reserved, __ATOMIC_RELAXED));
-    s->quorum_clock.reserved = s->hlc.reserved;
     if (unlikely(s->lsn == 0) && s->node->durable)
         s->lsn = s->env->ops->log_end_lsn(s->env); /* a replay told the engine as much */
 }

@@ -82,7 +82,9 @@ struct shard {
     uint64_t now_us;  /* monotonic, of this turn */
     uint64_t wall_ms; /* the wall clock as it was then, set back or not */
     uint64_t slew_base_us;
-    uint64_t turn;           /* number of the current turn, from 1 */
+    uint64_t late_us; /* how far shard_turn_late() has moved now_us in this turn */
+    bool runs_long;   /* all members know WIRE_FEATURE_BUSY, so a long turn causes no election */
+    uint64_t turn;    /* number of the current turn, from 1 */
     uint64_t committed_turn; /* replies that depend on turns <= this may leave */
     uint64_t lsn;            /* end of what this shard wrote to the log */
     uint64_t writes;         /* records put by this thread, replicated ones too; relaxed atomic */
@@ -100,6 +102,14 @@ int shard_create(struct node *node, struct env *env, unsigned id, struct engine 
 void shard_free(struct shard *s);
 
 void shard_turn_begin(struct shard *s);
+/* Reads the clocks again, between two commands of a long turn. Otherwise a request that has arrived
+ * meanwhile would get a time before it was sent, and other nodes' clocks would seem to be ahead. */
+void shard_turn_late(struct shard *s);
+/* When the turn began. Messages that have arrived since may be unread. */
+static inline uint64_t shard_turn_us(const struct shard *s)
+{
+    return s->now_us - s->late_us;
+}
 /* Writes the batch to the log, lets the engine do its steps. Returns true when the engine wants
  * another turn soon. */
 bool shard_turn_end(struct shard *s);

@@ -3,6 +3,16 @@
 #include "base/planted.h"
 #include "raft/raft_private.h"
 
+/* A busy follower sends no answers, and a busy leader reads none. */
+static uint64_t excused_us(const struct raft *r, const struct raft_peer *p)
+{
+    uint64_t own_us = raft_excused_us(r, r->id, p->heard_us);
+    uint64_t its_us = raft_excused_us(r, p->id, p->heard_us);
+    if (PLANTED(busy_self_unexcused))
+        return its_us;
+    return own_us > its_us || PLANTED(busy_follower_unexcused) ? own_us : its_us;
+}
+
 static uint64_t reached(const struct raft *r, uint64_t id, enum raft_quorum what)
 {
     if (id == r->id && what == QUORUM_MATCH && PLANTED(leader_counts_unsynced))
@@ -16,6 +26,8 @@ static uint64_t reached(const struct raft *r, uint64_t id, enum raft_quorum what
         return 0;
     if (what == QUORUM_LEASE)
         return raft_peer_lease_us(r, p);
+    if (what == QUORUM_EXCUSED)
+        return excused_us(r, p);
     return what == QUORUM_MATCH ? p->match : what == QUORUM_ROUND ? p->round : p->heard_us;
 }
 

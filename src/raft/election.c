@@ -6,7 +6,8 @@
  *   disregards requests for votes. Leases rest on that, so it also holds for one timeout after a
  *   start, when it is not known any more who was heard. A transfer's requests are exempt: that
  *   leader has given up its lease, and takes none any more in its term (transfer.c);
- * - check-quorum (6.2): a leader that a majority has not answered for two timeouts steps down.
+ * - check-quorum (6.2): a leader that a majority has not answered for two timeouts steps down;
+ * - excuses (struct raft_excuses): timeouts count from when a replica was last known to be busy.
  *
  * leader_timeout_ms protects a leader that may only be slow. A replica that knows no leader has
  * nothing to protect: it waits election_ms, doubled for each of its campaigns, so that votes also
@@ -68,6 +69,25 @@ bool raft_in_touch(const struct raft *r)
     bool follows = r->leader != 0 && !raft_quorum_alone(r);
     uint64_t within_us = raft_ms(follows ? raft_leader_timeout_ms(r) : r->limits->election_ms);
     return r->heard_us != 0 && r->now_us - r->heard_us < within_us;
+}
+
+uint64_t raft_excused_us(const struct raft *r, uint64_t id, uint64_t heard_us)
+{
+    const struct raft_excuses *excuses = r->limits->excuses;
+    uint64_t node = id == r->id ? 0 : raft_node_of(r, id);
+    if (excuses == NULL || (node == 0 && id != r->id))
+        return heard_us;
+    uint64_t busy_us = excuses->busy_us(excuses, node, r->group, heard_us);
+    return busy_us > heard_us ? busy_us : heard_us;
+}
+
+/* Whether the leader has been busy since its last message, and within its timeout. */
+static bool leader_excused(const struct raft *r)
+{
+    if (r->role != RAFT_FOLLOWER || r->leader == 0 || PLANTED(busy_leader_unexcused))
+        return false;
+    uint64_t busy_us = raft_excused_us(r, r->leader, r->heard_us);
+    return busy_us > r->heard_us && r->now_us < busy_us + raft_ms(raft_leader_timeout_ms(r));
 }
 
 /* Who has no vote in the configuration in force may still be needed to commit it (4.2.2): he may
@@ -253,6 +273,8 @@ void raft_election_tick(struct raft *r)
             return;
         if (r->role == RAFT_CANDIDATE && !vote_durable(r))
             raft_election_reset(r); /* nobody was asked yet */
+        else if (leader_excused(r))
+            raft_election_reset_at(r, raft_excused_us(r, r->leader, r->heard_us));
         else
             precampaign(r);
     } else if (r->role == RAFT_FOLLOWER && !raft_in_touch(r)) {
@@ -287,10 +309,11 @@ static void vote_answer(struct raft *r, const struct raft_message *request, bool
 }
 
 /* A leader that asks for votes in a later term has restarted or stepped down. Waiting the long
- * timeout for it would protect nothing. */
+ * timeout for it, or excusing it, would protect nothing. */
 static void leader_resigned(struct raft *r, const struct raft_message *request)
 {
-    if (r->limits->leader_timeout_ms == 0 || request->from != r->leader || request->term <= r->term)
+    if (request->from != r->leader || request->term <= r->term ||
+        (r->limits->leader_timeout_ms == 0 && !leader_excused(r)))
         return;
     raft_follow(r, r->term, 0);
     raft_election_reset(r);
@@ -305,6 +328,8 @@ bool raft_recv_vote_request(struct raft *r, const struct raft_message *m)
     bool in_touch = raft_in_touch(r) && !(PLANTED(vote_despite_leader) && r->role != RAFT_LEADER);
     if (!(v->flags & VOTE_TRANSFER) && (in_touch || r->now_us < r->voting_from_us))
         return true; /* disregarded, whatever its term (4.2.3, 6.4.1) */
+    if ((v->flags & VOTE_PRE) && leader_excused(r))
+        return true;
 
     /* "at least as up-to-date" (3.6.1) */
     bool current = v->last_term > r->log.last_term ||

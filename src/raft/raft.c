@@ -307,6 +307,8 @@ uint64_t raft_heard_us(const struct raft *r)
 
 uint64_t raft_fresh_us(const struct raft *r)
 {
+    if (PLANTED(busy_keeps_fresh) && r->fresh)
+        return raft_excused_us(r, r->leader, raft_heard_us(r));
     if (r->fresh)
         return raft_heard_us(r);
     return r->started && r->role != RAFT_LEADER ? r->fresh_us : 0;

@@ -56,6 +56,15 @@ struct raft_reader {
     uint64_t (*term)(struct raft_reader *reader, uint64_t index); /* at once, from memory */
 };
 
+/* Tells a replica that is busy from one that has failed. It delays elections and check-quorum, and
+ * nothing else: safety never depends on it. */
+struct raft_excuses {
+    /* When the group's replica on `node` was last known to be busy; 0: never. The result must stop
+     * growing some time after heard_us, the last real message. Node 0 is the asking replica's. */
+    uint64_t (*busy_us)(const struct raft_excuses *excuses, uint64_t node, uint32_t group,
+                        uint64_t heard_us);
+};
+
 struct raft_limits {               /* all > 0, unless noted */
     uint32_t election_ms;          /* a follower waits so long at least, twice that at most; a
                                       leader for answers twice that */
@@ -79,6 +88,7 @@ struct raft_limits {               /* all > 0, unless noted */
     /* 0, or above election_ms and at most leader_timeout_ms. A follower that answers a heartbeat
      * promises to grant no vote for this long. Every member must know HEARTBEAT_PROMISE. */
     uint16_t promise_ms;
+    const struct raft_excuses *excuses; /* may be NULL */
 };
 
 struct raft_start {

@@ -265,6 +265,8 @@ void raft_election_reset(struct raft *r);
 void raft_election_reset_at(struct raft *r, uint64_t since_us);
 bool raft_in_touch(const struct raft *r); /* a leader was heard within its timeout */
 bool raft_stands(const struct raft *r);   /* may become leader */
+/* From when the silence of replica `id` counts: heard_us, or later if it was busy since. */
+uint64_t raft_excused_us(const struct raft *r, uint64_t id, uint64_t heard_us);
 void raft_campaign(struct raft *r, bool transfer);
 void raft_election_tick(struct raft *r);
 void raft_votes_count(struct raft *r);
@@ -302,7 +304,7 @@ void raft_append_answer(struct raft *r); /* what is durable by now */
 bool raft_leader_heard(struct raft *r, const struct raft_message *m, bool *ret_current);
 
 /* --- commit.c --- */
-enum raft_quorum { QUORUM_MATCH, QUORUM_ROUND, QUORUM_HEARD, QUORUM_LEASE };
+enum raft_quorum { QUORUM_MATCH, QUORUM_ROUND, QUORUM_HEARD, QUORUM_EXCUSED, QUORUM_LEASE };
 /* What a majority (of old and of new voters) has reached. */
 uint64_t raft_quorum(const struct raft *r, enum raft_quorum what);
 bool raft_quorum_votes(const struct raft *r);

@@ -65,6 +65,8 @@ uint64_t raft_peer_lease_us(const struct raft *r, const struct raft_peer *p)
     if (PLANTED(lease_by_own_timeout))
         long_us = lease_us(r, r->limits->promise_ms);
     uint64_t end_us = p->round == 0 ? 0 : p->round + (long_us > least_us ? long_us : least_us);
+    if (PLANTED(busy_extends_lease) && p->round != 0)
+        end_us = raft_excused_us(r, p->id, p->round) + least_us;
     uint64_t pulsed_us = p->bound ? p->bond->lease_us : p->offered ? 0 : p->pulsed_us;
     return pulsed_us > end_us ? pulsed_us : end_us;
 }

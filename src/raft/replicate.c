@@ -249,7 +249,9 @@ static bool heard_by_all(const struct raft *r)
  * that gives up before anybody misses it costs an election for nothing. */
 static bool heard_lately(const struct raft *r)
 {
-    return r->now_us - raft_quorum(r, QUORUM_HEARD) <= 2 * raft_ms(raft_leader_timeout_ms(r));
+    uint64_t within_us = 2 * raft_ms(raft_leader_timeout_ms(r));
+    return r->now_us - raft_quorum(r, QUORUM_HEARD) <= within_us ||
+           r->now_us <= raft_quorum(r, QUORUM_EXCUSED) + within_us;
 }
 
 void raft_leader_tick(struct raft *r)

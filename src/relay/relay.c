@@ -243,7 +243,7 @@ static bool read_here(struct session *s, struct call *c)
     if ((c->command->flags & CMD_WRITE) || node_shard_index(f->node, partition) != f->shard->id ||
         c->keys[0].key.keyspace != r->spaces.incarnation[c->db] || gs == NULL ||
         unlikely(s->versions_absent > 0) || /* the answer is looked at */
-        (unlikely(c->command->flags & CMD_NODES) && eval_wait_us(f) > 0) ||
+        (unlikely(c->command->flags & CMD_NODES) && eval_read_waits(f)) ||
         (s->gather != NULL && route_touches(relay_get(s)->route, partition)))
         return false;
     struct group *g = groups_find(gs, partition);
@@ -263,6 +263,8 @@ static bool read_here(struct session *s, struct call *c)
     c->now_ms = group_now_ms(g);
     dispatch_call(c);
     c->place = NULL;
+    if (unlikely(place.spent_ns != 0))
+        eval_count_read_ns(f, place.spent_ns);
     session_touch(s, partition);
     if (likely(c->status == 0))
         return true;

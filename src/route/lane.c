@@ -47,6 +47,7 @@ struct lane {
     struct group_proposal proposal;
     struct group_read read;
     struct env_timer timer;
+    unsigned rests; /* since its last batch */
 };
 
 static const struct machine_txn nobody;
@@ -413,6 +414,7 @@ static void batch_run(struct lane *l, struct group *g, bool drained)
         allowed--;
     lane_batch_begin(&l->batch, l->front, g, allowed);
     l->broken = l->as_entry = false;
+    l->rests = 0;
     do {
         struct serve_item *i = item_of(list_pop_front(&l->queue));
         struct serve_batch *b = i->batch;
@@ -481,7 +483,6 @@ static void go(struct lane *l, bool drained)
     struct env *env = l->front->shard->env;
     for (; sm_state(&l->sm) == LANE_RUNS; drained = false) {
         struct group *g = led_group(&l->queue);
-        uint64_t wait_us = eval_wait_us(l->front);
         if (list_empty(&l->queue) && !l->first) {
             map64_remove(l->front->reach->lanes, l->name);
             lane_free(l);
@@ -489,10 +490,10 @@ static void go(struct lane *l, bool drained)
         }
         if (g == NULL) {
             end_all(&l->queue, ST_CLOSED, NULL);
-        } else if (wait_us > 0) {
+        } else if (eval_rests(l->front)) {
             sm_move(&l->sm, LANE_RESTS);
             part_of(l)->lane_moved_us = front_now_us(l->front); /* other lanes make progress */
-            env->ops->timer(env, &l->timer, front_now_us(l->front) + wait_us);
+            env->ops->timer(env, &l->timer, eval_wake_us(l->front, l->rests++));
         } else if (l->broken && !drained && drain(l, g)) {
             return;
         } else {

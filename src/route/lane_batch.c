@@ -515,7 +515,7 @@ bool lane_batch_closed(const struct lane_batch *b)
 {
     return command_bytes(b, b->rows) >= LANE_BATCH_BYTES || b->reply_bytes >= LANE_BATCH_BYTES ||
            b->notices.bytes.len >= LANE_BATCH_BYTES ||
-           front_now_us(b->front) - b->begin_us >= LANE_BATCH_US || eval_wait_us(b->front) > 0;
+           front_now_us(b->front) - b->begin_us >= LANE_BATCH_US || eval_rests(b->front);
 }
 
 bool lane_batch_needs_entry(const struct lane_batch *b)

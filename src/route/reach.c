@@ -12,6 +12,7 @@
 #include "cluster/cluster_setting.h"
 #include "command/access/permit.h"
 #include "command/access/users_store.h"
+#include "command/atomic/eval.h"
 #include "command/front_state.h"
 #include "command/unconfirmed.h"
 #include "group/groups.h"
@@ -418,6 +419,7 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
     r->self = view->self;
     events_follow(f, view->state);
     r->features = features_of(view);
+    f->shard->runs_long = r->features >> WIRE_FEATURE_BUSY & 1;
     spaces_follow(f, view);
     if (first)
         retire_replayed(f, view);
@@ -527,6 +529,8 @@ void reach_turn_end(struct front *f)
         backup_turn_end(f);
     if (likely(!reach_look(f)))
         return;
+    if (unlikely(f->shard->late_us != 0))
+        eval_late_turn_end(f);
     struct reach *r = f->reach;
     struct groups *gs = f->node->groups[f->shard->id];
     if (gs == NULL || f->shard->now_us - r->swept_us < REACH_SWEEP_US)

@@ -3,6 +3,7 @@
 #include "base/planted.h"
 #include "command/blocking/blocking_numbers.h"
 #include "command/front_state.h"
+#include "route/excuse.h"
 #include "route/push_order.h"
 #include "route/reach.h"
 #include "route/route_private.h"
@@ -151,6 +152,9 @@ static void item_overdue(struct route *r, struct route_item *i)
     if (!broken && !reach_unheard(r->reach, part->node))
         return;
     bool other = !part->pass && route_other_leads(r->reach, i->request.partition, part->node);
+    if (!broken && !other && !route_is_quorum(r->reach, i->request.partition) &&
+        excuse_silence(r->reach, part->node))
+        return;
     if (!i->request.write || r->repeats || r->impatient || broken || other) {
         item_unknown(r, i, 0);
     } else if (i->request.numbered && part->count == 1 && !i->needs_first) {
@@ -171,12 +175,29 @@ static bool word_comes(struct route *r, const struct route_item *i, uint64_t now
            (now_us < r->due_us + WORD_US || rpc_queues(part->rpc));
 }
 
+/* Whether the item's answer is delayed by a busy shard. This outlasts the leader's own wait. */
+static bool is_excused(struct route *r, const struct route_item *i)
+{
+    const struct route_part *part = i->part;
+    uint64_t due_us = r->last_us, within_us = EXCUSE_COMMIT_US + WORD_US;
+    if (i->state != ITEM_SENT || PLANTED(busy_answer_unawaited))
+        return false;
+    if (part->rpc != NULL) {
+        if (rpc_broken(part->rpc) ||
+            !(reach_heard(r->reach, part->node) || excuse_silence(r->reach, part->node)))
+            return false;
+        due_us = rpc_queued_us(part->rpc) > r->due_us ? rpc_queued_us(part->rpc) : r->due_us;
+    }
+    return excuse_shard(r->reach, part->node, BUSY_ANY, due_us, within_us) ||
+           excuse_partition(r->reach, i->request.partition, due_us, within_us);
+}
+
 static void give_up(struct route *r, uint64_t now_us)
 {
     push_order_give_up(r);
     for (unsigned n = 0; n < route_item_count(r); n++) {
         struct route_item *i = route_item_of(r, n);
-        if (word_comes(r, i, now_us))
+        if (word_comes(r, i, now_us) || is_excused(r, i))
             continue;
         if (i->state == ITEM_SENT && i->request.write)
             route_item_end(r, i, ROUTE_UNCERTAIN);

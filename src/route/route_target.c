@@ -7,6 +7,7 @@
 
 #include "command/front_state.h"
 #include "group/groups.h"
+#include "route/excuse.h"
 #include "route/reach.h"
 
 #define OWNERS_TEXT 512
@@ -71,7 +72,7 @@ static bool worth_asking(struct reach *reach, uint16_t partition, uint64_t node)
         return false;
     if (node == reach->self)
         return node_shard_index(s->node, partition) != s->id;
-    return !reach_silent(reach, node);
+    return !reach_silent(reach, node) || excuse_silence(reach, node);
 }
 
 /* A founder that is slower than the majority owns partitions before it takes any request: a write
@@ -87,7 +88,7 @@ static bool is_cut_off(struct reach *reach, uint64_t node)
 {
     const struct cluster_peer *peer = cluster_view_peer(reach->view, node);
     return node != 0 && node != reach->self && peer != NULL && peer->reach <= CLUSTER_SUSPECT &&
-           reach_silent(reach, node);
+           reach_silent(reach, node) && !excuse_silence(reach, node);
 }
 
 /* Any member that is heard, for what has to be passed on; they take turns. */

@@ -115,6 +115,11 @@ bool rpc_queues(const struct rpc *x)
                                     timing_wait_us(x->reach->front->node, 3 * ASK_WORD_US);
 }
 
+uint64_t rpc_queued_us(const struct rpc *x)
+{
+    return x->queues_us;
+}
+
 /* A message came twice, or ids up to this one were given by another life of this disk: those that
  * wait and went out with such an id are perhaps taken for that life's, and not carried out. That
  * life asked others with higher ones, and their answers may still come: none of them is given. */

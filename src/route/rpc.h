@@ -26,8 +26,9 @@ struct rpc_terms {
 struct rpc *rpc_send(struct front *f, uint64_t node, const struct route_request *const *requests,
                      unsigned count, const struct rpc_terms *terms, struct rpc_owner *owner);
 void rpc_ping(struct front *f, uint64_t node);
-bool rpc_broken(const struct rpc *x); /* whether the link that carried it broke */
-bool rpc_queues(const struct rpc *x); /* whether the node recently reported it as queued */
-void rpc_drop(struct rpc *x);         /* stops waiting for the answer */
+bool rpc_broken(const struct rpc *x);        /* whether the link that carried it broke */
+bool rpc_queues(const struct rpc *x);        /* whether the node recently reported it as queued */
+uint64_t rpc_queued_us(const struct rpc *x); /* when it last did so; 0: never */
+void rpc_drop(struct rpc *x);                /* stops waiting for the answer */
 void rpc_message(struct front *f, uint64_t from, const struct raft_message *message);
 void rpc_free_all(struct reach *r); /* at shutdown; includes requests at other shards */

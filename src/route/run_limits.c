@@ -48,7 +48,7 @@ static bool exec_exceeds(struct run_clock *clock, size_t reply_bytes,
         return refuse(refusal, "its replies are longer", EXEC_REPLY_MEBIBYTES_MAX, "MiB");
     if (clock == NULL)
         return false;
-    const struct call c = {.node = clock->front->node};
+    const struct call c = {.node = clock->front->node, .shard = clock->front->shard};
     uint64_t us_max = call_time_ns_max(&c, true) / 1000;
     return (run_clock_past(clock, us_max) ||
             front_now_us(clock->front) - clock->begin_us > call_stall_us_max(&c)) &&

@@ -8,6 +8,8 @@
 #include "command/fetch.h"
 #include "group/groups.h"
 #include "machine/machine_bytes.h"
+#include "machine/machine_item.h"
+#include "route/excuse.h"
 #include "route/long_replies.h"
 #include "route/serve_backup.h"
 #include "route/serve_private.h"
@@ -345,7 +347,11 @@ static void item_write(struct serve_item *i, struct group *g)
         return;
     }
     if (unlikely(front_now_us(i->batch->front) >= i->batch->due_us)) {
-        serve_end(i, SERVE_BUSY);
+        const struct reach *r = i->batch->front->reach;
+        if (excuse_shard(r, r->self, i->request.partition, i->batch->due_us, EXCUSE_COMMIT_US))
+            serve_busy(i); /* it has waited behind a long command */
+        else
+            serve_end(i, SERVE_BUSY);
         return;
     }
     enum machine_op op = 0;
@@ -451,7 +457,7 @@ void serve_fetch(struct serve_item *i, struct group *g)
 static bool item_rests(struct serve_item *i, const struct group *g)
 {
     struct front *f = i->batch->front;
-    if (likely(eval_wait_us(f) == 0) ||
+    if (likely(!eval_read_waits(f)) ||
         !machine_reads_nodes(f->reach->machine, g, i->request.command))
         return false;
     serve_block(i, &nobody); /* the next tick checks again */
@@ -463,8 +469,13 @@ static enum machine_outcome item_run(struct serve_item *i, struct group *g, bool
     struct front *f = i->batch->front;
     if (i->seed == 0)
         i->seed = prng_u64(&f->shard->prng);
-    return machine_read(f->reach->machine, g, i->request.command, local, i->seed,
-                        &i->batch->results);
+    struct machine *m = f->reach->machine;
+    m->read_ns = 0;
+    enum machine_outcome outcome =
+        machine_read(m, g, i->request.command, local, i->seed, &i->batch->results);
+    if (unlikely(m->read_ns != 0))
+        eval_count_read_ns(f, m->read_ns);
+    return outcome;
 }
 
 /* Of this node's own replica. */

@@ -1,8 +1,10 @@
 /* Moves a batch of requests to the shard that serves them, starts them in order, and returns the
  * batch to its sender. */
 #include "command/front_state.h"
+#include "route/excuse.h"
 #include "route/lane_request.h"
 #include "route/serve_private.h"
+#include "route/serve_quorum.h"
 
 /* --- returning to the sender --- */
 
@@ -154,12 +156,29 @@ void serve_cancel(struct serve_batch *b)
     stop(b);
 }
 
+/* Whether an item that has begun is delayed by a busy replica. The others check the deadline again
+ * before they write, except in quorum keyspaces. */
+static bool is_excused(const struct serve_batch *b)
+{
+    bool excused = false;
+    for (const struct serve_item *i = b->items; i < b->items + b->count; i++) {
+        if (i->state != ITEM_ENDED && serve_is_quorum(i))
+            return false;
+        bool begun = i->state == ITEM_PROPOSED || i->state == ITEM_READS || i->state == ITEM_RUNS ||
+                     i->state == ITEM_SHARES;
+        if (begun && !excused)
+            excused = excuse_partition(b->front->reach, i->request.partition, b->due_us,
+                                       EXCUSE_COMMIT_US);
+    }
+    return excused;
+}
+
 void serve_due(struct front *f, uint64_t now_us)
 {
     struct list_head *all = &f->reach->batches;
     list_foreach_safe (node, spare, all) {
         struct serve_batch *b = list_entry(node, struct serve_batch, link);
-        if (b->due_us > now_us || (b->lanes && lane_keeps(b, now_us)))
+        if (b->due_us > now_us || (b->lanes && lane_keeps(b, now_us)) || is_excused(b))
             continue;
         stop(b);
         over(b);

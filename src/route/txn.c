@@ -399,11 +399,10 @@ static bool may_write(struct txn *t)
 static bool puts_off(struct txn *t, void (*then)(struct txn *t))
 {
     struct env *env = t->front->shard->env;
-    uint64_t wait_us = unlikely(t->overlay.asks) ? eval_wait_us(t->front) : 0;
-    if (wait_us == 0)
+    if (likely(!t->overlay.asks) || !eval_rests(t->front))
         return false;
     t->then = then;
-    env->ops->timer(env, &t->timer, front_now_us(t->front) + wait_us);
+    env->ops->timer(env, &t->timer, eval_wake_us(t->front, t->rests++));
     return true;
 }
 
@@ -630,10 +629,23 @@ static void fail_without_stamps(struct txn *t)
     fail_text(t, DISKFULL_TEXT);
 }
 
+/* Fails a transaction that holds no locks, if runs have taken it past its deadline. The sender of a
+ * shared one may have given up. The margin is for the pause of a last try that again() allowed. */
+static bool fails_late(struct txn *t)
+{
+    if (front_now_us(t->front) < t->due_us + 2 * (uint64_t)PAUSE_US_MAX ||
+        PLANTED(busy_blind_run_late))
+        return false;
+    fail_text(t, "TRYAGAIN the transaction, or long commands before it, ran for all of "
+                 "cluster-timeout: nothing was carried out; give its keys one {hash tag}, or use a "
+                 "keyspace with PARTITIONS 1");
+    return true;
+}
+
 void txn_start(struct txn *t)
 {
     struct shard *s = t->front->shard;
-    if (puts_off(t, txn_start))
+    if ((unlikely(t->overlay.asks) && fails_late(t)) || puts_off(t, txn_start))
         return;
     int st = renew(t);
     if (st < 0) {
@@ -663,6 +675,10 @@ void txn_start(struct txn *t)
         fail_text(t, t->overlay.refusal);
         return;
     }
+    /* A script that has timed out writes nothing, and keeps its own error. */
+    if ((t->blind ? txn_overlay_writes(&t->overlay) : t->overlay.refusal[0] == '\0') &&
+        fails_late(t))
+        return;
     if (!t->blind) {
         txn_overlay_forget(&t->overlay);
         t->time = 0; /* the partitions', as they answer */

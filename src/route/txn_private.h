@@ -42,6 +42,7 @@ struct txn {
     bool apart, contends;
     uint64_t yields; /* txn_set_yields(): the database's bit, until the first run is over */
     struct route *route;
+    unsigned rests; /* that it has waited for: eval_wake_us() */
     struct env_timer timer;
     void (*then)(struct txn *t);
     bool ready, driving, settled;

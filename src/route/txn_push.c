@@ -14,10 +14,12 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "command/front_state.h"
 #include "group/groups.h"
 #include "machine/machine_gate.h"
 #include "node/timing.h"
+#include "route/excuse.h"
 #include "route/reach.h"
 #include "route/route.h"
 #include "route/rpc.h"
@@ -128,13 +130,18 @@ static void on_over(struct rpc_owner *o)
     push_told(p);
 }
 
+static bool is_gone(struct reach *r, uint64_t node)
+{
+    return reach_silent(r, node) && (!excuse_silence(r, node) || PLANTED(busy_coordinator_pushed));
+}
+
 /* false: nobody is there to be asked. */
 static bool push_ask(struct txn_push *p)
 {
     struct front *f = p->front;
     struct reach *r = f->reach;
     bool here = p->id.node == r->self;
-    if (here ? p->id.shard >= f->node->shards : reach_silent(r, p->id.node))
+    if (here ? p->id.shard >= f->node->shards : is_gone(r, p->id.node))
         return false;
     p->due_us = front_now_us(f) + timing_wait_us(f->node, PUSH_ASK_US);
     r->push_asks++;
@@ -157,14 +164,20 @@ static bool push_ask(struct txn_push *p)
     return true;
 }
 
+/* A coordinator that is busy may be running this very transaction. */
+static bool answer_comes(struct reach *r, const struct txn_push *p, uint64_t now_us)
+{
+    return !rpc_broken(p->rpc) && !is_gone(r, p->id.node) &&
+           (now_us < p->due_us || excuse_shard(r, p->id.node, p->id.shard, p->due_us, PUSH_ASK_US));
+}
+
 void txn_push_tick(struct reach *r, uint64_t now_us)
 {
     if (likely(r->push_asks == 0))
         return;
     list_foreach_safe (node, spare, &r->pushes) {
         struct txn_push *p = list_entry(node, struct txn_push, link);
-        if (p->rpc == NULL ||
-            (now_us < p->due_us && !rpc_broken(p->rpc) && !reach_silent(r, p->id.node)))
+        if (p->rpc == NULL || answer_comes(r, p, now_us))
             continue;
         rpc_drop(p->rpc);
         p->rpc = NULL;

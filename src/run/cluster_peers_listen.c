@@ -27,6 +27,25 @@ static bool on_frame(void *ctx, unsigned shard, struct peers_frame *frame)
     return shard_thread_frame(p->server->shared.threads[shard], frame);
 }
 
+static struct busy_look on_busy_look(void *ctx)
+{
+    struct cluster_peers *p = ctx;
+    const struct shard_thread_shared *shared = &p->server->shared;
+    struct busy_sample samples[NODE_SHARDS_MAX] = {{0}};
+    if (node_loading(shared->node) || !server_clustered(p->server))
+        return (struct busy_look){0};
+    uint64_t now_us = os_mono_us();
+    for (unsigned i = 0; i < shared->count; i++)
+        samples[i] = shard_thread_sample(shared->threads[i], now_us);
+    return busy_look(shared->node, samples, now_us);
+}
+
+static int on_busy_heard(void *ctx, uint64_t node, struct slice signal)
+{
+    const struct cluster_peers *p = ctx;
+    return busy_heard(p->server->shared.node, node, signal, os_mono_us());
+}
+
 static void on_datagram(void *ctx, const struct peer_address *from, struct slice bytes)
 {
     gossip_datagram(((struct cluster_peers *)ctx)->gossip, from, bytes);
@@ -299,6 +318,8 @@ int cluster_peers_listen(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES]
                                                .refused = on_link_refused,
                                                .copied = on_copied,
                                                .wants_tls = on_wants_tls,
+                                               .busy_look = on_busy_look,
+                                               .busy_heard = on_busy_heard,
                                                .tls_context = on_tls,
                                                .name = on_name};
     options.ctx = p;

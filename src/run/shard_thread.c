@@ -255,16 +255,42 @@ static void tls_wake(struct executor_owner *owner)
 
 /* --- the turn --- */
 
-void shard_thread_yield(struct shard_thread *t)
+struct busy_sample shard_thread_sample(struct shard_thread *t, uint64_t now_us)
 {
-    while (unlikely(shard_held(t->shard))) {
+    uint64_t turn_us = atomic_load_explicit(&t->turn_us, memory_order_acquire);
+    if (turn_us == 0 || now_us < turn_us + BUSY_TURN_US)
+        return (struct busy_sample){0};
+    atomic_store_explicit(&t->late, true, memory_order_relaxed);
+    return (struct busy_sample){.turn_us = now_us - turn_us, .ran_us = os_clock_us(t->cpu_clock)};
+}
+
+static void clocks_catch_up(struct shard_thread *t)
+{
+    if (!atomic_exchange_explicit(&t->late, false, memory_order_relaxed) || !t->live)
+        return;
+    loop_clock_update(t->loop);
+    shard_turn_late(t->shard);
+}
+
+/* Apart, so that the usual shard_thread_yield() is two tests. */
+static __attribute__((noinline)) void yield(struct shard_thread *t)
+{
+    while (shard_held(t->shard)) {
         pthread_mutex_lock(&t->hold_lock);
         while (atomic_load_explicit(&t->unholds, memory_order_relaxed) == t->unholds_seen)
             pthread_cond_wait(&t->hold_ended, &t->hold_lock);
         pthread_mutex_unlock(&t->hold_lock);
         t->unholds_seen++;
+        clocks_catch_up(t);
         shard_unheld(t->shard); /* the next claim may take it at once */
     }
+    clocks_catch_up(t);
+}
+
+void shard_thread_yield(struct shard_thread *t)
+{
+    if (unlikely(shard_held(t->shard) || atomic_load_explicit(&t->late, memory_order_relaxed)))
+        yield(t);
 }
 
 /* Once for all that the turn has posted so far. */
@@ -455,6 +481,7 @@ static void turn_end(struct shard_thread *t)
 static void turn(struct shard_thread *t)
 {
     loop_wait(t->loop, sleep_us(t), nothing_to_do, t);
+    atomic_store_explicit(&t->turn_us, loop_now(t->loop).mono_us, memory_order_release);
     if (loop_guest_called(t->loop))
         peers_visit(t->shared->peers);
     lend_end(t);
@@ -477,6 +504,7 @@ static void turn(struct shard_thread *t)
     grpc_conns_flush(t->grpc);
     lend_begin(t);
     loop_submit(t->loop);
+    atomic_store_explicit(&t->turn_us, 0, memory_order_relaxed);
 }
 
 static void use_ring(struct shard_thread *t)
@@ -493,6 +521,7 @@ static void *body(void *argument)
     struct shard_thread *t = argument;
     thread_name("torc-shard");
     atomic_store(&t->tid, gettid());
+    CHECK(pthread_getcpuclockid(pthread_self(), &t->cpu_clock) == 0);
     if (t->shared->io_uring)
         use_ring(t);
     loop_clock_update(t->loop);

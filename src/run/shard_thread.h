@@ -19,6 +19,7 @@
 #include "net/latch.h"
 #include "net/loop.h"
 #include "net/mailbox.h"
+#include "node/busy.h"
 #include "node/env.h"
 #include "node/node.h"
 #include "run/conn.h"
@@ -104,6 +105,9 @@ struct shard_thread {
     pthread_t thread;
     atomic_int tid;             /* as the system numbers it; 0: it has not begun */
     _Atomic uint64_t ticked_us; /* its loop turned then, monotonic; each CONN_TICK_US */
+    _Atomic uint64_t turn_us;   /* when its turn began; 0: it is between turns */
+    atomic_bool late;    /* a sample has found the turn long: its clocks are to be read again */
+    clockid_t cpu_clock; /* set before the first turn */
 };
 
 /* With its loop and env, so that a shard can be made for it; no thread yet. */
@@ -118,7 +122,7 @@ int shard_thread_start(struct shard_thread *t);
 void shard_thread_finish_work(struct shard_thread *t);
 
 /* On the thread itself, between two things that touch the shard: waits while another shard holds
- * it. */
+ * it, and updates the clocks in a long turn. */
 void shard_thread_yield(struct shard_thread *t);
 
 /* Runs fn on the thread, between commands; from any thread. Waits until it has run. */
@@ -129,6 +133,8 @@ void shard_thread_post(struct shard_thread *t, struct env_task *task);
 /* From any thread: `frame` will be given to shared->frame and freed. false: too much waits there,
  * the frame is the caller's still. */
 bool shard_thread_frame(struct shard_thread *t, struct peers_frame *frame);
+/* From another thread, which must stop calling it before shard_thread_stop(). */
+struct busy_sample shard_thread_sample(struct shard_thread *t, uint64_t now_us);
 void shard_thread_go_live(struct shard_thread *t);
 /* From another thread, when all sessions of all shards are closed: waits until this shard's claims
  * are over. A thread that ended before could be held, or be asked, by one that then waits for ever.

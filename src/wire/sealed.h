@@ -25,6 +25,7 @@ enum sealed_kind {
     /* A long frame in pieces, in their order; other records may come between them. */
     SEALED_PART = 5,
     SEALED_LAST_PART = 6,
+    SEALED_BUSY = 7, /* a signal of node/busy.h; from dialer to acceptor */
 };
 
 /* One direction of a link. */

@@ -137,10 +137,11 @@ class Waits(threading.Thread):
 class Cluster:
     """`expect`: all found it together; else the first stands alone and the others join it. `alone`: only the first
     is started. `extra`: flags of every node; `fsync` as in Server; `program`: another build of torcd. `failover`: the election
-    timeout is the default one, so that a lost leader is replaced at once, and on a busy machine any leader may be."""
+    timeout is the default one, so that a lost leader is replaced at once, and on a busy machine any leader may be. `each`: a list
+    of further flags for each node."""
 
     def __init__(self, nodes=3, expect=True, alone=False, extra=(), fsync="everysec", net=None, env=None, form=True,
-                 program=None, failover=False):
+                 program=None, failover=False, each=None):
         self.net = net
         self.fsync = fsync
         self.failover = failover
@@ -150,8 +151,8 @@ class Cluster:
         self.dir = temp_dir("torc-cluster")
         self.nodes = []
         self.waits = Waits(self.nodes) if failover else None
-        for _ in range(nodes):
-            self.make()
+        for i in range(nodes):
+            self.make(each[i] if each else ())
         if alone:
             self.nodes[0].start()
             return

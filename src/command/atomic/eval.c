@@ -8,9 +8,6 @@
 #include "command/atomic/eval_private.h"
 #include "command/pubsub/pubsub.h"
 
-/* In a cluster, a shard that stalls for long loses its leaderships. So scripts are throttled. */
-#define CLUSTER_TURN_NS 20000000 /* script time in a turn after which no further script starts */
-#define CLUSTER_REST    4        /* scripts then pause for the excess time divided by this */
 /* A run that has missed a row continues, to discover more rows. Missing rows read as absent in some
  * runs and as 0 in others, since either guess ends some scripts early. This limits the 0s per
  * run. */
@@ -71,17 +68,6 @@ struct eval *eval_of(struct front *f)
 /* --- running --- */
 
 enum eval_kind { EVAL_SHA1 = 1, EVAL_READ_ONLY = 2 };
-
-void eval_count_ns(struct front *f, uint64_t took_ns)
-{
-    if (likely(took_ns == 0))
-        return;
-    struct eval *e = eval_of(f);
-    e->turn_ns = (e->turn == f->shard->turn ? e->turn_ns : 0) + took_ns;
-    e->turn = f->shard->turn;
-    if (e->turn_ns >= CLUSTER_TURN_NS)
-        e->rest_us = front_now_us(f) + (e->turn_ns - CLUSTER_TURN_NS) / 1000 / CLUSTER_REST;
-}
 
 static unsigned kind_of(const struct command *cmd)
 {
@@ -194,6 +180,8 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
         .sha1 = sha1, .resp = c->reply->version, .seed = rows->seed, .context = &context};
     uint64_t time_ns_max = call_time_ns_max(c, c->script == NULL), away_ns = 0;
     uint64_t *spent_ns = c->script != NULL ? &c->script->ns : &away_ns;
+    if (c->script == NULL && c->shard->runs_long)
+        spent_ns = &rows->place.spent_ns; /* the commands of an EXEC share one limit */
     buffer_clear(&e->reply);
     monitor_calls_clear(&e->monitored);
     if ((kind & EVAL_SHA1) && c->argv[1].len != SCRIPT_SHA1_BYTES) {
@@ -230,7 +218,8 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     st = judge_end(c, e, rows, script_run(e->script, &run, &e->reply));
     uint64_t took_ns = eval_host.now_ns(&context) - begin_ns;
     *spent_ns += took_ns;
-    eval_count_ns(c->front, took_ns);
+    if (spent_ns != &rows->place.spent_ns) /* else the caller counts it */
+        eval_count_ns(c->front, took_ns);
     if (text == NULL)
         script_texts_add(&e->texts, sha1, run.text, false, eval_texts_max(c->front));
     if (unlikely(c->caller != NULL) && !rows->missed && !audit_once(c, e))
@@ -326,15 +315,6 @@ void eval_run(struct call *c)
 }
 
 /* --- in a cluster --- */
-
-uint64_t eval_wait_us(const struct front *f)
-{
-    uint64_t rest_us = f->eval != NULL ? f->eval->rest_us : 0;
-    if (likely(rest_us <= f->shard->now_us))
-        return 0;
-    uint64_t now_us = front_now_us(f);
-    return rest_us > now_us ? rest_us - now_us : 1; /* always wait at least until the next turn */
-}
 
 void eval_sha1(const struct call *c, char ret_sha1[EVAL_SHA1_BYTES])
 {

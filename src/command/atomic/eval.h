@@ -50,11 +50,18 @@ void eval_figures(const struct call *c, struct eval_figures *ret_figures);
  * transaction on its client's node (route/txn.h) --- */
 
 struct overlay_rows;
-/* How long the next script must wait; 0 if it may start. After slow scripts the shard runs some
- * turns without scripts, to answer other nodes. Otherwise it would lose its leaderships. */
-uint64_t eval_wait_us(const struct front *f);
-/* Counts other slow work of this turn (call_place.spent_ns) towards eval_wait_us(). */
+/* Whether scripts and writes of collections must wait. After slow ones the shard runs some turns
+ * without them, to answer other nodes and clients (eval_rest.c). */
+bool eval_rests(const struct front *f);
+/* While it rests: when to ask again. The caller that has waited most often is woken first. */
+uint64_t eval_wake_us(const struct front *f, unsigned waits);
+/* Whether reads of collections must wait. They sit out only the rests that reads have caused. */
+bool eval_read_waits(const struct front *f);
+/* These count slow work of this turn (call_place.spent_ns) towards a rest. */
+void eval_count_read_ns(struct front *f, uint64_t took_ns);
 void eval_count_ns(struct front *f, uint64_t took_ns);
+/* Call at the end of a long turn, so that logging a run's writes does not use up its rest. */
+void eval_late_turn_end(struct front *f);
 /* The SHA-1 of the call's script. Also works for SCRIPT LOAD. */
 void eval_sha1(const struct call *c, char ret_sha1[EVAL_SHA1_BYTES]);
 /* Runs the call's script on `rows`, and adds its messages and events to *said. Returns false,

@@ -24,7 +24,9 @@ struct eval {
     /* the last REFUSAL_UNAVAILABLE, as it appears in the reply if the script does not catch it */
     struct buffer unavailable;
     uint64_t turn, turn_ns; /* turn_ns: time spent on scripts in `turn` */
-    uint64_t rest_us;       /* no script starts in a turn before this time: eval_wait_us() */
+    uint64_t rest_us;       /* no script starts in a turn before this time: eval_rests() */
+    uint64_t yields_us;     /* nor before this time while a hold waits; at least rest_us */
+    uint64_t reads_us;      /* as rest_us, for eval_read_waits() */
     struct prng guesses;
     struct buffer log;      /* redis.log() lines, held until the script ends */
     struct notices notices; /* events and messages, held until the script ends */

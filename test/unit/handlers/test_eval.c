@@ -338,18 +338,33 @@ static void test_rehearsed_script_may_be_slower(void **state)
 /* In a cluster, the next script is delayed only if a turn's scripts took long. */
 static void test_pause(void **state)
 {
-    const struct front *f = client->session->front;
+    struct front *f = client->session->front;
     node->look_us = 10;
     expect_eval("for i = 1,1e5 do end return 1", "0", ":1\r\n");
-    assert_int_equal(eval_wait_us(f), 0);
+    assert_false(eval_rests(f));
     fake_expect(client, "CONFIG SET script-time-max 100\r\n", "+OK\r\n");
     send_eval("EVAL", "while true do end", "0");
     assert_true(contains(buffer_slice(&client->out), "script-time-max"));
-    uint64_t wait_us = eval_wait_us(f);
+    assert_true(eval_rests(f));
+    uint64_t wait_us = eval_wake_us(f, 0) - front_now_us(f);
     assert_in_range(wait_us, 15000, 25000);
     fake_sleep(client, wait_us);
     fake_expect(client, "PING\r\n", "+PONG\r\n"); /* in a later turn */
-    assert_int_equal(eval_wait_us(f), 0);
+    assert_false(eval_rests(f));
+
+    /* A run within its limit causes a short rest, which holds back no reads. */
+    fake_expect(client, "CONFIG SET script-time-max 5000\r\n", "+OK\r\n");
+    f->shard->runs_long = true;
+    eval_count_ns(f, 4000000000);
+    assert_in_range(eval_wake_us(f, 0) - front_now_us(f), 99000, 101000);
+    assert_true(eval_wake_us(f, 1) < eval_wake_us(f, 0));
+    fake_sleep(client, 1000);
+    fake_expect(client, "PING\r\n", "+PONG\r\n");
+    assert_true(eval_rests(f) && !eval_read_waits(f));
+    eval_count_read_ns(f, 5000000000);
+    fake_sleep(client, 1000000);
+    fake_expect(client, "PING\r\n", "+PONG\r\n");
+    assert_true(eval_rests(f) && eval_read_waits(f));
 }
 
 #define BOTH(test)                                          \

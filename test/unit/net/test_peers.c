@@ -414,6 +414,49 @@ static void test_slow_shards(void **state)
     endpoint_stop(&b);
 }
 
+static atomic_uint signals;
+
+static struct busy_look always_busy(void *ctx)
+{
+    return (struct busy_look){.again = true, .signals = true, .stalled = 1, .signal = {42}};
+}
+
+static int count_signal(void *ctx, uint64_t node, struct slice signal)
+{
+    signals += node == 2 && signal.len == BUSY_SIGNAL_BYTES && signal.data[0] == 42;
+    return 0;
+}
+
+/* A busy shard loses appends instead of pausing the links, and still gets other messages. */
+static void test_busy_shard(void **state)
+{
+    enum { LIMIT = 1 << 20, FRAME = 64 << 10, FRAMES = 40 };
+    const uint32_t group = 5;
+    struct peers_options ao = endpoint_options(&a, 1), bo = endpoint_options(&b, 2);
+    ao.handlers.busy_heard = count_signal;
+    bo.handlers.busy_look = always_busy;
+    bo.input_bytes_max = LIMIT;
+    endpoint_start(&a, &ao);
+    endpoint_start(&b, &bo);
+    endpoint_knows(&a, 2, peers_port(b.peers));
+    endpoint_knows(&b, 1, peers_port(a.peers));
+    WAIT_UNTIL(endpoint_counters(&a).links_out == 1 && signals >= 2);
+    for (int i = 0; i < FRAMES; i++)
+        send_groups(&a, 2, &group, 1, FRAME);
+    struct frame_writer w = {0};
+    struct frame_head head = {.version = WIRE_VERSION, .cluster = CLUSTER, .from = 1, .to = 2};
+    frame_append(&w,
+                 &(struct raft_message){.code = MESSAGE_HEARTBEAT, .to = 7, .from = 8, .term = 1});
+    assert_true(peers_send(a.peers, 2, frame_finish(&w, &head)));
+    peers_flush(a.peers);
+    frame_writer_free(&w);
+    WAIT_UNTIL(endpoint_counters(&b).frames_in > FRAMES || endpoint_counters(&b).pauses > 0);
+    assert_int_equal(endpoint_counters(&b).pauses, 0);
+    assert_int_equal(locked(&b, &b.frames), LIMIT / 2 / FRAME + 1);
+    endpoint_stop(&a);
+    endpoint_stop(&b);
+}
+
 /* Hundreds of connections that say nothing do not keep nodes out. */
 static void test_flood(void **state)
 {
@@ -592,23 +635,15 @@ static void test_addresses(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_addresses),
-        cmocka_unit_test(test_settings),
-        cmocka_unit_test(test_start_refuses),
-        cmocka_unit_test(test_exchange),
-        cmocka_unit_test(test_hosted),
-        cmocka_unit_test(test_sent_early),
-        cmocka_unit_test(test_split_by_shard),
-        cmocka_unit_test(test_member_packets),
-        cmocka_unit_test(test_other_addresses),
-        cmocka_unit_test(test_reconnect),
-        cmocka_unit_test(test_unknown_and_away),
-        cmocka_unit_test(test_slow_reader),
-        cmocka_unit_test(test_late_frames),
-        cmocka_unit_test(test_late_frames_to_all),
-        cmocka_unit_test(test_long_frame),
-        cmocka_unit_test(test_slow_shards),
-        cmocka_unit_test(test_flood),
+        cmocka_unit_test(test_addresses),        cmocka_unit_test(test_settings),
+        cmocka_unit_test(test_start_refuses),    cmocka_unit_test(test_exchange),
+        cmocka_unit_test(test_hosted),           cmocka_unit_test(test_sent_early),
+        cmocka_unit_test(test_split_by_shard),   cmocka_unit_test(test_member_packets),
+        cmocka_unit_test(test_other_addresses),  cmocka_unit_test(test_reconnect),
+        cmocka_unit_test(test_unknown_and_away), cmocka_unit_test(test_slow_reader),
+        cmocka_unit_test(test_late_frames),      cmocka_unit_test(test_late_frames_to_all),
+        cmocka_unit_test(test_long_frame),       cmocka_unit_test(test_slow_shards),
+        cmocka_unit_test(test_busy_shard),       cmocka_unit_test(test_flood),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,33 @@
+/* Carries busy signals (node/busy.h), and keeps the links open while a local shard is busy. */
+#include "net/peers_private.h"
+
+bool peers_busy_look(struct peers *p)
+{
+    if (p->options.handlers.busy_look == NULL)
+        return false;
+    struct busy_look look = p->options.handlers.busy_look(p->options.ctx);
+    p->stalled = look.stalled;
+    size_t at = 0;
+    uint64_t node;
+    void *value;
+    while (look.signals && map64_next(p->nodes, &at, &node, &value)) {
+        struct peer_link *link = ((struct peer *)value)->out;
+        if (link != NULL)
+            peer_link_signal(link, slice_make(look.signal, sizeof(look.signal)));
+    }
+    return look.again;
+}
+
+int peers_busy_in(struct peers *p, const struct peer_link *link, struct slice signal)
+{
+    const struct peers_handlers *h = &p->options.handlers;
+    return h->busy_heard != NULL ? h->busy_heard(p->options.ctx, link->handshake.peer.node, signal)
+                                 : 0;
+}
+
+uint64_t peers_busy_shedding(const struct peers *p, size_t frame_bytes)
+{
+    uint64_t waiting = atomic_load_explicit(&p->waiting, memory_order_relaxed);
+    uint64_t max = p->options.input_bytes_max;
+    return waiting > max / 2 || waiting + frame_bytes > max ? p->stalled : 0;
+}
