@@ -20,6 +20,7 @@
 #define REACHED_KEYS_MAX    32768 /* limit of call_reach() in a cluster: each key may need a lock */
 #define GOING_ROUNDS        1024  /* calls of call_going() between two clock reads */
 #define NODE_ROW_BYTES      (NODES_KEY_BYTES + SHARD_WRITE_BYTES) /* log overhead of a tree node */
+#define NODE_ENTRY_BYTES    (NODES_KEY_BYTES + 16)                /* the same within a Raft entry */
 #define KEY_SHOWN_BYTES     64
 
 struct shown_key {
@@ -37,7 +38,8 @@ struct run {
     enum refusal_kind limit; /* which limit caused ST_LIMIT */
     const char *no_room;     /* the error text for REFUSAL_DISK */
     bool timed, opened, wrote;
-    bool lacks_shards;           /* the run needs the shards in call->shards_wanted */
+    bool copies;       /* it reads a whole collection, whose size is within the limit of writes */
+    bool lacks_shards; /* the run needs the shards in call->shards_wanted */
     struct shown_key failed_key; /* a copy: the key may be a variable of the handler */
 };
 
@@ -94,6 +96,10 @@ static int rows_get(struct tree_rows *rows, const void *owner, struct slice byte
     struct key key = node_row(c, owner, bytes);
     struct record record;
     int st;
+    /* The fetched nodes of a collection that is larger than the cache evict one another. The system
+     * still has their pages, so a copy may read any number of nodes inline. */
+    if (unlikely(run->copies))
+        *(c->place != NULL ? &c->place->tier_reads : &run->tier_reads) = 0;
     if (c->place == NULL) {
         struct shard *shard = node_shard(c->node, node_shard_index(c->node, key.partition));
         st = call_node_look(shard->engine, &key, &run->tier_reads, &record);
@@ -165,7 +171,8 @@ static uint64_t write_bytes_max(const struct call *c)
 
 static uint64_t unsaved_bytes(const struct run *run)
 {
-    return run->rows.unsaved_bytes + run->rows.unsaved_nodes * NODE_ROW_BYTES;
+    return run->rows.unsaved_bytes +
+           run->rows.unsaved_nodes * (in_cluster(run->call) ? NODE_ENTRY_BYTES : NODE_ROW_BYTES);
 }
 
 /* Whether this is the real run of an EXEC after its rehearsal, a dry run on a write buffer. */
@@ -488,6 +495,7 @@ bool call_copy(struct call *c, const struct key *from, const struct record *sour
         fail(run, exceed(run, REFUSAL_WRITE_BYTES));
     if (!call_open_anew(c, to, head.type, &copy))
         return false;
+    run->copies = true;
     collection_copy(&copy.collection, &old.collection);
     copy.expire_ms = record_expiry(source);
     return call_save(c, &copy, EVENT_NONE);

@@ -179,24 +179,9 @@ void collection_grow_stream(struct collection *c)
 
 void collection_copy(struct collection *to, struct collection *from)
 {
-    struct nodes *n = &to->nodes;
-    const struct head *head = &from->nodes.head;
-    struct tree_walk walk;
-    struct tree_path path;
-    struct leaf_entry entry;
-    CHECK(n->head.type == head->type);
+    CHECK(to->nodes.head.type == from->nodes.head.type);
     CHECK(collection_count(to) == 0);
-    nodes_abandon(n);
-    if (!head->is_inline)
-        nodes_new_object(n);
-    n->head.seed = head->seed; /* so entries keep their keys and their order */
-    n->head.fields_len = head->fields_len;
-    memcpy(n->head.fields, head->fields, head->fields_len);
-    for (int tree = 0; tree < TREES; tree++) {
-        tree_walk(&from->nodes, tree, 0, UINT64_MAX, false, &walk);
-        while (tree_walk_next(&walk, &entry) && tree_seek_rank(n, tree, tree_count(n, tree), &path))
-            tree_insert(&path, entry);
-    }
+    nodes_copy(&to->nodes, &from->nodes);
 }
 
 /* --- walks --- */

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 
 #define DRAFT_ROOM_BYTES 128 /* spare capacity for further edits */
@@ -316,12 +317,17 @@ static void empty_trees(struct nodes *n)
     n->head.nodes = 0;
 }
 
+static void draw_object_id(struct nodes *n)
+{
+    for (size_t i = 0; i < HEAD_OBJECT_BYTES; i += sizeof(uint64_t))
+        bytes_put_u64(n->head.object + i, n->rows->ops->random(n->rows));
+}
+
 void nodes_new_object(struct nodes *n)
 {
     CHECK(n->head.is_inline);
     empty_trees(n);
-    for (size_t i = 0; i < HEAD_OBJECT_BYTES; i += sizeof(uint64_t))
-        bytes_put_u64(n->head.object + i, n->rows->ops->random(n->rows));
+    draw_object_id(n);
     n->head.seed = n->rows->ops->random(n->rows);
     n->head.next_node = 1;
     n->head.is_inline = false;
@@ -334,6 +340,52 @@ void nodes_abandon(struct nodes *n)
     drafts_free(n);
     n->head.is_inline = true;
     n->new_object = false;
+}
+
+static bool matches_ref(const struct tree_node *node, struct leaf_ref ref)
+{
+    struct leaf_ref found;
+    return leaf_measure(node->entries, node->level > 0, &found) && found.count == ref.count &&
+           found.bytes == ref.bytes;
+}
+
+/* With `to` NULL it only reads the nodes, which requests the cold ones. */
+static void copy_subtree(struct nodes *to, struct nodes *from, const struct tree_node *node,
+                         struct leaf_ref ref)
+{
+    struct slice rest = node->entries;
+    struct leaf_child child;
+    struct tree_node below = {0};
+    if (to != NULL && matches_ref(node, ref) && draft_find(to, node->number) == NULL)
+        draft_copy(to, node)->added = true;
+    else if (to != NULL)
+        nodes_corrupt(from, node->number);
+    while (node->level > 0 && !from->rows->stopped && leaf_take_child(&rest, &child))
+        if (nodes_read_child(from, node, child.ref, &below))
+            copy_subtree(to, from, &below, child.ref);
+}
+
+static void copy_trees(struct nodes *to, struct nodes *from)
+{
+    struct tree_node root = {0};
+    for (int tree = 0; tree < TREES; tree++)
+        if (from->head.roots[tree].node != 0 && nodes_read_root(from, tree, &root))
+            copy_subtree(to, from, &root, from->head.roots[tree]);
+}
+
+void nodes_copy(struct nodes *to, struct nodes *from)
+{
+    copy_trees(NULL, from); /* so a run that has to be repeated copies nothing */
+    if (from->rows->status != 0)
+        return;
+    nodes_abandon(to);
+    to->head = from->head;
+    to->changed = false;
+    nodes_touch(to); /* copies inline leaves */
+    to->new_object = !to->head.is_inline;
+    if (to->new_object && !PLANTED(tree_copy_keeps_id))
+        draw_object_id(to);
+    copy_trees(to, from);
 }
 
 void nodes_save(struct nodes *n)

@@ -102,6 +102,9 @@ void nodes_drop(struct nodes *n, uint64_t number); /* its entries stay readable 
 void nodes_touch(struct nodes *n);      /* to be called before the head is changed */
 void nodes_new_object(struct nodes *n); /* converts an inline head to two empty trees */
 void nodes_abandon(struct nodes *n);    /* resets to empty and inline; the rows become garbage */
+/* Replaces `to` by a copy of `from`. Tree nodes keep their numbers and bytes, under a new object
+ * id. They are checked against their refs, but their elements are not decoded. */
+void nodes_copy(struct nodes *to, struct nodes *from);
 
 void nodes_save(struct nodes *n);
 void nodes_free(struct nodes *n);

@@ -355,6 +355,29 @@ static void test_a_copy_has_its_own_nodes(void **state)
     collection_close(&c);
 }
 
+static void test_a_node_with_two_parents_is_not_copied(void **state)
+{
+    uint8_t key[NODES_KEY_BYTES];
+    struct collection copy;
+    struct tree_node root;
+    BUFFER_AUTO struct buffer twice = {0};
+    fill(TYPE_LIST, TREE_SIZES_TINY, 200);
+    fake_open(&fake, TYPE_LIST, &c);
+    assert_true(nodes_read_root(&c.nodes, TREE_FIRST, &root));
+    buffer_append(&twice, (uint8_t[]){TREE_FIRST, root.level}, NODES_HEADER_BYTES);
+    buffer_append_slice(&twice, root.entries);
+    buffer_append_slice(&twice, root.entries);
+    fake_put(&fake.rows, NULL, nodes_key(key, c.nodes.head.object, root.number),
+             buffer_slice(&twice));
+    fake.puts = 0;
+    c.nodes.head.roots[TREE_FIRST].count *= 2;
+    c.nodes.head.roots[TREE_FIRST].bytes *= 2;
+    collection_open(&copy, &fake.rows, NULL, TYPE_LIST, NULL);
+    collection_copy(&copy, &c);
+    collection_close(&c);
+    assert_int_equal(fake_commit(&fake, &copy), ST_CORRUPT);
+}
+
 static void test_a_missing_node_is_named(void **state)
 {
     uint8_t key[NODES_KEY_BYTES];
@@ -402,6 +425,7 @@ int main(void)
         cmocka_unit_test_teardown(test_a_scan_survives_changes, end),
         cmocka_unit_test_teardown(test_a_scan_takes_equal_hashes_together, end),
         cmocka_unit_test_teardown(test_a_copy_has_its_own_nodes, end),
+        cmocka_unit_test_teardown(test_a_node_with_two_parents_is_not_copied, end),
         cmocka_unit_test_teardown(test_a_missing_node_is_named, end),
         cmocka_unit_test_teardown(test_verify_finds_each_changed_byte_of_a_leaf, end),
     };
