@@ -130,6 +130,13 @@ groups:
           summary: "{{ $labels.instance }} found replicas that differ"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
+      - alert: TorcRequestsRefused
+        expr: sum by (job, limit) (increase(torc_requests_refused_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "requests exceed {{ $labels.limit }}: torc status shows the command and its client"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
       - alert: TorcConflicts
         expr: sum by (job) (increase(torc_conflicts_total[1h])) > 0
         labels: {severity: warning}

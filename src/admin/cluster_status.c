@@ -5,6 +5,7 @@
 #include "cluster/cluster_report.h"
 #include "command/cluster_call.h"
 #include "command/front_state.h"
+#include "command/stats/limit_errors.h"
 
 /* All shards are held. */
 static struct cluster_report report_of(struct call *c)
@@ -13,6 +14,7 @@ static struct cluster_report report_of(struct call *c)
         .facts = cluster_look_facts(c),
         .links = c->shard->env,
         .held = true,
+        .shows_clients = limit_errors_shows_clients(c->session),
         .out = c->reply,
     };
 }

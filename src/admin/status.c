@@ -9,12 +9,14 @@
 #include "call/history.h"
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_builds.h"
+#include "cluster/cluster_report.h"
 #include "cluster/cluster_tls.h"
 #include "cluster/cluster_tolerance.h"
 #include "command/access/permit.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"
 #include "command/front_state.h"
+#include "command/stats/limit_errors.h"
 #include "command/upkeep/history_upkeep.h"
 
 typedef unsigned long long ull;
@@ -109,6 +111,19 @@ static void append_health(struct call *c, struct buffer *out, const struct figur
                       h.steps[i].command[0] != '\0' ? ": " : "", h.steps[i].command);
     append_warnings(c, &h, out);
     cluster_health_done(&h);
+}
+
+static void append_refused(struct call *c, struct buffer *out)
+{
+    struct cluster_facts f = cluster_look_facts(c);
+    bool shows_clients = limit_errors_shows_clients(c->session);
+    for (unsigned limit = 0; limit < REFUSED_LIMIT_COUNT; limit++) {
+        BUFFER_AUTO struct buffer text = {0};
+        cluster_refused_say(&f, limit, shows_clients, &text);
+        if (text.len > 0)
+            buffer_printf(out, "refused     %.*s\n            %s\n", (int)text.len,
+                          (char *)text.data, refused_remedy(limit));
+    }
 }
 
 /* What 99 of 100 commands took at most, since the start. */
@@ -225,6 +240,7 @@ void cmd_status(struct call *c)
     append_uptime(out, f.uptime_s);
     buffer_append_str(out, "\n\nhealth      ");
     append_health(c, out, &f);
+    append_refused(c, out);
     append_builds(c, out);
     buffer_append_str(out, "keys        ");
     if (node_loading(c->node))

@@ -215,11 +215,12 @@ void cluster_page_next(const struct resp_reply *status, const char *torc, struct
     }
 }
 
-static void append_warnings(const struct resp_reply *status, const char *torc, struct buffer *out)
+static void append_warnings(const struct resp_reply *status, const char *head, const char *field,
+                            const char *torc, struct buffer *out)
 {
-    for (size_t i = 0; i < fields_count(status, "warnings"); i++) {
-        const struct resp_reply *warning = fields_item(status, "warnings", i);
-        buffer_append_str(out, "at risk     ");
+    for (size_t i = 0; i < fields_count(status, field); i++) {
+        const struct resp_reply *warning = fields_item(status, field, i);
+        buffer_append_str(out, head);
         layout_clean(out, fields_text(warning, "text"));
         buffer_append_str(out, "\n            ");
         append_step(fields_text(warning, "remedy"), fields_text(warning, "command"), torc, out);
@@ -302,7 +303,8 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
     buffer_append_str(out, "\n");
     append_health(status, out);
     cluster_page_next(status, torc, out);
-    append_warnings(status, torc, out);
+    append_warnings(status, "at risk     ", "warnings", torc, out);
+    append_warnings(status, "refused     ", "refused", torc, out);
     append_may_fail(status, out);
     append_log(status, out);
     append_partitions(status, out);

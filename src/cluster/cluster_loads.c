@@ -2,6 +2,7 @@
  *
  *   u8 n | n x i64, the values in their order | the hostname (cluster/cluster_hostnames.h)
  *   | the sizes of the node's keyspaces (cluster/cluster_usage.h)
+ *   | its refused requests (node/refused.h)
  *
  * Newer builds may send more values. Older builds send fewer, or nothing. */
 #include "base/bytes.h"
@@ -11,6 +12,7 @@
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_usage.h"
 #include "node/metrics.h"
+#include "node/refused.h"
 
 #define TELL_US 5000000
 
@@ -32,7 +34,10 @@ unsigned cluster_loads_put(struct cluster *c, struct buffer *out)
     const char *name = cluster_hostname(&c->hostnames, c->options.self);
     buffer_append_u8(out, (uint8_t)strlen(name));
     buffer_append_str(out, name);
+    size_t usage = out->len;
     cluster_usage_encode(own, out);
+    if (out->len > usage)
+        refused_encode(c->shard->node->refused, now_us, out);
     return 1;
 }
 
@@ -74,7 +79,9 @@ void cluster_loads_heard(struct cluster *c, uint64_t from, struct slice body)
                          __ATOMIC_RELAXED);
     size_t usage = body.len > values ? values + 1 + body.data[values] : body.len;
     usage = usage < body.len ? usage : body.len;
-    cluster_usage_decode(slice_make(body.data + usage, body.len - usage), load);
+    body = cluster_usage_decode(slice_make(body.data + usage, body.len - usage), load);
+    if (from != c->options.self)
+        refused_decode(c->shard->node->refused, from, c->shard->now_us, body);
     set(&load->node, from);
     set(&load->told_us, c->shard->now_us);
 }

@@ -1,5 +1,6 @@
 #include "cluster/cluster_report.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -280,6 +281,50 @@ static void put_warnings(const struct cluster_report *r, const struct cluster_he
     }
 }
 
+void cluster_refused_say(const struct cluster_facts *f, enum refused_limit limit,
+                         bool shows_clients, struct buffer *out)
+{
+    struct refused_request last;
+    if (!refused_latest(f->node->refused, limit, f->now_us, &last))
+        return;
+    buffer_printf(out, "%s exceeded %s %" PRIu64 " s ago (%" PRIu64 " so far", last.command,
+                  refused_name(limit), refused_age_us(&last, f->now_us) / 1000000, last.count);
+    if (cluster_view_clustered(f->view) && f->view->state != NULL)
+        buffer_printf(out, " at node %s",
+                      cluster_look_name(f->view, last.node != 0 ? last.node : f->view->self));
+    buffer_append_str(out, ")");
+    if (shows_clients)
+        buffer_printf(out, ": %s", last.details);
+}
+
+/* Fills in a text for each limit. Returns how many are not empty. */
+static unsigned refused_texts(const struct cluster_report *r, struct buffer *texts)
+{
+    unsigned count = 0;
+    for (unsigned limit = 0; limit < REFUSED_LIMIT_COUNT; limit++) {
+        cluster_refused_say(&r->facts, limit, r->shows_clients, &texts[limit]);
+        count += texts[limit].len > 0;
+    }
+    return count;
+}
+
+/* Frees the texts. */
+static void put_refused(const struct cluster_report *r, struct buffer *texts, unsigned count)
+{
+    put_text(r, "refused");
+    put_array(r, count);
+    for (unsigned limit = 0; limit < REFUSED_LIMIT_COUNT; limit++) {
+        if (texts[limit].len == 0)
+            continue;
+        put_map(r, 3);
+        put_field(r, "limit", refused_name(limit));
+        put_text(r, "text");
+        reply_write_bulk(r->out, buffer_slice(&texts[limit]));
+        put_field(r, "remedy", refused_remedy(limit));
+        buffer_free(&texts[limit]);
+    }
+}
+
 void cluster_report_backup(const struct cluster_report *r)
 {
     static const struct {
@@ -334,7 +379,9 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
     char id[CLUSTER_ID_BYTES];
     BUFFER_AUTO struct buffer homes = {0};
     cluster_homes_say(view->state, &homes);
-    put_map(r, (r->apart ? 15 : 17) + (homes.len > 0));
+    struct buffer refusals[REFUSED_LIMIT_COUNT] = {0};
+    unsigned refused = refused_texts(r, refusals);
+    put_map(r, (r->apart ? 15 : 17) + (homes.len > 0) + (refused > 0));
     put_field(r, "cluster", cluster_look_id(cluster_state_id(view->state), id));
     put_field_int(r, "epoch", (int64_t)cluster_state_epoch(view->state));
     put_field(r, "self", cluster_look_name(view, view->self));
@@ -374,6 +421,8 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
         put_text(r, "homes_say");
         reply_write_bulk(r->out, buffer_slice(&homes));
     }
+    if (refused > 0)
+        put_refused(r, refusals, refused);
 }
 
 /* --- MOVES --- */

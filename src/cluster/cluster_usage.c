@@ -40,7 +40,7 @@ void cluster_usage_encode(const struct node_load *load, struct buffer *out)
     bytes_put_u16(out->data + at, count);
 }
 
-void cluster_usage_decode(struct slice bytes, struct node_load *load)
+struct slice cluster_usage_decode(struct slice bytes, struct node_load *load)
 {
     struct node_usage all[NODE_LOAD_SPACES] = {0};
     const uint8_t *row;
@@ -58,6 +58,7 @@ void cluster_usage_decode(struct slice bytes, struct node_load *load)
     for (unsigned place = 0; valid && place < NODE_LOAD_SPACES; place++)
         cluster_usage_store(load, place, all[place]);
     set(&load->has_usage, valid);
+    return valid ? bytes : slice_str("");
 }
 
 /* --- the sum --- */

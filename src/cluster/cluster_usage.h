@@ -22,5 +22,6 @@ struct cluster_usage cluster_usage(const struct cluster_facts *f, const struct c
 void cluster_usage_store(struct node_load *load, unsigned place, struct node_usage usage);
 /* Appends nothing unless load->has_usage. */
 void cluster_usage_encode(const struct node_load *load, struct buffer *out);
-/* Takes any bytes. If they are malformed, `load` has no usage afterwards. */
-void cluster_usage_decode(struct slice bytes, struct node_load *load);
+/* Takes any bytes. If they are malformed, `load` has no usage afterwards. Returns the
+ * bytes that follow. */
+struct slice cluster_usage_decode(struct slice bytes, struct node_load *load);

@@ -23,6 +23,7 @@
 #include "command/pending.h"
 #include "command/pubsub/pubsub.h"
 #include "command/relay_ops.h"
+#include "command/stats/limit_errors.h"
 #include "command/stats/monitor.h"
 #include "node/shard_loan.h"
 
@@ -563,6 +564,7 @@ static enum session_state input_needed(struct session *s)
     if (s->protocol_error) {
         const char *text = resp_error(&s->resp);
         metrics_add(&metrics_of(s)->protocol_errors, 1);
+        limit_errors_note(s, slice_str(text), NULL, NULL, 0);
         reply_write_error(&s->reply, slice_str(text));
         s->closing = true;
     }

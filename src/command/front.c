@@ -15,6 +15,7 @@
 #include "command/pubsub/pubsub.h"
 #include "command/relay_ops.h"
 #include "command/scan/scan_cursors.h"
+#include "command/stats/limit_errors.h"
 #include "command/stats/monitor.h"
 #include "command/stats/slowlog.h"
 #include "command/upkeep/sweep.h"
@@ -129,6 +130,8 @@ static void error_replied(struct call *c, struct slice text)
         return; /* it is counted if it reaches a client */
     metrics_add(&c->node->metrics[c->shard->id].error_replies, 1);
     errors_count(&c->front->errors, text);
+    if (c->session != NULL) /* else the session's shard does it (relay/shards.c) */
+        limit_errors_note(c->session, text, c->command, c->argv, c->argc);
 }
 
 static const char *room_refusal(struct call *c, uint64_t bytes)

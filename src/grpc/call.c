@@ -120,6 +120,7 @@ static bool check_prefix(struct grpc_call *call, struct slice input)
     if (input.data[0] != 0) {
         grpc_call_finish(call, GRPC_UNIMPLEMENTED, "torc: compressed messages are not supported");
     } else if (len > call->method->bytes_max) {
+        grpc_call_exceeded(call, REFUSED_ARGUMENTS);
         grpc_call_refuse(call, ETCD_ERROR_TOO_LARGE);
     } else if (begins_large && !grpc_client_fits(call->client, bytes - input.len)) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
@@ -332,6 +333,17 @@ void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *t
     release(call);
     grpc_call_count(call);
     call->client->ops->ready(call->stream);
+}
+
+void grpc_call_exceeded(const struct grpc_call *call, enum refused_limit limit)
+{
+    const struct front *f = call->port->front;
+    BUFFER_AUTO struct buffer details = {0};
+    if (!call->client->admitted) /* strangers raise no alert */
+        return;
+    buffer_printf(&details, "from %s", call->client->peer);
+    refused_add(f->node->refused, limit, front_now_us(f), slice_str("etcd"),
+                buffer_slice(&details));
 }
 
 void grpc_call_refuse(struct grpc_call *call, enum etcd_error error)

@@ -80,10 +80,13 @@ static bool response_fits(struct grpc_call *call, size_t bytes)
         return write_response_fits(call, bytes);
     if (bytes <= ALWAYS_BYTES)
         return true;
-    if (bytes > RESPONSE_BYTES_MAX)
+    if (bytes > RESPONSE_BYTES_MAX) {
+        grpc_call_exceeded(call, REFUSED_READS);
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED,
                          "torc: the response would exceed 512 MiB: read it in pages, with a limit");
-    else if (!grpc_port_has_room(call->port))
+        return false;
+    }
+    if (!grpc_port_has_room(call->port))
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED,
                          "torc: the response does not fit client-output-memory now: try again, or "
                          "read it in pages, with a limit");

@@ -5,6 +5,7 @@
 #include "etcd/commands.h"
 #include "etcd/proto.h"
 #include "grpc/pool.h"
+#include "node/refused.h"
 
 #define GRPC_TICK_MS      ETCD_UPKEEP_MS
 #define GRPC_TICKS_PER_S  (1000 / GRPC_TICK_MS)
@@ -142,6 +143,8 @@ void grpc_reply_pages(struct grpc_call *call, int64_t revision);
 /* Finishes the call, unless it is already finished. Frees call->watch. */
 void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *text);
 void grpc_call_refuse(struct grpc_call *call, enum etcd_error error);
+/* Records a limit that the port enforces itself, outside any command. */
+void grpc_call_exceeded(const struct grpc_call *call, enum refused_limit limit);
 void grpc_call_fail(struct grpc_call *call, const struct resp_reply *error);
 /* Schedules a retry after a transient error. As in etcd, a call waits for the node to start and,
  * unless needs_leader is set, for a leader. A unary call waits some seconds, a watch without limit.

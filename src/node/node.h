@@ -267,6 +267,7 @@ struct node {
     uint64_t *leader_hints;
     struct node_part *parts; /* as many */
     struct node_load loads[NODE_LOADS];
+    struct refused *refused; /* node/refused.h */
     struct pace moves;  /* of the rows that are sent to replicas, as the cluster's setting says */
     struct pace scrubs; /* of the rows that are compared; so too */
     uint64_t scrub_every_us;    /* each partition's; relaxed atomic; 0: only when asked for */

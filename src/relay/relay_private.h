@@ -81,6 +81,7 @@ struct relay *relay_get(struct session *s);
 /* The reply of one command: what gather.h calls. */
 bool relay_reply(struct gather *g, const struct gather_command *command);
 void relay_timed(struct relay *y, uint64_t took_us);
+void relay_failed(struct relay *y, const struct gather_command *command, struct slice error);
 /* Takes one reply off *bytes: a bulk string, a null or an integer. */
 struct slice relay_take_simple(struct slice *bytes);
 enum verdict relay_special(struct session *s, struct call *c);

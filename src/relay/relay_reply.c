@@ -259,7 +259,7 @@ bool relay_reply(struct gather *g, const struct gather_command *command)
     stats->failed += failed;
     metrics_add(&metrics->error_replies, failed);
     if (unlikely(failed))
-        errors_count(&f->errors, errors_said(&s->reply, mark));
+        relay_failed(y, command, errors_said(&s->reply, mark));
     metrics_add(&metrics->commands_processed, 1);
     return true;
 }

@@ -1,5 +1,7 @@
 /* The latency of commands sent to partition leaders: the time until their replies arrived. Commands
- * sent together are each charged the full time, since each reply waited that long. */
+ * sent together are each charged the full time, since each reply waited that long. Also
+ * counts their errors. */
+#include "command/stats/limit_errors.h"
 #include "command/stats/timing.h"
 #include "machine/machine_item.h"
 #include "relay/relay_private.h"
@@ -11,7 +13,10 @@ static bool words_of(const struct relay *y, const struct relay_answer *answer,
 {
     struct machine *m = y->gather.front->reach->machine;
     struct machine_opened o;
-    return answer->items > 0 && machine_bytes_open(route_command(y->route, answer->item), &o) &&
+    bool txn = answer->merge == RELAY_TXN;
+    return (txn || answer->items > 0) &&
+           machine_bytes_open(txn ? txn_command(y->txn) : route_command(y->route, answer->item),
+                              &o) &&
            o.op == MACHINE_RUN && machine_next_item(m, NULL, &o, &o.rest, ret_item);
 }
 
@@ -33,4 +38,18 @@ void relay_timed(struct relay *y, uint64_t took_us)
         }
         timing_report(g->front, &item, g->session, took_us);
     }
+}
+
+void relay_failed(struct relay *y, const struct gather_command *command, struct slice error)
+{
+    const struct relay_answer *answer = (struct relay_answer *)y->answers.data + command->item;
+    struct machine_item words = {0};
+    errors_count(&y->gather.front->errors, error);
+    if (answer->merge == RELAY_RECEIPT && error.len == 0) { /* the error is within an array */
+        struct slice result = route_result(y->route, answer->item);
+        error = result.len > 0 ? slice_make(result.data + 1, result.len - 1) : error;
+    }
+    if (!words_of(y, answer, &words))
+        words.argc = 0;
+    limit_errors_note(y->gather.session, error, command->command, words.argv, words.argc);
 }

@@ -29,6 +29,7 @@
 #include "command/gather.h"
 #include "command/pubsub/pubsub.h"
 #include "command/relay_ops.h"
+#include "command/stats/limit_errors.h"
 #include "relay/scatter_shards.h"
 #include "relay/wait_shards.h"
 
@@ -41,6 +42,7 @@ struct item {
     int arg_first, argc;
     uint64_t hash;      /* of its first key */
     uint64_t reply_end; /* position in the part's replies */
+    bool failed;
 };
 
 struct part { /* commands for one shard */
@@ -457,6 +459,7 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
     if (unlikely(part->cold.count > 0))
         cold_keys_clear(&part->cold);
     item->reply_end = part->reply.written;
+    item->failed = c.errors > 0;
     if (c.gate > part->gate)
         part->gate = c.gate;
     struct command_stats *stats = &f->stats[c.command->id];
@@ -574,13 +577,24 @@ static bool shards_send(struct gather *g)
 /* --- back at home --- */
 
 /* Appends the reply of the part's next item to the session's. */
+static void move_error(struct session *s, struct part *part, const struct item *item)
+{
+    struct reply_mark mark = reply_mark(&s->reply);
+    reply_move(&s->reply, &part->reply, item->reply_end);
+    limit_errors_note(s, errors_said(&s->reply, mark), item->command,
+                      (const struct slice *)part->args.data + item->arg_first, item->argc);
+}
+
 static bool shards_reply(struct gather *g, const struct gather_command *command)
 {
     struct part *part = container_of(g, struct shards, gather)->parts[command->item];
     if (part->taken == part->ran)
         return false;
     const struct item *item = (const struct item *)part->items.data + part->taken++;
-    reply_move(&g->session->reply, &part->reply, item->reply_end);
+    if (unlikely(item->failed))
+        move_error(g->session, part, item);
+    else
+        reply_move(&g->session->reply, &part->reply, item->reply_end);
     return true;
 }
 

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_look.h"
+#include "node/refused.h"
 #include "run/audit_log.h"
 #include "run/figures_board.h"
 #include "run/server_look.h"
@@ -151,6 +152,13 @@ static void write_errors(struct page *p)
     for (unsigned i = 0; i < e->words; i++)
         if (e->of[i].count > 0)
             sample(p, e->of[i].count, "code=\"%s\"", e->of[i].word);
+}
+
+static void write_requests_refused(struct page *p)
+{
+    for (unsigned limit = 0; limit < REFUSED_LIMIT_COUNT; limit++)
+        sample(p, refused_count(p->server->shared.node->refused, limit), "limit=\"%s\"",
+               refused_name(limit));
 }
 
 static void write_connected_clients(struct page *p)

@@ -7,6 +7,7 @@
 #include "command/admit.h"
 #include "command/atomic/eval_private.h"
 #include "command/pubsub/pubsub.h"
+#include "command/stats/limit_errors.h"
 
 /* A run that has missed a row continues, to discover more rows. Missing rows read as absent in some
  * runs and as 0 in others, since either guess ends some scripts early. This limits the 0s per
@@ -259,7 +260,10 @@ static void count_error(struct call *c, struct slice reply)
         return;
     c->errors++;
     metrics_add(&c->node->metrics[c->shard->id].error_replies, 1);
-    errors_count(&c->front->errors, slice_make(reply.data + 1, reply.len - 1));
+    struct slice error = slice_make(reply.data + 1, reply.len - 1);
+    errors_count(&c->front->errors, error);
+    if (c->session != NULL)
+        limit_errors_note(c->session, error, c->command, c->argv, c->argc);
 }
 
 /* Passes the call's misses on to `rows`. An EVALSHA in an EXEC may need other shards for its

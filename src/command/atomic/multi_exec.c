@@ -26,6 +26,7 @@
 #include "command/atomic/overlay_rows.h"
 #include "command/atomic/watch.h"
 #include "command/dispatch.h"
+#include "command/stats/limit_errors.h"
 #include "command/stats/monitor.h"
 #include "store/engine.h"
 
@@ -335,7 +336,9 @@ void multi_reply(struct session *s, struct slice results)
         if (unlikely(len > 0 && results.data[4] == '-')) {
             f->stats[q->command->id].failed++;
             metrics_add(&f->node->metrics[s->shard->id].error_replies, 1);
-            errors_count(&f->errors, slice_make(results.data + 5, len - 1));
+            struct slice error = slice_make(results.data + 5, len - 1);
+            errors_count(&f->errors, error);
+            limit_errors_note(s, error, q->command, q->argv, q->argc);
         }
         results = slice_make(results.data + 4 + len, results.len - 4 - len);
     }
