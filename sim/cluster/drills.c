@@ -34,7 +34,7 @@ static void run(struct world *w, struct workload_counts *ret_counts)
 
 const struct workload workload_drills = {
     .name = "drills",
-    .about = "scripted faults and exact replies in a keyspace of MODE quorum, on whole nodes",
+    .about = "scripted faults and exact replies on whole nodes, mostly in MODE quorum",
     .operations_min = 100,
     .alone = run,
 };

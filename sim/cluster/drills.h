@@ -31,7 +31,9 @@
     X(flush_merged)        \
     X(drop)                \
     /* drills_moves.c */   \
-    X(moved_back)
+    X(moved_back)          \
+    /* drills_strong.c */  \
+    X(snapshot_hides_commit)
 
 #define X(name) void drills_##name(struct drill *d);
 DRILLS_TABLE(X)
