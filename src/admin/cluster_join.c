@@ -1,6 +1,5 @@
-/* JOIN, CLUSTER MEET and CLUSTER FOUND: how this node and others come together. What comes of it is
- * told: who names the wrong address would wait for nothing. After an error nothing comes of it any
- * more. */
+/* JOIN, CLUSTER MEET and CLUSTER FOUND: commands that form or extend a cluster. Their replies wait
+ * for the outcome, so that a wrong address gets an error. An error also cancels the attempt. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -73,7 +72,7 @@ struct join {
     struct call *c; /* NULL: the client is gone, or was answered */
     struct shard *home;
     unsigned members; /* before */
-    uint64_t member;  /* the one that has the address, but is not heard; 0: none */
+    uint64_t member;  /* the unreachable member that has the address; 0: none */
     uint64_t begun_us;
     char address[JOIN_BYTES_MAX]; /* empty: CLUSTER FOUND */
 };
@@ -296,7 +295,7 @@ static void join_wait(struct call *c, const char *address, uint64_t member)
     env->ops->timer(env, &j->timer, now_us + JOIN_EVERY_US);
 }
 
-/* false: no reply yet, as the member is not heard. It may be starting, or in another cluster by
+/* false: no reply yet, as the member is unreachable. It may be starting, or in another cluster by
  * now. Scripts may rely on the released error for `host:peer-port`. */
 static bool answer_for_member(struct call *c, const struct ring_member *m, const char *address)
 {
