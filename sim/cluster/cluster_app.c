@@ -247,6 +247,13 @@ static int keyspaces_load(struct cluster_host *h)
     return st == ST_NOTFOUND ? 0 : st == 0 ? node_load_meta(h->node, buffer_slice(&stored)) : st;
 }
 
+/* Each link is full for 30 ms of every 240. */
+static struct env_backlog tapped_backlog(struct env *env, uint64_t node)
+{
+    bool full = (env->ops->now_mono_us(env) / 30000 + node) % 8 == 0;
+    return (struct env_backlog){.bytes = full ? UINT64_MAX : 0};
+}
+
 static int host_start(struct process *p)
 {
     struct cluster_host *h = mem_zalloc(sizeof(*h));
@@ -295,6 +302,10 @@ static int host_start(struct process *p)
     int st = node_create(&node, &h->node);
     if (st != 0)
         return st;
+    if (h->sim->limits.command_bytes != 0) {
+        h->node->large.above_bytes = h->sim->limits.command_bytes / 8;
+        h->tapped.backlog = tapped_backlog;
+    }
     if (!h->sim->clock_reserved)
         node_hlc_reserved(h->node, UINT64_MAX);
     for (unsigned i = 0; st == 0 && i < h->shards; i++)

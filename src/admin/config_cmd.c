@@ -1,5 +1,7 @@
 /* CONFIG, over the table of settings (node/config.h). SET runs with all shards held: it changes a
  * clone of the settings and publishes that as a whole, or nothing. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -71,6 +73,10 @@ void cmd_config_get(struct call *c)
         struct slice text = slice_make(value, config_format(call_settings(c), i, value));
         if (i == CONFIG_INDEX_notify_keyspace_events) { /* a cluster's, too */
             event_classes_format(notices_wanted(c->front), value);
+            text = slice_str(value);
+        }
+        if (i == CONFIG_INDEX_cluster_command_bytes_max) {
+            snprintf(value, sizeof(value), "%" PRIu64, large_command_bytes_max(c->node));
             text = slice_str(value);
         }
         if (found.name[i].data != NULL) {

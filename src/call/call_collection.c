@@ -166,7 +166,7 @@ static uint64_t time_ns_max(const struct call *c)
 
 static uint64_t write_bytes_max(const struct call *c)
 {
-    return in_cluster(c) ? (uint64_t)call_settings(c)->cluster_command_bytes_max : ATOMIC_BYTES_MAX;
+    return in_cluster(c) ? large_command_bytes_max(c->node) : ATOMIC_BYTES_MAX;
 }
 
 static uint64_t unsaved_bytes(const struct run *run)

@@ -32,7 +32,7 @@ void call_refuse_string(struct call *c)
 {
     const struct settings *settings = call_settings(c);
     int64_t limit = (int64_t)call_value_bytes_max(c);
-    bool of_cluster = !call_in_entry(c) && limit == settings->cluster_command_bytes_max &&
+    bool of_cluster = !call_in_entry(c) && limit == (int64_t)large_command_bytes_max(c->node) &&
                       limit < settings->value_bytes_max;
     call_refuse(c, REFUSAL_STRING_BYTES, of_cluster ? REFUSAL_CLUSTER_TEXT : REFUSAL_VALUE_TEXT);
 }

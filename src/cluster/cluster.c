@@ -288,6 +288,7 @@ static void view_make(struct cluster *c)
     for (unsigned i = 0; i < CLUSTER_SOUGHT_MAX; i++)
         v->refused[i] = (struct cluster_refusal){c->sought[i].id, c->sought[i].why};
     v->log_leader = cluster_log_leader(c);
+    cluster_loads_limit(c, state);
     view_peers(c, v);
     v->hostnames = cluster_hostnames_copy(&c->hostnames);
     cluster_view_unref(c->view);

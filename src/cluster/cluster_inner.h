@@ -347,6 +347,8 @@ void cluster_lags_heard(const struct cluster *c, uint64_t from, struct slice *in
 
 unsigned cluster_loads_put(struct cluster *c, struct buffer *out); /* whether it is time to tell */
 void cluster_loads_heard(struct cluster *c, uint64_t from, struct slice body);
+/* Updates the default of cluster-command-bytes-max. */
+void cluster_loads_limit(struct cluster *c, const struct cluster_state *state);
 /* NULL: the place is not of a quorum keyspace. */
 const struct ring_row *cluster_lags_row(const struct cluster *c, unsigned place);
 /* The bits in node_part.lags of the owner on that node; 0: it is none. */

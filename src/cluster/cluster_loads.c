@@ -13,6 +13,7 @@
 #include "cluster/cluster_usage.h"
 #include "node/metrics.h"
 #include "node/refused.h"
+#include "wire/version.h"
 
 #define TELL_US 5000000
 
@@ -53,6 +54,27 @@ static struct node_load *place_of(const struct cluster *c, uint64_t node)
             free = &loads[i];
     }
     return free;
+}
+
+/* A member that is down counts with its last report. One that has not reported since this node
+ * started does not count. */
+void cluster_loads_limit(struct cluster *c, const struct cluster_state *state)
+{
+    struct large *large = &c->shard->node->large;
+    unsigned count;
+    const struct cluster_member *members = cluster_state_members(state, &count);
+    uint64_t least = count > 0 ? metrics_read(&large->memory_bytes) : 0;
+    for (unsigned i = 0; i < count; i++) {
+        const struct node_load *load = place_of(c, members[i].id);
+        if (!(members[i].features >> WIRE_FEATURE_BUSY & 1))
+            least = 0;
+        if (load == NULL || load->node != members[i].id)
+            continue;
+        int64_t bytes = load->values[NODE_LOAD_memory_bytes];
+        if (bytes > 0 && (uint64_t)bytes < least)
+            least = (uint64_t)bytes;
+    }
+    set(&large->default_bytes, large_default_bytes(least));
 }
 
 /* Older builds send no hostname. */

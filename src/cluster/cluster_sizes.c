@@ -397,6 +397,7 @@ void cluster_sizes_turn(struct cluster *c)
     said += put_late(c, all, &body);
     said += cluster_lags_put(c, &body);
     said += cluster_loads_put(c, &body);
+    cluster_loads_limit(c, cluster_newest(c));
     const struct ring_map *map = cluster_state_map(cluster_newest(c));
     const struct ring_member *members = map != NULL ? ring_map_members(map, &count) : NULL;
     struct raft_message m = {.code = MESSAGE_CLUSTER_SIZES, .group = c->group};

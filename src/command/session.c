@@ -75,6 +75,7 @@ void session_free(struct session *s)
     fetch_cancel(s->fetch);
     gather_cancel(s);
     pending_cancel(s);
+    large_request_end(s);
     call_script_end(&s->script);
     multi_discard(s);
     pubsub_leave(s);
@@ -185,11 +186,15 @@ enum session_state session_run(struct session *s)
 {
     if (s->wait != WAIT_NONE)
         return SESSION_BLOCKED;
-    if (s->closing)
+    if (s->closing) {
+        large_request_end(s);
         return SESSION_CLOSING;
+    }
     abandoned_look(s);
     s->running = true;
     enum session_state state = dispatch_run(s);
+    if (unlikely(s->large.state != LARGE_NONE || s->resp.args_left > 0 || s->multi != NULL))
+        state = large_request_step(s, state);
     s->running = false;
     return state;
 }
@@ -310,6 +315,7 @@ bool session_tick(struct session *s)
         session_over_output(s);
         return false;
     }
+    large_request_tick(s, now_us);
     if (s->block != NULL) {
         blocking_tick(s);
         return true;

@@ -4,6 +4,7 @@
 
 #include "acl/caller.h"
 #include "command/front_state.h"
+#include "command/large_request.h"
 #include "command/session.h"
 #include "command/shown_places.h"
 #include "store/cold_keys.h"
@@ -98,6 +99,7 @@ struct session {
     /* offset in `reply` after the last script that ran here as a transaction */
     uint64_t script_txn_reply_end;
     struct shard_hold hold;
+    struct large_request large;
     struct call_pending *pending;
     struct block *block; /* NULL unless the current command may block */
     bool running;        /* in session_run() */

@@ -81,7 +81,7 @@ static bool work_done(const struct group *g)
     return w->marks_count == 0 && w->unwritten_seq == 0 && w->entry_count == 0 &&
            list_empty(&w->queued) && list_empty(&w->waiting) && w->rows.left == 0 && w->half == 0 &&
            w->rewrite_lsn == 0 && w->reads_count == 0 && list_empty(&w->barriers) &&
-           w->sync_first_lsn <= env->ops->synced_lsn(env) &&
+           !group_large_busy(g) && w->sync_first_lsn <= env->ops->synced_lsn(env) &&
            (w->clock_refused_us == 0 ||
             g->shard->now_us - w->clock_refused_us >= GROUP_CLOCK_REFUSED_US);
 }
@@ -111,6 +111,7 @@ void group_free(struct group *g)
     if (g == NULL)
         return;
     cold_rows_cancel(&g->work->rows, g->shard->engine);
+    group_large_end(g);
     group_scrub_end(g);
     group_snapshot_end(g);
     heap_remove(&g->of->due, &g->due);
@@ -131,6 +132,7 @@ void group_end(struct group *g)
     group_proposals_end(g, ST_CLOSED, ST_UNCERTAIN);
     group_reads_end(g);
     cold_rows_cancel(&g->work->rows, g->shard->engine);
+    group_large_end(g);
     group_scrub_end(g);
 }
 
@@ -181,6 +183,8 @@ void group_pass(struct group *g)
         if (likely(!group_barrier_waits(g)))
             group_flush_entry(g);
     }
+    if (group_large_busy(g))
+        group_large_pass(g);
     if (g->work->rewrite_lsn != 0 && !g->doomed && !g->resting)
         rewrite(g);
     if (!g->resting)

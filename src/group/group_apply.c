@@ -529,6 +529,8 @@ void group_apply_ready(struct group *g)
         group_stop(g, st, "an entry is not what this version can apply");
         return;
     }
+    if (unlikely(st == ST_COLD))
+        group_rows_awaited(g);
     group_scrub_applied(g);
     if (g->applied > before)
         group_step(g, &(struct raft_event){.type = RAFT_APPLIED, .applied = g->applied});

@@ -6,6 +6,7 @@
  *   group_durable.c   which part of the log is durable
  *   group_compact.c   log compaction
  *   group_apply.c     entries: made of commands, applied
+ *   group_large.c     large entries and messages
  *   group_prefetch.c  memory of several groups, asked for ahead
  *   group_hold.c      leaders that stand still for a moment
  *   group_read.c      linearizable reads
@@ -59,6 +60,13 @@ struct group_mark { /* all up to seq is durable when the log is synced up to lsn
     bool config; /* a configuration is among it */
 };
 
+struct group_large {
+    uint64_t claim_index; /* holds the slot until this is applied; 0: not; UINT64_MAX: unproposed */
+    uint64_t rows_index;  /* the entry that waits for rows; 0: none */
+    uint64_t evictions;   /* the cache's count when that began */
+    bool keeps_rows;
+};
+
 struct group_export;
 struct group_install;
 
@@ -87,6 +95,7 @@ struct group_work {
     uint64_t clock_refused_us; /* a time could not be proposed then */
     uint64_t hand_us;          /* leadership is handed on no sooner: group_clock_hand_on() */
     uint64_t rewrite_lsn;      /* the log is being written forward up to there; 0: it is not */
+    struct group_large large;
 
     /* reads */
     struct list_head reads;       /* struct group_read, asked */
@@ -155,6 +164,7 @@ struct groups_peer_clock {
 
 struct groups_peer {
     uint64_t node, used_us;
+    uint64_t large_hash, large_us; /* the last large message of a quorum replica */
     struct groups_peer_clock clock;
     struct frame_writer frame;
     struct list_node link; /* in groups.peers_full */
@@ -399,6 +409,42 @@ void group_deliver(struct groups *gs); /* callbacks of proposals and reads */
 static inline uint64_t group_judge_ms(uint64_t stamp)
 {
     return hlc_wall_ms(stamp) > 0 ? hlc_wall_ms(stamp) : 1;
+}
+
+/* --- group_large.c --- */
+
+void group_rows_awaited(struct group *g); /* by the next entry */
+void group_large_pass(struct group *g);
+void group_large_end(struct group *g);
+/* Returns false if the large message is to be dropped. */
+bool groups_large_leaves(struct groups *gs, struct groups_peer *peer, const struct raft_message *m);
+
+static inline bool group_large_busy(const struct group *g)
+{
+    return unlikely((g->work->large.claim_index | g->work->large.rows_index) != 0);
+}
+
+/* The length of the message's field that may be large. */
+static inline size_t groups_payload_bytes(const struct raft_message *m)
+{
+    switch (m->code) {
+    case MESSAGE_APPEND:
+        return m->append.entries.bytes.len;
+    case MESSAGE_ASK:
+        return m->ask.body.len;
+    case MESSAGE_ANSWER:
+        return m->answer.body.len;
+    case MESSAGE_Q_WRITE:
+        return m->q_write.op.len;
+    case MESSAGE_Q_WROTE:
+        return m->q_wrote.op.len;
+    case MESSAGE_Q_VALUE:
+        return m->q_value.op.len;
+    case MESSAGE_Q_ROWS:
+        return m->q_rows.ops.len;
+    default:
+        return 0;
+    }
 }
 
 /* --- group_hold.c --- */

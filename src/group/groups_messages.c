@@ -106,11 +106,16 @@ void groups_send(struct groups *gs, uint64_t node, const struct raft_message *me
         map64_put(gs->peers, node, peer);
     }
     peer->used_us = gs->shard->now_us;
-    if (frame_full(&peer->frame))
+    bool large = unlikely(groups_payload_bytes(message) > gs->shard->node->large.above_bytes);
+    if (large && !groups_large_leaves(gs, peer, message))
+        return;
+    if (large ? !frame_empty(&peer->frame) : frame_full(&peer->frame))
         peer_flush(gs, peer);
     frame_append(&peer->frame, message);
     gs->counters.messages_out++;
-    if (!list_linked(&peer->link))
+    if (large)
+        peer_flush(gs, peer);
+    else if (!list_linked(&peer->link))
         list_push_back(&gs->peers_full, &peer->link);
 }
 

@@ -45,6 +45,7 @@ static bool store_open(struct call *c, bool creates, struct open_store *s)
     if (!s->key.found)
         s->key.expire_ms = 0; /* the store ignores the keyspace's TTL */
     etcd_open(&s->store, &s->key.collection, c->now_ms);
+    /* Steps stay short: they follow the setting, but not its default for large members. */
     s->store.step_bytes = (uint64_t)call_settings(c)->cluster_command_bytes_max / 2;
     if (call_settings(c)->debug_tiny_nodes) {
         s->store.grace_ms = TINY_GRACE_MS;

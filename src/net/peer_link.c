@@ -144,21 +144,6 @@ static void on_handshake(struct peer_link *link, const uint8_t *message)
 
 /* --- input --- */
 
-/* Only dialers send frames, so also parts of them. */
-static int on_part(struct peer_link *link, bool last, struct slice payload)
-{
-    if (link->dialed || payload.len > SEALED_PAYLOAD_MAX - link->parts.len)
-        return ST_PROTOCOL;
-    buffer_append_slice(&link->parts, payload);
-    if (!last)
-        return 0;
-    struct buffer whole = link->parts;
-    link->parts = (struct buffer){0};
-    int st = link->set->ops->record(link, SEALED_FRAME, buffer_slice(&whole));
-    buffer_free(&whole);
-    return st;
-}
-
 static void on_record(struct peer_link *link, uint8_t kind, struct slice payload)
 {
     link->set->counters.records_in++;
@@ -171,11 +156,9 @@ static void on_record(struct peer_link *link, uint8_t kind, struct slice payload
         if (!link->pong_queued) /* who pings without end is answered once */
             peer_link_send_empty(link, SEALED_PONG);
         link->pong_queued = true;
-    } else if (kind == SEALED_FRAME || kind == SEALED_MEMBER || kind == SEALED_BUSY) {
+    } else if (kind == SEALED_FRAME || kind == SEALED_MEMBER || kind == SEALED_BUSY ||
+               kind == SEALED_PART || kind == SEALED_LAST_PART) {
         if (link->set->ops->record(link, kind, payload) < 0)
-            peer_link_close(link, PEER_LINK_GARBAGE);
-    } else if (kind == SEALED_PART || kind == SEALED_LAST_PART) {
-        if (on_part(link, kind == SEALED_LAST_PART, payload) < 0)
             peer_link_close(link, PEER_LINK_GARBAGE);
     } else if (kind != SEALED_PONG) {
         link->set->counters.unknown++;

@@ -31,7 +31,7 @@
 #include "wire/sealed.h"
 
 #define PEER_LINK_PIECES     64 /* of one writev */
-#define PEER_LINK_LONG_BYTES (2 * (uint64_t)SEALED_PAYLOAD_MAX)
+#define PEER_LINK_LONG_BYTES (3 * (uint64_t)SEALED_PAYLOAD_MAX)
 
 #define PEER_LINK_END_TABLE(X)                            \
     X(CLOSED, "closed") /* by the other side */           \
@@ -68,7 +68,8 @@ struct peer_link_counters {
 
 struct peer_link_ops {
     void (*up)(struct peer_link *link);
-    /* A frame, member packet or busy signal; borrowed. Negative: ends the link as garbage. */
+    /* A frame or its part, a member packet or a busy signal; borrowed. Negative: ends the link as
+     * garbage. */
     int (*record)(struct peer_link *link, enum sealed_kind kind, struct slice payload);
     void (*ended)(struct peer_link *link, enum peer_link_end end);
 };
@@ -105,7 +106,7 @@ struct peer_link {
     struct handshake handshake;
     struct peer_mac send_mac, receive_mac;
     struct sealed send, receive;
-    struct buffer in, parts;      /* parts: of a frame that has not come whole */
+    struct buffer in, parts;      /* parts: where record() assembles a frame */
     struct peer_out *head, *tail; /* output; the first `head_sent` bytes of it are gone */
     size_t head_sent;
     /* Frames, with all their parts, behind the queue. Who sends them limits them. */

@@ -195,6 +195,8 @@ void peer_link_sent(struct loop_socket *socket, ssize_t result)
         struct peer_out *out = link->head;
         left -= out->len;
         link->head = out->behind;
+        if (out->backlog != NULL)
+            atomic_store_explicit(&out->backlog->moved_us, link->sent_us, memory_order_relaxed);
         if (out->kind == SEALED_PONG)
             link->pong_queued = false;
         if (out->kind == SEALED_BUSY)
@@ -202,7 +204,7 @@ void peer_link_sent(struct loop_socket *socket, ssize_t result)
         if (out->kind == SEALED_PING && link->waits_us == 0)
             link->waits_us = peer_link_now_us(link);
         link->long_bytes -= peer_out_long(out) ? out->len : 0;
-        free(out);
+        peer_out_free_part(out);
     }
     link->head_sent = left;
     if (link->head == NULL)
@@ -246,6 +248,6 @@ void peer_link_drop_unsealed(struct peer_link *link)
         *at = out->behind;
         link->queued_bytes -= out->len;
         link->long_bytes -= peer_out_long(out) ? out->len : 0;
-        free(out);
+        peer_out_free_part(out);
     }
 }

@@ -59,12 +59,26 @@ void peer_out_due(struct peer_out *out)
     }
 }
 
+void peer_out_count(struct peer_out *out, struct peer_backlog *backlog)
+{
+    atomic_fetch_add_explicit(&backlog->bytes, peer_out_bytes(out), memory_order_relaxed);
+    for (; out != NULL; out = out->behind)
+        out->backlog = backlog;
+}
+
+void peer_out_free_part(struct peer_out *out)
+{
+    if (out->backlog != NULL)
+        atomic_fetch_sub_explicit(&out->backlog->bytes, out->len, memory_order_relaxed);
+    free(out);
+}
+
 void peer_out_free(struct peer_out *out)
 {
     peer_out_due(out);
     while (out != NULL) {
         struct peer_out *next = out->behind;
-        free(out);
+        peer_out_free_part(out);
         out = next;
     }
 }

@@ -21,6 +21,11 @@ struct peers_task {
     struct peers_task *next;
 };
 
+/* struct env_backlog of one node, for any thread. */
+struct peer_backlog {
+    atomic_uint_least64_t bytes, moved_us;
+};
+
 struct peer_out {
     struct peers_task task;
     uint64_t node;           /* to whom */
@@ -31,6 +36,7 @@ struct peer_out {
     /* Not NULL: it is late, goes when nothing else waits, and its bytes are counted there until
      * then. Each part has it. */
     atomic_uint_least64_t *late;
+    struct peer_backlog *backlog; /* counts this part until it is freed; may be NULL */
     uint8_t bytes[];
 };
 
@@ -38,6 +44,8 @@ struct peer_out {
 struct peer_out *peer_out_make(uint64_t node, enum sealed_kind kind, struct slice payload);
 struct peer_out *peer_out_make_plain(struct slice bytes);
 void peer_out_free(struct peer_out *out);
+void peer_out_free_part(struct peer_out *out); /* not those behind it */
+void peer_out_count(struct peer_out *out, struct peer_backlog *backlog);
 /* Late from now on, with all its parts; and not any more. */
 void peer_out_late(struct peer_out *out, atomic_uint_least64_t *bytes);
 void peer_out_due(struct peer_out *out);

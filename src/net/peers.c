@@ -75,6 +75,9 @@ bool peers_send(struct peers *p, uint64_t node, struct slice frame)
         return false; /* not even copied */
     struct peer_out *out = peer_out_make(node, SEALED_FRAME, frame);
     uint64_t len = peer_out_bytes(out);
+    struct peers_up *up = is_long ? peers_up(p, node) : NULL;
+    if (up != NULL)
+        peer_out_count(out, &up->backlog);
     before = atomic_fetch_add_explicit(posted, len, memory_order_relaxed);
     out->task.run = run_out;
     if ((before == 0 || before + len <= max) && mailbox_put(&p->outs, &out->task))
@@ -82,6 +85,15 @@ bool peers_send(struct peers *p, uint64_t node, struct slice frame)
     atomic_fetch_sub_explicit(posted, len, memory_order_relaxed);
     peer_out_free(out);
     return false;
+}
+
+struct env_backlog peers_backlog(const struct peers *p, uint64_t node)
+{
+    const struct peers_up *up = peers_up(p, node);
+    if (up == NULL)
+        return (struct env_backlog){0};
+    return (struct env_backlog){atomic_load_explicit(&up->backlog.bytes, memory_order_relaxed),
+                                atomic_load_explicit(&up->backlog.moved_us, memory_order_relaxed)};
 }
 
 static void run_late(struct peers_task *task, struct peers *p)

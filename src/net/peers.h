@@ -118,6 +118,7 @@ void peers_flush(struct peers *p);
  * in when the shard is busy for long. Handlers run on either of the two, never on both. */
 void peers_host(struct peers *p, struct loop *host);
 void peers_visit(struct peers *p);
+struct env_backlog peers_backlog(const struct peers *p, uint64_t node);
 /* 0: no link to the node stands; else a number that changes when it breaks. */
 uint32_t peers_link(const struct peers *p, uint64_t node);
 /* A member packet: over that link; else, when 0, to that node; else to the address. */

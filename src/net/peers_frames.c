@@ -41,9 +41,10 @@ void peers_resume(struct peers *p)
     }
 }
 
-static struct peers_frame *frame_make(struct peers *p, size_t len)
+/* Takes over `block`, or allocates one if that is NULL. */
+static struct peers_frame *frame_make(struct peers *p, void *block, size_t len)
 {
-    struct peers_frame *frame = mem_alloc(sizeof(*frame) + len);
+    struct peers_frame *frame = block != NULL ? block : mem_alloc(sizeof(*frame) + len);
     *frame = (struct peers_frame){.peers = p, .len = len};
     atomic_fetch_add_explicit(&p->waiting, len, memory_order_relaxed);
     return frame;
@@ -97,7 +98,7 @@ static void split(struct peers *p, struct frame frame, const struct shares *shar
         if (is_shed(shares, shard, message))
             continue;
         if (parts[shard] == NULL) {
-            parts[shard] = frame_make(p, FRAME_HEADER_BYTES + shares->bytes[shard]);
+            parts[shard] = frame_make(p, NULL, FRAME_HEADER_BYTES + shares->bytes[shard]);
             parts[shard]->len = FRAME_HEADER_BYTES; /* so far */
         }
         memcpy(parts[shard]->bytes + parts[shard]->len, message.data, message.len);
@@ -113,7 +114,8 @@ static void split(struct peers *p, struct frame frame, const struct shares *shar
     p->counters.frames_split++;
 }
 
-int peers_frame_in(struct peers *p, struct peer_link *link, struct slice bytes)
+/* `assembled`: the bytes are in link->parts, after room for a struct peers_frame. */
+static int frame_in(struct peers *p, struct peer_link *link, struct slice bytes, bool assembled)
 {
     struct wire_refusals *refusals = &p->links.counters.refusals;
     struct shares shares = {.shards = 1};
@@ -133,8 +135,11 @@ int peers_frame_in(struct peers *p, struct peer_link *link, struct slice bytes)
         return 0;
     if (shares.shards > 1 || shedding != 0) {
         split(p, frame, &shares);
+    } else if (assembled) {
+        hand_over(p, shares.last, frame_make(p, link->parts.data, bytes.len));
+        link->parts = (struct buffer){0};
     } else {
-        struct peers_frame *whole = frame_make(p, bytes.len);
+        struct peers_frame *whole = frame_make(p, NULL, bytes.len);
         memcpy(whole->bytes, bytes.data, bytes.len);
         hand_over(p, shares.last, whole);
     }
@@ -144,4 +149,31 @@ int peers_frame_in(struct peers *p, struct peer_link *link, struct slice bytes)
         p->counters.pauses++;
     }
     return 0;
+}
+
+int peers_frame_in(struct peers *p, struct peer_link *link, struct slice bytes)
+{
+    return frame_in(p, link, bytes, false);
+}
+
+int peers_part_in(struct peers *p, struct peer_link *link, struct slice bytes, bool last)
+{
+    const size_t head = offsetof(struct peers_frame, bytes);
+    struct buffer *parts = &link->parts;
+    struct peers_up *up = peers_up(p, link->handshake.peer.node);
+    if (up != NULL)
+        atomic_store_explicit(&up->backlog.moved_us, link->heard_us, memory_order_relaxed);
+    if (parts->len == 0) {
+        size_t len;
+        buffer_reserve(parts, head + (frame_length(bytes, NULL, &len) == 0 ? len : 0));
+        parts->len = head;
+    }
+    if (bytes.len > SEALED_PAYLOAD_MAX - (parts->len - head))
+        return ST_PROTOCOL;
+    buffer_append_slice(parts, bytes);
+    if (!last)
+        return 0;
+    int st = frame_in(p, link, slice_make(parts->data + head, parts->len - head), true);
+    buffer_free(parts);
+    return st;
 }

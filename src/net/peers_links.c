@@ -436,6 +436,9 @@ static int on_record(struct peer_link *link, enum sealed_kind kind, struct slice
         return link->dialed ? ST_PROTOCOL : peers_frame_in(p, link, payload);
     if (kind == SEALED_BUSY)
         return link->dialed ? ST_PROTOCOL : peers_busy_in(p, link, payload);
+    if (kind == SEALED_PART || kind == SEALED_LAST_PART)
+        return link->dialed ? ST_PROTOCOL
+                            : peers_part_in(p, link, payload, kind == SEALED_LAST_PART);
     if (payload.len > DATAGRAM_STREAM_BYTES_MAX)
         return ST_PROTOCOL;
     if (p->options.handlers.stream != NULL)

@@ -41,6 +41,7 @@ struct peers_udp {
 #define PEERS_UP_SLOTS (2 * PEERS_MAX)
 struct peers_up {
     atomic_uint_least64_t node; /* 0: free */
+    struct peer_backlog backlog;
     atomic_uint_least32_t changes;
     atomic_uint_least8_t tls;   /* enum env_tls */
     atomic_uint_least64_t late; /* bytes of late frames for it that wait; any thread */
@@ -138,6 +139,7 @@ tls_port_told peers_tls_told;
 
 /* peers_frames.c: what came, to the shards. */
 int peers_frame_in(struct peers *p, struct peer_link *link, struct slice bytes);
+int peers_part_in(struct peers *p, struct peer_link *link, struct slice bytes, bool last);
 bool peers_may_resume(const struct peers *p);
 void peers_resume(struct peers *p);
 

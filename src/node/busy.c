@@ -88,6 +88,7 @@ struct busy_look busy_look(struct node *node, const struct busy_sample *samples,
         mask |= UINT64_C(1) << i;
         stalled |= (uint64_t)(samples[i].turn_us >= STALLED_US) << i;
         works |= samples[i].ran_us >= b->ran_us[i] + WORKED_US || PLANTED(busy_without_cpu);
+        works |= samples[i].logs_large;
         b->ran_us[i] = samples[i].ran_us;
     }
     if (!works || node_disk_hung(node))

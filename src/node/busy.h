@@ -9,7 +9,7 @@
  * An excuse only delays giving up. It changes no term, vote, lease, promise or staleness bound, and
  * no deadline for beginning a write. So signals may be lost, late or repeated. Excuses end one cap
  * after the last real message, or an endless loop would keep its leaderships. A node that is dead,
- * stopped, cut off or waiting for its disk sends no signals.
+ * stopped, cut off or waiting for its disk sends no signals, except briefly for a large record.
  *
  * A signal, little endian; further bytes are ignored:
  *
@@ -38,6 +38,7 @@ void busy_free(struct busy *b);
 struct busy_sample {
     uint64_t turn_us; /* the age of the shard's turn; 0: it is between turns */
     uint64_t ran_us;  /* its thread's CPU time; needed only if the turn is long */
+    bool logs_large;  /* it may be waiting for a large record of the log, or for room after one */
 };
 
 struct busy_look {

@@ -127,8 +127,9 @@
       "answer. Unless it is given, it grows with the cluster's election-timeout")                  \
     X(BYTES, cluster_command_bytes_max, "cluster-command-bytes-max", NULL, "8mb", 1 << 20,         \
       64 << 20, NULL, LIVE,                                                                        \
-      "longest command, transaction or value in a cluster; longer ones would block the links "     \
-      "between nodes")                                                                             \
+      "longest command, transaction or value in a cluster. Unless it is given, it grows to a "     \
+      "32nd of the smallest member's memory or maxmemory, at most 64mb. Lower it for links "       \
+      "below 1 Gbit/s")                                                                            \
     X(TEXT, data_dir, "data-dir", "dir", "./torc-data", 1, 1024, NULL, START,                      \
       "directory of the commit log, the cold tier and the node's identity")                        \
     X(TEXT, node_id, "node-id", NULL, "", 0, 64, NULL, BIRTH,                                      \

@@ -30,6 +30,12 @@ struct env_timer {
     bool armed;
 };
 
+/* The long frames, which travel in parts, between this node and another one. */
+struct env_backlog {
+    uint64_t bytes;    /* not sent yet */
+    uint64_t moved_us; /* when a part last left or arrived; monotonic */
+};
+
 /* How the links between this node and another one do as to TLS. */
 enum env_tls {
     ENV_TLS_FINE,  /* they have it, or are to have none */
@@ -66,6 +72,7 @@ struct env_ops {
     /* The same, behind all that send() was given, for what nobody waits for: it overtakes nothing.
      * false: it is dropped. NULL: as send(). */
     bool (*send_behind)(struct env *env, uint64_t node, struct slice frame);
+    struct env_backlog (*backlog)(struct env *env, uint64_t node); /* NULL: there is none */
     /* 0: no link to that node stands now, frames to it are lost; else a number that is another one
      * once that link is broken, with what was under way on it perhaps lost. NULL: not known. */
     uint32_t (*link)(struct env *env, uint64_t node);
@@ -100,3 +107,8 @@ struct env_ops {
 struct env {
     const struct env_ops *ops;
 };
+
+static inline struct env_backlog env_backlog(struct env *env, uint64_t node)
+{
+    return env->ops->backlog != NULL ? env->ops->backlog(env, node) : (struct env_backlog){0};
+}

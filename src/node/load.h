@@ -1,5 +1,6 @@
-/* Load metrics that each node sends to the other members, so that any node can show them all. They
- * are only for display. Shards and the main thread access them as relaxed atomics. */
+/* Load metrics that each node sends to the other members, so that any node can show them all. Only
+ * memory_bytes decides anything (node/large.h). Shards and the main thread access them as relaxed
+ * atomics. */
 #pragma once
 
 #include <stdint.h>
@@ -18,7 +19,8 @@
     X(certificate_expires_s) /* Unix time */                                                 \
     X(build)                 /* build_stamp() */                                             \
     X(conflicts)             /* writes that lost against concurrent ones, since the start */ \
-    X(spread_keyspace)       /* id of a keyspace whose transactions contend */
+    X(spread_keyspace)       /* id of a keyspace whose transactions contend */               \
+    X(memory_bytes)          /* of the machine, or maxmemory if that is lower */
 
 enum node_load_field {
 #define X(name) NODE_LOAD_##name,

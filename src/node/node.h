@@ -14,6 +14,7 @@
 #include "log/identity.h"
 #include "log/log.h"
 #include "node/backups.h"
+#include "node/large.h"
 #include "node/load.h"
 #include "node/metrics.h"
 #include "node/pace.h"
@@ -268,6 +269,7 @@ struct node {
     struct node_part *parts; /* as many */
     struct node_load loads[NODE_LOADS];
     struct refused *refused; /* node/refused.h */
+    struct large large;
     struct pace moves;  /* of the rows that are sent to replicas, as the cluster's setting says */
     struct pace scrubs; /* of the rows that are compared; so too */
     uint64_t scrub_every_us;    /* each partition's; relaxed atomic; 0: only when asked for */

@@ -215,7 +215,9 @@ bool raft_recv_append(struct raft *r, const struct raft_message *m)
     /* min(leaderCommit, index of last new entry) (3.5): what lies behind may differ */
     raft_commit_to(r, min_u64(a->commit, r->matched));
     judge_fresh(r, a->round, a->commit);
-    if (!room) {
+    /* An empty probe is ignored like the entries that would follow it. */
+    if (!room || (r->room_owed && apply_lags(r, 2 * r->limits->uncommitted_bytes_max) &&
+                  a->entries.count == 0)) {
         r->room_owed = true;
         return true; /* as if it were lost: an answer would call forth the next one at once */
     }

@@ -253,6 +253,9 @@ void raft_free(struct raft *r);
  * be are dropped and counted, never an error. *actions holds only this step's. */
 int raft_step(struct raft *r, const struct raft_event *event, struct raft_actions *actions);
 
+/* Whether a PROPOSE would find room, after one of `queued_bytes`. */
+bool raft_has_room(const struct raft *r, uint64_t queued_bytes);
+
 /* Whether a lease held at now_us lets a read that was asked for before be served without a READ,
  * once *ret_index is applied. */
 bool raft_read_now(const struct raft *r, uint64_t now_us, uint64_t *ret_index);

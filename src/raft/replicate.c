@@ -141,6 +141,26 @@ void raft_peers_rest(struct raft *r)
 
 /* --- sending --- */
 
+/* A probe is repeated at each heartbeat, so it carries only entries that are cheap to send. */
+static bool probe_is_empty(const struct raft *r, const struct raft_peer *p)
+{
+    const struct raft_tail_row *row = raft_log_row(r, p->next);
+    return row == NULL || row->len > r->limits->append_bytes_max;
+}
+
+/* Followers at the same index share the encoded entries. */
+static int entries_encode(struct raft *r, uint64_t prev, struct message_entries *ret_entries)
+{
+    const struct raft_action *last = r->out->count > 0 ? &r->out->list[r->out->count - 1] : NULL;
+    if (last == NULL || last->type != RAFT_ACTION_SEND)
+        return raft_log_encode(r, prev + 1, ret_entries);
+    const struct raft_message *m = &last->send.message;
+    if (m->code != MESSAGE_APPEND || m->append.prev_index != prev || m->append.entries.count == 0)
+        return raft_log_encode(r, prev + 1, ret_entries);
+    *ret_entries = m->append.entries;
+    return ST_OK;
+}
+
 static bool append_send(struct raft *r, struct raft_peer *p, bool empty)
 {
     uint64_t prev = p->next - 1;
@@ -150,7 +170,7 @@ static bool append_send(struct raft *r, struct raft_peer *p, bool empty)
     }
     struct raft_message m = raft_message_to(r, p->id, MESSAGE_APPEND);
     if (!empty && p->next <= r->log.last_index) {
-        int st = raft_log_encode(r, p->next, &m.append.entries);
+        int st = entries_encode(r, prev, &m.append.entries);
         if (st != ST_OK) {
             p->loading = st == ST_AGAIN; /* else: the caller knows; tried again at a heartbeat */
             return false;
@@ -182,7 +202,7 @@ static bool peer_ready(const struct raft *r, const struct raft_peer *p)
 
 void raft_replicate(struct raft *r, struct raft_peer *p)
 {
-    while (peer_ready(r, p) && append_send(r, p, false))
+    while (peer_ready(r, p) && append_send(r, p, p->state == PEER_PROBE && probe_is_empty(r, p)))
         ;
 }
 
@@ -273,6 +293,12 @@ void raft_leader_tick(struct raft *r)
             raft_snapshot_tick(r, &r->peers[i]);
 }
 
+bool raft_has_room(const struct raft *r, uint64_t queued_bytes)
+{
+    return !raft_writes_full(r) && !raft_log_full(r) &&
+           raft_unapplied_bytes(r) + queued_bytes < r->limits->uncommitted_bytes_max;
+}
+
 int raft_on_propose(struct raft *r, const struct slice *data, unsigned count)
 {
     if (r->role != RAFT_LEADER)
@@ -289,8 +315,7 @@ int raft_on_propose(struct raft *r, const struct slice *data, unsigned count)
             return ST_LIMIT;
     /* The last one may go beyond the limit: else a large one would wait for ever behind small ones
      * that always come first. */
-    if (raft_writes_full(r) || raft_log_full(r) ||
-        raft_unapplied_bytes(r) >= r->limits->uncommitted_bytes_max)
+    if (!raft_has_room(r, 0))
         return ST_LIMIT;
 
     uint64_t first = r->log.last_index + 1;

@@ -112,7 +112,7 @@ void relay_head(const struct session *s, const struct call *c, struct machine_he
     *ret_head = (struct machine_head){
         .op = MACHINE_RUN,
         .version = s->reply.version,
-        .value_bytes_max = reach_value_bytes_max(f),
+        .value_bytes_max = large_value_bytes_max(f->node),
         .bulk_bytes_max = (uint64_t)f->settings->proto_max_bulk_len,
         .dbs = dbs,
         .spaces = &f->reach->spaces,
@@ -413,7 +413,7 @@ enum verdict relay_txn(struct session *s, struct call *c)
 
 bool relay_fits(struct session *s, struct call *c)
 {
-    uint64_t bytes = 0, longest = (uint64_t)s->front->settings->cluster_command_bytes_max;
+    uint64_t bytes = 0, longest = large_command_bytes_max(c->node);
     for (int i = 0; i < c->argc; i++)
         bytes += c->argv[i].len;
     if (likely(bytes <= longest))

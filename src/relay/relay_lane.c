@@ -34,7 +34,7 @@ bool relay_exec_needs_lane(const struct session *s)
             return true;
     /* An entry can't undo its first commands when a later one is refused. */
     return (s->front->reach->features >> WIRE_FEATURE_LANE & 1) &&
-           multi_refusable(s, reach_value_bytes_max(s->front)) &&
+           multi_refusable(s, large_value_bytes_max(s->front->node)) &&
            !PLANTED(limits_strings_skip_lane);
 }
 

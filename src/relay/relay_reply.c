@@ -48,7 +48,7 @@ static void reply_result(const struct relay *y, struct slice result, struct repl
 {
     const struct front *f = y->gather.front;
     if (unlikely(slice_equal(result, slice_str("-" REFUSAL_VALUE_TEXT "\r\n"))) &&
-        reach_value_bytes_max(f) < (uint64_t)f->settings->value_bytes_max)
+        large_value_bytes_max(f->node) < (uint64_t)f->settings->value_bytes_max)
         result = slice_str("-" REFUSAL_CLUSTER_TEXT "\r\n");
     reply_raw(reply, result.data, result.len);
 }

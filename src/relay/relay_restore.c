@@ -58,7 +58,7 @@ void relay_restore(struct call *c, const struct lost *lost)
     argv[4] = slice_make(expiry, number_format_u64(expiry, record_expiry(r)));
     struct machine_head head = {.op = MACHINE_RUN,
                                 .version = 2,
-                                .value_bytes_max = reach_value_bytes_max(f),
+                                .value_bytes_max = large_value_bytes_max(f->node),
                                 .bulk_bytes_max = (uint64_t)f->settings->proto_max_bulk_len,
                                 .dbs = UINT64_C(1) << c->db,
                                 .spaces = &f->reach->spaces,

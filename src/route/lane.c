@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "base/sm.h"
 #include "command/atomic/eval.h"
+#include "group/group_large.h"
 #include "node/timing.h"
 #include "route/lane_batch.h"
 #include "route/lane_txn.h"
@@ -16,7 +17,7 @@
 
 enum lane_state {
     LANE_RUNS,     /* in go() */
-    LANE_RESTS,    /* scripts have had their share of the shard's time */
+    LANE_RESTS,    /* scripts have had their share of the shard's time, or the log has no room */
     LANE_DRAINS,   /* waits until writes proposed earlier are applied */
     LANE_COMMITS,  /* the batch is proposed */
     LANE_CONFIRMS, /* a read-only batch without a lease waits to confirm leadership */
@@ -44,6 +45,7 @@ struct lane {
     bool broken;   /* the last batch hit a conflict, and the next has not run yet */
     bool as_entry; /* the batch is one request, which the replicas run */
     bool first;    /* plain writes and LOCKs wait for the next batch */
+    bool large;    /* the next batch runs only with the slot for large entries */
     struct group_proposal proposal;
     struct group_read read;
     struct env_timer timer;
@@ -316,11 +318,10 @@ static void batch_end(struct lane *l, int st)
 }
 
 /* Nothing of the batch was applied. Its connections return to the front of the queue. */
-static void batch_broken(struct lane *l)
+static void batch_requeue(struct lane *l, unsigned tries)
 {
     struct shard *s = l->front->shard;
     metrics_add(&s->node->metrics[s->id].script_reruns, 1);
-    l->broken = true;
     for (struct serve_item *i; (i = item_of(list_last(&l->running))) != NULL;) {
         list_remove(&i->lane.link);
         const struct serve_item *before = item_of(list_last(&l->running));
@@ -328,9 +329,15 @@ static void batch_broken(struct lane *l)
         i->state = follows ? ITEM_WAITS : ITEM_QUEUED;
         if (follows)
             continue;
-        i->lane.tries++;
+        i->lane.tries += tries;
         list_push_front(&l->queue, &i->lane.link);
     }
+}
+
+static void batch_broken(struct lane *l)
+{
+    l->broken = true;
+    batch_requeue(l, 1);
 }
 
 static void on_applied(struct group_proposal *p, int st, struct slice result)
@@ -358,8 +365,21 @@ static void on_confirmed(struct group_read *r, int st)
     go(l, false);
 }
 
+static bool claim_large(struct group *g, const struct list_head *items)
+{
+    return group_claim_large(g, item_of(list_first(items))->batch->due_us);
+}
+
 static void batch_propose(struct lane *l, struct group *g, struct slice command)
 {
+    if (command.len > l->front->node->large.above_bytes && !l->large &&
+        !claim_large(g, &l->running)) {
+        l->large = true;
+        batch_requeue(l, 0);
+        lane_batch_free(&l->batch); /* many lanes may wait */
+        l->batch = (struct lane_batch){0};
+        return;
+    }
     int st = serve_may_write(l->front, command.len);
     if (st == 0 && !serve_may_grow(l->front, g, l->batch.need, command.len))
         st = ST_NOSPACE;
@@ -496,8 +516,13 @@ static void go(struct lane *l, bool drained)
             env->ops->timer(env, &l->timer, eval_wake_us(l->front, l->rests++));
         } else if (l->broken && !drained && drain(l, g)) {
             return;
+        } else if (l->large ? !claim_large(g, &l->queue) : !group_has_room(g)) {
+            sm_move(&l->sm, LANE_RESTS);
+            env->ops->timer(env, &l->timer, front_now_us(l->front) + LARGE_POLL_US);
         } else {
+            bool claimed = l->large;
             batch_run(l, g, drained);
+            l->large &= !claimed;
         }
         first_end(l);
     }

@@ -59,6 +59,19 @@ static bool ping_silent(struct reach *r, uint64_t now_us)
     return any;
 }
 
+/* Pings and answers queue behind long frames, so a node is not silent while those move. */
+static void follow_backlogs(struct reach *r)
+{
+    uint64_t node;
+    void *value;
+    for (size_t at = 0; map64_next(r->peers, &at, &node, &value);) {
+        struct reach_peer *p = value;
+        uint64_t moved_us = env_backlog(r->front->shard->env, node).moved_us;
+        if (moved_us > p->silent_since_us)
+            p->silent_since_us = moved_us;
+    }
+}
+
 static void on_timer(struct env_timer *timer)
 {
     struct reach *r = container_of(timer, struct reach, timer);
@@ -73,6 +86,7 @@ static void on_timer(struct env_timer *timer)
         serve_wait_tick(r, now_us);
         list_splice_back(&r->routes, &r->sleeping_routes);
     }
+    follow_backlogs(r);
     route_tick(r, now_us);
     bool pings = ping_silent(r, now_us);
     rpc_serve_tick(r);
@@ -110,15 +124,6 @@ void reach_busy(struct reach *r)
 uint64_t reach_due_us(struct front *f)
 {
     return front_now_us(f) + timing_command_us(f->node);
-}
-
-uint64_t reach_value_bytes_max(const struct front *f)
-{
-    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
-    int64_t bytes = settings->value_bytes_max;
-    if (settings->cluster_command_bytes_max < bytes)
-        bytes = settings->cluster_command_bytes_max;
-    return (uint64_t)bytes;
 }
 
 static struct reach *reach_create(struct front *f)

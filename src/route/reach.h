@@ -126,6 +126,7 @@ struct reach {
     uint64_t rpc_last;
     uint64_t rpc_twice;       /* ids up to this one may be another life's too; 0: none */
     unsigned unsent;          /* of them, answered, but there is no link for that */
+    bool answered_large;      /* until then, reads do not check their link for room */
     unsigned answering;       /* struct incoming */
     unsigned queued;          /* of them, whose askers hear now and then that they wait */
     struct list_head txns;    /* struct txn: coordinated here */
@@ -174,9 +175,8 @@ uint64_t reach_script_dbs(const struct reach *r);
 void reach_learn(struct front *f, uint16_t partition, uint64_t node);
 /* Whether what was sent over that link may be lost by now (env's link()). */
 uint32_t reach_link(const struct reach *r, uint64_t node);
-void reach_busy(struct reach *r);                      /* the tick is needed */
-uint64_t reach_due_us(struct front *f);                /* from now on, cluster-timeout */
-uint64_t reach_value_bytes_max(const struct front *f); /* what commands may make here */
+void reach_busy(struct reach *r);       /* the tick is needed */
+uint64_t reach_due_us(struct front *f); /* from now on, cluster-timeout */
 
 /* Empties a buffer, and keeps its memory unless that is much. */
 static inline void reach_buffer_rest(struct buffer *b)

@@ -15,6 +15,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "command/front_state.h"
+#include "group/group_large.h"
 #include "group/groups.h"
 #include "replica/shown.h"
 #include "route/reach.h"
@@ -171,19 +172,49 @@ static void answer_items(struct incoming *in)
     reach_buffer_rest(body);
 }
 
-/* A node that has just started may ask before our link to it is up. The answer waits for the
- * link. */
+/* Returns false if the answer has to wait for room in its link. The slot keeps other shards from
+ * taking the same room. */
+static bool answer_large(struct incoming *in)
+{
+    struct front *f = in->front;
+    struct large_slot *slot = &f->node->large.answer;
+    f->reach->answered_large = true;
+    if (groups_link_is_full(f->node->groups[f->shard->id], in->from) ||
+        !large_slot_take(slot, 0, front_now_us(f)))
+        return false;
+    answer_items(in);
+    large_slot_give(slot);
+    return true;
+}
+
+/* Returns false if the answer has to wait. A node that has just started may ask before our link to
+ * it is up. */
+static bool answer_try(struct incoming *in)
+{
+    if (reach_link(in->front->reach, in->from) == 0)
+        return false;
+    size_t bytes = 0;
+    for (unsigned i = 0; i < in->count; i++)
+        bytes += in->order[i]->request.result_len;
+    if (unlikely(bytes > in->front->node->large.above_bytes))
+        return answer_large(in);
+    answer_items(in);
+    return true;
+}
+
 static void incoming_answer(struct incoming *in)
 {
     struct reach *r = in->front->reach;
-    if (reach_link(r, in->from) == 0 && front_now_us(in->front) < in->link_due_us) {
+    bool sent = answer_try(in);
+    if (!sent && front_now_us(in->front) < in->link_due_us) {
         r->unsent += !in->unsent;
         in->unsent = true;
         reach_busy(r);
         return;
     }
     r->unsent -= in->unsent;
-    answer_items(in);
+    if (!sent)
+        answer_items(in);
     r->answering--;
     incoming_free(in);
 }
@@ -273,6 +304,7 @@ static bool incoming_items(struct incoming *in, struct slice body)
             part->items = mem_zalloc(counts[shard] * sizeof(*part->items));
             list_node_init(&part->batch.link);
             part->batch.shard = shard;
+            part->batch.asker = in->from;
             part->batch.items = part->items;
             part->batch.done = part_done;
         }

@@ -6,6 +6,7 @@
 #include "command/admit.h"
 #include "command/atomic/eval.h"
 #include "command/fetch.h"
+#include "group/group_large.h"
 #include "group/groups.h"
 #include "machine/machine_bytes.h"
 #include "machine/machine_item.h"
@@ -369,6 +370,11 @@ static void item_write(struct serve_item *i, struct group *g)
         serve_block(i, &nobody);
         return;
     }
+    if (unlikely(i->request.command.len > i->batch->front->node->large.above_bytes) &&
+        !group_claim_large(g, i->batch->due_us)) {
+        serve_block(i, &nobody); /* the next tick tries again */
+        return;
+    }
     int st = item_room(i, g, op, flags);
     if (step && st == 0) {
         group_reach_time(g, time);
@@ -464,6 +470,17 @@ static bool item_rests(struct serve_item *i, const struct group *g)
     return true;
 }
 
+/* Whether a read waits, because its result would only queue for the link to its sender. */
+static bool item_awaits_link(struct serve_item *i)
+{
+    const struct front *f = i->batch->front;
+    if (likely(!f->reach->answered_large) || i->batch->asker == 0 || i->request.write ||
+        !groups_link_is_full(f->node->groups[f->shard->id], i->batch->asker))
+        return false;
+    serve_block(i, &nobody); /* the next tick checks again */
+    return true;
+}
+
 static enum machine_outcome item_run(struct serve_item *i, struct group *g, bool local)
 {
     struct front *f = i->batch->front;
@@ -525,7 +542,7 @@ static void item_local(struct serve_item *i, struct group *g)
 /* The rows may be looked at in this turn. */
 static void item_look(struct serve_item *i, struct group *g)
 {
-    if (serve_scan(i, g) || item_rests(i, g))
+    if (serve_scan(i, g) || item_rests(i, g) || item_awaits_link(i))
         return;
     struct serve_batch *b = i->batch;
     size_t at = b->results.len;
@@ -649,7 +666,7 @@ void serve_begin(struct serve_item *i)
     if (unlikely(serve_backup(i)))
         return;
     if (serve_is_quorum(i)) {
-        if (!serve_backup_parks(i) && !serve_whole(i))
+        if (!serve_backup_parks(i) && !serve_whole(i) && !item_awaits_link(i))
             serve_quorum(i);
         return;
     }

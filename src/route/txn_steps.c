@@ -72,8 +72,7 @@ bool txn_row_lacks_node(const struct txn_row *row)
 
 uint64_t txn_part_bytes_max(const struct front *f)
 {
-    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
-    uint64_t bytes = (uint64_t)settings->cluster_command_bytes_max;
+    uint64_t bytes = large_command_bytes_max(f->node);
     return bytes < MACHINE_TXN_BYTES_MAX ? bytes : MACHINE_TXN_BYTES_MAX;
 }
 

@@ -192,6 +192,7 @@ static void tell(const struct figures_board *b, const struct server_figures *f)
         [NODE_LOAD_conflicts] = (int64_t)(f->node.metrics.quorum_conflicts_listed +
                                           f->node.metrics.quorum_conflicts_dropped),
         [NODE_LOAD_spread_keyspace] = spread ? (int64_t)metrics_read(&node->spread_keyspace) : -1,
+        [NODE_LOAD_memory_bytes] = (int64_t)metrics_read(&node->large.memory_bytes),
     };
     for (unsigned i = 0; i < NODE_LOAD_COUNT; i++)
         __atomic_store_n(&own->values[i], values[i], __ATOMIC_RELAXED);

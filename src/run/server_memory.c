@@ -27,6 +27,10 @@ static void apply(struct server *server, const struct settings *s)
     struct config_sizes sizes = sizes_for(server, s);
     server->maxmemory = s->maxmemory;
     server->maxmemory_policy = s->maxmemory_policy;
+    uint64_t memory_bytes = machine_probe().memory_bytes;
+    if (s->maxmemory != 0 && (uint64_t)s->maxmemory < memory_bytes)
+        memory_bytes = (uint64_t)s->maxmemory;
+    __atomic_store_n(&server->shared.node->large.memory_bytes, memory_bytes, __ATOMIC_RELAXED);
     for (unsigned i = 0; i < sizes.shards; i++) {
         struct shard_thread *t = server->shared.threads[i];
         if (server->durable)

@@ -25,6 +25,7 @@
 #define LATCH_SPIN_US       20     /* about what sleeping and being woken takes */
 #define LATCH_KEEP_US       200 /* a thread goes on so long with a latch that another waits for */
 #define FINISH_WORK_WAIT_US 1000
+#define LARGE_RECORD_US     2000000 /* to write a large record, and a new segment of the log */
 #define SETTLE_POLL_US      1000
 
 static struct shard_thread *of_env(struct env *env)
@@ -107,6 +108,12 @@ static bool real_send_behind(struct env *env, uint64_t node, struct slice frame)
     return true;
 }
 
+static struct env_backlog real_backlog(struct env *env, uint64_t node)
+{
+    const struct peers *peers = of_env(env)->shared->peers;
+    return peers != NULL ? peers_backlog(peers, node) : (struct env_backlog){0};
+}
+
 static uint32_t real_link(struct env *env, uint64_t node)
 {
     const struct shard_thread *t = of_env(env);
@@ -122,6 +129,8 @@ static enum env_tls real_tls(struct env *env, uint64_t node)
 static bool real_log_room(struct env *env, uint64_t bytes)
 {
     const struct shard_thread *t = of_env(env);
+    if (unlikely(bytes > LARGE_ABOVE_BYTES))
+        atomic_store(&t->shared->large_until_us, os_mono_us() + LARGE_RECORD_US);
     return committer_room(t->shared->committer, t->shard->id, bytes);
 }
 
@@ -222,6 +231,7 @@ static const struct env_ops real_ops = {
     .log_read = real_log_read,
     .send = real_send,
     .send_behind = real_send_behind,
+    .backlog = real_backlog,
     .link = real_link,
     .tls = real_tls,
     .log_room = real_log_room,
@@ -261,7 +271,9 @@ struct busy_sample shard_thread_sample(struct shard_thread *t, uint64_t now_us)
     if (turn_us == 0 || now_us < turn_us + BUSY_TURN_US)
         return (struct busy_sample){0};
     atomic_store_explicit(&t->late, true, memory_order_relaxed);
-    return (struct busy_sample){.turn_us = now_us - turn_us, .ran_us = os_clock_us(t->cpu_clock)};
+    return (struct busy_sample){.turn_us = now_us - turn_us,
+                                .ran_us = os_clock_us(t->cpu_clock),
+                                .logs_large = now_us < atomic_load(&t->shared->large_until_us)};
 }
 
 static void clocks_catch_up(struct shard_thread *t)

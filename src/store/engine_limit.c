@@ -41,6 +41,11 @@ void engine_saturate(struct engine *e)
     hash_filter_done(&e->cold_keys);
 }
 
+void engine_cache_keep(struct engine *e, bool keep)
+{
+    table_cache_keep(e->table, keep);
+}
+
 void engine_evict(struct engine *e, struct evict_policy policy, struct engine_evictions *x)
 {
     CHECK(e->tier == NULL);

@@ -11,6 +11,9 @@ void engine_resize(struct engine *e, uint64_t table_bytes, uint64_t cache_bytes,
 /* Discards the cold-key filter as if it were full, so lookups of absent keys read the tier too.
  * Simulations use this to exercise cold reads, because they have too few keys to evict any. */
 void engine_saturate(struct engine *e);
+/* The cache evicts nothing, and may exceed its size, until each call with true has had one with
+ * false. */
+void engine_cache_keep(struct engine *e, bool keep);
 
 /* evicted() is called before each key is evicted. It must not call the engine. */
 struct engine_evictions {

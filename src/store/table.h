@@ -48,6 +48,8 @@ void table_free(struct table *t); /* NULL is allowed */
 void table_cache_resize(struct table *t, uint64_t cache_bytes);
 /* The same in O(1), for small changes: it remembers as many evicted keys as before. */
 void table_cache_limit(struct table *t, uint64_t cache_bytes);
+/* The cache evicts nothing until each call with true has had one with false. */
+void table_cache_keep(struct table *t, bool keep);
 /* Free chunks go back to the system while they and those in use take more than this. */
 void table_spare_limit(struct table *t, uint64_t bytes);
 

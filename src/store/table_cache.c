@@ -97,9 +97,16 @@ void table_cache_resize(struct table *t, uint64_t cache_bytes)
 
 /* --- eviction --- */
 
+void table_cache_keep(struct table *t, bool keep)
+{
+    CHECK(keep || t->cache_keepers > 0);
+    t->cache_keepers += keep ? 1 : -1;
+    t->evicting = NULL; /* its chunk is walked again later */
+}
+
 static bool cache_over(const struct table *t)
 {
-    return t->small.bytes + t->main.bytes > t->cache_bytes;
+    return t->small.bytes + t->main.bytes > t->cache_bytes && t->cache_keepers == 0;
 }
 
 bool table_cache_room(const struct table *t, uint64_t bytes)

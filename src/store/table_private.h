@@ -152,6 +152,7 @@ struct table {
     struct list_head releasing; /* oldest first */
     struct generation small, main;
     uint64_t cache_bytes, frozen_bytes;
+    unsigned cache_keepers; /* table_cache_keep() */
 
     uint64_t *actors; /* room for ROW_ACTORS_MAX; never moves: frozen rows are read through it */
     uint32_t actor_count, actor_last;

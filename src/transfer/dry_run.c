@@ -11,7 +11,7 @@
 #include "transfer/source.h"
 #include "types/element.h"
 
-#define CLUSTER_COMMAND_BYTES ((uint64_t)8 << 20) /* the default of cluster-command-bytes-max */
+#define CLUSTER_COMMAND_BYTES ((uint64_t)8 << 20) /* cluster-command-bytes-max: least default */
 #define TRIED_WORDS_MAX       6
 
 #define REPLY_AUTO            __attribute__((cleanup(resp_reply_free)))

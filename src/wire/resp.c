@@ -85,10 +85,35 @@ static void compact(struct resp *r)
             moved[i].offset -= keep;
 }
 
+size_t resp_incomplete_bytes(const struct resp *r)
+{
+    return r->args_left == 0 ? 0 : r->in.len + r->spans_bytes + (r->big != NULL ? r->big_have : 0);
+}
+
+size_t resp_awaited_bytes(const struct resp *r)
+{
+    size_t have = r->big != NULL ? r->big_have : r->in.len - r->pos;
+    return r->bulk_left < 0 || have > (size_t)r->bulk_left + 2 ? 0
+                                                               : (size_t)r->bulk_left + 2 - have;
+}
+
+/* Whether a big argument has its own block. It gets one only when more of it is read, so a client
+ * that has to wait holds none. */
+static bool has_big(struct resp *r)
+{
+    if (r->big != NULL || resp_awaited_bytes(r) == 0 || r->error[0] != '\0')
+        return r->big != NULL;
+    r->big = mem_alloc((size_t)r->bulk_left + 2);
+    r->big_have = r->in.len - r->pos;
+    memcpy(r->big, r->in.data + r->pos, r->big_have);
+    r->in.len = r->pos;
+    return true;
+}
+
 void resp_space(struct resp *r, uint8_t **ret_data, size_t *ret_len)
 {
     CHECK(r->args.len == 0);
-    if (r->big != NULL) {
+    if (unlikely(r->bulk_left >= RESP_BIG_BYTES) && has_big(r)) {
         *ret_data = r->big + r->big_have;
         *ret_len = (size_t)r->bulk_left + 2 - r->big_have;
         return;
@@ -213,19 +238,6 @@ static enum resp_result parse_bulk_length(struct resp *r)
     return RESP_COMMAND;
 }
 
-/* Gives the argument its own block when it is big and not all there. */
-static enum resp_result begin_big(struct resp *r)
-{
-    size_t len = (size_t)r->bulk_left;
-    if (r->spans_bytes + len > r->limits.query_bytes)
-        return fail(r, "the request is larger than query-buffer-bytes");
-    r->big = mem_alloc(len + 2);
-    r->big_have = r->in.len - r->pos;
-    memcpy(r->big, r->in.data + r->pos, r->big_have);
-    r->in.len = r->pos;
-    return RESP_MORE;
-}
-
 static enum resp_result parse_bulk(struct resp *r)
 {
     size_t len = (size_t)r->bulk_left;
@@ -237,9 +249,7 @@ static enum resp_result parse_bulk(struct resp *r)
         r->spans_bytes += len;
         r->big = NULL;
     } else if (r->in.len - r->pos < len + 2) {
-        if (len >= RESP_BIG_BYTES)
-            return begin_big(r);
-        return r->in.len + r->spans_bytes > r->limits.query_bytes
+        return (len >= RESP_BIG_BYTES ? len : r->in.len) + r->spans_bytes > r->limits.query_bytes
                    ? fail(r, "the request is larger than query-buffer-bytes")
                    : RESP_MORE;
     } else {

@@ -100,6 +100,9 @@ static inline void resp_release(struct resp *r)
 void resp_trim(struct resp *r);
 /* Nothing is buffered of a command that is not complete. */
 bool resp_idle(const struct resp *r);
+/* What is buffered while a command is incomplete, and what its current argument still lacks. */
+size_t resp_incomplete_bytes(const struct resp *r);
+size_t resp_awaited_bytes(const struct resp *r);
 /* Memory held, for CLIENT LIST and limits. */
 size_t resp_memory(const struct resp *r);
 

@@ -200,7 +200,7 @@ class Conn:
         """call(), but an error reply raises."""
         value = self.call(*args)
         if isinstance(value, ErrorReply):
-            raise AssertionError("%r answered an error: %s" % (args[:3], value.decode("latin-1")))
+            raise AssertionError("%.300r answered an error: %s" % (args[:3], value.decode("latin-1")))
         return value
 
     def pipeline(self, commands):

@@ -123,13 +123,79 @@ static void test_disks_short(void **state)
     rig_end(&rig);
 }
 
+static void send_and_run(struct client *c, const char *text)
+{
+    client_send(c, text, strlen(text));
+    rig_run(&rig, 100000);
+}
+
+/* Large requests are read one at a time and in order. A served or closed client lets the next in.
+ */
+static void test_large_requests_queue(void **state)
+{
+    rig_start(&rig, 15, 3, 3);
+    rig_leaders(&rig);
+    struct large *large = &host_of(&rig, 1)->on.node->large;
+    struct client *c[4];
+    char value[103];
+    snprintf(value, sizeof(value), "%0100d\r\n", 0);
+    large->above_bytes = 100;
+    for (unsigned i = 0; i < 4; i++)
+        c[i] = client_connect(&rig, 1);
+    for (unsigned i = 0; i < 3; i++)
+        send_and_run(c[i], "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100\r\n");
+    client_expect(c[3], "SET small 1", "+OK\r\n");
+    assert_int_equal(session_state(c[1]->session), SESSION_BLOCKED);
+    client_expect(c[0], value, "+OK\r\n");
+    rig_run(&rig, 100000);
+    assert_int_equal(session_state(c[1]->session), SESSION_IDLE);
+    assert_int_equal(session_state(c[2]->session), SESSION_BLOCKED);
+    client_free(c[1]);
+    rig_run(&rig, 100000);
+    client_expect(c[2], value, "+OK\r\n");
+    assert_false(large->request.taken);
+    client_free(c[0]);
+    client_free(c[2]);
+    client_free(c[3]);
+    rig_end(&rig);
+}
+
+/* Large entries wait for their node's slot, also those of short scripts, and take effect once. */
+static void test_large_entries_queue(void **state)
+{
+    rig_start(&rig, 16, 3, 3);
+    rig_leaders(&rig);
+    struct client *plain = client_connect(&rig, 1), *script = client_connect(&rig, 2);
+    char append[1100];
+    snprintf(append, sizeof(append), "APPEND {t}a %01000d\r\n", 0);
+    for (unsigned i = 1; i <= 3; i++) {
+        host_of(&rig, i)->on.node->large.above_bytes = 500;
+        assert_true(large_slot_take(&host_of(&rig, i)->on.node->large.entry, 0, 0));
+    }
+    send_and_run(script,
+                 "EVAL \"return redis.call('APPEND', KEYS[1], ('x'):rep(1000))\" 1 {t}b\r\n");
+    client_expect(plain, "SET {t}small 1", "+OK\r\n");
+    buffer_clear(&plain->out);
+    send_and_run(plain, append);
+    assert_int_equal(plain->out.len + script->out.len, 0);
+    for (unsigned i = 1; i <= 3; i++)
+        large_slot_give(&host_of(&rig, i)->on.node->large.entry);
+    rig_run(&rig, 500000);
+    assert_true(slice_equal(buffer_slice(&plain->out), slice_str(":1000\r\n")));
+    assert_true(slice_equal(buffer_slice(&script->out), slice_str(":1000\r\n")));
+    for (unsigned i = 1; i <= 3; i++)
+        assert_false(host_of(&rig, i)->on.node->large.entry.taken);
+    client_free(plain);
+    client_free(script);
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_long_commands),
-        cmocka_unit_test(test_long_replies),
-        cmocka_unit_test(test_output_limit),
-        cmocka_unit_test(test_disks_short),
+        cmocka_unit_test(test_long_commands),        cmocka_unit_test(test_long_replies),
+        cmocka_unit_test(test_output_limit),         cmocka_unit_test(test_disks_short),
+        cmocka_unit_test(test_large_requests_queue), cmocka_unit_test(test_large_entries_queue),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -78,7 +78,7 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
             declared = true;
         }
     }
-    if (m->bytes + s->watch_bytes > (uint64_t)s->front->settings->cluster_command_bytes_max)
+    if (m->bytes + s->watch_bytes > large_command_bytes_max(c->node))
         return refuse(s, c, "EXECABORT Transaction discarded because it is longer than %s",
                       "cluster-command-bytes-max");
     if (m->scripts && !declared)
@@ -100,10 +100,7 @@ void multi_head(const struct session *s, const struct machine_spaces *spaces,
     struct machine_head head = {
         .op = MACHINE_EXEC,
         .version = s->reply.version,
-        .value_bytes_max = (uint64_t)(s->front->settings->value_bytes_max <
-                                              s->front->settings->cluster_command_bytes_max
-                                          ? s->front->settings->value_bytes_max
-                                          : s->front->settings->cluster_command_bytes_max),
+        .value_bytes_max = large_value_bytes_max(s->front->node),
         .bulk_bytes_max = (uint64_t)s->front->settings->proto_max_bulk_len,
         .dbs = multi_dbs(s, spaces),
         .spaces = spaces,

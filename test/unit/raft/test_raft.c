@@ -277,6 +277,68 @@ static void test_lost_last(void **state)
     cluster_free(c);
 }
 
+static void propose_long(struct cluster *c, size_t bytes)
+{
+    MEM_AUTO char *text = mem_zalloc(bytes + 1);
+    memset(text, 'x', bytes);
+    assert_int_equal(propose(c, 1, text), 0);
+}
+
+/* Runs ten heartbeats. Returns the number of long messages to replica 3. */
+static unsigned long_appends(struct cluster *c, bool loses_appends)
+{
+    unsigned count = 0;
+    for (unsigned beat = 0; beat < 10; beat++) {
+        sleep_ms(c, HEARTBEAT);
+        tick(c, 1);
+        while (c->packet_count > 0) {
+            struct packet *p = packet_take(c, 0);
+            bool append = p->to == 3 && message_code(buffer_slice(&p->bytes)) == MESSAGE_APPEND;
+            count += append && p->bytes.len > c->limits.append_bytes_max;
+            if (!append || !loses_appends)
+                packet_deliver(c, p);
+            packet_free(p);
+        }
+        apply(c, 1);
+        apply(c, 2);
+    }
+    return count;
+}
+
+/* Heartbeats overtake appends on a full link. Their answers repeat the probe, but not its entry. */
+static void test_probe_without_long_entry(void **state)
+{
+    struct cluster *c = cluster_new(3);
+    elect(c, 1);
+    propose_long(c, 2 * c->limits.append_bytes_max);
+    lose_all(c);
+    propose(c, 1, "refused");
+    assert_true(pass(c, 1, 3, false) && pass(c, 3, 1, false));
+    assert_int_equal(long_appends(c, true), 0);
+    assert_int_equal(long_appends(c, false), 1);
+    assert_int_equal(status(c, 3).last_index, status(c, 1).last_index);
+    cluster_free(c);
+}
+
+/* A follower without room gets a long entry again only when it has applied the one before. */
+static void test_long_entry_awaits_room(void **state)
+{
+    struct cluster *c = cluster_new(3);
+    elect(c, 1);
+    for (unsigned i = 0; i < 2; i++) {
+        assert_true(raft_has_room(c->nodes[1].r, 0));
+        assert_false(raft_has_room(c->nodes[1].r, c->limits.uncommitted_bytes_max));
+        propose_long(c, 2 * c->limits.uncommitted_bytes_max);
+        assert_false(raft_has_room(c->nodes[1].r, 0));
+        assert_int_equal(long_appends(c, false), 1);
+    }
+    assert_int_equal(status(c, 3).last_index, status(c, 1).last_index - 1);
+    apply(c, 3);
+    assert_int_equal(long_appends(c, false), 1);
+    assert_int_equal(status(c, 3).last_index, status(c, 1).last_index);
+    cluster_free(c);
+}
+
 /* What a deposed leader left is replaced, whole terms at a step (3.5). */
 static void test_conflict(void **state)
 {
@@ -649,6 +711,8 @@ int main(void)
         cmocka_unit_test(test_pipeline),
         cmocka_unit_test(test_appends_are_heartbeats),
         cmocka_unit_test(test_lost_last),
+        cmocka_unit_test(test_probe_without_long_entry),
+        cmocka_unit_test(test_long_entry_awaits_room),
         cmocka_unit_test(test_conflict),
         cmocka_unit_test(test_figure_8),
         cmocka_unit_test(test_commit_capped),
