@@ -241,6 +241,14 @@ def feed(part: Result) -> Blocks:
             table(["Servers", "Delay ms, all partitions", "Delay ms, `KEY`", "Catching up, events/s", "Writes/s", "CPU µs"], rows)]
 
 
+def long_commands(part: Result) -> Blocks:
+    rows = ([one["title"], one["keys"], f"{one['size']:,}", f"{one['tenth_ms']:,.0f}", f"{one['full_ms']:,.0f}",
+             f"{one['full_ms'] / one['tenth_ms']:.1f}"] for one in part["rows"])
+    return [text("""Three nodes with default settings run one command, at a tenth of its size and at its full size. CPU time is the
+                 sum of all nodes. A ratio of 10 means linear time."""),
+            table(["Command", "Keys", "Size", "CPU ms, a tenth", "CPU ms", "Ratio"], rows)]
+
+
 def huge_key(part: Result) -> Blocks:
     def neighbour(when: str) -> str:
         return f"{part[when]['p99']:.1f} / {part[when]['max']:.1f} ms"
@@ -291,7 +299,7 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "latency": ("Tail latency", tail_latency), "operations": ("Backups", operations),
     "types": ("Collections", types), "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues), "siblings": ("Siblings", siblings),
-    "feed": ("The change feed", feed),
+    "feed": ("The change feed", feed), "long": ("Long commands", long_commands),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
 SHORT = "headline", "shards", "values", "disk-writes", "export", "replication", "idle"

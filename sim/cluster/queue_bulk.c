@@ -61,6 +61,19 @@ static void send_numbers(struct queue_client *a, const char *command, const char
     queue_send(a, on_written, 0, "%s %s%.*s", command, name, (int)words.len, words.data);
 }
 
+/* The script ends at its first cold node, so its reruns read ahead. It also looks at up to seven
+ * absent keys: these make it a transaction, or a lane's command with MACHINE_LARGE. */
+static void remove_singly(struct queue_client *a, const char *name, const struct queue_bulk_key *k,
+                          uint32_t count)
+{
+    queue_send(a, on_written, 0,
+               "EVAL \"for i = 1, %u do redis.call('EXISTS', 'none:' .. i) end for n = %u, %u do "
+               "if redis.call('%s', KEYS[1], %s) ~= 1 then return 0 end end return 1\" 1 %s",
+               queue_draw(a->scene, 8), k->first, k->first + count - 1,
+               k->type == LIST ? "LREM" : types[k->type].remove, k->type == LIST ? "1, n" : "n",
+               name);
+}
+
 static void resize(struct queue_client *a, const char *name, struct queue_bulk_key *k, bool grows)
 {
     uint32_t step = 1 + queue_draw(a->scene, STEP_MAX), count = k->end - k->first;
@@ -70,7 +83,9 @@ static void resize(struct queue_client *a, const char *name, struct queue_bulk_k
         return;
     }
     step = step < count ? step : count;
-    if (k->type == LIST)
+    if (queue_draw(a->scene, 2) == 0)
+        remove_singly(a, name, k, step);
+    else if (k->type == LIST)
         queue_send(a, on_written, 0, "LTRIM %s %u -1", name, step);
     else
         send_numbers(a, types[k->type].remove, name, k->first, k->first + step, false);

@@ -48,6 +48,7 @@ struct call_script { /* of a script or a command on collections, however often i
     uint64_t ns;     /* so long so far */
     uint64_t seed;   /* of a script's random numbers; 0: none yet, and the next two are not set */
     struct prng first, next; /* the random numbers of collections: at a run's start, and now */
+    uint64_t ahead_bytes;    /* types/tree_ahead.h */
     struct key_list *lists;  /* key_lists.h */
     uint64_t *audited;       /* in an EXEC: that field of the queued command that runs */
     bool rehearsed;          /* the real run of an EXEC that has passed its rehearsal */

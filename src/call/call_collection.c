@@ -16,7 +16,7 @@
 
 #define REPLY_MEBIBYTES_MAX 64
 #define HELD_MEBIBYTES_MAX  128   /* a sort needs twice this memory */
-#define COLD_NODES_MAX      8192  /* cold rows fetched per run; the next run fetches more */
+#define COLD_NODES_MAX      8192  /* cold rows that a run requests, and one for each row it read */
 #define REACHED_KEYS_MAX    32768 /* limit of call_reach() in a cluster: each key may need a lock */
 #define GOING_ROUNDS        1024  /* calls of call_going() between two clock reads */
 #define NODE_ROW_BYTES      (NODES_KEY_BYTES + SHARD_WRITE_BYTES) /* log overhead of a tree node */
@@ -34,7 +34,7 @@ struct run {
     uint64_t reply_start;
     uint64_t begin_ns, took_ns; /* timing starts at the first check: short runs read no clock */
     uint64_t begin_clock_us;
-    unsigned tier_reads, cold_nodes, reached_keys, rounds;
+    unsigned tier_reads, read_nodes, cold_nodes, reached_keys, rounds;
     enum refusal_kind limit; /* which limit caused ST_LIMIT */
     const char *no_room;     /* the error text for REFUSAL_DISK */
     bool timed, opened, wrote;
@@ -106,9 +106,10 @@ static int rows_get(struct tree_rows *rows, const void *owner, struct slice byte
     } else {
         st = c->place->ops->read_node(c, &key, &record);
     }
-    if (st == 0)
+    if (st == 0) {
+        run->read_nodes++;
         *ret_value = record.value;
-    if (st == ST_COLD) {
+    } else if (st == ST_COLD) {
         run->cold_nodes++;
         c->found_more |= c->cold != NULL && cold_keys_add(c->cold, &key);
     }
@@ -235,7 +236,7 @@ static int check_sizes(struct run *run)
 static int rows_check(struct tree_rows *rows)
 {
     struct run *run = run_of(rows);
-    if (run->cold_nodes >= COLD_NODES_MAX)
+    if (run->cold_nodes >= COLD_NODES_MAX + run->read_nodes)
         return ST_COLD;
     return time_is_over(run) ? exceed(run, REFUSAL_TIME) : check_sizes(run);
 }
@@ -439,14 +440,16 @@ bool call_reach(struct call *c, struct slice bytes, struct key *ret_key)
         run->lacks_shards = true;
     } else {
         size_t named = c->cold != NULL ? c->cold->count : 0;
-        if (call_look(c, ret_key, &record) != ST_COLD)
+        if (call_look(c, ret_key, &record) != ST_COLD) {
+            run->read_nodes++;
             return true;
+        }
         c->found_more |= c->cold != NULL && c->cold->count > named;
         c->status = 0; /* as for a cold tree node, run_handler() sets the final status */
     }
     if (run->rows.status == 0)
         run->rows.status = ST_COLD;
-    if (++run->cold_nodes >= COLD_NODES_MAX)
+    if (++run->cold_nodes >= COLD_NODES_MAX + run->read_nodes)
         fail(run, ST_COLD);
     return false;
 }
@@ -626,6 +629,7 @@ static void run_handler(struct call *c)
     unsigned errors = c->errors;
     bool exceeded = c->reply->exceeded;
 
+    run.rows.ahead = c->place != NULL ? c->place->ahead : NULL;
     c->trees = &run.rows;
     c->command->wrapped(c);
     c->trees = NULL;

@@ -45,9 +45,10 @@ struct call_place {
      * a rerun visits the same tree nodes. For a write the state comes from prng_split(), because it
      * generates object ids. NULL: each run gets different numbers. */
     struct prng *random;
-    unsigned tier_reads; /* for engine_look_bounded() */
-    uint64_t spent_ns;   /* time used by scripts and long commands, which share one limit */
-    bool counts_errors;  /* count errors in INFO, since replies go straight to a client */
+    struct tree_ahead *ahead; /* types/tree_ahead.h; NULL: no read-ahead */
+    unsigned tier_reads;      /* for engine_look_bounded() */
+    uint64_t spent_ns;        /* time used by scripts and long commands, which share one limit */
+    bool counts_errors;       /* count errors in INFO, since replies go straight to a client */
     bool local;
     bool late; /* a row has expired by the clock but not by the log: MACHINE_LATE */
     bool odd;  /* the handler used a key that prepare() did not see */

@@ -110,17 +110,6 @@ static void key_add(struct fetch *f, const struct key *key, size_t *at)
     k->part->fetch = f;
 }
 
-static bool is_named(const struct call *c, const struct key *key)
-{
-    for (int i = 0; i < c->key_count; i++) {
-        const struct key *k = &c->keys[i].key;
-        if (k->hash == key->hash && k->keyspace == key->keyspace &&
-            slice_equal(k->bytes, key->bytes))
-            return true;
-    }
-    return false;
-}
-
 void fetch_begin(struct call *c, void (*done)(void *owner, int error), void *owner,
                  struct fetch **ret_fetch)
 {
@@ -135,12 +124,11 @@ void fetch_begin(struct call *c, void (*done)(void *owner, int error), void *own
     f->bytes = mem_alloc(bytes);
     *ret_fetch = f; /* done may run before this returns */
     for (int i = 0; i < c->key_count; i++)
-        key_add(f, &c->keys[i].key, &at);
+        if (!cold_keys_has(c->cold, &c->keys[i].key))
+            key_add(f, &c->keys[i].key, &at);
     struct key key;
-    for (size_t i = 0; cold_keys_next(c->cold, &i, &key);) {
-        if (!is_named(c, &key))
-            key_add(f, &key, &at);
-    }
+    for (size_t i = 0; cold_keys_next(c->cold, &i, &key);)
+        key_add(f, &key, &at);
     unsigned shards = f->home->node->shards, own = f->home->id;
     for (unsigned i = 0; i < shards; i++)
         f->parts_left += f->parts[i].fetch != NULL;

@@ -12,7 +12,7 @@
  *   | u8 n | n x (u8 db | u32 keyspace | u32 incarnation [| u64 ttl_ms] [| u16 home])
  *                every db that is named below; MACHINE_TTLS: with its TTL, for what is written
  *                without a life of its own; MACHINE_HOMES: with its home (ring/slot.h)
- *   | u16 conditions | u32 commands
+ *   | u16 conditions, or u32 with MACHINE_LARGE | u32 commands
  *   | MACHINE_CALLER: u32 length | whose rights its scripts have (route/lane_request.h)
  *   | conditions x (u8 db | u64 0 or MACHINE_TOLD | u64 stamp | u32 length | key)
  *   | commands x (u8 db | u32 argc | argc x (u32 length | bytes))
@@ -100,6 +100,7 @@ enum machine_flags {
     MACHINE_LANE = 16, /* of RUN and EXEC: no entry, a lane runs it; needs WIRE_FEATURE_LANE */
     MACHINE_CALLER = 32,
     MACHINE_SPREAD = 64, /* with MACHINE_LANE: its keys are of any partitions (route/lane_txn.h) */
+    MACHINE_LARGE = 128, /* in an entry it needs WIRE_FEATURE_LARGE */
 };
 enum machine_scan_flags {
     SCAN_START = 1,
@@ -165,7 +166,9 @@ struct machine_request {
 #define MACHINE_REQUEST_NUMBER_MAX INT64_MAX
 
 /* In the first condition's `counter`: who proposed the entry tells subscribers itself. */
-#define MACHINE_TOLD 1
+#define MACHINE_TOLD           1
+
+#define MACHINE_CONDITIONS_MAX UINT16_MAX /* without MACHINE_LARGE */
 
 struct machine_condition {
     unsigned db;
@@ -191,6 +194,7 @@ struct machine_head {
     struct machine_request request;
     unsigned conditions, commands; /* that follow */
     bool lane, spread, first_try;
+    bool large;          /* required for more than MACHINE_CONDITIONS_MAX conditions */
     struct slice caller; /* empty: none */
 };
 void machine_write_head(struct buffer *out, const struct machine_head *head);

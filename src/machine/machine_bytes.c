@@ -8,7 +8,6 @@
 #define TTL_BYTES     8
 #define HOME_BYTES    2
 #define REQUEST_BYTES (8 + 8 + 8 + 8 + 4)
-#define FLAGS_KNOWN   (2 * MACHINE_SPREAD - 1)
 #define RESULT_LONG   UINT32_MAX /* in place of a length */
 
 _Static_assert(NODE_SPACES <= 64, "a bit each");
@@ -59,7 +58,9 @@ static bool take_head(struct slice bytes, struct machine_opened *o)
         if (flags & MACHINE_HOMES)
             o->spaces.home[db] = reader_u16(&r);
     }
-    o->conditions = reader_u16(&r);
+    o->conditions = unlikely(flags & MACHINE_LARGE) ? reader_u32(&r) : reader_u16(&r);
+    if (unlikely(flags & MACHINE_LARGE) && o->conditions > r.left.len)
+        return false; /* some loops over them do not stop at the end of the bytes */
     o->commands = reader_u32(&r);
     o->lane = flags & MACHINE_LANE;
     o->spread = flags & MACHINE_SPREAD;
@@ -69,7 +70,7 @@ static bool take_head(struct slice bytes, struct machine_opened *o)
     if (unlikely(flags & MACHINE_CALLER))
         o->caller = reader_bytes(&r);
     o->rest = r;
-    return !r.failed && flags <= FLAGS_KNOWN && (o->version == 2 || o->version == 3) &&
+    return !r.failed && (o->version == 2 || o->version == 3) &&
            o->value_bytes_max <= VALUE_BYTES_MAX &&
            ((o->op >= MACHINE_RUN && o->op <= MACHINE_NODES) || o->op == MACHINE_WAIT ||
             (o->op >= MACHINE_SWEEP && o->op <= MACHINE_CHANGES));
@@ -164,7 +165,7 @@ void machine_write_head(struct buffer *out, const struct machine_head *head)
     buffer_append_u8(
         out, (uint8_t)((limits ? MACHINE_LIMITS : 0) | (ttls ? MACHINE_TTLS : 0) |
                        (q->number > 0 ? MACHINE_REQUEST : 0) | (head->lane ? MACHINE_LANE : 0) |
-                       (head->spread ? MACHINE_SPREAD : 0) |
+                       (head->spread ? MACHINE_SPREAD : 0) | (head->large ? MACHINE_LARGE : 0) |
                        (head->caller.len > 0 ? MACHINE_CALLER : 0) | (homes ? MACHINE_HOMES : 0)));
     if (limits) {
         buffer_append_u64(out, head->value_bytes_max);
@@ -190,7 +191,11 @@ void machine_write_head(struct buffer *out, const struct machine_head *head)
         if (homes)
             buffer_append_u16(out, head->spaces->home[db]);
     }
-    buffer_append_u16(out, (uint16_t)head->conditions);
+    CHECK(head->conditions <= MACHINE_CONDITIONS_MAX || head->large);
+    if (unlikely(head->large))
+        buffer_append_u32(out, head->conditions);
+    else
+        buffer_append_u16(out, (uint16_t)head->conditions);
     buffer_append_u32(out, head->commands);
     if (unlikely(head->caller.len > 0)) {
         buffer_append_u32(out, (uint32_t)head->caller.len);

@@ -211,6 +211,13 @@ static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
     case LANE_NO_ETCD:
         await_types(l, i, outcome == LANE_NO_ETCD);
         break;
+    case LANE_NO_LARGE:
+        i->lane.large = types_large_propose(l->front->reach);
+        if (i->lane.large)
+            serve_block(i, &nobody); /* the next tick checks again */
+        else
+            leave(l, i, g);
+        break;
     case LANE_AS_ENTRY:
     case LANE_LEAVES:
         leave(l, i, g);
@@ -249,8 +256,11 @@ static enum lane_outcome run_item(struct lane *l, struct serve_item *i,
     struct buffer *results = &i->batch->results;
     if (i->lane.tries >= LANE_TRIES_MAX)
         return LANE_LEAVES;
+    if (i->lane.large && !types_large_on(l->front->reach))
+        return LANE_NO_LARGE; /* without a run, which would be a long one */
     i->request.result_at = results->len;
-    enum lane_outcome outcome = lane_batch_run(&l->batch, q, i->lane.random, results);
+    enum lane_outcome outcome =
+        lane_batch_run(&l->batch, q, i->lane.random, &i->lane.reruns, results);
     i->request.result_len = results->len - i->request.result_at;
     if (outcome == LANE_RAN) {
         i->state = ITEM_RUNS;

@@ -4,7 +4,7 @@
  *   serve ─▶ queue ─▶ batch ─▶ one command in the group's log ─▶ replies
  *              ▲        │
  *              └────────┴─ set aside: for a lock, a row on disk, the log's time, a script's text
- *                       │             or the feature of collections (types_switch.h)
+ *                       │             or a feature (types_switch.h)
  *                       └▶ lane_txn.h: it needs another partition or keyspace
  *
  * The lane runs its queue as one batch (lane_batch.h), proposes its writes on condition that the
@@ -26,7 +26,8 @@
  * - A request on strings that older builds would log is logged as a command if its writes are
  *   large. If it needs the lane it is a batch by itself, so the replicas can't refuse what the lane
  *   accepted.
- * - No request is run after its deadline (serve.h). */
+ * - No request is run after its deadline (serve.h), or once its reruns have used script-time-max.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -34,6 +35,7 @@
 
 #include "base/list.h"
 #include "base/prng.h"
+#include "route/run_limits.h"
 
 struct lane_request;
 struct reach;
@@ -45,6 +47,7 @@ struct serve_item;
 struct lane_item {         /* embedded in a serve_item */
     struct list_node link; /* in a list of a lane or a lane_txn */
     struct prng random;    /* every run starts from this generator state */
+    struct reruns reruns;
     unsigned tries;
     unsigned rows;     /* the most rows that a run reached before a cold one */
     unsigned position; /* its index among the requests of its transaction */
@@ -54,6 +57,7 @@ struct lane_item {         /* embedded in a serve_item */
     bool met_lock;     /* it was blocked by serve_item.holder */
     bool went_first;   /* it had priority since the holder was last seen with locks */
     bool sought;       /* a search for its script's text was started */
+    bool large;        /* it waits for WIRE_FEATURE_LARGE */
     bool alone;        /* it needs a transaction of its own */
 };
 

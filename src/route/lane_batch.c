@@ -14,12 +14,17 @@
 #include "route/txn.h"
 #include "route/types_switch.h"
 
-#define ROW_BYTES 80 /* a row's largest overhead in the command, beyond key and value */
+/* A key's largest overhead in the command, beyond its name and value: in MACHINE_ROWS, and as SET.
+ */
+#define ROW_BYTES           40
+#define SET_BYTES           80
+#define TINY_CONDITIONS_MAX 4 /* replaces MACHINE_CONDITIONS_MAX with debug-tiny-nodes */
 
 struct run { /* one run of one request */
     struct overlay_rows rows;
     struct lane_batch *batch;
     const struct lane_request *request;
+    struct reruns *reruns;
     enum lane_outcome outcome;
     bool locks;     /* some keys of the partition are locked */
     bool remembers; /* the request is numbered, and its reply is to be kept */
@@ -206,6 +211,13 @@ static void number_keep(struct run *run, const struct machine_request *q)
 
 /* --- a request --- */
 
+/* An EXEC continues after a cold row, so that one run finds those of all its commands. */
+static bool goes_on(const struct run *run)
+{
+    return !run->rows.missed ||
+           (run->outcome == LANE_COLD && run->request->opened.op == MACHINE_EXEC);
+}
+
 static void run_plain(struct run *run, const struct machine_item *item)
 {
     struct machine *m = run->batch->front->reach->machine;
@@ -213,7 +225,7 @@ static void run_plain(struct run *run, const struct machine_item *item)
     struct call call;
     for (size_t k = 0; k < m->keys.len / sizeof(*keys); k++)
         below_reach(&run->rows, item->db, &keys[k].key);
-    if (!run->rows.missed)
+    if (goes_on(run))
         machine_run_item(m, &run->rows.place, item, run->batch->now_ms, &call);
 }
 
@@ -285,7 +297,7 @@ static void run_exec(struct run *run, struct buffer *result)
     struct run_clock clock = run_clock_make(f, false);
     struct reader r = lane_request_commands(q);
     struct machine_item item;
-    for (size_t begin = result->len; !run->rows.missed && lane_request_next(f, q, &r, &item);) {
+    for (size_t begin = result->len; goes_on(run) && lane_request_next(f, q, &r, &item);) {
         size_t at = result->len;
         buffer_append_u32(result, 0);
         run_command(run, &item, result);
@@ -293,8 +305,10 @@ static void run_exec(struct run *run, struct buffer *result)
         bool timed = q->way == MACHINE_BY_LANE && r.left.len > 0;
         size_t reply_bytes = q->way != MACHINE_BY_ENTRY || q->scripts ? result->len - begin : 0;
         if (run_exec_aborts(&run->rows.refusal, timed ? &clock : NULL, reply_bytes,
-                            run->batch->refusal))
+                            run->batch->refusal)) {
             stop(run, LANE_REFUSED);
+            return;
+        }
     }
 }
 
@@ -302,7 +316,13 @@ static void run_exec(struct run *run, struct buffer *result)
 static uint64_t command_bytes(const struct lane_batch *b, unsigned rows)
 {
     return overlay_bytes(b->writes) + overlay_bytes(b->stamps) + b->requests.len + b->changes.len +
-           (uint64_t)rows * ROW_BYTES;
+           (uint64_t)rows * (b->types ? ROW_BYTES : SET_BYTES);
+}
+
+static bool is_large(const struct lane_batch *b, unsigned conditions)
+{
+    const struct settings *settings = __atomic_load_n(&b->front->node->settings, __ATOMIC_ACQUIRE);
+    return conditions > (settings->debug_tiny_nodes ? TINY_CONDITIONS_MAX : MACHINE_CONDITIONS_MAX);
 }
 
 struct typed_keys {
@@ -338,13 +358,16 @@ static void check_size(struct run *run, uint64_t put_bytes)
 {
     const struct lane_batch *b = run->batch;
     unsigned rows = b->rows + run->added;
-    bool fits = rows <= UINT16_MAX && command_bytes(b, rows) <= txn_part_bytes_max(b->front);
-    if ((!fits || put_bytes > LANE_BATCH_BYTES) && may_be_entry(run))
+    bool fits = command_bytes(b, rows) <= txn_part_bytes_max(b->front);
+    bool too_many = is_large(b, rows) && !types_large_on(b->front->reach);
+    if ((!fits || too_many || put_bytes > LANE_BATCH_BYTES) && may_be_entry(run))
         stop(run, LANE_AS_ENTRY);
     else if (!fits)
         stop(run, LANE_LEAVES);
     else if (reserve_need(&run->rows.weight) > b->allowed)
         stop(run, LANE_NO_ROOM);
+    else if (too_many)
+        stop(run, LANE_NO_LARGE);
 }
 
 /* Records each key's state after this request, since later requests may overwrite it. */
@@ -374,6 +397,12 @@ static void run_request(struct run *run, struct buffer *result)
     uint64_t hits = metrics->keyspace_hits, misses = metrics->keyspace_misses;
     uint64_t put_bytes = overlay_put_bytes(b->writes), puts = overlay_puts(b->writes);
     size_t noted = notices_mark(&b->notices), changed = b->changes.len;
+    if (unlikely(run->reruns->runs > 0) && reruns_exhausted(run->reruns, b->front)) {
+        snprintf(b->refusal, sizeof(b->refusal), "%s", RERUNS_TEXT);
+        stop(run, LANE_REFUSED);
+        return;
+    }
+    uint64_t begin_us = reruns_begin(run->reruns, b->front);
     overlay_save(b->writes);
     overlay_save(b->stamps);
     bool holds = watches_hold(run);
@@ -383,6 +412,7 @@ static void run_request(struct run *run, struct buffer *result)
     else if (holds)
         run_exec(run, result);
     eval_count_ns(b->front, run->rows.place.spent_ns);
+    reruns_end(run->reruns, b->front, begin_us);
     if (b->history && !run->rows.missed)
         changes_add(run);
     check_size(run, overlay_put_bytes(b->writes) - put_bytes);
@@ -423,7 +453,7 @@ static void run_numbered(struct run *run, struct buffer *result)
 }
 
 enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request *q,
-                                 struct prng random, struct buffer *result)
+                                 struct prng random, struct reruns *reruns, struct buffer *result)
 {
     struct machine *m = b->front->reach->machine;
     struct run run = {
@@ -433,12 +463,16 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
                            .spaces = &q->opened.spaces,
                            .scratch = &m->scratch,
                            .notices = b->notices.classes != 0 ? &b->notices : NULL,
-                           .random = &random},
+                           .random = &random,
+                           .ahead = &run.rows.ahead},
+                 .ahead = {.bytes = &reruns->ahead_bytes,
+                           .bytes_max = engine_ahead_bytes_max(b->front->shard->engine)},
                  .below = &group_below,
                  .weight.measures = b->allowed != RESERVE_ADDS || node_disk_tight(b->front->node),
                  .overlay = b->writes},
         .batch = b,
         .request = q,
+        .reruns = reruns,
     };
     size_t at = result->len;
     CHECK(b->rows == 0 || b->incarnation == q->incarnation);
@@ -573,6 +607,7 @@ void lane_batch_command(const struct lane_batch *b, struct buffer *out)
         .dbs = UINT64_C(1) << b->db,
         .spaces = &spaces,
         .conditions = PLANTED(script_rows_changed) ? 0 : b->rows,
+        .large = is_large(b, b->rows) && types_large_on(b->front->reach),
     };
     struct record record;
     struct key key;
@@ -613,7 +648,8 @@ bool lane_batch_entry(struct lane_batch *b, const struct lane_request *q, struct
     machine_each_need(m, NULL, o, stamp_note, b);
     /* Replicas would store a broken condition as the final result of a numbered request. */
     bool guarded = o->op == MACHINE_EXEC && o->request.number == 0 &&
-                   b->rows + o->conditions <= UINT16_MAX && !PLANTED(limits_entry_unguarded);
+                   b->rows + o->conditions <= MACHINE_CONDITIONS_MAX &&
+                   !PLANTED(limits_entry_unguarded);
     const struct machine_head head = {
         .op = o->op,
         .version = o->version,

@@ -29,6 +29,7 @@ enum lane_outcome {
     LANE_NO_ROOM,  /* the request adds data, and the disk is full */
     LANE_NO_TYPES, /* the request needs WIRE_FEATURE_TYPES, which is off */
     LANE_NO_ETCD,  /* the request needs WIRE_FEATURE_ETCD, which is off */
+    LANE_NO_LARGE, /* the request needs WIRE_FEATURE_LARGE, which is off */
     LANE_REFUSED,  /* internal: the request is undone, and `refusal` is its result */
     LANE_AS_ENTRY, /* the writes are large, and replicas can run the commands themselves */
     LANE_LEAVES,   /* the request needs another partition or keyspace, or is too large */
@@ -68,7 +69,7 @@ void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g,
 void lane_batch_free(struct lane_batch *b);
 /* With LANE_RAN the request's result (machine/machine.h) is appended. */
 enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request *q,
-                                 struct prng random, struct buffer *result);
+                                 struct prng random, struct reruns *reruns, struct buffer *result);
 bool lane_batch_closed(const struct lane_batch *b);
 bool lane_batch_needs_entry(const struct lane_batch *b);
 void lane_batch_command(const struct lane_batch *b, struct buffer *out);

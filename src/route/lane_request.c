@@ -71,7 +71,7 @@ bool lane_request_open(struct front *f, struct slice bytes, struct lane_request 
     }
     bool one = o->op == MACHINE_RUN && o->conditions == 0 && o->commands == 1;
     bool exec = o->op == MACHINE_EXEC && o->lane && (o->conditions > 0 || o->commands > 0);
-    if (!one && !exec)
+    if ((!one && !exec) || o->conditions > MACHINE_CONDITIONS_MAX)
         return false;
     q->db = (unsigned)__builtin_ctzll(o->dbs);
     o->spaces.layer[q->db] = f->reach->spaces.layer[q->db];

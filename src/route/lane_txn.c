@@ -42,7 +42,7 @@ static bool share_add(struct lane_txn *t, struct share *s, struct serve_item *i,
     bool alone =
         i->lane.alone || o->request.number > 0 || history_of(t->front->shard, q->db).id != 0;
     s->closed |=
-        s->count > 0 && (alone || s->head.conditions + o->conditions > UINT16_MAX ||
+        s->count > 0 && (alone || s->head.conditions + o->conditions > MACHINE_CONDITIONS_MAX ||
                          s->conditions.len + s->commands.len + q->command.len > TXN_SHARED_BYTES);
     if (s->closed)
         return false;
@@ -100,6 +100,8 @@ static void txn_make(struct lane_txn *t)
     buffer_append_slice(&bytes, buffer_slice(&s.commands));
     t->txn = txn_create(f, &bytes);
     CHECK(t->txn != NULL);
+    list_foreach (node, &t->sharing)
+        txn_set_last_us(t->txn, item_of(node)->batch->last_us);
     t->numbered = s.head.request.number > 0;
     if (t->numbered) {
         struct caller *caller = ((struct txn_request *)(void *)s.requests.data)->caller;

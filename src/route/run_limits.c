@@ -33,6 +33,24 @@ bool run_clock_past(struct run_clock *clock, uint64_t us)
     return clock->counts && lasted_us > us && ran_us(clock->front) - clock->begin_ran_us > us;
 }
 
+uint64_t reruns_begin(const struct reruns *r, const struct front *f)
+{
+    return r->runs > 0 ? ran_us(f) : 0;
+}
+
+uint64_t reruns_end(struct reruns *r, const struct front *f, uint64_t begin_us)
+{
+    uint64_t took_us = r->runs++ > 0 ? ran_us(f) - begin_us : 0;
+    r->ran_us += took_us;
+    return took_us;
+}
+
+bool reruns_exhausted(const struct reruns *r, const struct front *f)
+{
+    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
+    return r->ran_us > (uint64_t)settings->script_time_max * 1000;
+}
+
 static bool refuse(char refusal[REFUSAL_EXEC_BYTES], const char *what, uint64_t limit,
                    const char *unit)
 {

@@ -27,7 +27,6 @@
     16 /* runs that miss rows; then the requests that still do are left out \
         */
 #define SHARED_CONFLICTS_MAX 3       /* tries that meet locks; then it locks in order, too */
-#define NODE_MEBIBYTES_MAX   64      /* that a transaction reads */
 #define LATE_SPREAD_MASK     0xfffff /* 16 ms */
 #define NO_STAMPS_TEXT       "TRYAGAIN the node's clock reservation is not renewed yet"
 
@@ -363,7 +362,9 @@ static void more_rows(struct txn *t)
         o->requests = o->complete > 0 ? o->complete : 1;
     bool locked_before = txn_parts_extend(t);
     t->in_order = false; /* the new keys are out of order, so waiting could deadlock */
-    if (over_due(t)) {
+    if (reruns_exhausted(&o->reruns, t->front)) {
+        refuse_limit(t, RERUNS_TEXT);
+    } else if (over_due(t)) {
         refuse(t, "TRYAGAIN the transaction's keys could not all be locked and read in time: "
                   "nothing was carried out; declare a script's keys, give them one {hash tag}, or "
                   "use a keyspace with PARTITIONS 1");
@@ -406,13 +407,25 @@ static bool puts_off(struct txn *t, void (*then)(struct txn *t))
     return true;
 }
 
+/* cluster-timeout limits the waiting for others, so the time of reruns is added to it. */
+static bool run_locked(struct txn *t)
+{
+    struct txn_overlay *o = &t->overlay;
+    uint64_t begin_us = reruns_begin(&o->reruns, t->front);
+    buffer_clear(&t->result);
+    bool done = txn_overlay_run(o, hlc_wall_ms(t->time), &t->result);
+    uint64_t due_us = t->due_us + reruns_end(&o->reruns, t->front, begin_us);
+    if (due_us <= t->last_us)
+        t->due_us = due_us;
+    return done;
+}
+
 static void locked_all(struct txn *t)
 {
     if (puts_off(t, locked_all))
         return;
     if (!t->blind) {
-        buffer_clear(&t->result);
-        if (!txn_overlay_run(&t->overlay, hlc_wall_ms(t->time), &t->result)) {
+        if (!run_locked(t)) {
             if (t->overlay.refusal[0] != '\0')
                 refuse_limit(t, t->overlay.refusal);
             else
@@ -447,7 +460,7 @@ static void break_off(struct txn *t)
 }
 
 static void step_back(struct txn *t,
-                      bool (*take)(struct txn *t, const struct txn_part *part, struct slice result))
+                      bool (*take)(struct txn *t, struct txn_part *part, struct slice result))
 {
     struct txn_part *failed = txn_first_failed(t);
     struct slice result;
@@ -483,14 +496,14 @@ static void nodes_back(struct txn *t)
 
 static bool part_lacks_locks(const struct txn *t, const struct txn_part *part)
 {
-    return !part->sent || (!t->blind && txn_part_has(t, part, txn_row_lacks_lock));
+    return !part->sent || (!t->blind && part->lacks_locks);
 }
 
 /* Asks only that partition, and waits for its keys; NULL: all that lack locks, without waiting. */
 static void lock(struct txn *t, const struct txn_part *only)
 {
-    bool frees = machine_frees(t->front->reach->machine, NULL, buffer_slice(&t->bytes));
-    uint8_t flags = (only != NULL ? MACHINE_TXN_WAITS : 0) | (frees ? MACHINE_TXN_FREES : 0) |
+    uint8_t flags = (only != NULL ? MACHINE_TXN_WAITS : 0) |
+                    (t->overlay.frees ? MACHINE_TXN_FREES : 0) |
                     (t->overlay.moves_only ? MACHINE_TXN_MOVES : 0);
     CHECK(only == NULL || !only->sent);
     txn_step_begin(t);
@@ -509,19 +522,19 @@ static void lock(struct txn *t, const struct txn_part *only)
 
 static void read_nodes(struct txn *t)
 {
-    if (t->overlay.node_bytes > (uint64_t)NODE_MEBIBYTES_MAX << 20) {
+    if (t->overlay.node_bytes > (uint64_t)TXN_NODE_MEBIBYTES_MAX << 20) {
         char text[256];
         snprintf(text, sizeof(text),
                  "ERR the transaction reads more than %u MiB of collections: give its keys one "
                  "{hash tag}, or use a keyspace with PARTITIONS 1",
-                 NODE_MEBIBYTES_MAX);
+                 TXN_NODE_MEBIBYTES_MAX);
         refuse_limit(t, text);
         return;
     }
     txn_step_begin(t);
     for (unsigned i = 0; i < txn_part_count(t); i++) {
         struct txn_part *part = txn_part_of(t, i);
-        if (txn_part_has(t, part, txn_row_lacks_node) && !txn_step_add(t, part, MACHINE_NODES, 0)) {
+        if (txn_part_lacks_nodes(part) && !txn_step_add(t, part, MACHINE_NODES, 0)) {
             refuse_long(t);
             return;
         }
@@ -539,7 +552,7 @@ static void gather(struct txn *t)
             lock(t, t->in_order ? part : NULL);
             return;
         }
-        nodes |= !t->blind && txn_part_has(t, part, txn_row_lacks_node);
+        nodes |= !t->blind && txn_part_lacks_nodes(part);
     }
     if (nodes)
         read_nodes(t);
@@ -624,7 +637,7 @@ static void fail_without_stamps(struct txn *t)
         fail_text(t, NO_STAMPS_TEXT);
         return;
     }
-    if (t->overlay.asks || machine_frees(f->reach->machine, NULL, buffer_slice(&t->bytes)))
+    if (t->overlay.asks || t->overlay.frees)
         reserve_ask(f->node);
     fail_text(t, DISKFULL_TEXT);
 }

@@ -14,7 +14,7 @@
  * that one without waiting, and runs its commands again. Until WIRE_FEATURE_TYPES is on a partition
  * takes only one LOCK of a transaction, so for a key of a locked partition it begins anew. The
  * nodes of collections are read in the same way, under the lock of their key: a round trip and a
- * run for each level of a tree.
+ * run for each level of a tree, with read-ahead (types/tree_ahead.h).
  *
  * Guarantees
  * - A numbered request is known to its home: sent again, it gets the first answer, also when that
@@ -63,6 +63,9 @@ void txn_free(struct txn *t);
  * carried out, at least one: the result says which (txn_overlay_share()). If it fails for what may
  * be the fault of one of several, txn_apart() says so, and nothing was carried out. */
 void txn_set_shared(struct txn *t, struct buffer *requests);
+/* The time of reruns moves its deadline, but not beyond the earliest time given here: then the
+ * sender of a request gives up. */
+void txn_set_last_us(struct txn *t, uint64_t last_us);
 /* When it meets a lock of another transaction, it ends with TXN_CONTENDED. */
 void txn_set_contends(struct txn *t);
 /* Its command is a script without keys. If the first run asks only for keys of that database and

@@ -76,6 +76,7 @@ struct txn *txn_create(struct front *f, struct buffer *bytes)
     t->front = f;
     t->bytes = *bytes;
     *bytes = (struct buffer){0};
+    t->last_us = UINT64_MAX;
     t->timer.fire = on_timer;
     list_node_init(&t->link);
     list_push_back(&f->reach->txns, &t->link);
@@ -93,6 +94,7 @@ bool txn_go(struct txn *t, void (*done)(void *owner), void *owner)
     t->owner = owner;
     t->due_us = reach_due_us(t->front);
     t->due_us = t->due_us < life_us ? t->due_us : life_us;
+    txn_set_last_us(t, life_us);
     t->then = txn_start;
     t->ready = true;
     t->starting = true;
@@ -123,6 +125,11 @@ void txn_set_shared(struct txn *t, struct buffer *requests)
     *requests = (struct buffer){0};
     txn_overlay_share(&t->overlay, txn_requests(t),
                       (unsigned)(t->requests.len / sizeof(struct txn_request)));
+}
+
+void txn_set_last_us(struct txn *t, uint64_t last_us)
+{
+    t->last_us = last_us < t->last_us ? last_us : t->last_us;
 }
 
 void txn_set_contends(struct txn *t)

@@ -109,7 +109,7 @@ void txn_overlay_forget(struct txn_overlay *o)
         }
     }
     o->rows.len = kept * sizeof(*rows);
-    o->node_bytes = 0;
+    o->node_bytes = o->reruns.ahead_bytes = 0;
     o->typed = o->etcd = false;
     overlay_clear(o->writes);
 }
@@ -153,10 +153,21 @@ static int by_partition(const void *a, const void *b)
     return slice_compare(x->key.bytes, y->key.bytes);
 }
 
-static void rows_sort(struct txn_overlay *o)
+/* The first `sorted` rows are in order already. The others are sorted, and merged in from the end.
+ */
+static void rows_sort(struct txn_overlay *o, unsigned sorted)
 {
-    if (txn_overlay_count(o) > 1)
-        qsort(o->rows.data, txn_overlay_count(o), sizeof(struct txn_row *), by_partition);
+    struct txn_row **rows = (struct txn_row **)(void *)o->rows.data;
+    unsigned count = txn_overlay_count(o) - sorted;
+    if (count > 1)
+        qsort(rows + sorted, count, sizeof(*rows), by_partition);
+    if (count == 0 || sorted == 0)
+        return;
+    MEM_AUTO struct txn_row **added = mem_dup(rows + sorted, count * sizeof(*rows));
+    for (unsigned to = sorted + count; count > 0;) {
+        bool old = sorted > 0 && by_partition(&rows[sorted - 1], &added[count - 1]) > 0;
+        rows[--to] = old ? rows[--sorted] : added[--count];
+    }
 }
 
 bool txn_overlay_open(struct txn_overlay *o, struct front *f, struct machine *m,
@@ -191,7 +202,8 @@ bool txn_overlay_open(struct txn_overlay *o, struct front *f, struct machine *m,
     }
     if (o->asks)
         o->random = prng_split(&m->shard->prng);
-    rows_sort(o);
+    o->frees = machine_frees(m, NULL, bytes);
+    rows_sort(o, 0);
     return !r.failed && r.left.len == 0 && (txn_overlay_count(o) > 0 || o->asks);
 }
 
@@ -249,9 +261,8 @@ static struct txn_overlay *overlay_of(struct overlay_rows *rows)
     return container_of(rows, struct run, rows)->overlay;
 }
 
-static int below_read(struct overlay_rows *rows, const struct key *key, struct record *ret_record)
+static int row_read(struct overlay_rows *rows, const struct txn_row *row, struct record *ret_record)
 {
-    const struct txn_row *row = row_find(overlay_of(rows), key);
     if (row == NULL || !row->known) {
         rows->missed = true;
         return ST_NOTFOUND;
@@ -260,12 +271,18 @@ static int below_read(struct overlay_rows *rows, const struct key *key, struct r
     return 0;
 }
 
+static int below_read(struct overlay_rows *rows, const struct key *key, struct record *ret_record)
+{
+    return row_read(rows, row_find(overlay_of(rows), key), ret_record);
+}
+
 static int below_read_node(struct overlay_rows *rows, const struct key *key,
                            struct record *ret_record)
 {
-    if (row_find(overlay_of(rows), key) == NULL)
+    const struct txn_row *row = row_find(overlay_of(rows), key);
+    if (row == NULL)
         node_add(overlay_of(rows), key);
-    return below_read(rows, key, ret_record);
+    return row_read(rows, row, ret_record);
 }
 
 static void below_reach(struct overlay_rows *rows, unsigned db, const struct key *key)
@@ -366,6 +383,8 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
     size_t first = result->len;
     m->reply.version = q->version;
     run->rows.weight = (struct reserve_weight){.measures = o->moves_only};
+    run->rows.ahead = (struct tree_ahead){.bytes = &o->reruns.ahead_bytes,
+                                          .bytes_max = (TXN_NODE_MEBIBYTES_MAX << 20) / 2};
     uint32_t n = 0;
     for (; n < q->commands && !run->stopped; n++) {
         run_command(run, q->caller);
@@ -476,6 +495,7 @@ static void run_begin(struct txn_overlay *o, uint64_t now_ms, struct run *ret_ru
                            .bulk_bytes_max = o->opened.bulk_bytes_max,
                            .spaces = &o->opened.spaces,
                            .scratch = &m->scratch,
+                           .ahead = &ret_run->rows.ahead,
                            .notices = o->notices.classes != 0 ? &o->notices : NULL},
                  .below = &known_rows,
                  .overlay = o->writes},
@@ -514,7 +534,6 @@ bool txn_overlay_run(struct txn_overlay *o, uint64_t now_ms, struct buffer *resu
     } else {
         writes_note(o);
     }
-    if (txn_overlay_count(o) > rows)
-        rows_sort(o);
+    rows_sort(o, rows);
     return done;
 }

@@ -16,6 +16,8 @@
 
 #define TXN_SHARED_BYTES (1u << 20) /* of writes, or of replies: then no further request runs */
 #define TXN_SHARED_US    20000      /* the same for its time */
+/* Tree nodes that a transaction may read. Read-ahead takes at most half of this. */
+#define TXN_NODE_MEBIBYTES_MAX 128
 
 struct txn_row {
     struct key key;
@@ -48,7 +50,9 @@ struct txn_overlay {
     uint64_t node_bytes; /* of the nodes that are known */
     bool asks;           /* a command may ask for more rows, and may run for long */
     bool limited;        /* an EXEC is: it has a command that older builds lack */
+    bool frees;          /* see machine_frees() */
     struct prng random;  /* each run begins with it */
+    struct reruns reruns;
 
     struct caller *caller;            /* of scripts, unless it is shared */
     const struct txn_request *shared; /* NULL: all is one request */

@@ -14,9 +14,11 @@
 struct txn_part { /* a participating partition */
     uint16_t partition;
     unsigned first, count; /* its range of the overlay's rows */
-    unsigned item;         /* its index in the current route */
-    bool sent;             /* the transaction may hold locks there */
-    bool asked;            /* the current route has a request for it */
+    unsigned unread;  /* the first of them that is an unknown tree node; else the range's end */
+    bool lacks_locks; /* one of its keys is not locked, or its record is missing */
+    unsigned item;    /* its index in the current route */
+    bool sent;        /* the transaction may hold locks there */
+    bool asked;       /* the current route has a request for it */
 };
 
 struct txn {
@@ -30,6 +32,7 @@ struct txn {
     uint64_t time; /* the stamp at which the commands run */
     uint64_t late; /* the stamp of a partition that rejected this node's stamp as too old */
     uint64_t due_us;
+    uint64_t last_us; /* due_us never moves beyond this */
     unsigned tries;
     unsigned misses;    /* runs that missed rows */
     unsigned home;      /* index in `parts` */
@@ -74,10 +77,11 @@ void txn_parts_make(struct txn *t);
 /* After a run, adds the partitions of new rows. All earlier partitions must be locked. The home
  * does not change. Returns true if an earlier partition has a key that still needs its lock. */
 bool txn_parts_extend(struct txn *t);
-bool txn_part_has(const struct txn *t, const struct txn_part *part,
-                  bool (*is)(const struct txn_row *row));
-bool txn_row_lacks_lock(const struct txn_row *row); /* also true if its record is missing */
-bool txn_row_lacks_node(const struct txn_row *row);
+
+static inline bool txn_part_lacks_nodes(const struct txn_part *part)
+{
+    return part->unread < part->first + part->count;
+}
 
 /* A step is one route: call this, then txn_step_add() for each partition, then txn_step_send(). */
 void txn_step_begin(struct txn *t);
@@ -93,5 +97,5 @@ enum machine_outcome txn_answer_of(const struct txn *t, const struct txn_part *p
 struct txn_part *txn_first_failed(const struct txn *t);
 /* These decode the records that came with the locks, and the result of MACHINE_NODES. They return
  * false if it is malformed. */
-bool txn_take_records(struct txn *t, const struct txn_part *part, struct slice result);
-bool txn_take_nodes(struct txn *t, const struct txn_part *part, struct slice result);
+bool txn_take_records(struct txn *t, struct txn_part *part, struct slice result);
+bool txn_take_nodes(struct txn *t, struct txn_part *part, struct slice result);

@@ -6,6 +6,23 @@
 #include "base/planted.h"
 #include "command/front_state.h"
 
+static bool row_lacks_lock(const struct txn_row *row)
+{
+    return !row->node && (!row->locked || (row->command && !row->known));
+}
+
+static bool row_lacks_node(const struct txn_row *row)
+{
+    return row->node && !row->known;
+}
+
+static void skip_known(const struct txn *t, struct txn_part *part)
+{
+    while (txn_part_lacks_nodes(part) &&
+           !row_lacks_node(txn_overlay_row(&t->overlay, part->unread)))
+        part->unread++;
+}
+
 /* The home is the lowest partition of the commands' declared keys. Watched keys and keys that
  * scripts discover do not count, so a resent numbered request gets the same home. */
 void txn_parts_make(struct txn *t)
@@ -14,11 +31,14 @@ void txn_parts_make(struct txn *t)
     t->home = UINT_MAX;
     for (unsigned i = 0; i < txn_overlay_count(&t->overlay); i++) {
         const struct txn_row *row = txn_overlay_row(&t->overlay, i);
-        struct txn_part part = {.partition = row->key.partition, .first = i};
+        struct txn_part part = {.partition = row->key.partition, .first = i, .unread = i};
         if (txn_part_count(t) == 0 ||
             txn_part_of(t, txn_part_count(t) - 1)->partition != part.partition)
             buffer_append(&t->parts, &part, sizeof(part));
-        txn_part_of(t, txn_part_count(t) - 1)->count++;
+        struct txn_part *last = txn_part_of(t, txn_part_count(t) - 1);
+        last->count++;
+        last->lacks_locks |= row_lacks_lock(row);
+        last->unread += last->unread == i && !row_lacks_node(row);
         if (row->command && !row->added && t->home == UINT_MAX)
             t->home = txn_part_count(t) - 1;
     }
@@ -30,11 +50,6 @@ void txn_parts_make(struct txn *t)
     buffer_clear(&t->parts);
     buffer_append(&t->parts, &home, sizeof(home));
     t->home = 0;
-}
-
-bool txn_row_lacks_lock(const struct txn_row *row)
-{
-    return !row->node && (!row->locked || (row->command && !row->known));
 }
 
 bool txn_parts_extend(struct txn *t)
@@ -49,25 +64,11 @@ bool txn_parts_extend(struct txn *t)
     for (unsigned i = 0; i < txn_part_count(t); i++) {
         struct txn_part *part = txn_part_of(t, i);
         part->sent = sent[part->partition];
-        again |= part->sent && txn_part_has(t, part, txn_row_lacks_lock);
+        again |= part->sent && part->lacks_locks;
         if (part->partition == t->id.home)
             t->home = i;
     }
     return again;
-}
-
-bool txn_part_has(const struct txn *t, const struct txn_part *part,
-                  bool (*is)(const struct txn_row *row))
-{
-    for (unsigned i = part->first; i < part->first + part->count; i++)
-        if (is(txn_overlay_row(&t->overlay, i)))
-            return true;
-    return false;
-}
-
-bool txn_row_lacks_node(const struct txn_row *row)
-{
-    return row->node && !row->known;
 }
 
 uint64_t txn_part_bytes_max(const struct front *f)
@@ -108,9 +109,9 @@ static bool row_named(const struct txn *t, const struct txn_row *row, enum machi
     switch (op) {
     case MACHINE_LOCK:
     case MACHINE_LOCK_MORE:
-        return written || txn_row_lacks_lock(row);
+        return written || row_lacks_lock(row);
     case MACHINE_NODES:
-        return txn_row_lacks_node(row);
+        return row_lacks_node(row);
     case MACHINE_INTENT: /* it replaces the list of locks */
         CHECK(row->node || row->locked);
         return row->node ? written && !PLANTED(txn_intent_lacks_nodes) : true;
@@ -155,11 +156,12 @@ bool txn_step_add(struct txn *t, struct txn_part *part, enum machine_op op, uint
     for (unsigned i = 0; op == MACHINE_COMMIT && i < txn_part_count(t); i++)
         if (txn_part_of(t, i) != part)
             others[other_count++] = txn_part_of(t, i)->partition;
-    for (unsigned i = part->first; i < part->first + part->count; i++) {
+    unsigned first = op == MACHINE_NODES ? part->unread : part->first;
+    unsigned most = op == MACHINE_NODES ? MACHINE_NODES_MAX : UINT_MAX;
+    for (unsigned i = first; i < part->first + part->count && head.commands < most; i++) {
         struct txn_row *row = txn_overlay_row(&t->overlay, i);
         struct machine_txn_key key;
-        row->asked = row_named(t, row, op, &key) &&
-                     (op != MACHINE_NODES || head.commands < MACHINE_NODES_MAX);
+        row->asked = row_named(t, row, op, &key);
         if (!row->asked)
             continue;
         row->locked |= machine_op_locks(op);
@@ -210,7 +212,7 @@ struct txn_part *txn_first_failed(const struct txn *t)
     return failed;
 }
 
-bool txn_take_records(struct txn *t, const struct txn_part *part, struct slice result)
+bool txn_take_records(struct txn *t, struct txn_part *part, struct slice result)
 {
     struct reader r = {.left = result};
     struct record record;
@@ -229,20 +231,19 @@ bool txn_take_records(struct txn *t, const struct txn_part *part, struct slice r
     for (unsigned i = part->first; i < part->first + part->count && watches && !t->blind; i++)
         if (txn_overlay_row(&t->overlay, i)->asked)
             txn_overlay_row(&t->overlay, i)->record.stamp = reader_u64(&r);
+    part->lacks_locks = false;
     return !r.failed;
 }
 
-bool txn_take_nodes(struct txn *t, const struct txn_part *part, struct slice result)
+bool txn_take_nodes(struct txn *t, struct txn_part *part, struct slice result)
 {
     struct reader r = {.left = result};
     struct record record;
-    for (unsigned i = part->first; i < part->first + part->count && r.left.len > 0; i++) {
-        struct txn_row *row = txn_overlay_row(&t->overlay, i);
-        if (!row->asked)
-            continue;
+    while (txn_part_lacks_nodes(part) && r.left.len > 0) {
         if (!machine_txn_take_record(&r, &record))
             return false;
-        txn_overlay_know(&t->overlay, row, &record);
+        txn_overlay_know(&t->overlay, txn_overlay_row(&t->overlay, part->unread), &record);
+        skip_known(t, part);
     }
     return result.len > 0 && r.left.len == 0;
 }

@@ -71,3 +71,18 @@ int types_switch_on(struct reach *r, bool etcd, char error[TYPES_ERROR_BYTES])
         propose(r, types_on(r) ? WIRE_FEATURE_ETCD : WIRE_FEATURE_TYPES);
     return ST_AGAIN;
 }
+
+bool types_large_on(const struct reach *r)
+{
+    return (cluster_state_features(r->view->state) >> WIRE_FEATURE_LARGE & 1) != 0;
+}
+
+bool types_large_propose(struct reach *r)
+{
+    struct cluster_result result;
+    if (cluster_feature_check(r->view->state, WIRE_FEATURE_LARGE, &result) != 0)
+        return false;
+    if (!r->types_asked)
+        propose(r, WIRE_FEATURE_LARGE);
+    return true;
+}

@@ -8,7 +8,8 @@
  * command that fails or writes no collection still allows a downgrade, unless it is numbered: only
  * MACHINE_ROWS can record that.
  *
- * WIRE_FEATURE_ETCD is switched on in the same way, before a head of etcd's store is logged. */
+ * WIRE_FEATURE_ETCD is switched on in the same way, before a head of etcd's store is logged. So is
+ * WIRE_FEATURE_LARGE, before a lane logs more than MACHINE_CONDITIONS_MAX conditions. */
 #pragma once
 
 #include <stdbool.h>
@@ -26,3 +27,7 @@ bool types_refused(const struct reach *r, bool etcd, char error[TYPES_ERROR_BYTE
 /* Returns 0 if the feature is on, ST_VERSION if types_refused(), or ST_AGAIN while the change is
  * being proposed: call again later. */
 int types_switch_on(struct reach *r, bool etcd, char error[TYPES_ERROR_BYTES]);
+
+bool types_large_on(const struct reach *r);
+/* Proposes WIRE_FEATURE_LARGE. Returns false if a member does not know it. */
+bool types_large_propose(struct reach *r);

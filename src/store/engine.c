@@ -163,6 +163,11 @@ int engine_look_bounded(struct engine *e, const struct key *key, unsigned *tier_
     return engine_look(e, key, ret_record);
 }
 
+uint64_t engine_ahead_bytes_max(const struct engine *e)
+{
+    return e->options.cache_bytes / 4;
+}
+
 int engine_peek_active(struct engine *e, const struct key *key, struct record *ret_record)
 {
     return table_find_active(e->table, key, ret_record);

@@ -101,6 +101,8 @@ int engine_peek(struct engine *e, const struct key *key, struct record *ret_reco
 #define ENGINE_INLINE_READS_MAX 256
 int engine_look_bounded(struct engine *e, const struct key *key, unsigned *tier_reads,
                         struct record *ret_record);
+/* How much one request may fetch in case it needs it: a share of the cache. */
+uint64_t engine_ahead_bytes_max(const struct engine *e);
 
 /* The key's record if it was put since the table was last frozen; else ST_NOTFOUND. */
 int engine_peek_active(struct engine *e, const struct key *key, struct record *ret_record);

@@ -2,6 +2,7 @@
 #include "types/tree.h"
 
 #include "base/check.h"
+#include "types/tree_ahead.h"
 
 #define SEARCH_AHEAD_MIN    256 /* entries */
 #define SEARCH_AHEAD_FACTOR 7
@@ -143,8 +144,12 @@ static bool seek(struct nodes *n, enum head_tree tree, struct target target, str
         target.rank -= step->skipped;
         if (node.level == 0 || (target.rank == 0 && ref.count <= target.whole))
             return true;
-        if (!nodes_read_child(n, &step->node, ref, &node))
+        if (path->depth == 1)
+            tree_ahead_count(path);
+        if (!nodes_read_child(n, &step->node, ref, &node)) {
+            tree_ahead_read(path, path->depth);
             return false;
+        }
     }
 }
 

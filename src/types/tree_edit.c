@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/planted.h"
 #include "types/tree.h"
+#include "types/tree_ahead.h"
 
 struct change { /* the difference in number and size of leaf entries */
     int64_t count, bytes;
@@ -201,8 +202,11 @@ static void rewrite(struct tree_path *path, unsigned depth, struct change change
             n->head.roots[path->tree] = step->ref;
             return;
         }
+        int st = n->rows->status;
         if (n->rows->stopped || !settle(n, step, depth > 0 ? step - 1 : NULL, shrank))
             return;
+        if (unlikely(n->rows->status != st) && depth > 0) /* a merge has missed a sibling */
+            tree_ahead_read(path, depth);
     }
     set_root(n, path->tree, path->depth > 0 ? path->steps[0].node.level : 0);
 }

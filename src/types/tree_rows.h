@@ -55,6 +55,7 @@ struct tree_sizes {
 struct tree_rows {
     const struct tree_rows_ops *ops;
     struct tree_sizes sizes;
+    struct tree_ahead *ahead; /* tree_ahead.h; NULL: no read-ahead */
 
     /* The remaining fields must start as 0. */
     int status;

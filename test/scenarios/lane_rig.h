@@ -116,7 +116,7 @@ static bool has_locks(const char *key)
 }
 
 /* The client's node stalls while its transaction has {a}held locked. */
-static void hold_lock(struct client *c, uint64_t us)
+static inline void hold_lock(struct client *c, uint64_t us)
 {
     say(c, "MSET {a}held 5 b 5\r\n");
     for (unsigned n = 0; n < 10000 && !has_locks("a"); n++)

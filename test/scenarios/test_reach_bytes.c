@@ -74,6 +74,7 @@ static void write_any_head(struct buffer *out, enum machine_op op)
     bool step = machine_lock_is(op) || op == MACHINE_NODES;
     head.lane = below(3) > 0;
     head.spread = below(3) == 0;
+    head.large = below(4) == 0;
     head.conditions = below(3) == 0;
     head.commands = below(2) == 0 ? 1 : below(3);
     if (below(4) == 0)

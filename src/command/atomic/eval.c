@@ -211,6 +211,7 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     context.read_only |= (flags & SCRIPT_NO_WRITES) != 0;
     uint64_t begin_ns = eval_host.now_ns(&context);
     context.begin_ns = begin_ns - *spent_ns;
+    context.run_begin_ns = begin_ns;
     buffer_clear(&e->log);
     audit_calls_clear(&e->audited);
     notices_clear(&e->notices);

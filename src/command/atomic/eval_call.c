@@ -10,8 +10,11 @@
 #include "command/dispatch.h"
 #include "command/pubsub/pubsub.h"
 
-/* How long a run continues after a missed row, only to discover other rows that it needs. */
+/* How long a run continues after a missed row, only to discover other rows that it needs: a
+ * minimum, plus a multiple of its time so far. So each run gets several times as far as the last.
+ * After a cold tree node the multiple is 1: the command had no effect, so a loop may never end. */
 #define LEARN_NS    1000000
+#define LEARN_TIMES 3
 #define NOT_ALLOWED "ERR This Redis command is not allowed from script"
 
 static uint64_t now_ns(void *context)
@@ -326,8 +329,10 @@ static int on_call(void *context, const struct script_call *call, struct slice *
     if (sub.gate > outer->gate)
         outer->gate = sub.gate;
     if (unlikely(run->rows->missed) && !run->hurried) {
+        uint64_t missed_ns = now_ns(run), so_far_ns = missed_ns - run->run_begin_ns;
         run->hurried = true;
-        script_hurry(e->script, now_ns(run) + LEARN_NS);
+        script_hurry(e->script,
+                     missed_ns + LEARN_NS + (sub.status == ST_COLD ? 1 : LEARN_TIMES) * so_far_ns);
     }
     return 0;
 }

@@ -38,7 +38,8 @@ struct eval_run { /* the context of the interpreter's callbacks */
     struct eval *eval;
     struct overlay_rows *rows;
     uint64_t now_ms;
-    uint64_t begin_ns; /* start time, moved back by the duration of earlier runs */
+    uint64_t begin_ns;     /* start time, moved back by the duration of earlier runs */
+    uint64_t run_begin_ns; /* start time of this run */
     unsigned db;
     bool read_only, admitted, hurried;
     unsigned guesses; /* how many more missed rows read as 0 instead of absent */

@@ -9,6 +9,7 @@
 #include "command/reserve.h"
 #include "machine/machine.h"
 #include "store/overlay.h"
+#include "types/tree_ahead.h"
 
 struct overlay_rows;
 
@@ -40,6 +41,7 @@ struct overlay_rows {
     const uint16_t *homes;  /* homes by database, if `ids` is set */
     struct refusal refusal; /* the first refusal, which stops and undoes the request */
     struct reserve_weight weight;
+    struct tree_ahead ahead; /* for place.ahead */
 };
 
 extern const struct call_place_ops overlay_place_ops;

@@ -57,6 +57,26 @@ static void test_undeclared_cold_keys(void **state)
     fake_expect(client, "GET runs\r\n", "$1\r\n1\r\n");
 }
 
+static uint64_t cold_waits(void)
+{
+    uint64_t waits = 0;
+    for (unsigned i = 0; i < node->count; i++)
+        waits += node->node->metrics[i].cold_waits;
+    return waits;
+}
+
+/* The first run has time for few keys, and each later one gets several times as far. */
+static void test_long_script_reruns_rarely(void **state)
+{
+    expect_eval("for i = 1,2000 do redis.call('HSET','{k}'..i,'f',1) end", "1 k", "$-1\r\n");
+    all_cold();
+    uint64_t before = cold_waits();
+    node->look_us = 50;
+    expect_eval("local s = 0 for i = 1,2000 do s = s + redis.call('HLEN','{k}'..i) end return s",
+                "1 k", ":2000\r\n");
+    assert_in_range(cold_waits() - before, 2, 6);
+}
+
 /* Each value names the next key, so the script reruns once per key. */
 static void test_chain_of_cold_keys(void **state)
 {
@@ -376,6 +396,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         BOTH(test_rehearsed_script_may_be_slower),
         BOTH(test_undeclared_cold_keys),
+        BOTH(test_long_script_reruns_rarely),
         BOTH(test_chain_of_cold_keys),
         BOTH(test_cold_is_not_absent),
         BOTH(test_keys),

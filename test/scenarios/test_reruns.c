@@ -1,0 +1,198 @@
+/* Long requests in a cluster: how often they run again (types/tree_ahead.h, route/run_limits.h),
+ * and those with very many keys (WIRE_FEATURE_LARGE). */
+#include "lane_rig.h"
+#include "obedient_log.h"
+#include "route/run_limits.h"
+#include "route/types_switch.h"
+
+/* ARGV[1] elements of 200 bytes, so about ten in a list's leaf and four in a sorted set's. */
+#define FILL(call) \
+    EVAL("for i = 1, ARGV[1] do local e = ('%-99d'):format(i):rep(2) redis.call(" call ", e) end")
+#define FILL_LIST FILL("'RPUSH', KEYS[1]") "1 "
+#define FILL_ZSET FILL("'ZADD', KEYS[1], i") "1 "
+/* It ends at its first cold node, which gives no such element. */
+#define MOVE(element)                                                              \
+    EVAL("for i = 1, ARGV[1] do local e = " element " assert(#e == 198) "          \
+         "redis.call('RPUSH', KEYS[2], e) end return redis.call('LLEN', KEYS[2])") \
+    "2 "
+#define CHAIN                                       \
+    EVAL("redis.call('INCR', KEYS[1]) local k = 1 " \
+         "for i = 1, ARGV[1] do k = redis.call('GET', '{a}' .. k) end return k")
+#define MANY_KEYS                                                   \
+    EVAL("for i = 2, ARGV[1] do redis.call('GET', '{a}' .. i) end " \
+         "return redis.call('INCR', KEYS[1])")                      \
+    "1 a "
+
+static struct client *start_cold(uint64_t seed)
+{
+    rig.often_flush = true;
+    return start(seed);
+}
+
+static uint64_t runs_of(struct client *c, const char *lines, const char *reply)
+{
+    cost();
+    client_expect(c, lines, reply);
+    return cost().runs;
+}
+
+static void test_transaction_reads_ahead(void **state)
+{
+    struct client *c = start(1);
+    client_expect(c, FILL_LIST "a 4100\r\n" FILL_ZSET "{a}z 2100", "$-1\r\n$-1\r\n");
+    assert_in_range(runs_of(c, MOVE("redis.call('LPOP', KEYS[1])") "a b 2000", ":2000\r\n"), 3, 15);
+    assert_in_range(runs_of(c, MOVE("redis.call('RPOP', KEYS[1])") "a c 2000", ":2000\r\n"), 3, 15);
+    assert_in_range(
+        runs_of(c, MOVE("redis.call('ZPOPMIN', KEYS[1])[1]") "{a}z d 2000", ":2000\r\n"), 3, 60);
+    client_expect(c, "LLEN a\r\nZCARD {a}z", ":100\r\n:100\r\n");
+    end(c);
+}
+
+static uint64_t disk_reads(void)
+{
+    struct engine_stats stats;
+    engine_stats(host_of(&rig, leader_of(&rig, partition_of("a")))->on.shard->engine, &stats);
+    return stats.tier_reads_inline + stats.tier_reads_background;
+}
+
+/* A script that takes few elements reads few nodes. */
+static void test_lane_reads_ahead(void **state)
+{
+    struct client *c = start_cold(2);
+    client_expect(c, FILL_LIST "a 2000", "$-1\r\n");
+    push_out(c);
+    uint64_t before = disk_reads();
+    client_expect(c, MOVE("redis.call('RPOP', KEYS[1])") "a {a}few 20", ":20\r\n");
+    assert_in_range(disk_reads() - before, 3, 15);
+    assert_in_range(runs_of(c, MOVE("redis.call('LPOP', KEYS[1])") "a {a}to 1500", ":1500\r\n"), 2,
+                    15);
+    end(c);
+}
+
+static void test_exec_fetches_for_all_commands(void **state)
+{
+    BUFFER_AUTO struct buffer lines = {0}, replies = {0};
+    struct client *c = start_cold(3);
+    for (unsigned i = 0; i < 50; i++) {
+        char line[256];
+        snprintf(line, sizeof(line), "%s{a}%u 30", FILL_LIST, i);
+        client_expect(c, line, "$-1\r\n");
+    }
+    push_out(c);
+    client_expect(c, "MULTI", "+OK\r\n");
+    buffer_append_str(&replies, "*50\r\n");
+    for (unsigned i = 0; i < 50; i++) {
+        buffer_clear(&lines);
+        buffer_printf(&lines, "RPUSH {a}%u x", i);
+        client_expect(c, text_of(&lines), "+QUEUED\r\n");
+        buffer_append_str(&replies, ":31\r\n");
+    }
+    uint64_t before = cold_waits();
+    client_expect(c, "EXEC", text_of(&replies));
+    assert_in_range(cold_waits() - before, 1, 4);
+    end(c);
+}
+
+static uint64_t slow_ran_us(struct env *env)
+{
+    static uint64_t ran_us;
+    return ran_us += 500000;
+}
+
+/* Each key names the next one, and each run takes half a second of CPU time. */
+static void test_reruns_share_the_time_limit(void **state)
+{
+    static struct env_ops ops;
+    struct client *c = start_cold(7);
+    client_expect(c, "RPUSH c x", ":1\r\n"); /* with TYPES, a transaction adds locks as it goes */
+    client_expect(c, EVAL("for i = 1, 40 do redis.call('SET', '{a}' .. i, i + 1) end") "1 a",
+                  "$-1\r\n");
+    push_out(c);
+    for (unsigned i = 1; i <= rig.count; i++) {
+        struct env *env = host_of(&rig, i)->on.shard->env;
+        ops = *env->ops;
+        ops.ran_us = slow_ran_us;
+        env->ops = &ops;
+    }
+    assert_in_range(runs_of(c, CHAIN "1 a 40", "-" RERUNS_TEXT "\r\n"), 5, 13);
+    assert_in_range(runs_of(c, CHAIN "2 a b 40", "-" RERUNS_TEXT "\r\n"), 5, 13);
+    client_expect(c, CHAIN "2 a b 3\r\nGET a", "$1\r\n4\r\n$1\r\n1\r\n");
+    end(c);
+}
+
+static bool large_is_on(void)
+{
+    return types_large_on(host_of(&rig, 1)->front->reach);
+}
+
+static void test_many_keys_stay_in_the_lane(void **state)
+{
+    struct client *c = start(4);
+    client_expect(c, MANY_KEYS "65535", ":1\r\n");
+    expect_cost(1, 1, 0);
+    assert_false(large_is_on());
+    deaf = ~0u; /* while it waits for the feature, it does not run again */
+    propose_st = ST_TIMEOUT;
+    say(c, MANY_KEYS "65536\r\n");
+    rig_run(&rig, 200000);
+    deaf = propose_st = 0;
+    expect_said(c, ":2\r\n");
+    expect_cost(2, 1, 0);
+    assert_true(large_is_on());
+    end(c);
+}
+
+static void test_older_member(void **state)
+{
+    struct client *c = start(5),
+                  *at_leader = client_connect(&rig, leader_of(&rig, partition_of("a")));
+    client_expect(at_leader, "CONFIG SET debug-tiny-nodes yes", "+OK\r\n");
+    rig_obey(&rig,
+             &(struct cluster_command){.code = CLUSTER_ADD,
+                                       .add = {.node = 9,
+                                               .name = slice_str("old"),
+                                               .host = slice_str("10.0.0.9"),
+                                               .zone = slice_str("a"),
+                                               .client_port = 7400,
+                                               .peer_port = 7401,
+                                               .weight = 100,
+                                               .version_min = 1,
+                                               .version_max = 2,
+                                               .features = wire_versions.features &
+                                                           ~(UINT64_C(1) << WIRE_FEATURE_LARGE)}});
+    rig_views(&rig);
+    client_expect(c, MANY_KEYS "9", ":1\r\n");
+    assert_true(cost().steps > 0);
+    assert_false(large_is_on());
+    client_free(at_leader);
+    end(c);
+}
+
+static void test_too_many_watches(void **state)
+{
+    BUFFER_AUTO struct buffer watch = {0};
+    struct client *c = start(6);
+    buffer_append_str(&watch, "*65537\r\n$5\r\nWATCH\r\n");
+    for (unsigned i = 0; i < 65536; i++)
+        buffer_printf(&watch, "$7\r\n{a}%04x\r\n", i);
+    say(c, text_of(&watch));
+    expect_said(c, "+OK\r\n");
+    client_expect(c, "MULTI\r\nINCR a\r\nEXEC\r\nEXISTS a",
+                  "+OK\r\n+QUEUED\r\n-EXECABORT Transaction discarded because it watches more than "
+                  "65535 keys\r\n:0\r\n");
+    end(c);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_transaction_reads_ahead),
+        cmocka_unit_test(test_lane_reads_ahead),
+        cmocka_unit_test(test_exec_fetches_for_all_commands),
+        cmocka_unit_test(test_reruns_share_the_time_limit),
+        cmocka_unit_test(test_many_keys_stay_in_the_lane),
+        cmocka_unit_test(test_older_member),
+        cmocka_unit_test(test_too_many_watches),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
