@@ -36,6 +36,7 @@
 enum config_io { IO_AUTO, IO_EPOLL, IO_URING };
 enum config_fsync { FSYNC_ALWAYS, FSYNC_EVERYSEC, FSYNC_NEVER };
 enum config_mode { MODE_STRONG, MODE_QUORUM };
+enum config_redis_mode { REDIS_MODE_CLUSTER, REDIS_MODE_STANDALONE };
 enum config_endpoint { ENDPOINT_IP, ENDPOINT_HOSTNAME, ENDPOINT_UNKNOWN };
 enum config_debug { DEBUG_NOBODY, DEBUG_LOCAL, DEBUG_EVERYBODY };
 enum config_policy {
@@ -111,6 +112,12 @@ struct settings *settings_new(void); /* all defaults; one reference */
 struct settings *settings_clone(const struct settings *s);
 struct settings *settings_ref(struct settings *s);
 void settings_unref(struct settings *s); /* NULL is allowed */
+
+/* Whether this node presents itself and its cluster to clients as one Redis. */
+static inline bool settings_one_redis(const struct settings *s)
+{
+    return s->redis_mode == REDIS_MODE_STANDALONE;
+}
 
 /* Index of the setting with this name or alias (any case, _ for - allowed), or -1. */
 int config_find(struct slice name);

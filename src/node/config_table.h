@@ -108,6 +108,9 @@
       "what clients of Redis Cluster and Sentinel are told to connect to: the nodes' addresses, "  \
       "their names (advertise-host; the address of a node without one), or, for the former "       \
       "only, the host that they know already and the port of the node")                            \
+    X(ENUM, redis_mode, "redis-mode", NULL, "cluster", 0, 0, "cluster|standalone", START,          \
+      "what a cluster is to Redis clients; the same on all nodes. standalone: one Redis, and a "   \
+      "new cluster or data directory keeps each of keyspaces 0 to 15 in one partition")            \
     X(TEXT, sentinel_names, "sentinel-names", NULL, "mymaster", 0, 1024, NULL, LIVE,               \
       "master names by which Sentinel clients ask for this cluster, separated by spaces; the "     \
       "same on all nodes")                                                                         \
