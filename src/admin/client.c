@@ -1,8 +1,11 @@
 /* CLIENT: what it shows of sessions and does to them, as Redis 7.0 does. LIST, KILL and PAUSE run
- * with all shards held, so they may walk all fronts. */
+ * with all shards held, so they may walk all fronts. LIST, KILL and UNBLOCK may cover the other
+ * nodes too (admin/all_nodes.h). */
 #include <stdlib.h>
 #include <strings.h>
 
+#include "admin/all_nodes.h"
+#include "base/codec.h"
 #include "base/mem.h"
 #include "base/number.h"
 #include "call/handlers.h"
@@ -210,6 +213,11 @@ static bool parse_type(struct call *c, int arg, enum client_type *ret_type)
     return true;
 }
 
+static void reply_lines(struct call *c, struct slice parts, const char *missing)
+{
+    reply_verbatim(c, parts);
+}
+
 static void list_ids(struct call *c, struct listing *l)
 {
     for (int i = 3; i < c->argc; i++) {
@@ -221,7 +229,7 @@ static void list_ids(struct call *c, struct listing *l)
         l->id = id > 0 ? (uint64_t)id : UINT64_MAX;
         each_session(c, list_visit, l);
     }
-    reply_verbatim(c, buffer_slice(l->out));
+    all_nodes_reply(c, buffer_slice(l->out), c->argc == 4 ? l->id : 0, reply_lines);
 }
 
 void cmd_client_list(struct call *c)
@@ -239,10 +247,37 @@ void cmd_client_list(struct call *c)
         return;
     }
     each_session(c, list_visit, &l);
-    reply_verbatim(c, buffer_slice(l.out));
+    all_nodes_reply(c, buffer_slice(l.out), 0, reply_lines);
 }
 
 /* --- CLIENT KILL --- */
+
+/* For KILL and UNBLOCK. Each part is a u32: how many clients a node has found. */
+static void reply_found(struct call *c, struct slice parts, const char *missing)
+{
+    bool old_form = c->command->does == DO_client_kill && c->argc == 3;
+    int64_t sum = 0;
+    for (uint32_t count; take_u32(&parts, &count);)
+        sum += count;
+    if (old_form && sum > 0)
+        reply_ok(c);
+    else if (missing != NULL)
+        reply_error(c,
+                    "UNCERTAIN node %s did not answer, or runs an older version: check its "
+                    "clients there. The other nodes found %lld",
+                    missing, (long long)sum);
+    else if (old_form)
+        reply_error(c, "ERR No such client");
+    else
+        reply_int(c, sum);
+}
+
+static void found_here(struct call *c, uint32_t count, uint64_t id)
+{
+    uint8_t part[4];
+    bytes_put_u32(part, count);
+    all_nodes_reply(c, slice_make(part, sizeof(part)), id, reply_found);
+}
 
 struct killing {
     const struct session *self;
@@ -312,10 +347,7 @@ void cmd_client_kill(struct call *c)
         k.peer = call_arg(c, 2);
         k.skip_me = false;
         each_session(c, kill_visit, &k);
-        if (k.killed == 0)
-            reply_error(c, "ERR No such client");
-        else
-            reply_ok(c);
+        found_here(c, k.killed, 0);
         return;
     }
     for (int i = 2; i < c->argc; i += 2) {
@@ -327,7 +359,7 @@ void cmd_client_kill(struct call *c)
             return;
     }
     each_session(c, kill_visit, &k);
-    reply_int(c, k.killed);
+    found_here(c, k.killed, k.id);
 }
 
 /* --- CLIENT PAUSE --- */
@@ -445,7 +477,7 @@ void cmd_client_unblock(struct call *c)
     bool error = c->argc == 4 && call_arg_is(c, 3, "error");
     struct unblocking u = {.id = (uint64_t)id, .end = error ? BLOCKING_ERROR : BLOCKING_TIMEOUT};
     each_session(c, unblock_visit, &u);
-    reply_int(c, u.done);
+    found_here(c, u.done, id > 0 ? u.id : UINT64_MAX);
 }
 
 /* --- client side caching: there is none --- */

@@ -1,5 +1,7 @@
 /* SUBSCRIBE, PUBLISH and related commands, with the replies of Redis 7.0. */
 #include "command/pubsub/pubsub.h"
+#include "admin/all_nodes.h"
+#include "base/codec.h"
 #include "base/glob.h"
 #include "base/mem.h"
 #include "call/handlers.h"
@@ -7,9 +9,15 @@
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "command/session_state.h"
+#include "node/timing.h"
+#include "route/census.h"
 #include "route/reach.h"
 
 #define NAMES_A_LOOK 64 /* names processed between two clock reads */
+/* A list of all nodes' names is made within one turn on each, and merged within one. These limits
+ * keep that from causing an election, and grow with its timeout. */
+#define PART_US_MAX      100000
+#define MERGED_NAMES_MAX 50000
 
 /* --- subscribing --- */
 
@@ -187,8 +195,12 @@ void cmd_sunsubscribe(struct call *c)
 static void publish(struct call *c, enum topic_kind kind)
 {
     int64_t receivers;
-    if (pubsub_message_fits(c) && !refused_in_cluster(c) &&
-        pubsub_publish(c, kind, call_arg(c, 1), call_arg(c, 2), &receivers))
+    if (!pubsub_message_fits(c) || refused_in_cluster(c) ||
+        !pubsub_publish(c, kind, call_arg(c, 1), call_arg(c, 2), &receivers))
+        return;
+    if (all_nodes_asks(c) && !c->reply->muted)
+        c->front->group->relay->publish_count(c, kind, receivers);
+    else
         reply_int(c, receivers);
 }
 
@@ -253,11 +265,59 @@ static void listing_go_on(struct call *c)
         call_resume(c);
 }
 
+/* Replies with the distinct names, or for NUMPAT with their number. */
+static void reply_merged(struct call *c, struct slice parts, const char *missing)
+{
+    struct map *names = map_create(c->node->hash_seed);
+    struct slice name;
+    void *unused;
+    uint64_t names_max = timing_scaled(c->node, MERGED_NAMES_MAX);
+    for (uint64_t n = 0; n < names_max && take_sized(&parts, &name); n++)
+        map_put(names, name, c);
+    if (parts.len > 0) {
+        reply_error(c, CENSUS_TOO_LARGE_TEXT);
+    } else if (c->command->does == DO_pubsub_numpat) {
+        reply_int(c, (int64_t)map_count(names));
+    } else {
+        reply_array(c, map_count(names));
+        for (size_t at = 0; map_next(names, &at, &name, &unused);)
+            reply_bulk(c, name);
+    }
+    map_free(names);
+}
+
+/* A node's part is `u32 length | name` for each of its topics that match. */
+static void list_all_nodes(struct call *c, enum topic_kind kind)
+{
+    BUFFER_AUTO struct buffer part = {0};
+    struct pubsub_walk walk = {0};
+    struct slice name;
+    uint64_t end_us = front_now_us(c->front) + timing_scaled(c->node, PART_US_MAX);
+    for (unsigned done = 1; pubsub_next(c->front, kind, &walk, &name); done++) {
+        if (c->argc == 2 || glob_match(call_arg(c, 2), name, false))
+            buffer_append_sized(&part, name);
+        if (part.len >= CENSUS_PART_BYTES_MAX) {
+            reply_error(c, CENSUS_TOO_LARGE_TEXT);
+            return;
+        }
+        if (done % NAMES_A_LOOK == 0 && front_now_us(c->front) >= end_us) {
+            reply_error(c, "ERR a node has too many channels to search them at once: ask for "
+                           "single ones with PUBSUB NUMSUB");
+            return;
+        }
+    }
+    all_nodes_reply(c, buffer_slice(&part), 0, reply_merged);
+}
+
 static void list(struct call *c, enum topic_kind kind)
 {
     struct listing l = {.kind = kind};
     if (c->argc > 3) {
         reply_subcommand_error(c);
+        return;
+    }
+    if (all_nodes_asks(c) || all_nodes_serves(c)) {
+        list_all_nodes(c, kind);
         return;
     }
     reply_init(&l.names);
@@ -299,7 +359,10 @@ void cmd_pubsub_shardnumsub(struct call *c)
 
 void cmd_pubsub_numpat(struct call *c)
 {
-    reply_int(c, (int64_t)pubsub_topics(c->front, TOPIC_PATTERN));
+    if (all_nodes_asks(c) || all_nodes_serves(c))
+        list_all_nodes(c, TOPIC_PATTERN);
+    else
+        reply_int(c, (int64_t)pubsub_topics(c->front, TOPIC_PATTERN));
 }
 
 void cmd_pubsub_help(struct call *c)

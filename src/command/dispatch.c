@@ -306,6 +306,12 @@ static void fetch_failed(struct session *s, struct call *c, uint64_t output_star
     call_finish(s, c, output_start);
 }
 
+static bool may_ask_nodes(const struct command *cmd)
+{
+    return cmd->group == GROUP_SCRIPTING || cmd->does == DO_client_list ||
+           cmd->does == DO_client_kill || cmd->does == DO_client_unblock;
+}
+
 /* Runs the handler with the shards at hand. false: parked. */
 static inline __attribute__((always_inline)) bool run(struct session *s, struct call *c)
 {
@@ -315,7 +321,7 @@ static inline __attribute__((always_inline)) bool run(struct session *s, struct 
         fetch_failed(s, c, output_start);
         return true;
     }
-    bool nodes = unlikely(s->front->clustered) && c->command->group == GROUP_SCRIPTING;
+    bool nodes = unlikely(s->front->clustered) && may_ask_nodes(c->command);
     if ((c->command->flags & CMD_ASYNC) || nodes ||
         (unlikely(c->command->flags & CMD_PUBSUB) && pubsub_takes_long(s, c)))
         return run_pending(s, c, output_start, NULL);

@@ -19,6 +19,9 @@ struct wait_transport;
 
 /* Replies, once the other nodes have done their part: route/script_nodes.h. */
 typedef void script_then(struct call *c, const uint8_t *known);
+/* Replies from the parts of all nodes, this node's first: admin/all_nodes.h. `missing` names a
+ * connected member that gave none, or is NULL. */
+typedef void census_then(struct call *c, struct slice parts, const char *missing);
 
 /* What sessions and fronts call. Through a table, so that a program without clusters (tests of
  * commands, with an engine of their own) needs no groups. */
@@ -32,6 +35,8 @@ struct relay_ops {
     void (*publish)(struct front *f, uint8_t kind, struct slice channel, struct slice message);
     const char *(*pubsub_older)(struct front *f);
     void (*pubsub_numsub)(struct call *c, enum topic_kind kind);
+    void (*census)(struct call *c, struct slice part, uint64_t client, census_then *then);
+    void (*publish_count)(struct call *c, enum topic_kind kind, int64_t receivers);
     void (*script_nodes)(struct call *c, const uint8_t *known, script_then *then);
 
     const struct gather_ops *gather;    /* commands of sessions, while the node is of a cluster */

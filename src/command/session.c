@@ -12,6 +12,7 @@
 #include "command/access/permit.h"
 #include "command/atomic/multi.h"
 #include "command/blocking/blocking.h"
+#include "command/client_id.h"
 #include "command/dispatch.h"
 #include "command/fetch.h"
 #include "command/gather.h"
@@ -40,7 +41,7 @@ struct session *session_create(struct front *home, const struct session_options 
     s->peer_local = options->peer_local;
     snprintf(s->peer, sizeof(s->peer), "%s", options->peer);
     snprintf(s->local, sizeof(s->local), "%s", options->local);
-    s->id = __atomic_fetch_add(&home->group->next_client_id, 1, __ATOMIC_RELAXED);
+    s->id = client_id_take(&home->group->next_client_id);
     s->created_us = s->active_us = front_now_us(home);
     struct resp_limits limits = {
         .bulk_bytes = (uint64_t)settings->proto_max_bulk_len,

@@ -23,14 +23,15 @@
 #include "relay/backup.h"
 #include "relay/changes_leaders.h"
 #include "relay/flush.h"
+#include "relay/publish_counts.h"
 #include "relay/relay.h"
 #include "relay/relay_private.h"
 #include "relay/scatter_partitions.h"
 #include "relay/wait_leaders.h"
 #include "ring/slot.h"
+#include "route/census.h"
 #include "route/pubsub_backlog.h"
 #include "route/pubsub_nodes.h"
-#include "route/pubsub_numsub.h"
 #include "route/recent.h"
 #include "route/rpc.h"
 #include "route/script_nodes.h"
@@ -468,6 +469,13 @@ static bool needs_confirmed_view(const struct session *s, const struct call *c)
 
 static enum verdict relay_take(struct session *s, struct call *c)
 {
+    if (unlikely(s->gather != NULL && s->gather->ops != &gather_ops)) { /* replies to PUBLISH */
+        if (publish_counts_admits(c))
+            return VERDICT_RUN;
+        if (gather_first(s))
+            return VERDICT_PARKED;
+        c->reply = &s->reply;
+    }
     if (cluster_unknown(s) && needs_cluster(s, c))
         return wait_known(s, c); /* nothing was gathered before */
     if (unlikely(needs_confirmed_view(s, c)) && relay_quorum_waits(s))
@@ -601,7 +609,9 @@ static bool message(struct front *f, uint64_t from, const struct raft_message *m
 static const struct relay_ops ops = {
     .publish = pubsub_nodes_add,
     .pubsub_older = pubsub_nodes_older,
-    .pubsub_numsub = pubsub_numsub,
+    .pubsub_numsub = census_numsub,
+    .census = census_command,
+    .publish_count = publish_counts_add,
     .script_nodes = script_nodes,
     .look = look,
     .free = free_all,

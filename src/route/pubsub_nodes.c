@@ -5,9 +5,9 @@
 #include "command/pubsub/pubsub.h"
 #include "group/groups.h"
 #include "ring/map.h"
+#include "route/census.h"
 #include "route/pubsub_backlog.h"
 #include "route/pubsub_idle.h"
-#include "route/pubsub_numsub.h"
 #include "route/reach.h"
 #include "wire/message.h"
 #include "wire/version.h"
@@ -176,8 +176,8 @@ uint64_t pubsub_nodes_count(struct slice messages)
 void pubsub_nodes_take(struct front *f, uint64_t from, struct slice body)
 {
     struct slice left = body;
-    if (left.len > 0 && (left.data[0] == NUMSUB_FORMAT_ASK || left.data[0] == NUMSUB_FORMAT_ANSWER))
-        pubsub_numsub_message(f, from, body);
+    if (left.len > 0 && (left.data[0] == CENSUS_FORMAT_ASK || left.data[0] == CENSUS_FORMAT_ANSWER))
+        census_message(f, from, body);
     else if (left.len > 0 && left.data[0] != FORMAT)
         pubsub_idle_message(f, from, body);
     if (left.len == 0 || left.data[0] != FORMAT)

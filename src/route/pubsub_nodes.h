@@ -16,7 +16,7 @@
  *   u8 format 1, then for each message
  *   u8 kind (enum topic_kind) | u32 length | channel | u32 length | message
  *
- * Other formats are described in route/pubsub_numsub.h and route/pubsub_idle.h. */
+ * Other formats are described in route/census.h and route/pubsub_idle.h. */
 #pragma once
 
 #include <stdbool.h>

@@ -144,8 +144,8 @@ static struct reach *reach_create(struct front *f)
     list_init(&r->pushes);
     list_init(&r->blocked);
     list_init(&r->stills);
-    list_init(&r->numsubs);
-    list_init(&r->scripts_asked);
+    r->surveys = map64_create(f->node->hash_seed);
+    list_init(&r->scripts_sought);
     r->recent = mem_zalloc(RECENT_KINDS * sizeof(*r->recent));
     r->parts = mem_zalloc(f->node->places * sizeof(*r->parts));
     r->sweep_timer.fire = on_sweep;
@@ -158,6 +158,7 @@ static struct reach *reach_create(struct front *f)
     CHECK(machine_create(f->shard, &r->machine) == 0);
     /* Above all ids of earlier lives: fewer rpcs than stamps are made in a millisecond. */
     r->rpc_last = hlc_now(&f->shard->hlc, f->shard->now_ms);
+    r->survey_last = r->rpc_last;
     rpc_deadline_init(r);
     f->trust = f->group->begins_clustered ? CLUSTER_UNCONFIRMED : CLUSTER_CONFIRMED;
     f->reach = r;
@@ -204,6 +205,7 @@ void reach_free(struct front *f)
     }
     map64_free(r->peers);
     map64_free(r->rpcs);
+    map64_free(r->surveys);
     map64_free(r->waits_by_client);
     long_replies_free(r->long_replies);
     machine_free(r->machine);

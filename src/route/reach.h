@@ -49,7 +49,6 @@ struct reach_peer { /* another node */
     uint64_t node;
     unsigned owed;            /* answers */
     bool mute;                /* it owed one for too long, and has not been heard since */
-    bool scripts_mute;        /* script_nodes.c's: the same */
     uint64_t silent_since_us; /* it has owed something since then and has not been heard */
     uint64_t pinged_us;
     uint64_t confirmed_id;          /* reach_confirm.c's: an rpc that it has answered */
@@ -57,6 +56,9 @@ struct reach_peer { /* another node */
     bool idle;                      /* pubsub_idle.c's: it has no subscribers, */
     unsigned idle_turns;            /* turns with something for it since it was asked */
     uint64_t idle_asked_us, idle_said_us;
+    uint32_t survey_mute_link; /* survey.c's: it is mute on this link; 0: on none */
+    uint64_t survey_mute_us;   /* when it timed out, or was last asked since */
+
     struct reach_window *windows[NODE_SHARDS_MAX]; /* of its shards' rpcs */
 };
 
@@ -109,11 +111,10 @@ struct reach {
     struct pubsub_backlog *backlog;         /* NULL: nothing waited yet */
     const struct cluster_view *pubsub_view; /* the one looked at, and who lacks the feature in it */
     const char *pubsub_older;
-    struct list_head numsubs; /* pubsub_numsub.c's: questions that are not answered */
-    uint64_t numsub_last;
-    struct list_head scripts_asked; /* script_nodes.c's */
-    uint64_t scripts_last;
-    struct list_head batches; /* struct serve_batch: that run here */
+    struct map64 *surveys; /* struct survey, by id: those that wait */
+    uint64_t survey_last;
+    struct list_head scripts_sought; /* script_nodes.c's */
+    struct list_head batches;        /* struct serve_batch: that run here */
     /* Waits of blocked clients that are under way, apart from the other routes and batches. */
     struct list_head sleeping_routes, sleeping_batches;
     struct map64 *waits_by_client; /* serve_wait.c's */

@@ -6,21 +6,17 @@
 #include "command/atomic/eval.h"
 #include "command/pending.h"
 #include "group/groups.h"
-#include "node/timing.h"
 #include "route/reach.h"
+#include "route/survey.h"
 #include "wire/message.h"
-#include "wire/version.h"
 
-struct asked {             /* stored in call.state */
-    struct list_node link; /* in reach.scripts_asked */
-    struct front *front;
-    struct call *call; /* NULL for script_nodes_seek(), which searches for `sha1` */
+struct asked { /* stored in call.state */
+    struct survey survey;
+    struct call *call;     /* NULL for script_nodes_seek(), which searches for `sha1` */
+    struct list_node link; /* then in reach.scripts_sought */
     char sha1[EVAL_SHA1_BYTES];
-    struct env_timer timer;
     script_then *then;
-    uint64_t id;
-    struct buffer waiting; /* uint64_t: nodes that have not answered */
-    uint8_t known[];       /* SCRIPT EXISTS: a flag for each argument */
+    uint8_t known[]; /* SCRIPT EXISTS: a flag for each argument */
 };
 
 struct served { /* an ask that needs all shards of this node */
@@ -34,25 +30,17 @@ struct served { /* an ask that needs all shards of this node */
 
 /* --- the node that asks --- */
 
-static void stop(struct asked *a)
-{
-    struct env *env = a->front->shard->env;
-    list_remove(&a->link);
-    buffer_free(&a->waiting);
-    if (a->timer.armed)
-        env->ops->timer_cancel(env, &a->timer);
-}
-
 static void forget(struct call *c)
 {
-    stop(c->state);
+    survey_stop(&((struct asked *)c->state)->survey);
 }
 
-static void finish(struct asked *a)
+static void finish(struct survey *v)
 {
+    struct asked *a = container_of(v, struct asked, survey);
     struct call *c = a->call;
-    stop(a);
     if (c == NULL) {
+        list_remove(&a->link);
         free(a);
         return;
     }
@@ -60,24 +48,7 @@ static void finish(struct asked *a)
     call_resume(c);
 }
 
-static unsigned waiting_count(const struct asked *a)
-{
-    return (unsigned)(a->waiting.len / sizeof(uint64_t));
-}
-
-static uint64_t *waiting_at(const struct asked *a, unsigned i)
-{
-    return &((uint64_t *)(void *)a->waiting.data)[i];
-}
-
-static void on_timer(struct env_timer *timer)
-{
-    struct asked *a = container_of(timer, struct asked, timer);
-    for (unsigned i = 0; i < waiting_count(a); i++)
-        reach_peer(a->front->reach, *waiting_at(a, i))->scripts_mute = true;
-    finish(a);
-}
-
+static bool take(struct survey *v, struct slice body);
 static void serve(struct front *f, uint64_t from, const struct raft_message *m);
 
 static bool is_sha1(struct slice name)
@@ -104,60 +75,38 @@ static enum script_ask body_of(const struct call *c, struct buffer *out)
     }
 }
 
-/* Sends `m` to all connected members that support it. Unless `a` is NULL, records which ones to
- * wait for. */
-static void ask_all(struct front *f, const struct raft_message *m, struct asked *a)
+/* Initializes the survey, and returns its question. */
+static struct raft_message ask_make(struct survey *v, struct front *f, enum script_ask ask,
+                                    struct slice body)
 {
-    struct reach *r = f->reach;
-    const struct ring_map *map = cluster_state_map(r->view->state);
-    unsigned count = 0;
-    const struct ring_member *members = map != NULL ? ring_map_members(map, &count) : NULL;
-    for (unsigned i = 0; i < count; i++) {
-        uint64_t id = members[i].id;
-        const struct cluster_member *member = cluster_state_member(r->view->state, id);
-        if (id == r->self || member == NULL || reach_link(r, id) == 0 ||
-            !(member->features >> WIRE_FEATURE_SCRIPTS & 1))
-            continue;
-        groups_tell(f->node->groups[f->shard->id], id, m);
-        if (a != NULL && !reach_peer(r, id)->scripts_mute)
-            buffer_append(&a->waiting, &id, sizeof(id));
-    }
-}
-
-static struct raft_message ask_make(struct front *f, enum script_ask ask, struct slice body)
-{
+    static const struct survey_ops ops = {
+        .feature = WIRE_FEATURE_SCRIPTS, .mute = SURVEY_MUTE_TELL, .take = take, .done = finish};
+    survey_init(v, f, &ops);
     return (struct raft_message){
         .code = MESSAGE_SCRIPT_ASK,
         .group = f->shard->id,
-        .script_ask = {.ask = ask,
-                       .id = ++f->reach->scripts_last,
-                       .shard = (uint16_t)f->shard->id,
-                       .body = body},
+        .script_ask = {.ask = ask, .id = v->id, .shard = (uint16_t)f->shard->id, .body = body},
     };
 }
 
 /* Asks the other members, and for a text also the other shards. Returns false if there is no answer
  * to wait for. */
-static bool begin(struct asked *a, struct front *f, const struct raft_message *m)
+static bool begin(struct asked *a, struct front *f, enum script_ask ask, struct slice body)
 {
-    struct reach *r = f->reach;
-    struct env *env = f->shard->env;
-    a->front = f;
-    a->id = m->script_ask.id;
-    a->timer.fire = on_timer;
-    if (m->script_ask.ask != SCRIPT_ASK_KNOWN || m->script_ask.body.len > 0)
-        ask_all(f, m, a);
-    bool here = m->script_ask.ask == SCRIPT_ASK_TEXT && f->node->shards > 1;
+    struct raft_message m = ask_make(&a->survey, f, ask, body);
+    if (ask != SCRIPT_ASK_KNOWN || body.len > 0)
+        survey_send(&a->survey, &m);
+    bool here = ask == SCRIPT_ASK_TEXT && f->node->shards > 1;
     if (here)
-        buffer_append(&a->waiting, &r->self, sizeof(r->self));
-    if (waiting_count(a) == 0)
+        survey_await_self(&a->survey);
+    if (!survey_wait(&a->survey))
         return false;
-    list_push_back(&r->scripts_asked, &a->link);
-    env->ops->timer(env, &a->timer, front_now_us(f) + timing_wait_us(f->node, SCRIPT_WAIT_US));
     if (a->call != NULL)
         call_suspend(a->call, forget);
+    else
+        list_push_back(&f->reach->scripts_sought, &a->link);
     if (here)
-        serve(f, r->self, m);
+        serve(f, f->reach->self, &m);
     return true;
 }
 
@@ -165,10 +114,12 @@ void script_nodes(struct call *c, const uint8_t *known, script_then *then)
 {
     BUFFER_AUTO struct buffer body = {0};
     enum script_ask ask = body_of(c, &body);
-    struct raft_message m = ask_make(c->front, ask, buffer_slice(&body));
     if (c->pending == NULL) {
+        struct survey v;
+        struct raft_message m = ask_make(&v, c->front, ask, buffer_slice(&body));
         if (ask == SCRIPT_ASK_LOAD || ask == SCRIPT_ASK_FLUSH)
-            ask_all(c->front, &m, NULL);
+            survey_send(&v, &m);
+        survey_stop(&v);
         then(c, known);
         return;
     }
@@ -179,15 +130,15 @@ void script_nodes(struct call *c, const uint8_t *known, script_then *then)
     c->state = a;
     a->call = c;
     a->then = then;
-    if (!begin(a, c->front, &m))
+    if (!begin(a, c->front, ask, buffer_slice(&body)))
         then(c, a->known);
 }
 
 bool script_nodes_seeks(const struct front *f, struct slice sha1)
 {
-    list_foreach (node, &f->reach->scripts_asked) {
+    list_foreach (node, &f->reach->scripts_sought) {
         const struct asked *a = list_entry(node, struct asked, link);
-        if (a->call == NULL && slice_equal(slice_make(a->sha1, sizeof(a->sha1)), sha1))
+        if (slice_equal(slice_make(a->sha1, sizeof(a->sha1)), sha1))
             return true;
     }
     return false;
@@ -197,19 +148,18 @@ void script_nodes_seek(struct front *f, struct slice sha1)
 {
     if (!is_sha1(sha1) || script_nodes_seeks(f, sha1))
         return;
-    struct raft_message m = ask_make(f, SCRIPT_ASK_TEXT, sha1);
     struct asked *a = mem_zalloc(sizeof(*a));
     memcpy(a->sha1, sha1.data, sizeof(a->sha1));
-    if (!begin(a, f, &m))
+    if (!begin(a, f, SCRIPT_ASK_TEXT, sha1))
         free(a);
 }
 
 void script_nodes_free(struct reach *r)
 {
-    list_foreach_safe (node, spare, &r->scripts_asked) {
+    list_foreach_safe (node, spare, &r->scripts_sought) {
         struct asked *a = list_entry(node, struct asked, link);
-        if (a->call == NULL)
-            finish(a);
+        survey_stop(&a->survey);
+        finish(&a->survey);
     }
 }
 
@@ -223,36 +173,17 @@ static void known_add(struct asked *a, struct slice body)
             a->known[i - 2] |= body.data[at++] != 0;
 }
 
-/* Records an answer. Returns true if no more answers are needed. */
-static bool take(struct asked *a, uint64_t from, struct slice body)
+static bool take(struct survey *v, struct slice body)
 {
+    struct asked *a = container_of(v, struct asked, survey);
     const struct call *c = a->call;
-    for (unsigned i = waiting_count(a); i-- > 0;) {
-        if (*waiting_at(a, i) != from)
-            continue;
-        *waiting_at(a, i) = *waiting_at(a, waiting_count(a) - 1);
-        a->waiting.len -= sizeof(uint64_t);
-    }
     if (c != NULL && c->command->does == DO_script_exists) {
         known_add(a, body);
     } else if (body.len > 0 && body.data[0] != 0) {
-        eval_text_keep(a->front, slice_make(body.data + 1, body.len - 1), false);
+        eval_text_keep(v->front, slice_make(body.data + 1, body.len - 1), false);
         return true;
     }
-    return waiting_count(a) == 0;
-}
-
-static void on_answer(struct front *f, uint64_t from, uint64_t id, struct slice body)
-{
-    reach_peer(f->reach, from)->scripts_mute = false;
-    list_foreach (node, &f->reach->scripts_asked) {
-        struct asked *a = list_entry(node, struct asked, link);
-        if (a->id != id)
-            continue;
-        if (take(a, from, body))
-            finish(a);
-        return;
-    }
+    return false;
 }
 
 /* --- the node that is asked --- */
@@ -262,7 +193,7 @@ static void answer(struct front *f, uint64_t from, uint64_t id, uint16_t shard, 
     struct raft_message m = {
         .code = MESSAGE_SCRIPT_ANSWER, .group = shard, .script_answer = {.id = id, .body = body}};
     if (from == f->reach->self)
-        on_answer(f, from, id, body);
+        survey_answer(f, from, id, body);
     else
         groups_tell(f->node->groups[f->shard->id], from, &m);
 }
@@ -328,7 +259,7 @@ void script_nodes_message(struct front *f, uint64_t from, const struct raft_mess
     if (f->reach == NULL)
         return;
     if (m->code == MESSAGE_SCRIPT_ANSWER)
-        on_answer(f, from, m->script_answer.id, m->script_answer.body);
+        survey_answer(f, from, m->script_answer.id, m->script_answer.body);
     else
         serve(f, from, m);
 }

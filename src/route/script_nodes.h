@@ -2,9 +2,8 @@
  *
  * SCRIPT LOAD and SCRIPT FLUSH reply once the other members have run them too, and SCRIPT EXISTS
  * once they have answered. If this shard lacks the text for an EVALSHA, it first asks the other
- * shards and members. Each connected member is asked once, with a timeout of SCRIPT_WAIT_US. After
- * a timeout, requests do not wait for that member until it answers again. So it may miss a text,
- * which EVALSHA then fetches.
+ * shards and members. Each of these is a survey (route/survey.h) that does not wait for mute
+ * members. So a member may miss a text, which EVALSHA then fetches.
  *
  * Not guaranteed: that a text is gone everywhere after SCRIPT FLUSH. A member that was unreachable
  * keeps its texts, and gives them to the others.
@@ -21,8 +20,6 @@
 
 #include "call/call.h"
 #include "command/relay_ops.h"
-
-#define SCRIPT_WAIT_US 1000000
 
 struct raft_message;
 struct reach;

@@ -16,7 +16,8 @@
 #include "base/wall_judge.h"
 #include "call/handlers.h"
 #include "command/abandoned.h"
-#include "command/front.h"
+#include "command/client_id.h"
+#include "command/front_state.h"
 #include "command/upkeep/sweep.h"
 #include "host/clock_kept.h"
 #include "host/log_file.h"
@@ -238,6 +239,8 @@ static int shards_make(struct server *server, char error[CONFIG_ERROR_BYTES])
     int st = executor_create(server->sizes.io_threads, FLUSH_THREADS, &server->shared.executor);
     handlers_register();
     server->fronts = front_group_create(server->shared.node);
+    if (settings_one_redis(server->shared.node->settings))
+        server->fronts->next_client_id = client_id_first(server->dir.identity.node_id, os_random());
     shards_install(server->fronts);
     sweep_install(server->fronts);
     if (st == 0 && ((st = server_users_load(server, error)) < 0 ||

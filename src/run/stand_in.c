@@ -18,7 +18,7 @@
 
 #define OUTPUT_BYTES_MAX (64u << 10) /* a client with more unread replies is closed */
 #define TEXT_BYTES_MAX   400
-#define IDS_FROM         (INT64_C(1) << 48) /* above the ids of all real sessions */
+#define IDS_FROM         (INT64_C(1) << 48) /* no real session has such an id */
 
 struct client {
     int fd;

@@ -1,5 +1,9 @@
 /* Pub/sub in a cluster: which messages the subscribers of each node receive. */
+#include "command/client_id.h"
+#include "command/pubsub/pubsub.h"
+#include "node/config.h"
 #include "reach_rig.h"
+#include "route/census.h"
 #include "wire/version.h"
 
 #define NODES      3
@@ -85,6 +89,8 @@ static void test_figures(void **state)
     }
     client_expect(publishers[2], "PUBSUB NUMSUB\r\nMULTI\r\nPUBSUB NUMSUB a\r\nEXEC",
                   "*0\r\n+OK\r\n+QUEUED\r\n*1\r\n*2\r\n$1\r\na\r\n:0\r\n");
+    client_expect(publishers[2], "PUBSUB CHANNELS\r\nCLIENT KILL TYPE pubsub\r\nCLIENT ID",
+                  "*0\r\n:0\r\n:2\r\n");
     client_send(publishers[2], "PUBSUB NUMSUB a\r\n", 17); /* disconnects before the reply */
     rig_run(&rig, 10);
     end_all();
@@ -234,28 +240,34 @@ static void test_stream_at_a_stop(void **state)
     end_all();
 }
 
+/* The member announces these features, and all nodes hear of it. */
+static void announce(unsigned node, uint64_t features)
+{
+    const struct cluster_member *m = cluster_state_member(rig.state, node);
+    struct cluster_command update = {
+        .code = CLUSTER_UPDATE,
+        .update = {.node = node,
+                   .host = slice_str("10.0.0.1"),
+                   .client_port = 7400,
+                   .peer_port = 7401,
+                   .version_min = m->version_min,
+                   .version_max = m->version_max,
+                   .features = features},
+    };
+    rig_obey(&rig, &update);
+    rig_views(&rig);
+}
+
 /* The error names the member whose build lacks pub/sub. */
 static void test_older_member(void **state)
 {
     rig_start(&rig, 34, NODES, NODES);
     rig_leaders(&rig);
     const struct cluster_member *m = cluster_state_member(rig.state, 2);
-    struct cluster_command older = {
-        .code = CLUSTER_UPDATE,
-        .update = {.node = 2,
-                   .host = slice_str("n2"),
-                   .client_port = 7400,
-                   .peer_port = 7401,
-                   .version_min = m->version_min,
-                   .version_max = m->version_max,
-                   .features = m->features & ~(UINT64_C(1) << WIRE_FEATURE_PUBSUB)},
-    };
     char wanted[160];
     snprintf(wanted, sizeof(wanted),
              "-ERR node %s runs a version without pub/sub: upgrade it first\r\n", m->name);
-    rig_obey(&rig, &older);
-    for (unsigned i = 1; i <= NODES; i++)
-        host_view(host_of(&rig, i));
+    announce(2, wire_versions.features & ~(UINT64_C(1) << WIRE_FEATURE_PUBSUB));
     connect_all();
     client_expect(publishers[0], "PUBLISH a x", wanted);
     client_expect(publishers[0], "SUBSCRIBE a", wanted);
@@ -263,21 +275,126 @@ static void test_older_member(void **state)
              "-ERR node %s runs a version without keyspace notifications: upgrade it first\r\n",
              m->name);
     client_expect(publishers[0], "CONFIG SET notify-keyspace-events KEA", wanted);
-    older.update.features = m->features | UINT64_C(1) << WIRE_FEATURE_PUBSUB;
-    rig_obey(&rig, &older);
-    for (unsigned i = 1; i <= NODES; i++)
-        host_view(host_of(&rig, i));
+    announce(2, wire_versions.features);
     client_expect(publishers[0], "PUBLISH a x", ":0\r\n");
+    end_all();
+}
+
+/* --- redis-mode standalone --- */
+
+#define UNCERTAIN_OF_N3                                                                          \
+    "-UNCERTAIN node n3 did not answer, or runs an older version: check its clients there. The " \
+    "other nodes found 0\r\n"
+
+/* Clients of nodes 2 and 3 subscribe to channel `a`. */
+static void start_as_one_redis(uint64_t seed)
+{
+    start_with_subscriber(seed);
+    client_expect(subscribers[2], "SUBSCRIBE a", SUBSCRIBED);
+    for (unsigned i = 1; i <= NODES; i++)
+        host_of(&rig, i)->on.node->settings->redis_mode = REDIS_MODE_STANDALONE;
+}
+
+/* Returns how many milliseconds node 1 took for the reply. */
+static uint64_t expect_ms(const char *lines, const char *reply)
+{
+    uint64_t begin_us = world_now_us(rig.world);
+    client_expect(publishers[0], lines, reply);
+    return (world_now_us(rig.world) - begin_us) / 1000;
+}
+
+static void test_pipeline_shares_a_question(void **state)
+{
+    unsigned next = 0;
+    start_as_one_redis(39);
+    uint64_t before = frames_in(2);
+    for (; next < 100; next++)
+        client_send(publishers[0], "PUBLISH a x\r\n", 13);
+    rig_run(&rig, 10000);
+    assert_int_equal(publishers[0]->out.len, 4 * next);
+    while (next-- > 0)
+        assert_memory_equal(publishers[0]->out.data + 4 * next, ":2\r\n", 4);
+    assert_in_range(frames_in(2) - before, 2, 10);
+    end_all();
+}
+
+static void test_paused_member(void **state)
+{
+    char line[64];
+    start_as_one_redis(40);
+    process_pause(rig.p[3], 4000000);
+    assert_in_range(expect_ms("PUBLISH a x", ":1\r\n"), 1000, 1200);
+    assert_in_range(expect_ms("PUBLISH a x", ":1\r\n"), 0, 20);
+    assert_in_range(expect_ms("CLIENT KILL TYPE master", UNCERTAIN_OF_N3), 1000, 1200);
+    snprintf(line, sizeof(line), "CLIENT KILL ID %" PRIu64, client_id_first(2, 5));
+    assert_in_range(expect_ms(line, ":0\r\n"), 0, 20);
+    rig_run(&rig, 3000000);
+    for (unsigned n = 0; n < 10; n++)
+        client_expect(publishers[0], "PUBLISH a x", ":2\r\n");
+    client_send(publishers[0], "PUBLISH a x\r\n", 13); /* both disconnect before their replies */
+    client_send(publishers[1], "CLIENT LIST\r\n", 13);
+    rig_run(&rig, 10);
+    end_all();
+}
+
+static void test_member_without_census(void **state)
+{
+    start_as_one_redis(41);
+    announce(3, wire_versions.features & ~(UINT64_C(1) << WIRE_FEATURE_CENSUS));
+    assert_in_range(expect_ms("PUBLISH a x\r\nPUBSUB NUMSUB a\r\nCLIENT KILL TYPE master",
+                              ":1\r\n*2\r\n$1\r\na\r\n:2\r\n" UNCERTAIN_OF_N3),
+                    0, 30);
+    end_all();
+}
+
+static void test_too_many_channels(void **state)
+{
+    start_as_one_redis(43);
+    for (uint32_t name = 0; name < 50000; name++)
+        pubsub_subscribe(subscribers[1]->session, TOPIC_CHANNEL, slice_make(&name, sizeof(name)));
+    client_expect(publishers[0], "PUBSUB CHANNELS\r\nPUBSUB CHANNELS a",
+                  "-" CENSUS_TOO_LARGE_TEXT "\r\n*1\r\n$1\r\na\r\n");
+    end_all();
+}
+
+/* A node runs no command that is cut off, or is not one of the census. */
+static void test_bad_questions(void **state)
+{
+#define HEAD   \
+    "\2"       \
+    "12345678" \
+    "\0\0\21"  \
+    "\6\0\0\0CLIENT"
+    static const char pause[] = HEAD "\5\0\0\0PAUSE\5\0\0\00099999";
+    static const char kill[] = HEAD "\4\0\0\0KILL\4\0\0\0TYPE\6\0\0\0pubsub";
+    start_as_one_redis(42);
+    struct front *f = host_of(&rig, 2)->front;
+    census_message(f, 1, slice_make(pause, sizeof(pause) - 1));
+    for (size_t len = 0; len < sizeof(kill) - 1; len++)
+        census_message(f, 1, slice_make(kill, len));
+    client_expect(publishers[1], "PUBLISH a x", ":2\r\n");
+    census_message(f, 1, slice_make(kill, sizeof(kill) - 1));
+    client_expect(publishers[1], "PING", "+PONG\r\n");
+    client_expect(publishers[1], "PUBLISH a x", ":1\r\n");
     end_all();
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_any_node),        cmocka_unit_test(test_figures),
-        cmocka_unit_test(test_in_transactions), cmocka_unit_test(test_in_scripts),
-        cmocka_unit_test(test_older_member),    cmocka_unit_test(test_idle_member),
-        cmocka_unit_test(test_stream),          cmocka_unit_test(test_stream_at_a_stop),
+        cmocka_unit_test(test_any_node),
+        cmocka_unit_test(test_figures),
+        cmocka_unit_test(test_in_transactions),
+        cmocka_unit_test(test_in_scripts),
+        cmocka_unit_test(test_older_member),
+        cmocka_unit_test(test_idle_member),
+        cmocka_unit_test(test_stream),
+        cmocka_unit_test(test_stream_at_a_stop),
+        cmocka_unit_test(test_pipeline_shares_a_question),
+        cmocka_unit_test(test_paused_member),
+        cmocka_unit_test(test_member_without_census),
+        cmocka_unit_test(test_too_many_channels),
+        cmocka_unit_test(test_bad_questions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

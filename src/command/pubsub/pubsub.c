@@ -446,6 +446,11 @@ bool pubsub_message_fits(struct call *c)
     return false;
 }
 
+uint64_t pubsub_audience(struct front *f, enum topic_kind kind, struct slice channel)
+{
+    return (uint64_t)pubsub_receivers(f, kind, channel, slice_end_us(f->pubsub, false));
+}
+
 bool pubsub_publish(struct call *c, enum topic_kind kind, struct slice channel,
                     struct slice message, int64_t *ret_receivers)
 {
@@ -453,7 +458,7 @@ bool pubsub_publish(struct call *c, enum topic_kind kind, struct slice channel,
     struct pubsub *b = f->pubsub;
     struct session *s = c->in_exec ? NULL : c->session;
     if (unlikely(c->in_script)) {
-        *ret_receivers = pubsub_receivers(f, kind, channel, slice_end_us(b, false));
+        *ret_receivers = (int64_t)pubsub_audience(f, kind, channel);
         return eval_publish(c, (uint8_t)kind, channel, message);
     }
     if (unlikely(was_published(s, ret_receivers)))

@@ -86,6 +86,8 @@ void pubsub_turn_end(struct front *f, bool loading);
  * must then return. Never parks inside EXEC or without a session. */
 bool pubsub_publish(struct call *c, enum topic_kind kind, struct slice channel,
                     struct slice message, int64_t *ret_receivers);
+/* How many would receive a message on this node. Omits patterns that this turn has no time for. */
+uint64_t pubsub_audience(struct front *f, enum topic_kind kind, struct slice channel);
 /* Whether a queue is over its limit. Publishers that can wait must then do so. */
 bool pubsub_full(const struct front *f);
 /* Parks the session and returns true if the command must wait for queue space before it

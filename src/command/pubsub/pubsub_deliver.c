@@ -296,7 +296,7 @@ bool pubsub_takes_long(const struct session *s, const struct call *c)
     enum command_does does = c->command->does;
     if (c->argc > NAMES_AT_ONCE || does == DO_pubsub_channels || does == DO_pubsub_shardchannels)
         return true;
-    if (does == DO_pubsub_numsub || does == DO_pubsub_shardnumsub)
+    if (does == DO_pubsub_numsub || does == DO_pubsub_shardnumsub || does == DO_pubsub_numpat)
         return s->front->clustered; /* other nodes are asked */
     return c->argc == 1 &&
            ((does == DO_unsubscribe && pubsub_count(s, TOPIC_CHANNEL) > NAMES_AT_ONCE) ||
