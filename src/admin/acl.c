@@ -283,11 +283,31 @@ static void reply_denial(struct call *c, const struct denial *d)
     reply_field(c, "client-info", d->client);
 }
 
+struct logged {
+    struct denial denial; /* a shallow copy */
+    uint64_t shards;      /* whose entries it sums up, a bit each */
+};
+
 static int latest_first(const void *a, const void *b)
 {
-    const struct denial *x = *(const struct denial *const *)a,
-                        *y = *(const struct denial *const *)b;
+    const struct denial *x = &((const struct logged *)a)->denial,
+                        *y = &((const struct logged *)b)->denial;
     return x->at_us != y->at_us ? (x->at_us > y->at_us ? -1 : 1) : 0;
+}
+
+/* Adds `older` to the same denial of other shards. Returns false if `list` has none. */
+static bool merge(struct logged *list, unsigned count, const struct logged *older)
+{
+    for (struct logged *l = list; l < list + count; l++) {
+        if (l->shards == older->shards || !denial_same(&l->denial, &older->denial))
+            continue;
+        l->shards |= older->shards;
+        l->denial.count += older->denial.count;
+        if (older->denial.first_us < l->denial.first_us)
+            l->denial.first_us = older->denial.first_us;
+        return true;
+    }
+    return false;
 }
 
 /* Lists the denials of all shards, newest first. All shards are held. */
@@ -302,7 +322,7 @@ void cmd_acl_log(struct call *c)
     bool reset = c->argc == 3 && call_arg_is(c, 2, "reset");
     if (c->argc == 3 && !reset && !call_arg_i64(c, 2, &count))
         return;
-    struct denial **all = mem_alloc(c->node->shards * DENIALS_MAX * sizeof(*all));
+    struct logged *all = mem_alloc(c->node->shards * DENIALS_MAX * sizeof(*all));
     for (unsigned i = 0; i < c->node->shards; i++) {
         struct front *f = call_front(c, i);
         if (f == NULL)
@@ -310,16 +330,20 @@ void cmd_acl_log(struct call *c)
         if (reset)
             denials_clear(&f->denials);
         list_foreach (node, &f->denials.list)
-            all[found++] = list_entry(node, struct denial, link);
+            all[found++] = (struct logged){.denial = *list_entry(node, struct denial, link),
+                                           .shards = UINT64_C(1) << i};
     }
-    qsort(all, found, sizeof(struct denial *), latest_first);
+    qsort(all, found, sizeof(*all), latest_first);
     if (reset) {
         reply_ok(c);
     } else {
-        count = count < 0 ? 0 : count > found ? found : count;
-        reply_array(c, (uint64_t)count);
-        for (int64_t i = 0; i < count; i++)
-            reply_denial(c, all[i]);
+        unsigned shown = 0;
+        for (unsigned i = 0; i < found; i++)
+            if (!merge(all, shown, &all[i]) && shown < count)
+                all[shown++] = all[i];
+        reply_array(c, shown);
+        for (unsigned i = 0; i < shown; i++)
+            reply_denial(c, &all[i].denial);
     }
     free(all);
 }

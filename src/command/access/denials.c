@@ -38,8 +38,9 @@ void denials_clear(struct denials *denials)
 
 bool denial_same(const struct denial *a, const struct denial *b)
 {
-    uint64_t apart_us = a->at_us > b->at_us ? a->at_us - b->at_us : b->at_us - a->at_us;
-    return a->reason == b->reason && a->where == b->where && apart_us <= DENIAL_SAME_US &&
+    bool near =
+        a->first_us <= b->at_us + DENIAL_SAME_US && b->first_us <= a->at_us + DENIAL_SAME_US;
+    return a->reason == b->reason && a->where == b->where && near &&
            a->object_len == b->object_len && memcmp(a->object, b->object, a->object_len) == 0 &&
            strcmp(a->user, b->user) == 0;
 }
@@ -104,6 +105,7 @@ void denials_add(struct front *f, const struct session *s, const struct denial_w
         .object = copy(slice_make(what->object.data, len)),
         .object_len = len,
     };
+    d->first_us = d->at_us;
     count(f, what->reason);
     struct denial *before = find_same(denials, d);
     if (before == NULL) {

@@ -22,6 +22,7 @@ enum denial_where { DENIED_PLAINLY, DENIED_IN_MULTI, DENIED_IN_SCRIPT };
 struct denial {
     struct list_node link; /* front->denials */
     uint64_t count, at_us; /* at_us: monotonic time of the latest occurrence */
+    uint64_t first_us;     /* ... and of the first */
     uint8_t reason, where;
     char *user, *client; /* the user's name, and a description of the connection */
     char *object;        /* the command, key or channel; for a login: AUTH, HELLO or TLS */
