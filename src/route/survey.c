@@ -3,6 +3,7 @@
 #include "command/client_id.h"
 #include "group/groups.h"
 #include "node/timing.h"
+#include "route/excuse.h"
 #include "route/reach.h"
 
 #define CHECK_US 100000 /* between two checks of the links, and two probes of a mute member */
@@ -34,6 +35,13 @@ static void finish(struct survey *v)
     v->ops->done(v);
 }
 
+static bool may_answer(const struct survey *v, const struct asked *a, uint64_t now_us)
+{
+    const struct reach *r = v->front->reach;
+    return reach_link(r, a->node) == a->link &&
+           (now_us < v->due_us || excuse_shard(r, a->node, BUSY_ANY, v->due_us, REACH_SILENT_US));
+}
+
 static void on_timer(struct env_timer *timer)
 {
     struct survey *v = container_of(timer, struct survey, timer);
@@ -42,7 +50,7 @@ static void on_timer(struct env_timer *timer)
     uint64_t now_us = front_now_us(v->front);
     struct asked *a;
     for (size_t i = 0; (a = asked_at(v, i)) != NULL; i++) {
-        if (!a->awaited || (now_us < v->due_us && reach_link(r, a->node) == a->link))
+        if (!a->awaited || may_answer(v, a, now_us))
             continue;
         struct reach_peer *p = reach_peer(r, a->node);
         p->survey_mute_link = a->link;

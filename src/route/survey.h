@@ -2,9 +2,9 @@
  * message and reads the answers: route/script_nodes.h, route/census.h.
  *
  * Each connected member is asked once. It is awaited until it answers, its link breaks, or
- * SURVEY_WAIT_US have passed. After such a timeout the member is "mute", so that frequent commands
- * need not wait for it again. That ends with its next answer, with a new link, or when it was asked
- * nothing for SURVEY_MUTE_US.
+ * SURVEY_WAIT_US have passed and it is not busy (route/excuse.h). After such a timeout the member
+ * is "mute", so that frequent commands need not wait for it again. That ends with its next answer,
+ * with a new link, or when it was asked nothing for SURVEY_MUTE_US.
  *
  * Not guaranteed: that a member which did not answer will not act on the question later. */
 #pragma once

@@ -1,6 +1,8 @@
 /* Pub/sub in a cluster: which messages the subscribers of each node receive. */
 #include "command/client_id.h"
+#include "command/front_state.h"
 #include "command/pubsub/pubsub.h"
+#include "node/busy.h"
 #include "node/config.h"
 #include "reach_rig.h"
 #include "route/census.h"
@@ -337,6 +339,23 @@ static void test_paused_member(void **state)
     end_all();
 }
 
+static void test_busy_member(void **state)
+{
+    uint8_t signal[BUSY_SIGNAL_BYTES] = {1, 0, 1}; /* its only shard is busy */
+    bytes_put_u32(signal + 10, 10000);
+    start_as_one_redis(44);
+    const struct front *f = host_of(&rig, 1)->front;
+    process_pause(rig.p[3], 2000000);
+    client_send(publishers[0], "PUBLISH a x\r\n", 13);
+    for (unsigned n = 0; n < 50; n++) {
+        assert_int_equal(
+            busy_heard(f->node, 3, slice_make(signal, sizeof(signal)), front_now_us(f)), 0);
+        rig_run(&rig, BUSY_LOOK_US);
+    }
+    assert_true(slice_equal(buffer_slice(&publishers[0]->out), slice_str(":2\r\n")));
+    end_all();
+}
+
 static void test_member_without_census(void **state)
 {
     start_as_one_redis(41);
@@ -394,6 +413,7 @@ int main(void)
         cmocka_unit_test(test_paused_member),
         cmocka_unit_test(test_member_without_census),
         cmocka_unit_test(test_too_many_channels),
+        cmocka_unit_test(test_busy_member),
         cmocka_unit_test(test_bad_questions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
