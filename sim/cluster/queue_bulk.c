@@ -111,8 +111,12 @@ static void ask(struct queue_client *a)
         resize(a, name, k, what < 11 || k->first == k->end);
     } else if (what < 16) {
         bool copies = what == 13;
-        queue_send(a, on_written, 0, "%s %s %s%s", copies ? "COPY" : "RENAME", name, target,
-                   copies ? " REPLACE" : "");
+        if (copies && k->type == ZSET && queue_draw(a->scene, 2) == 0)
+            queue_send(a, on_written, 0, "ZUNIONSTORE %s 2 %s %s AGGREGATE MAX", target, name,
+                       name);
+        else
+            queue_send(a, on_written, 0, "%s %s %s%s", copies ? "COPY" : "RENAME", name, target,
+                       copies ? " REPLACE" : "");
         b->changed[1] = other;
         b->after[1].name = b->keys[other].name;
         k->first = copies ? k->first : k->end;
