@@ -554,6 +554,10 @@ static void gather(struct txn *t)
         }
         nodes |= !t->blind && txn_part_lacks_nodes(part);
     }
+    if (!nodes && txn_overlay_descend(&t->overlay)) {
+        CHECK(!txn_parts_extend(t)); /* nodes need no locks */
+        nodes = true;
+    }
     if (nodes)
         read_nodes(t);
     else

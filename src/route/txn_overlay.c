@@ -11,8 +11,14 @@
 #include "command/admit.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/overlay_rows.h"
+#include "command/front_state.h"
 #include "machine/machine_item.h"
-#include "types/head.h"
+#include "types/nodes.h"
+
+#define AHEAD_BYTES_MAX      ((TXN_NODE_MEBIBYTES_MAX << 20) / 2)
+#define DESCEND_US_MIN       10000 /* for each request; shorter reruns read no subtrees */
+#define DESCEND_BYTES_PER_US 100   /* about the speed of reading nodes */
+#define TINY_DESCEND_BYTES   1024  /* with debug-tiny-nodes, after reruns of any length */
 
 /* --- rows --- */
 
@@ -54,14 +60,16 @@ static struct txn_row *row_add(struct txn_overlay *o, unsigned db, const struct 
     return row;
 }
 
-static void node_add(struct txn_overlay *o, const struct key *key)
+static struct txn_row *node_add(struct txn_overlay *o, const struct key *key)
 {
     uint64_t dbs = o->opened.dbs;
     while (dbs != 0 &&
            o->opened.spaces.incarnation[__builtin_ctzll(dbs)] != key->keyspace - ROW_KEYSPACE_NODES)
         dbs &= dbs - 1;
     CHECK(dbs != 0); /* its head is a row here */
-    row_add(o, (unsigned)__builtin_ctzll(dbs), key)->node = true;
+    struct txn_row *row = row_add(o, (unsigned)__builtin_ctzll(dbs), key);
+    row->node = true;
+    return row;
 }
 
 static void row_free(struct txn_row *row)
@@ -89,6 +97,8 @@ void txn_overlay_know(struct txn_overlay *o, struct txn_row *row, const struct r
     row->record.value.data =
         record->value.len > 0 ? mem_dup(record->value.data, record->value.len) : NULL;
     o->node_bytes += row->node ? record->value.len : 0;
+    if (row->node && nodes_children(record->value).len > 0)
+        buffer_append(&o->arrived, &row, sizeof(row));
 }
 
 /* Keys stay, so that the next try locks them at once. Nodes are found again from their heads. */
@@ -109,6 +119,7 @@ void txn_overlay_forget(struct txn_overlay *o)
         }
     }
     o->rows.len = kept * sizeof(*rows);
+    buffer_clear(&o->arrived);
     o->node_bytes = o->reruns.ahead_bytes = 0;
     o->typed = o->etcd = false;
     overlay_clear(o->writes);
@@ -224,6 +235,7 @@ void txn_overlay_free(struct txn_overlay *o)
     notices_free(&o->notices);
     map_free(o->by_name);
     buffer_free(&o->rows);
+    buffer_free(&o->arrived);
     buffer_free(&o->name);
 }
 
@@ -242,6 +254,51 @@ unsigned txn_overlay_conditions(const struct txn_overlay *o, uint16_t partition,
         count++;
     }
     return count;
+}
+
+/* --- whole subtrees --- */
+
+static uint64_t descend_bytes_max(const struct txn_overlay *o)
+{
+    const struct settings *settings = __atomic_load_n(&o->front->node->settings, __ATOMIC_ACQUIRE);
+    uint64_t bytes = o->reruns.ran_us * DESCEND_BYTES_PER_US;
+    if (o->reruns.ran_us < DESCEND_US_MIN * (uint64_t)o->requests)
+        return settings->debug_tiny_nodes ? TINY_DESCEND_BYTES : 0;
+    return bytes < AHEAD_BYTES_MAX ? bytes : AHEAD_BYTES_MAX;
+}
+
+/* A malformed node is skipped. The next run reports it. */
+static void children_add(struct txn_overlay *o, const struct txn_row *parent, uint64_t bytes_max)
+{
+    struct slice entries = nodes_children(parent->record.value), object;
+    struct leaf_child child;
+    struct leaf_ref all = {0};
+    if (!nodes_key_decode(parent->key.bytes, &object, &all.node))
+        return;
+    if (!parent->whole &&
+        (!leaf_measure(entries, true, &all) || o->reruns.ahead_bytes + all.bytes > bytes_max))
+        return;
+    o->reruns.ahead_bytes += all.bytes;
+    while (leaf_take_child(&entries, &child)) {
+        uint8_t name[NODES_KEY_BYTES];
+        struct key key = parent->key;
+        key.bytes = nodes_key(name, object.data, child.ref.node);
+        key.hash = key_hash(o->front->node->hash_seed, key.keyspace, key.bytes);
+        if (row_find(o, &key) == NULL)
+            node_add(o, &key)->whole = true;
+    }
+}
+
+bool txn_overlay_descend(struct txn_overlay *o)
+{
+    struct txn_row **arrived = (struct txn_row **)(void *)o->arrived.data;
+    unsigned rows = txn_overlay_count(o);
+    uint64_t bytes_max = descend_bytes_max(o);
+    for (size_t i = 0; bytes_max > 0 && i < o->arrived.len / sizeof(*arrived); i++)
+        children_add(o, arrived[i], bytes_max);
+    buffer_clear(&o->arrived);
+    rows_sort(o, rows);
+    return txn_overlay_count(o) > rows;
 }
 
 /* --- the rows below the overlay --- */
@@ -383,8 +440,8 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
     size_t first = result->len;
     m->reply.version = q->version;
     run->rows.weight = (struct reserve_weight){.measures = o->moves_only};
-    run->rows.ahead = (struct tree_ahead){.bytes = &o->reruns.ahead_bytes,
-                                          .bytes_max = (TXN_NODE_MEBIBYTES_MAX << 20) / 2};
+    run->rows.ahead =
+        (struct tree_ahead){.bytes = &o->reruns.ahead_bytes, .bytes_max = AHEAD_BYTES_MAX};
     uint32_t n = 0;
     for (; n < q->commands && !run->stopped; n++) {
         run_command(run, q->caller);

@@ -29,6 +29,7 @@ struct txn_row {
     bool locked;  /* a step was sent to lock it */
     bool asked;   /* by the step at hand */
     bool known;
+    bool whole;           /* a node whose whole subtree is being read: txn_overlay_descend() */
     struct record record; /* if known: what the partition said, in an own copy */
 };
 
@@ -44,7 +45,8 @@ struct txn_overlay {
     struct machine *machine;
     struct front *front; /* whose interpreter runs scripts */
     struct machine_opened opened;
-    struct buffer rows; /* struct txn_row *, by partition */
+    struct buffer rows;    /* struct txn_row *, by partition */
+    struct buffer arrived; /* struct txn_row *: inner nodes for txn_overlay_descend() */
     struct map *by_name;
     struct buffer name;
     uint64_t node_bytes; /* of the nodes that are known */
@@ -82,6 +84,9 @@ unsigned txn_overlay_count(const struct txn_overlay *o);
 struct txn_row *txn_overlay_row(const struct txn_overlay *o, unsigned i);
 /* The record is copied. An absent row is a tombstone. */
 void txn_overlay_know(struct txn_overlay *o, struct txn_row *row, const struct record *record);
+/* After long runs, reading a whole subtree is cheaper than a run for each of its levels. This adds
+ * the children of nodes that have just become known, if so. Returns whether it has added rows. */
+bool txn_overlay_descend(struct txn_overlay *o);
 /* Runs the commands at that time; the result is appended. false: a row is not known, or was added,
  * or there is a refusal. true: each row that was written is among the rows. */
 bool txn_overlay_run(struct txn_overlay *o, uint64_t now_ms, struct buffer *result);

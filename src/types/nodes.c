@@ -33,6 +33,12 @@ bool nodes_key_decode(struct slice key, struct slice *ret_object, uint64_t *ret_
     return true;
 }
 
+struct slice nodes_children(struct slice value)
+{
+    bool inner = value.len > NODES_HEADER_BYTES && value.data[1] > 0;
+    return inner ? leaf_from(value, NODES_HEADER_BYTES) : (struct slice){0};
+}
+
 struct slice nodes_owner_key(uint8_t to[NODES_OWNER_KEY_BYTES], const uint8_t *object)
 {
     to[0] = 'O';

@@ -70,6 +70,8 @@ struct tree_node {
 
 struct slice nodes_key(uint8_t to[NODES_KEY_BYTES], const uint8_t *object, uint64_t number);
 bool nodes_key_decode(struct slice key, struct slice *ret_object, uint64_t *ret_number);
+/* The entries in the row of an inner node, unvalidated. Empty for a leaf. */
+struct slice nodes_children(struct slice value);
 struct slice nodes_owner_key(uint8_t to[NODES_OWNER_KEY_BYTES], const uint8_t *object);
 void nodes_owner_encode(struct buffer *out, const struct nodes_owner *owner);
 /* Fails with ST_CORRUPT, or ST_VERSION for an unknown state. */

@@ -99,21 +99,41 @@ static uint64_t slow_ran_us(struct env *env)
     return ran_us += 500000;
 }
 
-/* Each key names the next one, and each run takes half a second of CPU time. */
-static void test_reruns_share_the_time_limit(void **state)
+/* From now on each run takes half a second of CPU time. */
+static void slow_down(void)
 {
     static struct env_ops ops;
-    struct client *c = start_cold(7);
-    client_expect(c, "RPUSH c x", ":1\r\n"); /* with TYPES, a transaction adds locks as it goes */
-    client_expect(c, EVAL("for i = 1, 40 do redis.call('SET', '{a}' .. i, i + 1) end") "1 a",
-                  "$-1\r\n");
-    push_out(c);
     for (unsigned i = 1; i <= rig.count; i++) {
         struct env *env = host_of(&rig, i)->on.shard->env;
         ops = *env->ops;
         ops.ran_us = slow_ran_us;
         env->ops = &ops;
     }
+}
+
+/* The list is found in the second run, which is the first to be timed. Its tree has three levels.
+ */
+static void test_long_runs_read_subtrees(void **state)
+{
+    static const char late[] =
+        EVAL("return #redis.call('LINDEX', redis.call('GET', KEYS[1]), 7)") "2 b c";
+    struct client *c = start(8);
+    client_expect(c, FILL_LIST "a 4100\r\nSET b a", "$-1\r\n+OK\r\n");
+    uint64_t by_levels = runs_of(c, late, ":198\r\n");
+    slow_down();
+    assert_int_equal(runs_of(c, late, ":198\r\n"), by_levels - 2);
+    end(c);
+}
+
+/* Each key names the next one. */
+static void test_reruns_share_the_time_limit(void **state)
+{
+    struct client *c = start_cold(7);
+    client_expect(c, "RPUSH c x", ":1\r\n"); /* with TYPES, a transaction adds locks as it goes */
+    client_expect(c, EVAL("for i = 1, 40 do redis.call('SET', '{a}' .. i, i + 1) end") "1 a",
+                  "$-1\r\n");
+    push_out(c);
+    slow_down();
     assert_in_range(runs_of(c, CHAIN "1 a 40", "-" RERUNS_TEXT "\r\n"), 5, 13);
     assert_in_range(runs_of(c, CHAIN "2 a b 40", "-" RERUNS_TEXT "\r\n"), 5, 13);
     client_expect(c, CHAIN "2 a b 3\r\nGET a", "$1\r\n4\r\n$1\r\n1\r\n");
@@ -189,6 +209,7 @@ int main(void)
         cmocka_unit_test(test_transaction_reads_ahead),
         cmocka_unit_test(test_lane_reads_ahead),
         cmocka_unit_test(test_exec_fetches_for_all_commands),
+        cmocka_unit_test(test_long_runs_read_subtrees),
         cmocka_unit_test(test_reruns_share_the_time_limit),
         cmocka_unit_test(test_many_keys_stay_in_the_lane),
         cmocka_unit_test(test_older_member),
