@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "sim/cluster/busy_workload.h"
 #include "sim/cluster/cluster_workload.h"
 #include "sim/cluster/drills.h"
 #include "sim/cluster/keys_workload.h"
@@ -15,25 +16,10 @@
 #include "sim/toy.h"
 
 const struct workload *const workloads[] = {
-    &workload_toy,
-    &workload_canary,
-    &workload_raft,
-    &workload_cluster,
-    &workload_scrub,
-    &workload_backup,
-    &workload_lives,
-    &workload_quorum,
-    &workload_replica,
-    &workload_drills,
-    &workload_keys,
-    &workload_single,
-    &workload_rebuild,
-    &workload_queue,
-    &workload_siblings,
-    &workload_etcd,
-    &workload_feed,
-    &workload_limits,
-    NULL,
+    &workload_toy,    &workload_canary, &workload_raft,    &workload_cluster, &workload_scrub,
+    &workload_backup, &workload_lives,  &workload_quorum,  &workload_replica, &workload_drills,
+    &workload_keys,   &workload_single, &workload_rebuild, &workload_queue,   &workload_siblings,
+    &workload_etcd,   &workload_feed,   &workload_limits,  &workload_busy,    NULL,
 };
 
 const struct workload *workload_find(const char *name)

@@ -12,6 +12,7 @@
 #include "call/handlers.h"
 #include "command/upkeep/sweep.h"
 #include "grpc/grpc.h"
+#include "node/busy.h"
 #include "relay/relay.h"
 #include "relay/shards.h"
 #include "sim/cluster/cluster_conn.h"
@@ -278,9 +279,10 @@ static int host_start(struct process *p)
     if (h->sim->limits.value_bytes != 0) {
         h->settings->value_bytes_max = h->sim->limits.value_bytes;
         h->settings->cluster_command_bytes_max = h->sim->limits.command_bytes;
-        h->settings->script_time_max = h->sim->limits.script_ms;
         h->settings->script_memory_max = h->sim->limits.script_bytes;
     }
+    if (h->sim->limits.script_ms != 0)
+        h->settings->script_time_max = h->sim->limits.script_ms;
     if (h->sim->etcd_keyspace != NULL) {
         char error[CONFIG_ERROR_BYTES];
         CHECK(config_set(h->settings, (unsigned)config_find(slice_str("etcd-keyspace")),
@@ -446,6 +448,7 @@ static void host_turn_begin(struct process *p)
         shard_turn_begin(h->parts[i].shard);
     if (h->sim->clock_reserved)
         process_clock_at(p, node_clock_ms(h->node), node_stamp_wanted(h->node));
+    h->late = false;
     host_world(h);
 }
 
@@ -509,6 +512,8 @@ static bool host_turn_end(struct process *p)
     more |= cluster_conns_run(h);
     if (h->port != NULL)
         grpc_port_run(h->port);
+    for (unsigned i = 0; h->late && i < h->shards; i++)
+        shard_turn_late(h->parts[i].shard);
     host_upkeep(h);
     cluster_turn(h->cluster);
     clock_keep(h);
@@ -541,6 +546,28 @@ static void host_synced(struct process *p, uint64_t lsn)
         shard_synced(h->parts[i].shard, lsn); /* what may leave by that does at the turn's end */
 }
 
+/* All shards share the process's turn. */
+static void host_look(struct process *p, uint64_t mono_us, uint64_t turn_us, bool works)
+{
+    struct cluster_host *h = process_user(p);
+    struct busy_sample samples[CLUSTER_SIM_SHARDS];
+    h->late = true;
+    h->sampled_us += works ? BUSY_LOOK_US : 0;
+    for (unsigned i = 0; i < h->shards; i++)
+        samples[i] = (struct busy_sample){.turn_us = turn_us, .ran_us = h->sampled_us};
+    struct busy_look look = busy_look(h->node, samples, mono_us);
+    for (unsigned to = 1; look.signals && to <= CLUSTER_SIM_NODES; to++)
+        if (h->told[to])
+            net_send(h->sim->net, process_id(p), to, slice_make(look.signal, sizeof(look.signal)));
+}
+
+static bool host_signal(struct process *p, uint64_t mono_us, unsigned from, struct slice bytes)
+{
+    const struct cluster_host *h = process_user(p);
+    /* Frames are longer. */
+    return bytes.len == BUSY_SIGNAL_BYTES && busy_heard(h->node, from, bytes, mono_us) == 0;
+}
+
 const struct process_app cluster_app = {
     .start = host_start,
     .replay = host_replay,
@@ -550,6 +577,8 @@ const struct process_app cluster_app = {
     .synced = host_synced,
     .turn_end = host_turn_end,
     .stop = host_stop,
+    .look = host_look,
+    .signal = host_signal,
 };
 
 struct cluster_host *cluster_sim_life(struct cluster_sim *s, unsigned i)

@@ -49,7 +49,9 @@ struct cluster_host { /* one life of a process */
     struct env_ops tapped;
     bool told[CLUSTER_SIM_NODES + 1]; /* where links go */
     bool recovered, draining;
-    bool drained; /* it was, and is given no leadership in this life */
+    bool late;           /* the turn was found to be long */
+    uint64_t sampled_us; /* the CPU time that busy_look() is told */
+    bool drained;        /* it was, and is given no leadership in this life */
     uint64_t identify, identify_us, promise_us, upkeep_us;
     struct buffer promise;
     bool promising;

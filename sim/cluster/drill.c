@@ -154,7 +154,7 @@ void drill_await(struct drill_client *c, const char *command, const char *wanted
     drill_expect(c, command, wanted);
 }
 
-static struct drill_client *open_client(struct drill *d, unsigned node)
+struct drill_client *drill_open(struct drill *d, unsigned node)
 {
     CHECK(d->client_count < DRILL_CLIENTS_MAX);
     struct drill_client *c = &d->clients[d->client_count++];
@@ -166,7 +166,7 @@ static struct drill_client *open_client(struct drill *d, unsigned node)
 
 struct drill_client *drill_connect(struct drill *d, unsigned node)
 {
-    struct drill_client *c = open_client(d, node);
+    struct drill_client *c = drill_open(d, node);
     drill_await(c, "KEYSPACE USE q", "OK");
     return c;
 }
@@ -334,6 +334,7 @@ static void start_node(struct drill *d, unsigned node)
         .ctx = &d->sim,
         .sync_mean_us = 100 + prng_below(&d->random, 2000),
         .work_mean_us = 50 + prng_below(&d->random, 2000),
+        .reading_mean_us = d->sim.limits.script_ms != 0,
     };
     d->sim.expect[node] = DRILL_NODES;
     d->sim.in[node] = d->sim.join[node] = true;
@@ -343,7 +344,7 @@ static void start_node(struct drill *d, unsigned node)
     CHECK(process_start(d->sim.p[node]) == 0);
 }
 
-struct drill *drill_new(struct world *w)
+struct drill *drill_new(struct world *w, unsigned script_ms)
 {
     struct drill *d = mem_zalloc(sizeof(*d));
     struct net_rates rates = {.delay_min_us = 100, .delay_mean_us = 1000};
@@ -356,11 +357,13 @@ struct drill *drill_new(struct world *w)
                                   .log_keep_bytes = 20000,
                                   .clock_reserved = true,
                                   .commands = true};
+    d->sim.limits.script_ms = script_ms;
+    d->sim.shards = script_ms != 0 && drill_coin(d) ? 2 : 1;
     cluster_sim_begin(&d->sim);
     for (unsigned i = 1; i <= DRILL_NODES; i++)
         start_node(d, i);
     wait_until(d, unsettled);
-    struct drill_client *c = open_client(d, 1);
+    struct drill_client *c = drill_open(d, 1);
     drill_expect(c, "CLUSTER SET quorum-keyspaces yes", "OK");
     drill_expect(c, "KEYSPACE CREATE q MODE quorum REPLICAS 3", "OK");
     return d;

@@ -40,7 +40,9 @@ struct drill {
     uint64_t commands;
 };
 
-struct drill *drill_new(struct world *w); /* bootstraps the cluster; creates the keyspace q */
+/* Bootstraps the cluster, and creates the keyspace q. With a script-time-max other than 0, nodes
+ * use CPU time, and may have two shards. */
+struct drill *drill_new(struct world *w, unsigned script_ms);
 void drill_free(struct drill *d);
 /* Heals the cluster, closes all connections, and draws new keys and roles. */
 void drill_next(struct drill *d);
@@ -64,6 +66,7 @@ void drill_heal(struct drill *d);
 
 /* --- clients. They are valid until drill_next(). --- */
 
+struct drill_client *drill_open(struct drill *d, unsigned node);    /* stays in database 0 */
 struct drill_client *drill_connect(struct drill *d, unsigned node); /* selects the keyspace q */
 /* Opens a connection to `node` with the session token of `from`. */
 struct drill_client *drill_follow(struct drill_client *from, unsigned node);

@@ -14,7 +14,7 @@ static const struct {
 
 static void run(struct world *w, struct workload_counts *ret_counts)
 {
-    struct drill *d = drill_new(w);
+    struct drill *d = drill_new(w, 0);
     unsigned order[ARRAY_SIZE(drills)] = {0};
     for (unsigned i = 0; i < ARRAY_SIZE(drills); i++) {
         unsigned other = (unsigned)prng_below(&d->random, i + 1);

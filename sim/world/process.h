@@ -50,6 +50,11 @@ struct process_app {
     bool (*turn_end)(struct process *p);
     /* Frees everything of this life, half built or whole. No work is under way. */
     void (*stop)(struct process *p);
+    /* A second thread, for busy signals (node/busy.h); both may be NULL. With CPU time, `look` is
+     * called while a turn is long; turn_us is its age, and `works` says that it is not blocked.
+     * `signal` sees each message when it arrives, and returns true to consume it. */
+    void (*look)(struct process *p, uint64_t mono_us, uint64_t turn_us, bool works);
+    bool (*signal)(struct process *p, uint64_t mono_us, unsigned from, struct slice bytes);
 };
 
 enum process_state { PROCESS_DOWN, PROCESS_UP, PROCESS_PAUSED };
@@ -135,7 +140,11 @@ void process_slow(struct process *p, uint64_t turn_us, uint64_t until_us); /* ea
 /* So many turns of a million stand still after their begin, so long on average, before they take
  * what arrived meanwhile. 0: none. */
 void process_stalls(struct process *p, unsigned ppm, uint64_t mean_us);
-void process_stall(struct process *p, uint64_t us);             /* the same, once: the next turn */
+void process_stall(struct process *p, uint64_t us); /* the same, once: the next turn */
+/* With CPU time: each run costs this much more. A run is a reading of ran_us that is followed by
+ * PROCESS_RUN_READINGS of now_mono_us in its turn, as in a script with a loop. */
+#define PROCESS_RUN_READINGS 100
+void process_run_cost(struct process *p, uint64_t us);
 void process_set_protocol(struct process *p, unsigned version); /* while down */
 struct sim_clock *process_clock(struct process *p);
 

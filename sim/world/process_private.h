@@ -56,6 +56,10 @@ struct process {
     uint64_t busy_mono_us;         /* the monotonic clock after the last of them */
     struct world_event busy_event; /* armed until the world has caught up with that */
     struct list_head outbox;       /* sent meanwhile */
+    uint64_t run_cost_us;          /* process_run_cost() */
+    unsigned run_readings;         /* left until that cost is due; 0: it is not */
+    uint64_t turn_mono_us;         /* when the last turn began */
+    struct world_event look_event; /* armed while that turn may last */
 
     struct log *log;
     struct synced_file *synced_file;

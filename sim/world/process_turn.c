@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "node/busy.h"
 #include "sim/world/process_private.h"
 
 #define TURN_MEAN_US     50
@@ -43,11 +44,12 @@ uint64_t process_now_us(const struct process *p)
 }
 
 /* A reading stands for the work since the last one. Without its cost no script would time out. */
-static void pay_reading(struct process *p)
+static void pay_reading(struct process *p, uint64_t extra_us)
 {
     uint64_t us = 1 + net_exponential(&p->costs, p->options.reading_mean_us);
     if (prng_below(&p->costs, COSTLY_ONE_IN) == 0)
         us *= COSTLY_ONE_IN;
+    us += extra_us;
     p->ran_us += us;
     p->busy_mono_us = process_mono_us(p) + us;
     world_at(p->options.world, &p->busy_event, process_now_us(p));
@@ -55,14 +57,41 @@ static void pay_reading(struct process *p)
 
 static uint64_t timed_mono_us(struct env *env)
 {
-    pay_reading(process_of_env(env));
-    return process_of_env(env)->busy_mono_us;
+    struct process *p = process_of_env(env);
+    bool long_run = p->run_readings > 0 && --p->run_readings == 0;
+    pay_reading(p, long_run ? p->run_cost_us : 0);
+    /* The rest of the turn runs ahead of the world, and must see the looks up to its own time. */
+    if (long_run && p->options.app->look != NULL)
+        p->options.app->look(p, p->busy_mono_us, p->busy_mono_us - p->turn_mono_us, true);
+    return p->busy_mono_us;
 }
 
 static uint64_t timed_ran_us(struct env *env)
 {
-    pay_reading(process_of_env(env));
-    return process_of_env(env)->ran_us;
+    struct process *p = process_of_env(env);
+    pay_reading(p, 0);
+    p->run_readings = p->run_cost_us > 0 ? PROCESS_RUN_READINGS : 0;
+    return p->ran_us;
+}
+
+void process_run_cost(struct process *p, uint64_t us)
+{
+    p->run_cost_us = us;
+}
+
+/* The monotonic clock of a thread that is not busy. */
+static uint64_t other_mono_us(const struct process *p)
+{
+    return sim_clock_mono_us(&p->clock, world_now_us(p->options.world));
+}
+
+static void look_fire(struct world_event *event)
+{
+    struct process *p = container_of(event, struct process, look_event);
+    if (process_asleep(p, event) || !(is_busy(p) || p->in_turn || process_waits(p)))
+        return;
+    p->options.app->look(p, other_mono_us(p), other_mono_us(p) - p->turn_mono_us, is_busy(p));
+    world_after(p->options.world, event, BUSY_LOOK_US);
 }
 
 static void busy_fire(struct world_event *event)
@@ -348,6 +377,8 @@ static void message_arrived(void *ctx, unsigned from, struct slice bytes)
         p->stats.messages_dropped++;
         return;
     }
+    if (p->options.app->signal != NULL && p->options.app->signal(p, other_mono_us(p), from, bytes))
+        return;
     message_add(&p->inbox, from, bytes);
     p->inbox_count++;
     process_ready(p);
@@ -415,6 +446,10 @@ static void turn_fire(struct world_event *event)
         p->stats.turns++;
         world_trace(p->options.world, p->options.id, "turn", {"inbox", p->inbox_count},
                     {"mono", process_mono_us(p)});
+        p->run_readings = 0;
+        p->turn_mono_us = process_mono_us(p);
+        if (app->look != NULL && p->options.reading_mean_us > 0)
+            world_after(p->options.world, &p->look_event, BUSY_TURN_US + BUSY_LOOK_US);
         app->turn_begin(p);
         if (stalls(p))
             return;
@@ -479,6 +514,7 @@ void process_turn_init(struct process *p)
     p->env.ops = p->options.reading_mean_us > 0 ? &p->timed_ops : &env_ops;
     p->costs = world_prng(p->options.world, "costs", p->options.id);
     p->busy_event.fire = busy_fire;
+    p->look_event.fire = look_fire;
     p->queue.submit = queue_submit;
     p->turn_event.fire = turn_fire;
     p->timer_event.fire = timer_fire;
@@ -507,5 +543,6 @@ void process_turn_end(struct process *p)
     while (!list_empty(&p->outbox))
         free(list_entry(list_pop_front(&p->outbox), struct message, link));
     world_cancel(p->options.world, &p->busy_event);
+    world_cancel(p->options.world, &p->look_event);
     p->busy_mono_us = 0;
 }
