@@ -443,6 +443,8 @@ static void test_busy_shard(void **state)
     WAIT_UNTIL(endpoint_counters(&a).links_out == 1 && signals >= 2);
     for (int i = 0; i < FRAMES; i++)
         send_groups(&a, 2, &group, 1, FRAME);
+    WAIT_UNTIL(endpoint_counters(&b).frames_in == FRAMES || endpoint_counters(&b).pauses > 0);
+    assert_int_equal(endpoint_counters(&b).pauses, 0);
     struct frame_writer w = {0};
     struct frame_head head = {.version = WIRE_VERSION, .cluster = CLUSTER, .from = 1, .to = 2};
     frame_append(&w,
@@ -450,8 +452,7 @@ static void test_busy_shard(void **state)
     assert_true(peers_send(a.peers, 2, frame_finish(&w, &head)));
     peers_flush(a.peers);
     frame_writer_free(&w);
-    WAIT_UNTIL(endpoint_counters(&b).frames_in > FRAMES || endpoint_counters(&b).pauses > 0);
-    assert_int_equal(endpoint_counters(&b).pauses, 0);
+    WAIT_UNTIL(endpoint_counters(&b).frames_in > FRAMES);
     assert_int_equal(locked(&b, &b.frames), LIMIT / 2 / FRAME + 1);
     endpoint_stop(&a);
     endpoint_stop(&b);

@@ -35,7 +35,10 @@ static int teardown(void **state)
 /* Shard 1 works, shard 2 waits for it, and shard 3 has a short turn. */
 static struct busy_look look(uint64_t turn_us, uint64_t ran_us)
 {
-    const struct busy_sample samples[] = {{0}, {turn_us, ran_us}, {turn_us, 0}, {1000, ran_us}};
+    const struct busy_sample samples[] = {{0},
+                                          {.turn_us = turn_us, .ran_us = ran_us},
+                                          {.turn_us = turn_us},
+                                          {.turn_us = 1000, .ran_us = ran_us}};
     return busy_look(sender, samples, NOW_US);
 }
 
