@@ -1,6 +1,7 @@
 /* SENTINEL: the subcommands with which client libraries find a node (command/sentinel.h).
  *
- * The other members are shown as the master's replicas, and as this node's fellow Sentinels.
+ * The other members are shown as this node's fellow Sentinels. Unless redis-mode is standalone,
+ * they are also shown as the master's replicas.
  * Replies have the fields that libraries read; all values are strings. A node that can't name a
  * master replies so without an error, as libraries then go on to the next Sentinel. */
 #include <stdio.h>
@@ -103,12 +104,19 @@ static unsigned others_of(const struct master *master)
     return master->count > 0 ? master->count - 1 : 0;
 }
 
+/* Some libraries read from replicas by default, and fail unless their ROLE is slave. Any node sends
+ * reads to the leader, so replicas would gain them nothing. */
+static unsigned replicas_of(const struct call *c, const struct master *master)
+{
+    return settings_one_redis(call_settings(c)) ? 0 : others_of(master);
+}
+
 static void reply_master(struct call *c, struct slice name, const struct master *master)
 {
     reply_instance(c, name, &master->at, master->node, master->up ? "master" : "master" DOWN_FLAGS,
                    4);
     reply_field(c, "role-reported", "master");
-    reply_field_digits(c, "num-slaves", others_of(master));
+    reply_field_digits(c, "num-slaves", replicas_of(c, master));
     reply_field_digits(c, "num-other-sentinels", others_of(master));
     reply_field_digits(c, "quorum", master->count / 2 + 1);
 }
@@ -150,8 +158,9 @@ void cmd_sentinel_replicas(struct call *c)
     struct master master = master_find(c);
     if (!check_named(c))
         return;
-    reply_array(c, others_of(&master));
-    for (unsigned i = 0; i < master.count; i++) {
+    unsigned replicas = replicas_of(c, &master);
+    reply_array(c, replicas);
+    for (unsigned i = 0; replicas > 0 && i < master.count; i++) {
         const struct ring_member *m = &master.members[i];
         if (m->id == master.node)
             continue;

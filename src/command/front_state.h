@@ -61,7 +61,8 @@ struct front_group {
     uint64_t heartbeat_us, resumed_us; /* atomic: last heartbeat, end of last pause (abandoned.c) */
     /* atomic: whether SENTINEL was ever received, and ever refused (sentinel.h) */
     bool sentinel_asked, sentinel_refused;
-    bool begins_clustered; /* the node starts as a member, or to become one */
+    uint64_t sentinel_kept; /* atomic: the master's id, with redis-mode standalone */
+    bool begins_clustered;  /* the node starts as a member, or to become one */
     struct front_saves saves;
     struct front_rates rates;
     /* A ring of the settings that CONFIG SET replaced. They are kept for a while, because threads

@@ -9,6 +9,7 @@
 #include "cluster/cluster_serving.h"
 #include "command/pubsub/pubsub.h"
 #include "command/session_state.h"
+#include "ring/slot.h"
 
 #define NAME_SEPARATORS " ,"
 
@@ -78,6 +79,67 @@ static const struct ring_member *longest_running(const struct front *f)
     return best;
 }
 
+/* Returns the member if it is up and has no known fault, else NULL. */
+static const struct ring_member *if_sound(const struct front *f, uint64_t node)
+{
+    const struct cluster_view *view = f->shard->view;
+    const struct ring_member *m = ring_map_member(cluster_state_map(view->state), node);
+    bool sound =
+        m != NULL && sentinel_is_up(f, m) && !is_last_resort(f, m, cluster_view_peer(view, node));
+    return sound ? m : NULL;
+}
+
+/* Returns false if the master follows no leader. *ret_leader is 0 during an election. */
+static bool leader_to_follow(const struct front *f, uint64_t *ret_leader)
+{
+    struct cluster_facts facts = facts_of(f);
+    const struct cluster_keyspace *k = cluster_view_db(facts.view, 0);
+    if (!settings_one_redis(settings_of(f)) || k == NULL || k->home == SLOT_NO_HOME)
+        return false;
+    unsigned place = slot_place(k->layer, slot_home_partition(k->home), f->node->partitions);
+    *ret_leader = cluster_leader(&facts, place, false);
+    return true;
+}
+
+static const struct ring_member *choose_master(const struct front *f)
+{
+    uint64_t leader;
+    if (!leader_to_follow(f, &leader))
+        return longest_running(f);
+    const struct ring_member *m =
+        if_sound(f, __atomic_load_n(&f->group->sentinel_kept, __ATOMIC_RELAXED));
+    if (m == NULL)
+        m = if_sound(f, leader);
+    return m != NULL ? m : longest_running(f);
+}
+
+/* Whether any client may have learned the master from this node. */
+static bool has_clients(struct front *f)
+{
+    return __atomic_load_n(&f->group->sentinel_asked, __ATOMIC_RELAXED) ||
+           pubsub_subscribers(f, TOPIC_CHANNEL, slice_str(SENTINEL_CHANNEL)) > 0;
+}
+
+/* Updates the kept master. All nodes want the same member, so they agree once it is steady. */
+static void follow_leader(struct front *f, struct sentinel_watch *w)
+{
+    uint64_t leader, now_us = f->shard->now_us;
+    if (!leader_to_follow(f, &leader))
+        return;
+    const struct ring_member *wanted = if_sound(f, leader);
+    if (wanted == NULL)
+        wanted = longest_running(f);
+    if (wanted == NULL)
+        return;
+    if (wanted->id != w->wanted) {
+        w->wanted = wanted->id;
+        w->wanted_since_us = now_us;
+    }
+    bool moves = now_us - w->wanted_since_us >= SENTINEL_STEADY_US || !has_clients(f);
+    if (moves || if_sound(f, f->group->sentinel_kept) == NULL)
+        __atomic_store_n(&f->group->sentinel_kept, wanted->id, __ATOMIC_RELAXED);
+}
+
 static bool serves(const struct front *f)
 {
     struct cluster_facts facts = facts_of(f);
@@ -88,7 +150,7 @@ static bool serves(const struct front *f)
 
 const struct ring_member *sentinel_master(const struct front *f)
 {
-    return serves(f) ? longest_running(f) : NULL;
+    return serves(f) ? choose_master(f) : NULL;
 }
 
 /* Returns false if the pub/sub queue is full. */
@@ -96,8 +158,7 @@ static bool publish(struct front *f, const struct sentinel_address *from,
                     const struct sentinel_address *to)
 {
     struct slice name, channel = slice_str(SENTINEL_CHANNEL);
-    if (!__atomic_load_n(&f->group->sentinel_asked, __ATOMIC_RELAXED) &&
-        pubsub_subscribers(f, TOPIC_CHANNEL, channel) == 0)
+    if (!has_clients(f))
         return true;
     for (const char *rest = settings_of(f)->sentinel_names; sentinel_name_next(&rest, &name);) {
         BUFFER_AUTO struct buffer message = {0};
@@ -109,18 +170,19 @@ static bool publish(struct front *f, const struct sentinel_address *from,
     return true;
 }
 
-void sentinel_announce(struct front *f, struct sentinel_address *inout_last)
+void sentinel_announce(struct front *f, struct sentinel_watch *w)
 {
     const struct cluster_state *state = f->shard->view->state;
     if (node_loading(f->node) || state == NULL || cluster_state_map(state) == NULL)
         return;
-    const struct ring_member *master = longest_running(f);
+    follow_leader(f, w);
+    const struct ring_member *master = choose_master(f);
     if (master == NULL)
         return;
     struct sentinel_address at = sentinel_address_of(f, master);
-    bool same = at.port == inout_last->port && strcmp(at.host, inout_last->host) == 0;
-    if (!same && serves(f) && (inout_last->port == 0 || publish(f, inout_last, &at)))
-        *inout_last = at;
+    bool same = at.port == w->announced.port && strcmp(at.host, w->announced.host) == 0;
+    if (!same && serves(f) && (w->announced.port == 0 || publish(f, &w->announced, &at)))
+        w->announced = at;
 }
 
 /* --- clients without a login --- */
@@ -146,21 +208,36 @@ bool sentinel_admits_guest(const struct session *s, const struct call *c)
     case DO_client_setname:
     case DO_client_setinfo:
     case DO_unsubscribe:
+    case DO_punsubscribe:
         return true;
-    case DO_subscribe: /* go-redis also subscribes to +replica-reconf-done, which stays silent */
+    case DO_subscribe:
+    case DO_psubscribe:
         for (int i = 1; i < c->argc; i++)
-            if (!sentinel_guest_hears(s, c->argv[i]) &&
-                !slice_equal(c->argv[i], slice_str("+replica-reconf-done")))
+            if (!sentinel_guest_subscribes(s, c->argv[i], c->command->does == DO_psubscribe))
                 return false;
+        /* Lettuce listens to all its Sentinels, but asks only one. */
+        __atomic_store_n(&s->front->group->sentinel_asked, true, __ATOMIC_RELAXED);
         return true;
     default:
         return is_sentinel(c->command);
     }
 }
 
-bool sentinel_guest_hears(const struct session *s, struct slice channel)
+/* The names are fixed, so that guests can't use up the node's subscriptions. */
+bool sentinel_guest_subscribes(const struct session *s, struct slice name, bool pattern)
 {
-    return is_guest(s) && slice_equal(channel, slice_str(SENTINEL_CHANNEL));
+    static const char *const events[] = {SENTINEL_CHANNEL,
+                                         "+replica-reconf-done",
+                                         "+slave-reconf-done",
+                                         "+sentinel",
+                                         "+slave",
+                                         "+sdown",
+                                         "-sdown",
+                                         "+reboot"};
+    bool known = pattern && slice_equal(name, slice_str("*"));
+    for (size_t i = 0; i < ARRAY_SIZE(events); i++)
+        known |= slice_equal(name, slice_str(events[i]));
+    return known && is_guest(s);
 }
 
 void sentinel_note_refused(struct session *s, const struct command *cmd)

@@ -108,7 +108,7 @@ static void on_sweep(struct env_timer *timer)
         retire_tick(f);
         rpc_deadline_refresh(r);
         if (f->shard->id == 0)
-            sentinel_announce(f, &r->sentinel_last);
+            sentinel_announce(f, &r->sentinel);
     }
     long_replies_trim(r->long_replies, now_us);
     env->ops->timer(env, &r->sweep_timer, timing_next_us(now_us, REACH_TXN_SWEEP_US));

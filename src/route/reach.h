@@ -142,7 +142,7 @@ struct reach {
     struct list_head stills;  /* serve_backup.c's: leaders of this shard that stand still */
     struct long_replies *long_replies;
     struct lane_advice advice[NODE_SPACES]; /* by database */
-    struct sentinel_address sentinel_last;  /* of the first shard: sentinel_announce() */
+    struct sentinel_watch sentinel;         /* of the first shard: sentinel_announce() */
     struct env_timer sweep_timer;
     uint64_t late_stamp; /* the last given beyond the clock to a transaction */
     unsigned pushing;

@@ -198,9 +198,27 @@ void permit_begin(struct session *s, bool authenticated)
     s->provisional_login = unconfirmed_trust(s->front) != CLUSTER_CONFIRMED;
 }
 
+static bool subscriptions_allowed(const struct session *s)
+{
+    if (!s->subscribed || s->unrestricted)
+        return true;
+    for (unsigned kind = 0; kind < TOPIC_KINDS; kind++) {
+        list_foreach (node, &s->pubsub->subscriber.subscriptions[kind]) {
+            const struct subscription *sub = list_entry(node, struct subscription, subscriber_link);
+            if (!rights_channel(s->user, sub->topic->pattern.text, kind == TOPIC_PATTERN) &&
+                !sentinel_guest_subscribes(s, sub->topic->pattern.text, kind == TOPIC_PATTERN))
+                return false;
+        }
+    }
+    return true;
+}
+
 void permit_login(struct session *s, const struct user *u)
 {
+    bool guest = !s->authenticated;
     be(s, u, true);
+    if (guest && !subscriptions_allowed(s)) /* a guest's pattern would now match all channels */
+        s->closing = true;
     s->resp.limits.unauthenticated = false;
     s->provisional_login = unconfirmed_trust(s->front) != CLUSTER_CONFIRMED;
     s->certificate_refused = false;
@@ -213,21 +231,6 @@ void permit_internal(struct session *s, const struct user *u)
 }
 
 /* --- the users of a shard --- */
-
-static bool subscriptions_allowed(const struct session *s)
-{
-    if (!s->subscribed || s->unrestricted)
-        return true;
-    for (unsigned kind = 0; kind < TOPIC_KINDS; kind++) {
-        list_foreach (node, &s->pubsub->subscriber.subscriptions[kind]) {
-            const struct subscription *sub = list_entry(node, struct subscription, subscriber_link);
-            if (!rights_channel(s->user, sub->topic->pattern.text, kind == TOPIC_PATTERN) &&
-                !sentinel_guest_hears(s, sub->topic->pattern.text))
-                return false;
-        }
-    }
-    return true;
-}
 
 static bool monitor_allowed(const struct session *s)
 {

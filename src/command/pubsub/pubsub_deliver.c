@@ -96,6 +96,12 @@ static void tell_host(struct session *s)
     s->ops->output != NULL ? s->ops->output(s->host) : s->ops->wake(s->host);
 }
 
+static bool may_hear(const struct session *s, const struct delivery *d)
+{
+    return session_needs_auth(s) ? slice_equal(d->channel, slice_str(SENTINEL_CHANNEL))
+                                 : rights_message(s->user, d->channel, d->message);
+}
+
 static void deliver_to(struct pubsub *b, const struct delivery *d,
                        const struct subscription *subscription, uint64_t hard_bytes)
 {
@@ -103,8 +109,7 @@ static void deliver_to(struct pubsub *b, const struct delivery *d,
         container_of(subscription->subscriber, struct pubsub_client, subscriber)->session;
     if (s == NULL || subscription->since >= d->serial || s->id == d->own || s->killed || s->closing)
         return;
-    if (unlikely(!s->unrestricted) && !rights_message(s->user, d->channel, d->message) &&
-        !sentinel_guest_hears(s, d->channel))
+    if (unlikely(!s->unrestricted) && !may_hear(s, d))
         return;
     pubsub_write(reply_of(s), buffer_slice(&b->head), d->block);
     metrics_add(&b->front->node->metrics[b->front->shard->id].pubsub_delivered, 1);
