@@ -422,8 +422,9 @@ void cmd_cluster_feature(struct call *c)
                         &feature) ||
         (feature == WIRE_FEATURE_QUORUM && !cluster_quorum_allowed(c)))
         return;
-    if (feature == WIRE_FEATURE_TLS) {
-        reply_error(c, "ERR feature 17 is the setting peer-tls of each node");
+    if (feature == WIRE_FEATURE_TLS || feature == WIRE_FEATURE_ONE_REDIS) {
+        reply_error(c, "ERR feature %d is the setting %s of each node", (int)feature,
+                    feature == WIRE_FEATURE_TLS ? "peer-tls" : "redis-mode");
         return;
     }
     if (announced[feature]) {

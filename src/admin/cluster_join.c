@@ -138,6 +138,8 @@ static const char *const bars[] = {
                          "and an empty data directory",
     [CLUSTER_BAR_REMOVED] = "the node there was removed from this cluster: empty its data "
                             "directory, and JOIN again",
+    [CLUSTER_BAR_REDIS_MODE] = "the node there has a different redis-mode: restart it with the "
+                               "cluster's --redis-mode, and JOIN again",
 };
 
 /* Who was met and is no member can't become one; nobody else is on his way. NULL: that isn't so. */
@@ -151,7 +153,8 @@ static const char *barred(const struct cluster_view *view, uint64_t id)
             continue;
         if (peer->bar == CLUSTER_BAR_NONE)
             return NULL;
-        why = bars[peer->bar];
+        if (why == NULL || peer->sought == id) /* a node of an earlier JOIN may still be there */
+            why = bars[peer->bar];
     }
     return why;
 }
@@ -371,6 +374,8 @@ void cmd_join(struct call *c)
 void cmd_cluster_meet(struct call *c)
 {
     BUFFER_AUTO struct buffer address = {0};
+    if (cluster_look_refused(c))
+        return;
     if (c->argc > 5)
         reply_arity_error(c);
     else if (cluster_arg_address(c, 2, c->argc - 1, &address))

@@ -165,6 +165,8 @@ static void append_no_cluster(struct buffer *out, bool enabled)
 
 void cmd_cluster_info(struct call *c)
 {
+    if (cluster_look_refused(c))
+        return;
     struct buffer *out = call_scratch(c);
     const struct cluster_view *view = c->shard->view;
     if (!cluster_look_known(c)) {
@@ -430,11 +432,15 @@ void cmd_cluster_shards(struct call *c)
 
 void cmd_cluster_myid(struct call *c)
 {
+    if (cluster_look_refused(c))
+        return;
     reply_text(c, c->node->id);
 }
 
 void cmd_cluster_keyslot(struct call *c)
 {
+    if (cluster_look_refused(c))
+        return;
     reply_int(c, slot_of(call_arg(c, 2)));
 }
 
@@ -474,6 +480,25 @@ void cmd_cluster_links(struct call *c)
     }
 }
 
+/* CLUSTER SHOW subcommand. It is Torc's own command, so redis-mode does not refuse it. */
+void cmd_cluster_show(struct call *c)
+{
+    static const struct {
+        const char *name;
+        void (*handler)(struct call *c);
+    } subs[] = {
+        {"info", cmd_cluster_info},     {"nodes", cmd_cluster_nodes}, {"slots", cmd_cluster_slots},
+        {"shards", cmd_cluster_shards}, {"links", cmd_cluster_links}, {"myid", cmd_cluster_myid},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(subs); i++) {
+        if (call_arg_is(c, 2, subs[i].name)) {
+            subs[i].handler(c);
+            return;
+        }
+    }
+    reply_error(c, "ERR CLUSTER SHOW takes INFO, NODES, SLOTS, SHARDS, LINKS or MYID");
+}
+
 /* READONLY, READWRITE, ASKING: every node reads and writes, and nobody is told to ask. */
 void cmd_cluster_accepted(struct call *c)
 {
@@ -503,6 +528,8 @@ void cmd_cluster_not_here(struct call *c)
         {"set-config-epoch", "nothing: epochs are the cluster log's"},
         {"saveconfig", "nothing: what is agreed is on disk"},
     };
+    if (cluster_look_refused(c))
+        return;
     const char *sub = strchr(c->command->name, '|') + 1;
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
         if (strcmp(texts[i].sub, sub) == 0)

@@ -89,7 +89,8 @@ static void hello_go_on(struct call *c, int checked)
         return;
     }
     s->reply.version = (uint8_t)version;
-    reply_map(c, 7);
+    bool hidden = cluster_look_clustered(c) && !cluster_look_shown(c);
+    reply_map(c, 7 + hidden);
     reply_text(c, "server");
     reply_text(c, "redis"); /* what clients look for to know which protocol this is */
     reply_text(c, "version");
@@ -99,11 +100,13 @@ static void hello_go_on(struct call *c, int checked)
     reply_text(c, "id");
     reply_int(c, (int64_t)s->id);
     reply_text(c, "mode");
-    reply_text(c, cluster_look_clustered(c) ? "cluster" : "standalone");
+    reply_text(c, cluster_look_shown(c) ? "cluster" : "standalone");
     reply_text(c, "role");
     reply_text(c, "master");
     reply_text(c, "modules");
     reply_array(c, 0);
+    if (hidden) /* for torc, whose user may have no right to any other command that tells */
+        reply_field_int(c, "torc_member", 1);
 }
 
 void cmd_hello(struct call *c)

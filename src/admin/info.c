@@ -82,7 +82,7 @@ static void info_server(struct call *c, struct buffer *out, const struct figures
     line_text(out, "torc_version", TORC_VERSION);
     line_text(out, "torc_build", build_name());
     lines_zero(out, "redis_git_sha1 redis_git_dirty redis_build_id");
-    line_text(out, "redis_mode", cluster_look_clustered(c) ? "cluster" : "standalone");
+    line_text(out, "redis_mode", cluster_look_shown(c) ? "cluster" : "standalone");
     line_text(out, "os", f->process.os);
     line(out, "arch_bits", 8 * sizeof(void *));
     line_text(out, "monotonic_clock", "POSIX clock_gettime");
@@ -366,7 +366,7 @@ static void append_recent(struct call *c, struct buffer *out)
 static void info_cluster(struct call *c, struct buffer *out, const struct figures *f)
 {
     const struct node_hooks *hooks = &c->node->hooks;
-    line(out, "cluster_enabled", cluster_look_clustered(c));
+    line(out, "cluster_enabled", cluster_look_shown(c));
     if (hooks->cluster_info != NULL && !node_loading(c->node))
         hooks->cluster_info(hooks->ctx, out);
     if (cluster_look_clustered(c))

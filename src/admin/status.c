@@ -9,6 +9,7 @@
 #include "call/history.h"
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_builds.h"
+#include "cluster/cluster_redis_mode.h"
 #include "cluster/cluster_report.h"
 #include "cluster/cluster_tls.h"
 #include "cluster/cluster_tolerance.h"
@@ -276,6 +277,11 @@ void cmd_status(struct call *c)
     buffer_printf(out, "shards      %u, %u partitions\n", c->node->shards, c->node->partitions);
     if (!node_loading(c->node))
         append_cluster(c, out);
+    if (!node_loading(c->node) && settings_one_redis(call_settings(c))) {
+        buffer_append_str(out, "redis-mode  ");
+        cluster_redis_mode_say(c->node, out);
+        buffer_append_str(out, "\n");
+    }
     append_backup(c, out);
     append_tls(c, out);
     reply_verbatim(c, buffer_slice(out));

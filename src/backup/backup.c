@@ -72,7 +72,7 @@ static void advise_partial(struct client *client)
         return;
     if (client_call_words(client, &ignored, &hello, 1, (const char *[]){"HELLO"}) < 0)
         return;
-    bool in_cluster = strcmp(fields_text(&hello, "mode"), "cluster") == 0;
+    bool in_cluster = client_hello_clustered(&hello);
     resp_reply_free(&hello);
     if (!in_cluster || /* a standalone node would count the command as an error */
         client_call_words(client, &ignored, &status, 2, (const char *[]){"CLUSTER", "STATUS"}) < 0)

@@ -31,15 +31,13 @@ static void learn_cluster(struct client *client, struct backup_target *t)
 
 struct backup_target backup_target_learn(struct client *client)
 {
-    static const char clustered[] = "cluster_enabled:1";
     struct backup_target t = {
         .limits = limits_learn(client), .clustered = true, .command_bytes_max = UINT64_MAX};
     struct failure ignored; /* the next request will fail too */
     struct resp_reply reply;
-    if (client_call_words(client, &ignored, &reply, 2, (const char *[]){"INFO", "cluster"}) < 0)
+    if (client_call_words(client, &ignored, &reply, 1, (const char *[]){"HELLO"}) < 0)
         return t;
-    t.clustered = reply.type == RESP_REPLY_ERROR || reply.data == NULL ||
-                  memmem(reply.data, reply.len, clustered, strlen(clustered)) != NULL;
+    t.clustered = reply.type == RESP_REPLY_ERROR || client_hello_clustered(&reply);
     resp_reply_free(&reply);
     if (!t.clustered)
         return t;

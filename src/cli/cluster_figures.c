@@ -164,7 +164,7 @@ int cluster_figures_alone(struct slice info, struct slice page, struct buffer *o
 
 /* Over a connection of its own. */
 static bool ask(const struct client *through, const struct address *address, size_t argc,
-                const char *const *argv, struct resp_reply *ret_reply)
+                const struct slice *argv, struct resp_reply *ret_reply)
 {
     struct failure failure;
     struct client client = {
@@ -175,7 +175,7 @@ static bool ask(const struct client *through, const struct address *address, siz
         .protocol = 2,
         .timeout_ms = FIGURES_TIMEOUT_MS,
     };
-    int st = client_call_words(&client, &failure, ret_reply, argc, argv);
+    int st = client_call(&client, argc, argv, &failure, ret_reply);
     client_disconnect(&client);
     return st == 0;
 }
@@ -184,7 +184,7 @@ static bool ask_figures(const struct client *through, const struct address *addr
                         struct cluster_figures *f)
 {
     struct resp_reply reply;
-    if (!ask(through, address, 1, (const char *[]){"INFO"}, &reply))
+    if (!ask(through, address, 1, (struct slice[]){slice_str("INFO")}, &reply))
         return false;
     if (reply.data != NULL && reply.type != RESP_REPLY_ERROR)
         cluster_figures_read(resp_reply_text(&reply), f);
@@ -218,7 +218,8 @@ static void ask_member(const struct client *through, const struct resp_reply *m,
     struct address address;
     if (address_parse(fields_text(m, "address"), &failure, &address) < 0 ||
         ask_figures(through, &address, f) || !through->secure.on ||
-        !ask(through, &through->address, 2, (const char *[]){"CLUSTER", "NODES"}, &nodes))
+        !ask(through, &through->address, 2,
+             (struct slice[]){slice_str("CLUSTER"), slice_str("NODES")}, &nodes))
         return;
     if (nodes.data != NULL && cluster_figures_name(resp_reply_text(&nodes), fields_text(m, "id"),
                                                    address.host, sizeof(address.host)))

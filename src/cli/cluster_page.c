@@ -309,6 +309,7 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
     append_log(status, out);
     append_partitions(status, out);
     append_history(figures, fields_count(status, "members"), out);
+    append_says(status, "redis-mode  ", "redis_mode_says", out);
     append_says(status, "homes       ", "homes_say", out);
     append_says(status, "conflicts   ", "conflicts_say", out);
     append_says(status, "builds      ", "builds_say", out);

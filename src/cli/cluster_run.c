@@ -63,7 +63,8 @@ static int ask_status(struct client *client, struct failure *failure, struct res
     int st = client_call_words(client, failure, &hello, 1, (const char *[]){"HELLO"});
     if (st < 0)
         return st;
-    bool alone = strcmp(fields_text(&hello, "mode"), "standalone") == 0;
+    bool alone =
+        strcmp(fields_text(&hello, "mode"), "standalone") == 0 && !client_hello_clustered(&hello);
     resp_reply_free(&hello);
     if (alone) {
         *ret_reply = (struct resp_reply){.type = RESP_REPLY_NIL};

@@ -13,7 +13,7 @@ static bool is_clustered(struct client *client)
     struct resp_reply hello;
     if (client_call_words(client, &ignored, &hello, 1, (const char *[]){"HELLO"}) < 0)
         return false;
-    bool clustered = strcmp(fields_text(&hello, "mode"), "cluster") == 0;
+    bool clustered = client_hello_clustered(&hello);
     resp_reply_free(&hello);
     return clustered;
 }

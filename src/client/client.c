@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "client/fields.h"
 
 #define WORDS_MAX 12
 
@@ -174,6 +175,33 @@ static int open_one(struct client *client, uint64_t timeout_ms, struct failure *
     return st;
 }
 
+bool client_hello_clustered(const struct resp_reply *hello)
+{
+    return strcmp(fields_text(hello, "mode"), "cluster") == 0 ||
+           fields_int(hello, "torc_member", 0) != 0;
+}
+
+/* Like exchange(). If redis-mode makes a member refuse a subcommand of CLUSTER, asks again by
+ * CLUSTER SHOW. */
+static int exchange_unhidden(struct client *client, size_t argc, const struct slice *argv,
+                             struct failure *failure, struct resp_reply *ret_reply)
+{
+    struct failure ignored;
+    struct resp_reply hello, shown;
+    int st = exchange(client, argc, argv, failure, ret_reply);
+    if (st < 0 || argc != 2 || !slice_is_word(argv[0], "cluster") ||
+        !client_error_is(ret_reply, "ERR This instance has cluster support disabled") ||
+        exchange_words(client, 1, (const char *[]){"HELLO"}, &ignored, &hello) < 0)
+        return st;
+    struct slice show[] = {argv[0], slice_str("SHOW"), argv[1]};
+    if (client_hello_clustered(&hello) && exchange(client, 3, show, &ignored, &shown) == 0) {
+        resp_reply_free(ret_reply);
+        *ret_reply = shown;
+    }
+    resp_reply_free(&hello);
+    return 0;
+}
+
 static bool has_line(const struct resp_reply *text, const char *line)
 {
     return text->data != NULL && memmem(text->data, text->len, line, strlen(line)) != NULL;
@@ -184,12 +212,13 @@ static bool serves(struct client *client)
 {
     struct failure ignored;
     struct resp_reply reply;
-    if (exchange_words(client, 2, (const char *[]){"CLUSTER", "INFO"}, &ignored, &reply) < 0)
+    struct slice info[] = {slice_str("CLUSTER"), slice_str("INFO")};
+    if (exchange_unhidden(client, 2, info, &ignored, &reply) < 0)
         return false;
     bool down = client_error_is(&reply, "LOADING") ||
                 (has_line(&reply, "cluster_state:fail") && !has_line(&reply, "cluster_enabled:0"));
     resp_reply_free(&reply);
-    return !down;
+    return !down && client->connection != NULL;
 }
 
 /* Also sets client->address to the one that was chosen. */
@@ -240,7 +269,7 @@ int client_call(struct client *client, size_t argc, const struct slice *argv,
     int st = client_connect(client, failure);
     if (st < 0)
         return st;
-    st = exchange(client, argc, argv, failure, ret_reply);
+    st = exchange_unhidden(client, argc, argv, failure, ret_reply);
     if (st != ST_CLOSED || !stops_server(argc, argv))
         return st;
     *ret_reply = (struct resp_reply){.type = RESP_REPLY_STATUS,

@@ -52,3 +52,6 @@ const char *client_advice(const struct resp_reply *error);
 
 /* Whether the first word of an error reply is `code`. */
 bool client_error_is(const struct resp_reply *reply, const char *code);
+
+/* Whether a reply to HELLO comes from a node of a cluster, whatever its redis-mode is. */
+bool client_hello_clustered(const struct resp_reply *hello);

@@ -8,6 +8,7 @@
 #include "base/status.h"
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_private.h"
+#include "cluster/cluster_redis_mode.h"
 #include "cluster/cluster_setting.h"
 #include "node/timing.h"
 
@@ -174,6 +175,8 @@ static enum cluster_bar bar_of(const struct cluster *c, const struct cluster_sta
         return CLUSTER_BAR_NAME;
     if (m->cluster == 0 && m->partitions != c->shard->node->partitions)
         return CLUSTER_BAR_PARTITIONS;
+    if (m->cluster == 0 && cluster_redis_mode_member(state, cluster_one_redis(m->features)) == NULL)
+        return CLUSTER_BAR_REDIS_MODE;
     return m->cluster == 0 && m->has_data && m->looked ? CLUSTER_BAR_DATA : CLUSTER_BAR_NONE;
 }
 

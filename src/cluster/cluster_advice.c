@@ -11,6 +11,7 @@
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_outlook.h"
+#include "cluster/cluster_redis_mode.h"
 #include "cluster/cluster_tls.h"
 #include "ring/slot.h"
 
@@ -288,6 +289,8 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
         add_step(h, older, "%s", build);
     if (renew && !first)
         add_step(h, cluster_certificate(f).node, "%s", text);
+    if (h->risks != NULL && cluster_redis_mode_step(f->view->state, text))
+        add_step(h, 0, "%s", text);
     if (h->risks != NULL)
         steps_spread(f, h);
 }

@@ -27,6 +27,7 @@
 #include "base/hash.h"
 #include "base/status.h"
 #include "cluster/cluster_inner.h"
+#include "cluster/cluster_redis_mode.h"
 
 #define PROMISE_FORMAT     1
 #define PROMISE_FOUNDING   2 /* the format that has what they found, where that was told */
@@ -45,6 +46,14 @@ const struct sm_state CLUSTER_PHASES[CLUSTER_MEMBER + 1] = {
     [CLUSTER_IDENTIFYING] = {"identifying", SM_TO(CLUSTER_MEMBER)},
     [CLUSTER_MEMBER] = {"member", 0},
 };
+
+static const char other_redis_mode[] =
+    "another node has a different redis-mode: give all nodes the same --redis-mode";
+
+static bool same_redis_mode(const struct cluster *c, const struct cluster_known *k)
+{
+    return cluster_one_redis(k->meta.features) == cluster_one_redis(c->options.features);
+}
 
 static void move(struct cluster *c, enum cluster_phase to)
 {
@@ -186,6 +195,10 @@ static bool data_here(const struct cluster *c)
         bool grouped = groups_find(node->groups[s->id], p) != NULL;
         written |= !grouped && engine_partition(s->engine, (uint16_t)p)->index > 0;
     }
+    /* The cluster may keep the same incarnation in other partitions. The table finds rows without
+     * their partition, so a key that was deleted here would hide the cluster's key. */
+    if (node_has_homes(node) || cluster_one_redis(c->options.features))
+        return written;
     for (unsigned i = 0; written && i < node->shards; i++) {
         for (unsigned db = 0; db < NODE_SPACES && empty; db++) {
             uint64_t keys, expiring;
@@ -315,6 +328,18 @@ static struct lone look(const struct cluster *c)
     return l;
 }
 
+/* Whether another node of that cluster (0: of none) has this node's redis-mode. */
+static bool redis_mode_shared(const struct cluster *c, uint64_t cluster)
+{
+    for (unsigned i = 0; i < c->known_count; i++) {
+        const struct cluster_known *k = &c->known[i];
+        if (k->peer.node != c->options.self && cluster_known_there(k) && k->meta.name[0] != 0 &&
+            k->meta.cluster == cluster && same_redis_mode(c, k))
+            return true;
+    }
+    return false;
+}
+
 static void decide(struct cluster *c)
 {
     struct lone l = look(c);
@@ -326,6 +351,8 @@ static void decide(struct cluster *c)
     } else if (l.cluster != 0 && l.partitions != c->shard->node->partitions)
         obstacle(c, "the cluster has another number of partitions: give this node the same "
                     "--partitions, and an empty directory");
+    else if ((l.cluster != 0 || (l.any && !c->found_wanted)) && !redis_mode_shared(c, l.cluster))
+        obstacle(c, other_redis_mode);
     else if (l.cluster != 0 && !c->has_data)
         join(c, l.cluster);
     else if (l.cluster != 0)
@@ -375,7 +402,7 @@ static bool founders_seen(const struct cluster *c, struct cluster_nodes *ret_see
     for (unsigned i = 0; i < c->known_count; i++) {
         const struct cluster_known *k = &c->known[i];
         if (k->peer.node == c->options.self || !cluster_known_there(k) || k->meta.cluster != 0 ||
-            k->meta.expect != c->options.expect ||
+            k->meta.expect != c->options.expect || !same_redis_mode(c, k) ||
             k->meta.partitions != c->shard->node->partitions ||
             !cluster_founding_equal(k->meta.founding, c->founding))
             continue;
@@ -401,6 +428,8 @@ static const char *others_expect_otherwise(const struct cluster *c)
         if (k->meta.expect != c->options.expect || k->meta.partitions != c->shard->node->partitions)
             return "another node expects another number of nodes, or has another number of "
                    "partitions: give all nodes the same --expect and --partitions";
+        if (!same_redis_mode(c, k))
+            return other_redis_mode;
         struct cluster_founding same_timeout = k->meta.founding;
         same_timeout.election_ms = c->founding.election_ms;
         if (!cluster_founding_equal(k->meta.founding, same_timeout))

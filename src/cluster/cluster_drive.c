@@ -14,6 +14,7 @@
 #include "cluster/cluster_homes.h"
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_next.h"
+#include "cluster/cluster_redis_mode.h"
 #include "cluster/cluster_setting.h"
 #include "wire/version.h"
 
@@ -271,9 +272,9 @@ static void append_named_one(struct buffer *out, const struct node_keyspaces *k,
 
 /* Keyspaces with names of their own, TTLs, homes and histories, as the founder has them
  * (cluster_commands.def). */
-static void append_named(struct buffer *out, const struct node *node)
+static void append_named(struct buffer *out, const struct node *node,
+                         const struct node_keyspaces *k)
 {
-    const struct node_keyspaces *k = &node->keyspaces;
     uint32_t last = 0;
     for (unsigned db = 0; db < NODE_DBS; db++) {
         char number[4];
@@ -294,15 +295,13 @@ static void append_named(struct buffer *out, const struct node *node)
     }
 }
 
-static bool found(struct cluster *c, struct buffer *out)
+static void found_with(const struct cluster *c, const struct node_keyspaces *k, struct buffer *out)
 {
     const struct node *node = c->shard->node;
     BUFFER_AUTO struct buffer incarnations = {0};
-    if (c->founders.count == 0)
-        return false;
     for (unsigned db = 0; db < NODE_DBS; db++)
         buffer_append_u32(&incarnations, node_keyspace(node, db));
-    append_named(&incarnations, node);
+    append_named(&incarnations, node, k);
     struct cluster_found f = {
         .cluster = c->id,
         .partitions = (uint16_t)node->partitions,
@@ -325,7 +324,6 @@ static bool found(struct cluster *c, struct buffer *out)
             .quorum_found = {f.cluster, f.partitions, f.replicas, f.founders, f.keyspace_last,
                              f.incarnations, c->founding.read, c->founding.write}};
     cluster_command_encode(out, &command);
-    return true;
 }
 
 /* A founder that may hold collections switches their feature on before it admits a member, and that
@@ -384,6 +382,46 @@ static void add(const struct cluster_known *k, struct buffer *out)
                 .birth = k->meta.birth},
     };
     cluster_command_encode(out, &command);
+}
+
+/* The first command names the homes, before any partition has a leader. So the bootstrap is played
+ * on a scratch state, to see which leaders it will plan. */
+static void plan_homes(const struct cluster *c, struct node_keyspaces *k)
+{
+    BUFFER_AUTO struct buffer command = {0};
+    struct cluster_state *draft = cluster_state_create();
+    struct cluster_known self = self_known(c);
+    struct cluster_result founded, ignored; /* a missing founder only makes the homes uneven */
+    found_with(c, k, &command);
+    cluster_state_apply(draft, buffer_slice(&command), &founded);
+    for (unsigned i = 0; i < c->founders.count; i++) {
+        uint64_t id = c->founders.list[i];
+        const struct cluster_known *founder =
+            id == c->options.self ? &self : cluster_known_node(c, id);
+        if (founder == NULL)
+            continue;
+        buffer_clear(&command);
+        add(founder, &command);
+        cluster_state_apply(draft, buffer_slice(&command), &ignored);
+    }
+    if (founded.st == 0)
+        cluster_homes_plan(draft, c->shard->node->shards, k->home);
+    cluster_state_free(draft);
+}
+
+/* A single founder may have keys, and keeps its homes. Several founders are all empty. */
+static bool found(const struct cluster *c, struct buffer *out)
+{
+    struct node_keyspaces k = c->shard->node->keyspaces;
+    if (c->founders.count == 0)
+        return false;
+    if (c->founders.count > 1) {
+        memset(k.home, SLOT_NO_HOME, sizeof(k.home));
+        if (cluster_one_redis(c->options.features) && c->founding.mode != RING_QUORUM)
+            plan_homes(c, &k);
+    }
+    found_with(c, &k, out);
+    return true;
 }
 
 static bool update(const struct cluster_state *s, const struct cluster_known *k, struct buffer *out)

@@ -3,6 +3,7 @@
 #include <limits.h>
 
 #include "base/mem.h"
+#include "cluster/cluster_next.h"
 #include "cluster/cluster_private.h"
 #include "ring/leaders.h"
 #include "ring/slot.h"
@@ -26,8 +27,9 @@ static uint64_t leader_of(const struct ring_map *map, const uint8_t *plan, unsig
     return owners->count > 0 ? owners->list[plan[place]].node : 0;
 }
 
-uint16_t cluster_home_choose(const struct cluster_state *s, unsigned layer)
+static uint16_t choose(const struct cluster_state *s, unsigned layer, unsigned shards)
 {
+    enum { SAME_SHARD = CLUSTER_KEYSPACES_MAX + 1, SAME_LEADER = SAME_SHARD * SAME_SHARD };
     unsigned partitions = ring_map_partitions(s->map), led = 0, best = 0, best_load = UINT_MAX;
     MEM_AUTO uint8_t *plan = mem_zalloc(slot_place(ring_map_layers(s->map), 0, partitions));
     for (unsigned i = 0; i < s->keyspace_count; i++)
@@ -41,7 +43,9 @@ uint16_t cluster_home_choose(const struct cluster_state *s, unsigned layer)
             const struct cluster_keyspace *k = &s->keyspaces[i];
             if (k->home != SLOT_NO_HOME &&
                 leader_of(s->map, plan, k->layer, slot_home_partition(k->home)) == leader)
-                load += CLUSTER_KEYSPACES_MAX + (k->layer == layer && k->home == slot_home(p));
+                load += SAME_LEADER +
+                        SAME_SHARD * (slot_home_partition(k->home) % shards == p % shards) +
+                        (k->layer == layer && k->home == slot_home(p));
         }
         if (load < best_load) {
             best = p;
@@ -51,14 +55,33 @@ uint16_t cluster_home_choose(const struct cluster_state *s, unsigned layer)
     return slot_home(best);
 }
 
-void cluster_homes_say(const struct cluster_state *s, struct buffer *out)
+uint16_t cluster_home_choose(const struct cluster_state *s, unsigned layer)
 {
-    const char *before = "keyspace ";
+    return choose(s, layer, 1);
+}
+
+void cluster_homes_plan(struct cluster_state *draft, unsigned shards,
+                        uint16_t ret_homes[CLUSTER_FOUND_KEYSPACES_MAX])
+{
+    BUFFER_AUTO struct buffer command = {0};
+    struct cluster_result result = {0};
+    while (result.st == 0 && cluster_next_move(draft, &(struct cluster_limits){0}, &command)) {
+        cluster_state_apply(draft, buffer_slice(&command), &result);
+        buffer_clear(&command);
+    }
+    for (unsigned db = 0; db < CLUSTER_FOUND_KEYSPACES_MAX; db++)
+        ret_homes[db] = draft->keyspaces[db].home = choose(draft, 0, shards);
+}
+
+void cluster_homes_say(const struct cluster_state *s, bool brief, struct buffer *out)
+{
+    bool first = true;
     for (unsigned i = 0; i < s->keyspace_count; i++) {
         const struct cluster_keyspace *k = &s->keyspaces[i];
         if (k->home == SLOT_NO_HOME)
             continue;
-        buffer_printf(out, "%s%s in partition %u", before, k->name, slot_home_partition(k->home));
-        before = ", ";
+        buffer_printf(out, "%s%s in %s%u", first ? "keyspace " : ", ", k->name,
+                      first || !brief ? "partition " : "", slot_home_partition(k->home));
+        first = false;
     }
 }

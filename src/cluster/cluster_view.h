@@ -27,6 +27,7 @@ enum cluster_bar {
     CLUSTER_BAR_PARTITIONS,
     CLUSTER_BAR_NAME, /* a member has that */
     CLUSTER_BAR_REMOVED,
+    CLUSTER_BAR_REDIS_MODE,
 };
 
 /* What one JOIN asks for, by cluster_sought_id(). */

@@ -22,8 +22,24 @@ bool cluster_look_known(const struct call *c)
            cluster_state_map(view->state) != NULL;
 }
 
+bool cluster_look_shown(const struct call *c)
+{
+    return cluster_look_clustered(c) && !settings_one_redis(call_settings(c));
+}
+
+bool cluster_look_refused(struct call *c)
+{
+    bool refused = settings_one_redis(call_settings(c)) && c->command->group == GROUP_CLUSTER &&
+                   !(c->command->flags & CMD_OWN);
+    if (refused)
+        reply_error(c, NO_CLUSTER_TEXT);
+    return refused;
+}
+
 const struct cluster_view *cluster_look(struct call *c)
 {
+    if (cluster_look_refused(c))
+        return NULL;
     if (cluster_look_known(c))
         return c->shard->view;
     const struct cluster_view *view = c->shard->view;

@@ -12,6 +12,11 @@
  * and that is replied. */
 const struct cluster_view *cluster_look(struct call *c);
 bool cluster_look_clustered(const struct call *c);
+/* Whether clients are told of a Redis Cluster: the node is clustered, and redis-mode shows it. */
+bool cluster_look_shown(const struct call *c);
+/* Whether redis-mode refuses this command, as one of Redis Cluster. If so, the error is replied.
+ * cluster_look() includes this check. */
+bool cluster_look_refused(struct call *c);
 bool cluster_look_known(const struct call *c); /* and what the cluster log says is known */
 /* The member that argv[i] names: by its name, its id, its address, or a beginning of a name or id
  * that only one member has; "myself" is this node. NULL: replied that there is none, or more than

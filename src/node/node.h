@@ -418,6 +418,8 @@ static inline bool node_space_there(const struct node *node, unsigned db)
 bool node_has_homes(const struct node *node);
 /* For a new home: a partition of the shard that has fewest. */
 uint16_t node_home_choose(const struct node *node);
+/* Gives each numbered database a home, before the node has any key. Nothing is logged. */
+void node_begin_with_homes(struct node *node);
 
 /* With all shards held, on the thread of `s`. The change goes into the log of this turn. */
 int node_space_create(struct node *node, struct shard *s, struct slice name, uint64_t ttl_ms,

@@ -131,6 +131,12 @@ uint16_t node_home_choose(const struct node *node)
     return slot_home(best);
 }
 
+void node_begin_with_homes(struct node *node)
+{
+    for (unsigned db = 0; db < NODE_DBS; db++)
+        __atomic_store_n(&node->keyspaces.home[db], node_home_choose(node), __ATOMIC_RELAXED);
+}
+
 /* Installs a new map. Other threads may be reading it, so it is stored field by field, with the
  * version last. */
 void node_keyspaces_install(struct node_keyspaces *to, const struct node_keyspaces *k)

@@ -322,7 +322,7 @@ static void reply_removed(struct call *c, const struct cluster_view *view)
                       ? cluster_look_server(c, view, c->keys[0].key.partition)
                       : 0;
     const struct ring_member *m = to != 0 && to != view->self ? ring_map_member(map, to) : NULL;
-    if (m != NULL && m->client_port != 0) {
+    if (m != NULL && m->client_port != 0 && !settings_one_redis(call_settings(c))) {
         const struct cluster_peer *peer = cluster_view_peer(view, to);
         const char *host = cluster_look_endpoint(
             view, m, (enum config_endpoint)call_settings(c)->advertise_endpoint);

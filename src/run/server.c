@@ -177,6 +177,8 @@ static int node_make(struct server *server, char error[CONFIG_ERROR_BYTES])
         return st;
     }
     node->loading = true; /* before any other thread knows the node */
+    if (!server->durable && settings_one_redis(s))
+        node_begin_with_homes(node);
     server_process_begin(server);
     uint64_t id = server->durable ? server->dir.identity.node_id : os_random();
     snprintf(node->id, sizeof(node->id), "%040" PRIx64, id);

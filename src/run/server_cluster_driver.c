@@ -202,8 +202,9 @@ int server_cluster_driver_open(struct server_cluster *sc, char error[CONFIG_ERRO
                                                    : (unsigned)s->weight),
         .version_min = wire_versions.oldest,
         .version_max = wire_versions.own,
-        .features =
-            wire_versions.features | (s->peer_tls != TLS_OFF ? UINT64_C(1) << WIRE_FEATURE_TLS : 0),
+        .features = wire_versions.features |
+                    (s->peer_tls != TLS_OFF ? UINT64_C(1) << WIRE_FEATURE_TLS : 0) |
+                    (settings_one_redis(s) ? UINT64_C(1) << WIRE_FEATURE_ONE_REDIS : 0),
         .expect = server->peer_list.expect,
         .list_hash = server->peer_list.hash,
         .founding = sc->founding,

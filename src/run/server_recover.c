@@ -79,11 +79,29 @@ static void on_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes)
     notify_manager(status);
 }
 
+/* The map is stored before the log exists, so every later start finds it, whatever its settings.
+ * The directory is not upgraded, which would bar a join: builds without homes refuse the map. */
+static int begin_with_homes(struct server *server, char error[CONFIG_ERROR_BYTES])
+{
+    BUFFER_AUTO struct buffer map = {0};
+    struct tier *tier = server->dir.tier;
+    node_begin_with_homes(server->shared.node);
+    node_keyspaces_encode(server->shared.node, &map);
+    int st = tier->ops->put_meta(tier, slice_str(META_KEYSPACES), buffer_slice(&map));
+    if (st < 0)
+        snprintf(error, CONFIG_ERROR_BYTES, "can't write to data directory %s: %s",
+                 server->dir.path, status_text(st));
+    return st;
+}
+
 static int load_keyspaces(struct server *server, char error[CONFIG_ERROR_BYTES])
 {
     BUFFER_AUTO struct buffer stored = {0};
     struct tier *tier = server->dir.tier;
     int st = tier->ops->get_meta(tier, slice_str(META_KEYSPACES), &stored);
+    if (st == ST_NOTFOUND && !server->dir.identity.log_ready &&
+        settings_one_redis(server->settings))
+        return begin_with_homes(server, error);
     if (st == ST_NOTFOUND)
         return 0;
     if (st == 0)

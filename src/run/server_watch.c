@@ -98,7 +98,8 @@ static bool matches(void *ctx, struct slice password)
 
 static bool clustered(void *ctx)
 {
-    return server_clustered(((struct server_watch *)ctx)->server);
+    const struct server *server = ((struct server_watch *)ctx)->server;
+    return server_clustered(server) && !settings_one_redis(server->settings);
 }
 
 static enum config_tls tls(void *ctx)

@@ -6,7 +6,6 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "client/fields.h"
 #include "client/keyspaces.h"
 #include "transfer/source.h"
 #include "types/element.h"
@@ -202,7 +201,7 @@ int dry_run_begin(struct dry_run *d, struct client *client, struct sink *sink,
     if (st < 0 || client_error_is(&hello, "DENIED"))
         return go_on_without_server("can't be reached");
     d->client = client;
-    learn_limits(d, strcmp(fields_text(&hello, "mode"), "cluster") == 0);
+    learn_limits(d, client_hello_clustered(&hello));
     return 0;
 }
 

@@ -6,7 +6,8 @@
 #ifdef TORC_WIRE_BEFORE_QUORUM
 #define KNOWS(number) ((number) < WIRE_FEATURE_QUORUM)
 #else
-#define KNOWS(number) ((number) != WIRE_FEATURE_TLS) /* the setting peer-tls adds that one */
+/* The settings peer-tls and redis-mode add these two. */
+#define KNOWS(number) ((number) != WIRE_FEATURE_TLS && (number) != WIRE_FEATURE_ONE_REDIS)
 #endif
 /* Those of the builds for tests mean nothing, and can be switched on. */
 #define FEATURES_TESTED ((UINT64_C(1) << (TORC_WIRE_VERSION - WIRE_VERSION)) - 1)

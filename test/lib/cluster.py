@@ -292,7 +292,8 @@ class Cluster:
 
     def info(self, i):
         """CLUSTER INFO."""
-        text = self.call(i, "CLUSTER", "INFO").decode()
+        show = ["SHOW"] if "--redis-mode" in self.nodes[i].extra else []
+        text = self.call(i, "CLUSTER", *show, "INFO").decode()
         return dict(line.split(":", 1) for line in text.split("\r\n") if ":" in line)
 
     def status(self, i):

@@ -293,9 +293,11 @@ function keyspaceRow(k) {
     ...[count(k.replicas), about + count(k.keys), about + bytes(k.bytes)].map((text) => make("td", "number", text)));
 }
 
-// Databases 1 to 15 always exist, and most are never used.
+// Databases 1 to 15 always exist, and most are never used. A home is a sign of use unless most have one, as with redis-mode standalone.
 function drawKeyspaces(all) {
-  const shown = (all || []).filter((k) => !/^([1-9]|1[0-5])$/.test(k.name) || k.keys > 0 || k.ttl > 0 || k.history > 0 || k.home != null)
+  const spare = (all || []).filter((k) => /^([1-9]|1[0-5])$/.test(k.name));
+  const fewHomes = 2 * spare.filter((k) => k.home != null).length < spare.length;
+  const shown = (all || []).filter((k) => !spare.includes(k) || k.keys > 0 || k.ttl > 0 || k.history > 0 || (fewHomes && k.home != null))
     .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
   $("keyspaces-table").hidden = shown.length === 0;
   show("keyspaces", ...shown.map(keyspaceRow));
@@ -318,7 +320,7 @@ function drawFacts({ backup, tls, cluster }) {
   const facts = [["Last backup", backup.says, backup.failed || backup.verify_failed],
     ["Points in time", backup.points_say, backup.archive_stopped],
     ["Certificate", tls.certificate_says, tls.certificate_soon], ["Links without TLS", tls.plain_says],
-    ["Different builds", cluster?.builds_say], ["Conflicts", cluster?.conflicts_say, true]];
+    ["Redis mode", cluster?.redis_mode_says], ["Different builds", cluster?.builds_say], ["Conflicts", cluster?.conflicts_say, true]];
   show("facts", ...facts.filter((fact) => fact[1]).flatMap(([name, text, bad]) => [make("dt", "", name), make("dd", bad ? "bad" : "", text)]));
 }
 

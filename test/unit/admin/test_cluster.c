@@ -137,9 +137,10 @@ static void test_join_of_who_cant(void **state)
         [CLUSTER_BAR_PARTITIONS] = "-ERR the node there has another number of partitions",
         [CLUSTER_BAR_NAME] = "-ERR the node there has the name of a member",
         [CLUSTER_BAR_REMOVED] = "-ERR the node there was removed from this cluster",
+        [CLUSTER_BAR_REDIS_MODE] = "-ERR the node there has a different redis-mode",
     };
     fake_reach[9] = CLUSTER_ALIVE;
-    for (int bar = CLUSTER_BAR_DATA; bar <= CLUSTER_BAR_REMOVED; bar++) {
+    for (int bar = CLUSTER_BAR_DATA; bar <= CLUSTER_BAR_REDIS_MODE; bar++) {
         fake_publish();
         for (unsigned i = 0; i < node->count; i++)
             node->shards[i].shard->view->peers[8].bar = (uint8_t)bar;
@@ -148,9 +149,9 @@ static void test_join_of_who_cant(void **state)
     }
     fake_publish();
     expect_join("JOIN 10.0.0.9:7411", 8000000, "+OK: a node was found that is no member yet");
-    assert_int_equal(fake_log.given_up, CLUSTER_BAR_REMOVED);
+    assert_int_equal(fake_log.given_up, CLUSTER_BAR_REDIS_MODE);
     fake_sleep(client, 60000000); /* it never came */
-    assert_int_equal(fake_log.given_up, CLUSTER_BAR_REMOVED + 1);
+    assert_int_equal(fake_log.given_up, CLUSTER_BAR_REDIS_MODE + 1);
 }
 
 /* Of two JOINs at once each is told what was met at its own address. */
