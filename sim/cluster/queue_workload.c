@@ -3,6 +3,7 @@
  * tiny caches. Keys are spread, or in a keyspace with PARTITIONS 1.
  * The workload `etcd` is the same run with the clients of etcd_clients.h instead.
  * So is `limits`, with those of limits_clients.h, and with nodes that use CPU time.
+ * So is `home`, with those of home_clients.h.
  *
  * After the faults the clients go through the phases of queue_client.h. Then the stored rows must
  * pass cluster_trees.h, or the run fails as `trees`.
@@ -18,6 +19,7 @@
 #include "sim/cluster/cluster_trees.h"
 #include "sim/cluster/etcd_clients.h"
 #include "sim/cluster/feed_clients.h"
+#include "sim/cluster/home_clients.h"
 #include "sim/cluster/limits_clients.h"
 #include "sim/cluster/queue_bulk.h"
 #include "sim/cluster/queue_jobs.h"
@@ -42,6 +44,7 @@ struct run {
     struct queue_serial *serial;
     struct etcd_clients *etcd;     /* NULL except in the workload `etcd` */
     struct feed_clients *feed;     /* NULL except in the workload `feed` */
+    struct home_clients *home;     /* NULL except in the workload `home` */
     struct limits_clients *limits; /* NULL except in the workload `limits` */
     uint64_t phase_us;             /* when the phase began */
 };
@@ -90,6 +93,11 @@ static void begin_etcd(struct run *r)
     r->etcd = etcd_clients_new(&r->scene);
 }
 
+static void begin_home(struct run *r)
+{
+    r->home = home_clients_new(&r->scene);
+}
+
 static void begin_queues(struct run *r)
 {
     r->jobs = queue_jobs_new(&r->scene);
@@ -121,6 +129,10 @@ static void end_clients(struct run *r)
         limits_clients_free(r->limits);
         return;
     }
+    if (r->home != NULL) {
+        home_clients_free(r->home);
+        return;
+    }
     if (r->feed != NULL) {
         feed_clients_free(r->feed);
         return;
@@ -143,7 +155,8 @@ static void *create(void (*begin_clients)(struct run *r), struct world *w, struc
     struct net_rates rates = lossless;
     *scene = (struct queue_scene){.sim = &r->sim, .random = world_prng(w, "queue workload", 0)};
     scene->standalone = queue_draw(scene, 4) == 0;
-    scene->homed = queue_draw(scene, 2) == 0 || begin_clients == begin_etcd;
+    scene->homed =
+        queue_draw(scene, 2) == 0 || begin_clients == begin_etcd || begin_clients == begin_home;
     scene->serial_only = queue_draw(scene, 6) == 0;
     rates.loss_permille = queue_draw(scene, 3);
     r->nodes = scene->standalone ? 1 : NODES;
@@ -183,6 +196,12 @@ static void *create_etcd(struct world *w, struct net **ret_net, struct process *
                          unsigned *ret_count)
 {
     return create(begin_etcd, w, ret_net, ret_processes, ret_count);
+}
+
+static void *create_home(struct world *w, struct net **ret_net, struct process ***ret_processes,
+                         unsigned *ret_count)
+{
+    return create(begin_home, w, ret_net, ret_processes, ret_count);
 }
 
 static void *create_feed(struct world *w, struct net **ret_net, struct process ***ret_processes,
@@ -244,6 +263,8 @@ static bool phase_is_over(struct run *r, uint64_t lasts_us)
     if (r->etcd != NULL && r->scene.phase != QUEUE_BUSY)
         return (r->scene.phase != QUEUE_DRAIN || lasts_us > SETTLE_US) &&
                etcd_clients_ready(r->etcd);
+    if (r->home != NULL && r->scene.phase != QUEUE_BUSY)
+        return home_clients_ready(r->home);
     switch (r->scene.phase) {
     case QUEUE_BUSY:
         return is_settled(r) && r->scene.done > 0;
@@ -273,7 +294,7 @@ static bool finished(void *run)
             world_fail(w, "liveness", "too long after healing: %s",
                        r->etcd != NULL && r->scene.phase != QUEUE_BUSY
                            ? "leases do not end, or a watch stalls"
-                       : r->limits != NULL && r->scene.phase == QUEUE_DRAIN
+                       : (r->limits != NULL || r->home != NULL) && r->scene.phase == QUEUE_DRAIN
                            ? "requests are not served"
                            : stuck[r->scene.phase]);
         }
@@ -346,6 +367,15 @@ const struct workload workload_etcd = {
     .about = "etcd's API: keys, transactions, leases and watches, on one node or three",
     .operations_min = 300,
     .create = create_etcd,
+    .finished = finished,
+    SHARED_FIELDS,
+};
+
+const struct workload workload_home = {
+    .name = "home",
+    .about = "pipelines, and scripts that list keys, with PARTITIONS 1 on one node or three",
+    .operations_min = 300,
+    .create = create_home,
     .finished = finished,
     SHARED_FIELDS,
 };

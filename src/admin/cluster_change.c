@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "call/handlers.h"
 #include "cluster/cluster.h"
+#include "cluster/cluster_leader_zone.h"
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_setting.h"
 #include "cluster/cluster_spread.h"
@@ -456,7 +457,7 @@ static void set(struct call *c, enum cluster_setting_id id, bool present, struct
 {
     char whole[32];
     uint64_t number;
-    if (id != CLUSTER_SETTING_LABEL && value.len > 0 &&
+    if (id != CLUSTER_SETTING_LABEL && id != CLUSTER_SETTING_LEADER_ZONE && value.len > 0 &&
         memchr(value.data, '.', value.len) != NULL &&
         cluster_setting_parse(id, value, &number) == 0) { /* older builds can't read "1.5s" */
         cluster_setting_format(id, number, whole);
@@ -487,6 +488,11 @@ void cluster_change_setting(struct call *c, enum cluster_setting_id id, struct s
         reply_error(c,
                     "ERR node %s runs a version without keyspace notifications: upgrade it first",
                     older);
+    else if (id == CLUSTER_SETTING_LEADER_ZONE && value.len > 0 &&
+             !cluster_zone_can_lead(c->shard->view->state, value))
+        reply_error(
+            c, "ERR zone '%.*s' has no node that can lead: CLUSTER ZONE puts a node into a zone",
+            (int)value.len, (const char *)value.data);
     else
         set(c, id, true, value);
 }

@@ -4,7 +4,8 @@
  * one call looks at few rows of one place; its cursor says where it has got to. Where a partition
  * has few keys, several are asked at once. KEYS and LIST see every key that is there all the time
  * exactly once, SCAN at least once (scan_cursors.h says when twice); keys that come or go
- * meanwhile, perhaps. In scripts both answer all keys of one moment (eval_keys.c).
+ * meanwhile, perhaps. In a cluster, SCAN walks a keyspace with a home in the order of keys, too.
+ * For scripts see eval_keys.c.
  *
  * SCAN ... VALUES bytes spares an export a disk read for each key: a string may come as an array of
  * key, value and expiry time. It is a hint, and the client reads what came as a bare key. */
@@ -22,7 +23,10 @@
 #include "command/pending.h"
 #include "command/scan/scan_cursors.h"
 #include "command/session_state.h"
+#include "ring/slot.h"
+#include "route/reach.h"
 #include "types/head.h"
+#include "wire/version.h"
 
 #define KEYS_BATCH_ROWS      4096
 #define KEYS_REPLY_BYTES_MAX (UINT64_C(256) << 20)
@@ -47,7 +51,9 @@ struct gather {
     uint64_t rows_left; /* to look at */
     uint64_t batch_rows;
     uint64_t values_bytes; /* left for values in the reply; 0: the batch has only keys */
-    uint64_t seek; /* rows up to the key with this hash were seen in an earlier call; 0: none */
+    uint64_t seek;   /* rows up to the key with this hash were seen in an earlier call; 0: none */
+    bool home;       /* SCAN with the cursors of a home */
+    uint64_t cursor; /* the next batch asks the home's leader for its key; 0: none */
     unsigned partition;
     unsigned span; /* partitions asked at once */
     bool has_key;  /* go on behind the key at bytes[len] */
@@ -150,9 +156,17 @@ static void gather_reply(struct call *c)
 static void on_rows(struct call *c, int st, const struct call_rows *rows);
 static void scan_reply(struct call *c);
 
+static bool has_home_cursors(const struct call *c)
+{
+    return c->front->clustered && c->front->homes[c->db] != SLOT_NO_HOME &&
+           (c->front->reach->features >> WIRE_FEATURE_HOME_SCANS & 1);
+}
+
 static struct call_scan next_batch(const struct gather *g, unsigned partitions)
 {
-    uint64_t rows = g->seek == 0 ? g->rows_left : KEYS_BATCH_ROWS;
+    uint64_t rows = g->seek == 0     ? g->rows_left
+                    : g->cursor != 0 ? g->rows_left + 1
+                                     : KEYS_BATCH_ROWS;
     struct call_scan scan = {
         .start = slice_make(g->bytes + g->len, g->has_key ? g->key_len : 0),
         .has_start = g->has_key,
@@ -161,8 +175,10 @@ static struct call_scan next_batch(const struct gather *g, unsigned partitions)
         .limit_rows = g->batch_rows < rows ? g->batch_rows : rows,
         .limit_bytes = g->values_bytes != 0 ? g->values_bytes : BATCH_BYTES_MAX,
         .partition = -1,
+        .has_cursor = g->home,
+        .cursor = g->cursor,
     };
-    if (g->scan) {
+    if (g->scan && !g->home) {
         scan.partition = (int)g->partition;
         scan.partitions = g->span < partitions - g->partition ? g->span : partitions - g->partition;
         scan.limit_bytes /= scan.partitions;
@@ -206,7 +222,7 @@ static bool advance(struct call *c, const struct call_rows *rows)
 {
     struct gather *g = gather_of(c);
     if (rows->more) {
-        g->partition = rows->partition;
+        g->partition = g->home ? 0 : rows->partition;
         g->span = 1;
         gather_go_on_behind(c, rows->rows[rows->count - 1].key);
         return true;
@@ -217,7 +233,7 @@ static bool advance(struct call *c, const struct call_rows *rows)
         g->seek = 0;
         return true;
     }
-    g->partition = rows->partition + 1;
+    g->partition = g->home ? c->node->partitions : rows->partition + 1;
     g->span = rest ? 1 : next_span(g, rows->count);
     return g->scan && g->partition < c->node->partitions;
 }
@@ -228,8 +244,11 @@ static uint64_t skip_seen(struct call *c, const struct call_rows *rows)
     struct gather *g = gather_of(c);
     uint64_t i = 0;
     while (g->seek != 0 && i < rows->count)
-        if (scan_key_hash(c->node->partitions, rows->rows[i++].key) == g->seek)
+        if (scan_key_hash(g->home ? 1 : c->node->partitions, rows->rows[i++].key) == g->seek)
             g->seek = 0;
+    if (g->cursor != 0 && (g->seek != 0 || i > 1))
+        metrics_add(&c->node->metrics[c->shard->id].scan_cursors_evicted, 1);
+    g->cursor = 0;
     return i;
 }
 
@@ -240,7 +259,9 @@ static void take_rows(struct call *c, struct call_rows *rows)
     bool match = gather_of(c)->match;
     int type = gather_of(c)->type;
     uint64_t i = skip_seen(c, rows);
-    for (; i < rows->count && gather_of(c)->rows_left > 0; i++) {
+    /* A home's leader keeps the last key of a batch, so the call must end with a whole one. */
+    bool takes = !gather_of(c)->home || rows->count - i <= gather_of(c)->rows_left;
+    for (; takes && i < rows->count && gather_of(c)->rows_left > 0; i++) {
         const struct engine_row *row = &rows->rows[i];
         if ((type == ANY_TYPE || type == row->type) &&
             (!match || glob_match(pattern, row->key, false)))
@@ -255,7 +276,11 @@ static void on_rows(struct call *c, int st, const struct call_rows *rows)
 {
     struct gather *g = gather_of(c);
     g->arrived = true;
-    if (st == ST_LIMIT && g->span > 1) {
+    if (g->scan && g->home != has_home_cursors(c)) { /* the layout has changed: start again */
+        g->home = !g->home;
+        g->has_key = false;
+        g->seek = g->cursor = g->partition = 0;
+    } else if (st == ST_LIMIT && g->span > 1) {
         g->span = 1;
     } else if (st == ST_LIMIT && g->values_bytes != 0) {
         g->values_bytes = 0;
@@ -291,7 +316,7 @@ static void keys_by_pattern(struct call *c, struct slice pattern)
 void cmd_keys(struct call *c)
 {
     if (c->in_script)
-        eval_keys(c, call_arg(c, 1), ANY_TYPE, false);
+        eval_keys(c, call_arg(c, 1));
     else
         keys_by_pattern(c, call_arg(c, 1));
 }
@@ -306,20 +331,6 @@ void cmd_list(struct call *c)
 
 /* --- SCAN --- */
 
-/* The node's table hangs at the front of shard 0. Whichever thread comes first makes it. */
-static struct scan_cursors *cursors_of(struct call *c)
-{
-    struct scan_cursors **at = &c->front->group->fronts[0]->scans;
-    struct scan_cursors *t = __atomic_load_n(at, __ATOMIC_ACQUIRE);
-    if (t != NULL)
-        return t;
-    struct scan_cursors *fresh = scan_cursors_create();
-    if (__atomic_compare_exchange_n(at, &t, fresh, false, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE))
-        return fresh;
-    scan_cursors_destroy(fresh);
-    return t;
-}
-
 static void scan_reply(struct call *c)
 {
     const struct gather *g = gather_of(c);
@@ -329,9 +340,10 @@ static void scan_reply(struct call *c)
         struct scan_position position = {.db = c->db, .partition = g->partition};
         if (g->has_key)
             position.key_hash = scan_key_hash(c->node->partitions, key);
-        next = scan_cursor_write(c->node->partitions, &position);
+        next = g->home ? scan_cursor_of_home(c->db, key)
+                       : scan_cursor_write(c->node->partitions, &position);
         if (g->has_key)
-            scan_cursors_keep(cursors_of(c), next, key);
+            scan_cursors_keep(scan_cursors_of(c->front), next, key);
     }
     reply_cursor(c, next);
     gather_reply(c);
@@ -364,7 +376,7 @@ static bool parse_scan_options(struct call *c, struct scan_options *o)
                 reply_syntax_error(c);
                 return false;
             }
-            o->rows = count < SCAN_ROWS_MAX ? (uint64_t)count : SCAN_ROWS_MAX;
+            o->rows = count < SCAN_ROWS_MAX || c->in_script ? (uint64_t)count : SCAN_ROWS_MAX;
         } else if (value && call_arg_is(c, i, "match")) {
             o->pattern = call_arg(c, i + 1);
             o->match = !glob_is_all(o->pattern);
@@ -390,18 +402,19 @@ void cmd_scan(struct call *c)
     if (!call_arg_cursor(c, 1, &cursor) || !parse_scan_options(c, &options))
         return;
     struct scan_position position = {0};
-    if (cursor != 0 && c->in_script) {
+    if (cursor != 0 && c->in_script && c->script != NULL) {
         call_refuse(c, REFUSAL_UNAVAILABLE,
                     "ERR SCAN in a script begins at 0, and answers all keys at once");
         return;
     }
-    if (cursor != 0 && scan_cursor_read(c->node->partitions, cursor, &position) < 0) {
+    bool continues = cursor != 0 && !c->in_script;
+    if (continues && scan_cursor_read(c->node->partitions, cursor, &position) < 0) {
         reply_error(c,
                     "ERR cursor %llu is unknown or was dropped for newer ones; start again from 0",
                     (unsigned long long)cursor);
         return;
     }
-    if (cursor != 0 && position.db != c->db) {
+    if (continues && position.db != c->db) {
         reply_error(c, "ERR cursor %llu belongs to a scan of another database; start again from 0",
                     (unsigned long long)cursor);
         return;
@@ -412,7 +425,8 @@ void cmd_scan(struct call *c)
         return;
     }
     if (c->in_script) {
-        eval_keys(c, options.match ? options.pattern : slice_str("*"), options.type, true);
+        eval_scan(c, options.match ? options.pattern : slice_str("*"), options.type, cursor,
+                  options.rows);
         return;
     }
     struct gather *g = gather_begin(c);
@@ -424,12 +438,17 @@ void cmd_scan(struct call *c)
     g->rows_left = options.rows;
     if (c->session->unrestricted) /* else each read is checked, or goes to the audit log */
         g->values_bytes = options.values_bytes;
+    g->home = has_home_cursors(c);
+    if (position.home != g->home)
+        position = (struct scan_position){0};
     g->partition = position.partition;
     g->seek = position.key_hash;
     struct buffer *key = call_scratch(c);
-    if (position.key_hash != 0 && scan_cursors_find(cursors_of(c), cursor, key)) {
+    if (position.key_hash != 0 && scan_cursors_find(scan_cursors_of(c->front), cursor, key)) {
         g->seek = 0;
         gather_go_on_behind(c, buffer_slice(key));
+    } else if (position.home) {
+        g->cursor = cursor;
     } else if (position.key_hash != 0) {
         metrics_add(&c->node->metrics[c->shard->id].scan_cursors_evicted, 1);
     }

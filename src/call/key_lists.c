@@ -4,12 +4,14 @@
 
 #include "base/glob.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "node/node.h"
 #include "script/script.h"
 #include "store/cold_keys.h"
 
 #define BATCH_ROWS  4096
+#define GROWTH      4 /* a list that is too short gets this many times its rows */
 #define BATCH_BYTES (UINT64_C(1) << 20)
 /* Limit on a list's key names in one shard. A larger reply would be refused anyway. */
 #define NAMES_BYTES_MAX SCRIPT_REPLY_BYTES_MAX
@@ -24,8 +26,9 @@ struct part { /* one shard's part of a list; used by its thread or while it is h
     struct engine_scan scan;
     bool driving, arrived, over; /* driving: drive() is running, so on_rows() must not call it */
     bool has_last;
-    struct buffer last; /* the next batch starts after this key */
-    uint64_t batch_rows;
+    struct buffer last;        /* the next batch starts after this key; without has_last, at it */
+    uint64_t batch_rows, rows; /* rows: scanned so far */
+    struct env_timer timer;    /* starts the next batch of a partition */
     struct buffer names;
     struct cold_keys written;
     size_t counted; /* this part's share of the node's key_list_bytes */
@@ -36,7 +39,11 @@ struct key_list {
     struct key_list *next;
     uint32_t keyspace;
     struct slice pattern; /* owned */
-    bool all, begun, released;
+    int partition;
+    struct buffer from, end; /* the range to scan; an empty `end` is no bound */
+    uint64_t rows_wanted, past_ms;
+    size_t paged; /* where the last name of the latest page is */
+    bool all, watches, begun, released;
     struct shard *home;
     unsigned left; /* parts still in progress */
     void (*done)(void *owner);
@@ -55,7 +62,7 @@ static void send(struct part *p, struct shard *from, struct shard *to,
         from->env->ops->post(from->env, to->id, &p->task, true);
 }
 
-bool key_list_matches(const struct key_list *list, const struct key *key)
+static bool matches(const struct key_list *list, const struct key *key)
 {
     return key->keyspace == list->keyspace &&
            (list->all || glob_match(list->pattern, key->bytes, false));
@@ -66,6 +73,8 @@ bool key_list_matches(const struct key_list *list, const struct key *key)
 static void list_free(struct key_list *list)
 {
     free((void *)list->pattern.data);
+    buffer_free(&list->from);
+    buffer_free(&list->end);
     free(list);
 }
 
@@ -113,12 +122,23 @@ static void release(struct key_list *list)
         send(&list->parts[i], list->home, list->parts[i].on, part_leave);
 }
 
+static void cancel(struct part *p)
+{
+    if (p->timer.armed)
+        p->on->env->ops->timer_cancel(p->on->env, &p->timer);
+    else
+        engine_scan_free(&p->scan);
+    p->list->left = 0;
+}
+
 void key_lists_free(struct key_list **lists)
 {
     for (struct key_list *list; (list = *lists) != NULL;) {
         *lists = list->next;
         list->released = true;
-        if (!list->begun)
+        if (list->partition >= 0 && list->left > 0)
+            cancel(&list->parts[0]);
+        if (!list->watches)
             list_free(list);
         else if (list->left == 0)
             release(list);
@@ -150,7 +170,7 @@ static void part_check_bytes(struct part *p)
 static void on_put(struct shard_watcher *watcher, const struct key *key)
 {
     struct part *p = container_of(watcher, struct part, watcher);
-    if (p->st < 0 || !key_list_matches(p->list, key))
+    if (p->st < 0 || !matches(p->list, key) || PLANTED(home_list_misses_writes))
         return;
     cold_keys_add(&p->written, key);
     part_check_bytes(p);
@@ -169,6 +189,7 @@ static void take_rows(struct part *p)
         buffer_append_slice(&p->names, row->key);
     }
     part_check_bytes(p);
+    p->rows += scan->row_count;
     p->over = !scan->more || p->st < 0;
     if (p->over)
         return;
@@ -196,43 +217,72 @@ static void on_rows(struct engine_scan *scan, int st)
         drive(p);
 }
 
-/* Makes the scan return expired rows too. The list's user checks expiry against its own time. */
-static uint64_t never_over(struct engine_scan *scan)
+/* The list's user checks later expiry against its own time. */
+static uint64_t judge_ms(struct engine_scan *scan)
 {
-    return 1;
+    return container_of(scan, struct part, scan)->list->past_ms;
+}
+
+static bool has_enough(const struct part *p)
+{
+    return p->over || p->rows >= p->list->rows_wanted;
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    drive(container_of(timer, struct part, timer));
+}
+
+static void drive_later(struct part *p)
+{
+    struct env *env = p->on->env;
+    p->timer.fire = on_timer;
+    env->ops->timer(env, &p->timer, env->ops->now_mono_us(env) + 1);
 }
 
 static void drive(struct part *p)
 {
     p->driving = p->arrived = true;
-    while (p->arrived && !p->over) {
+    while (p->arrived && !has_enough(p) && !p->timer.armed) {
         p->arrived = false;
         p->scan = (struct engine_scan){
             .keyspace = p->list->keyspace,
-            .partition = -1,
+            .partition = p->list->partition,
             .start = buffer_slice(&p->last),
-            .has_start = p->has_last,
+            .has_start = p->has_last || p->last.len > 0,
+            .end = buffer_slice(&p->list->end),
+            .has_end = p->list->end.len > 0,
             .start_exclusive = p->has_last,
             .keys_only = true,
             .limit_rows = p->batch_rows,
             .limit_bytes = BATCH_BYTES,
-            .judge_ms = never_over,
+            .judge_ms = judge_ms,
             .done = on_rows,
         };
         engine_scan(p->on->engine, &p->scan);
+        if (p->list->partition >= 0 && p->arrived && !has_enough(p))
+            drive_later(p);
     }
     p->driving = false;
-    if (p->over)
+    if (has_enough(p))
         send(p, p->on, p->list->home, on_collected);
 }
 
 static void part_begin(struct env_task *task, struct shard *on)
 {
     struct part *p = container_of(task, struct part, task);
-    p->batch_rows = BATCH_ROWS;
-    p->watcher.put = on_put;
-    shard_watch(on, &p->watcher);
-    drive(p);
+    struct slice from = buffer_slice(&p->list->from), end = buffer_slice(&p->list->end);
+    if (p->watcher.put == NULL) {
+        p->batch_rows = BATCH_ROWS;
+        p->over = end.len > 0 && slice_compare(from, end) >= 0;
+        buffer_append_slice(&p->last, from);
+        p->watcher.put = on_put;
+        shard_watch(on, &p->watcher);
+    }
+    if (p->list->partition >= 0)
+        drive_later(p);
+    else
+        drive(p);
 }
 
 unsigned key_lists_waiting(const struct key_list *lists)
@@ -248,7 +298,7 @@ void key_lists_begin(struct key_list *lists, void (*done)(void *owner), void *ow
     for (struct key_list *list = lists; list != NULL; list = list->next) {
         if (list->begun)
             continue;
-        list->begun = true;
+        list->begun = list->watches = true;
         list->done = done;
         list->owner = owner;
         list->left = list->part_count;
@@ -259,11 +309,40 @@ void key_lists_begin(struct key_list *lists, void (*done)(void *owner), void *ow
 
 /* --- reading a list --- */
 
-static struct key_list *list_create(struct shard *home, uint32_t keyspace, struct slice pattern)
+/* All names that match begin with this. */
+static struct slice prefix_of(struct slice pattern)
 {
-    unsigned shards = home->node->shards;
+    size_t len = 0;
+    while (len < pattern.len && memchr("*?[\\", pattern.data[len], 4) == NULL)
+        len++;
+    return slice_make(pattern.data, len);
+}
+
+static struct slice start_of(const struct key_query *q)
+{
+    struct slice prefix = prefix_of(q->pattern);
+    return slice_compare(q->from, prefix) > 0 ? q->from : prefix;
+}
+
+static void range_set(struct key_list *list, const struct key_query *q)
+{
+    struct buffer *end = &list->end;
+    buffer_append_slice(&list->from, start_of(q));
+    buffer_append_slice(end, prefix_of(q->pattern));
+    while (end->len > 0 && ++end->data[end->len - 1] == 0)
+        end->len--;
+}
+
+static struct key_list *list_create(struct shard *home, const struct key_query *q)
+{
+    struct slice pattern = q->pattern;
+    unsigned shards = q->partition < 0 ? home->node->shards : 1;
     struct key_list *list = mem_zalloc(sizeof(*list) + shards * sizeof(list->parts[0]));
-    list->keyspace = keyspace;
+    list->keyspace = q->keyspace;
+    list->partition = q->partition;
+    list->rows_wanted = q->count;
+    list->past_ms = q->past_ms > 0 ? q->past_ms : 1;
+    range_set(list, q);
     list->all = glob_is_all(pattern);
     if (pattern.len > 0)
         list->pattern = slice_make(mem_dup(pattern.data, pattern.len), pattern.len);
@@ -271,7 +350,7 @@ static struct key_list *list_create(struct shard *home, uint32_t keyspace, struc
     list->part_count = shards;
     for (unsigned i = 0; i < shards; i++) {
         list->parts[i].list = list;
-        list->parts[i].on = node_shard(home->node, i);
+        list->parts[i].on = q->partition < 0 ? node_shard(home->node, i) : home;
     }
     return list;
 }
@@ -286,36 +365,84 @@ static int status_of(const struct key_list *list)
     return 0;
 }
 
-int key_lists_get(struct key_list **lists, struct shard *home, uint32_t keyspace,
-                  struct slice pattern, const struct key_list **ret_list)
+static struct slice name_at(const struct part *p, size_t at)
+{
+    return slice_make(p->names.data + at + HEAD_BYTES, bytes_get_u32(p->names.data + at));
+}
+
+/* Finds the bounds of a page in a list of one partition. ST_AGAIN: it needs more rows. */
+static int page_cut(struct key_list *list, uint64_t count, struct key_page *page)
+{
+    const struct part *p = &list->parts[0];
+    page->last = buffer_slice(&p->last);
+    page->more = !p->over;
+    if (page->more && (p->rows < count || slice_compare(page->from, page->last) > 0)) {
+        list->rows_wanted = count > p->rows * GROWTH ? count : p->rows * GROWTH;
+        list->begun = false;
+        return ST_AGAIN;
+    }
+    size_t at = list->paged;
+    if (at > 0 && slice_compare(name_at(p, at), page->from) > 0)
+        at = 0;
+    while (at < p->names.len && slice_compare(name_at(p, at), page->from) < 0)
+        at += HEAD_BYTES + name_at(p, at).len;
+    page->found = at;
+    for (; at < p->names.len && count > 0; count--) {
+        list->paged = at;
+        at += HEAD_BYTES + name_at(p, at).len;
+    }
+    if (at < p->names.len) {
+        page->last = name_at(p, list->paged);
+        page->more = true;
+    }
+    return 0;
+}
+
+int key_lists_get(struct key_list **lists, struct shard *home, const struct key_query *query,
+                  struct key_page *ret_page)
 {
     unsigned count = 0;
     for (struct key_list *list = *lists; list != NULL; list = list->next, count++) {
-        if (list->keyspace != keyspace || !slice_equal(list->pattern, pattern))
+        if (list->keyspace != query->keyspace || !slice_equal(list->pattern, query->pattern) ||
+            slice_compare(buffer_slice(&list->from), start_of(query)) > 0)
             continue;
+        struct key_page page = {.list = list, .from = query->from};
         int st = status_of(list);
+        if (st == 0 && list->partition >= 0)
+            st = page_cut(list, query->count, &page);
         if (st == 0)
-            *ret_list = list;
+            *ret_page = page;
         return st;
     }
     if (count == KEY_LISTS_MAX)
         return ST_LIMIT;
-    struct key_list *list = list_create(home, keyspace, pattern);
+    struct key_list *list = list_create(home, query);
     list->next = *lists;
     *lists = list;
     return ST_AGAIN;
 }
 
-static bool next_found(const struct part *p, struct key_list_place *at, struct key_list_row *row)
+static bool in_bounds(const struct key_page *page, struct slice name)
 {
-    while (at->found < p->names.len) {
-        const uint8_t *from = p->names.data + at->found;
+    return slice_compare(name, page->from) >= 0 &&
+           (!page->more || slice_compare(name, page->last) <= 0);
+}
+
+bool key_page_covers(const struct key_page *page, const struct key *key)
+{
+    return in_bounds(page, key->bytes) && matches(page->list, key);
+}
+
+static bool next_found(const struct part *p, struct key_page *page, struct key_list_row *row)
+{
+    while (page->found < p->names.len && in_bounds(page, name_at(p, page->found))) {
+        const uint8_t *from = p->names.data + page->found;
         *row = (struct key_list_row){
-            .name = slice_make(from + HEAD_BYTES, bytes_get_u32(from)),
+            .name = name_at(p, page->found),
             .expire_ms = bytes_get_u64(from + 4),
             .type = from[12],
         };
-        at->found += HEAD_BYTES + row->name.len;
+        page->found += HEAD_BYTES + row->name.len;
         if (p->written.count == 0)
             return true;
         struct key key =
@@ -326,15 +453,17 @@ static bool next_found(const struct part *p, struct key_list_place *at, struct k
     return false;
 }
 
-bool key_list_next(const struct key_list *list, struct key_list_place *at,
-                   struct key_list_row *ret_row)
+bool key_page_next(struct key_page *page, struct key_list_row *ret_row)
 {
-    for (; at->shard < list->part_count; at->shard++, at->found = at->written = 0) {
-        const struct part *p = &list->parts[at->shard];
+    const struct key_list *list = page->list;
+    for (; page->shard < list->part_count; page->shard++, page->found = page->written = 0) {
+        const struct part *p = &list->parts[page->shard];
         struct key key;
-        if (next_found(p, at, ret_row))
+        if (next_found(p, page, ret_row))
             return true;
-        if (cold_keys_next(&p->written, &at->written, &key)) {
+        while (cold_keys_next(&p->written, &page->written, &key)) {
+            if (!in_bounds(page, key.bytes))
+                continue;
             *ret_row = (struct key_list_row){.name = key.bytes, .written = true};
             return true;
         }

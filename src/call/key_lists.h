@@ -1,9 +1,13 @@
-/* The names of all keys that match a pattern, for KEYS and SCAN in scripts on a standalone node.
+/* The names of all keys that match a pattern, for KEYS and SCAN in scripts.
  *
  * A script can't wait, and no shard may be held during a disk read. So a list is collected before
  * the script runs again (fetch.h). Each shard scans its keys in the background, and tracks which
  * matching keys are written from then on. Once the script holds all shards, the scan results and
  * the tracked writes together give a consistent snapshot.
+ *
+ * In a cluster a list is of one partition, at its leader (route/lane_keys.h). Such a list is
+ * sorted, so it is read in pages, and collected only as far as these need: a batch of rows each
+ * turn.
  *
  * Lists belong to a script and survive its reruns (struct call_script). Call all functions on the
  * thread of the script's shard. The lists of all scripts share a memory limit; the list that
@@ -21,15 +25,33 @@ struct key_list;
 struct shard;
 
 #define KEY_LISTS_MAX 64 /* per script */
+#define KEY_QUERY_ALL UINT64_MAX
+
+struct key_query {
+    uint32_t keyspace;
+    struct slice pattern;
+    int partition;     /* -1: all shards; then the query must be for all names */
+    struct slice from; /* the lowest name that is wanted */
+    uint64_t count;    /* a page has at most so many of the collected names */
+    uint64_t past_ms;  /* a new list leaves out the keys that had expired by then */
+};
+
+struct key_page { /* the names from `from` on; valid until its list is collected further */
+    const struct key_list *list;
+    struct slice from, last;
+    bool more;      /* the page ends with `last`, which need not be one of its names */
+    unsigned shard; /* this and the next two: the position of key_page_next() */
+    size_t found, written;
+};
 
 /* Returns ST_OK, a read error, or:
- *   ST_AGAIN  the list is new; call key_lists_begin() to collect it
+ *   ST_AGAIN  the list is new or too short; call key_lists_begin() to collect it
  *   ST_LIMIT  too many lists, or too many names in this list or on the whole node */
-int key_lists_get(struct key_list **lists, struct shard *home, uint32_t keyspace,
-                  struct slice pattern, const struct key_list **ret_list);
+int key_lists_get(struct key_list **lists, struct shard *home, const struct key_query *query,
+                  struct key_page *ret_page);
 unsigned key_lists_waiting(const struct key_list *lists); /* counts lists not yet started */
 /* Starts collecting the new lists. `done` runs once for each, possibly before this returns, and
- * even if the list is freed first. */
+ * even if the list is freed first. Neither happens with a list of one partition. */
 void key_lists_begin(struct key_list *lists, void (*done)(void *owner), void *owner);
 void key_lists_free(struct key_list **lists);
 
@@ -39,12 +61,7 @@ struct key_list_row {
     uint8_t type;       /* record_type() */
     bool written;       /* written since the scan began; the caller must check that it exists */
 };
-struct key_list_place { /* an iterator; zero it to start */
-    unsigned shard;
-    size_t found, written;
-};
-/* Yields each name once, including expired keys. Returns false at the end. All shards must be
- * held. */
-bool key_list_next(const struct key_list *list, struct key_list_place *at,
-                   struct key_list_row *ret_row);
-bool key_list_matches(const struct key_list *list, const struct key *key);
+/* Yields each name once, including keys that have expired. Returns false at the end. All shards of
+ * the list must be held. */
+bool key_page_next(struct key_page *page, struct key_list_row *ret_row);
+bool key_page_covers(const struct key_page *page, const struct key *key);

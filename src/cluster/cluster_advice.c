@@ -9,6 +9,7 @@
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_builds.h"
 #include "cluster/cluster_health.h"
+#include "cluster/cluster_leader_zone.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_outlook.h"
 #include "cluster/cluster_redis_mode.h"
@@ -290,6 +291,8 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
     if (renew && !first)
         add_step(h, cluster_certificate(f).node, "%s", text);
     if (h->risks != NULL && cluster_redis_mode_step(f->view->state, text))
+        add_step(h, 0, "%s", text);
+    if (h->risks != NULL && cluster_leader_zone_step(f->view->state, text))
         add_step(h, 0, "%s", text);
     if (h->risks != NULL)
         steps_spread(f, h);

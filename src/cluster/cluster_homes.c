@@ -3,6 +3,7 @@
 #include <limits.h>
 
 #include "base/mem.h"
+#include "cluster/cluster_leader_zone.h"
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_private.h"
 #include "ring/leaders.h"
@@ -35,7 +36,7 @@ static uint16_t choose(const struct cluster_state *s, unsigned layer, unsigned s
     for (unsigned i = 0; i < s->keyspace_count; i++)
         if (!cluster_state_is_quorum(s, s->keyspaces[i].layer))
             led |= 1u << s->keyspaces[i].layer;
-    ring_leaders(s->map, led, plan);
+    ring_leaders(s->map, led, cluster_leader_zone(s), plan);
     for (unsigned p = 0; p < partitions && best_load > 0; p++) {
         uint64_t leader = leader_of(s->map, plan, layer, p);
         unsigned load = 0;

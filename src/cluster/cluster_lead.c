@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "cluster/cluster_inner.h"
+#include "cluster/cluster_leader_zone.h"
 #include "ring/leaders.h"
 
 #define BEHIND_MAX 64        /* largest lag, in entries, of a transfer's target */
@@ -110,7 +111,8 @@ static void find_leaders(struct cluster_leads *l, const struct cluster_view *vie
         if (cluster_state_is_quorum(view->state, (unsigned)__builtin_ctz(layers)))
             led &= ~(layers & -layers);
     if (places > 0)
-        ring_leaders(cluster_state_map(view->state), led, l->owner);
+        ring_leaders(cluster_state_map(view->state), led, cluster_leader_zone(view->state),
+                     l->owner);
 }
 
 void cluster_lead_turn(struct cluster_shard *cs)

@@ -40,7 +40,9 @@
     X(ELECTION_TIMEOUT, "election-timeout", TIMEOUT, TIMING_ELECTION_MS, TIMING_ELECTION_MS,       \
       TIMING_ELECTION_MS_MAX,                                                                      \
       "followers wait between one and two of these for a silent leader before they elect another") \
-    X(LABEL, "name", TEXT, 0, 0, 64, "what the status page calls the cluster")
+    X(LABEL, "name", TEXT, 0, 0, 64, "what the status page calls the cluster")                     \
+    X(LEADER_ZONE, "leader-zone", TEXT, 0, 0, 31,                                                  \
+      "the zone whose nodes lead all partitions that have a replica there; empty: all nodes lead")
 
 enum cluster_setting_id {
 #define X(NAME, ...) CLUSTER_SETTING_##NAME,

@@ -32,6 +32,8 @@ struct call_scan {
     int partition; /* -1: all */
     /* If above 1: scan this many partitions from `partition` on, concatenated, not merged. */
     unsigned partitions;
+    bool has_cursor; /* these two: as in struct machine_scan */
+    uint64_t cursor;
 };
 struct call_rows {
     const struct engine_row *rows;

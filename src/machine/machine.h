@@ -20,6 +20,7 @@
  * and behind the head of OP_SCAN:
  *
  *   u8 flags | u64 limit_rows | u64 limit_bytes | u32 length | start | u32 length | end
+ *   | SCAN_CURSOR: u64 cursor
  *
  * A result: u8 enum machine_outcome | for OP_RUN the reply; for OP_EXEC each command's reply as
  * u32 length | bytes; for OP_VERSIONS of each condition u64 0 | u64 stamp; for OP_SCAN
@@ -110,6 +111,7 @@ enum machine_scan_flags {
     SCAN_KEYS = 16,
     SCAN_LOST = 32,    /* in a quorum keyspace: of what lost against concurrent writes */
     SCAN_STRINGS = 64, /* builds without collections ignore it */
+    SCAN_CURSOR = 128, /* needs WIRE_FEATURE_HOME_SCANS */
 };
 
 #define MACHINE_FORMAT      1
@@ -209,6 +211,11 @@ struct machine_scan {
     struct slice start, end;
     bool has_start, has_end, start_exclusive, reverse, keys_only, strings_only, lost;
     uint64_t limit_rows, limit_bytes;
+    /* For SCAN in a home: the leader keeps the last key under its cursor. If there is no start and
+     * it has the key of `cursor`, the rows begin with that key, even if it was deleted. */
+    bool has_cursor;
+    uint64_t cursor;
+    unsigned db; /* set by machine_scan_open() */
 };
 void machine_write_scan(struct buffer *out, const struct machine_scan *scan);
 /* OP_SCAN or OP_COUNT, and of which keyspace. false: it is neither, or makes no sense. */

@@ -126,12 +126,15 @@ bool machine_scan_open(struct slice command, struct machine_scan *ret_scan, enum
         scan.limit_bytes = reader_u64(&r);
         scan.start = reader_bytes(&r);
         scan.end = reader_bytes(&r);
+        scan.has_cursor = flags & SCAN_CURSOR;
+        scan.cursor = scan.has_cursor ? reader_u64(&r) : 0;
         if (scan.limit_rows == 0)
             return false;
     }
     if (r.failed || r.left.len != 0)
         return false;
     unsigned db = (unsigned)__builtin_ctzll(o.dbs);
+    scan.db = db;
     *ret_scan = scan;
     *ret_op = o.op;
     *ret_keyspace = o.spaces.keyspace[db];
@@ -236,7 +239,8 @@ void machine_write_scan(struct buffer *out, const struct machine_scan *scan)
     unsigned flags = (scan->has_start ? SCAN_START : 0) | (scan->has_end ? SCAN_END : 0) |
                      (scan->start_exclusive ? SCAN_EXCLUSIVE : 0) |
                      (scan->reverse ? SCAN_REVERSE : 0) | (scan->keys_only ? SCAN_KEYS : 0) |
-                     (scan->lost ? SCAN_LOST : 0) | (scan->strings_only ? SCAN_STRINGS : 0);
+                     (scan->lost ? SCAN_LOST : 0) | (scan->strings_only ? SCAN_STRINGS : 0) |
+                     (scan->has_cursor ? SCAN_CURSOR : 0);
     buffer_append_u8(out, (uint8_t)flags);
     buffer_append_u64(out, scan->limit_rows);
     buffer_append_u64(out, scan->limit_bytes);
@@ -244,6 +248,8 @@ void machine_write_scan(struct buffer *out, const struct machine_scan *scan)
     buffer_append_slice(out, scan->start);
     buffer_append_u32(out, (uint32_t)scan->end.len);
     buffer_append_slice(out, scan->end);
+    if (scan->has_cursor)
+        buffer_append_u64(out, scan->cursor);
 }
 
 void machine_write_close(struct buffer *out, struct slice command)

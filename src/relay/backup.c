@@ -141,13 +141,15 @@ static void reply_keyspace(struct call *c, const char *name, uint32_t space, uns
 }
 
 /* Lists only explicitly set settings: a restore leaves the others unchanged. The cluster's name is
- * omitted, so that a copy is not mistaken for the original. */
+ * omitted, so that a copy is not mistaken for the original. So is leader-zone: a copy has other
+ * zones. */
 static void reply_settings(struct call *c, const struct cluster_view *view)
 {
     unsigned count = 0;
     const char *given[CLUSTER_SETTING_COUNT];
     for (unsigned i = 0; i < CLUSTER_SETTING_COUNT && view != NULL; i++)
-        if (cluster_setting_given(view->state, i) && i != CLUSTER_SETTING_LABEL)
+        if (cluster_setting_given(view->state, i) && i != CLUSTER_SETTING_LABEL &&
+            i != CLUSTER_SETTING_LEADER_ZONE)
             given[count++] = cluster_setting_name(i);
     reply_text(c, "settings");
     reply_array(c, count);

@@ -1,4 +1,4 @@
-/* Scans and counts in a cluster: a read at the leader of each partition.
+/* Scans and counts in a cluster: a read at the leader of each partition, or of the keyspace's home.
  *
  * Each partition's read is linearizable, and shows one point in time. Different partitions and
  * different rounds do not share a snapshot. */
@@ -13,16 +13,26 @@
 #include "command/cluster_call.h"
 #include "command/session_state.h"
 #include "relay/route_layer.h"
+#include "ring/slot.h"
 #include "route/reach.h"
 
-#define RESULT_HEAD_BYTES 5 /* enum machine_more and the number of rows */
-#define ROW_BYTES_MIN     8 /* lengths of key and value */
+#define RESULT_HEAD_BYTES 5          /* enum machine_more and the number of rows */
+#define ROW_BYTES_MIN     8          /* lengths of key and value */
+#define HOME_ROUND_BYTES  (4u << 20) /* a round's rows come in one message */
 
 struct partitions {
     struct route *route;     /* the current round; its results hold the rows' bytes */
     struct engine_row *rows; /* one array for all parts */
     struct scatter_part *parts;
+    uint16_t home; /* the keyspace's, when the round began */
 };
+
+static void ask(struct scatter *s);
+
+static uint16_t home_of(const struct call *c)
+{
+    return c->front->reach->spaces.home[c->db];
+}
 
 /* --- results --- */
 
@@ -88,6 +98,10 @@ static void on_done(void *owner)
         scatter_replied(s);
         return;
     }
+    if (x->home != SLOT_NO_HOME && x->home != home_of(s->call)) {
+        ask(s); /* the route may have renewed the request, for keys that are elsewhere now */
+        return;
+    }
     s->parts = x->parts = mem_zalloc((count + 1) * sizeof(*x->parts));
     s->part_count = count;
     for (unsigned i = 0; s->counts && i < count; i++) {
@@ -130,11 +144,19 @@ static void add_scan(struct route *r, const struct call *c, const struct call_sc
         .lost = ask->lost,
         .limit_rows = ask->limit_rows,
         .limit_bytes = ask->limit_bytes,
+        .has_cursor = ask->has_cursor,
+        .cursor = ask->cursor,
     };
     unsigned first = ask->partition < 0 ? 0 : (unsigned)ask->partition;
     unsigned count = ask->partition < 0    ? c->node->partitions
                      : ask->partitions > 1 ? ask->partitions
                                            : 1;
+    if (ask->partition < 0 && home_of(c) != SLOT_NO_HOME) {
+        first = slot_home_partition(home_of(c));
+        count = 1;
+        scan.limit_bytes =
+            ask->limit_bytes < HOME_ROUND_BYTES ? ask->limit_bytes : HOME_ROUND_BYTES;
+    }
     for (unsigned p = first; p < first + count; p++) {
         route_layer_add(r, c->front, p, 1, false, &head, &scan);
         route_last(r)->level = level_of(c);
@@ -146,7 +168,8 @@ static void add_count(struct route *r, const struct call *c)
     struct machine_head head = route_layer_head(c->front, MACHINE_COUNT, UINT64_C(1) << c->db);
     const struct cluster_view *view = c->front->reach->view;
     for (unsigned p = 0; p < c->node->partitions; p++)
-        if (!c->session->counts_own || cluster_look_server(c, view, p) == view->self) {
+        if ((home_of(c) == SLOT_NO_HOME || home_of(c) == slot_home(p)) &&
+            (!c->session->counts_own || cluster_look_server(c, view, p) == view->self)) {
             route_layer_add(r, c->front, p, 1, false, &head, NULL);
             route_last(r)->level = level_of(c);
         }
@@ -165,6 +188,7 @@ static void ask(struct scatter *s)
         session_touch_all(c->session, UINT64_C(1) << c->db);
     }
     round_free(x);
+    x->home = home_of(c);
     x->route = route_layer_create(c->front);
     if (s->counts)
         add_count(x->route, c);

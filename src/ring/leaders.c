@@ -12,6 +12,7 @@ struct spread {
     const struct ring_map *map;
     unsigned partitions, layers, places, members;
     const struct ring_member *member;
+    const char *zone;
     uint8_t *at;       /* by place: the leader's index among the row's owners */
     uint32_t *load;    /* by member: how many partitions it leads */
     uint32_t *led;     /* by member: head of the list of places that it leads */
@@ -39,6 +40,19 @@ static uint32_t member_at(const struct spread *s, uint64_t node)
 static uint64_t weight(const struct spread *s, uint32_t m)
 {
     return ring_member_eligible(&s->member[m]) ? s->member[m].weight : 0;
+}
+
+static bool in_zone(const struct spread *s, uint32_t m)
+{
+    return s->zone[0] != '\0' && weight(s, m) > 0 && strcmp(s->member[m].zone, s->zone) == 0;
+}
+
+static unsigned first_choice(const struct spread *s, const struct ring_set *owners)
+{
+    for (unsigned i = 0; i < owners->count; i++)
+        if (in_zone(s, member_at(s, owners->list[i].node)))
+            return i;
+    return 0;
 }
 
 /* Whether moving one leadership from `from` to `to` improves the balance. */
@@ -97,7 +111,7 @@ static bool relieve(struct spread *s, uint32_t from)
             const struct ring_set *owners = owners_of(s, place);
             for (unsigned i = 0; i < owners->count; i++) {
                 uint32_t to = member_at(s, owners->list[i].node);
-                if (s->from[to] != NOBODY)
+                if (s->from[to] != NOBODY || (in_zone(s, giver) && !in_zone(s, to)))
                     continue;
                 s->from[to] = giver;
                 s->through[to] = place;
@@ -112,9 +126,10 @@ static bool relieve(struct spread *s, uint32_t from)
     return false;
 }
 
-void ring_leaders(const struct ring_map *map, unsigned layers, uint8_t *ret_owners)
+void ring_leaders(const struct ring_map *map, unsigned layers, const char *zone,
+                  uint8_t *ret_owners)
 {
-    struct spread s = {.map = map, .layers = layers, .at = ret_owners};
+    struct spread s = {.map = map, .layers = layers, .zone = zone, .at = ret_owners};
     s.partitions = ring_map_partitions(map);
     s.member = ring_map_members(map, &s.members);
     if (ring_map_layers(map) == 0)
@@ -132,7 +147,7 @@ void ring_leaders(const struct ring_map *map, unsigned layers, uint8_t *ret_owne
     memset(ret_owners, 0, s.places);
     for (unsigned place = 0; place < s.places; place++) {
         if (owners_of(&s, place) != NULL)
-            give(&s, place, 0);
+            give(&s, place, first_choice(&s, owners_of(&s, place)));
     }
     for (bool again = true; again;) { /* terminates: each move lowers the higher of two loads */
         again = false;

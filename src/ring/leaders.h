@@ -3,7 +3,9 @@
  *
  * A partition is led by its first owner, unless that owner would lead more than its share. Shares
  * are proportional to the members' weights, over all layers together. No chain of handovers between
- * owners can improve the result. */
+ * owners can improve the result.
+ *
+ * With a zone, a partition that has eligible owners in that zone is led by one of them. */
 #pragma once
 
 #include <stdint.h>
@@ -12,5 +14,6 @@
 
 /* `layers` is the bit set of the layers to include. ret_owners gets an entry for each place
  * (ring/slot.h) of all layers: the leader's index among the row's owners, or 0 if there are
- * none. */
-void ring_leaders(const struct ring_map *map, unsigned layers, uint8_t *ret_owners);
+ * none. `zone` may be empty. */
+void ring_leaders(const struct ring_map *map, unsigned layers, const char *zone,
+                  uint8_t *ret_owners);

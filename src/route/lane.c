@@ -9,6 +9,7 @@
 #include "group/group_large.h"
 #include "node/timing.h"
 #include "route/lane_batch.h"
+#include "route/lane_keys.h"
 #include "route/lane_txn.h"
 #include "route/script_nodes.h"
 #include "route/serve_private.h"
@@ -42,7 +43,8 @@ struct lane {
     struct list_head queue;   /* ITEM_QUEUED: one item of each connection */
     struct list_head running; /* ITEM_RUNS: the batch's items, in order */
     struct lane_batch batch;
-    bool broken;   /* the last batch hit a conflict, and the next has not run yet */
+    bool broken;   /* drain before the next batch: after a conflict, or for lane_keys.h */
+    bool ticked;   /* the tick of the last drain was applied */
     bool as_entry; /* the batch is one request, which the replicas run */
     bool first;    /* plain writes and LOCKs wait for the next batch */
     bool large;    /* the next batch runs only with the slot for large entries */
@@ -134,13 +136,15 @@ bool lane_goes_first(const struct serve_item *i)
 /* --- requests that do not run now --- */
 
 /* Serves the item outside the lane, as a plain command or a transaction. A receipt names a single
- * log entry, so it can't use a transaction. */
+ * log entry, so it can't use a transaction. Nor can a script that lists keys. */
 static void leave(struct lane *l, struct serve_item *i, struct group *g)
 {
+    bool lists = i->lane.keys != NULL && i->lane.tries >= LANE_TRIES_MAX;
+    lane_keys_free(i);
     i->lane.enters = i->lane.needed;
     if (!i->lane.needed)
         serve_plain(i, g);
-    else if (i->request.kind != SERVE_RECEIPT)
+    else if (i->request.kind != SERVE_RECEIPT && !lists)
         lane_txn_enter(i, l->name);
     else if (i->lane.tries >= LANE_TRIES_MAX)
         serve_busy(i);
@@ -204,6 +208,10 @@ static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
     case LANE_STALE:
         serve_answer(i, MACHINE_STALE, slice_make(NULL, 0));
         break;
+    case LANE_LISTS:
+        if (!lane_keys_wait(i, g))
+            serve_block(i, &nobody); /* it lacked only the drain */
+        break;
     case LANE_NO_ROOM:
         serve_failed(i, ST_NOSPACE);
         break;
@@ -259,6 +267,7 @@ static enum lane_outcome run_item(struct lane *l, struct serve_item *i,
     if (i->lane.large && !types_large_on(l->front->reach))
         return LANE_NO_LARGE; /* without a run, which would be a long one */
     i->request.result_at = results->len;
+    l->batch.item = i;
     enum lane_outcome outcome =
         lane_batch_run(&l->batch, q, i->lane.random, &i->lane.reruns, results);
     i->request.result_len = results->len - i->request.result_at;
@@ -443,6 +452,7 @@ static void batch_run(struct lane *l, struct group *g, bool drained)
     while (!serve_may_grow(l->front, g, allowed, 0))
         allowed--;
     lane_batch_begin(&l->batch, l->front, g, allowed);
+    l->batch.drained = drained && l->ticked;
     l->broken = l->as_entry = false;
     l->rests = 0;
     do {
@@ -475,6 +485,7 @@ static void on_drained(struct group_proposal *p, int st, struct slice result)
 {
     struct lane *l = container_of(p, struct lane, proposal);
     sm_move(&l->sm, LANE_RUNS);
+    l->ticked = st == 0;
     go(l, true);
 }
 
@@ -619,6 +630,8 @@ void lane_enter(struct serve_item *i)
             lane_txn_enter(i, name);
         return;
     }
+    if (unlikely(i->lane.keys != NULL) && lane_keys_wait(i, g))
+        return;
     struct lane *busy = map64_get(f->reach->lanes, name);
     struct lane *l = busy != NULL ? busy : lane_create(f, i->request.partition, name);
     /* Take priority only if the lock is known to be released, and only once. Otherwise first_end()
@@ -631,7 +644,12 @@ void lane_enter(struct serve_item *i)
     }
     i->lane.met_lock = false;
     i->state = ITEM_QUEUED;
-    list_push_back(&l->queue, &i->lane.link);
+    if (unlikely(i->lane.keys != NULL) && !PLANTED(home_list_undrained)) {
+        l->broken = true;
+        list_push_front(&l->queue, &i->lane.link); /* the drain serves only one batch */
+    } else {
+        list_push_back(&l->queue, &i->lane.link);
+    }
     if (busy == NULL)
         go(l, false);
 }

@@ -22,7 +22,8 @@
  *   the batch is broken and runs again, before the keyspace's next plain writes and locks.
  * - A request that waited for a lock runs before the leader proposes a new lock in the keyspace,
  *   once for each holder.
- * - A request that had to run again LANE_TRIES_MAX times leaves the lane and locks its keys.
+ * - A request that had to run again LANE_TRIES_MAX times leaves the lane and locks its keys. One
+ *   that lists keys goes back to its sender instead.
  * - A request on strings that older builds would log is logged as a command if its writes are
  *   large. If it needs the lane it is a batch by itself, so the replicas can't refuse what the lane
  *   accepted.
@@ -37,6 +38,7 @@
 #include "base/prng.h"
 #include "route/run_limits.h"
 
+struct lane_keys;
 struct lane_request;
 struct reach;
 struct serve_batch;
@@ -48,6 +50,7 @@ struct lane_item {         /* embedded in a serve_item */
     struct list_node link; /* in a list of a lane or a lane_txn */
     struct prng random;    /* every run starts from this generator state */
     struct reruns reruns;
+    struct lane_keys *keys; /* NULL unless its script lists keys (lane_keys.h) */
     unsigned tries;
     unsigned rows;     /* the most rows that a run reached before a cold one */
     unsigned position; /* its index among the requests of its transaction */

@@ -10,6 +10,7 @@
 #include "machine/machine_history.h"
 #include "machine/machine_writes.h"
 #include "machine/requests.h"
+#include "route/lane_keys.h"
 #include "route/reach.h"
 #include "route/txn.h"
 #include "route/types_switch.h"
@@ -127,8 +128,38 @@ static const char *below_key(struct overlay_rows *rows, unsigned db, struct slic
     return "ERR the key is not of this lane"; /* no client gets the reply of a stopped run */
 }
 
-static const struct overlay_below group_below = {
-    .read = below_read, .read_node = below_read_node, .reach = below_reach, .key = below_key};
+static int below_list(struct overlay_rows *rows, const struct key_query *query,
+                      struct key_page *ret_page)
+{
+    struct run *run = run_of(rows);
+    struct lane_batch *b = run->batch;
+    if (run->outcome == LANE_LEAVES) /* the home may be another partition */
+        return ST_AGAIN;
+    int st = lane_keys_get(b->item, b->group, query, ret_page);
+    if (st == ST_AGAIN || run->locks || (!b->drained && !PLANTED(home_list_undrained))) {
+        stop(run, LANE_LISTS);
+        return ST_AGAIN;
+    }
+    b->logged = true;
+    return st;
+}
+
+/* An expired row is no reason to stop, as the batch is logged. In a cache there is always one. */
+static int below_read_listed(struct overlay_rows *rows, const struct key *key,
+                             struct record *ret_record)
+{
+    int st = group_look(run_of(rows)->batch->group, key, ret_record);
+    if (st == ST_COLD)
+        stop_cold(run_of(rows), key);
+    return st == 0 ? 0 : ST_NOTFOUND;
+}
+
+static const struct overlay_below group_below = {.read = below_read,
+                                                 .read_node = below_read_node,
+                                                 .reach = below_reach,
+                                                 .key = below_key,
+                                                 .list = below_list,
+                                                 .read_listed = below_read_listed};
 
 static void gate_look(struct run *run)
 {

@@ -26,6 +26,7 @@ enum lane_outcome {
     LANE_LATE,     /* the log's time must advance: a row has expired, or the leader is new */
     LANE_NEW,      /* the group does not know the incarnation yet */
     LANE_STALE,    /* the incarnation is closed */
+    LANE_LISTS,    /* a script lists keys, and has to wait for that (lane_keys.h) */
     LANE_NO_ROOM,  /* the request adds data, and the disk is full */
     LANE_NO_TYPES, /* the request needs WIRE_FEATURE_TYPES, which is off */
     LANE_NO_ETCD,  /* the request needs WIRE_FEATURE_ETCD, which is off */
@@ -41,6 +42,8 @@ struct lane_batch {
     uint64_t now_ms, begin_us;
     enum reserve_need allowed; /* the kind of writes that free disk space permits */
     bool types, etcd;          /* these features are on */
+    bool drained;              /* set by the lane: no other write of the keyspace is in flight */
+    struct serve_item *item;   /* set by the lane: of the request that runs */
     unsigned db;
     uint32_t keyspace, incarnation;
     uint16_t home;

@@ -6,7 +6,7 @@
 void push_order_set(struct route *r, unsigned item, bool awaited, bool follows)
 {
     route_item_of(r, item)->awaited = awaited;
-    route_item_of(r, item)->follows = follows;
+    route_item_of(r, item)->follows = route_item_of(r, item)->depends = follows;
     r->reorder |= follows;
 }
 
@@ -18,11 +18,31 @@ static void refuse(struct route *r, struct route_item *push)
                       "command depends on it, and was not carried out\r\n");
 }
 
+/* A push travels with the writes of its own partition. But a leader that is deposed may have
+ * proposed those, and hand only the push back. */
+static bool lost_its_write(const struct route *r, unsigned item)
+{
+    const struct route_item *push = route_item_of(r, item);
+    for (unsigned n = 0; n < item && !push->unsure; n++) {
+        const struct route_item *write = route_item_of(r, n);
+        if (write->awaited && write->state == ITEM_ENDED && write->request.outcome != ROUTE_DONE &&
+            write->request.partition == push->request.partition)
+            return !PLANTED(push_follows_failure);
+    }
+    return false;
+}
+
 /* A push also waits for later writes that are in flight, so that all pushes go in one round. */
 bool push_order_allows(struct route *r, unsigned item)
 {
     struct route_item *push = route_item_of(r, item);
     bool elsewhere = false, waits = false;
+    if (push->tries > 0 && lost_its_write(r, item)) {
+        refuse(r, push);
+        return false;
+    }
+    if (!push->follows)
+        return true;
     for (unsigned n = 0; n < route_item_count(r); n++) {
         const struct route_item *write = route_item_of(r, n);
         if (!write->awaited || write->request.partition == push->request.partition)

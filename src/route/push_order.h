@@ -15,7 +15,7 @@ struct route;
  * push that may have to wait. */
 void push_order_set(struct route *r, unsigned item, bool awaited, bool follows);
 
-/* Whether the unsent item may be sent now. Returns false if it must wait, or was refused. */
+/* Whether the push may be sent now, or again. Returns false if it must wait, or was refused. */
 bool push_order_allows(struct route *r, unsigned item);
 /* Refuses the pushes that still wait when the route times out. */
 void push_order_give_up(struct route *r);

@@ -38,6 +38,7 @@ struct route_item {
     bool needs_first;  /* only the answer to `first` has its reply */
     bool awaited;      /* a write that later pushes wait for (push_order.h) */
     bool follows;      /* a push that may have to wait for an `awaited` write */
+    bool depends;      /* like `follows`, but it stays set once the push is sent */
     uint8_t state;
 };
 

@@ -112,6 +112,16 @@ static void on_over(struct rpc_owner *o)
     route_step_over(r);
 }
 
+/* Whether `after` may have taken effect, so that it is too late for the earlier item `i`. Numbered
+ * writes that were sent together are repeated together: the partition applies each once. */
+static bool has_passed(const struct route_item *after, const struct route_item *i)
+{
+    if (after->state == ITEM_ENDED)
+        return after->request.outcome == ROUTE_DONE || after->request.outcome == ROUTE_UNCERTAIN;
+    return after->unsure && after->request.write && !(i->unsure && i->request.write) &&
+           !PLANTED(home_read_repeated_late);
+}
+
 /* Whether sending the item in this round keeps the order within its partition. */
 static bool in_order(struct route *r, unsigned at)
 {
@@ -130,8 +140,7 @@ static bool in_order(struct route *r, unsigned at)
             continue;
         if (after->state == ITEM_SENT)
             return false; /* wait for the later item's outcome */
-        if (after->state == ITEM_ENDED &&
-            (after->request.outcome == ROUTE_DONE || after->request.outcome == ROUTE_UNCERTAIN)) {
+        if (has_passed(after, i)) {
             route_item_end(r, i, ROUTE_PASSED);
             return false;
         }
@@ -290,7 +299,7 @@ static unsigned gather(struct route *r, unsigned *round, uint64_t *targets)
         if (i->state != ITEM_WAITS || i->due_us > now_us)
             continue;
         if (r->reorder &&
-            ((i->follows && !push_order_allows(r, n)) || !in_order(r, n) || !renew(r, i)))
+            ((i->depends && !push_order_allows(r, n)) || !in_order(r, n) || !renew(r, i)))
             continue;
         if (r->results.len > RESULT_BYTES_MAX && (!i->request.write || (r->queues && !i->unsure))) {
             route_item_refuse(r, i, too_many_results);

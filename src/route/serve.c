@@ -11,6 +11,7 @@
 #include "machine/machine_bytes.h"
 #include "machine/machine_item.h"
 #include "route/excuse.h"
+#include "route/lane_keys.h"
 #include "route/long_replies.h"
 #include "route/serve_backup.h"
 #include "route/serve_private.h"
@@ -23,6 +24,8 @@ static const struct machine_txn nobody;
 
 void serve_end(struct serve_item *i, enum serve_outcome outcome)
 {
+    if (serve_in_lane(i) && unlikely(i->lane.keys != NULL))
+        lane_keys_free(i);
     if (serve_in_lane(i) && i->request.write && outcome == SERVE_DONE)
         long_replies_settle(i->batch->front->reach->long_replies, i);
     if (unlikely(i->scans))

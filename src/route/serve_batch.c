@@ -1,5 +1,6 @@
 /* Moves a batch of requests to the shard that serves them, starts them in order, and returns the
  * batch to its sender. */
+#include "base/planted.h"
 #include "command/front_state.h"
 #include "route/excuse.h"
 #include "route/lane_request.h"
@@ -38,6 +39,8 @@ static bool item_ready(struct serve_batch *b, unsigned at)
         if (before->request.partition != i->request.partition)
             continue;
         if (before->state != ITEM_ENDED) {
+            if (PLANTED(home_write_overtakes) && i->request.write && !serve_in_lane(i))
+                continue;
             if (!(before->state == ITEM_PROPOSED && i->request.write) || serve_in_lane(i))
                 return false; /* only writes may overlap, as the log keeps their order */
         } else if (before->request.outcome == SERVE_MOVED ||

@@ -92,6 +92,8 @@ bool serve_scan(struct serve_item *i, struct group *g);
 void serve_scan_begin(struct serve_item *i, const struct machine_scan *scan, enum machine_op op,
                       uint32_t incarnation, uint64_t now_ms);
 void serve_scan_free(struct serve_item *i);
+/* The item waits until nothing in the partition is locked. Soon new locks wait for its end. */
+void serve_scan_block(struct serve_item *i);
 
 /* MACHINE_CHANGES, once the leadership is confirmed and the gate has let it in. */
 void serve_changes(struct serve_item *i, struct group *g);

@@ -6,6 +6,7 @@
 #include "base/hlc.h"
 #include "base/mem.h"
 #include "command/front_state.h"
+#include "command/scan/scan_cursors.h"
 #include "group/quorums.h"
 #include "route/serve_private.h"
 #include "store/engine.h"
@@ -15,7 +16,9 @@
 struct item_scan {
     struct engine_scan scan;
     struct serve_item *item;
-    struct buffer start; /* of what is left to count */
+    struct buffer start;      /* of what is left to count, or the cursor's key */
+    bool has_cursor, resumed; /* resumed: the result begins with `start` */
+    unsigned db;
     uint64_t counted;
     bool counts;
     int st;
@@ -60,6 +63,21 @@ static bool scan_late(const struct serve_item *i)
     return false;
 }
 
+static void cursor_keep(const struct serve_item *i, struct slice key)
+{
+    scan_cursors_keep(scan_cursors_of(i->batch->front), scan_cursor_of_home(i->scan->db, key), key);
+}
+
+static void cursor_resume(struct item_scan *x, uint64_t cursor)
+{
+    x->resumed = scan_cursors_find(scan_cursors_of(x->item->batch->front), cursor, &x->start);
+    if (!x->resumed)
+        return;
+    x->scan.start = buffer_slice(&x->start);
+    x->scan.has_start = x->scan.start_exclusive = true;
+    x->scan.limit_rows -= x->scan.limit_rows > 1;
+}
+
 static void scan_result(struct serve_item *i, int st)
 {
     struct buffer *out = &i->batch->results;
@@ -70,10 +88,17 @@ static void scan_result(struct serve_item *i, int st)
         buffer_append_u64(out, i->scan->counted);
     } else {
         uint64_t count = st == 0 ? scan->row_count : 0;
+        bool resumed = st == 0 && i->scan->resumed;
         buffer_append_u8(out, st == ST_LIMIT ? MACHINE_LIMIT
                               : scan->more   ? MACHINE_MORE
                                              : MACHINE_ALL);
-        buffer_append_u32(out, (uint32_t)count);
+        buffer_append_u32(out, (uint32_t)count + resumed);
+        if (resumed) {
+            buffer_append_sized(out, buffer_slice(&i->scan->start));
+            buffer_append_u32(out, 0);
+        }
+        if (i->scan->has_cursor && count > 0 && scan->more)
+            cursor_keep(i, scan->rows[count - 1].key);
         for (uint64_t n = 0; n < count; n++) {
             const struct engine_row *row = &scan->rows[n];
             struct slice type = slice_make(&row->type, row->type != 0);
@@ -85,10 +110,27 @@ static void scan_result(struct serve_item *i, int st)
     serve_end(i, SERVE_DONE);
 }
 
+/* Whether the incarnation was closed during the scan, which may then lack dropped rows. */
+static bool scan_stale(const struct serve_item *i)
+{
+    struct group *g = serve_group(i);
+    struct machine_scan scan;
+    enum machine_op op;
+    uint32_t keyspace, incarnation;
+    if (g == NULL || !machine_scan_open(i->request.command, &scan, &op, &keyspace, &incarnation))
+        return false;
+    enum machine_outcome open = machine_open(g, keyspace, incarnation);
+    return open == MACHINE_STALE ||
+           (open == MACHINE_COLD &&
+            cluster_state_dropped(i->batch->front->reach->view->state, incarnation));
+}
+
 static void scan_end(struct serve_item *i, int st)
 {
     if (st != 0 && st != ST_LIMIT)
         serve_end(i, SERVE_BUSY); /* the disk: here or elsewhere, once more */
+    else if (scan_stale(i))
+        serve_answer(i, MACHINE_STALE, slice_make(NULL, 0));
     else
         scan_result(i, st);
     serve_scan_free(i);
@@ -165,8 +207,7 @@ static void on_scanned(struct engine_scan *scan, int st)
         scan_end(i, x->st);
 }
 
-/* A scan waits until nothing in the partition is locked. */
-static void scan_block(struct serve_item *i)
+void serve_scan_block(struct serve_item *i)
 {
     static const struct machine_txn nobody;
     struct reach_part *part = serve_part(i);
@@ -185,7 +226,7 @@ bool serve_scan(struct serve_item *i, struct group *g)
         return false;
     enum machine_outcome open = machine_open(g, keyspace, incarnation);
     if (open == MACHINE_LOCKED) { /* any row may be about to change */
-        scan_block(i);
+        serve_scan_block(i);
         return true;
     }
     if (open == MACHINE_COLD) { /* machine_read() might find the gate now, and runs no scan */
@@ -224,6 +265,10 @@ void serve_scan_begin(struct serve_item *i, const struct machine_scan *ask, enum
         .judge_ms = scan_judge,
         .done = on_scanned,
     };
+    x->has_cursor = ask->has_cursor;
+    x->db = ask->db;
+    if (ask->cursor != 0 && !ask->has_start)
+        cursor_resume(x, ask->cursor);
     i->state = ITEM_SCANS;
     bool running = b->running;
     b->running = true; /* it may be done before engine_scan() returns: who called goes on */

@@ -23,7 +23,7 @@ break a program:
 - **Time limits.** A [script](scripts.md#errors-and-limits) or a [command on a collection](types.md#limits) is aborted without effect after
   5 s by default.
 - **Sizes.** By default a key may have 64 KiB, a value 64 MiB, and a command in a cluster 8 to 64 MiB, depending on memory.
-- **Commands on all keys.** `KEYS` and `SCAN` are refused inside `MULTI`, and in a cluster's scripts. No script may call `DBSIZE` or `FLUSHDB`.
+- **Commands on all keys.** `KEYS` and `SCAN` are refused inside `MULTI`, and in a cluster's scripts without `PARTITIONS 1`. No script may call `DBSIZE` or `FLUSHDB`.
 - **Atomicity and order.** In a cluster `MGET` and `DEL` are atomic only within each partition. Pipelined commands on different keys
   [may be reordered](guarantees.md#atomicity-and-order). Use `MULTI` where that matters.
 - **Failover.** A write can get [`-UNCERTAIN`](guarantees.md#what-an-error-means): it may or may not have been applied.

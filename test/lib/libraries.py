@@ -100,7 +100,7 @@ ALSO_NEEDED = {
     "libraries/debian.php": ["php-illuminate-cache", "php-predis"],
 }
 
-# These run scripts with KEYS or SCAN, which a cluster refuses.
+# These run scripts with KEYS or SCAN, which a cluster refuses in a spread keyspace.
 ALONE = {"Flask-Limiter: reset()"}
 
 HEAD = """# Libraries on top of Redis
@@ -145,7 +145,7 @@ def whole(library):
 
 
 def verdict(parts):
-    return "; ".join(["yes"] + ["%s: standalone only" % part.name.split(": ")[1] for part in parts if part.name in ALONE])
+    return "; ".join(["yes"] + ["%s: standalone, or with `PARTITIONS 1`" % part.name.split(": ")[1] for part in parts if part.name in ALONE])
 
 
 def document():

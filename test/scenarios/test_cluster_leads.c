@@ -3,6 +3,7 @@
 #include "cluster_rig.h"
 
 #include "cluster/cluster_health.h"
+#include "cluster/cluster_leader_zone.h"
 #include "ring/leaders.h"
 
 #define SIZES_US 5000000 /* as in torcd */
@@ -22,7 +23,7 @@ static unsigned planned_for(unsigned partition)
 {
     const struct ring_map *map = cluster_state_map(cluster_sim_newest(&rig.sim));
     uint8_t owners[CLUSTER_SIM_PARTITIONS + 1];
-    ring_leaders(map, 1, owners);
+    ring_leaders(map, 1, cluster_leader_zone(cluster_sim_newest(&rig.sim)), owners);
     return (unsigned)ring_map_row(map, 0, partition)->owners.list[owners[partition]].node;
 }
 
@@ -175,13 +176,42 @@ static void test_older_build(void **state)
     rig_end(&rig);
 }
 
+/* The zone gets all leaderships, and gets them back after a failure, unless a member is older. */
+static void test_leader_zone(void **state)
+{
+    const struct cluster_command zone = {.code = CLUSTER_ZONE,
+                                         .zone = {.node = 2, .zone = slice_str("near")}};
+    const struct cluster_command set = {
+        .code = CLUSTER_SET,
+        .set = {.name = slice_str("leader-zone"), .present = 1, .value = slice_str("near")}};
+    found(4, 8);
+    assert_int_equal(command(&rig, 1, &zone).st, 0);
+    assert_int_equal(command(&rig, 1, &set).st, 0);
+    assert_int_equal(await_plan(3), 0);
+    assert_int_equal(leads(2), 8);
+
+    process_die(rig.sim.p[2], PROCESS_KILL);
+    rig_run(&rig, 3000);
+    assert_int_equal(leads(1) + leads(3), 8);
+    start(2, 3);
+    assert_int_equal(await_plan(3), 0);
+    assert_int_equal(leads(2), 8);
+
+    process_die(rig.sim.p[3], PROCESS_KILL);
+    start(3, 3);
+    host(3)->cluster->options.features &= ~(UINT64_C(1) << WIRE_FEATURE_HOME_SCANS);
+    rig_run(&rig, 10000);
+    assert_int_equal(await_plan(3), 0);
+    assert_in_range(leads(2), 2, 3);
+    rig_end(&rig);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_grown),
-        cmocka_unit_test(test_unpinned_returns),
-        cmocka_unit_test(test_pinned_stays),
-        cmocka_unit_test(test_older_build),
+        cmocka_unit_test(test_grown),        cmocka_unit_test(test_unpinned_returns),
+        cmocka_unit_test(test_pinned_stays), cmocka_unit_test(test_older_build),
+        cmocka_unit_test(test_leader_zone),
     };
     if (argc == 3) { /* test_cluster_leads FROM SEEDS */
         uint64_t from = strtoull(argv[1], NULL, 10), seeds = strtoull(argv[2], NULL, 10);

@@ -9,6 +9,7 @@
 #include "command/atomic/eval_private.h"
 #include "command/dispatch.h"
 #include "command/pubsub/pubsub.h"
+#include "ring/slot.h"
 
 /* How long a run continues after a missed row, only to discover other rows that it needs: a
  * minimum, plus a multiple of its time so far. So each run gets several times as far as the last.
@@ -77,15 +78,18 @@ static bool lists_keys(const struct command *cmd)
 
 /* Returns the error for a command that Redis allows in scripts but Torc does not; otherwise
  * NULL. */
-static const char *not_there(const struct command *cmd, const struct call *outer)
+static const char *not_there(const struct command *cmd, const struct eval_run *run)
 {
+    const struct call *outer = run->rows->outer;
     bool away = outer->script == NULL; /* in a cluster, where a script has no connection */
     const uint32_t never = CMD_ASYNC | CMD_KEYSPACES | (away ? CMD_ALL : 0);
     bool plain = cmd->does == DO_ping || cmd->does == DO_echo || cmd->does == DO_time ||
                  cmd->does == DO_select || cmd->does == DO_publish || cmd->does == DO_spublish;
-    if (lists_keys(cmd) && (away || outer->in_exec || outer->command->does == DO_exec))
-        return away ? "ERR This command is not available in scripts of a cluster: use SCAN outside"
-                    : "ERR This command is not available in scripts inside MULTI: use SCAN outside";
+    if (lists_keys(cmd) && away &&
+        (run->db != outer->db || run->rows->place.spaces->home[run->db] == SLOT_NO_HOME))
+        return EVAL_NO_KEYS_TEXT ", or select a keyspace with PARTITIONS 1 before EVAL.";
+    if (lists_keys(cmd) && (outer->in_exec || outer->command->does == DO_exec))
+        return "ERR This command is not available in scripts inside MULTI: use SCAN outside";
     if (lists_keys(cmd))
         return NULL;
     if (away && (cmd->flags & CMD_SESSION) && !plain)
@@ -117,7 +121,7 @@ static const char *call_error(const struct eval_run *run, const struct command *
         return NOT_ALLOWED;
     if (run->read_only && (cmd->flags & writes))
         return "ERR Write commands are not allowed from read-only scripts.";
-    const char *why = not_there(cmd, run->rows->outer);
+    const char *why = not_there(cmd, run);
     *ret_own = why != NULL;
     return why;
 }
@@ -198,7 +202,7 @@ bool eval_call_command(struct eval_run *run, struct call *sub)
         call_select(run, sub);
         return true;
     }
-    if ((cmd->flags & CMD_ALL) || lists_keys(cmd)) {
+    if ((cmd->flags & CMD_ALL) || (lists_keys(cmd) && sub->script != NULL)) {
         overlay_rows_reach_all(run->rows, (cmd->flags & CMD_ALL) != 0);
         if (run->rows->missed)
             return false;

@@ -179,8 +179,11 @@ static const char *alone_key(struct overlay_rows *rows, unsigned db, struct slic
     return NULL;
 }
 
-static const struct overlay_below alone = {
-    .read = alone_read, .read_node = alone_read_node, .reach = alone_reach, .key = alone_key};
+static const struct overlay_below alone = {.read = alone_read,
+                                           .read_node = alone_read_node,
+                                           .reach = alone_reach,
+                                           .key = alone_key,
+                                           .read_listed = alone_read};
 
 void overlay_rows_init(struct overlay_rows *rows, struct call *outer, struct overlay *overlay,
                        const uint32_t *ids, struct buffer *scratch)

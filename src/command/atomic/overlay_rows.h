@@ -11,6 +11,8 @@
 #include "store/overlay.h"
 #include "types/tree_ahead.h"
 
+struct key_page;
+struct key_query;
 struct overlay_rows;
 
 struct overlay_below {
@@ -23,6 +25,11 @@ struct overlay_below {
     /* Builds a key. Returns NULL, or the error text if the database can't be used. */
     const char *(*key)(struct overlay_rows *rows, unsigned db, struct slice bytes,
                        struct key *ret_key);
+    /* key_lists_get() for a home; ST_AGAIN sets `missed`. Only a lane has it. */
+    int (*list)(struct overlay_rows *rows, const struct key_query *query,
+                struct key_page *ret_page);
+    /* Like read(), for a key of a list. The record may have expired. */
+    int (*read_listed)(struct overlay_rows *rows, const struct key *key, struct record *ret_record);
 };
 
 struct overlay_rows {

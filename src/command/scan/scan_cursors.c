@@ -7,9 +7,11 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "command/front_state.h"
 
 #define CURSOR_BITS 53
 #define CHECK_BITS  9
+#define CHECK_MASK  ((1u << CHECK_BITS) - 1)
 #define DB_BITS     6
 #define KEY_SEED    0x5ca4
 #define CHECK_SEED  0x5ca5
@@ -21,7 +23,7 @@ struct kept {
 
 struct scan_cursors {
     atomic_flag lock; /* held for a copy of a key */
-    struct kept kept[SCAN_CURSORS_KEPT];
+    struct kept of_clients[SCAN_CURSORS_KEPT], of_scripts[SCAN_CURSORS_KEPT];
 };
 
 /* --- numbers --- */
@@ -45,18 +47,29 @@ uint64_t scan_key_hash(unsigned partitions, struct slice key)
 
 uint64_t scan_cursor_write(unsigned partitions, const struct scan_position *p)
 {
+    partitions = p->home ? 1 : partitions;
     CHECK(p->db < 1u << DB_BITS && p->partition < partitions);
     CHECK(p->partition != 0 || p->key_hash != 0);
     uint64_t number = p->key_hash << partition_bits(partitions) | p->partition;
     number = number << DB_BITS | p->db;
-    return number << CHECK_BITS | check_of(number);
+    return number << CHECK_BITS | (check_of(number) ^ (p->home ? CHECK_MASK : 0));
+}
+
+uint64_t scan_cursor_of_home(unsigned db, struct slice key)
+{
+    const struct scan_position p = {.db = db, .key_hash = scan_key_hash(1, key), .home = true};
+    return scan_cursor_write(1, &p);
 }
 
 int scan_cursor_read(unsigned partitions, uint64_t cursor, struct scan_position *ret_position)
 {
     uint64_t number = cursor >> CHECK_BITS;
-    if (cursor >> CURSOR_BITS != 0 || (cursor & ((1u << CHECK_BITS) - 1)) != check_of(number))
+    uint64_t flipped = (cursor & CHECK_MASK) ^ check_of(number);
+    bool home = flipped == CHECK_MASK && number >> DB_BITS != 0;
+    if (cursor >> CURSOR_BITS != 0 || (flipped != 0 && !home))
         return ST_NOTFOUND;
+    partitions = home ? 1 : partitions;
+    ret_position->home = home;
     ret_position->db = number & ((1u << DB_BITS) - 1);
     number >>= DB_BITS;
     ret_position->partition = (unsigned)number & (partitions - 1);
@@ -75,16 +88,32 @@ struct scan_cursors *scan_cursors_create(void)
 
 void scan_cursors_destroy(struct scan_cursors *t)
 {
-    for (unsigned i = 0; t != NULL && i < SCAN_CURSORS_KEPT; i++)
-        buffer_free(&t->kept[i].key);
+    for (unsigned i = 0; t != NULL && i < SCAN_CURSORS_KEPT; i++) {
+        buffer_free(&t->of_clients[i].key);
+        buffer_free(&t->of_scripts[i].key);
+    }
     free(t);
 }
 
-static struct kept *lock_place(struct scan_cursors *t, uint64_t cursor)
+/* The node's table hangs at the front of shard 0. Whichever thread comes first makes it. */
+struct scan_cursors *scan_cursors_of(struct front *f)
+{
+    struct scan_cursors **at = &f->group->fronts[0]->scans;
+    struct scan_cursors *t = __atomic_load_n(at, __ATOMIC_ACQUIRE);
+    if (t != NULL)
+        return t;
+    struct scan_cursors *fresh = scan_cursors_create();
+    if (__atomic_compare_exchange_n(at, &t, fresh, false, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE))
+        return fresh;
+    scan_cursors_destroy(fresh);
+    return t;
+}
+
+static struct kept *lock_place(struct scan_cursors *t, struct kept *places, uint64_t cursor)
 {
     while (atomic_flag_test_and_set_explicit(&t->lock, memory_order_acquire))
         ;
-    return &t->kept[hash_murmur3(0, &cursor, sizeof(cursor)) % SCAN_CURSORS_KEPT];
+    return &places[hash_murmur3(0, &cursor, sizeof(cursor)) % SCAN_CURSORS_KEPT];
 }
 
 static void unlock(struct scan_cursors *t)
@@ -92,23 +121,38 @@ static void unlock(struct scan_cursors *t)
     atomic_flag_clear_explicit(&t->lock, memory_order_release);
 }
 
-void scan_cursors_keep(struct scan_cursors *t, uint64_t cursor, struct slice key)
+static void keep(struct scan_cursors *t, struct kept *places, uint64_t cursor, struct slice key)
 {
     if (key.len > SCAN_CURSORS_KEY_BYTES)
         return;
-    struct kept *kept = lock_place(t, cursor);
+    struct kept *kept = lock_place(t, places, cursor);
     kept->cursor = cursor;
     buffer_clear(&kept->key);
     buffer_append_slice(&kept->key, key);
     unlock(t);
 }
 
-bool scan_cursors_find(struct scan_cursors *t, uint64_t cursor, struct buffer *key)
+void scan_cursors_keep(struct scan_cursors *t, uint64_t cursor, struct slice key)
 {
-    const struct kept *kept = lock_place(t, cursor);
+    keep(t, t->of_clients, cursor, key);
+}
+
+void scan_cursors_keep_for_script(struct scan_cursors *t, uint64_t cursor, struct slice key)
+{
+    keep(t, t->of_scripts, cursor, key);
+}
+
+static bool find(struct scan_cursors *t, struct kept *places, uint64_t cursor, struct buffer *key)
+{
+    const struct kept *kept = lock_place(t, places, cursor);
     bool found = kept->cursor == cursor;
     if (found)
         buffer_append_slice(key, buffer_slice(&kept->key));
     unlock(t);
     return found;
+}
+
+bool scan_cursors_find(struct scan_cursors *t, uint64_t cursor, struct buffer *key)
+{
+    return find(t, t->of_clients, cursor, key) || find(t, t->of_scripts, cursor, key);
 }

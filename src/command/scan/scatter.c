@@ -7,8 +7,10 @@
 #include "command/dispatch.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
+#include "ring/slot.h"
 
-#define ROUND_ROWS_SPARE 8 /* asked for beside a part's share of the limit */
+#define ROUND_ROWS_SPARE 8    /* asked for beside a part's share of the limit */
+#define HOME_ROUND_ROWS  4096 /* a home is the only part */
 
 struct scatter_kept {
     struct scatter_kept *next;
@@ -298,7 +300,9 @@ void call_scan(struct call *c, const struct call_scan *scan, call_scan_fn *then)
     if (s->ops->rounds && scan->partition < 0) {
         uint64_t rows = scan->limit_bytes / sizeof(struct engine_row) + 1; /* no more fit */
         rows = scan->limit_rows < rows ? scan->limit_rows : rows;
-        s->round_rows = rows / c->node->partitions * 2 + ROUND_ROWS_SPARE;
+        s->round_rows = c->front->homes[c->db] != SLOT_NO_HOME
+                            ? HOME_ROUND_ROWS
+                            : rows / c->node->partitions * 2 + ROUND_ROWS_SPARE;
     }
     start(s, c);
 }

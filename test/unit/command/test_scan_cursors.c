@@ -32,6 +32,12 @@ static void test_numbers(void **state)
             assert_int_equal(found.db, p.db);
             assert_int_equal(found.partition, p.partition);
             assert_true(found.key_hash == p.key_hash);
+            assert_false(found.home);
+
+            cursor = scan_cursor_of_home(p.db, key);
+            assert_true(cursor != 0 && cursor < JAVASCRIPT_MAX);
+            assert_int_equal(scan_cursor_read(partitions, cursor, &found), 0);
+            assert_true(found.home && found.db == p.db && found.key_hash == scan_key_hash(1, key));
         }
     }
 }
@@ -55,8 +61,10 @@ static void test_keys_kept(void **state)
     assert_true(scan_cursors_find(t, 5, &key));
     assert_true(slice_equal(buffer_slice(&key), slice_str("a key")));
     assert_false(scan_cursors_find(t, 6, &key));
+    scan_cursors_keep_for_script(t, 8, slice_str("a script's key"));
     for (uint64_t i = 100; i < 100 + 20 * SCAN_CURSORS_KEPT; i++)
         scan_cursors_keep(t, i, slice_str("another"));
+    assert_true(scan_cursors_find(t, 8, &key));
     assert_false(scan_cursors_find(t, 5, &key));
     static const uint8_t text[SCAN_CURSORS_KEY_BYTES + 1];
     scan_cursors_keep(t, 7, slice_make(text, sizeof(text)));

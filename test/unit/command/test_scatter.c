@@ -141,6 +141,7 @@ static void scan(bool clustered, const struct call_scan *what)
     group.scatter = &shards;
     group.relay = &relay;
     front.clustered = clustered;
+    front.homes = node.keyspaces.home;
     pending = (struct call_pending){.session = &session};
     pending.call =
         (struct call){.front = &front, .node = &node, .session = &session, .pending = &pending};

@@ -39,11 +39,12 @@ static void propose(struct cluster *c)
 }
 
 /* Counts the partitions that each member leads. */
-static void count_leads(const struct cluster *c, unsigned layers, unsigned *ret_leads)
+static void count_leads(const struct cluster *c, unsigned layers, const char *zone,
+                        unsigned *ret_leads)
 {
     struct ring_map *map = make_map(c, layers);
     uint8_t *owners = mem_alloc(c->partitions * layers + 1);
-    ring_leaders(map, (1u << layers) - 1, owners);
+    ring_leaders(map, (1u << layers) - 1, zone, owners);
     memset(ret_leads, 0, c->member_count * sizeof(*ret_leads));
     for (unsigned layer = 0; layer < layers; layer++) {
         for (unsigned p = 0; p < c->partitions; p++) {
@@ -72,7 +73,7 @@ static void test_growing(void **state)
                 continue;
             propose(&c);
             unsigned layers = 1 + seed % 3, share = layers * c.partitions / c.member_count;
-            count_leads(&c, layers, leads);
+            count_leads(&c, layers, "", leads);
             for (unsigned i = 0; i < c.member_count; i++) {
                 assert_in_range(leads[i], share - 2, share + 2);
                 for (unsigned p = 0; p < c.partitions; p++)
@@ -95,13 +96,33 @@ static void test_weights(void **state)
     c.members[1] = make_member(22, 1, 100);
     c.members[2] = make_member(33, 2, 200);
     propose(&c);
-    count_leads(&c, 1, leads);
+    count_leads(&c, 1, "", leads);
     assert_in_range(leads[0], 63, 65);
     assert_in_range(leads[2], 127, 129);
     c.members[2].state = RING_LEAVING; /* it still has its replicas */
-    count_leads(&c, 1, leads);
+    count_leads(&c, 1, "", leads);
     assert_int_equal(leads[0], 128);
     assert_int_equal(leads[2], 0);
+    cluster_done(&c);
+}
+
+/* The nodes of the zone share all leaderships. A zone that can't lead changes nothing. */
+static void test_zone(void **state)
+{
+    unsigned leads[6], plain[6];
+    struct cluster c = {.partitions = 256, .replicas = 3, .member_count = 6};
+    for (unsigned m = 0; m < c.member_count; m++)
+        c.members[m] = make_member(11 + m, m / 3, 100);
+    propose(&c);
+    count_leads(&c, 1, "zone-1", leads);
+    for (unsigned m = 0; m < 3; m++) {
+        assert_int_equal(leads[m], 0);
+        assert_in_range(leads[3 + m], 85, 86);
+        c.members[3 + m].state = RING_LEAVING;
+    }
+    count_leads(&c, 1, "zone-1", leads);
+    count_leads(&c, 1, "", plain);
+    assert_memory_equal(leads, plain, sizeof(leads));
     cluster_done(&c);
 }
 
@@ -110,6 +131,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_growing),
         cmocka_unit_test(test_weights),
+        cmocka_unit_test(test_zone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
