@@ -20,9 +20,8 @@ Torc's [commands](commands.md) reply as in Redis 7.0, byte for byte, except as l
 break a program:
 
 - **Missing features.** `CLIENT TRACKING`, functions, modules, and Redis' replication (`REPLICAOF`, `SYNC`, `MIGRATE`) get an error.
-- **Time limits.** A [script](scripts.md#errors-and-limits) or a [command on a collection](types.md#limits) is aborted without effect after
-  5 s by default.
-- **Sizes.** By default a key may have 64 KiB, a value 64 MiB, and a command in a cluster 8 to 64 MiB, depending on memory.
+- **[Limits](limits.md).** By default a script or a command on a collection is aborted without effect after 5 s. A key may have 64 KiB,
+  a value 64 MiB, and the writes of a request in a cluster up to 64 MiB.
 - **Commands on all keys.** `KEYS` and `SCAN` are refused inside `MULTI`, and in a cluster's scripts without `PARTITIONS 1`. No script may call `DBSIZE` or `FLUSHDB`.
 - **Atomicity and order.** In a cluster `MGET` and `DEL` are atomic only within each partition. Pipelined commands on different keys
   [may be reordered](guarantees.md#atomicity-and-order). Use `MULTI` where that matters.
