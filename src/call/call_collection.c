@@ -236,7 +236,7 @@ static int check_sizes(struct run *run)
 static int rows_check(struct tree_rows *rows)
 {
     struct run *run = run_of(rows);
-    if (run->cold_nodes >= COLD_NODES_MAX + run->read_nodes)
+    if (run->cold_nodes >= COLD_NODES_MAX + run->read_nodes && !run->copies)
         return ST_COLD;
     return time_is_over(run) ? exceed(run, REFUSAL_TIME) : check_sizes(run);
 }
