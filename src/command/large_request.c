@@ -5,6 +5,7 @@
 #include "base/logger.h"
 #include "command/atomic/multi.h"
 #include "command/session_state.h"
+#include "command/stats/limit_errors.h"
 
 #define PROGRESS_US    5000000
 #define PROGRESS_BYTES (5u << 20)
@@ -74,6 +75,7 @@ void large_request_tick(struct session *s, uint64_t now_us)
               q->bytes);
     large_request_end(s);
     reply_write_error(&s->reply, slice_str(TOO_SLOW_TEXT));
+    limit_errors_note(s, slice_str(TOO_SLOW_TEXT), NULL, NULL, 0);
     s->closing = true;
     s->ops->wake(s->host);
 }

@@ -30,7 +30,8 @@
     X(CACHE, "cache-memory", "raise cache-memory, or read less in one request")                   \
     X(ARGUMENTS, "argument-size", "no setting raises this limit: use fewer or shorter arguments") \
     X(READS, "read-size", "no setting raises this limit: read less in one request")               \
-    X(WRITES, "write-size", "no setting raises this limit: write less in one request")
+    X(WRITES, "write-size", "no setting raises this limit: write less in one request")            \
+    X(RATE, "upload-speed", "no setting lowers this limit: send large requests at 1 MiB/s or more")
 
 enum refused_limit {
 #define X(NAME, name, remedy) REFUSED_##NAME,

@@ -37,6 +37,7 @@ static const struct {
     {REFUSED_BULK, "string exceeds maximum allowed size (proto-max-bulk-len*"},
     {REFUSED_BULK, "Protocol error: invalid bulk length"},
     {REFUSED_QUERY, "Protocol error: the request is larger than *"},
+    {REFUSED_RATE, "a large request arrived at less than *"},
     {REFUSED_MESSAGE, "the message is longer than *"},
     {REFUSED_SCRIPT_MEMORY, "The script was stopped, as it needed more memory *"},
     {REFUSED_SCRIPT_CACHE, "the scripts that were loaded fill *"},
