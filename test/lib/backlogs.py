@@ -6,7 +6,7 @@ import re
 from report import check, check_equal
 from resp import Closed, ErrorReply, encode
 
-STEP = 50000  # elements that one command adds
+STEP = 125000  # elements that one command adds
 TYPES = ("hash", "set", "list", "zset", "stream")
 ADD = {"hash": "HSET", "set": "SADD", "list": "RPUSH", "zset": "ZADD"}
 COUNT = {"hash": "HLEN", "set": "SCARD", "list": "LLEN", "zset": "ZCARD", "stream": "XLEN"}
