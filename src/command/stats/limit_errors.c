@@ -49,7 +49,6 @@ static const struct {
     {REFUSED_ARGUMENTS, "The payload is too long *"},
     {REFUSED_ARGUMENTS, "the name of a channel has up to *"},
     {REFUSED_ARGUMENTS, "more than * them in several steps*"},
-    {REFUSED_ARGUMENTS, "it watches more than *"},
     {REFUSED_ARGUMENTS, "a command can block on at most *"},
     {REFUSED_ARGUMENTS, "it watches more than *"},
     {REFUSED_ARGUMENTS, "matching the pattern takes too long*"},
