@@ -196,6 +196,7 @@ struct groups {
     uint64_t read_last;    /* number given to a read */
     struct group_log_owner log_owner;
     uint64_t step_us;          /* the time of steps, while many are made at once; 0: the clock's */
+    uint32_t waited_ms;        /* the current frame had arrived this long before step_us */
     struct list_head finished; /* struct group_proposal with their results */
     struct list_head reads_finished; /* struct group_read that failed */
     struct map64 *peers;

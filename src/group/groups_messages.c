@@ -8,6 +8,8 @@
 #include "base/status.h"
 #include "group/group_prefetch.h"
 #include "group/group_private.h"
+#include "group/groups_messages.h"
+#include "raft/fresh.h"
 
 #define SKEW_MS_MAX     500  /* a peer's clock further ahead does not move ours */
 #define PEERS_MAX       4096 /* beyond, messages to others are dropped as if lost */
@@ -189,6 +191,8 @@ static void message_in(struct groups *gs, uint64_t from, const struct raft_messa
         group_heard(g, message->from, from);
         group_step(g, &(struct raft_event){.type = RAFT_MESSAGE, .message = message});
     }
+    if (unlikely(gs->waited_ms != 0) && g->raft != NULL)
+        raft_message_waited(g->raft, gs->step_us, gs->waited_ms);
 }
 
 static void node_message_in(struct groups *gs, uint64_t from, const struct raft_message *message)
@@ -255,6 +259,11 @@ static void prefetch(struct groups *gs, const struct raft_message *messages,
 
 void groups_message(struct groups *gs, struct slice bytes)
 {
+    groups_message_queued(gs, bytes, UINT64_MAX);
+}
+
+void groups_message_queued(struct groups *gs, struct slice bytes, uint64_t arrived_us)
+{
     struct frame frame;
     int st = frame_parse(bytes, gs->options.cluster, gs->options.node, &gs->refusals, &frame);
     if (st != 0) {
@@ -272,6 +281,7 @@ void groups_message(struct groups *gs, struct slice bytes)
     groups_clock_heard(gs, frame.head.from, frame.head.stamp);
     hlc_merge(&gs->shard->hlc, frame.head.stamp, gs->shard->now_ms, SKEW_MS_MAX);
     gs->step_us = gs->shard->env->ops->now_mono_us(gs->shard->env); /* it has come by now */
+    gs->waited_ms = gs->step_us > arrived_us ? (uint32_t)((gs->step_us - arrived_us) / 1000) : 0;
     for (bool more = true; more;) {
         struct raft_message messages[AHEAD_MESSAGES];
         unsigned count = read_ahead(gs, &frame, messages, &more);

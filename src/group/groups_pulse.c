@@ -204,6 +204,7 @@ void groups_pulse_message(struct groups *gs, uint64_t node, const struct raft_me
     pair->their_epoch = m->from;
     pair->shards = p->shards;
     pair->bond.heard_us = now_us;
+    pair->bond.waited_ms = gs->waited_ms;
     if (m->term > pair->their_round)
         pair->their_round = m->term;
     if (m->to != pair->epoch || p->answered == 0 || p->answered > now_us)

@@ -41,6 +41,7 @@
 struct peers_frame {
     struct peers_frame *next; /* of the receiver's mailbox */
     struct peers *peers;
+    uint64_t arrived_us; /* monotonic */
     size_t len;
     uint8_t bytes[];
 };

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "net/os.h"
 #include "net/peers_private.h"
 
 /* What of a frame is for which shard. */
@@ -45,7 +46,7 @@ void peers_resume(struct peers *p)
 static struct peers_frame *frame_make(struct peers *p, void *block, size_t len)
 {
     struct peers_frame *frame = block != NULL ? block : mem_alloc(sizeof(*frame) + len);
-    *frame = (struct peers_frame){.peers = p, .len = len};
+    *frame = (struct peers_frame){.peers = p, .arrived_us = os_mono_us(), .len = len};
     atomic_fetch_add_explicit(&p->waiting, len, memory_order_relaxed);
     return frame;
 }

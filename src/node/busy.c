@@ -14,6 +14,7 @@
 /* A shard that was busy has not read its messages, so it excuses the silence of all others. That
  * hides real failures, and so it is only for turns that ordinary load does not cause. */
 #define STALLED_US  200000
+#define HELD_US     100000
 #define CAP_MS_MAX  120000
 #define SENDERS_MAX 128 /* a further sender replaces the one whose last signal is the oldest */
 
@@ -24,8 +25,10 @@ struct sender {
 };
 
 struct busy {
-    uint64_t ran_us[NODE_SHARDS_MAX];   /* of each local shard, at its last sample */
-    struct sender senders[SENDERS_MAX]; /* filled from the front; `shards` is 0 in unused ones */
+    bool held_long;                       /* relaxed atomic */
+    uint64_t sampled_us[NODE_SHARDS_MAX]; /* when ran_us was taken */
+    uint64_t ran_us[NODE_SHARDS_MAX];     /* of each local shard, at its last sample */
+    struct sender senders[SENDERS_MAX];   /* filled from the front; `shards` is 0 in unused ones */
 };
 
 #define GET(field)        __atomic_load_n(&(field), __ATOMIC_RELAXED)
@@ -81,18 +84,28 @@ struct busy_look busy_look(struct node *node, const struct busy_sample *samples,
 {
     struct busy *b = node->busy;
     uint64_t mask = 0, stalled = 0;
-    bool works = false;
+    bool works = false, again = false, held_long = false;
     for (unsigned i = 0; i < node->shards; i++) {
-        if (samples[i].turn_us < BUSY_TURN_US)
+        const struct busy_sample *s = &samples[i];
+        if (s->turn_us < BUSY_TURN_US)
+            continue;
+        /* At a turn's first sample, the CPU time may all be that of earlier turns. */
+        bool first = b->sampled_us[i] + s->turn_us < now_us;
+        bool worked = s->ran_us >= b->ran_us[i] + WORKED_US && !(first && s->sleeps);
+        b->ran_us[i] = s->ran_us;
+        b->sampled_us[i] = now_us;
+        again = true;
+        held_long |= s->held && s->turn_us >= HELD_US;
+        if (worked || s->logs_large || PLANTED(busy_without_cpu))
+            works = true;
+        else if (s->sleeps && !s->held)
             continue;
         mask |= UINT64_C(1) << i;
-        stalled |= (uint64_t)(samples[i].turn_us >= STALLED_US) << i;
-        works |= samples[i].ran_us >= b->ran_us[i] + WORKED_US || PLANTED(busy_without_cpu);
-        works |= samples[i].logs_large;
-        b->ran_us[i] = samples[i].ran_us;
+        stalled |= (uint64_t)(s->turn_us >= STALLED_US) << i;
     }
+    SET(b->held_long, held_long);
     if (!works || node_disk_hung(node))
-        return (struct busy_look){.again = mask != 0};
+        return (struct busy_look){.again = again};
 
     const struct settings *settings = __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE);
     uint32_t cap_ms = (uint32_t)settings->script_time_max + BUSY_SPARE_US / 1000;
@@ -103,6 +116,11 @@ struct busy_look busy_look(struct node *node, const struct busy_sample *samples,
     if (stalled != 0)
         record(b, BUSY_SELF, node->shards, stalled, cap_ms, now_us);
     return look;
+}
+
+bool busy_held_long(const struct node *node)
+{
+    return GET(node->busy->held_long);
 }
 
 int busy_heard(struct node *node, uint64_t from, struct slice signal, uint64_t now_us)

@@ -1,8 +1,8 @@
 /* Busy signals: they tell a shard that runs a long command from one that has failed.
  *
  * 1. A thread that is no shard samples the shards' turns (busy_look()). While one of them is long
- *    and uses CPU time, it sends signals to all other nodes. They name every shard in a long turn,
- *    since the others may be waiting for the one that works.
+ *    and uses CPU time, it sends signals to all other nodes. They name each shard in a long turn
+ *    that works, waits for a CPU or a large record, or is held by another shard.
  * 2. Receivers keep the time of the last signal for each remote shard (busy_heard()).
  * 3. Raft and requests count their timeouts from that time (busy_excuse_us()): it is an "excuse".
  *
@@ -39,6 +39,8 @@ struct busy_sample {
     uint64_t turn_us; /* the age of the shard's turn; 0: it is between turns */
     uint64_t ran_us;  /* its thread's CPU time; needed only if the turn is long */
     bool logs_large;  /* it may be waiting for a large record of the log, or for room after one */
+    bool sleeps;      /* its thread waits, and not for a CPU */
+    bool held;        /* by another shard */
 };
 
 struct busy_look {
@@ -50,6 +52,8 @@ struct busy_look {
 
 /* Takes one sample for each shard. */
 struct busy_look busy_look(struct node *node, const struct busy_sample *samples, uint64_t now_us);
+/* Whether the last look found a held shard whose turn had lasted for 100 ms. From any thread. */
+bool busy_held_long(const struct node *node);
 /* Records a signal that has just arrived. ST_PROTOCOL: it is malformed. */
 int busy_heard(struct node *node, uint64_t from, struct slice signal, uint64_t now_us);
 

@@ -25,6 +25,7 @@ bool raft_leader_heard(struct raft *r, const struct raft_message *m, bool *ret_c
     raft_follow(r, m->term, m->from);
     r->fresh_us = raft_fresh_us(r);
     r->heard_us = r->now_us ? r->now_us : 1;
+    r->waited_ms = 0;
     r->vote_took = r->campaigns = 0;
     raft_election_reset(r);
     *ret_current = true;

@@ -27,13 +27,15 @@ bool raft_leader_idle(const struct raft *r)
     return r->peer_count > 0;
 }
 
-/* Updates the follower as if a heartbeat had arrived at heard_us. */
-static void follower_heard(struct raft *r, uint64_t heard_us)
+/* Updates the follower as if a heartbeat had been handled at heard_us. */
+static void follower_heard(struct raft *r, uint64_t heard_us, uint32_t waited_ms)
 {
     uint64_t promised_us = r->promise_ms != 0 ? heard_us + raft_ms(r->promise_ms) : 0;
     /* An append in the pulse's frame has set r->heard_us already, but made no long promise. */
     if (heard_us <= r->heard_us && promised_us <= r->voting_from_us)
         return;
+    if (heard_us > r->heard_us)
+        r->waited_ms = waited_ms;
     advance(&r->heard_us, heard_us);
     advance(&r->now_us, heard_us);
     advance(&r->voting_from_us, promised_us);
@@ -49,7 +51,7 @@ static void peer_heard(struct raft *r, struct raft_peer *p)
 void raft_bonds_read(struct raft *r)
 {
     if (raft_follower_bound(r) && !PLANTED(pulse_promises_nothing))
-        follower_heard(r, r->bond->heard_us);
+        follower_heard(r, r->bond->heard_us, r->bond->waited_ms);
     if (r->role != RAFT_LEADER)
         return;
     for (unsigned i = 0; i < r->peer_count; i++)
@@ -103,7 +105,7 @@ bool raft_bond_accept(struct raft *r, const struct raft_message *bind, struct ra
     if (!follows || !stored || !quiet(r) || r->commit != bind->bind.commit ||
         raft_quorum_alone(r) || (r->bond != NULL && r->bond != bond))
         return false;
-    follower_heard(r, now_us); /* covers the pulses that were acknowledged before */
+    follower_heard(r, now_us, 0); /* covers the pulses that were acknowledged before */
     r->fresh = true;
     r->bond = bond;
     bond->used = true;

@@ -18,9 +18,10 @@
 #include "raft/raft.h"
 
 struct raft_bond {
-    uint64_t heard_us;    /* when the last pulse arrived */
+    uint64_t heard_us;    /* when the last pulse was handled */
     uint64_t answered_us; /* when a pulse last brought a new acknowledgement; for check-quorum */
     uint64_t lease_us;    /* until when the acknowledged pulses support a lease */
+    uint32_t waited_ms;   /* the last pulse had arrived this long before heard_us */
     bool used;            /* a replica has joined it */
     bool broken;
 };

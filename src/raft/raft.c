@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "raft/fresh.h"
 #include "raft/raft_private.h"
 
 static bool limits_valid(const struct raft_limits *l)
@@ -305,12 +306,20 @@ uint64_t raft_heard_us(const struct raft *r)
     return pulsed && r->bond->heard_us > r->heard_us ? r->bond->heard_us : r->heard_us;
 }
 
+void raft_message_waited(struct raft *r, uint64_t step_us, uint32_t waited_ms)
+{
+    if (r->heard_us >= step_us)
+        r->waited_ms = waited_ms;
+}
+
 uint64_t raft_fresh_us(const struct raft *r)
 {
     if (PLANTED(busy_keeps_fresh) && r->fresh)
         return raft_excused_us(r, r->leader, raft_heard_us(r));
-    if (r->fresh)
-        return raft_heard_us(r);
+    if (r->fresh) {
+        uint64_t heard_us = raft_heard_us(r);
+        return heard_us - raft_ms(heard_us > r->heard_us ? r->bond->waited_ms : r->waited_ms);
+    }
     return r->started && r->role != RAFT_LEADER ? r->fresh_us : 0;
 }
 

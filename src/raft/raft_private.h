@@ -148,6 +148,7 @@ struct raft {
     uint16_t held_count, held_cap;
     uint16_t votes;         /* bits: places in the configuration */
     uint16_t vote_began_ms; /* when this candidature began, modulo 65536 */
+    uint32_t waited_ms;     /* the message of heard_us had arrived this much earlier */
     const struct raft_limits *limits;
     struct raft_reader *reader;
     struct raft_actions *out; /* while in a step */

@@ -14,6 +14,24 @@
 
 #define INFLIGHTS_FIRST 4u
 
+/* Whether this leader may have been replaced, and only excuses keep it from stepping down. It then
+ * names no commit index, or a follower that is cut off with it would take itself for fresh. */
+static bool in_doubt(const struct raft *r)
+{
+    uint64_t within_us = 2 * raft_ms(raft_leader_timeout_ms(r));
+    bool all_answer = true;
+    for (unsigned i = 0; i < r->peer_count; i++)
+        all_answer &= r->now_us <= r->peers[i].round + within_us;
+    if (likely(all_answer) || r->limits->excuses == NULL)
+        return false;
+    /* Answers may have waited for this shard. A lease counts from when they were asked for. */
+    uint64_t lease_us = raft_quorum(r, QUORUM_LEASE);
+    if (r->now_us <= lease_us || r->now_us - lease_us <= within_us)
+        return false;
+    return r->now_us > raft_quorum(r, QUORUM_HEARD) + within_us ||
+           raft_excused_us(r, r->id, lease_us) > lease_us;
+}
+
 struct raft_peer *raft_peer_find(const struct raft *r, uint64_t id)
 {
     for (unsigned i = 0; i < r->peer_count; i++)
@@ -178,7 +196,7 @@ static bool append_send(struct raft *r, struct raft_peer *p, bool empty)
     }
     m.append.prev_index = prev;
     m.append.prev_term = raft_log_term(r, prev);
-    m.append.commit = r->commit;
+    m.append.commit = in_doubt(r) ? 0 : r->commit;
     m.append.round = r->round;
     raft_send_now(r, raft_node_of(r, p->id),
                   &m); /* before they are durable here (10.2.1); the term is */
@@ -231,12 +249,14 @@ void raft_heartbeats(struct raft *r)
 {
     r->round = r->now_us > r->round ? r->now_us : r->round + 1;
     r->heartbeat_us = raft_next_beat_us(r);
+    bool doubts = in_doubt(r);
     for (unsigned i = 0; i < r->peer_count; i++) {
         struct raft_peer *p = &r->peers[i];
         struct raft_message m = raft_message_to(r, p->id, MESSAGE_HEARTBEAT);
         /* A heartbeat checks no logs: only what is known equal may be called committed. A lower
          * index would let the follower take itself for fresh. */
-        m.heartbeat.commit = r->commit <= p->match ? r->commit : 0;
+        m.heartbeat.commit = r->commit <= p->match && !doubts ? r->commit : 0;
+        p->level &= !doubts; /* pulses would not make it fresh again */
         if (PLANTED(heartbeat_commit_uncapped))
             m.heartbeat.commit = r->commit;
         m.heartbeat.round = r->round;

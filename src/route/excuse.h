@@ -1,5 +1,6 @@
 /* Waits for answers that are late because a shard is busy (node/busy.h): a remote one, or the local
- * one, which has then not read its messages. Deadlines for beginning a write never move. */
+ * one, which has then not read its messages. So a busy local shard also extends the wait for a
+ * remote one that is dead, by at most the cap. Deadlines for beginning a write never move. */
 #pragma once
 
 #include <stdbool.h>

@@ -333,6 +333,7 @@ static void run_exec(struct run *run, struct buffer *result)
         buffer_append_u32(result, 0);
         run_command(run, &item, result);
         bytes_put_u32(result->data + at, (uint32_t)(result->len - at - 4));
+        run_clock_spend(&clock, &run->rows.place.spent_ns);
         bool timed = q->way == MACHINE_BY_LANE && r.left.len > 0;
         size_t reply_bytes = q->way != MACHINE_BY_ENTRY || q->scripts ? result->len - begin : 0;
         if (run_exec_aborts(&run->rows.refusal, timed ? &clock : NULL, reply_bytes,

@@ -9,6 +9,7 @@
 #include "command/front_state.h"
 
 #define UNCOUNTED_US             10000
+#define SPEND_COMMANDS           32 /* of an EXEC, between two readings of the clock */
 #define EXEC_REPLY_MEBIBYTES_MAX 64
 
 static uint64_t ran_us(const struct front *f)
@@ -25,12 +26,37 @@ struct run_clock run_clock_make(const struct front *f, bool exact)
                               .counts = exact};
 }
 
-bool run_clock_past(struct run_clock *clock, uint64_t us)
+/* Returns the elapsed time, and begins the count once that is long enough. */
+static uint64_t clock_update(struct run_clock *clock)
 {
     uint64_t lasted_us = front_now_us(clock->front) - clock->begin_us;
-    if (!clock->counts && lasted_us >= UNCOUNTED_US)
-        *clock = run_clock_make(clock->front, true);
+    if (!clock->counts && lasted_us >= UNCOUNTED_US) {
+        clock->begin_us = front_now_us(clock->front);
+        clock->begin_ran_us = ran_us(clock->front);
+        clock->counts = true;
+    }
+    return lasted_us;
+}
+
+bool run_clock_past(struct run_clock *clock, uint64_t us)
+{
+    uint64_t lasted_us = clock_update(clock);
     return clock->counts && lasted_us > us && ran_us(clock->front) - clock->begin_ran_us > us;
+}
+
+void run_clock_spend(struct run_clock *clock, uint64_t *spent_ns)
+{
+    if (!clock->counts)
+        clock->before_ns = *spent_ns;
+    if (likely(++clock->commands % SPEND_COMMANDS != 0))
+        return;
+    if (!clock->counts) {
+        clock_update(clock);
+        return;
+    }
+    uint64_t ns = clock->before_ns + (ran_us(clock->front) - clock->begin_ran_us) * 1000;
+    if (ns > *spent_ns)
+        *spent_ns = ns;
 }
 
 uint64_t reruns_begin(const struct reruns *r, const struct front *f)
@@ -68,7 +94,9 @@ static bool exec_exceeds(struct run_clock *clock, size_t reply_bytes,
         return false;
     const struct call c = {.node = clock->front->node, .shard = clock->front->shard};
     uint64_t us_max = call_time_ns_max(&c, true) / 1000;
-    return (run_clock_past(clock, us_max) ||
+    /* A command that has used up the limit by itself keeps its own error. */
+    uint64_t before_us = c.shard->runs_long ? clock->before_ns / 1000 : 0;
+    return (run_clock_past(clock, before_us < us_max ? us_max - before_us : us_max) ||
             front_now_us(clock->front) - clock->begin_us > call_stall_us_max(&c)) &&
            refuse(refusal, "it ran for longer", us_max / 1000, "ms");
 }

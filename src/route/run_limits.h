@@ -16,6 +16,8 @@ struct front;
 struct run_clock {
     const struct front *front;
     uint64_t begin_us, begin_ran_us;
+    uint64_t before_ns; /* of an EXEC: what its commands had spent when the count began */
+    unsigned commands;  /* of an EXEC: how many have run */
     bool counts;
 };
 
@@ -24,6 +26,10 @@ struct run_clock {
 struct run_clock run_clock_make(const struct front *f, bool exact);
 /* Whether the run has taken longer than `us`. */
 bool run_clock_past(struct run_clock *clock, uint64_t us);
+
+/* Short commands do not time themselves. So call this after each command of an EXEC: at intervals
+ * it raises call_place.spent_ns to the EXEC's own run time. */
+void run_clock_spend(struct run_clock *clock, uint64_t *spent_ns);
 
 /* What a request keeps from one run to the next. A zeroed struct is that of a new request. */
 struct reruns {

@@ -692,16 +692,16 @@ void txn_start(struct txn *t)
         fail_text(t, t->overlay.refusal);
         return;
     }
+    bool refused = !t->blind && t->overlay.refusal[0] != '\0'; /* before it had read any row */
     /* A script that has timed out writes nothing, and keeps its own error. */
-    if ((t->blind ? txn_overlay_writes(&t->overlay) : t->overlay.refusal[0] == '\0') &&
-        fails_late(t))
+    if ((t->blind ? txn_overlay_writes(&t->overlay) : !refused) && fails_late(t))
         return;
     if (!t->blind) {
         txn_overlay_forget(&t->overlay);
         t->time = 0; /* the partitions', as they answer */
     }
     txn_parts_make(t); /* scripts may have added some */
-    if (yields(t)) {
+    if (!refused && yields(t)) {
         settle(t, TXN_YIELDED);
         return;
     }
@@ -711,5 +711,8 @@ void txn_start(struct txn *t)
         .shard = (uint16_t)s->id,
         .home = txn_part_of(t, t->home)->partition,
     };
-    lock_first(t);
+    if (refused)
+        refuse_limit(t, t->overlay.refusal);
+    else
+        lock_first(t);
 }

@@ -450,6 +450,7 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
         if (q->op != MACHINE_EXEC)
             continue;
         length_end(result, begin);
+        run_clock_spend(&clock, &run->rows.place.spent_ns);
         run->stopped |=
             run_exec_aborts(&run->rows.refusal, o->limited && n + 1 < q->commands ? &clock : NULL,
                             o->limited ? result->len - first : 0, o->refusal);

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "command/front.h"
+#include "group/groups_messages.h"
 #include "host/known_peers.h"
 #include "log/disk.h"
 #include "machine/machine.h"
@@ -199,7 +200,7 @@ static void on_epoch(void *ctx, uint64_t from, uint64_t epoch)
 
 static void on_frame(struct shard_thread *t, struct slice frame)
 {
-    groups_message(t->groups.groups, frame);
+    groups_message_queued(t->groups.groups, frame, t->arrived_us);
 }
 
 /* --- open --- */

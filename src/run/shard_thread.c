@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <semaphore.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -129,9 +130,15 @@ static enum env_tls real_tls(struct env *env, uint64_t node)
 static bool real_log_room(struct env *env, uint64_t bytes)
 {
     const struct shard_thread *t = of_env(env);
-    if (unlikely(bytes > LARGE_ABOVE_BYTES))
-        atomic_store(&t->shared->large_until_us, os_mono_us() + LARGE_RECORD_US);
-    return committer_room(t->shared->committer, t->shard->id, bytes);
+    if (likely(bytes <= LARGE_ABOVE_BYTES))
+        return committer_room(t->shared->committer, t->shard->id, bytes);
+    /* Set first, since committer_room() may wait for a new segment. */
+    uint64_t until_us = os_mono_us() + LARGE_RECORD_US;
+    uint64_t before_us = atomic_exchange(&t->shared->large_until_us, until_us);
+    bool room = committer_room(t->shared->committer, t->shard->id, bytes);
+    if (!room)
+        atomic_compare_exchange_strong(&t->shared->large_until_us, &until_us, before_us);
+    return room;
 }
 
 static int real_log_lack(struct env *env)
@@ -265,6 +272,19 @@ static void tls_wake(struct executor_owner *owner)
 
 /* --- the turn --- */
 
+/* Whether the thread waits for anything but a CPU. Returns false if that is unknown. */
+static bool sleeps(const struct shard_thread *t)
+{
+    char path[64], state = 'R';
+    snprintf(path, sizeof(path), "/proc/self/task/%d/stat", atomic_load(&t->tid));
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return false;
+    bool known = fscanf(file, "%*d %*s %c", &state) == 1;
+    fclose(file);
+    return known && state != 'R';
+}
+
 struct busy_sample shard_thread_sample(struct shard_thread *t, uint64_t now_us)
 {
     uint64_t turn_us = atomic_load_explicit(&t->turn_us, memory_order_acquire);
@@ -273,6 +293,8 @@ struct busy_sample shard_thread_sample(struct shard_thread *t, uint64_t now_us)
     atomic_store_explicit(&t->late, true, memory_order_relaxed);
     return (struct busy_sample){.turn_us = now_us - turn_us,
                                 .ran_us = os_clock_us(t->cpu_clock),
+                                .sleeps = sleeps(t),
+                                .held = atomic_load(&t->held),
                                 .logs_large = now_us < atomic_load(&t->shared->large_until_us)};
 }
 
@@ -288,10 +310,12 @@ static void clocks_catch_up(struct shard_thread *t)
 static __attribute__((noinline)) void yield(struct shard_thread *t)
 {
     while (shard_held(t->shard)) {
+        atomic_store(&t->held, true);
         pthread_mutex_lock(&t->hold_lock);
         while (atomic_load_explicit(&t->unholds, memory_order_relaxed) == t->unholds_seen)
             pthread_cond_wait(&t->hold_ended, &t->hold_lock);
         pthread_mutex_unlock(&t->hold_lock);
+        atomic_store(&t->held, false);
         t->unholds_seen++;
         clocks_catch_up(t);
         shard_unheld(t->shard); /* the next claim may take it at once */
@@ -362,6 +386,7 @@ static void take_frames(struct shard_thread *t, bool use)
         next = frame->next;
         if (use && t->live && t->shared->frame != NULL) {
             sync_gather_frame(&t->sync);
+            t->arrived_us = frame->arrived_us;
             t->shared->frame(t, slice_make(frame->bytes, frame->len));
             shard_thread_yield(t);
         }
@@ -487,6 +512,8 @@ static void turn_end(struct shard_thread *t)
     atomic_store_explicit(&t->unflushed_bytes, engine_unflushed_bytes(t->shard->engine),
                           memory_order_relaxed);
     log_flush_error(t);
+    if (unlikely(atomic_load_explicit(&t->late, memory_order_relaxed)))
+        clocks_catch_up(t); /* callbacks of groups run scripts too, and logging takes time */
     front_turn_end(t->front, false);
 }
 

@@ -72,6 +72,7 @@ struct shard_thread {
     struct mailbox tasks;
     struct env_task *pending; /* taken out, not yet run */
     struct mailbox frames;    /* from peers */
+    uint64_t arrived_us;      /* of the frame that shared->frame is given */
     struct shard_groups groups;
     struct shard_memory memory;
     struct conn_set conns;
@@ -108,6 +109,7 @@ struct shard_thread {
     _Atomic uint64_t ticked_us; /* its loop turned then, monotonic; each CONN_TICK_US */
     _Atomic uint64_t turn_us;   /* when its turn began; 0: it is between turns */
     atomic_bool late;    /* a sample has found the turn long: its clocks are to be read again */
+    atomic_bool held;    /* it waits for the end of a hold */
     clockid_t cpu_clock; /* set before the first turn */
 };
 

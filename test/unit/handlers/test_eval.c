@@ -5,6 +5,7 @@
 #include "command/atomic/eval.h"
 #include "command/session_state.h"
 #include "handlers/fake_fixture.h"
+#include "route/run_limits.h"
 
 static void work(void)
 {
@@ -381,10 +382,32 @@ static void test_pause(void **state)
     fake_sleep(client, 1000);
     fake_expect(client, "PING\r\n", "+PONG\r\n");
     assert_true(eval_rests(f) && !eval_read_waits(f));
+    eval_count_read_ns(f, 24000000);
+    assert_true(eval_read_waits(f));
+    fake_sleep(client, 5000);
+    fake_expect(client, "PING\r\n", "+PONG\r\n");
+    assert_true(eval_rests(f) && !eval_read_waits(f));
     eval_count_read_ns(f, 5000000000);
     fake_sleep(client, 1000000);
     fake_expect(client, "PING\r\n", "+PONG\r\n");
     assert_true(eval_rests(f) && eval_read_waits(f));
+}
+
+/* An EXEC has a script of 3 s, and then commands of 1 ms, which do not time themselves. */
+static void test_short_commands_share_the_limit(void **state)
+{
+    struct front *f = client->session->front;
+    struct run_clock clock = run_clock_make(f, false);
+    char error[REFUSAL_EXEC_BYTES];
+    uint64_t spent_ns = 3000000000;
+    f->shard->runs_long = true;
+    node->look_us = 0;
+    do {
+        fake_sleep(client, 1000);
+        run_clock_spend(&clock, &spent_ns);
+    } while (!run_exec_aborts(&(struct refusal){0}, &clock, 0, error));
+    assert_in_range(clock.commands, 2000, 2050);
+    assert_in_range(spent_ns, 4950000000, 5050000000);
 }
 
 #define BOTH(test)                                          \
@@ -410,6 +433,7 @@ int main(void)
         BOTH(test_full_disk),
         BOTH(test_cache_of_texts),
         cmocka_unit_test_setup_teardown(test_pause, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_short_commands_share_the_limit, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -59,6 +59,22 @@ static void test_only_long_work_is_signalled(void **state)
     assert_false(look(200000, 50000).signals);
 }
 
+static void test_a_blocked_shard_is_not_named(void **state)
+{
+    struct busy_sample samples[4] = {{.turn_us = 300000, .ran_us = 20000, .sleeps = true}};
+    assert_false(busy_look(sender, samples, NOW_US).signals); /* its CPU time is of earlier turns */
+    assert_false(busy_held_long(sender));
+    samples[1] = (struct busy_sample){.turn_us = 300000, .ran_us = 20000};
+    samples[2] = (struct busy_sample){.turn_us = 300000, .sleeps = true, .held = true};
+    samples[3] = (struct busy_sample){.turn_us = 300000}; /* it waits for a CPU */
+    assert_int_equal(busy_look(sender, samples, NOW_US).stalled, 2 | 4 | 8);
+    assert_true(busy_held_long(sender));
+    samples[0].logs_large = true;
+    samples[2].held = false;
+    assert_int_equal(busy_look(sender, samples, NOW_US).stalled, 1 | 2 | 8);
+    assert_false(busy_held_long(sender));
+}
+
 static void test_excuses_follow_the_senders_shards(void **state)
 {
     assert_int_equal(hear(SENDER, look(BUSY_TURN_US, 20000), NOW_US), 0);
@@ -108,11 +124,9 @@ static void test_malformed_signals(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_only_long_work_is_signalled),
-        TEST(test_excuses_follow_the_senders_shards),
-        TEST(test_ordinary_load_is_no_own_excuse),
-        TEST(test_the_oldest_sender_is_replaced),
-        TEST(test_malformed_signals),
+        TEST(test_only_long_work_is_signalled),       TEST(test_a_blocked_shard_is_not_named),
+        TEST(test_excuses_follow_the_senders_shards), TEST(test_ordinary_load_is_no_own_excuse),
+        TEST(test_the_oldest_sender_is_replaced),     TEST(test_malformed_signals),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -175,6 +175,34 @@ static void test_restarted_leader_is_not_waited_for(void **state)
     cluster_free(c);
 }
 
+static uint64_t always_busy_us(const struct raft_excuses *excuses, uint64_t node, uint32_t group,
+                               uint64_t heard_us)
+{
+    return node == 0 ? heard_us + 1000 * TIMEOUT : 0;
+}
+
+static void test_excused_leader_confirms_no_freshness(void **state)
+{
+    static const struct raft_excuses excuses = {always_busy_us};
+    struct cluster *c = cluster_new(5);
+    c->quiet = true;
+    c->limits.excuses = &excuses;
+    elect(c, 1);
+    run_ms(c, ELECTION);
+    const struct node *follower = &c->nodes[2];
+    uint64_t cut_us = node_now(follower);
+    c->nodes[3].cut = c->nodes[4].cut = c->nodes[5].cut = true;
+    run_ms(c, PROMISE);
+    assert_int_equal(propose(c, 1, "x"), 0);
+    run_ms(c, ELECTION);
+    assert_int_equal(status(c, 1).role, RAFT_LEADER);
+    assert_in_range(raft_fresh_us(follower->r), cut_us, cut_us + UINT64_C(3000) * ELECTION);
+    c->nodes[3].cut = false;
+    run_ms(c, ELECTION);
+    assert_int_equal(raft_fresh_us(follower->r), raft_heard_us(follower->r));
+    cluster_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -185,6 +213,7 @@ int main(void)
         cmocka_unit_test(test_restart_keeps_promises),
         cmocka_unit_test(test_promise_waits_for_the_disk),
         cmocka_unit_test(test_restarted_leader_is_not_waited_for),
+        cmocka_unit_test(test_excused_leader_confirms_no_freshness),
     };
     plant();
     return cmocka_run_group_tests(tests, NULL, NULL);
