@@ -6,7 +6,7 @@ import re
 from report import check, check_equal
 from resp import Closed, ErrorReply, encode
 
-STEP = 125000  # elements that one command adds
+STEP = 50000  # elements that one command adds
 TYPES = ("hash", "set", "list", "zset", "stream")
 ADD = {"hash": "HSET", "set": "SADD", "list": "RPUSH", "zset": "ZADD"}
 COUNT = {"hash": "HLEN", "set": "SCARD", "list": "LLEN", "zset": "ZCARD", "stream": "XLEN"}
@@ -52,7 +52,7 @@ def read_elements(conn, *command):
 
 
 def fill(conn, kind, key, first, end):
-    for part in steps(range(first, end), STEP):
+    for part in steps(range(first, end), STEP // 5 if kind == "stream" else STEP):
         if kind == "stream":
             conn.must("EVAL", XADDS, 1, key, part.start, part.stop)
             continue
