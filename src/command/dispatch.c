@@ -570,7 +570,8 @@ static enum session_state input_needed(struct session *s)
     if (s->protocol_error) {
         const char *text = resp_error(&s->resp);
         metrics_add(&metrics_of(s)->protocol_errors, 1);
-        limit_errors_note(s, slice_str(text), NULL, NULL, 0);
+        if (!s->resp.bad_length)
+            limit_errors_note(s, slice_str(text), NULL, NULL, 0);
         reply_write_error(&s->reply, slice_str(text));
         s->closing = true;
     }

@@ -18,9 +18,9 @@
     X(ELECTION, "election-timeout", "upgrade all members, or raise election-timeout")             \
     X(TRANSACTION, "cluster-timeout", "raise cluster-timeout, or keep the keys in one partition") \
     X(COMMAND, "cluster-command-bytes-max",                                                       \
-      "raise cluster-command-bytes-max, up to 64mb, or write less in one request")                \
-    X(VALUE, "value-bytes-max", "raise value-bytes-max, up to 64mb, or split the value")          \
-    X(KEY, "key-bytes-max", "raise key-bytes-max, up to 64kb, or use shorter keys")               \
+      "write less in one request, or raise cluster-command-bytes-max if it is below 60mb")        \
+    X(VALUE, "value-bytes-max", "split the value, or raise value-bytes-max if it is below 64mb")  \
+    X(KEY, "key-bytes-max", "use shorter keys, or raise key-bytes-max if it is below 64kb")       \
     X(MULTI, "multi-bytes-max", "raise multi-bytes-max, or use smaller transactions")             \
     X(BULK, "proto-max-bulk-len", "raise proto-max-bulk-len, or split the value")                 \
     X(QUERY, "query-buffer-bytes", "raise query-buffer-bytes, or send less in one request")       \

@@ -576,7 +576,6 @@ static bool shards_send(struct gather *g)
 
 /* --- back at home --- */
 
-/* Appends the reply of the part's next item to the session's. */
 static void move_error(struct session *s, struct part *part, const struct item *item)
 {
     struct reply_mark mark = reply_mark(&s->reply);
@@ -585,6 +584,7 @@ static void move_error(struct session *s, struct part *part, const struct item *
                       (const struct slice *)part->args.data + item->arg_first, item->argc);
 }
 
+/* Appends the reply of the part's next item to the session's. */
 static bool shards_reply(struct gather *g, const struct gather_command *command)
 {
     struct part *part = container_of(g, struct shards, gather)->parts[command->item];

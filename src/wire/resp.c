@@ -51,6 +51,12 @@ static enum resp_result fail(struct resp *r, const char *text)
     return RESP_ERROR;
 }
 
+static enum resp_result fail_length(struct resp *r, const char *text)
+{
+    r->bad_length = true;
+    return fail(r, text);
+}
+
 const char *resp_error(const struct resp *r)
 {
     return r->error;
@@ -205,8 +211,9 @@ static enum resp_result parse_count(struct resp *r)
     if (!take_line(r, '\r', 2, &line, &next))
         return line_too_long(r) ? fail(r, "too big mbulk count string") : RESP_MORE;
     int64_t count;
-    if (number_parse_i64(slice_make(line.data + 1, line.len - 1), &count) < 0 ||
-        count > RESP_ARGS_MAX)
+    if (number_parse_i64(slice_make(line.data + 1, line.len - 1), &count) < 0)
+        return fail_length(r, "invalid multibulk length");
+    if (count > RESP_ARGS_MAX)
         return fail(r, "invalid multibulk length");
     if (count > UNAUTHENTICATED_ARGS_MAX && r->limits.unauthenticated)
         return fail(r, "unauthenticated multibulk length");
@@ -228,8 +235,9 @@ static enum resp_result parse_bulk_length(struct resp *r)
         return fail(r, text);
     }
     int64_t len;
-    if (number_parse_i64(slice_make(line.data + 1, line.len - 1), &len) < 0 || len < 0 ||
-        (uint64_t)len > r->limits.bulk_bytes)
+    if (number_parse_i64(slice_make(line.data + 1, line.len - 1), &len) < 0 || len < 0)
+        return fail_length(r, "invalid bulk length");
+    if ((uint64_t)len > r->limits.bulk_bytes)
         return fail(r, "invalid bulk length");
     if (len > UNAUTHENTICATED_BULK_MAX && r->limits.unauthenticated)
         return fail(r, "unauthenticated bulk length");

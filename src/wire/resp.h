@@ -62,6 +62,7 @@ struct resp {
     struct buffer owned;  /* void *: blocks of taken commands */
     struct resp_limits limits;
     char error[96];
+    bool bad_length; /* the error reports a malformed length, in the words of one above the limit */
 };
 
 void resp_init(struct resp *r, const struct resp_limits *limits);

@@ -10,7 +10,8 @@
 
 #define WORD_SHOWN_BYTES 64
 
-/* The first match counts. Patterns are anchored, since other errors may quote a client's words. */
+/* The first match counts. Patterns are anchored, since other errors may quote a client's words.
+ * They are specific, since a script may return any text. */
 static const struct {
     enum refused_limit limit;
     const char *pattern;
@@ -29,16 +30,16 @@ static const struct {
     {REFUSED_COMMAND, "what the transaction reads in one partition *"},
     {REFUSED_COMMAND, "string exceeds maximum allowed size (cluster-command-bytes-max*"},
     {REFUSED_VALUE, "string exceeds maximum allowed size (value-bytes-max*"},
-    {REFUSED_VALUE, "value is longer than *"},
+    {REFUSED_VALUE, "value is longer than value-bytes-max*"},
     {REFUSED_VALUE, "a HyperLogLog needs *"},
-    {REFUSED_KEY, "key is longer than *"},
-    {REFUSED_MULTI, "the transaction is larger than *"},
+    {REFUSED_KEY, "key is longer than key-bytes-max*"},
+    {REFUSED_MULTI, "the transaction is larger than multi-bytes-max*"},
     {REFUSED_MULTI, "too many keys are watched*"},
     {REFUSED_BULK, "string exceeds maximum allowed size (proto-max-bulk-len*"},
     {REFUSED_BULK, "Protocol error: invalid bulk length"},
     {REFUSED_QUERY, "Protocol error: the request is larger than *"},
     {REFUSED_RATE, "a large request arrived at less than *"},
-    {REFUSED_MESSAGE, "the message is longer than *"},
+    {REFUSED_MESSAGE, "the message is longer than pubsub-peer-bytes*"},
     {REFUSED_SCRIPT_MEMORY, "The script was stopped, as it needed more memory *"},
     {REFUSED_SCRIPT_CACHE, "the scripts that were loaded fill *"},
     {REFUSED_CACHE, "the keys of this command don't fit in memory *"},
@@ -50,7 +51,6 @@ static const struct {
     {REFUSED_ARGUMENTS, "the name of a channel has up to *"},
     {REFUSED_ARGUMENTS, "more than * them in several steps*"},
     {REFUSED_ARGUMENTS, "a command can block on at most *"},
-    {REFUSED_ARGUMENTS, "it watches more than *"},
     {REFUSED_ARGUMENTS, "matching the pattern takes too long*"},
     {REFUSED_ARGUMENTS, "ETCD 3 etcdserver: too many operations *"},
     {REFUSED_ARGUMENTS, "ETCD 3 etcdserver: request is too large*"},
@@ -87,6 +87,8 @@ static struct slice without(struct slice text, const char *prefix)
 /* Returns REFUSED_LIMIT_COUNT if the error reports no limit. */
 static enum refused_limit limit_of(struct slice error)
 {
+    if (!glob_match(slice_str("[A-Z][A-Z]*"), error, false))
+        return REFUSED_LIMIT_COUNT; /* only a script's own error lacks a code */
     error.len = error.len < REFUSAL_EXEC_BYTES ? error.len : REFUSAL_EXEC_BYTES;
     error = without(without(without(error, "ERR "), REFUSAL_EXEC_TEXT), "of: ");
     for (size_t i = 0; i < ARRAY_SIZE(texts) && error.len > 0; i++)
