@@ -97,15 +97,21 @@ static int rows_get(struct tree_rows *rows, const void *owner, struct slice byte
     struct record record;
     int st;
     /* The fetched nodes of a collection that is larger than the cache evict one another. The system
-     * still has their pages, so a copy may read any number of nodes inline. */
+     * still has their pages, so a copy may read any number of nodes inline. Nothing is evicted
+     * within a turn, so the cache can exceed its size by what is copied: up to write_bytes_max()
+     * each. */
+    unsigned *tier_reads = c->place != NULL ? &c->place->tier_reads : &run->tier_reads;
+    unsigned counted = *tier_reads;
     if (unlikely(run->copies))
-        *(c->place != NULL ? &c->place->tier_reads : &run->tier_reads) = 0;
+        *tier_reads = 0;
     if (c->place == NULL) {
         struct shard *shard = node_shard(c->node, node_shard_index(c->node, key.partition));
-        st = call_node_look(shard->engine, &key, &run->tier_reads, &record);
+        st = call_node_look(shard->engine, &key, tier_reads, &record);
     } else {
         st = c->place->ops->read_node(c, &key, &record);
     }
+    if (unlikely(run->copies))
+        *tier_reads = counted; /* the request's other commands share the count */
     if (st == 0) {
         run->read_nodes++;
         *ret_value = record.value;
