@@ -17,7 +17,7 @@
 
 void large_request_end(struct session *s)
 {
-    if (s->large.state == LARGE_ARRIVES || s->large.state == LARGE_RUNS)
+    if (s->large.state != LARGE_NONE && s->large.state != LARGE_WAITS)
         large_slot_give(&s->front->node->large.request);
     s->large = (struct large_request){0};
 }
@@ -44,9 +44,14 @@ enum session_state large_request_step(struct session *s, enum session_state stat
     uint64_t bytes = multi_bytes(s) + resp_incomplete_bytes(&s->resp);
     bool is_large = bytes + resp_awaited_bytes(&s->resp) > above;
     bool is_next = bytes < q->bytes / 2; /* a pipelined request has to queue again */
-    bool blocks = s->block != NULL || s->wait == WAIT_PENDING; /* perhaps for ever */
+    bool blocks = s->block != NULL || s->wait == WAIT_PENDING;        /* perhaps for ever */
+    bool is_delayed = s->wait == WAIT_DELAY || s->wait == WAIT_PAUSE; /* it has yet to run */
+    if (q->state == LARGE_DELAYED) {
+        q->state = LARGE_ARRIVES;
+        q->since_us = front_now_us(s->front);
+    }
     if (q->state == LARGE_ARRIVES && state == SESSION_BLOCKED && !blocks)
-        q->state = LARGE_RUNS;
+        q->state = is_delayed ? LARGE_DELAYED : LARGE_RUNS;
     else if (q->state == LARGE_RUNS || !is_large || is_next || s->closing || blocks)
         large_request_end(s);
     if (q->state == LARGE_ARRIVES)

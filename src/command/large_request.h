@@ -14,7 +14,7 @@
 #include "command/session.h"
 
 struct large_request {
-    enum { LARGE_NONE, LARGE_WAITS, LARGE_ARRIVES, LARGE_RUNS } state;
+    enum { LARGE_NONE, LARGE_WAITS, LARGE_ARRIVES, LARGE_DELAYED, LARGE_RUNS } state;
     uint64_t since_us;   /* it began to wait, or was last checked for progress */
     uint64_t bytes;      /* received so far */
     uint64_t slow_us;    /* how long others have waited since it had... */

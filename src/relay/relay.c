@@ -530,6 +530,7 @@ static bool is_answered(struct relay *y)
     enum txn_outcome outcome = y->txn != NULL ? txn_outcome(y->txn) : TXN_DONE;
     if (unlikely(outcome == TXN_YIELDED || outcome == TXN_CONTENDED)) {
         (outcome == TXN_YIELDED ? relay_script_to_lane : relay_spread_instead)(y);
+        route_hurries(y->route, y->begin_us + timing_command_us(y->gather.front->node));
         if (!route_go(y->route, on_done, y))
             return false;
     }

@@ -44,7 +44,6 @@ static enum verdict watch(struct session *s, struct call *c)
         head.op = MACHINE_VERSIONS;
         head.commands = 0;
         head.conditions = to - from;
-        head.large = head.conditions > MACHINE_CONDITIONS_MAX;
         route_add(y->route, partition, false, &out);
         session_touch(s, partition);
         machine_write_head(out, &head);

@@ -47,11 +47,12 @@ struct lane {
     bool ticked;   /* the tick of the last drain was applied */
     bool as_entry; /* the batch is one request, which the replicas run */
     bool first;    /* plain writes and LOCKs wait for the next batch */
-    bool large;    /* the next batch runs only with the slot for large entries */
+    bool has_slot; /* the batch has claimed the slot for large entries */
     struct group_proposal proposal;
     struct group_read read;
     struct env_timer timer;
-    unsigned rests; /* since its last batch */
+    unsigned rests;   /* since its last batch */
+    uint64_t applied; /* the group's applied index when the log last had no room */
 };
 
 static const struct machine_txn nobody;
@@ -285,11 +286,18 @@ static void run_followers(struct lane *l, struct serve_item *i)
 {
     struct lane_request q;
     while (!lane_batch_closed(&l->batch) && (i = lane_follower(i, &q)) != NULL) {
-        if (q.opened.spread || name_of(i->request.partition, q.incarnation) != l->name)
+        if (q.opened.spread || name_of(i->request.partition, q.incarnation) != l->name ||
+            i->lane.needs_slot)
             return;
         if (run_item(l, i, &q) != LANE_RAN && !PLANTED(script_overtaken))
             return;
     }
+}
+
+static bool claim_slot(struct lane *l, const struct serve_item *i, struct group *g)
+{
+    l->has_slot = l->has_slot || group_claim_large(g, i->batch->due_us);
+    return l->has_slot;
 }
 
 /* Runs the item and its connection's next requests. Returns false if the item needs a batch of its
@@ -301,7 +309,7 @@ static bool run_connection(struct lane *l, struct serve_item *i, struct group *g
     CHECK(lane_request_open(l->front, i->request.command, &q)); /* checked by lane_enter() */
     if (!lane_may_run(i, &q))
         serve_busy(i);
-    else if (awaits_text(i, &q))
+    else if (awaits_text(i, &q) || (i->lane.needs_slot && !claim_slot(l, i, g)))
         serve_block(i, &nobody); /* the next tick checks again */
     else if ((outcome = run_item(l, i, &q)) == LANE_RAN)
         run_followers(l, i);
@@ -384,18 +392,13 @@ static void on_confirmed(struct group_read *r, int st)
     go(l, false);
 }
 
-static bool claim_large(struct group *g, const struct list_head *items)
-{
-    return group_claim_large(g, item_of(list_first(items))->batch->due_us);
-}
-
 static void batch_propose(struct lane *l, struct group *g, struct slice command)
 {
-    if (command.len > l->front->node->large.above_bytes && !l->large &&
-        !claim_large(g, &l->running)) {
-        l->large = true;
+    struct serve_item *last = item_of(list_last(&l->running)); /* a large item closes its batch */
+    if (command.len > l->front->node->large.above_bytes && !claim_slot(l, last, g)) {
+        last->lane.needs_slot = true;
         batch_requeue(l, 0);
-        lane_batch_free(&l->batch); /* many lanes may wait */
+        lane_batch_free(&l->batch); /* many lanes may have such a batch */
         l->batch = (struct lane_batch){0};
         return;
     }
@@ -444,6 +447,18 @@ static void batch_as_entry(struct lane *l, struct serve_item *i, struct group *g
         batch_broken(l); /* it runs again when the lane is drained */
 }
 
+static bool lacks_room(const struct serve_item *i, const struct group *g)
+{
+    return i->request.write && !group_has_room(g);
+}
+
+static bool batch_takes_next(const struct lane *l, const struct group *g)
+{
+    const struct serve_item *i = item_of(list_first(&l->queue));
+    return i != NULL && !lane_batch_closed(&l->batch) && !lacks_room(i, g) &&
+           (!i->lane.needs_slot || list_empty(&l->running));
+}
+
 static void batch_run(struct lane *l, struct group *g, bool drained)
 {
     BUFFER_AUTO struct buffer command = {0};
@@ -453,7 +468,7 @@ static void batch_run(struct lane *l, struct group *g, bool drained)
         allowed--;
     lane_batch_begin(&l->batch, l->front, g, allowed);
     l->batch.drained = drained && l->ticked;
-    l->broken = l->as_entry = false;
+    l->broken = l->as_entry = l->has_slot = false;
     l->rests = 0;
     do {
         struct serve_item *i = item_of(list_pop_front(&l->queue));
@@ -468,7 +483,7 @@ static void batch_run(struct lane *l, struct group *g, bool drained)
         }
         if (i->state == ITEM_ENDED)
             serve_advance(b);
-    } while (!list_empty(&l->queue) && !lane_batch_closed(&l->batch));
+    } while (batch_takes_next(l, g));
     if (list_empty(&l->running))
         return;
     if (!lane_batch_needs_entry(&l->batch)) {
@@ -507,6 +522,19 @@ static void on_timer(struct env_timer *timer)
     go(l, false);
 }
 
+/* Holds back new writes, which would take the room between two polls. */
+static void await_room(struct lane *l, const struct group *g)
+{
+    struct env *env = l->front->shard->env;
+    uint64_t now_us = front_now_us(l->front);
+    if (l->applied != 0 && l->applied != group_applied(g))
+        part_of(l)->lane_moved_us = now_us;
+    l->applied = group_applied(g);
+    sm_move(&l->sm, LANE_RESTS);
+    first_begin(l);
+    env->ops->timer(env, &l->timer, now_us + LARGE_POLL_US);
+}
+
 static void lane_free(struct lane *l)
 {
     struct env *env = l->front->shard->env;
@@ -537,13 +565,11 @@ static void go(struct lane *l, bool drained)
             env->ops->timer(env, &l->timer, eval_wake_us(l->front, l->rests++));
         } else if (l->broken && !drained && drain(l, g)) {
             return;
-        } else if (l->large ? !claim_large(g, &l->queue) : !group_has_room(g)) {
-            sm_move(&l->sm, LANE_RESTS);
-            env->ops->timer(env, &l->timer, front_now_us(l->front) + LARGE_POLL_US);
+        } else if (lacks_room(item_of(list_first(&l->queue)), g)) {
+            await_room(l, g);
+            return;
         } else {
-            bool claimed = l->large;
             batch_run(l, g, drained);
-            l->large &= !claimed;
         }
         first_end(l);
     }
@@ -585,12 +611,16 @@ void lane_mark(struct serve_batch *b)
     }
 }
 
+uint64_t lane_due_us(const struct serve_item *i)
+{
+    return i->request.write && !i->lane.script ? i->batch->due_us : i->batch->last_us;
+}
+
 bool lane_may_run(const struct serve_item *i, const struct lane_request *q)
 {
     const struct serve_batch *b = i->batch;
     const struct front *f = b->front;
-    uint64_t due_us = i->request.write && !i->lane.script ? b->due_us : b->last_us;
-    return front_now_us(f) < due_us && b->results.len <= SERVE_RESULT_BYTES_MAX &&
+    return front_now_us(f) < lane_due_us(i) && b->results.len <= SERVE_RESULT_BYTES_MAX &&
            f->reach->spaces.keyspace[q->db] == q->keyspace && f->users_epoch >= q->users_epoch;
 }
 

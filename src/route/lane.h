@@ -3,8 +3,8 @@
  *
  *   serve ─▶ queue ─▶ batch ─▶ one command in the group's log ─▶ replies
  *              ▲        │
- *              └────────┴─ set aside: for a lock, a row on disk, the log's time, a script's text
- *                       │             or a feature (types_switch.h)
+ *              └────────┴─ set aside: for a lock, a row on disk, the log's time, a script's text,
+ *                       │             a feature (types_switch.h) or the slot for large entries
  *                       └▶ lane_txn.h: it needs another partition or keyspace
  *
  * The lane runs its queue as one batch (lane_batch.h), proposes its writes on condition that the
@@ -20,6 +20,7 @@
  *   those of other connections go on.
  * - A batch takes effect on the rows that it saw, or not at all. If another write got in between,
  *   the batch is broken and runs again, before the keyspace's next plain writes and locks.
+ * - A lane that waits for room in the log also goes before those writes and locks.
  * - A request that waited for a lock runs before the leader proposes a new lock in the keyspace,
  *   once for each holder.
  * - A request that had to run again LANE_TRIES_MAX times leaves the lane and locks its keys. One
@@ -61,6 +62,7 @@ struct lane_item {         /* embedded in a serve_item */
     bool went_first;   /* it had priority since the holder was last seen with locks */
     bool sought;       /* a search for its script's text was started */
     bool large;        /* it waits for WIRE_FEATURE_LARGE */
+    bool needs_slot;   /* it runs only with the slot for large entries, and first in its batch */
     bool alone;        /* it needs a transaction of its own */
 };
 
@@ -69,6 +71,7 @@ void lane_mark(struct serve_batch *b);
 /* Queues the item. It must be its connection's first unfinished one, and this shard must lead its
  * group. */
 void lane_enter(struct serve_item *i);
+uint64_t lane_due_us(const struct serve_item *i); /* the item is not run from then on */
 /* Returns false if the item's deadline has passed, its connection's replies fill one answer, or
  * this shard does not yet have the sender's version of the keyspace or the users. */
 bool lane_may_run(const struct serve_item *i, const struct lane_request *q);

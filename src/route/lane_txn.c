@@ -100,8 +100,10 @@ static void txn_make(struct lane_txn *t)
     buffer_append_slice(&bytes, buffer_slice(&s.commands));
     t->txn = txn_create(f, &bytes);
     CHECK(t->txn != NULL);
-    list_foreach (node, &t->sharing)
+    list_foreach (node, &t->sharing) {
         txn_set_last_us(t->txn, item_of(node)->batch->last_us);
+        txn_limit_commit(t->txn, lane_due_us(item_of(node)));
+    }
     t->numbered = s.head.request.number > 0;
     if (t->numbered) {
         struct caller *caller = ((struct txn_request *)(void *)s.requests.data)->caller;

@@ -29,6 +29,9 @@
 #define SHARED_CONFLICTS_MAX 3       /* tries that meet locks; then it locks in order, too */
 #define LATE_SPREAD_MASK     0xfffff /* 16 ms */
 #define NO_STAMPS_TEXT       "TRYAGAIN the node's clock reservation is not renewed yet"
+#define LATE_TEXT                                                                            \
+    "TRYAGAIN the transaction, or long commands before it, ran for all of cluster-timeout: " \
+    "nothing was carried out; give its keys one {hash tag}, or use a keyspace with PARTITIONS 1"
 
 static uint64_t stamp_make(struct txn *t);
 
@@ -278,7 +281,12 @@ static void commit_back(struct txn *t)
 static void commit(struct txn *t)
 {
     struct txn_part *home = txn_part_of(t, t->home);
+    if (!t->uncertain && front_now_us(t->front) >= t->commit_due_us) {
+        refuse(t, LATE_TEXT);
+        return;
+    }
     txn_step_begin(t);
+    route_hurries(t->route, t->commit_due_us);
     if (PLANTED(txn_answer_before_decision))
         settle(t, TXN_DONE);
     if (txn_step_add(t, home, MACHINE_COMMIT, 0))
@@ -653,9 +661,7 @@ static bool fails_late(struct txn *t)
     if (front_now_us(t->front) < t->due_us + 2 * (uint64_t)PAUSE_US_MAX ||
         PLANTED(busy_blind_run_late))
         return false;
-    fail_text(t, "TRYAGAIN the transaction, or long commands before it, ran for all of "
-                 "cluster-timeout: nothing was carried out; give its keys one {hash tag}, or use a "
-                 "keyspace with PARTITIONS 1");
+    fail_text(t, LATE_TEXT);
     return true;
 }
 

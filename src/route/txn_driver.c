@@ -10,6 +10,7 @@
 #include "acl/user.h"
 #include "base/mem.h"
 #include "command/front_state.h"
+#include "node/timing.h"
 #include "route/reach.h"
 #include "route/txn_tail.h"
 
@@ -76,7 +77,7 @@ struct txn *txn_create(struct front *f, struct buffer *bytes)
     t->front = f;
     t->bytes = *bytes;
     *bytes = (struct buffer){0};
-    t->last_us = UINT64_MAX;
+    t->last_us = t->commit_due_us = UINT64_MAX;
     t->timer.fire = on_timer;
     list_node_init(&t->link);
     list_push_back(&f->reach->txns, &t->link);
@@ -93,6 +94,7 @@ bool txn_go(struct txn *t, void (*done)(void *owner), void *owner)
     t->done = done;
     t->owner = owner;
     t->due_us = reach_due_us(t->front);
+    txn_limit_commit(t, t->due_us);
     t->due_us = t->due_us < life_us ? t->due_us : life_us;
     txn_set_last_us(t, life_us);
     t->then = txn_start;
@@ -130,6 +132,13 @@ void txn_set_shared(struct txn *t, struct buffer *requests)
 void txn_set_last_us(struct txn *t, uint64_t last_us)
 {
     t->last_us = last_us < t->last_us ? last_us : t->last_us;
+}
+
+void txn_limit_commit(struct txn *t, uint64_t due_us)
+{
+    due_us += timing_command_us(t->front->node);
+    t->commit_due_us = due_us < t->commit_due_us ? due_us : t->commit_due_us;
+    txn_set_last_us(t, due_us);
 }
 
 void txn_set_contends(struct txn *t)

@@ -32,7 +32,8 @@ struct txn {
     uint64_t time; /* the stamp at which the commands run */
     uint64_t late; /* the stamp of a partition that rejected this node's stamp as too old */
     uint64_t due_us;
-    uint64_t last_us; /* due_us never moves beyond this */
+    uint64_t last_us;       /* due_us never moves beyond this */
+    uint64_t commit_due_us; /* no leader starts its COMMIT from then on */
     unsigned tries;
     unsigned misses;    /* runs that missed rows */
     unsigned home;      /* index in `parts` */

@@ -1,4 +1,6 @@
 /* Commands and replies that are too long for a link or a client, and writes to full disks. */
+#include "group/group_private.h"
+#include "raft/raft_private.h"
 #include "reach_rig.h"
 
 /* A value that would clog the links between nodes is refused, whichever command creates it. */
@@ -160,7 +162,31 @@ static void test_large_requests_queue(void **state)
     rig_end(&rig);
 }
 
-/* Large entries wait for their node's slot, also those of short scripts, and take effect once. */
+static void test_paused_request_keeps_the_slot(void **state)
+{
+    rig_start(&rig, 17, 3, 3);
+    rig_leaders(&rig);
+    struct large *large = &host_of(&rig, 1)->on.node->large;
+    struct client *c = client_connect(&rig, 1), *admin = client_connect(&rig, 1);
+    char value[103];
+    snprintf(value, sizeof(value), "%0100d\r\n", 0);
+    large->above_bytes = 100;
+    client_expect(admin, "CLIENT PAUSE 1000 WRITE", "+OK\r\n");
+    send_and_run(c, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100\r\n");
+    send_and_run(c, value);
+    for (unsigned n = 0; n < 50000 && c->out.len == 0; n++) {
+        assert_true(large->request.taken || session_output_pending(c->session) > 0);
+        rig_run(&rig, 100);
+    }
+    assert_true(slice_equal(buffer_slice(&c->out), slice_str("+OK\r\n")));
+    assert_false(large->request.taken);
+    client_free(c);
+    client_free(admin);
+    rig_end(&rig);
+}
+
+/* Large entries wait for their node's slot, also those of short scripts, and take effect once.
+ * Only the later requests of their own connections wait with them. */
 static void test_large_entries_queue(void **state)
 {
     rig_start(&rig, 16, 3, 3);
@@ -172,8 +198,9 @@ static void test_large_entries_queue(void **state)
         host_of(&rig, i)->on.node->large.above_bytes = 500;
         assert_true(large_slot_take(&host_of(&rig, i)->on.node->large.entry, 0, 0));
     }
-    send_and_run(script,
-                 "EVAL \"return redis.call('APPEND', KEYS[1], ('x'):rep(1000))\" 1 {t}b\r\n");
+    send_and_run(script, "EVAL \"return redis.call('APPEND', KEYS[1], ('x'):rep(1000))\" 1 {t}b\r\n"
+                         "EVAL \"return redis.call('INCR', KEYS[1])\" 1 {t}n\r\n");
+    client_expect(plain, "EVAL \"return redis.call('INCR', KEYS[1])\" 1 {t}n", ":1\r\n");
     client_expect(plain, "SET {t}small 1", "+OK\r\n");
     buffer_clear(&plain->out);
     send_and_run(plain, append);
@@ -182,9 +209,32 @@ static void test_large_entries_queue(void **state)
         large_slot_give(&host_of(&rig, i)->on.node->large.entry);
     rig_run(&rig, 500000);
     assert_true(slice_equal(buffer_slice(&plain->out), slice_str(":1000\r\n")));
-    assert_true(slice_equal(buffer_slice(&script->out), slice_str(":1000\r\n")));
+    assert_true(slice_equal(buffer_slice(&script->out), slice_str(":1000\r\n:2\r\n")));
     for (unsigned i = 1; i <= 3; i++)
         assert_false(host_of(&rig, i)->on.node->large.entry.taken);
+    client_free(plain);
+    client_free(script);
+    rig_end(&rig);
+}
+
+/* A lane that waits for room in the log gets it before a later plain write. Reads need none. */
+static void test_lane_awaits_room(void **state)
+{
+    rig_start(&rig, 18, 3, 3);
+    rig_leaders(&rig);
+    unsigned partition = key_make(slice_str("k"), 0, PARTITIONS, 0).partition;
+    unsigned leader = leader_of(&rig, partition);
+    struct client *plain = client_connect(&rig, leader), *script = client_connect(&rig, leader);
+    struct raft *raft = groups_find(host_of(&rig, leader)->on.groups, partition)->raft;
+    const struct raft_limits *usual = raft->limits;
+    struct raft_limits full = *usual;
+    full.uncommitted_bytes_max = 0;
+    client_expect(plain, "INCR k", ":1\r\n");
+    raft->limits = &full;
+    client_expect(plain, "EVAL_RO \"return redis.call('GET', KEYS[1])\" 1 k", "$1\r\n1\r\n");
+    send_and_run(script, "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k\r\n");
+    raft->limits = usual;
+    client_expect(plain, "INCR k", ":3\r\n");
     client_free(plain);
     client_free(script);
     rig_end(&rig);
@@ -193,9 +243,14 @@ static void test_large_entries_queue(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_long_commands),        cmocka_unit_test(test_long_replies),
-        cmocka_unit_test(test_output_limit),         cmocka_unit_test(test_disks_short),
-        cmocka_unit_test(test_large_requests_queue), cmocka_unit_test(test_large_entries_queue),
+        cmocka_unit_test(test_long_commands),
+        cmocka_unit_test(test_long_replies),
+        cmocka_unit_test(test_output_limit),
+        cmocka_unit_test(test_disks_short),
+        cmocka_unit_test(test_large_requests_queue),
+        cmocka_unit_test(test_large_entries_queue),
+        cmocka_unit_test(test_paused_request_keeps_the_slot),
+        cmocka_unit_test(test_lane_awaits_room),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

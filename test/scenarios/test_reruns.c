@@ -93,16 +93,19 @@ static void test_exec_fetches_for_all_commands(void **state)
     end(c);
 }
 
+static uint64_t run_us;
+
 static uint64_t slow_ran_us(struct env *env)
 {
     static uint64_t ran_us;
-    return ran_us += 500000;
+    return ran_us += run_us;
 }
 
-/* From now on each run takes half a second of CPU time. */
-static void slow_down(void)
+/* From now on each run takes this much CPU time. */
+static void slow_down(uint64_t us)
 {
     static struct env_ops ops;
+    run_us = us;
     for (unsigned i = 1; i <= rig.count; i++) {
         struct env *env = host_of(&rig, i)->on.shard->env;
         ops = *env->ops;
@@ -120,7 +123,7 @@ static void test_long_runs_read_subtrees(void **state)
     struct client *c = start(8);
     client_expect(c, FILL_LIST "a 4100\r\nSET b a", "$-1\r\n+OK\r\n");
     uint64_t by_levels = runs_of(c, late, ":198\r\n");
-    slow_down();
+    slow_down(500000);
     assert_int_equal(runs_of(c, late, ":198\r\n"), by_levels - 2);
     end(c);
 }
@@ -133,10 +136,33 @@ static void test_reruns_share_the_time_limit(void **state)
     client_expect(c, EVAL("for i = 1, 40 do redis.call('SET', '{a}' .. i, i + 1) end") "1 a",
                   "$-1\r\n");
     push_out(c);
-    slow_down();
+    slow_down(500000);
     assert_in_range(runs_of(c, CHAIN "1 a 40", "-" RERUNS_TEXT "\r\n"), 5, 13);
     assert_in_range(runs_of(c, CHAIN "2 a b 40", "-" RERUNS_TEXT "\r\n"), 5, 13);
     client_expect(c, CHAIN "2 a b 3\r\nGET a", "$1\r\n4\r\n$1\r\n1\r\n");
+    end(c);
+}
+
+/* Reruns move the deadline, but not beyond twice cluster-timeout. */
+static void test_reruns_keep_the_write_bound(void **state)
+{
+    struct client *c = start(8);
+    client_expect(c, "RPUSH c x", ":1\r\n");
+    client_expect(c, EVAL("for i = 1, 500 do redis.call('SET', '{a}' .. i, i + 1) end") "1 a",
+                  "$-1\r\n");
+    for (unsigned i = 1; i <= rig.count; i++) {
+        struct client *admin = client_connect(&rig, i);
+        client_expect(admin, "CONFIG SET cluster-timeout 100", "+OK\r\n");
+        client_free(admin);
+    }
+    slow_down(5000);
+    say(c, CHAIN "2 a b 500\r\n");
+    rig_run(&rig, 150000);
+    assert_int_equal(c->out.len, 0);
+    rig_run(&rig, 70000);
+    assert_non_null(strstr(text_of(&c->out), "nothing was carried out"));
+    rig_run(&rig, 1000000);
+    client_expect(c, "EXISTS a", ":0\r\n");
     end(c);
 }
 
@@ -192,14 +218,14 @@ static void test_too_many_watches(void **state)
 {
     BUFFER_AUTO struct buffer watch = {0};
     struct client *c = start(6);
-    buffer_append_str(&watch, "*65537\r\n$5\r\nWATCH\r\n");
-    for (unsigned i = 0; i < 65536; i++)
+    buffer_append_str(&watch, "*65536\r\n$5\r\nWATCH\r\n");
+    for (unsigned i = 0; i < 65535; i++)
         buffer_printf(&watch, "$7\r\n{a}%04x\r\n", i);
+    buffer_append_str(&watch, "WATCH b\r\n");
     say(c, text_of(&watch));
-    expect_said(c, "+OK\r\n");
-    client_expect(c, "MULTI\r\nINCR a\r\nEXEC\r\nEXISTS a",
-                  "+OK\r\n+QUEUED\r\n-EXECABORT Transaction discarded because it watches more than "
-                  "65535 keys\r\n:0\r\n");
+    expect_said(c,
+                "+OK\r\n-ERR too many keys are watched, or of more than multi-bytes-max bytes\r\n");
+    client_expect(c, "MULTI\r\nINCR a\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
     end(c);
 }
 
@@ -211,6 +237,7 @@ int main(void)
         cmocka_unit_test(test_exec_fetches_for_all_commands),
         cmocka_unit_test(test_long_runs_read_subtrees),
         cmocka_unit_test(test_reruns_share_the_time_limit),
+        cmocka_unit_test(test_reruns_keep_the_write_bound),
         cmocka_unit_test(test_many_keys_stay_in_the_lane),
         cmocka_unit_test(test_older_member),
         cmocka_unit_test(test_too_many_watches),

@@ -81,9 +81,6 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
     if (m->bytes + s->watch_bytes > large_command_bytes_max(c->node))
         return refuse(s, c, "EXECABORT Transaction discarded because it is longer than %s",
                       "cluster-command-bytes-max");
-    if (s->watch_count > MACHINE_CONDITIONS_MAX)
-        return refuse(s, c, "EXECABORT Transaction discarded because it watches more than %s keys",
-                      "65535");
     if (m->scripts && !declared)
         return MULTI_GROUPS; /* the scripts' keys are not known yet */
     if (at < 0)

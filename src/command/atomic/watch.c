@@ -10,6 +10,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "command/atomic/watch.h"
+#include "machine/machine.h"
 
 #define WATCHES_MAX 65536 /* of one client */
 
@@ -91,7 +92,8 @@ bool watches_fit(const struct call *c)
     uint64_t bytes = s->watch_bytes;
     for (int i = 1; i < c->argc; i++)
         bytes += sizeof(struct watch) + sizeof(struct watched) + c->argv[i].len;
-    return keys <= WATCHES_MAX && s->watch_count <= WATCHES_MAX - keys &&
+    unsigned max = s->front->clustered ? MACHINE_CONDITIONS_MAX : WATCHES_MAX;
+    return keys <= max && s->watch_count <= max - keys &&
            bytes <= (uint64_t)s->front->settings->multi_bytes_max;
 }
 
