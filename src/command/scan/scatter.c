@@ -9,8 +9,9 @@
 #include "command/relay_ops.h"
 #include "ring/slot.h"
 
-#define ROUND_ROWS_SPARE 8    /* asked for beside a part's share of the limit */
-#define HOME_ROUND_ROWS  4096 /* a home is the only part */
+#define ROUND_ROWS_SPARE 8          /* asked for beside a part's share of the limit */
+#define HOME_ROUND_ROWS  4096       /* a home is the only part */
+#define HOME_SMALL_BYTES (1u << 20) /* after a round with less, a home is asked for more rows */
 
 struct scatter_kept {
     struct scatter_kept *next;
@@ -174,12 +175,17 @@ static void end(struct scatter *s, const struct call_rows *rows)
         dispatch_resumed(c->session);
 }
 
+static bool has_home(const struct call *c)
+{
+    return c->front->homes[c->db] != SLOT_NO_HOME;
+}
+
 /* Adds what a round has found to the rows. false: there has to be another one. */
 static bool take_rows(struct scatter *s)
 {
     bool in_order = s->ask.partitions > 1, again = s->ops->rounds && !in_order;
-    if (s->st == ST_LIMIT && again && s->round_rows > 1) {
-        s->round_rows /= 2; /* long rows: fewer at a time */
+    if (s->st == ST_LIMIT && again && s->ask.limit_rows > 1) {
+        s->round_rows = s->ask.limit_rows / 2; /* long rows: fewer at a time */
         return false;
     }
     if (s->st < 0)
@@ -194,6 +200,9 @@ static bool take_rows(struct scatter *s)
     if (!over) {
         rows_keep(s, rows, s->row_bytes - bytes);
         go_on_behind(s);
+        if (has_home(s->call) && s->row_bytes - bytes < HOME_SMALL_BYTES &&
+            s->round_rows * 2 <= HOME_ROUND_ROWS)
+            s->round_rows *= 2;
     }
     return over;
 }
@@ -300,9 +309,8 @@ void call_scan(struct call *c, const struct call_scan *scan, call_scan_fn *then)
     if (s->ops->rounds && scan->partition < 0) {
         uint64_t rows = scan->limit_bytes / sizeof(struct engine_row) + 1; /* no more fit */
         rows = scan->limit_rows < rows ? scan->limit_rows : rows;
-        s->round_rows = c->front->homes[c->db] != SLOT_NO_HOME
-                            ? HOME_ROUND_ROWS
-                            : rows / c->node->partitions * 2 + ROUND_ROWS_SPARE;
+        s->round_rows =
+            has_home(c) ? HOME_ROUND_ROWS : rows / c->node->partitions * 2 + ROUND_ROWS_SPARE;
     }
     start(s, c);
 }

@@ -15,6 +15,7 @@
 #include "base/prng.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
+#include "ring/slot.h"
 
 #define PARTS      7
 #define KEYS       600
@@ -25,8 +26,8 @@
 
 static unsigned part_of[KEYS];
 static unsigned rounds, released;
-static bool silent;               /* the transport never answers */
-static unsigned long_from = KEYS; /* rows from this key on exceed the byte limit */
+static bool silent;                               /* the transport never answers */
+static unsigned long_from = KEYS, long_to = KEYS; /* rows in this range exceed the byte limit */
 
 struct round {
     struct engine_row rows[KEYS];
@@ -63,7 +64,7 @@ static bool part_answer(const struct call_scan *ask, unsigned part, struct round
             found->more = true;
             return true;
         }
-        bytes += n < long_from ? KEY_BYTES : ask->limit_bytes;
+        bytes += n < long_from || n >= long_to ? KEY_BYTES : ask->limit_bytes;
         if (bytes > ask->limit_bytes && found->row_count > 0)
             return false;
         found->rows[found->row_count++] =
@@ -258,6 +259,22 @@ static void test_limit_of_bytes(void **state)
     assert_int_equal(result.st, ST_LIMIT);
 }
 
+/* One long row in a home does not cost a round for each row behind it. */
+static void test_rounds_grow_again(void **state)
+{
+    const struct call_scan what = {.limit_rows = KEYS, .limit_bytes = 1 << 20, .partition = -1};
+    memset(part_of, 0, sizeof(part_of));
+    node.keyspaces.home[0] = slot_home(0);
+    long_from = 10;
+    long_to = 11;
+    scan(true, &what);
+    long_from = long_to = KEYS;
+    node.keyspaces.home[0] = SLOT_NO_HOME;
+    expect_over();
+    expect_rows(&what);
+    assert_in_range(rounds, 3, 30);
+}
+
 static void test_client_gone(void **state)
 {
     struct call_scan what = {.limit_rows = 1, .limit_bytes = 1, .partition = -1};
@@ -274,9 +291,8 @@ static void test_client_gone(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_merged_by_key),
-        cmocka_unit_test(test_partitions_in_order),
-        cmocka_unit_test(test_limit_of_bytes),
+        cmocka_unit_test(test_merged_by_key),  cmocka_unit_test(test_partitions_in_order),
+        cmocka_unit_test(test_limit_of_bytes), cmocka_unit_test(test_rounds_grow_again),
         cmocka_unit_test(test_client_gone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
