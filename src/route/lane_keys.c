@@ -9,8 +9,8 @@
 
 struct lane_keys {
     struct key_list *lists;
-    unsigned collecting;    /* lists */
-    uint64_t replica, term; /* in which they were begun */
+    unsigned collecting;    /* how many of them are being collected */
+    uint64_t replica, term; /* the leadership under which they were begun */
 };
 
 int lane_keys_get(struct serve_item *i, const struct group *g, const struct key_query *query,

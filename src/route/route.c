@@ -8,7 +8,8 @@
  * is not uncertain.
  *
  * Order: items of one partition are sent together or one after the other. When an item comes back
- * unapplied while a later one of its partition was applied, it is not sent again (ROUTE_PASSED).
+ * unapplied while a later one of its partition may have been applied, it is not sent again
+ * (ROUTE_PASSED).
  *
  * This file builds a route, frees it and reads its results. route_send.c sends the rounds, and
  * route_answer.c takes the answers and timeouts. */
