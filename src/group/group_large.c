@@ -100,7 +100,8 @@ static bool is_repeat(struct groups *gs, struct groups_peer *peer, const struct 
                                                : m->q_rows.stream + m->q_rows.page;
     const uint64_t name[] = {m->code, m->group, m->term, id, groups_payload_bytes(m)};
     uint64_t hash = hash_bytes(0, name, sizeof(name));
-    if (hash == peer->large_hash && gs->shard->now_us < peer->large_us + REPEAT_US)
+    if (hash == peer->large_hash && (gs->shard->now_us < peer->large_us + REPEAT_US ||
+                                     env_backlog(gs->shard->env, peer->node).bytes > 0))
         return true;
     peer->large_hash = hash;
     peer->large_us = gs->shard->now_us;

@@ -22,8 +22,8 @@ struct engine_export {
     uint64_t estimate; /* of the stream's bytes; the worker's */
     uint64_t total;    /* the owner's: it may be asked for during a read */
     uint32_t crc;
-    size_t given;       /* of `out`, by the last read */
-    struct buffer out;  /* of the stream, from what was given last on */
+    size_t given;       /* of `out`, by earlier reads */
+    struct buffer out;  /* the current part of the stream */
     struct buffer held; /* the newest row: not yet known not to be the last */
 };
 
@@ -133,6 +133,8 @@ static int read_row(struct engine_export *x)
 static void export_run(struct work *work)
 {
     struct engine_export *x = container_of(work, struct engine_export, work);
+    if (x->out.len - x->given >= x->want)
+        return; /* the rest of a long row is not moved for each read */
     memmove(x->out.data, x->out.data + x->given, x->out.len - x->given);
     x->out.len -= x->given;
     x->given = 0;
@@ -146,13 +148,14 @@ static void export_done(struct work *work)
     struct engine_export *x = container_of(work, struct engine_export, work);
     x->e->works--;
     x->busy = false;
+    size_t from = x->given;
     if (x->st == 0) {
-        x->given = x->out.len < x->want ? x->out.len : x->want;
-        x->offset += x->given;
+        x->given = x->out.len - from < x->want ? x->out.len : from + x->want;
+        x->offset += x->given - from;
         uint64_t read = x->offset + x->out.len - x->given;
         x->total = x->ended || x->offset > x->estimate ? read : x->estimate;
     }
-    x->options.done(x, x->st, slice_make(x->out.data, x->given),
+    x->options.done(x, x->st, slice_make(x->out.data + from, x->given - from),
                     x->st == 0 && x->ended && x->given == x->out.len);
 }
 
