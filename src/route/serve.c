@@ -373,12 +373,13 @@ static void item_write(struct serve_item *i, struct group *g)
         serve_block(i, &nobody);
         return;
     }
-    if (unlikely(i->request.command.len > i->batch->front->node->large.above_bytes) &&
-        !group_claim_large(g, i->batch->due_us)) {
-        serve_block(i, &nobody); /* the next tick tries again */
+    bool large = unlikely(i->request.command.len > i->batch->front->node->large.above_bytes);
+    int st =
+        large && !group_claim_large(g, i->batch->due_us) ? ST_AGAIN : item_room(i, g, op, flags);
+    if (large && st == ST_AGAIN) {
+        serve_block(i, &nobody); /* it waits here, or its sender would resend all of it */
         return;
     }
-    int st = item_room(i, g, op, flags);
     if (step && st == 0) {
         group_reach_time(g, time);
         serve_part(i)->steps++;
