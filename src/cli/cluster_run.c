@@ -280,6 +280,14 @@ static int run_status(const struct args *args, struct client *client)
     return code;
 }
 
+static bool ask_slots(struct client *client, const struct resp_reply *status,
+                      struct resp_reply *ret_reply)
+{
+    if (fields_text(status, "redis_mode_says")[0] == '\0')
+        return ask_cluster(client, "SLOTS", ret_reply);
+    return ask(client, 3, (const char *[]){"CLUSTER", "SHOW", "SLOTS"}, ret_reply);
+}
+
 static int run_ring(const struct args *args, struct client *client)
 {
     struct resp_reply status, slots;
@@ -287,7 +295,7 @@ static int run_ring(const struct args *args, struct client *client)
     for (bool first = true;; first = false) {
         if (!ask_cluster(client, "STATUS", &status))
             return CLI_ERROR;
-        if (!ask_cluster(client, "SLOTS", &slots)) {
+        if (!ask_slots(client, &status, &slots)) {
             resp_reply_free(&status);
             return CLI_ERROR;
         }
