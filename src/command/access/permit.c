@@ -198,6 +198,41 @@ void permit_begin(struct session *s, bool authenticated)
     s->provisional_login = unconfirmed_trust(s->front) != CLUSTER_CONFIRMED;
 }
 
+/* Whether the connection's user could have subscribed to its patterns. A guest needs no right for
+ * `*` (command/sentinel.h), which after a login would bring it the messages of all channels. */
+static bool patterns_allowed(const struct session *s)
+{
+    if (!s->subscribed)
+        return true;
+    list_foreach (node, &s->pubsub->subscriber.subscriptions[TOPIC_PATTERN]) {
+        const struct subscription *sub = list_entry(node, struct subscription, subscriber_link);
+        struct slice argv[] = {slice_str("psubscribe"), sub->topic->pattern.text};
+        int arg;
+        if (rights_check(s->user, command_find(argv[0]), argv, 2, &arg) != RIGHTS_YES)
+            return false;
+    }
+    return true;
+}
+
+void permit_login(struct session *s, const struct user *u)
+{
+    bool guest = !s->authenticated;
+    be(s, u, true);
+    if (guest && !patterns_allowed(s))
+        s->closing = true;
+    s->resp.limits.unauthenticated = false;
+    s->provisional_login = unconfirmed_trust(s->front) != CLUSTER_CONFIRMED;
+    s->certificate_refused = false;
+}
+
+void permit_internal(struct session *s, const struct user *u)
+{
+    permit_login(s, u);
+    s->internal = s->unrestricted = true;
+}
+
+/* --- the users of a shard --- */
+
 static bool subscriptions_allowed(const struct session *s)
 {
     if (!s->subscribed || s->unrestricted)
@@ -212,25 +247,6 @@ static bool subscriptions_allowed(const struct session *s)
     }
     return true;
 }
-
-void permit_login(struct session *s, const struct user *u)
-{
-    bool guest = !s->authenticated;
-    be(s, u, true);
-    if (guest && !subscriptions_allowed(s)) /* a guest's pattern would now match all channels */
-        s->closing = true;
-    s->resp.limits.unauthenticated = false;
-    s->provisional_login = unconfirmed_trust(s->front) != CLUSTER_CONFIRMED;
-    s->certificate_refused = false;
-}
-
-void permit_internal(struct session *s, const struct user *u)
-{
-    permit_login(s, u);
-    s->internal = s->unrestricted = true;
-}
-
-/* --- the users of a shard --- */
 
 static bool monitor_allowed(const struct session *s)
 {

@@ -98,8 +98,13 @@ static void tell_host(struct session *s)
 
 static bool may_hear(const struct session *s, const struct delivery *d)
 {
-    return session_needs_auth(s) ? slice_equal(d->channel, slice_str(SENTINEL_CHANNEL))
-                                 : rights_message(s->user, d->channel, d->message);
+    if (s->authenticated)
+        return rights_message(s->user, d->channel, d->message);
+    if (slice_equal(d->channel, slice_str(SENTINEL_CHANNEL)))
+        return true;
+    /* It may have subscribed as a guest, without any right, before the password was removed. */
+    return !session_needs_auth(s) && rights_channel(s->user, d->channel, false) &&
+           rights_message(s->user, d->channel, d->message);
 }
 
 static void deliver_to(struct pubsub *b, const struct delivery *d,
