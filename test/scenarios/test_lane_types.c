@@ -586,14 +586,14 @@ static void test_cold_nodes(void **state)
     end(c);
 }
 
-/* After a long script run, reads of collections are delayed, but reads of strings are not. */
+/* After a long read, reads of collections are delayed, but reads of strings are not. */
 static void test_reads_rest(void **state)
 {
     static const char *const reads[] = {"LLEN a\r\n", "AT LOCAL LLEN a\r\n"};
     struct client *first = start_typed(20), *c = client_connect(&rig, leader());
     client_expect(c, "LPUSH a x", ":1\r\n");
     for (size_t i = 0; i < ARRAY_SIZE(reads); i++) {
-        eval_count_ns(host_of(&rig, leader())->front, 400000000);
+        eval_count_read_ns(host_of(&rig, leader())->front, 400000000);
         say(c, reads[i]);
         client_expect(first, "GET {a}warm", "$1\r\n1\r\n");
         rig_run(&rig, 50000);
