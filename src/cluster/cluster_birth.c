@@ -195,8 +195,8 @@ static bool data_here(const struct cluster *c)
         bool grouped = groups_find(node->groups[s->id], p) != NULL;
         written |= !grouped && engine_partition(s->engine, (uint16_t)p)->index > 0;
     }
-    /* The cluster may keep the same incarnation in other partitions. The table finds rows without
-     * their partition, so a key that was deleted here would hide the cluster's key. */
+    /* Deleted keys count too: after a crash, the log's plain writes would be replayed into
+     * partitions that groups have taken over. */
     if (node_has_homes(node) || cluster_one_redis(c->options.features))
         return written;
     for (unsigned i = 0; written && i < node->shards; i++) {

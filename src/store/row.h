@@ -61,10 +61,13 @@ static inline bool row_dead(const struct row *r)
     return (r->flags & ROW_DEAD) || (r->meta & ROW_HIDDEN);
 }
 
+/* The partition counts: a node that joined a cluster may still have tombstones from before, under a
+ * keyspace id whose keys the cluster places in other partitions. */
 static inline bool row_is(const struct row *r, const struct key *key)
 {
     struct slice mine = row_key(r);
-    return r->keyspace == key->keyspace && slice_equal(mine, key->bytes);
+    return r->keyspace == key->keyspace && r->partition == key->partition &&
+           slice_equal(mine, key->bytes);
 }
 
 static inline uint64_t row_expire_ms(const struct row *r)

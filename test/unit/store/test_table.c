@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
@@ -437,6 +438,31 @@ static void test_shared_value_keeps_its_bytes(void **state)
     shared_unref(block);
 }
 
+/* A tombstone, an expired record or a known absence says nothing about another partition. */
+static void test_same_key_in_two_partitions(void **state)
+{
+    const struct table_options options = {.hash_seed = HASH_SEED};
+    const struct record live = {.value = slice_str("value")}, deleted = {.flags = RECORD_TOMBSTONE},
+                        expired = {.flags = RECORD_EXPIRES, .expire_ms = 1};
+    const struct record *leftovers[] = {&deleted, &expired, NULL};
+    struct table *t = table_create(&options);
+    for (unsigned i = 0; i < ARRAY_SIZE(leftovers); i++) {
+        char text[KEY_TEXT];
+        struct key old = key_of(i, text), key = old;
+        struct table_before before;
+        struct record found;
+        key.partition++;
+        assert_true(table_fill(t, &old, leftovers[i]));
+        assert_int_equal(table_find(t, &key, &found), ST_COLD);
+        assert_true(table_fill(t, &key, &live));
+
+        table_put(t, &old, &deleted, &before); /* as a replay of the log does */
+        assert_int_equal(table_find(t, &key, &found), 0);
+        assert_true(slice_equal(found.value, live.value));
+    }
+    table_free(t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -444,6 +470,7 @@ int main(void)
         cmocka_unit_test(test_model_no_cache),
         cmocka_unit_test(test_remove_frozen),
         cmocka_unit_test(test_shared_value_keeps_its_bytes),
+        cmocka_unit_test(test_same_key_in_two_partitions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
