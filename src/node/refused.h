@@ -14,14 +14,15 @@
 
 /* X(NAME, its name in metrics and status, remedy). The order is sent: add rows at the end. */
 #define REFUSED_LIMITS(X)                                                                         \
-    X(TIME, "script-time-max", "raise script-time-max, or do less work in one request")           \
+    X(TIME, "script-time-max", "raise script-time-max on every node, or do less in one request")  \
     X(ELECTION, "election-timeout", "upgrade all members, or raise election-timeout")             \
     X(TRANSACTION, "cluster-timeout", "raise cluster-timeout, or keep the keys in one partition") \
     X(COMMAND, "cluster-command-bytes-max",                                                       \
       "write less in one request, or raise cluster-command-bytes-max if it is below 60mb")        \
     X(VALUE, "value-bytes-max", "split the value, or raise value-bytes-max if it is below 64mb")  \
     X(KEY, "key-bytes-max", "use shorter keys, or raise key-bytes-max if it is below 64kb")       \
-    X(MULTI, "multi-bytes-max", "raise multi-bytes-max, or use smaller transactions")             \
+    X(MULTI, "multi-bytes-max",                                                                   \
+      "use smaller transactions, or raise multi-bytes-max (in a cluster, up to 64mb)")            \
     X(BULK, "proto-max-bulk-len", "raise proto-max-bulk-len, or split the value")                 \
     X(QUERY, "query-buffer-bytes", "raise query-buffer-bytes, or send less in one request")       \
     X(MESSAGE, "pubsub-peer-bytes", "raise pubsub-peer-bytes, or publish shorter messages")       \
