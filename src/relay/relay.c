@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "call/db_number.h"
+#include "call/refusal.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/multi.h"
 #include "command/cluster_call.h"
@@ -35,6 +36,7 @@
 #include "route/recent.h"
 #include "route/rpc.h"
 #include "route/script_nodes.h"
+#include "wire/version.h"
 
 /* Gathered at most, before it is sent. */
 #define RELAY_ITEMS_MAX 256
@@ -133,6 +135,14 @@ static void quorum_item(struct relay *y, uint8_t level, uint16_t partition)
     route_after(y->route, &shown);
 }
 
+/* An entry is applied whole, however full the table gets. The lane gives each of these short
+ * commands an entry without the others. */
+static bool makes_large_string(const struct front *f, const struct call *c)
+{
+    return refusal_extended_bytes(c->command, c->argv, c->argc) > f->node->large.above_bytes &&
+           (c->command->flags & CMD_WRITE) && (f->reach->features >> WIRE_FEATURE_BUSY & 1);
+}
+
 void relay_item_add(struct relay *y, const struct call *c, const struct slice *argv, int argc,
                     uint16_t partition)
 {
@@ -141,6 +151,8 @@ void relay_item_add(struct relay *y, const struct call *c, const struct slice *a
     relay_head(y->gather.session, c, &head);
     if (unlikely(machine_way_of(c->command) != MACHINE_BY_ENTRY))
         head.lane = relay_needs_lane(y->gather.session, c);
+    else if (unlikely(c->command->flags & CMD_STRONG))
+        head.lane = makes_large_string(y->gather.front, c);
     head.first_try = unlikely(head.request.number > 0) && y->gather.session->block != NULL;
     route_add(y->route, partition, (c->command->flags & CMD_WRITE) != 0, &out);
     machine_write_head(out, &head);
