@@ -3,9 +3,12 @@
 #include "base/logger.h"
 #include "command/front.h"
 #include "node/config.h"
+#include "node/large.h"
 #include "run/shard_thread.h"
 
 #define WARN_EVERY_US 60000000
+#define LEND_US       60000000 /* flushes and compactions follow a write */
+#define LARGE_COPIES  16       /* about half to replicate a value, and half in the cold tier */
 
 static const struct evict_policy policies[] = {
     [POLICY_NOEVICTION] = {EVICT_NOTHING, false}, [POLICY_ALLKEYS_LRU] = {EVICT_LRU, false},
@@ -58,6 +61,26 @@ void shard_memory_limit(struct shard_thread *t)
     }
     int64_t entitled = evictable > 0 ? kept_here + evictable / (int64_t)shared->count : 0;
     engine_limit(t->shard->engine, (uint64_t)(left > entitled ? left : entitled));
+}
+
+/* If shards race, the shorter write may count until the next long one. */
+void shard_memory_note_large(const struct shard_thread *t, uint64_t bytes)
+{
+    struct shard_memory_large *large = &t->shared->large;
+    if (bytes > atomic_load(&large->bytes) || t->shard->now_us >= atomic_load(&large->until_us))
+        atomic_store(&large->bytes, bytes);
+    atomic_store(&large->until_us, t->shard->now_us + LEND_US);
+}
+
+void shard_memory_lend(struct shard_thread *t)
+{
+    struct shard_memory_large *large = &t->shared->large;
+    uint64_t longest = engine_take_longest(t->shard->engine), bytes = 0;
+    if (unlikely(longest > LARGE_ABOVE_BYTES)) /* its entry may be short, as for SETRANGE */
+        shard_memory_note_large(t, longest);
+    if (unlikely(t->shard->now_us < atomic_load(&large->until_us)))
+        bytes = atomic_load(&large->bytes) * LARGE_COPIES / t->shared->count;
+    engine_cache_lend(t->shard->engine, bytes);
 }
 
 void shard_memory_warn(struct shard_thread *t)

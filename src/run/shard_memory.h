@@ -1,4 +1,4 @@
-/* maxmemory on a node without persistence: its shards share one limit.
+/* A shard's part of maxmemory. Without persistence, a node's shards share one limit.
  *
  * A shard may use whatever the others leave free, so keys need not be spread evenly. When memory is
  * full, each is entitled to what it cannot evict and an equal part of the remainder. A shard below
@@ -21,6 +21,10 @@ struct shard_memory {
     uint64_t warned_us;                 /* when the log last said that memory is full */
 };
 
+struct shard_memory_large { /* the node's longest recent write */
+    _Atomic uint64_t bytes, until_us;
+};
+
 /* While the shard is held, or not yet live. default_bytes is the limit if only a policy is set. */
 void shard_memory_configure(struct shard_thread *t, const struct settings *s,
                             uint64_t default_bytes);
@@ -28,6 +32,11 @@ void shard_memory_configure(struct shard_thread *t, const struct settings *s,
 /* Call before and after the engine's turn, respectively, if node_bytes is not 0. */
 void shard_memory_limit(struct shard_thread *t);
 void shard_memory_publish(struct shard_thread *t);
+
+/* In a cluster, shrinks the cache to make room for the copies of large writes, until a minute after
+ * the node's last one. Call before the engine's turn. */
+void shard_memory_lend(struct shard_thread *t);
+void shard_memory_note_large(const struct shard_thread *t, uint64_t bytes);
 
 /* Logs that writes are refused for lack of memory, at most once a minute. */
 void shard_memory_warn(struct shard_thread *t);

@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "command/front.h"
+#include "command/front_state.h"
 #include "host/committer.h"
 #include "net/os.h"
 #include "net/peers.h"
@@ -132,6 +133,7 @@ static bool real_log_room(struct env *env, uint64_t bytes)
     const struct shard_thread *t = of_env(env);
     if (likely(bytes <= LARGE_ABOVE_BYTES))
         return committer_room(t->shared->committer, t->shard->id, bytes);
+    shard_memory_note_large(t, bytes);
     /* Set first, since committer_room() may wait for a new segment. */
     uint64_t until_us = os_mono_us() + LARGE_RECORD_US;
     uint64_t before_us = atomic_exchange(&t->shared->large_until_us, until_us);
@@ -500,6 +502,8 @@ static void turn_end(struct shard_thread *t)
     bool limited = unlikely(t->memory.node_bytes != 0);
     if (limited)
         shard_memory_limit(t);
+    if (t->front->clustered)
+        shard_memory_lend(t);
     t->engine_busy = shard_turn_end(t->shard);
     if (limited)
         shard_memory_publish(t);

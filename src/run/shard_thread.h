@@ -38,6 +38,7 @@ struct shard_thread_shared {
     struct node *node;
     struct committer *committer;     /* NULL: memory only, or not yet recovered */
     _Atomic uint64_t large_until_us; /* of busy_sample.logs_large */
+    struct shard_memory_large large;
     struct executor *executor;
     struct server_tls *tls; /* certificates; NULL: in tests */
     struct peers *peers;    /* NULL: no other nodes; what is sent to one is lost */

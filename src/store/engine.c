@@ -197,6 +197,8 @@ void engine_heads_watch(struct engine *e, struct engine_heads *h)
 
 void engine_put(struct engine *e, const struct key *key, const struct record *record)
 {
+    if (unlikely(record->value.len > e->limit.longest_bytes))
+        e->limit.longest_bytes = record->value.len;
     struct table_before before;
     if (unlikely(e->fetches_open > 0))
         engine_fetches_cancel(e, key);

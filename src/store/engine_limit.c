@@ -5,6 +5,7 @@
 #define EVICT_STEP_ROWS 4096 /* eviction work per turn, in rows */
 #define SLACK_PART      32
 #define COLD_KEYS_PART  32 /* the cold-key filter may use up to 1/32 of the cache */
+#define NEVER_LENT_PART 8
 
 static uint64_t less(uint64_t a, uint64_t b)
 {
@@ -46,6 +47,18 @@ void engine_cache_keep(struct engine *e, bool keep)
     table_cache_keep(e->table, keep);
 }
 
+void engine_cache_lend(struct engine *e, uint64_t bytes)
+{
+    e->limit.lent_bytes = bytes;
+}
+
+uint64_t engine_take_longest(struct engine *e)
+{
+    uint64_t bytes = e->limit.longest_bytes;
+    e->limit.longest_bytes = 0;
+    return bytes;
+}
+
 void engine_evict(struct engine *e, struct evict_policy policy, struct engine_evictions *x)
 {
     CHECK(e->tier == NULL);
@@ -74,6 +87,8 @@ static void cache_yield(struct engine *e)
     uint64_t indexes = table.index_bytes + table.ordered_bytes + table.ghost_bytes + e->sort_bytes +
                        e->changed_bytes + e->filters_bytes + e->cold_keys.bytes;
     uint64_t cache_bytes = less(e->options.cache_bytes, indexes);
+    uint64_t kept_bytes = cache_bytes / NEVER_LENT_PART;
+    cache_bytes = kept_bytes + less(cache_bytes - kept_bytes, e->limit.lent_bytes);
     table_cache_limit(e->table, cache_bytes > 0 ? cache_bytes : 1); /* 0 would disable the cache */
     table_spare_limit(e->table, e->options.table_bytes + cache_bytes);
 }

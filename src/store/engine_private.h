@@ -167,6 +167,8 @@ struct engine_limit {
     bool strict;         /* engine_resize() */
     struct engine_evictions *watcher; /* NULL: engine_limit() does not apply */
     uint64_t bytes, ceiling_bytes;    /* of table_usage(): the limit, and where writers wait */
+    uint64_t lent_bytes;              /* engine_cache_lend() */
+    uint64_t longest_bytes;           /* engine_take_longest() */
 };
 
 struct engine {
