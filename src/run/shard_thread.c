@@ -12,8 +12,8 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "cluster/cluster_view.h"
 #include "command/front.h"
-#include "command/front_state.h"
 #include "host/committer.h"
 #include "net/os.h"
 #include "net/peers.h"
@@ -502,7 +502,7 @@ static void turn_end(struct shard_thread *t)
     bool limited = unlikely(t->memory.node_bytes != 0);
     if (limited)
         shard_memory_limit(t);
-    if (t->front->clustered)
+    if (cluster_view_clustered(t->shard->view))
         shard_memory_lend(t);
     t->engine_busy = shard_turn_end(t->shard);
     if (limited)
