@@ -195,8 +195,7 @@ static bool data_here(const struct cluster *c)
         bool grouped = groups_find(node->groups[s->id], p) != NULL;
         written |= !grouped && engine_partition(s->engine, (uint16_t)p)->index > 0;
     }
-    /* Deleted keys count too: after a crash, the log's plain writes would be replayed into
-     * partitions that groups have taken over. */
+    /* Deleted keys count too: the cluster may keep the same incarnation in other partitions. */
     if (node_has_homes(node) || cluster_one_redis(c->options.features))
         return written;
     for (unsigned i = 0; written && i < node->shards; i++) {

@@ -83,10 +83,15 @@ static int replay_operation(struct node *node, struct record_op *op)
         return replay_plain(node, op);
     struct shard *s = node->shard[node_shard_index(node, op->key.partition)];
     struct engine_partition *p = engine_partition(s->engine, op->key.partition);
-    if (unlikely(op->key.keyspace == ROW_KEYSPACE_REPLICA ||
-                 engine_keeps_deleted(s->engine, op->key.partition)) &&
-        node->groups[s->id] != NULL)
+    /* A quorum replica logs its state row before any other. */
+    bool quorum = op->key.keyspace == ROW_KEYSPACE_REPLICA ||
+                  engine_keeps_deleted(s->engine, op->key.partition);
+    if (unlikely(quorum) && node->groups[s->id] != NULL)
         node->quorums_replay(node->groups[s->id], op);
+    /* A standalone write to a partition whose rows a replica has since cleared or replaced. The
+     * index restarted then, so the two can't be compared. Adoption keeps generation 0. */
+    if (p->generation > 0 && !quorum && op->key.partition < node->partitions)
+        return 0;
     if (op->index <= p->index)
         return 0; /* flushed before the crash */
     p->index = op->index;

@@ -269,14 +269,15 @@ void server_truncate(struct server *server)
             atomic_load_explicit(&server->shared.threads[i]->groups.cut_lsn, memory_order_acquire);
         lsn = cut < lsn ? cut : lsn;
     }
-    if (lsn <= server->truncated_lsn || os_mono_ms() < server->truncate_again_ms)
+    bool due = lsn > server->truncated_lsn || server->keyspaces_unstored;
+    if (!due || os_mono_ms() < server->truncate_again_ms)
         return;
     server->truncate_again_ms = os_mono_ms() + TRUNCATE_AGAIN_MS;
     int st = store_keyspaces(server);
     if (st < 0 && !server->keyspaces_unstored)
         log_event(LOG_ERROR, "keyspaces_not_stored", "error=%s", status_text(st));
     server->keyspaces_unstored = st < 0;
-    if (st < 0)
+    if (st < 0 || lsn <= server->truncated_lsn)
         return;
     st = datadir_log_needed(&server->dir, lsn);
     if (st < 0 && !server->untruncated)
