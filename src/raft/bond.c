@@ -3,6 +3,7 @@
 #include "raft/bond.h"
 
 #include "base/planted.h"
+#include "raft/fresh.h"
 #include "raft/raft_private.h"
 
 static void advance(uint64_t *time_us, uint64_t to_us)
@@ -35,7 +36,7 @@ static void follower_heard(struct raft *r, uint64_t heard_us, uint32_t waited_ms
     if (heard_us <= r->heard_us && promised_us <= r->voting_from_us)
         return;
     if (heard_us > r->heard_us)
-        r->waited_ms = waited_ms;
+        raft_message_waited(r, r->heard_us, waited_ms);
     advance(&r->heard_us, heard_us);
     advance(&r->now_us, heard_us);
     advance(&r->voting_from_us, promised_us);

@@ -9,6 +9,10 @@
 #include "raft/fresh.h"
 #include "raft/raft_private.h"
 
+/* These fields saturate. They share a word, so that an idle replica stays below 1 KiB. */
+#define DROPPED_MAX   ((1u << 19) - 1)
+#define WAITED_MS_MAX ((1u << 13) - 1)
+
 static bool limits_valid(const struct raft_limits *l)
 {
     if ((l->leader_timeout_ms != 0 && l->leader_timeout_ms <= l->election_ms) ||
@@ -158,7 +162,7 @@ static int dispatch(struct raft *r, const struct raft_event *event)
         return ST_OK;
     case RAFT_MESSAGE:
         if (!on_message(r, event->message))
-            r->dropped++;
+            r->dropped += r->dropped < DROPPED_MAX;
         return ST_OK;
     case RAFT_PERSISTED:
         raft_on_persisted(r, event->seq);
@@ -309,7 +313,7 @@ uint64_t raft_heard_us(const struct raft *r)
 void raft_message_waited(struct raft *r, uint64_t step_us, uint32_t waited_ms)
 {
     if (r->heard_us >= step_us)
-        r->waited_ms = waited_ms;
+        r->waited_ms = waited_ms < WAITED_MS_MAX ? waited_ms : WAITED_MS_MAX;
 }
 
 uint64_t raft_fresh_us(const struct raft *r)
@@ -318,7 +322,9 @@ uint64_t raft_fresh_us(const struct raft *r)
         return raft_excused_us(r, r->leader, raft_heard_us(r));
     if (r->fresh) {
         uint64_t heard_us = raft_heard_us(r);
-        return heard_us - raft_ms(heard_us > r->heard_us ? r->bond->waited_ms : r->waited_ms);
+        uint32_t waited_ms = heard_us > r->heard_us ? r->bond->waited_ms : r->waited_ms;
+        if (waited_ms < WAITED_MS_MAX) /* otherwise the message's age is not known */
+            return heard_us - raft_ms(waited_ms);
     }
     return r->started && r->role != RAFT_LEADER ? r->fresh_us : 0;
 }

@@ -127,7 +127,8 @@ struct raft_peer {
 struct raft {
     uint64_t id, now_us;
     uint32_t group;
-    uint32_t dropped;
+    uint32_t dropped : 19;
+    uint32_t waited_ms : 13;  /* the message of heard_us had arrived this much earlier */
     uint8_t role, peer_count; /* peers: a leader's */
     bool state_dirty : 1, role_dirty : 1, config_dirty : 1;
     bool ack_owed : 1;       /* the leader waits for what is not durable */
@@ -148,7 +149,6 @@ struct raft {
     uint16_t held_count, held_cap;
     uint16_t votes;         /* bits: places in the configuration */
     uint16_t vote_began_ms; /* when this candidature began, modulo 65536 */
-    uint32_t waited_ms;     /* the message of heard_us had arrived this much earlier */
     const struct raft_limits *limits;
     struct raft_reader *reader;
     struct raft_actions *out; /* while in a step */
