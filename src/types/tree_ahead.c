@@ -8,8 +8,7 @@
 #define SEEK_ENTRIES 4    /* and this many entries of average size */
 #define FIRST_SEEKS  4    /* the first read-ahead is limited to what these seeks earn */
 #define GROWTH       7
-#define VISIT_BYTES  128 /* the cost of looking at a node, so that resident nodes end a search too \
-                          */
+#define VISIT_BYTES  128 /* the cost of a visit, so that resident nodes end a search too */
 
 struct side {
     struct nodes *nodes;
