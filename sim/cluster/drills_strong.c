@@ -3,7 +3,10 @@
 #include "sim/cluster/drills.h"
 
 #define ELECTION_MS 1000 /* the other replicas have a new leader by then, or soon after */
+#define LIMIT_MS    8000 /* above cluster-timeout */
+#define HELD_MS     20000
 #define FLUSH_MS    200
+#define SCRIPT      "EVAL \"return redis.call('INCR', KEYS[1])\" 1 @runs"
 #define FILLERS     80 /* together longer than the log that a leader keeps for a follower */
 
 static struct drill_client *connect_strong(struct drill *d, unsigned node)
@@ -13,22 +16,28 @@ static struct drill_client *connect_strong(struct drill *d, unsigned node)
     return c;
 }
 
+static unsigned leader_of(struct drill *d)
+{
+    unsigned partition = slot_place_partition(d->place, d->sim.partitions);
+    return process_id(cluster_sim_leader(&d->sim, partition)->p);
+}
+
 /* A leader sends an entry, hears no answer and is replaced. The entry commits, but the former
- * leader catches up by a snapshot and can't tell. It must not send the write again. */
+ * leader catches up by a snapshot and can't tell. It must not run the write or script again. */
 void drills_snapshot_hides_commit(struct drill *d)
 {
-    struct cluster_host *h =
-        cluster_sim_leader(&d->sim, slot_place_partition(d->place, d->sim.partitions));
-    unsigned leader = process_id(h->p);
-    struct drill_client *c = connect_strong(d, leader);
+    unsigned leader = leader_of(d);
+    struct drill_client *c = connect_strong(d, leader), *scripts = connect_strong(d, leader);
     struct drill_client *other = connect_strong(d, leader % DRILL_NODES + 1);
     drill_expect(c, "INCR @count", "1");
+    drill_expect(scripts, SCRIPT, "1");
     for (unsigned i = 1; i <= DRILL_NODES; i++)
         if (i != leader)
             net_block(d->sim.net, i, leader);
     drill_send(c, "INCR @count");
+    drill_send(scripts, SCRIPT);
     drill_wait(d, ELECTION_MS);
-    drill_await(other, "GET @count", "2");
+    drill_await(other, "MGET @count @runs", "2 2");
     for (unsigned i = 0; i < FILLERS; i++)
         drill_ask(other, "SET @filler %0400u", i);
     for (unsigned i = 1; i <= DRILL_NODES; i++)
@@ -36,5 +45,42 @@ void drills_snapshot_hides_commit(struct drill *d)
     drill_wait(d, FLUSH_MS);
     drill_heal(d);
     drill_reply(c);
-    drill_expect(c, "GET @count", "2");
+    drill_reply(scripts);
+    drill_expect(c, "MGET @count @runs", "2 2");
+}
+
+/* A leader steps down while the answers to a script's entry are held up. The entry commits all the
+ * same, so the script must not run again at the new leader. */
+void drills_script_deposed(struct drill *d)
+{
+    unsigned leader = leader_of(d);
+    struct drill_client *c = connect_strong(d, leader);
+    drill_expect(c, SCRIPT, "1");
+    uint64_t until_us = world_now_us(d->sim.world) + 2 * ELECTION_MS * UINT64_C(1000);
+    for (unsigned i = 1; i <= DRILL_NODES; i++)
+        if (i != leader)
+            net_clog(d->sim.net, i, leader, until_us);
+    drill_ask(c, SCRIPT);
+    drill_heal(d);
+    drill_expect(c, "GET @runs", "2");
+}
+
+/* A forwarded write is held up while its leader's machine reboots. The leader's monotonic clock
+ * starts over, but the write's deadline has passed all the same. */
+void drills_late_after_reboot(struct drill *d)
+{
+    unsigned leader = leader_of(d), sender = leader % DRILL_NODES + 1;
+    struct drill_client *c = connect_strong(d, sender);
+    struct drill_client *other = connect_strong(d, sender % DRILL_NODES + 1);
+    drill_expect(c, "SET @late old", "OK");
+    net_clog(d->sim.net, sender, leader, world_now_us(d->sim.world) + HELD_MS * UINT64_C(1000));
+    drill_send(c, "SET @late first");
+    drill_wait(d, FLUSH_MS);
+    process_die(d->sim.p[leader], PROCESS_POWERCUT);
+    drill_start(d, leader);
+    drill_wait(d, LIMIT_MS);
+    drill_await(other, "SET @late second", "OK");
+    drill_wait(d, HELD_MS - LIMIT_MS);
+    drill_heal(d);
+    drill_expect(other, "GET @late", "second");
 }
