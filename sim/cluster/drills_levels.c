@@ -83,6 +83,7 @@ void drills_no_wait(struct drill *d)
 void drills_give_way(struct drill *d)
 {
     struct drill_client *all = drill_connect(d, d->owner[1]), *c = drill_connect(d, d->owner[1]);
+    drill_expect(all, "AT all SET @k old", "OK"); /* the first write after a flush may begin late */
     drill_isolate(d, d->owner[0]);
     drill_send(all, "AT all SET @k first");
     drill_wait(d, 10);
