@@ -24,9 +24,10 @@ from resp import Closed, Conn, ErrorReply
 READY_TIMEOUT_S = 60
 STOP_TIMEOUT_S = 30
 LOG_LINES = 5  # of each server, with a test that failed
-# Outside of Linux's range of ephemeral ports, so that no client's own port is in the way.
-PORTS = range(10000, 32000)
-PORTS_OF_A_PROCESS = 500
+# Outside of Linux's range of ephemeral ports, so that no client's own port is in the way. A server that is given no
+# peer port may take its client port plus 10000, so the range is no wider than that.
+PORTS = range(10000, 20000)
+PORTS_OF_A_PROCESS = 400
 PORTS_OF_A_CLUSTER = 23  # tools/cluster takes three ports for each node, ten apart
 
 _servers = []
@@ -102,7 +103,7 @@ def torcd_command(port, data_dir, fsync, extra, program=None):
     elif fsync:  # "": the default
         command += ["--fsync", fsync]
     if "--peer-port" not in extra:
-        command += ["--peer-port", str(free_port())]  # the server's own choice may be another test's port
+        command += ["--peer-port", str(free_port())]  # the default may be the port of a user's server
     return command + list(extra)
 
 
@@ -132,7 +133,7 @@ class Server:
         self.redis = names.REDIS if redis is None else redis
         self.fsync = fsync
         self.extra = list(extra)
-        self.bus_port = None  # of a node of a Redis Cluster: its own choice, port + 10000, may be another test's port
+        self.bus_port = None  # of a node of a Redis Cluster
         if "--cluster-enabled" in self.extra:
             self.bus_port = free_port()
             self.extra += ["--cluster-port", str(self.bus_port)]
