@@ -9,6 +9,7 @@
 #include "cluster/cluster_serving.h"
 #include "command/pubsub/pubsub.h"
 #include "command/session_state.h"
+#include "node/timing.h"
 #include "ring/slot.h"
 
 #define NAME_SEPARATORS " ,"
@@ -120,24 +121,30 @@ static bool has_clients(struct front *f)
            pubsub_subscribers(f, TOPIC_CHANNEL, slice_str(SENTINEL_CHANNEL)) > 0;
 }
 
-/* Updates the kept master. All nodes want the same member, so they agree once it is steady. */
-static void follow_leader(struct front *f, struct sentinel_watch *w)
+/* Updates the kept master. All nodes want the same member, so they agree once it is steady.
+ * Returns false while an election is yet to decide the master's successor. */
+static bool follow_leader(struct front *f, struct sentinel_watch *w)
 {
     uint64_t leader, now_us = f->shard->now_us;
     if (!leader_to_follow(f, &leader))
-        return;
+        return true;
     const struct ring_member *wanted = if_sound(f, leader);
+    bool faulty = if_sound(f, f->group->sentinel_kept) == NULL;
+    if (!faulty)
+        w->election_due_us = now_us + timing_wait_us(f->node, SENTINEL_ELECTION_US);
+    else if (wanted == NULL && now_us < w->election_due_us)
+        return false;
     if (wanted == NULL)
         wanted = longest_running(f);
     if (wanted == NULL)
-        return;
+        return true;
     if (wanted->id != w->wanted) {
         w->wanted = wanted->id;
         w->wanted_since_us = now_us;
     }
-    bool moves = now_us - w->wanted_since_us >= SENTINEL_STEADY_US || !has_clients(f);
-    if (moves || if_sound(f, f->group->sentinel_kept) == NULL)
+    if (faulty || now_us - w->wanted_since_us >= SENTINEL_STEADY_US || !has_clients(f))
         __atomic_store_n(&f->group->sentinel_kept, wanted->id, __ATOMIC_RELAXED);
+    return true;
 }
 
 static bool serves(const struct front *f)
@@ -175,8 +182,7 @@ void sentinel_announce(struct front *f, struct sentinel_watch *w)
     const struct cluster_state *state = f->shard->view->state;
     if (node_loading(f->node) || state == NULL || cluster_state_map(state) == NULL)
         return;
-    follow_leader(f, w);
-    const struct ring_member *master = choose_master(f);
+    const struct ring_member *master = follow_leader(f, w) ? choose_master(f) : NULL;
     if (master == NULL)
         return;
     struct sentinel_address at = sentinel_address_of(f, master);

@@ -7,7 +7,8 @@
  *
  * With redis-mode standalone the master is the leader of database 0's home, which saves a hop. A
  * change of master makes clients reconnect. So a node keeps a master without a fault until another
- * member has led for SENTINEL_STEADY_US.
+ * member has led for SENTINEL_STEADY_US. After a fault it announces nothing until the home has a
+ * new leader, for SENTINEL_ELECTION_US at most. A client that asks meanwhile gets a serving member.
  *
  * A node that does not serve (cluster/cluster_serving.h) names no master, and clients ask the next.
  * Each node notifies only its own subscribers of a change, as a Sentinel does. */
@@ -17,8 +18,9 @@
 #include "call/call.h"
 #include "cluster/cluster_health.h"
 
-#define SENTINEL_HOST_BYTES 256
-#define SENTINEL_STEADY_US  15000000 /* outlasts a temporary handover (cluster/cluster_lead.c) */
+#define SENTINEL_HOST_BYTES  256
+#define SENTINEL_ELECTION_US 3000000
+#define SENTINEL_STEADY_US   15000000 /* outlasts a temporary handover (cluster/cluster_lead.c) */
 
 struct sentinel_address {
     char host[SENTINEL_HOST_BYTES];
@@ -28,6 +30,7 @@ struct sentinel_address {
 struct sentinel_watch {
     struct sentinel_address announced;
     uint64_t wanted, wanted_since_us; /* the member that becomes master if nothing changes */
+    uint64_t election_due_us;         /* a master with a fault is replaced by then */
 };
 
 /* Iterates over the names in the setting sentinel-names. Returns false at the end. */
