@@ -11,12 +11,14 @@
  *             | u16 home     from format 4 on
  *             | u16 number   from format 5 on
  *             | u32 history | u32 seconds   from format 6 on
+ *             | u32 next | u64 copier | u8 inherited | u8 cancelled | u16 former home
+ *             | u64 sealed ms | u8 atomic   in format 7, which WIRE_FEATURE_RESHARD brings
  *   u16 n | n x setting    ascending by name:  text name | text value
  *   u64 users' epoch | u32 length | users    from format 3 on: cluster/cluster_users.c
  *   map                    the rest: ring/map_code.h
  *   text: u16 length | bytes
  *
- * Formats 4 to 6 may have no users: their epoch is 0 then. Format 2 has no users. Format 1 has no
+ * Formats 4 to 7 may have no users: their epoch is 0 then. Format 2 has no users. Format 1 has no
  * places: keyspaces without a number have those behind the numbers, in their order.
  */
 #include <stdlib.h>
@@ -26,11 +28,13 @@
 #include "base/status.h"
 #include "cluster/cluster_homes.h"
 #include "cluster/cluster_private.h"
+#include "cluster/cluster_reshard.h"
 #include "ring/map_code.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 
-#define STATE_FORMAT           6
+#define STATE_FORMAT           7
+#define STATE_FORMAT_HISTORIES 6
 #define STATE_FORMAT_NUMBERS   5
 #define STATE_FORMAT_HOMES     4
 #define STATE_FORMAT_HOMELESS  3
@@ -63,6 +67,15 @@ static void put_keyspace(struct buffer *out, const struct cluster_keyspace *k, u
         buffer_append_u32(out, k->history);
         buffer_append_u32(out, k->history_seconds);
     }
+    if (format > STATE_FORMAT_HISTORIES) {
+        buffer_append_u32(out, k->next);
+        buffer_append_u64(out, k->copier);
+        buffer_append_u8(out, k->inherited);
+        buffer_append_u8(out, k->cancelled);
+        buffer_append_u16(out, k->former_home);
+        buffer_append_u64(out, k->sealed_ms);
+        buffer_append_u8(out, k->atomic);
+    }
 }
 
 static void put_member(struct buffer *out, const struct cluster_member *m)
@@ -91,9 +104,11 @@ static bool places_follow(const struct cluster_state *s)
 /* The format that the keyspaces' options need; 0: any will do. */
 static uint8_t format_of_options(const struct cluster_state *s)
 {
+    if (s->features >> WIRE_FEATURE_RESHARD & 1)
+        return STATE_FORMAT;
     for (unsigned i = 0; i < s->keyspace_count; i++)
         if (s->keyspaces[i].history != 0)
-            return STATE_FORMAT;
+            return STATE_FORMAT_HISTORIES;
     for (unsigned i = 0; i < s->keyspace_count; i++)
         if (s->keyspaces[i].number != 0)
             return STATE_FORMAT_NUMBERS;
@@ -151,6 +166,13 @@ static void get_name(struct reader *r, char *to)
         r->failed = true;
 }
 
+static bool get_flag(struct reader *r)
+{
+    uint8_t flag = reader_u8(r);
+    r->failed |= flag > 1;
+    return flag == 1;
+}
+
 static void get_keyspace(struct reader *r, struct cluster_state *s, uint8_t format)
 {
     bool placed = format > STATE_FORMAT_PLACELESS;
@@ -166,6 +188,15 @@ static void get_keyspace(struct reader *r, struct cluster_state *s, uint8_t form
     k->number = format > STATE_FORMAT_HOMES ? reader_u16(r) : 0;
     k->history = format > STATE_FORMAT_NUMBERS ? reader_u32(r) : 0;
     k->history_seconds = format > STATE_FORMAT_NUMBERS ? reader_u32(r) : 0;
+    if (format > STATE_FORMAT_HISTORIES) {
+        k->next = reader_u32(r);
+        k->copier = reader_u64(r);
+        k->inherited = get_flag(r);
+        k->cancelled = reader_u8(r);
+        k->former_home = reader_u16(r);
+        k->sealed_ms = reader_u64(r);
+        k->atomic = get_flag(r);
+    }
     unsigned place = placed ? k->place : cluster_keyspace_place(s, name);
     if (!cluster_keyspace_name_ok(name) || place >= CLUSTER_KEYSPACES_MAX) {
         r->failed = true;
@@ -371,6 +402,8 @@ static const char *keyspaces_broken(const struct cluster_state *s)
             return "a keyspace with a number that it can't have";
         if (!history_fits(s, k))
             return "a keyspace with a history that it can't have";
+        if (!cluster_reshard_fits(s, k))
+            return "a keyspace that can't be spreading, or have spread";
         incarnations[i] = k->incarnation;
         int number = cluster_keyspace_number(slice_str(k->name));
         if (number >= 0 ? k->place != number

@@ -32,8 +32,12 @@ uint32_t cluster_next_id(struct cluster_state *s, unsigned layer, unsigned place
 
 void cluster_ids_skip(struct cluster_state *s)
 {
-    if (cluster_ids_left(s, 2 * FORGOTTEN_MAX) && cluster_stamps_on(s))
+    if (!cluster_ids_left(s, 2 * FORGOTTEN_MAX))
+        return;
+    if (cluster_stamps_on(s))
         s->keyspace_last += FORGOTTEN_MAX * CLUSTER_KEYSPACES_MAX;
+    else if (s->features >> WIRE_FEATURE_RESHARD & 1)
+        s->keyspace_last += FORGOTTEN_MAX;
 }
 
 /* --- flushes --- */

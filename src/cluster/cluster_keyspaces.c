@@ -9,6 +9,7 @@
 #include "base/plural.h"
 #include "base/status.h"
 #include "cluster/cluster_private.h"
+#include "cluster/cluster_reshard.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 
@@ -171,9 +172,8 @@ int cluster_do_keyspace_create(struct cluster_state *s, const struct cluster_key
     return 0;
 }
 
-/* The keyspace at the epoch the proposer knew. */
-static int look_keyspace(struct cluster_state *s, uint32_t id, uint64_t epoch,
-                         struct cluster_result *result, struct cluster_keyspace **ret_keyspace)
+int cluster_look_keyspace(struct cluster_state *s, uint32_t id, uint64_t epoch,
+                          struct cluster_result *result, struct cluster_keyspace **ret_keyspace)
 {
     const struct cluster_keyspace *k = cluster_keyspace_in(s, id);
     if (k == NULL)
@@ -188,7 +188,7 @@ int cluster_do_keyspace_alter(struct cluster_state *s, const struct cluster_keys
                               struct cluster_result *result)
 {
     struct cluster_keyspace *k;
-    int st = look_keyspace(s, c->keyspace, c->epoch, result, &k);
+    int st = cluster_look_keyspace(s, c->keyspace, c->epoch, result, &k);
     if (st == 0)
         st = check_ttl(c->ttl_ms, result);
     if (st != 0)
@@ -219,7 +219,7 @@ int cluster_do_keyspace_drop(struct cluster_state *s, const struct cluster_keysp
                              struct cluster_result *result)
 {
     struct cluster_keyspace *k;
-    int st = look_keyspace(s, c->keyspace, c->epoch, result, &k);
+    int st = cluster_look_keyspace(s, c->keyspace, c->epoch, result, &k);
     if (st != 0)
         return st;
     if (k->id == CLUSTER_KEYSPACE_ZERO)
@@ -243,7 +243,7 @@ static int flush(struct cluster_state *s, uint32_t keyspace, uint64_t epoch, uin
     unsigned count = s->keyspace_count;
     int st = 0;
     if (keyspace != 0) {
-        st = look_keyspace(s, keyspace, epoch, result, &k);
+        st = cluster_look_keyspace(s, keyspace, epoch, result, &k);
         count = 1;
     } else if (epoch != 0 && epoch != ring_map_epoch(s->map)) {
         st = cluster_refuse(result, ST_AGAIN, "the cluster has changed meanwhile");
@@ -254,6 +254,8 @@ static int flush(struct cluster_state *s, uint32_t keyspace, uint64_t epoch, uin
         return st;
     cluster_begin(s);
     for (unsigned i = 0; i < count; i++) {
+        k[i].cancelled = RESHARD_NOT_CANCELLED;
+        cluster_reshard_end(&k[i], RESHARD_BY_FLUSH);
         cluster_flush(s, &k[i], stamp);
         k[i].epoch = ring_map_epoch(s->map);
     }
@@ -304,7 +306,7 @@ int cluster_do_home_flush(struct cluster_state *s, const struct cluster_home_flu
     struct cluster_keyspace *k;
     int st = check_home(s, c->home, result);
     if (st == 0)
-        st = look_keyspace(s, c->keyspace, c->epoch, result, &k);
+        st = cluster_look_keyspace(s, c->keyspace, c->epoch, result, &k);
     if (st != 0)
         return st;
     if (cluster_state_is_quorum(s, k->layer))
@@ -384,7 +386,7 @@ int cluster_do_number_alter(struct cluster_state *s, const struct cluster_number
                             struct cluster_result *result)
 {
     struct cluster_keyspace *k;
-    int st = look_keyspace(s, c->keyspace, c->epoch, result, &k);
+    int st = cluster_look_keyspace(s, c->keyspace, c->epoch, result, &k);
     if (st == 0 && (c->number != 0 || k->number == 0))
         st = check_number(s, slice_str(k->name), c->number, result);
     if (st != 0)
@@ -404,17 +406,21 @@ int cluster_do_history(struct cluster_state *s, const struct cluster_history *c,
     if (c->seconds > CLUSTER_HISTORY_SECONDS_MAX)
         return cluster_refuse(result, ST_RANGE, "HISTORY is %u seconds at most",
                               CLUSTER_HISTORY_SECONDS_MAX);
-    int st = look_keyspace(s, c->keyspace, c->epoch, result, &k);
+    int st = cluster_look_keyspace(s, c->keyspace, c->epoch, result, &k);
     if (st == 0)
         st = cluster_feature_check(s, WIRE_FEATURE_TYPES, result);
     if (st != 0)
         return st;
     if (cluster_state_is_quorum(s, k->layer))
         return cluster_refuse(result, ST_DENIED, "keyspace %s is not strong", k->name);
+    if (k->inherited)
+        return cluster_refuse(result, ST_AGAIN, CLUSTER_INHERITED_TEXT, k->name);
     bool begins = c->seconds != 0 && k->history == 0;
     if (begins && s->keyspace_last + 1 >= CLUSTER_TYPES_ID_END)
         return cluster_refuse(result, ST_LIMIT, "the ids of keyspaces are used up");
     cluster_begin(s);
+    if (begins)
+        cluster_reshard_end(k, RESHARD_BY_HISTORY);
     s->features |= UINT64_C(1) << WIRE_FEATURE_TYPES;
     k->history = begins ? ++s->keyspace_last : c->seconds != 0 ? k->history : 0;
     k->history_seconds = c->seconds;

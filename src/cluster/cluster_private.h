@@ -72,7 +72,7 @@ void cluster_words_put(struct cluster_state *s, uint32_t keyspace, const struct 
 uint32_t cluster_next_id(struct cluster_state *s, unsigned layer, unsigned place);
 bool cluster_ids_left(const struct cluster_state *s, unsigned count);
 /* Founding anew: the node may have rows of incarnations that it has forgotten by a power cut. None
- * of these ids is given again, if WIRE_FEATURE_FLUSHES is on. */
+ * of these ids is given again, if WIRE_FEATURE_FLUSHES or WIRE_FEATURE_RESHARD is on. */
 void cluster_ids_skip(struct cluster_state *s);
 /* The keyspace gets another incarnation. stamp 0: nothing outlives that. */
 void cluster_flush(struct cluster_state *s, struct cluster_keyspace *k, uint64_t stamp);
@@ -95,6 +95,9 @@ bool cluster_nodes_differ(const struct cluster_nodes *nodes); /* not empty, no 0
 struct ring_set cluster_make_set(struct cluster_state *s, const struct cluster_nodes *nodes,
                                  const struct ring_set *before, uint8_t anew);
 const struct cluster_keyspace *cluster_keyspace_in(const struct cluster_state *s, uint32_t id);
+/* The keyspace at the epoch the proposer knew. */
+int cluster_look_keyspace(struct cluster_state *s, uint32_t id, uint64_t epoch,
+                          struct cluster_result *result, struct cluster_keyspace **ret_keyspace);
 /* Any keyspace's rows are in it. */
 bool cluster_layer_used(const struct cluster_state *s, unsigned layer);
 /* The layer of keyspace 0 has as many replicas as there are members until there are enough. */

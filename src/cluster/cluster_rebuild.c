@@ -4,6 +4,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "cluster/cluster_private.h"
+#include "cluster/cluster_reshard.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 
@@ -200,6 +201,7 @@ int cluster_do_rebuild(struct cluster_state *s, const struct cluster_rebuild *c,
     if (st != 0)
         return st;
     cluster_begin(s);
+    cluster_reshard_lost(s);
     for (unsigned i = 0; i < c->lost.count; i++) {
         struct ring_member m = *ring_map_member(s->map, c->lost.list[i]);
         m.state = RING_REMOVING;

@@ -5,6 +5,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "cluster/cluster_private.h"
+#include "cluster/cluster_reshard.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 
@@ -192,6 +193,7 @@ int cluster_do_renew(struct cluster_state *s, const struct cluster_renew *c,
         last = place;
     }
     cluster_begin(s);
+    cluster_reshard_lost(s);
     places = c->places;
     while (cluster_places_next(&places, &place, &nodes)) {
         struct ring_set nobody = {0}, owners = cluster_make_set(s, &nodes, &nobody, 0);

@@ -148,7 +148,8 @@ bool cluster_state_dropped(const struct cluster_state *s, uint32_t incarnation)
         return false; /* perhaps of the future: this copy may be behind */
     for (unsigned i = 0; i < s->keyspace_count; i++) {
         if (s->keyspaces[i].incarnation == incarnation ||
-            (incarnation != 0 && s->keyspaces[i].history == incarnation))
+            (incarnation != 0 &&
+             (s->keyspaces[i].history == incarnation || s->keyspaces[i].next == incarnation)))
             return false;
     }
     return true;
@@ -441,6 +442,8 @@ int cluster_do_anew(struct cluster_state *s, const struct cluster_anew *c,
     s->features |= feature;
     s->replica_last = c->replicas + SLOT_PLACES_MAX;
     cluster_ids_skip(s);
+    for (unsigned i = 0; i < s->keyspace_count; i++)
+        s->keyspaces[i].inherited = s->keyspaces[i].next != 0;
     member.id = c->self;
     member.features = c->features;
     member.birth = c->birth;

@@ -71,6 +71,14 @@ struct cluster_keyspace {
     uint8_t layer;   /* of the map: mode and replicas */
     uint8_t place;   /* below CLUSTER_KEYSPACES_MAX; SELECT's number where the name is one */
     char name[CLUSTER_KEYSPACE_BYTES_MAX + 1];
+    /* Spreading a home (cluster_reshard.h). All are 0 without WIRE_FEATURE_RESHARD. */
+    uint32_t next;     /* the incarnation that is being filled; 0: there is no attempt */
+    uint64_t copier;   /* the node that has claimed the attempt; 0: none yet */
+    bool inherited;    /* the attempt is from before found-anew, and may have switched there */
+    uint8_t cancelled; /* enum reshard_reason of the last attempt, until the next one or a flush */
+    uint16_t former_home; /* the home before the last switch; a flush keeps it */
+    uint64_t sealed_ms;   /* that home's log time at its seal */
+    bool atomic;          /* MGET, EXISTS and DEL are atomic over partitions */
 };
 
 struct cluster_setting {

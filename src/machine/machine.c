@@ -7,6 +7,7 @@
 #include "call/history_notes.h"
 #include "machine/machine_history.h"
 #include "machine/machine_private.h"
+#include "machine/machine_reshard.h"
 #include "machine/machine_writes.h"
 #include "machine/sweep_step.h"
 
@@ -70,6 +71,8 @@ static void prepare(struct group_machine *base, struct group_apply *apply, struc
         machine_writes_prepare(m, apply, o);
     else if (o->op == MACHINE_SWEEP)
         sweep_step_prepare(m->shard, apply, o);
+    else if (machine_reshard_is(o->op))
+        machine_reshard_prepare(apply, o);
     struct needs needs = {apply, st != 0 || m->gate.txns > 0};
     bool sound = runs && machine_each_need(m, apply->group, o, need_with_lock, &needs);
     if (sound && st == 0) /* else the gate may have come since it was looked at */
@@ -270,6 +273,10 @@ static void apply_bytes(struct group_machine *base, struct group_apply *apply, s
     }
     if (o->op == MACHINE_SWEEP) {
         sweep_step_apply(m->shard, apply, o, out);
+        return;
+    }
+    if (machine_reshard_is(o->op)) {
+        machine_reshard_apply(apply, o, out);
         return;
     }
     bool writes = (o->op == MACHINE_RUN || o->op == MACHINE_EXEC) && !o->lane;

@@ -83,7 +83,8 @@ enum machine_op {
     MACHINE_ROWS = 19, /* machine_writes.h; needs WIRE_FEATURE_TYPES, as do all that follow */
     MACHINE_LOCK_MORE = 21, /* these two: machine_txn.h */
     MACHINE_NODES,
-    MACHINE_WAIT = 25, /* a read that is answered when a key has news (route/wait_bytes.h) */
+    MACHINE_RECALL = 24, /* a read: what the partition remembers of a numbered request */
+    MACHINE_WAIT = 25,   /* a read that is answered when a key has news (route/wait_bytes.h) */
     /* No entry; opened as MACHINE_RUN. A numbered try of a blocking command, of which no earlier
      * copy can arrive later. So it need not be remembered if it writes nothing. */
     MACHINE_FIRST_TRY,
@@ -91,6 +92,10 @@ enum machine_op {
     MACHINE_HISTORY,    /* these two: machine_history.h; they need WIRE_FEATURE_HISTORY */
     MACHINE_EXPIRED,
     MACHINE_CHANGES, /* a read of a history (history_read.h), with the same feature */
+    MACHINE_FILL,    /* these four: machine_reshard.h; all from here on need WIRE_FEATURE_RESHARD */
+    MACHINE_FILLED,
+    MACHINE_SEAL,
+    MACHINE_UNSEAL,
 };
 
 enum machine_flags {

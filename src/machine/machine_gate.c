@@ -1,7 +1,8 @@
 /* The gate of a partition: one row that each command looks at before any other.
  *
- *   u32 transactions that hold locks | u32 decisions kept, and two flags
+ *   u32 transactions that hold locks | u32 decisions kept, and three flags
  *   | if that has the bit HAS_HISTORIES: u32 length | histories (machine_history.h)
+ *   | if it has HAS_SEALS: u32 length | m x (u32 keyspace | u32 incarnation that it is sealed for)
  *   | n x (u32 keyspace | u32 lowest incarnation that is open)
  *
  * There is none while all of it is nothing: then a command pays for one look.
@@ -9,6 +10,9 @@
  * A command that names a newer incarnation than the gate closes the older ones, even if whoever
  * flushed the keyspace died before he told all groups. So in each partition all that is done in one
  * incarnation precedes all that is done in the next.
+ *
+ * A SEAL refuses older incarnations too, but can be lifted (machine_reshard.h). It ends when they
+ * are closed.
  *
  * A transaction that holds locks then may still commit. Its writes go nowhere, but a history must
  * show them before the flush. So the gate DRAINS until no transaction is left: it admits no further
@@ -23,6 +27,7 @@
 #define CLOSED_BYTES  (4 + 4)
 #define HAS_HISTORIES (1u << 31)
 #define DRAINS        (1u << 30)
+#define HAS_SEALS     (1u << 29)
 
 struct key machine_gate_key(const struct group *g, uint8_t bytes[2])
 {
@@ -46,10 +51,12 @@ void machine_gate_decode(struct slice value, struct machine_gate *ret_gate)
     uint32_t decisions = bytes_get_u32(value.data + 4);
     struct slice rest = slice_make(value.data + HEAD_BYTES, value.len - HEAD_BYTES);
     ret_gate->txns = bytes_get_u32(value.data);
-    ret_gate->decisions = decisions & ~(HAS_HISTORIES | DRAINS);
+    ret_gate->decisions = decisions & ~(HAS_HISTORIES | DRAINS | HAS_SEALS);
     ret_gate->drains = (decisions & DRAINS) != 0;
     if (unlikely(decisions & HAS_HISTORIES))
         take_sized(&rest, &ret_gate->histories);
+    if (unlikely(decisions & HAS_SEALS))
+        take_sized(&rest, &ret_gate->seals);
     ret_gate->closed = slice_make(rest.data, rest.len - rest.len % CLOSED_BYTES);
 }
 
@@ -57,9 +64,11 @@ void machine_gate_encode(struct buffer *out, const struct machine_gate *gate)
 {
     buffer_append_u32(out, gate->txns);
     buffer_append_u32(out, gate->decisions | (gate->histories.len > 0 ? HAS_HISTORIES : 0) |
-                               (gate->drains ? DRAINS : 0));
+                               (gate->drains ? DRAINS : 0) | (gate->seals.len > 0 ? HAS_SEALS : 0));
     if (gate->histories.len > 0)
         buffer_append_sized(out, gate->histories);
+    if (gate->seals.len > 0)
+        buffer_append_sized(out, gate->seals);
     buffer_append_slice(out, gate->closed);
 }
 
@@ -119,14 +128,50 @@ static uint32_t closed_below(struct slice closed, uint32_t keyspace)
     return 0;
 }
 
+uint32_t machine_gate_opened(const struct machine_gate *gate, uint32_t keyspace)
+{
+    return closed_below(gate->closed, keyspace);
+}
+
+uint32_t machine_gate_sealed(const struct machine_gate *gate, uint32_t keyspace)
+{
+    return closed_below(gate->seals, keyspace);
+}
+
+/* Appends the seals that still refuse something, except that of keyspace `without`. */
+static void seals_keep(struct buffer *out, const struct machine_gate *gate, uint32_t without)
+{
+    for (size_t at = 0; at + CLOSED_BYTES <= gate->seals.len; at += CLOSED_BYTES) {
+        const uint8_t *seal = gate->seals.data + at;
+        uint32_t keyspace = bytes_get_u32(seal);
+        if (keyspace != without && bytes_get_u32(seal + 4) > closed_below(gate->closed, keyspace))
+            buffer_append(out, seal, CLOSED_BYTES);
+    }
+}
+
+void machine_gate_seal(struct group_apply *apply, uint32_t keyspace, uint32_t next)
+{
+    BUFFER_AUTO struct buffer seals = {0};
+    struct machine_gate gate;
+    machine_gate_get(apply, &gate);
+    seals_keep(&seals, &gate, keyspace);
+    if (next != 0) {
+        buffer_append_u32(&seals, keyspace);
+        buffer_append_u32(&seals, next);
+    }
+    gate.seals = buffer_slice(&seals);
+    machine_gate_put(apply, &gate);
+}
+
 bool machine_gate_open_one(const struct machine_gate *gate, uint32_t keyspace, uint32_t incarnation)
 {
-    return incarnation >= closed_below(gate->closed, keyspace);
+    return incarnation >= closed_below(gate->closed, keyspace) &&
+           incarnation >= closed_below(gate->seals, keyspace);
 }
 
 bool machine_gate_open(const struct machine_gate *gate, const struct machine_opened *o)
 {
-    if (likely(gate->closed.len == 0) || PLANTED(machine_flushed_taken))
+    if (likely(gate->closed.len == 0 && gate->seals.len == 0) || PLANTED(machine_flushed_taken))
         return true;
     for (uint64_t left = o->dbs; left != 0; left &= left - 1) {
         unsigned db = (unsigned)__builtin_ctzll(left);
@@ -183,6 +228,8 @@ enum machine_outcome machine_open(struct group *g, uint32_t keyspace, uint32_t i
     struct machine_gate gate;
     if (machine_gate_look(g, &gate) == ST_COLD)
         return MACHINE_COLD;
+    if (PLANTED(reshard_seal_admits_reads))
+        gate.seals.len = 0;
     if (!machine_gate_open_one(&gate, keyspace, incarnation))
         return MACHINE_STALE;
     if (unlikely(is_news(&gate, keyspace, incarnation)))
@@ -199,7 +246,7 @@ bool machine_each_nth(const struct group *g, unsigned n)
 
 void machine_gate_close(struct group_apply *apply, const struct machine_opened *o)
 {
-    BUFFER_AUTO struct buffer fresh = {0};
+    BUFFER_AUTO struct buffer fresh = {0}, seals = {0};
     struct machine_gate gate;
     if (PLANTED(scrub_flush_unheard) && machine_each_nth(apply->group, 3))
         return;
@@ -220,6 +267,8 @@ void machine_gate_close(struct group_apply *apply, const struct machine_opened *
         bytes_put_u32(fresh.data + at + 4, below);
     }
     gate.closed = buffer_slice(&fresh);
+    seals_keep(&seals, &gate, 0);
+    gate.seals = buffer_slice(&seals);
     if (fresh.len > 0)
         machine_gate_put(apply, &gate);
 }

@@ -9,6 +9,7 @@
  *   machine_gate.c   a partition's gate: what is closed, and whether anything is locked
  *   machine_history.c   the histories that it names, and their `expired` events
  *   machine_request.c   numbered requests, carried out once
+ *   machine_reshard.c   pages and seals of a home that spreads
  *   machine_lock.c   the partition's part in transactions over several
  *   machine_step.c   the bytes of their steps */
 #pragma once
@@ -42,6 +43,8 @@ bool machine_gate_news(const struct machine_gate *gate, const struct machine_ope
 void machine_gate_follow(struct group_apply *apply, struct machine_gate *gate,
                          const struct machine_opened *o);
 void machine_gate_close(struct group_apply *apply, const struct machine_opened *o);
+/* Refuses the keyspace's incarnations below `next`; 0 lifts the seal. */
+void machine_gate_seal(struct group_apply *apply, uint32_t keyspace, uint32_t next);
 bool machine_gate_open(const struct machine_gate *gate, const struct machine_opened *o);
 bool machine_gate_open_one(const struct machine_gate *gate, uint32_t keyspace,
                            uint32_t incarnation);

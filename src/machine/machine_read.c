@@ -1,6 +1,7 @@
 /* Reads of a replicated partition. They run on the group's current rows, and add no log entry. */
 #include "base/planted.h"
 #include "machine/machine_private.h"
+#include "machine/machine_reshard.h"
 
 static enum machine_outcome read_versions(struct machine *m, struct group *g,
                                           const struct machine_opened *o, struct buffer *out)
@@ -74,6 +75,8 @@ static enum machine_outcome read_gate(struct machine *m, struct group *g,
     struct machine_gate gate;
     if (machine_gate_look(g, &gate) == ST_COLD)
         return MACHINE_COLD;
+    if (PLANTED(reshard_seal_admits_reads))
+        gate.seals.len = 0;
     if (!machine_gate_open(&gate, o))
         return MACHINE_STALE;
     if (local)
@@ -100,7 +103,7 @@ enum machine_outcome machine_read(struct machine *m, struct group *g, struct sli
         return MACHINE_DONE;
     }
     if (sound)
-        outcome = read_gate(m, g, &o, local, &locked);
+        outcome = o.op == MACHINE_FILLED ? MACHINE_DONE : read_gate(m, g, &o, local, &locked);
     buffer_append_u8(result, MACHINE_DONE);
     if (outcome == MACHINE_DONE && o.op == MACHINE_VERSIONS)
         outcome = read_versions(m, g, &o, result);
@@ -108,6 +111,8 @@ enum machine_outcome machine_read(struct machine *m, struct group *g, struct sli
         outcome = read_command(m, g, &o, local, seed, result);
     else if (outcome == MACHINE_DONE && o.op == MACHINE_NODES)
         outcome = machine_read_nodes(m, g, &o, result);
+    else if (outcome == MACHINE_DONE && o.op == MACHINE_FILLED)
+        outcome = machine_reshard_read(g, &o, result);
     else if (outcome == MACHINE_DONE && o.op != MACHINE_WAIT && o.op != MACHINE_CHANGES)
         outcome = MACHINE_BAD; /* the caller handles MACHINE_WAIT and MACHINE_CHANGES */
     if (outcome == MACHINE_DONE)

@@ -51,6 +51,10 @@
     X(history_bytes, "size of the histories on this node, an estimate")               \
     X(history_events_read, "events that CHANGES READ returned")                       \
     X(history_gaps, "calls of CHANGES that were answered HISTORYGONE")                \
+    X(reshard_rows, "rows that this node copied to spread a keyspace")                \
+    X(reshard_bytes, "their bytes")                                                   \
+    X(reshard_switches, "attempts to spread a keyspace that it completed")            \
+    X(reshard_cancels, "those that it cancelled")                                     \
     X(frames_dropped, "frames to peers that were not sent")                           \
     X(quorum_writes, "keys written in keyspaces of MODE quorum, coordinated here")    \
     X(quorum_reads, "keys read there")                                                \

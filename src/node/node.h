@@ -18,6 +18,7 @@
 #include "node/load.h"
 #include "node/metrics.h"
 #include "node/pace.h"
+#include "node/reshard_status.h"
 #include "node/shard.h"
 #include "ring/member.h"
 #include "ring/slot.h"
@@ -270,6 +271,7 @@ struct node {
     struct node_load loads[NODE_LOADS];
     struct refused *refused; /* node/refused.h */
     struct large large;
+    struct reshard_status reshard;
     struct pace moves;  /* of the rows that are sent to replicas, as the cluster's setting says */
     struct pace scrubs; /* of the rows that are compared; so too */
     uint64_t scrub_every_us;    /* each partition's; relaxed atomic; 0: only when asked for */

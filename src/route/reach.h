@@ -139,7 +139,9 @@ struct reach {
     struct reach_part *parts; /* by place */
     struct sweep *sweep;      /* txn_push.c's */
     struct retire *retire;    /* retire.c's */
-    struct list_head stills;  /* serve_backup.c's: leaders of this shard that stand still */
+    struct reshard *reshard;  /* reshard.c's; NULL until WIRE_FEATURE_RESHARD is on */
+    enum reshard_step reshard_step;
+    struct list_head stills; /* serve_backup.c's: leaders of this shard that stand still */
     struct long_replies *long_replies;
     struct lane_advice advice[NODE_SPACES]; /* by database */
     struct sentinel_watch sentinel;         /* of the first shard: sentinel_announce() */
