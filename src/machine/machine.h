@@ -83,6 +83,7 @@ enum machine_op {
     MACHINE_ROWS = 19, /* machine_writes.h; needs WIRE_FEATURE_TYPES, as do all that follow */
     MACHINE_LOCK_MORE = 21, /* these two: machine_txn.h */
     MACHINE_NODES,
+    MACHINE_PEEK,        /* a read (machine_peek.h), once all members know WIRE_FEATURE_RESHARD */
     MACHINE_RECALL = 24, /* a read: what the partition remembers of a numbered request */
     MACHINE_WAIT = 25,   /* a read that is answered when a key has news (route/wait_bytes.h) */
     /* No entry; opened as MACHINE_RUN. A numbered try of a blocking command, of which no earlier

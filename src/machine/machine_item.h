@@ -16,6 +16,7 @@ struct machine_item { /* a decoded command; struct machine holds its argv and ke
 struct machine {
     struct group_machine base;
     struct shard *shard;
+    struct machine_puts *puts; /* machine_peek.c; NULL until it is needed */
     struct reply reply;
     struct buffer scratch, argv, keys; /* argv holds struct slice; keys holds struct call_key */
     struct cold_keys cold;             /* the cold rows that the last read needed */

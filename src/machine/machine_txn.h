@@ -62,6 +62,7 @@ enum machine_txn_flags {
     MACHINE_TXN_COMMITS = 2, /* RESOLVE */
     MACHINE_TXN_FREES = 4,   /* LOCK: it does nothing but delete */
     MACHINE_TXN_MOVES = 8,   /* LOCK: it commits only if it is a move (reserve.h) */
+    MACHINE_TXN_LONG = 16,   /* LOCK: its result may be as long as the reply of a read */
 };
 
 enum machine_key_flags {
@@ -70,6 +71,8 @@ enum machine_key_flags {
     MACHINE_KEY_DELETE = 4,
     MACHINE_KEY_TYPED = 8, /* the value is the head of a collection */
     MACHINE_KEY_NODE = 16, /* a row of the database's keyspace of nodes; it has no lock */
+    /* With WANTED: the record of any key is an empty string. Older builds send the value. */
+    MACHINE_KEY_BARE = 32,
 };
 
 enum machine_found { MACHINE_ABSENT, MACHINE_FOUND, MACHINE_FOUND_TYPED };

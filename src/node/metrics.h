@@ -34,6 +34,7 @@
     X(script_timeouts, "scripts ended for the time that they took")                   \
     X(script_reruns, "runs repeated as others had changed the scripts' rows")         \
     X(transaction_reruns, "runs of transactions repeated for more keys or nodes")     \
+    X(atomic_reads_locked, "atomic reads that took locks, as their keys changed")     \
     X(lane_transactions, "transactions that lanes ran for waiting requests")          \
     X(lane_transaction_requests, "requests that were carried out in those")           \
     X(output_limit_disconnections, "clients closed for their output buffer")          \

@@ -16,6 +16,8 @@
  * nodes of collections are read in the same way, under the lock of their key: a round trip and a
  * run for each level of a tree, with read-ahead (types/tree_ahead.h).
  *
+ * MGET, EXISTS and TOUCH first try to do without locks (txn_peek.c).
+ *
  * Guarantees
  * - A numbered request is known to its home: sent again, it gets the first answer, also when that
  *   was that a watched key had changed.
@@ -79,6 +81,7 @@ uint16_t txn_partition(const struct txn *t);
 void txn_set_caller(struct txn *t, const struct caller *caller);
 const struct caller *txn_caller(const struct txn *t);
 bool txn_apart(const struct txn *t);
+bool txn_is_read(const struct txn *t); /* one MGET, EXISTS or TOUCH */
 void txn_free_all(struct reach *r);
 /* Of keys and values in one partition: more is not sent, lest links are held up. */
 uint64_t txn_part_bytes_max(const struct front *f);

@@ -24,6 +24,7 @@ struct txn_row {
     unsigned db;
     bool node;    /* of a collection; else it is a key */
     bool command; /* its record is needed; else it is only watched */
+    bool bare;    /* its commands only ask whether it exists, so its value is not read */
     bool added;   /* no command declares it */
     bool copied;  /* key.bytes are an own copy; else they are in the transaction's bytes */
     bool locked;  /* a step was sent to lock it */
@@ -53,6 +54,8 @@ struct txn_overlay {
     bool asks;           /* a command may ask for more rows, and may run for long */
     bool limited;        /* an EXEC is: it has a command that older builds lack */
     bool frees;          /* see machine_frees() */
+    bool fans_out;       /* it is one MGET, EXISTS, TOUCH or DEL */
+    bool reads;          /* ... and not DEL */
     struct prng random;  /* each run begins with it */
     struct reruns reruns;
 
