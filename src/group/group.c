@@ -227,6 +227,13 @@ void group_status(const struct group *g, struct group_status *ret_status)
     *ret_status = s;
 }
 
+uint32_t group_take_rows_used(struct group *g)
+{
+    uint32_t rows = g->rows_used;
+    g->rows_used = 0;
+    return rows;
+}
+
 const struct raft_config *group_config(const struct group *g)
 {
     static const struct raft_config none;

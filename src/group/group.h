@@ -166,6 +166,8 @@ bool group_leads(const struct group *g);
 uint64_t group_applied(const struct group *g); /* the index that the rows are of */
 /* Where a client should ask: the leader's node, 0 when unknown. */
 uint64_t group_leader_node(const struct group *g);
+/* How many rows were read or written since the last call: a measure of load. */
+uint32_t group_take_rows_used(struct group *g);
 
 /* Of the members of a group that is led here, how many hold the log up to an index durably, as far
  * as is known. */

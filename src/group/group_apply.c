@@ -297,6 +297,7 @@ void group_write(struct group_apply *apply, const struct key *key, const struct 
     put.counter = apply->index;
     put.stamp = apply->stamp;
     p->counter = apply->index;
+    g->rows_used++;
     engine_put(g->shard->engine, key, &put);
     metrics_add(&g->shard->writes, 1);
     shard_tell_watchers(g->shard, key);

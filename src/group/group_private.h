@@ -134,11 +134,12 @@ struct group {
     bool leads, doomed; /* doomed: destroyed, while work is under way */
     bool sync_first;    /* a group of one that takes in others: from now on as if it were more */
     bool clock_wanted;
-    bool loaded;  /* entries were read back */
-    bool resting; /* the disk failed to read: tried again at the next upkeep */
-    bool pressed; /* the table has no room for what is to be applied */
-    bool held;    /* nothing is proposed: group_hold.c */
-    bool pinning; /* the last transfer was begun by group_transfer_pinned() */
+    bool loaded;        /* entries were read back */
+    bool resting;       /* the disk failed to read: tried again at the next upkeep */
+    bool pressed;       /* the table has no room for what is to be applied */
+    bool held;          /* nothing is proposed: group_hold.c */
+    bool pinning;       /* the last transfer was begun by group_transfer_pinned() */
+    uint32_t rows_used; /* group_take_rows_used() */
     struct group_log log;
     struct heap_node due;  /* in groups.due, by raft_due_us() */
     struct list_node link; /* in groups.busy: something to do in groups_turn(); in groups.doomed */

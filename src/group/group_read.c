@@ -180,10 +180,12 @@ static inline int look(struct group *g, const struct key *key, bool reads,
 
 int group_look(struct group *g, const struct key *key, struct record *ret_record)
 {
+    g->rows_used++;
     return look(g, key, false, ret_record);
 }
 
 int group_look_read(struct group *g, const struct key *key, struct record *ret_record)
 {
+    g->rows_used++;
     return look(g, key, true, ret_record);
 }

@@ -20,7 +20,10 @@
     X(build)                 /* build_stamp() */                                             \
     X(conflicts)             /* writes that lost against concurrent ones, since the start */ \
     X(spread_keyspace)       /* id of a keyspace whose transactions contend */               \
-    X(memory_bytes)          /* of the machine, or maxmemory if that is lower */
+    X(memory_bytes)          /* of the machine, or maxmemory if that is lower */             \
+    X(busy_home)             /* id of a keyspace whose home keeps a shard busy */            \
+    X(reshard_incarnation)   /* these two: node/reshard_status.h */                          \
+    X(reshard_scanned_bytes)
 
 enum node_load_field {
 #define X(name) NODE_LOAD_##name,
