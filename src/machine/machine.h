@@ -230,8 +230,6 @@ bool machine_scan_open(struct slice command, struct machine_scan *ret_scan, enum
 
 /* Makes all incarnations what they are now, in place. *ret_changed: something was older.
  * ST_NOTFOUND: a keyspace is gone. ST_AGAIN: one has another home, so the keys are elsewhere. */
-#define MACHINE_REHOMED_TEXT \
-    "TRYAGAIN the keyspace's PARTITIONS changed meanwhile: nothing was done"
 int machine_renew(uint8_t *bytes, size_t len, const struct machine_spaces *spaces,
                   bool *ret_changed);
 

@@ -9,6 +9,7 @@
 #include "machine/machine_bytes.c"
 #include "machine/machine_gate.h"
 #include "obedient_log.h"
+#include "route/route_target.h"
 
 #define KEYS    "abcdefgh" /* one-letter keys in several partitions */
 #define REFUSED "-" MACHINE_REHOMED_TEXT "\r\n"
