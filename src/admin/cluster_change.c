@@ -213,6 +213,7 @@ static void begin(struct call *c, const struct cluster_command *command, cluster
     struct change *change = mem_zalloc(sizeof(*change));
     BUFFER_AUTO struct buffer bytes = {0};
     change->proposal.done = on_answer;
+    change->proposal.orphan = change;
     change->timer.fire = on_timer;
     change->c = c;
     change->home = c->shard;

@@ -36,8 +36,9 @@ int keyspace_find_alone(struct call *c)
 /* Refuses an option that is given twice, since it is ambiguous. */
 static bool is_repeated(struct call *c, int i, unsigned *inout_given)
 {
-    static const char *const names[] = {"REPLICAS",   "MODE",  "TTL", "TOGETHER", "READ",   "WRITE",
-                                        "PARTITIONS", "FLUSH", "DB",  "SIBLINGS", "HISTORY"};
+    static const char *const names[] = {"REPLICAS", "MODE",     "TTL",        "TOGETHER",
+                                        "READ",     "WRITE",    "PARTITIONS", "FLUSH",
+                                        "DB",       "SIBLINGS", "HISTORY",    "ONLINE"};
     for (unsigned n = 0; n < ARRAY_SIZE(names); n++) {
         if (!call_arg_is(c, i, names[n]))
             continue;
@@ -126,6 +127,8 @@ bool keyspace_options_parse(struct call *c, struct keyspace_options *o)
             o->together = true;
         } else if (call_arg_is(c, i, "siblings")) {
             o->siblings = true;
+        } else if (call_arg_is(c, i, "online")) {
+            o->online = true;
         } else {
             reply_syntax_error(c);
             return false;
@@ -165,8 +168,12 @@ bool keyspace_options_take(struct call *c, struct keyspace_options *o)
     bool numbers = o->read != 0 || o->write != 0;
     bool others = o->replicas != 0 || o->ttl_s >= 0 || numbers || o->moded;
     if ((alter ? !others && !o->partitioned && !o->numbered && o->history_s < 0 : o->together) ||
-        (o->flush && !(alter && o->partitioned))) {
+        ((o->flush || o->online) && !(alter && o->partitioned))) {
         reply_syntax_error(c);
+        return false;
+    }
+    if (o->flush && o->online) {
+        reply_error(c, "ERR FLUSH deletes the keys and ONLINE keeps them: give one of the two");
         return false;
     }
     if (alter && o->history_s >= 0 && (others || o->partitioned || o->numbered || o->together)) {

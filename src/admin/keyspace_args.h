@@ -14,8 +14,9 @@ struct keyspace_options {
     int64_t ttl_s, history_s;      /* -1: not given */
     bool together, moded, quorum;  /* moded: MODE was given */
     bool partitioned, one, flush;  /* partitioned: PARTITIONS was given; one: its value is 1 */
-    bool numbered;                 /* DB was given */
-    uint16_t number;               /* 0: none */
+    bool online;
+    bool numbered;   /* DB was given */
+    uint16_t number; /* 0: none */
     bool siblings;
 };
 

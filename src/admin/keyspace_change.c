@@ -137,6 +137,11 @@ static void rehome_alone(struct call *c, unsigned db, const struct keyspace_opti
         reply_error(c, REHOME_HISTORY_TEXT);
         return;
     }
+    if (o->online) {
+        reply_error(c, "ERR ONLINE is for clusters: let other nodes JOIN first, or use FLUSH, "
+                       "which deletes the keys");
+        return;
+    }
     if (!o->flush) {
         needs_flush_alone(c, db);
         return;

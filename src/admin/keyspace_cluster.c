@@ -2,6 +2,7 @@
 
 #include "admin/cluster_change.h"
 #include "admin/keyspace_args.h"
+#include "admin/keyspace_online.h"
 #include "base/plural.h"
 #include "call/handlers.h"
 #include "cluster/cluster_homes.h"
@@ -198,6 +199,10 @@ static void rehome_in_cluster(struct call *c, const struct cluster_view *view,
         reply_error(c, "ERR PARTITIONS is for strong keyspaces: %s is of MODE quorum", k->name);
     } else if (k->history != 0) {
         reply_error(c, REHOME_HISTORY_TEXT);
+    } else if (o->online && o->one) {
+        keyspace_online_cancel(c, k);
+    } else if (o->online) {
+        keyspace_online_begin(c, k);
     } else if (!o->flush) {
         c->db = k->place;
         call_count(c, k->incarnation, keyspace_reply_needs_flush);

@@ -170,6 +170,7 @@ void cluster_shard_turn(struct cluster_shard *cs); /* as cluster_turn() */
  * not applied; ST_UNCERTAIN: may be applied or not. Embedded; lives until done. */
 struct cluster_proposal {
     void (*done)(struct cluster_proposal *p, int st, const struct cluster_result *result);
+    void *orphan; /* freed if the node stops before done; may be NULL */
     /* the cluster's */
     struct env_task task;
     struct list_node link;

@@ -418,6 +418,9 @@ void cluster_asks_free(struct cluster *c)
 {
     for (struct list_node *node; (node = list_pop_front(&c->inbound)) != NULL;)
         inbound_free(list_entry(node, struct cluster_inbound, link));
-    for (struct list_node *node; (node = list_pop_front(&c->waiting)) != NULL;)
-        buffer_free(&list_entry(node, struct cluster_proposal, link)->command);
+    for (struct list_node *node; (node = list_pop_front(&c->waiting)) != NULL;) {
+        struct cluster_proposal *p = list_entry(node, struct cluster_proposal, link);
+        buffer_free(&p->command);
+        free(p->orphan);
+    }
 }

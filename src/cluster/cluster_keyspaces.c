@@ -172,7 +172,7 @@ int cluster_do_keyspace_create(struct cluster_state *s, const struct cluster_key
     return 0;
 }
 
-int cluster_look_keyspace(struct cluster_state *s, uint32_t id, uint64_t epoch,
+int cluster_find_keyspace(struct cluster_state *s, uint32_t id, uint64_t epoch,
                           struct cluster_result *result, struct cluster_keyspace **ret_keyspace)
 {
     const struct cluster_keyspace *k = cluster_keyspace_in(s, id);
@@ -188,7 +188,7 @@ int cluster_do_keyspace_alter(struct cluster_state *s, const struct cluster_keys
                               struct cluster_result *result)
 {
     struct cluster_keyspace *k;
-    int st = cluster_look_keyspace(s, c->keyspace, c->epoch, result, &k);
+    int st = cluster_find_keyspace(s, c->keyspace, c->epoch, result, &k);
     if (st == 0)
         st = check_ttl(c->ttl_ms, result);
     if (st != 0)
@@ -219,7 +219,7 @@ int cluster_do_keyspace_drop(struct cluster_state *s, const struct cluster_keysp
                              struct cluster_result *result)
 {
     struct cluster_keyspace *k;
-    int st = cluster_look_keyspace(s, c->keyspace, c->epoch, result, &k);
+    int st = cluster_find_keyspace(s, c->keyspace, c->epoch, result, &k);
     if (st != 0)
         return st;
     if (k->id == CLUSTER_KEYSPACE_ZERO)
@@ -243,7 +243,7 @@ static int flush(struct cluster_state *s, uint32_t keyspace, uint64_t epoch, uin
     unsigned count = s->keyspace_count;
     int st = 0;
     if (keyspace != 0) {
-        st = cluster_look_keyspace(s, keyspace, epoch, result, &k);
+        st = cluster_find_keyspace(s, keyspace, epoch, result, &k);
         count = 1;
     } else if (epoch != 0 && epoch != ring_map_epoch(s->map)) {
         st = cluster_refuse(result, ST_AGAIN, "the cluster has changed meanwhile");
@@ -306,7 +306,7 @@ int cluster_do_home_flush(struct cluster_state *s, const struct cluster_home_flu
     struct cluster_keyspace *k;
     int st = check_home(s, c->home, result);
     if (st == 0)
-        st = cluster_look_keyspace(s, c->keyspace, c->epoch, result, &k);
+        st = cluster_find_keyspace(s, c->keyspace, c->epoch, result, &k);
     if (st != 0)
         return st;
     if (cluster_state_is_quorum(s, k->layer))
@@ -386,7 +386,7 @@ int cluster_do_number_alter(struct cluster_state *s, const struct cluster_number
                             struct cluster_result *result)
 {
     struct cluster_keyspace *k;
-    int st = cluster_look_keyspace(s, c->keyspace, c->epoch, result, &k);
+    int st = cluster_find_keyspace(s, c->keyspace, c->epoch, result, &k);
     if (st == 0 && (c->number != 0 || k->number == 0))
         st = check_number(s, slice_str(k->name), c->number, result);
     if (st != 0)
@@ -406,7 +406,7 @@ int cluster_do_history(struct cluster_state *s, const struct cluster_history *c,
     if (c->seconds > CLUSTER_HISTORY_SECONDS_MAX)
         return cluster_refuse(result, ST_RANGE, "HISTORY is %u seconds at most",
                               CLUSTER_HISTORY_SECONDS_MAX);
-    int st = cluster_look_keyspace(s, c->keyspace, c->epoch, result, &k);
+    int st = cluster_find_keyspace(s, c->keyspace, c->epoch, result, &k);
     if (st == 0)
         st = cluster_feature_check(s, WIRE_FEATURE_TYPES, result);
     if (st != 0)

@@ -96,7 +96,7 @@ struct ring_set cluster_make_set(struct cluster_state *s, const struct cluster_n
                                  const struct ring_set *before, uint8_t anew);
 const struct cluster_keyspace *cluster_keyspace_in(const struct cluster_state *s, uint32_t id);
 /* The keyspace at the epoch the proposer knew. */
-int cluster_look_keyspace(struct cluster_state *s, uint32_t id, uint64_t epoch,
+int cluster_find_keyspace(struct cluster_state *s, uint32_t id, uint64_t epoch,
                           struct cluster_result *result, struct cluster_keyspace **ret_keyspace);
 /* Any keyspace's rows are in it. */
 bool cluster_layer_used(const struct cluster_state *s, unsigned layer);

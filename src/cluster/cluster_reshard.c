@@ -75,7 +75,7 @@ bool cluster_reshard_fits(const struct cluster_state *s, const struct cluster_ke
 static int look_strong(struct cluster_state *s, uint32_t id, uint64_t epoch,
                        struct cluster_result *result, struct cluster_keyspace **ret_keyspace)
 {
-    int st = cluster_look_keyspace(s, id, epoch, result, ret_keyspace);
+    int st = cluster_find_keyspace(s, id, epoch, result, ret_keyspace);
     if (st != 0)
         return st;
     if (!(s->features >> WIRE_FEATURE_RESHARD & 1))

@@ -166,7 +166,7 @@ bool machine_frees(struct machine *m, struct group *g, struct slice command)
     struct machine_opened o;
     struct machine_condition condition;
     struct machine_item item;
-    if (!machine_bytes_open(command, &o))
+    if (!machine_bytes_open(command, &o) || o.op == MACHINE_FILL)
         return false;
     for (unsigned n = 0; n < o.conditions; n++)
         machine_next_condition(&o.rest, &condition);

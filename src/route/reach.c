@@ -25,6 +25,7 @@
 #include "route/pubsub_idle.h"
 #include "route/pubsub_nodes.h"
 #include "route/recent.h"
+#include "route/reshard.h"
 #include "route/retire.h"
 #include "route/route.h"
 #include "route/rpc.h"
@@ -106,6 +107,7 @@ static void on_sweep(struct env_timer *timer)
         reach_confirm_tick(r, now_us);
         txn_sweep(f, now_us);
         retire_tick(f);
+        reshard_tick(r);
         rpc_deadline_refresh(r);
         if (f->shard->id == 0)
             sentinel_announce(f, &r->sentinel);
@@ -181,6 +183,7 @@ void reach_free(struct front *f)
     txn_free_all(r);
     script_nodes_free(r);
     retire_free(r);
+    reshard_free(r);
     rpc_serve_stop(r);
     route_free_all(r);
     buffer_free(&r->body);
@@ -428,6 +431,7 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
     r->features = features_of(view);
     f->shard->runs_long = r->features >> WIRE_FEATURE_BUSY & 1;
     spaces_follow(f, view);
+    reshard_follow_view(r);
     if (first)
         retire_replayed(f, view);
     events_bring(f);

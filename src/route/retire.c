@@ -32,6 +32,7 @@ struct retire {
     bool hurries;        /* the engine was asked to flush, so that there is room soon */
     struct buffer gone;  /* u32 each: to leave the engine */
     size_t gone_closing; /* bytes of it that were there when this was begun */
+    bool gone_more;      /* it has grown since then */
     struct engine_wait fetch;
     struct group_proposal close;
     bool fetching, closing;
@@ -218,6 +219,7 @@ void retire_incarnation(struct reach *r, uint32_t incarnation)
     if (PLANTED(machine_flushed_dropped))
         engine_drop_keyspace(r->front->shard->engine, incarnation);
     buffer_append_u32(&retire_of(r)->gone, incarnation);
+    r->retire->gone_more = true;
 }
 
 void retire_tick(struct front *f)
@@ -227,13 +229,15 @@ void retire_tick(struct front *f)
     struct shard *s = f->shard;
     if (x->state == RETIRE_RESTS) {
         uint64_t epoch = cluster_state_epoch(r->view->state);
-        if (x->epoch != 0 && memcmp(&x->spaces, &r->spaces, sizeof(x->spaces)) == 0) {
+        if (x->epoch != 0 && !x->gone_more &&
+            memcmp(&x->spaces, &r->spaces, sizeof(x->spaces)) == 0) {
             x->epoch = epoch;
             __atomic_store_n(&s->retired_epoch, epoch, __ATOMIC_RELEASE);
             return;
         }
         x->spaces = r->spaces;
         x->gone_closing = x->gone.len;
+        x->gone_more = false;
         x->epoch = epoch;
         x->place = 0;
         x->state = RETIRE_CLOSES;

@@ -10,9 +10,11 @@
 #include "group/groups.h"
 #include "machine/machine_bytes.h"
 #include "machine/machine_item.h"
+#include "machine/machine_reshard.h"
 #include "route/excuse.h"
 #include "route/lane_keys.h"
 #include "route/long_replies.h"
+#include "route/reshard.h"
 #include "route/serve_backup.h"
 #include "route/serve_private.h"
 #include "route/serve_quorum.h"
@@ -341,7 +343,8 @@ static bool is_leaders_own(struct slice command)
 {
     return command.len > 1 &&
            (command.data[1] == MACHINE_ROWS || command.data[1] == MACHINE_SWEEP ||
-            command.data[1] == MACHINE_EXPIRED);
+            command.data[1] == MACHINE_EXPIRED || command.data[1] == MACHINE_SEAL ||
+            command.data[1] == MACHINE_UNSEAL);
 }
 
 static void item_write(struct serve_item *i, struct group *g)
@@ -380,6 +383,8 @@ static void item_write(struct serve_item *i, struct group *g)
         serve_block(i, &nobody); /* it waits here, or its sender would resend all of it */
         return;
     }
+    if (unlikely(i->request.command.len > 1 && i->request.command.data[1] == MACHINE_FILL))
+        group_reach_time(g, machine_fill_stamp_min(i->request.command));
     if (step && st == 0) {
         group_reach_time(g, time);
         serve_part(i)->steps++;
@@ -682,6 +687,9 @@ void serve_begin(struct serve_item *i)
         serve_end(i, SERVE_MOVED);
     } else if (g == NULL || !group_leads(g)) {
         serve_moved(i, g);
+    } else if (unlikely(i->batch->front->reach->reshard_step != RESHARD_IDLE) &&
+               reshard_delays(i->batch->front->reach, &i->request)) {
+        serve_block(i, &nobody); /* the next tick checks again */
     } else if (serve_in_lane(i)) {
         lane_enter(i);
     } else {

@@ -112,9 +112,24 @@ static bool sweeps_place(const struct sweep *x, unsigned place)
            cluster_state_has_trees(s->view->state);
 }
 
+/* While a home spreads, the next incarnation has trees whose head is yet to come, and the current
+ * one is about to be dropped (route/reshard.h). */
+static bool sweeps_incarnation(const struct shard *s, uint32_t incarnation)
+{
+    unsigned count;
+    if (!cluster_view_clustered(s->view))
+        return !node_keyspace_dropped(s->node, incarnation);
+    const struct cluster_keyspace *all = cluster_state_keyspaces(s->view->state, &count);
+    for (unsigned i = 0; i < count; i++)
+        if (all[i].incarnation == incarnation)
+            return all[i].next == 0;
+    return PLANTED(reshard_sweep_enters_next) &&
+           !cluster_state_dropped(s->view->state, incarnation);
+}
+
 static bool sweeps(const struct sweep *x, const struct sweep_object *o)
 {
-    return sweeps_place(x, o->partition) && !node_keyspace_dropped(x->shard->node, o->incarnation);
+    return sweeps_place(x, o->partition) && sweeps_incarnation(x->shard, o->incarnation);
 }
 
 /* --- the queue --- */
