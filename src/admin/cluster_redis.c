@@ -550,6 +550,7 @@ void cmd_cluster_help(struct call *c)
  */
 struct slot_keys {
     uint16_t slot;
+    uint16_t home; /* the keyspace's, when the batch began */
     bool count_only, driving, arrived, finished, has_last;
     uint64_t wanted, found;
     size_t len, last_len, cap;
@@ -615,6 +616,11 @@ static void slot_keys_drive(struct call *c);
 static void on_slot_rows(struct call *c, int st, const struct call_rows *rows)
 {
     slot_keys_of(c)->arrived = true;
+    if (slot_keys_of(c)->home != c->front->homes[c->db]) { /* the slot is in another partition */
+        if (!slot_keys_of(c)->driving)
+            slot_keys_drive(c);
+        return;
+    }
     for (uint64_t i = 0; st == 0 && i < rows->count; i++) {
         struct slot_keys *k = slot_keys_of(c);
         struct slice key = rows->rows[i].key;
@@ -644,6 +650,7 @@ static void slot_keys_drive(struct call *c)
     do {
         struct slot_keys *k = slot_keys_of(c);
         k->arrived = false;
+        k->home = c->front->homes[c->db];
         struct call_scan scan = {
             .start = slice_make(k->bytes + k->len, k->last_len),
             .has_start = k->has_last,
@@ -651,7 +658,7 @@ static void slot_keys_drive(struct call *c)
             .keys_only = true,
             .limit_rows = SLOT_BATCH_ROWS,
             .limit_bytes = SLOT_BATCH_BYTES,
-            .partition = slot_partition_in(k->slot, c->front->homes[c->db], c->node->partitions),
+            .partition = slot_partition_in(k->slot, k->home, c->node->partitions),
         };
         call_scan(c, &scan, on_slot_rows);
     } while (slot_keys_of(c)->arrived && !slot_keys_of(c)->finished);

@@ -14,6 +14,7 @@
 #include "base/glob.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "base/planted.h"
 #include "call/args.h"
 #include "call/handlers.h"
 #include "call/refusal.h"
@@ -439,7 +440,7 @@ void cmd_scan(struct call *c)
     if (c->session->unrestricted) /* else each read is checked, or goes to the audit log */
         g->values_bytes = options.values_bytes;
     g->home = has_home_cursors(c);
-    if (position.home != g->home)
+    if (position.home != g->home && !PLANTED(reroute_cursor_survives))
         position = (struct scan_position){0};
     g->partition = position.partition;
     g->seek = position.key_hash;

@@ -95,9 +95,13 @@ static bool leader_to_follow(const struct front *f, uint64_t *ret_leader)
 {
     struct cluster_facts facts = facts_of(f);
     const struct cluster_keyspace *k = cluster_view_db(facts.view, 0);
-    if (!settings_one_redis(settings_of(f)) || k == NULL || k->home == SLOT_NO_HOME)
+    if (!settings_one_redis(settings_of(f)) || k == NULL)
         return false;
-    unsigned place = slot_place(k->layer, slot_home_partition(k->home), f->node->partitions);
+    /* Spreading must not look like a failover, at which clients drop their connections. */
+    uint16_t home = k->home != SLOT_NO_HOME ? k->home : k->former_home;
+    if (home == SLOT_NO_HOME)
+        return false;
+    unsigned place = slot_place(k->layer, slot_home_partition(home), f->node->partitions);
     *ret_leader = cluster_leader(&facts, place, false);
     return true;
 }

@@ -62,6 +62,10 @@ void machine_request_end(struct group_apply *apply, uint64_t before_ms); /* requ
 enum machine_verdict machine_request_judge(struct group_apply *apply,
                                            const struct machine_request *q, uint64_t hash,
                                            struct buffer *out);
+/* Appends what machine_request_judge() would, as a read. With MACHINE_COLD the rows are in m->cold.
+ */
+enum machine_outcome machine_request_recall(struct machine *m, struct group *g,
+                                            const struct machine_request *q, struct buffer *out);
 /* result: with its head. */
 void machine_request_keep(struct group_apply *apply, const struct machine_request *q, uint64_t hash,
                           struct slice result, bool result_long);

@@ -109,6 +109,8 @@ enum machine_outcome machine_read(struct machine *m, struct group *g, struct sli
         outcome = read_versions(m, g, &o, result);
     else if (outcome == MACHINE_DONE && o.op == MACHINE_RUN)
         outcome = read_command(m, g, &o, local, seed, result);
+    else if (outcome == MACHINE_DONE && o.op == MACHINE_RECALL)
+        outcome = machine_request_recall(m, g, &o.request, result);
     else if (outcome == MACHINE_DONE && o.op == MACHINE_NODES)
         outcome = machine_read_nodes(m, g, &o, result);
     else if (outcome == MACHINE_DONE && o.op == MACHINE_FILLED)

@@ -84,3 +84,41 @@ void machine_request_keep(struct group_apply *apply, const struct machine_reques
     struct request_rows rows = rows_of(apply);
     requests_keep(&rows, q, hash, result, result_long);
 }
+
+/* --- MACHINE_RECALL --- */
+
+struct recall {
+    struct group *group;
+    struct cold_keys *cold;
+};
+
+static struct key recall_key(const struct request_rows *rows, uint32_t keyspace, struct slice bytes)
+{
+    const struct recall *r = rows->ctx;
+    return group_key(r->group, keyspace, bytes);
+}
+
+static int recall_get(const struct request_rows *rows, const struct key *key,
+                      struct record *ret_record)
+{
+    const struct recall *r = rows->ctx;
+    int st = group_look(r->group, key, ret_record);
+    if (st == ST_COLD)
+        cold_keys_add(r->cold, key);
+    return st;
+}
+
+enum machine_outcome machine_request_recall(struct machine *m, struct group *g,
+                                            const struct machine_request *q, struct buffer *out)
+{
+    struct recall recall = {g, &m->cold};
+    const struct request_rows rows = {
+        .key = recall_key,
+        .get = recall_get,
+        .ctx = &recall,
+        .now_ms = group_now_ms(g),
+        .partition = (uint16_t)group_id(g),
+    };
+    requests_judge(&rows, q, q->hash, out);
+    return m->cold.count > 0 ? MACHINE_COLD : MACHINE_DONE;
+}

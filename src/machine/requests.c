@@ -18,13 +18,12 @@
 #include "base/reader.h"
 #include "base/status.h"
 
-#define NAME_BYTES   REQUESTS_NAME_BYTES
-#define COUNT_BYTES  (2 + 1 + 8)
-#define END_BYTES    (2 + 1)
-#define KEPT_MAX     64
-#define BUCKET_MS    (MACHINE_REQUEST_LIFE_MS / 8)
-#define BUCKET_MAX   4096u
-#define AHEAD_MS_MAX 60000 /* that a session may be begun before its partition's time */
+#define NAME_BYTES  REQUESTS_NAME_BYTES
+#define COUNT_BYTES (2 + 1 + 8)
+#define END_BYTES   (2 + 1)
+#define KEPT_MAX    64
+#define BUCKET_MS   (MACHINE_REQUEST_LIFE_MS / 8)
+#define BUCKET_MAX  4096u
 
 enum row_kind { ROW_SESSION = 'S', ROW_COUNT = 'C', ROW_END = 'E' };
 
@@ -156,7 +155,7 @@ enum machine_verdict requests_judge(const struct request_rows *rows,
     struct kept k;
     if (PLANTED(request_forgotten))
         return MACHINE_FRESH;
-    if (q->born_ms > rows->now_ms + AHEAD_MS_MAX)
+    if (rows->put != NULL && q->born_ms > rows->now_ms + REQUESTS_AHEAD_MS_MAX)
         return never(out, "ERR the session begins in the future: its name is not one that was "
                           "given by this cluster, or a node's clock is wrong");
     if (rows->now_ms >= q->born_ms + MACHINE_REQUEST_LIFE_MS)
@@ -183,7 +182,7 @@ enum machine_verdict requests_judge(const struct request_rows *rows,
     if (r.failed || q->number <= forgotten)
         return never(out, "REQUESTOLD the request is older than what is remembered: it was not "
                           "carried out now; whether it was before is not known any more");
-    if (!begun && count_of(rows, q) >= BUCKET_MAX)
+    if (!begun && rows->put != NULL && count_of(rows, q) >= BUCKET_MAX)
         return never(out, "SESSIONLIMIT too many sessions were begun at the same time as this one: "
                           "not carried out, use fewer sessions, each for longer");
     return MACHINE_FRESH;

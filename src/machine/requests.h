@@ -18,12 +18,14 @@ enum machine_verdict {
     MACHINE_NEVER, /* not to be carried out: a result that says why is appended */
 };
 
-#define REQUESTS_NAME_BYTES (2 + 1 + 8 + 8)
-#define REQUESTS_NEEDS      3
+#define REQUESTS_NAME_BYTES   (2 + 1 + 8 + 8)
+#define REQUESTS_NEEDS        3
+#define REQUESTS_AHEAD_MS_MAX 60000 /* that a session may be begun before its partition's time */
 
 struct request_rows {
     struct key (*key)(const struct request_rows *rows, uint32_t keyspace, struct slice bytes);
     int (*get)(const struct request_rows *rows, const struct key *key, struct record *ret_record);
+    /* NULL: requests are only looked up here, so no new session is refused. */
     void (*put)(const struct request_rows *rows, const struct key *key, struct slice value,
                 uint64_t expire_ms);
     void *ctx;

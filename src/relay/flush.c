@@ -42,8 +42,8 @@
  * switches it on only if the setting flush-stamps is yes, and all members support it.
  *
  * KEYSPACE ALTER ... PARTITIONS is a flush whose new incarnation has another home. A command for
- * the closed incarnation can't be renewed then, because it went to the wrong partition: it gets
- * TRYAGAIN (machine_renew()). To spare later commands that error, the reply also waits until the
+ * the closed incarnation went to the wrong partition then, and is rerouted (route/reroute.h). To
+ * spare later commands that delay, the reply also waits until the
  * other members know of the change.
  *
  * KEYSPACE ... HISTORY takes the same steps, and sends MACHINE_HISTORY to the groups.

@@ -33,7 +33,9 @@
 #include "route/census.h"
 #include "route/pubsub_backlog.h"
 #include "route/pubsub_nodes.h"
+#include "route/recall.h"
 #include "route/recent.h"
+#include "route/reroute.h"
 #include "route/rpc.h"
 #include "route/script_nodes.h"
 #include "wire/version.h"
@@ -79,6 +81,8 @@ static void relay_end(struct gather *g)
     struct relay *y = container_of(g, struct relay, gather);
     struct reach *r = g->front->reach;
     route_free(y->route);
+    if (unlikely(y->recall != NULL))
+        route_free(y->recall);
     txn_free(y->txn);
     if (r->spare_relays_count == REACH_SPARES_MAX) {
         memory_free(y);
@@ -532,20 +536,48 @@ static void answered(struct relay *y)
     relay_timed(y, now_us - y->begin_us);
     if (unlikely(y->scripts > 0))
         relay_scripts_took(y, now_us - y->begin_us);
+    if (unlikely(y->home != g->front->homes[g->session->db]))
+        session_touch_all(g->session, UINT64_C(1) << g->session->db);
 }
 
 static void on_done(void *owner);
 
-/* Its transaction or route is over. false: it goes on in a lane. */
-static bool is_answered(struct relay *y)
+/* The relay's unsent route, or the questions that must precede it. */
+static struct route *first_route(struct relay *y)
 {
+    if (unlikely(y->numbered) && (y->recall = recall_questions(y->route)) != NULL)
+        return y->recall;
+    return y->route;
+}
+
+/* What was sent last is over. Returns the route that has to follow it, or NULL. */
+static struct route *next_route(struct relay *y)
+{
+    const struct session *s = y->gather.session;
+    if (unlikely(y->recall != NULL)) {
+        recall_take(y->route, y->recall);
+        route_free(y->recall);
+        y->recall = NULL;
+        return y->route;
+    }
     enum txn_outcome outcome = y->txn != NULL ? txn_outcome(y->txn) : TXN_DONE;
     if (unlikely(outcome == TXN_YIELDED || outcome == TXN_CONTENDED)) {
         (outcome == TXN_YIELDED ? relay_script_to_lane : relay_spread_instead)(y);
         route_hurries(y->route, y->begin_us + timing_command_us(y->gather.front->node));
-        if (!route_go(y->route, on_done, y))
-            return false;
+        return first_route(y);
     }
+    if (likely(!reroute_needed(y->route)))
+        return NULL;
+    y->route = reroute(y->route, relay_spread_partition(s), s->token);
+    y->numbered = true;
+    return first_route(y);
+}
+
+static bool is_answered(struct relay *y)
+{
+    for (struct route *r; (r = next_route(y)) != NULL;)
+        if (!route_go(r, on_done, y))
+            return false;
     answered(y);
     return true;
 }
@@ -561,11 +593,12 @@ static bool relay_send(struct gather *g)
 {
     struct relay *y = container_of(g, struct relay, gather);
     y->begin_us = front_now_us(g->front);
+    y->home = g->front->homes[g->session->db];
     if (unlikely(y->flags & CMD_PUSH))
         relay_mark_pushes(y);
     if (unlikely(g->session->unconfirmed_us != 0) && y->txn == NULL)
         route_hurries(y->route, unconfirmed_take_due_us(g->session));
-    bool over = y->txn != NULL ? txn_go(y->txn, on_done, y) : route_go(y->route, on_done, y);
+    bool over = y->txn != NULL ? txn_go(y->txn, on_done, y) : route_go(first_route(y), on_done, y);
     return over && is_answered(y);
 }
 

@@ -50,12 +50,15 @@ struct relay {
     struct gather gather;  /* a command's item there is its answer */
     struct list_node link; /* reach.spare_relays */
     struct route *route;
+    struct route *recall;  /* the questions that `route` waits for (route/recall.h), or NULL */
     struct txn *txn;       /* NULL: there is none */
     unsigned scripts;      /* among the route's items; then all are of one partition */
     uint32_t flags;        /* of all its commands on data together */
     struct buffer answers; /* struct relay_answer */
     struct buffer orders;  /* u16 */
     uint64_t begin_us;     /* it was sent on */
+    uint16_t home;         /* of the selected keyspace, at that time */
+    bool numbered;         /* it has a REQ, or was rerouted and may have a repeated try */
 };
 
 void relay_head(const struct session *s, const struct call *c, struct machine_head *ret_head);

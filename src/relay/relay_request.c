@@ -10,10 +10,12 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "command/token.h"
 #include "group/groups.h"
 #include "relay/relay_private.h"
+#include "ring/slot.h"
 #include "route/route_shown.h"
 
 /* --- tokens --- */
@@ -39,6 +41,27 @@ static void token_take(struct session *s, struct call *c)
     reply_ok(c);
 }
 
+static bool is_touched(const struct session *s, unsigned place)
+{
+    return s->touched != NULL && (s->touched[place / 64] >> place % 64 & 1);
+}
+
+/* A node that has not heard of a switch reads at the former home. With that home's index in the
+ * token, it meets the seal there. */
+static void touch_former_homes(struct session *s)
+{
+    unsigned count, partitions = s->front->node->partitions;
+    const struct cluster_keyspace *all =
+        cluster_state_keyspaces(s->front->reach->view->state, &count);
+    for (const struct cluster_keyspace *k = all; k < all + count; k++) {
+        bool used = false;
+        for (unsigned p = 0; k->former_home != SLOT_NO_HOME && p < partitions && !used; p++)
+            used = is_touched(s, slot_place(k->layer, p, partitions));
+        if (used && !PLANTED(reroute_token_lacks_home))
+            session_touch(s, slot_place(k->layer, slot_home_partition(k->former_home), partitions));
+    }
+}
+
 /* Asks the leaders of all partitions used how far they are: whatever this connection was shown is
  * not behind that. */
 static enum verdict token_ask(struct session *s, struct call *c)
@@ -46,6 +69,7 @@ static enum verdict token_ask(struct session *s, struct call *c)
     struct relay *y = relay_get(s);
     struct relay_answer *answer = relay_answer_add(y, RELAY_TOKEN);
     y->gather.full = true;
+    touch_former_homes(s);
     for (unsigned i = 0; s->touched != NULL && i < s->front->node->places; i++) {
         struct machine_head head = {
             .op = MACHINE_INDEX,
@@ -54,7 +78,7 @@ static enum verdict token_ask(struct session *s, struct call *c)
             .bulk_bytes_max = MACHINE_BULK_BYTES,
         };
         struct buffer *out;
-        if (!(s->touched[i / 64] >> i % 64 & 1))
+        if (!is_touched(s, i))
             continue;
         const struct cluster_view *view = s->front->reach->view;
         if (cluster_view_quorum(view, i) ||
@@ -132,5 +156,7 @@ enum verdict relay_request(struct session *s, struct call *c)
         verdict = c->command->flags & CMD_SCRIPT ? relay_script(s, c) : relay_data(s, c);
     }
     s->request_number = 0;
+    if (verdict == VERDICT_GATHERED)
+        relay_get(s)->numbered = true;
     return verdict;
 }

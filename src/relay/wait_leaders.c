@@ -25,8 +25,11 @@ static void sent_free(struct sent *sent)
 static void on_done(void *owner)
 {
     struct sent *sent = owner;
-    bool good = route_outcome(sent->route, 0) == ROUTE_DONE &&
-                wait_bytes_take_news(route_result(sent->route, 0), sent->wait);
+    enum route_outcome outcome = route_outcome(sent->route, 0);
+    /* After ROUTE_REHOMED there is no news, and the client waits again at its keys' partitions. */
+    bool good =
+        outcome == ROUTE_REHOMED ||
+        (outcome == ROUTE_DONE && wait_bytes_take_news(route_result(sent->route, 0), sent->wait));
     sent->call->done(sent->call, good ? sent->wait : NULL);
     sent_free(sent);
 }

@@ -18,6 +18,13 @@ static void refuse(struct route *r, struct route_item *push)
                       "command depends on it, and was not carried out\r\n");
 }
 
+/* A write that is rerouted takes its pushes along. */
+static bool has_failed(const struct route_item *write)
+{
+    return write->state == ITEM_ENDED && write->request.outcome != ROUTE_DONE &&
+           write->request.outcome != ROUTE_REHOMED;
+}
+
 /* A push travels with the writes of its own partition. But a leader that is deposed may have
  * proposed those, and hand only the push back. */
 static bool lost_its_write(const struct route *r, unsigned item)
@@ -25,7 +32,7 @@ static bool lost_its_write(const struct route *r, unsigned item)
     const struct route_item *push = route_item_of(r, item);
     for (unsigned n = 0; n < item && !push->unsure; n++) {
         const struct route_item *write = route_item_of(r, n);
-        if (write->awaited && write->state == ITEM_ENDED && write->request.outcome != ROUTE_DONE &&
+        if (write->awaited && has_failed(write) && (push->tries > 0 || write->ended_before) &&
             write->request.partition == push->request.partition)
             return !PLANTED(push_follows_failure);
     }
@@ -37,7 +44,7 @@ bool push_order_allows(struct route *r, unsigned item)
 {
     struct route_item *push = route_item_of(r, item);
     bool elsewhere = false, waits = false;
-    if (push->tries > 0 && lost_its_write(r, item)) {
+    if (lost_its_write(r, item)) {
         refuse(r, push);
         return false;
     }
@@ -47,8 +54,7 @@ bool push_order_allows(struct route *r, unsigned item)
         const struct route_item *write = route_item_of(r, n);
         if (!write->awaited || write->request.partition == push->request.partition)
             continue;
-        if (n < item && write->state == ITEM_ENDED && write->request.outcome != ROUTE_DONE &&
-            !PLANTED(push_follows_failure)) {
+        if (n < item && has_failed(write) && !PLANTED(push_follows_failure)) {
             refuse(r, push);
             return false;
         }

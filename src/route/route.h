@@ -22,7 +22,7 @@ enum route_outcome {
     ROUTE_UNCERTAIN, /* a write whose outcome is unknown */
     ROUTE_PASSED,    /* not applied, but a later item of its partition may be */
     ROUTE_GONE,      /* not applied: the keyspace was dropped */
-    ROUTE_REHOMED,   /* not applied: the keyspace has another home */
+    ROUTE_REHOMED,   /* the keyspace has another home: see reroute.h */
 };
 
 struct route;

@@ -35,7 +35,7 @@ static void item_unknown(struct route *r, struct route_item *i, uint64_t wait_us
         item_again(r, i, wait_us);
 }
 
-static void item_done(struct route *r, struct route_item *i, uint64_t asked, struct slice result)
+void route_item_done(struct route *r, struct route_item *i, uint64_t asked, struct slice result)
 {
     enum machine_outcome outcome;
     if (result.len > 0 && result.data[0] == MACHINE_SHOWN && !r->raw)
@@ -113,7 +113,7 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
     case SERVE_DONE:
         if (!part->pass)
             reach_learn(r->reach->front, i->request.partition, asked);
-        item_done(r, i, asked, result);
+        route_item_done(r, i, asked, result);
         return;
     case SERVE_MOVED:
         item_moved(r, i, asked, leader);

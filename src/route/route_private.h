@@ -1,4 +1,4 @@
-/* Route internals; included only by route.c, route_send.c, route_answer.c and push_order.c. */
+/* Route internals; included only by route*.c, push_order.c, reroute.c and recall.c. */
 #pragma once
 
 #include <stdlib.h>
@@ -39,6 +39,10 @@ struct route_item {
     bool awaited;      /* a write that later pushes wait for (push_order.h) */
     bool follows;      /* a push that may have to wait for an `awaited` write */
     bool depends;      /* like `follows`, but it stays set once the push is sent */
+    bool barrier;      /* it keeps its order with the items of all partitions (reroute.h) */
+    bool held;         /* it has waited because of a barrier */
+    bool recalls;      /* the former home is asked about it first (recall.h) */
+    bool ended_before; /* before the route was sent, so it has overtaken no item */
     uint8_t state;
 };
 
@@ -66,10 +70,10 @@ struct route {
     struct route_after *afters; /* other shards may read these until all parts return */
     void (*done)(void *owner);
     void *owner;
-    uint64_t due_us;   /* the deadline */
-    uint64_t last_us;  /* the extended deadline, for targets that are responsive */
-    uint64_t hurry_us; /* set by route_hurries(), or 0 */
-    unsigned left;
+    uint64_t due_us;                 /* the deadline */
+    uint64_t last_us;                /* the extended deadline, for targets that are responsive */
+    uint64_t hurry_us;               /* set by route_hurries(), or 0 */
+    unsigned left;                   /* items that have not ended; valid from route_go() on */
     bool apart, raw, stepping, gone; /* gone: freed, but other shards still have parts */
     bool over;                       /* all items have ended, and the owner was notified */
     bool repeats;                    /* its writes may be applied twice */
@@ -78,7 +82,8 @@ struct route {
     bool queues;                     /* its items wait in a lane at the leader */
     bool sleeps;                     /* see route_sleeps() */
     bool passed;                     /* forwarded by a node that can't reach the leaders */
-    bool reorder;                    /* order must be checked, as after the first round */
+    bool rehomed; /* an item has ended with ROUTE_REHOMED; all unapplied ones will */
+    bool reorder; /* order must be checked, as after the first round */
 };
 
 static inline struct route_item *route_item_of(const struct route *r, unsigned i)
@@ -93,8 +98,7 @@ static inline unsigned route_item_count(const struct route *r)
 
 static inline void route_item_end(struct route *r, struct route_item *i, enum route_outcome outcome)
 {
-    bool never = outcome == ROUTE_UNREACHED || outcome == ROUTE_PASSED || outcome == ROUTE_GONE ||
-                 outcome == ROUTE_REHOMED;
+    bool never = outcome == ROUTE_UNREACHED || outcome == ROUTE_PASSED || outcome == ROUTE_GONE;
     i->state = ITEM_ENDED;
     i->request.outcome = (uint8_t)(i->unsure && never ? ROUTE_UNCERTAIN : outcome);
     i->part = NULL;
@@ -123,3 +127,5 @@ void route_item_refuse(struct route *r, struct route_item *i, const char *reply)
 /* route_answer.c: handles the answer to the nth item of a part. */
 void route_item_back(struct route *r, struct route_part *part, unsigned n,
                      enum serve_outcome outcome, uint64_t leader, struct slice result);
+/* Handles a result of the state machine. */
+void route_item_done(struct route *r, struct route_item *i, uint64_t asked, struct slice result);

@@ -116,13 +116,16 @@ static void on_over(struct rpc_owner *o)
  * writes that were sent together are repeated together: the partition applies each once. */
 static bool has_passed(const struct route_item *after, const struct route_item *i)
 {
+    if (after->ended_before)
+        return false;
     if (after->state == ITEM_ENDED)
         return after->request.outcome == ROUTE_DONE || after->request.outcome == ROUTE_UNCERTAIN;
     return after->unsure && after->request.write && !(i->unsure && i->request.write) &&
            !PLANTED(home_read_repeated_late);
 }
 
-/* Whether sending the item in this round keeps the order within its partition. */
+/* Whether sending the item in this round keeps the order within its partition, and that of
+ * barriers. */
 static bool in_order(struct route *r, unsigned at)
 {
     struct route_item *i = route_item_of(r, at);
@@ -130,9 +133,15 @@ static bool in_order(struct route *r, unsigned at)
         return true;
     for (unsigned n = 0; n < at && !r->apart; n++) {
         const struct route_item *before = route_item_of(r, n);
-        if (before->request.partition == i->request.partition && before->state != ITEM_ENDED &&
-            !before->gathered)
+        if (before->state == ITEM_ENDED)
+            continue;
+        bool beside = before->request.partition == i->request.partition;
+        if (beside && !before->gathered)
             return false; /* must go with or after the earlier item */
+        if (!beside && unlikely(before->barrier || i->barrier)) {
+            i->held = true;
+            return false;
+        }
     }
     for (unsigned n = at + 1; n < route_item_count(r) && !r->apart; n++) {
         const struct route_item *after = route_item_of(r, n);
@@ -156,9 +165,24 @@ static bool renew(struct route *r, struct route_item *i)
         return true;
     int st =
         machine_renew(r->bytes.data + i->at, i->request.command.len, &r->reach->spaces, &changed);
-    if (unlikely(st < 0))
-        route_item_end(r, i, st == ST_AGAIN ? ROUTE_REHOMED : ROUTE_GONE);
-    return st == 0;
+    r->rehomed |= st == ST_AGAIN;
+    if (unlikely(st < 0 || r->rehomed))
+        route_item_end(r, i, r->rehomed ? ROUTE_REHOMED : ROUTE_GONE);
+    return i->state != ITEM_ENDED;
+}
+
+/* Whether the item may be sent in a round that has to check the order. */
+static bool has_turn(struct route *r, unsigned at)
+{
+    struct route_item *i = route_item_of(r, at);
+    if ((i->depends && !push_order_allows(r, at)) || !in_order(r, at) || !renew(r, i))
+        return false;
+    if (unlikely(i->held) && !i->unsure) { /* it begins only now, so it gets the full timeout */
+        r->hurry_us = 0;
+        route_set_due(r);
+    }
+    i->held = false;
+    return true;
 }
 
 /* Allocates a part for the items that go to the same node or local shard as round[from]. `targets`
@@ -298,8 +322,7 @@ static unsigned gather(struct route *r, unsigned *round, uint64_t *targets)
         struct route_item *i = route_item_of(r, n);
         if (i->state != ITEM_WAITS || i->due_us > now_us)
             continue;
-        if (r->reorder &&
-            ((i->depends && !push_order_allows(r, n)) || !in_order(r, n) || !renew(r, i)))
+        if (r->reorder && !has_turn(r, n))
             continue;
         if (r->results.len > RESULT_BYTES_MAX && (!i->request.write || (r->queues && !i->unsure))) {
             route_item_refuse(r, i, too_many_results);
@@ -362,13 +385,14 @@ void route_set_due(struct route *r)
 
 bool route_go(struct route *r, void (*done)(void *owner), void *owner)
 {
-    r->left = route_item_count(r);
+    unsigned count = r->left = route_item_count(r);
     r->done = done;
     r->owner = owner;
     if (!r->passed)
         route_set_due(r);
-    for (unsigned n = 0; n < r->left; n++) { /* r->bytes no longer moves */
+    for (unsigned n = 0; n < count; n++) { /* r->bytes no longer moves */
         struct route_item *i = route_item_of(r, n);
+        r->left -= i->ended_before;
         i->request.command.data = r->bytes.data + i->at;
         i->request.index_due_us = r->due_us - REACH_LAG_US;
     }

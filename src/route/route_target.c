@@ -291,9 +291,6 @@ void route_error(const struct reach *reach, uint16_t partition, enum route_outco
                  "UNCERTAIN no answer from %s of %s: the command may or may not take effect",
                  route_is_quorum(reach, partition) ? "a replica" : "the leader", where);
         break;
-    case ROUTE_REHOMED:
-        reply_write_error(reply, slice_str(MACHINE_REHOMED_TEXT));
-        return;
     case ROUTE_PASSED:
         snprintf(text, sizeof(text),
                  "TRYAGAIN the leader of %s changed: the command was not carried out, one after "

@@ -26,6 +26,3 @@ bool route_is_quorum(const struct reach *reach, uint16_t partition);
 void route_error_waited(const struct reach *reach, uint16_t partition, struct reply *reply);
 void route_error(const struct reach *reach, uint16_t partition, enum route_outcome outcome,
                  struct reply *reply);
-
-#define MACHINE_REHOMED_TEXT \
-    "TRYAGAIN the keyspace's PARTITIONS changed meanwhile: nothing was done"

@@ -21,6 +21,7 @@
 #include "route/serve_wait.h"
 #include "route/txn.h"
 #include "route/wait_bytes.h"
+#include "wire/version.h"
 
 static const struct machine_txn nobody;
 
@@ -347,6 +348,17 @@ static bool is_leaders_own(struct slice command)
             command.data[1] == MACHINE_UNSEAL);
 }
 
+/* A write that has waited could follow UNSEAL in the log, while the one before it in its batch
+ * precedes that. So it is not proposed under a seal. */
+static bool meets_seal(const struct serve_item *i, struct group *g)
+{
+    struct machine_opened o;
+    if (!machine_bytes_open(i->request.command, &o) || o.op != MACHINE_RUN || o.dbs == 0)
+        return false;
+    unsigned db = (unsigned)__builtin_ctzll(o.dbs);
+    return machine_open(g, o.spaces.keyspace[db], o.spaces.incarnation[db]) == MACHINE_STALE;
+}
+
 static void item_write(struct serve_item *i, struct group *g)
 {
     if (unlikely(is_leaders_own(i->request.command))) {
@@ -359,6 +371,10 @@ static void item_write(struct serve_item *i, struct group *g)
             serve_busy(i); /* it has waited behind a long command */
         else
             serve_end(i, SERVE_BUSY);
+        return;
+    }
+    if (unlikely(i->blocked_us != 0) && meets_seal(i, g)) {
+        serve_answer(i, MACHINE_STALE, slice_make(NULL, 0));
         return;
     }
     enum machine_op op = 0;
@@ -504,6 +520,45 @@ static enum machine_outcome item_run(struct serve_item *i, struct group *g, bool
     return outcome;
 }
 
+/* The local read waits for its replica, as long as its sender does. */
+static void item_behind(struct serve_item *i)
+{
+    if (front_now_us(i->batch->front) >= i->request.index_due_us)
+        serve_refuse(i, SERVE_BEHIND_TEXT);
+    else
+        serve_block(i, &nobody); /* the next tick looks again */
+}
+
+/* Whether a local read waits, because its keyspace has spread and the replica has not applied the
+ * last page. This shard's view may be older than that of the sender's shard. */
+static bool item_awaits_pages(struct serve_item *i, struct group *g)
+{
+    const struct cluster_view *view = i->batch->front->reach->view;
+    struct machine_opened o;
+    if (likely(!(cluster_state_features(view->state) >> WIRE_FEATURE_RESHARD & 1)) ||
+        !machine_bytes_open(i->request.command, &o) || o.dbs == 0 ||
+        PLANTED(reroute_read_precedes_pages))
+        return false;
+    unsigned db = (unsigned)__builtin_ctzll(o.dbs);
+    const struct cluster_keyspace *k = cluster_view_db(view, db);
+    if (k == NULL || k->id != o.spaces.keyspace[db] || o.spaces.home[db] != SLOT_NO_HOME ||
+        (k->former_home == SLOT_NO_HOME && k->home == SLOT_NO_HOME))
+        return false;
+    int st = machine_filled(g, k->id, o.spaces.incarnation[db]);
+    if (st == ST_COLD) {
+        uint8_t gate[2], counter[MACHINE_FILL_KEY_BYTES];
+        const struct key rows[] = {machine_gate_key(g, gate), machine_fill_key(g, k->id, counter)};
+        struct cold_keys cold = {0};
+        for (size_t n = 0; n < ARRAY_SIZE(rows); n++)
+            cold_keys_add(&cold, &rows[n]);
+        serve_fetch_keys(i, &cold);
+        cold_keys_clear(&cold);
+    } else if (st != 0) {
+        item_behind(i);
+    }
+    return st != 0;
+}
+
 /* Of this node's own replica. */
 static void item_local(struct serve_item *i, struct group *g)
 {
@@ -521,13 +576,10 @@ static void item_local(struct serve_item *i, struct group *g)
         return;
     }
     if (unlikely(group_applied(g) < i->request.index)) {
-        if (front_now_us(f) >= i->request.index_due_us)
-            serve_refuse(i, SERVE_BEHIND_TEXT);
-        else
-            serve_block(i, &nobody); /* the next tick looks again */
+        item_behind(i);
         return;
     }
-    if (item_rests(i, g))
+    if (item_awaits_pages(i, g) || item_rests(i, g))
         return;
     uint64_t behind_us = UINT64_MAX;
     size_t at = b->results.len;

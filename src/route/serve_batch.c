@@ -29,11 +29,19 @@ static void over(struct serve_batch *b)
 
 /* --- order --- */
 
+static bool was_stale(const struct serve_item *i)
+{
+    const struct route_request *q = &i->request;
+    return q->outcome == SERVE_DONE && q->result_len == 1 && q->kind != SERVE_COORDINATES &&
+           i->batch->results.data[q->result_at] == MACHINE_STALE;
+}
+
 /* Whether the item may start. If an earlier item of its partition was MOVED or BUSY, ends it with
- * that outcome. */
+ * that outcome. The same holds for MACHINE_STALE, as a seal may have been lifted since. */
 static bool item_ready(struct serve_batch *b, unsigned at)
 {
     struct serve_item *i = &b->items[at];
+    const struct serve_item *ended = NULL;
     for (unsigned n = 0; n < at && !b->apart; n++) {
         const struct serve_item *before = &b->items[n];
         if (before->request.partition != i->request.partition)
@@ -48,7 +56,13 @@ static bool item_ready(struct serve_batch *b, unsigned at)
             i->request.leader = before->request.leader;
             serve_end(i, before->request.outcome);
             return false;
+        } else {
+            ended = before;
         }
+    }
+    if (ended != NULL && unlikely(was_stale(ended)) && !PLANTED(reroute_unseal_overtakes)) {
+        serve_answer(i, MACHINE_STALE, slice_make(NULL, 0));
+        return false;
     }
     return true;
 }

@@ -14,6 +14,7 @@
 #include "group/groups.h"
 #include "machine/machine_item.h"
 #include "route/reach.h"
+#include "route/reroute.h"
 #include "route/route.h"
 #include "route/route_target.h"
 #include "route/txn_overlay.h"
@@ -21,8 +22,9 @@
 #include "route/types_switch.h"
 #include "store/overlay.h"
 
-#define PAUSE_US     2000 /* before another try, times how often; at most: */
-#define PAUSE_US_MAX 40000
+#define PAUSE_US        2000 /* before another try, times how often; at most: */
+#define PAUSE_US_MAX    40000
+#define STALE_TRIES_MAX 5 /* that lengthen the pause while an incarnation is closed or sealed */
 #define SHARED_MISSES_MAX                                                   \
     16 /* runs that miss rows; then the requests that still do are left out \
         */
@@ -171,8 +173,8 @@ static void fail_or_again(struct txn *t, const struct txn_part *part)
         t->conflicts++;
         t->contended = part->partition;
     }
-    if (outcome == MACHINE_STALE && t->tries < 2)
-        t->tries = 2; /* the view comes a moment later */
+    if (outcome == MACHINE_STALE) /* the view comes a moment later */
+        t->tries = t->tries < 2 ? 2 : t->tries < STALE_TRIES_MAX ? t->tries : STALE_TRIES_MAX;
     t->apart = refused;
     if (t->contends && outcome == MACHINE_LOCKED && machine_txn_holder(result, &holder) &&
         holder.stamp != 0) /* else a scan goes first */
@@ -193,7 +195,9 @@ static void refused_again(struct txn *t, const struct txn_part *home, enum machi
     if (outcome == MACHINE_SAID && machine_result(&result, &outcome) == 0) {
         buffer_clear(&t->result);
         buffer_append_slice(&t->result, result);
-        settle(t, outcome == MACHINE_BROKEN ? TXN_BROKEN : TXN_DONE);
+        settle(t, outcome == MACHINE_BROKEN ? TXN_BROKEN
+                  : outcome == MACHINE_BAD  ? TXN_FAILED
+                                            : TXN_DONE);
     } else {
         fail_part(t, home);
     }
@@ -588,12 +592,30 @@ static void lock_first(struct txn *t)
 
 /* --- begin --- */
 
-/* The incarnations may be others by now. Fails as machine_renew() does. */
+/* Replaces the bytes, so the overlay must be opened again. Returns 0 or ST_NOTFOUND. */
+static int rehome(struct txn *t)
+{
+    struct machine_opened o = t->overlay.opened;
+    struct buffer bytes = {0};
+    if (!reroute_renew(&o, &t->front->reach->spaces))
+        return ST_NOTFOUND;
+    reroute_encode(&bytes, &o);
+    buffer_free(&t->bytes);
+    t->bytes = bytes;
+    t->recalled = false;
+    return 0;
+}
+
+/* The incarnations and homes may be others by now. ST_NOTFOUND: a keyspace is gone. */
 static int renew(struct txn *t)
 {
     bool changed;
     struct reach *r = t->front->reach;
     int st = machine_renew(t->bytes.data, t->bytes.len, &r->spaces, &changed);
+    if (st == ST_AGAIN) {
+        st = rehome(t);
+        changed = true;
+    }
     if (st < 0 || !changed)
         return st;
     unsigned requests = t->overlay.requests;
@@ -665,16 +687,36 @@ static bool fails_late(struct txn *t)
     return true;
 }
 
+static void lock_or_refuse(struct txn *t)
+{
+    if (!t->blind && t->overlay.refusal[0] != '\0')
+        refuse_limit(t, t->overlay.refusal);
+    else
+        lock_first(t);
+}
+
+static void recall_back(struct txn *t)
+{
+    for (unsigned i = 0; i < route_count(t->route); i++) {
+        const struct txn_part asked = {.partition = route_partition(t->route, i), .item = i};
+        struct slice result;
+        enum machine_outcome outcome = txn_answer_of(t, &asked, &result);
+        if (outcome != MACHINE_DONE || result.len > 0) {
+            refused_again(t, &asked, outcome == MACHINE_DONE ? MACHINE_SAID : outcome, result);
+            return;
+        }
+    }
+    t->recalled = true;
+    lock_or_refuse(t);
+}
+
 void txn_start(struct txn *t)
 {
     struct shard *s = t->front->shard;
     if ((unlikely(t->overlay.asks) && fails_late(t)) || puts_off(t, txn_start))
         return;
-    int st = renew(t);
-    if (st < 0) {
-        fail_text(t, st == ST_AGAIN
-                         ? MACHINE_REHOMED_TEXT
-                         : "NOKEYSPACE the keyspace was dropped meanwhile: nothing was done");
+    if (renew(t) < 0) {
+        fail_text(t, "NOKEYSPACE the keyspace was dropped meanwhile: nothing was done");
         return;
     }
     if (!shard_has_stamps(s)) {
@@ -717,8 +759,8 @@ void txn_start(struct txn *t)
         .shard = (uint16_t)s->id,
         .home = txn_part_of(t, t->home)->partition,
     };
-    if (refused)
-        refuse_limit(t, t->overlay.refusal);
+    if (unlikely(t->overlay.opened.request.number > 0) && !t->recalled && txn_step_recall(t))
+        txn_step_send(t, recall_back);
     else
-        lock_first(t);
+        lock_or_refuse(t);
 }

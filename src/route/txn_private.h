@@ -43,6 +43,7 @@ struct txn {
     bool in_order;  /* this attempt locks the partitions one by one, and waits at each */
     bool broken;    /* a condition failed; it only remains to record that at home */
     bool uncertain; /* a COMMIT may have been applied */
+    bool recalled;  /* its number was looked up where earlier layouts kept it (recall.h) */
     bool apart, contends;
     uint64_t yields; /* txn_set_yields(): the database's bit, until the first run is over */
     struct route *route;
@@ -88,13 +89,17 @@ static inline bool txn_part_lacks_nodes(const struct txn_part *part)
 void txn_step_begin(struct txn *t);
 /* Returns false if the request would exceed txn_part_bytes_max(). */
 bool txn_step_add(struct txn *t, struct txn_part *part, enum machine_op op, uint8_t flags);
+/* Begins a step that asks each partition which may have been its home before a keyspace spread.
+ * Returns false if there is none. */
+bool txn_step_recall(struct txn *t);
 void txn_step_send(struct txn *t, void (*then)(struct txn *t));
 /* Returns the partition's outcome, or MACHINE_BAD if it gave none. *ret_result gets the rest of the
  * result. */
 enum machine_outcome txn_answer_of(const struct txn *t, const struct txn_part *part,
                                    struct slice *ret_result);
 /* Returns the first asked partition with MACHINE_BROKEN or MACHINE_BAD, otherwise the first without
- * MACHINE_DONE, or NULL. */
+ * MACHINE_DONE, or NULL. For a numbered request MACHINE_STALE goes first: a copy of it may have
+ * broken its watches in a newer layout, at another home. */
 struct txn_part *txn_first_failed(const struct txn *t);
 /* These decode the records that came with the locks, and the result of MACHINE_NODES. They return
  * false if it is malformed. */

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "command/front_state.h"
+#include "route/recall.h"
 
 static bool row_lacks_lock(const struct txn_row *row)
 {
@@ -181,6 +182,35 @@ bool txn_step_add(struct txn *t, struct txn_part *part, enum machine_op op, uint
     return true;
 }
 
+static void recall_at(struct txn *t, int place)
+{
+    if (place >= 0 && !route_touches(t->route, (uint16_t)place))
+        recall_add(t->route, (uint16_t)place, &t->overlay.opened);
+}
+
+/* An earlier home was a keyspace's former home, or the lowest partition of its declared keys. */
+bool txn_step_recall(struct txn *t)
+{
+    uint64_t dbs = 0, seen = 0;
+    txn_step_begin(t);
+    for (unsigned i = 0; i < txn_overlay_count(&t->overlay); i++)
+        dbs |= UINT64_C(1) << txn_overlay_row(&t->overlay, i)->db;
+    for (; dbs != 0 && !PLANTED(reroute_home_unasked); dbs &= dbs - 1)
+        recall_at(t, recall_place(t->front->reach, (unsigned)__builtin_ctzll(dbs),
+                                  &t->overlay.opened.request));
+    if (route_count(t->route) == 0)
+        return false;
+    for (unsigned i = 0; i < txn_overlay_count(&t->overlay); i++) {
+        const struct txn_row *row = txn_overlay_row(&t->overlay, i);
+        if (!row->command || row->added || (seen >> row->db & 1))
+            continue;
+        seen |= UINT64_C(1) << row->db;
+        if (row->key.partition != t->id.home)
+            recall_at(t, row->key.partition);
+    }
+    return true;
+}
+
 enum machine_outcome txn_answer_of(const struct txn *t, const struct txn_part *part,
                                    struct slice *ret_result)
 {
@@ -197,19 +227,21 @@ enum machine_outcome txn_answer_of(const struct txn *t, const struct txn_part *p
 
 struct txn_part *txn_first_failed(const struct txn *t)
 {
-    struct txn_part *failed = NULL;
+    struct txn_part *failed = NULL, *final = NULL;
     for (unsigned i = 0; i < txn_part_count(t); i++) {
         struct txn_part *part = txn_part_of(t, i);
         struct slice result;
         if (!part->asked)
             continue;
         enum machine_outcome outcome = txn_answer_of(t, part, &result);
-        if (outcome == MACHINE_BROKEN || outcome == MACHINE_BAD)
+        if (outcome == MACHINE_STALE && t->overlay.opened.request.number > 0)
             return part;
+        if ((outcome == MACHINE_BROKEN || outcome == MACHINE_BAD) && final == NULL)
+            final = part;
         if (outcome != MACHINE_DONE && failed == NULL)
             failed = part;
     }
-    return failed;
+    return final != NULL ? final : failed;
 }
 
 bool txn_take_records(struct txn *t, struct txn_part *part, struct slice result)

@@ -1,4 +1,4 @@
-/* KEYSPACE ALTER ... PARTITIONS in a cluster: a concurrent write is either refused or stored in the
+/* KEYSPACE ALTER ... PARTITIONS in a cluster: a concurrent write is stored in the
  * key's new partition. This program includes machine_bytes.c, so that a bug can be planted
  * there. Scans and pipelines of a home at awkward moments follow. */
 #ifndef TORC_PLANTED
@@ -9,10 +9,8 @@
 #include "machine/machine_bytes.c"
 #include "machine/machine_gate.h"
 #include "obedient_log.h"
-#include "route/route_target.h"
 
-#define KEYS    "abcdefgh" /* one-letter keys in several partitions */
-#define REFUSED "-" MACHINE_REHOMED_TEXT "\r\n"
+#define KEYS "abcdefgh" /* one-letter keys in several partitions */
 
 static const char *const WRITES[] = {
     "SET %c 1",
@@ -38,15 +36,12 @@ static bool late_write_is_lost(struct client *admin, struct client *late, const 
     deaf = 0;
     hear();
     rig_run(&rig, 300000);
-    bool acknowledged = slice_equal(buffer_slice(&late->out), slice_str("+OK\r\n"));
-    if (!acknowledged && !slice_equal(buffer_slice(&late->out), slice_str(REFUSED)))
+    if (!slice_equal(buffer_slice(&late->out), slice_str("+OK\r\n")))
         fail_msg("%s: %.*s", line, (int)late->out.len, (const char *)late->out.data);
     /* This reads the key's partition alone. GET would find a row of any partition in the same
      * table. */
     snprintf(line, sizeof(line), "CLUSTER COUNTKEYSINSLOT %u", slot_of(slice_make(&key, 1)));
-    bool there = slice_equal(client_ask(admin, line, 4), slice_str(":1\r\n"));
-    assert_true(acknowledged || !there);
-    return acknowledged && !there;
+    return !slice_equal(client_ask(admin, line, 4), slice_str(":1\r\n"));
 }
 
 static unsigned late_writes_lost(const char *write)

@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/codec.h"
+#include "cluster/cluster_view.h"
 #include "command/atomic/multi.h"
 #include "command/front_state.h"
 #include "command/pubsub/pubsub.h"
@@ -84,6 +85,22 @@ static const char *space_name(const struct node *node, uint32_t keyspace,
     return NULL;
 }
 
+/* The same for an incarnation that the node's keyspace map lacks so far. When a home spreads,
+ * writes may arrive even before the view has the switch. Until then, the home reports the keys that
+ * expire. */
+static const char *next_space_name(const struct front *f, uint32_t keyspace, enum event event,
+                                   char number[NODE_NUMBER_BYTES])
+{
+    const struct cluster_view *view = f->shard->view;
+    for (unsigned db = 0; cluster_view_clustered(view) && db < NODE_SPACES; db++) {
+        const struct cluster_keyspace *k = cluster_view_db(view, db);
+        if (k != NULL &&
+            (k->incarnation == keyspace || (k->next == keyspace && event != EVENT_EXPIRED)))
+            return node_space_label(f->node, db, number);
+    }
+    return NULL;
+}
+
 static void event_send(struct front *f, uint32_t classes, enum event event, uint32_t keyspace,
                        struct slice key, uint64_t turn)
 {
@@ -91,6 +108,8 @@ static void event_send(struct front *f, uint32_t classes, enum event event, uint
     char number[NODE_NUMBER_BYTES];
     const char *space = space_name(f->node, keyspace, number);
     const char *name = event_name(event);
+    if (space == NULL)
+        space = next_space_name(f, keyspace, event, number);
     if (space == NULL)
         return;
     buffer_reserve(&channel, CHANNEL_EXTRA + NODE_SPACE_NAME_BYTES_MAX + key.len);
