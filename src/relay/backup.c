@@ -277,7 +277,7 @@ static int images_alone(struct begin *x)
     int st = 0;
     for (unsigned p = 0; p < f->node->partitions && st == 0; p++)
         st = backup_image(f->group->fronts[node_shard_index(f->node, (uint16_t)p)], x->id,
-                          (uint16_t)p);
+                          (uint16_t)p, 0);
     for (unsigned i = 0; i < f->node->shards && st != 0; i++)
         backup_free(f->group->fronts[i], x->id);
     return st;
@@ -463,6 +463,18 @@ static void on_step(void *owner)
     }
 }
 
+/* Changes whenever a keyspace of the place's layer has spread. It comes from the view that names
+ * the backup's incarnations: a leader's own view may be older or newer. */
+static uint64_t layout_of(const struct begin *x, unsigned place)
+{
+    unsigned count, layer = slot_place_layer(place, x->front->node->partitions);
+    const struct cluster_keyspace *all = cluster_state_keyspaces(x->view->state, &count);
+    uint64_t layout = 0;
+    for (unsigned i = 0; i < count; i++)
+        layout += all[i].layer == layer ? all[i].sealed_ms : 0;
+    return layout;
+}
+
 static void ask(struct begin *x, enum backup_step step)
 {
     struct front *f = x->front;
@@ -475,7 +487,8 @@ static void ask(struct begin *x, enum backup_step step)
         const struct backup_place *p = &x->places.items[i];
         struct buffer *out;
         route_add(x->route, p->place, false, &out);
-        serve_backup_write(out, step, x->id, cluster_state_keyspace_last(x->view->state));
+        serve_backup_write(out, step, x->id, cluster_state_keyspace_last(x->view->state),
+                           layout_of(x, p->place));
         route_added(x->route);
         route_last(x->route)->index = p->quorum ? p->node : 0;
     }

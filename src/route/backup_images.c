@@ -4,6 +4,7 @@
 
 #include "base/logger.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
 #include "command/pending.h"
@@ -25,6 +26,7 @@ struct image {
     struct backup *of;
     uint16_t place;
     uint32_t generation;
+    uint64_t layout;
     uint64_t lsn; /* the log's end at creation; pages are sent only once it is synced */
     struct engine_image *image;
     struct read *reader;      /* NULL if no client is reading */
@@ -40,6 +42,7 @@ struct given {
     struct given *next;
     uint64_t sequence;   /* engine_image_sequence() */
     uint32_t generation; /* the partition's; changes when its rows are replaced */
+    uint64_t layout;
     uint16_t place;
 };
 
@@ -168,7 +171,7 @@ static bool changes_wanted(const struct front *f)
 
 static void moved(void *ctx);
 
-int backup_image(struct front *f, uint64_t id, uint16_t place)
+int backup_image(struct front *f, uint64_t id, uint16_t place, uint64_t layout)
 {
     struct engine *e = f->shard->engine;
     struct backup *b = *find(f, id);
@@ -190,6 +193,7 @@ int backup_image(struct front *f, uint64_t id, uint16_t place)
     struct image *x = mem_zalloc(sizeof(*x));
     x->of = b;
     x->place = place;
+    x->layout = layout;
     x->generation = engine_partition(e, place)->generation;
     x->rows = backup_rows_create(b->made_ms, node_has_trees(f->node));
     const struct engine_image_options options = {.partition = place,
@@ -348,7 +352,8 @@ static int begin_changed(struct image *x)
     x->of->changes = true;
     while (given != NULL && given->place != x->place)
         given = given->next;
-    if (given == NULL || given->generation != x->generation)
+    if (given == NULL || given->generation != x->generation ||
+        (given->layout != x->layout && !PLANTED(reshard_since_spans_switch)))
         return ST_NOTFOUND;
     return engine_image_since(x->image, given->sequence);
 }
@@ -396,6 +401,7 @@ static void end_page(struct image *x)
         *given = (struct given){.next = x->of->given,
                                 .sequence = engine_image_sequence(x->image),
                                 .generation = x->generation,
+                                .layout = x->layout,
                                 .place = x->place};
         x->of->given = given;
     }

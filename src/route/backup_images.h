@@ -13,7 +13,11 @@
  *
  * The shard remembers fully read images for BACKUP_IDLE_US, and the engine records which keys are
  * written after them. So the next backup need not read all rows. This state is local to the node,
- * and is lost on restart. */
+ * and is lost on restart.
+ *
+ * A backup ignores the rows of an incarnation that is being filled (route/reshard.h). After the
+ * switch the next one needs them, although they have not changed. So each image has a `layout`
+ * that a switch changes, and only an image of the same layout can be its base. */
 #pragma once
 
 #include <stdint.h>
@@ -42,7 +46,7 @@ uint64_t backup_now_ms(const struct front *f);
  *   ST_UNSUPPORTED  persistence is off
  *   ST_RANGE        backup_now_ms() is 0 */
 const char *backup_image_error(int st);
-int backup_image(struct front *f, uint64_t id, uint16_t place);
+int backup_image(struct front *f, uint64_t id, uint16_t place, uint64_t layout);
 void backup_free(struct front *f, uint64_t id); /* ignores an unknown id */
 void backup_front_free(struct front *f);        /* frees all; no shard may have clients left */
 void backup_turn_end(struct front *f);

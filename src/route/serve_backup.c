@@ -19,7 +19,7 @@ struct still {             /* a replica whose writes are paused for a backup */
     struct group_hold hold;
     struct env_timer lapse;
     struct serve_item *item; /* the request that waits for the pause, or NULL */
-    uint64_t id;
+    uint64_t id, layout;
     uint64_t term, index; /* log position when the pause took effect; 0 before */
     uint16_t place;
     bool images; /* the rows are to be frozen */
@@ -32,7 +32,7 @@ uint64_t serve_backup_hold_us(const struct node *node)
 }
 
 void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id,
-                        uint32_t incarnation)
+                        uint32_t incarnation, uint64_t layout)
 {
     const struct machine_head head = {
         .op = MACHINE_BACKUP,
@@ -44,6 +44,7 @@ void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id,
     buffer_append_u8(out, (uint8_t)step);
     buffer_append_u64(out, id);
     buffer_append_u32(out, incarnation);
+    buffer_append_u64(out, layout);
 }
 
 static struct still *find(struct reach *r, uint16_t place)
@@ -124,7 +125,7 @@ static void done(struct serve_item *i)
 
 static void image(struct serve_item *i, struct still *s)
 {
-    int st = backup_image(i->batch->front, s->id, s->place);
+    int st = backup_image(i->batch->front, s->id, s->place, s->layout);
     if (st != 0 && s->quorum) /* the backup may continue without this owner */
         release(s);
     if (st == 0)
@@ -250,7 +251,7 @@ static void step_unseen(struct serve_item *i, struct group *g, enum backup_step 
         i->still->images = true;
 }
 
-static void step(struct serve_item *i, enum backup_step step, uint64_t id)
+static void step(struct serve_item *i, enum backup_step step, uint64_t id, uint64_t layout)
 {
     struct reach *r = i->batch->front->reach;
     struct group *g = serve_group(i);
@@ -278,6 +279,7 @@ static void step(struct serve_item *i, enum backup_step step, uint64_t id)
             serve_refuse(i, "TRYAGAIN the partition was paused for too long");
     } else if (step == BACKUP_IMAGE) {
         s->images = true;
+        s->layout = layout;
         wait_still(i, g, s);
     } else {
         look(i, g, s);
@@ -286,10 +288,9 @@ static void step(struct serve_item *i, enum backup_step step, uint64_t id)
 
 /* Whether this owner has missed a keyspace change. After a missed flush, rows that survive it would
  * still be under their old incarnation. */
-static bool is_behind(const struct serve_item *i, struct slice rest)
+static bool is_behind(const struct serve_item *i, uint32_t incarnation)
 {
-    uint32_t incarnation;
-    return serve_is_quorum(i) && take_u32(&rest, &incarnation) &&
+    return serve_is_quorum(i) &&
            incarnation > cluster_state_keyspace_last(i->batch->front->reach->view->state);
 }
 
@@ -297,15 +298,18 @@ bool serve_backup(struct serve_item *i)
 {
     struct machine_opened o;
     uint8_t what;
-    uint64_t id;
+    uint32_t incarnation = 0;
+    uint64_t id, layout = 0;
     if (likely(i->request.command.len < 2 || i->request.command.data[1] != MACHINE_BACKUP))
         return false;
     bool sound = machine_bytes_open(i->request.command, &o) && take_u8(&o.rest.left, &what) &&
                  take_u64(&o.rest.left, &id) && what >= BACKUP_HOLD && what <= BACKUP_DROP;
-    if (sound && what == BACKUP_HOLD && is_behind(i, o.rest.left))
+    if (sound && take_u32(&o.rest.left, &incarnation))
+        (void)take_u64(&o.rest.left, &layout); /* older builds send none */
+    if (sound && what == BACKUP_HOLD && is_behind(i, incarnation))
         serve_refuse(i, "TRYAGAIN a replica has not received the last change of keyspaces");
     else if (sound)
-        step(i, (enum backup_step)what, id);
+        step(i, (enum backup_step)what, id, layout);
     else
         serve_refuse(i, "ERR this node does not know that step of a backup");
     return true;

@@ -14,8 +14,9 @@
  * that waited for one hold start before the next hold does.
  *
  * A request, after the head of machine/machine.h: u8 step | u64 id | u32 the latest keyspace
- * incarnation that the coordinator knows, which older builds omit. An answer: u64 node | for a
- * quorum owner, the writes that it has seen (replica/dots.h). */
+ * incarnation that the coordinator knows | u64 the image's layout (route/backup_images.h). Older
+ * builds omit the last one or two. An answer: u64 node | for a quorum owner, the writes that it has
+ * seen (replica/dots.h). */
 #pragma once
 
 #include <stdbool.h>
@@ -36,7 +37,7 @@ enum backup_step { BACKUP_HOLD = 1, BACKUP_IMAGE, BACKUP_LOOK, BACKUP_DROP };
 /* The longest hold: a third of the election timeout. */
 uint64_t serve_backup_hold_us(const struct node *node);
 void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id,
-                        uint32_t incarnation);
+                        uint32_t incarnation, uint64_t layout);
 /* Starts the item and returns true if it is a backup step. */
 bool serve_backup(struct serve_item *i);
 void serve_backup_stop(struct serve_item *i);

@@ -56,7 +56,7 @@ static void send_step(enum backup_step step, uint64_t id)
     for (unsigned p = 0; p < PARTITIONS; p++) {
         struct buffer *out;
         route_add(route, (uint16_t)slot_place(layer, p, PARTITIONS), false, &out);
-        serve_backup_write(out, step, id, 0);
+        serve_backup_write(out, step, id, 0, 0);
         route_added(route);
         route_last(route)->index = layer == 0 ? 0 : at;
     }

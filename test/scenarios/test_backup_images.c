@@ -10,7 +10,7 @@ static struct client *client;
 
 static void begin(void)
 {
-    assert_int_equal(backup_image(host_of(&rig, 1)->front, ID, 0), 0);
+    assert_int_equal(backup_image(host_of(&rig, 1)->front, ID, 0, 0), 0);
 }
 
 static void expect(const char *beginning)
@@ -58,14 +58,14 @@ static void test_disk_short(void **state)
     node->grow_bytes = UINT64_MAX;
     rig_run(&rig, SECOND_US);
     expect("-DISKFULL a node's disk has too little free space");
-    assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0), ST_AGAIN);
+    assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0, 0), ST_AGAIN);
     assert_int_equal(node->dropped_stay, 0);
     node->grow_bytes = 0; /* the next check finds that no space was freed */
-    assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0), ST_NOSPACE);
+    assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0, 0), ST_NOSPACE);
     node->grow_bytes = UINT64_MAX;
     node->grow_lsn = UINT64_MAX;
     expect("-DISKFULL a node's disk has too little free space"); /* why the image was dropped */
-    assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0), 0);
+    assert_int_equal(backup_image(host_of(&rig, 1)->front, ID + 1, 0, 0), 0);
 }
 
 static uint64_t nothing_synced(struct env *env)
