@@ -3,6 +3,8 @@
 #include "admin/keyspace_args.h"
 #include "call/handlers.h"
 #include "cluster/cluster_numbers.h"
+#include "cluster/cluster_reshard.h"
+#include "cluster/cluster_reshard_report.h"
 #include "command/admin.h"
 #include "command/pending.h"
 
@@ -12,7 +14,8 @@ struct info {
     unsigned wanted, possible;
     uint32_t history_s;
     uint16_t home, number;
-    struct cluster_numbers numbers; /* numbers.replicas is 0 for a strong keyspace */
+    struct cluster_numbers numbers;           /* numbers.replicas is 0 for a strong keyspace */
+    const struct cluster_keyspace *spreading; /* NULL: it has no attempt to spread on record */
 };
 
 static const char *mode_of(const struct info *info)
@@ -46,7 +49,8 @@ static struct info of_cluster(const struct cluster_view *view, const struct clus
                          .history_s = k->history_seconds,
                          .wanted = layer == NULL ? 0 : layer->replicas,
                          .possible = cluster_look_wanted(view, k->layer),
-                         .numbers = cluster_numbers(view->state, k)};
+                         .numbers = cluster_numbers(view->state, k),
+                         .spreading = cluster_reshard_word(k) != NULL ? k : NULL};
 }
 
 /* Replies with READ or WRITE, which are null for a strong keyspace. */
@@ -80,6 +84,23 @@ static void reply_optional(struct call *c, const struct info *info)
     reply_field_int(c, "home", slot_home_partition(info->home));
 }
 
+static unsigned spreading_fields(const struct cluster_keyspace *k)
+{
+    return k == NULL ? 0 : 1 + (k->next != 0) + (k->cancelled != RESHARD_NOT_CANCELLED);
+}
+
+static void reply_spreading(struct call *c, const struct cluster_keyspace *k)
+{
+    if (k == NULL)
+        return;
+    const struct cluster_facts facts = cluster_look_facts(c);
+    reply_field(c, "spreading", cluster_reshard_word(k));
+    if (k->next != 0)
+        reply_field_int(c, "spreading_percent", cluster_reshard_percent(&facts, k));
+    if (k->cancelled != RESHARD_NOT_CANCELLED)
+        reply_field(c, "spreading_reason", cluster_reshard_reason(k->cancelled));
+}
+
 /* Replies with one entry of LIST: the name, or a map with DETAILS. */
 static void reply_listed(struct call *c, const struct info *info)
 {
@@ -87,7 +108,7 @@ static void reply_listed(struct call *c, const struct info *info)
         reply_text(c, info->name);
         return;
     }
-    reply_map(c, 6 + optional_fields(info));
+    reply_map(c, 6 + optional_fields(info) + spreading_fields(info->spreading));
     reply_field(c, "name", info->name);
     reply_field(c, "mode", mode_of(info));
     reply_field_int(c, "replicas", info->wanted);
@@ -95,6 +116,7 @@ static void reply_listed(struct call *c, const struct info *info)
     reply_number(c, "write", info->numbers.write);
     reply_field_int(c, "ttl", (int64_t)info->ttl_ms / 1000);
     reply_optional(c, info);
+    reply_spreading(c, info->spreading);
 }
 
 static void list_alone(struct call *c)
@@ -137,7 +159,7 @@ void cmd_keyspace_list(struct call *c)
 static void reply_info(struct call *c, const struct info *info, uint64_t keys)
 {
     bool quorum = info->numbers.replicas != 0;
-    reply_map(c, (quorum ? 11 : 8) + optional_fields(info));
+    reply_map(c, (quorum ? 11 : 8) + optional_fields(info) + spreading_fields(info->spreading));
     reply_field(c, "name", info->name);
     reply_field_int(c, "id", (int64_t)info->id);
     reply_field_int(c, "incarnation", (int64_t)info->incarnation);
@@ -147,6 +169,7 @@ static void reply_info(struct call *c, const struct info *info, uint64_t keys)
     reply_field_int(c, "ttl", (int64_t)info->ttl_ms / 1000);
     reply_field_int(c, "keys", (int64_t)keys);
     reply_optional(c, info);
+    reply_spreading(c, info->spreading);
     if (!quorum)
         return;
     char promise[CLUSTER_PROMISE_BYTES];

@@ -11,6 +11,7 @@
 #include "cluster/cluster_builds.h"
 #include "cluster/cluster_redis_mode.h"
 #include "cluster/cluster_report.h"
+#include "cluster/cluster_reshard_report.h"
 #include "cluster/cluster_tls.h"
 #include "cluster/cluster_tolerance.h"
 #include "command/access/permit.h"
@@ -173,6 +174,11 @@ static void append_cluster(struct call *c, struct buffer *out)
                   view->removed     ? "; this node was REMOVED from it"
                   : !view->clock_ok ? "; this node's CLOCK is off"
                                     : "");
+    BUFFER_AUTO struct buffer spreading = {0};
+    const struct cluster_facts facts = cluster_look_facts(c);
+    cluster_reshard_say(&facts, &spreading);
+    if (spreading.len > 0)
+        buffer_printf(out, "spreading   %.*s\n", (int)spreading.len, (const char *)spreading.data);
     if (c->front->rights_since_us != 0 && c->front->users_epoch != 0)
         buffer_printf(out, "users       their rights are as this node knew them %llu s ago\n",
                       (ull)permit_rights_age_s(c->front));

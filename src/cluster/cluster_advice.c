@@ -13,6 +13,7 @@
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_outlook.h"
 #include "cluster/cluster_redis_mode.h"
+#include "cluster/cluster_reshard_report.h"
 #include "cluster/cluster_tls.h"
 #include "ring/slot.h"
 
@@ -256,6 +257,9 @@ static void steps_spread(const struct cluster_facts *f, struct cluster_health *h
     const struct cluster_member *members = cluster_state_members(f->view->state, &member_count);
     char text[CLUSTER_REASON_BYTES];
     for (const struct cluster_keyspace *k = keyspaces; k < keyspaces + count; k++) {
+        if (h->step_count < CLUSTER_STEPS_MAX &&
+            cluster_reshard_advice(f, k, &h->steps[h->step_count]))
+            h->step_count++;
         bool waits = false;
         for (unsigned i = 0; i < member_count; i++)
             waits |= cluster_load(f, members[i].id, NODE_LOAD_spread_keyspace) == k->id;

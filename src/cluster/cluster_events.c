@@ -12,6 +12,7 @@
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
+#include "cluster/cluster_reshard.h"
 
 #define ABSENCE_US 10000000 /* shorter absences count only if declared down */
 #define SPAN_BYTES 32
@@ -212,6 +213,24 @@ static void look_at_moves(struct cluster_events *e, const struct cluster_view *v
     e->moves.moved = 0;
 }
 
+static void look_at_spreading(struct cluster_events *e, const struct cluster_state *state)
+{
+    unsigned count;
+    const struct cluster_keyspace *all = cluster_state_keyspaces(state, &count);
+    for (const struct cluster_keyspace *k = all; k < all + count; k++) {
+        const struct cluster_keyspace *was = cluster_state_place(e->view->state, k->place);
+        if (was == NULL || was->id != k->id)
+            continue;
+        if (k->sealed_ms != was->sealed_ms)
+            add(e, e->wall_ms, "move", "Keyspace %s has spread over all partitions", k->name);
+        else if (k->next != 0 && k->next != was->next)
+            add(e, e->wall_ms, "move", "Keyspace %s began to spread", k->name);
+        else if (k->cancelled != RESHARD_NOT_CANCELLED && k->cancelled != was->cancelled)
+            add(e, e->wall_ms, "failure", "Keyspace %s did not spread, because %s", k->name,
+                cluster_reshard_reason(k->cancelled));
+    }
+}
+
 /* --- backups --- */
 
 static void look_at_backups(struct cluster_events *e, const struct node_backups *b)
@@ -263,6 +282,7 @@ void cluster_events_look(struct cluster_events *e, const struct node *node,
     look_at_members(e, &f);
     if (e->view != NULL) {
         look_at_moves(e, view);
+        look_at_spreading(e, view->state);
         look_for_gone(e, view);
     }
     cluster_view_unref(e->view);

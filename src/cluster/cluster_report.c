@@ -12,6 +12,7 @@
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_redis_mode.h"
+#include "cluster/cluster_reshard_report.h"
 #include "cluster/cluster_tls.h"
 #include "cluster/cluster_tolerance.h"
 #include "group/groups.h"
@@ -380,10 +381,12 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
     char id[CLUSTER_ID_BYTES];
     struct buffer refusals[REFUSED_LIMIT_COUNT] = {0};
     unsigned refused = refused_texts(r, refusals);
-    BUFFER_AUTO struct buffer homes = {0}, mode = {0};
+    BUFFER_AUTO struct buffer homes = {0}, mode = {0}, spreading = {0};
+    cluster_reshard_say(&r->facts, &spreading);
     cluster_redis_mode_say(r->facts.node, &mode);
     cluster_homes_say(view->state, mode.len > 0, &homes);
-    put_map(r, (r->apart ? 15 : 17) + (homes.len > 0) + (mode.len > 0) + (refused > 0));
+    put_map(r, (r->apart ? 15 : 17) + (homes.len > 0) + (mode.len > 0) + (refused > 0) +
+                   (spreading.len > 0));
     put_field(r, "cluster", cluster_look_id(cluster_state_id(view->state), id));
     put_field_int(r, "epoch", (int64_t)cluster_state_epoch(view->state));
     put_field(r, "self", cluster_look_name(view, view->self));
@@ -428,6 +431,10 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
     if (mode.len > 0) {
         put_text(r, "redis_mode_says");
         reply_write_bulk(r->out, buffer_slice(&mode));
+    }
+    if (spreading.len > 0) {
+        put_text(r, "spreading_says");
+        reply_write_bulk(r->out, buffer_slice(&spreading));
     }
 }
 

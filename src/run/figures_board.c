@@ -15,6 +15,7 @@
 #include "host/disk_posix.h"
 #include "host/disk_used.h"
 #include "net/os.h"
+#include "run/busy_home.h"
 #include "run/figures_recent.h"
 #include "run/server_private.h"
 #include "run/server_tls.h"
@@ -31,12 +32,13 @@ struct figures_board {
     atomic_int stage;
     struct env_task task; /* in STAGE_ROUND it is posted to shard `at` */
     unsigned at;
-    struct server_figures *next;            /* owned by the running task, or the main thread */
-    uint64_t round_us, files_us, events_us; /* when each job is next due */
-    struct executor_owner owner;            /* owns `walk` */
-    struct work walk;                       /* the background scan of files */
-    uint64_t walk_us;                       /* when the scan began */
-    struct figures_files files, walked;     /* results of the last scan, and of the running one */
+    struct server_figures *next;             /* owned by the running task, or the main thread */
+    uint64_t round_us, files_us, events_us;  /* when each job is next due */
+    struct executor_owner owner;             /* owns `walk` */
+    struct work walk;                        /* the background scan of files */
+    uint64_t walk_us;                        /* when the scan began */
+    struct figures_files files, walked;      /* results of the last scan, and of the running one */
+    struct busy_home homes[NODE_SHARDS_MAX]; /* by shard; owned like `next` */
     pthread_mutex_t lock;
     struct server_figures *shown;  /* guarded by `lock` */
     struct figures_recent recent;  /* guarded by `lock` */
@@ -84,8 +86,10 @@ static void run_round(struct env_task *task, struct shard *on)
     const struct shard_thread *t = shared->threads[b->at];
     if (b->at == 0)
         copy_keyspaces(shared->node, b->next);
-    if (b->next->counted)
+    if (b->next->counted) {
         add_sizes(t->front, b->next);
+        busy_home_look(&b->homes[b->at], t->shard);
+    }
     figures_add(t->front, &b->next->node);
     group_figures_add(t->groups.groups, shared->node->partitions, &b->next->groups);
     errors_merge(&b->next->errors, &t->front->errors);
@@ -167,6 +171,15 @@ static void walk_tick(struct figures_board *b, uint64_t now_us)
     executor_submit(&b->owner, &b->walk);
 }
 
+/* The keyspace that was busy most recently, or -1. */
+static int64_t busy_keyspace(const struct figures_board *b)
+{
+    const struct busy_home *last = &b->homes[0];
+    for (unsigned i = 1; i < b->server->shared.count; i++)
+        last = b->homes[i].until_us > last->until_us ? &b->homes[i] : last;
+    return last->keyspace != 0 ? (int64_t)last->keyspace : -1;
+}
+
 /* Updates the load report for the other members (node/load.h). Reading `recent` needs no lock,
  * since only the main thread writes it. */
 static void tell(const struct figures_board *b, const struct server_figures *f)
@@ -193,6 +206,9 @@ static void tell(const struct figures_board *b, const struct server_figures *f)
                                           f->node.metrics.quorum_conflicts_dropped),
         [NODE_LOAD_spread_keyspace] = spread ? (int64_t)metrics_read(&node->spread_keyspace) : -1,
         [NODE_LOAD_memory_bytes] = (int64_t)metrics_read(&node->large.memory_bytes),
+        [NODE_LOAD_busy_home] = busy_keyspace(b),
+        [NODE_LOAD_reshard_incarnation] = (int64_t)metrics_read(&node->reshard.incarnation),
+        [NODE_LOAD_reshard_scanned_bytes] = (int64_t)metrics_read(&node->reshard.scanned_bytes),
     };
     for (unsigned i = 0; i < NODE_LOAD_COUNT; i++)
         __atomic_store_n(&own->values[i], values[i], __ATOMIC_RELAXED);

@@ -9,6 +9,8 @@
 #include "base/check.h"
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_look.h"
+#include "cluster/cluster_reshard.h"
+#include "cluster/cluster_reshard_report.h"
 #include "node/refused.h"
 #include "run/audit_log.h"
 #include "run/figures_board.h"
@@ -370,6 +372,25 @@ static void write_partitions_moving(struct page *p)
 {
     if (p->look.known)
         sample(p, p->look.health.tally.moving, NULL);
+}
+
+static void write_spreading_progress(struct page *p)
+{
+    const struct cluster_keyspace *k =
+        p->look.known ? cluster_resharding(p->look.view->state) : NULL;
+    if (k != NULL)
+        sample_float(p, cluster_reshard_percent(&p->look.facts, k) / 100.0);
+}
+
+static void write_spreading_bytes(struct page *p)
+{
+    sample(p, p->figures->node.metrics.reshard_bytes, NULL);
+}
+
+static void write_spreading_attempts(struct page *p)
+{
+    sample(p, p->figures->node.metrics.reshard_switches, "result=\"done\"");
+    sample(p, p->figures->node.metrics.reshard_cancels, "result=\"cancelled\"");
 }
 
 static void write_elections(struct page *p)

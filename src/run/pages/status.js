@@ -320,7 +320,8 @@ function drawFacts({ backup, tls, cluster }) {
   const facts = [["Last backup", backup.says, backup.failed || backup.verify_failed],
     ["Points in time", backup.points_say, backup.archive_stopped],
     ["Certificate", tls.certificate_says, tls.certificate_soon], ["Links without TLS", tls.plain_says],
-    ["Redis mode", cluster?.redis_mode_says], ["Different builds", cluster?.builds_say], ["Conflicts", cluster?.conflicts_say, true]];
+    ["Redis mode", cluster?.redis_mode_says], ["Spreading", cluster?.spreading_says],
+    ["Different builds", cluster?.builds_say], ["Conflicts", cluster?.conflicts_say, true]];
   show("facts", ...facts.filter((fact) => fact[1]).flatMap(([name, text, bad]) => [make("dt", "", name), make("dd", bad ? "bad" : "", text)]));
 }
 
