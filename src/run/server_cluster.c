@@ -71,23 +71,14 @@ static void give_up(struct server_cluster *sc, const char *what, int st)
     server_give_up(sc->server, EXIT_FAILURE);
 }
 
-/* The cluster may use the keyspace ids that this node has flushed, so replaying such a flush would
- * drop the cluster's rows. A replay skips the flushes that the stored map covers. After a failure,
- * server_truncate() tries again each second. */
-static void store_keyspaces_now(struct server *server)
-{
-    server->keyspaces_unstored = true;
-    server->truncate_again_ms = 0;
-    server_truncate(server);
-    if (server->keyspaces_unstored)
-        log_event(LOG_ERROR, "keyspaces_not_stored", "error=%s", "can't write to data directory");
-}
-
 static void identify(struct server_cluster *sc, uint64_t cluster)
 {
     struct server *server = sc->server;
-    store_keyspaces_now(server);
-    int st = datadir_set_cluster(&server->dir, cluster);
+    /* The cluster may use the keyspace ids that this node has flushed, so replaying such a flush
+     * would drop the cluster's rows. A replay skips the flushes that the stored map covers. */
+    int st = server_store_keyspaces(server);
+    if (st == 0)
+        st = datadir_set_cluster(&server->dir, cluster);
     if (st < 0) {
         give_up(sc, "identity", st);
         return;

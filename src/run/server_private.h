@@ -79,6 +79,7 @@ bool server_begins_alone(const struct server *server);
 
 /* server_recover.c: opens the log, replays it into the shards, starts the committer. */
 int server_recover(struct server *server, char error[CONFIG_ERROR_BYTES]);
+int server_store_keyspaces(struct server *server); /* the keyspace map, if it has changed */
 /* Moves the log's start to what all shards have flushed. */
 void server_truncate(struct server *server);
 /* With the threads stopped: ends all background work. */

@@ -243,7 +243,7 @@ static void encode_keyspaces(struct shard_thread *t, void *ctx)
 }
 
 /* Changes of the map are log records like others: before they are cut off, the map is stored. */
-static int store_keyspaces(struct server *server)
+int server_store_keyspaces(struct server *server)
 {
     struct node *node = server->shared.node;
     struct encode_call call = {0};
@@ -269,15 +269,14 @@ void server_truncate(struct server *server)
             atomic_load_explicit(&server->shared.threads[i]->groups.cut_lsn, memory_order_acquire);
         lsn = cut < lsn ? cut : lsn;
     }
-    bool due = lsn > server->truncated_lsn || server->keyspaces_unstored;
-    if (!due || os_mono_ms() < server->truncate_again_ms)
+    if (lsn <= server->truncated_lsn || os_mono_ms() < server->truncate_again_ms)
         return;
     server->truncate_again_ms = os_mono_ms() + TRUNCATE_AGAIN_MS;
-    int st = store_keyspaces(server);
+    int st = server_store_keyspaces(server);
     if (st < 0 && !server->keyspaces_unstored)
         log_event(LOG_ERROR, "keyspaces_not_stored", "error=%s", status_text(st));
     server->keyspaces_unstored = st < 0;
-    if (st < 0 || lsn <= server->truncated_lsn)
+    if (st < 0)
         return;
     st = datadir_log_needed(&server->dir, lsn);
     if (st < 0 && !server->untruncated)
