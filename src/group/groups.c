@@ -27,11 +27,17 @@ static void on_timer(struct env_timer *timer)
 {
 }
 
+/* A node's signals end when it sends messages again. Those of the current turn are unread, so an
+ * excuse does not age during a late turn. */
 static uint64_t busy_us(const struct raft_excuses *excuses, uint64_t node, uint32_t group,
                         uint64_t heard_us)
 {
     const struct groups *gs = container_of(excuses, struct groups, excuses);
-    return busy_excuse_us(gs->shard->node, node, group, heard_us);
+    const struct shard *s = gs->shard;
+    uint64_t at_us = busy_excuse_us(s->node, node, group, heard_us);
+    if (node == BUSY_SELF || at_us <= heard_us || at_us >= s->now_us)
+        return at_us;
+    return at_us < shard_turn_us(s) ? at_us + s->late_us : s->now_us;
 }
 
 int groups_create(const struct groups_options *options, struct groups **ret_groups)
