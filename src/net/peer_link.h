@@ -27,6 +27,7 @@
 #include "net/peer_address.h"
 #include "net/peer_mac.h"
 #include "net/peer_out.h"
+#include "node/busy.h"
 #include "wire/handshake.h"
 #include "wire/sealed.h"
 
@@ -106,8 +107,10 @@ struct peer_link {
     struct handshake handshake;
     struct peer_mac send_mac, receive_mac;
     struct sealed send, receive;
-    struct buffer in, parts;      /* parts: where record() assembles a frame */
-    struct peer_out *head, *tail; /* output; the first `head_sent` bytes of it are gone */
+    struct buffer in, parts;           /* parts: where record() assembles a frame */
+    uint8_t signal[BUSY_SIGNAL_BYTES]; /* the last busy signal that arrived... */
+    uint64_t signal_until_us;          /* ... which a part renews until then */
+    struct peer_out *head, *tail;      /* output; the first `head_sent` bytes of it are gone */
     size_t head_sent;
     /* Frames, with all their parts, behind the queue. Who sends them limits them. */
     struct peer_out *late, *late_tail;

@@ -1,6 +1,8 @@
 /* Carries busy signals (node/busy.h), and keeps the links open while a local shard is busy. */
 #include "net/peers_private.h"
 
+#define RENEW_US 500000 /* the longest gap between a signal and a part, or between two parts */
+
 bool peers_busy_look(struct peers *p)
 {
     if (p->options.handlers.busy_look == NULL)
@@ -18,11 +20,22 @@ bool peers_busy_look(struct peers *p)
     return look.again;
 }
 
-int peers_busy_in(struct peers *p, const struct peer_link *link, struct slice signal)
+int peers_busy_in(struct peers *p, struct peer_link *link, struct slice signal)
 {
     const struct peers_handlers *h = &p->options.handlers;
-    return h->busy_heard != NULL ? h->busy_heard(p->options.ctx, link->handshake.peer.node, signal)
-                                 : 0;
+    if (h->busy_heard == NULL)
+        return 0;
+    if (signal.len >= sizeof(link->signal)) {
+        memmove(link->signal, signal.data, sizeof(link->signal));
+        link->signal_until_us = link->heard_us + RENEW_US;
+    }
+    return h->busy_heard(p->options.ctx, link->handshake.peer.node, signal);
+}
+
+void peers_busy_renew(struct peers *p, struct peer_link *link)
+{
+    if (link->heard_us < link->signal_until_us)
+        peers_busy_in(p, link, slice_make(link->signal, sizeof(link->signal)));
 }
 
 uint64_t peers_busy_shedding(const struct peers *p, size_t frame_bytes)

@@ -164,6 +164,7 @@ int peers_part_in(struct peers *p, struct peer_link *link, struct slice bytes, b
     struct peers_up *up = peers_up(p, link->handshake.peer.node);
     if (up != NULL)
         atomic_store_explicit(&up->backlog.moved_us, link->heard_us, memory_order_relaxed);
+    peers_busy_renew(p, link);
     if (parts->len == 0) {
         size_t len;
         buffer_reserve(parts, head + (frame_length(bytes, NULL, &len) == 0 ? len : 0));

@@ -145,7 +145,10 @@ void peers_resume(struct peers *p);
 
 /* peers_busy.c: busy shards. */
 bool peers_busy_look(struct peers *p); /* at each tick. true: the next one is due sooner */
-int peers_busy_in(struct peers *p, const struct peer_link *link, struct slice signal);
+int peers_busy_in(struct peers *p, struct peer_link *link, struct slice signal);
+/* Call for each part of a long frame. A long turn often ends with such a frame, whose bytes in the
+ * sockets delay the next signals and heartbeats. So its parts count as the last signal again. */
+void peers_busy_renew(struct peers *p, struct peer_link *link);
 /* The shards whose appends and snapshot chunks in this frame are to be dropped, a bit each. Else
  * the input of one busy shard would pause the links for all. Raft sends such messages again. */
 uint64_t peers_busy_shedding(const struct peers *p, size_t frame_bytes);

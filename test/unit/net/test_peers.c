@@ -414,10 +414,11 @@ static void test_slow_shards(void **state)
     endpoint_stop(&b);
 }
 
-static atomic_uint signals;
+static atomic_uint looks, signals;
 
 static struct busy_look always_busy(void *ctx)
 {
+    looks++;
     return (struct busy_look){.again = true, .signals = true, .stalled = 1, .signal = {42}};
 }
 
@@ -454,6 +455,24 @@ static void test_busy_shard(void **state)
     frame_writer_free(&w);
     WAIT_UNTIL(endpoint_counters(&b).frames_in > FRAMES);
     assert_int_equal(locked(&b, &b.frames), LIMIT / 2 / FRAME + 1);
+    endpoint_stop(&a);
+    endpoint_stop(&b);
+}
+
+static void test_parts_renew_a_signal(void **state)
+{
+    const uint32_t group = 5;
+    struct peers_options ao = endpoint_options(&a, 1), bo = endpoint_options(&b, 2);
+    ao.handlers.busy_heard = count_signal;
+    bo.handlers.busy_look = always_busy;
+    looks = signals = 0;
+    endpoint_start(&a, &ao);
+    endpoint_start(&b, &bo);
+    endpoint_knows(&a, 2, peers_port(b.peers));
+    endpoint_knows(&b, 1, peers_port(a.peers));
+    WAIT_UNTIL(signals > 0);
+    send_groups(&b, 1, &group, 1, 30 << 20);
+    WAIT_UNTIL(signals > looks); /* a look sends one signal at most */
     endpoint_stop(&a);
     endpoint_stop(&b);
 }
@@ -636,15 +655,25 @@ static void test_addresses(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_addresses),        cmocka_unit_test(test_settings),
-        cmocka_unit_test(test_start_refuses),    cmocka_unit_test(test_exchange),
-        cmocka_unit_test(test_hosted),           cmocka_unit_test(test_sent_early),
-        cmocka_unit_test(test_split_by_shard),   cmocka_unit_test(test_member_packets),
-        cmocka_unit_test(test_other_addresses),  cmocka_unit_test(test_reconnect),
-        cmocka_unit_test(test_unknown_and_away), cmocka_unit_test(test_slow_reader),
-        cmocka_unit_test(test_late_frames),      cmocka_unit_test(test_late_frames_to_all),
-        cmocka_unit_test(test_long_frame),       cmocka_unit_test(test_slow_shards),
-        cmocka_unit_test(test_busy_shard),       cmocka_unit_test(test_flood),
+        cmocka_unit_test(test_addresses),
+        cmocka_unit_test(test_settings),
+        cmocka_unit_test(test_start_refuses),
+        cmocka_unit_test(test_exchange),
+        cmocka_unit_test(test_hosted),
+        cmocka_unit_test(test_sent_early),
+        cmocka_unit_test(test_split_by_shard),
+        cmocka_unit_test(test_member_packets),
+        cmocka_unit_test(test_other_addresses),
+        cmocka_unit_test(test_reconnect),
+        cmocka_unit_test(test_unknown_and_away),
+        cmocka_unit_test(test_slow_reader),
+        cmocka_unit_test(test_late_frames),
+        cmocka_unit_test(test_late_frames_to_all),
+        cmocka_unit_test(test_long_frame),
+        cmocka_unit_test(test_slow_shards),
+        cmocka_unit_test(test_busy_shard),
+        cmocka_unit_test(test_parts_renew_a_signal),
+        cmocka_unit_test(test_flood),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
