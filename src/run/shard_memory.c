@@ -69,18 +69,24 @@ void shard_memory_note_large(const struct shard_thread *t, uint64_t bytes)
     struct shard_memory_large *large = &t->shared->large;
     if (bytes > atomic_load(&large->bytes) || t->shard->now_us >= atomic_load(&large->until_us))
         atomic_store(&large->bytes, bytes);
-    atomic_store(&large->until_us, t->shard->now_us + LEND_US);
+    if (bytes >= atomic_load(&large->bytes) / 2) /* else shorter writes would keep a large loan */
+        atomic_store(&large->until_us, t->shard->now_us + LEND_US);
 }
 
 void shard_memory_lend(struct shard_thread *t)
 {
     struct shard_memory_large *large = &t->shared->large;
-    uint64_t longest = engine_take_longest(t->shard->engine), bytes = 0;
+    uint64_t longest = engine_take_longest(t->shard->engine);
     if (unlikely(longest > LARGE_ABOVE_BYTES)) /* its entry may be short, as for SETRANGE */
         shard_memory_note_large(t, longest);
-    if (unlikely(t->shard->now_us < atomic_load(&large->until_us)))
-        bytes = atomic_load(&large->bytes) * LARGE_COPIES / t->shared->count;
-    engine_cache_lend(t->shard->engine, bytes);
+    uint64_t until_us = atomic_load(&large->until_us);
+    if (t->shard->now_us >= until_us)
+        until_us = 0;
+    if (likely(until_us == t->memory.lent_until_us))
+        return;
+    t->memory.lent_until_us = until_us;
+    uint64_t bytes = until_us != 0 ? atomic_load(&large->bytes) * LARGE_COPIES : 0;
+    engine_cache_lend(t->shard->engine, bytes / t->shared->count);
 }
 
 void shard_memory_warn(struct shard_thread *t)
