@@ -140,11 +140,19 @@ static void quorum_item(struct relay *y, uint8_t level, uint16_t partition)
 }
 
 /* An entry is applied whole, however full the table gets. The lane gives each of these short
- * commands an entry without the others. */
+ * commands an entry without the others. Further commands on the same key, as on a large bitmap, add
+ * no memory and skip the lane. */
 static bool makes_large_string(const struct front *f, const struct call *c)
 {
-    return refusal_extended_bytes(c->command, c->argv, c->argc) > f->node->large.above_bytes &&
-           (c->command->flags & CMD_WRITE) && (f->reach->features >> WIRE_FEATURE_BUSY & 1);
+    struct reach *r = f->reach;
+    if (refusal_extended_bytes(c->command, c->argv, c->argc) <= f->node->large.above_bytes ||
+        !(c->command->flags & CMD_WRITE) || !(r->features >> WIRE_FEATURE_BUSY & 1))
+        return false;
+    uint64_t hash = c->keys[0].key.hash;
+    uint64_t *last = &r->large_strings[hash % ARRAY_SIZE(r->large_strings)];
+    bool first = *last != hash;
+    *last = hash;
+    return first;
 }
 
 void relay_item_add(struct relay *y, const struct call *c, const struct slice *argv, int argc,

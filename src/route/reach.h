@@ -125,21 +125,22 @@ struct reach {
     struct map64 *peers;           /* struct reach_peer, by node */
     unsigned refresh_next; /* rpc_deadline.c's: the place among the view's peers to go on from */
     uint64_t rpc_last;
-    uint64_t rpc_twice;       /* ids up to this one may be another life's too; 0: none */
-    unsigned unsent;          /* of them, answered, but there is no link for that */
-    bool answered_large;      /* until then, reads do not check their link for room */
-    unsigned answering;       /* struct incoming */
-    unsigned queued;          /* of them, whose askers hear now and then that they wait */
-    struct list_head txns;    /* struct txn: coordinated here */
-    struct map64 *lanes;      /* lane.c's */
-    struct map64 *lane_txns;  /* lane_txn.c's */
-    struct list_head tails;   /* struct txn_tail: decided, being resolved */
-    struct list_head pushes;  /* struct txn_push */
-    struct list_head blocked; /* struct serve_item: of this shard's groups, wait for locks */
-    struct reach_part *parts; /* by place */
-    struct sweep *sweep;      /* txn_push.c's */
-    struct retire *retire;    /* retire.c's */
-    struct reshard *reshard;  /* reshard.c's; NULL until WIRE_FEATURE_RESHARD is on */
+    uint64_t rpc_twice;        /* ids up to this one may be another life's too; 0: none */
+    unsigned unsent;           /* of them, answered, but there is no link for that */
+    bool answered_large;       /* until then, reads do not check their link for room */
+    uint64_t large_strings[8]; /* hashes of keys that were lately extended (relay/relay.c) */
+    unsigned answering;        /* struct incoming */
+    unsigned queued;           /* of them, whose askers hear now and then that they wait */
+    struct list_head txns;     /* struct txn: coordinated here */
+    struct map64 *lanes;       /* lane.c's */
+    struct map64 *lane_txns;   /* lane_txn.c's */
+    struct list_head tails;    /* struct txn_tail: decided, being resolved */
+    struct list_head pushes;   /* struct txn_push */
+    struct list_head blocked;  /* struct serve_item: of this shard's groups, wait for locks */
+    struct reach_part *parts;  /* by place */
+    struct sweep *sweep;       /* txn_push.c's */
+    struct retire *retire;     /* retire.c's */
+    struct reshard *reshard;   /* reshard.c's; NULL until WIRE_FEATURE_RESHARD is on */
     enum reshard_step reshard_step;
     struct list_head stills; /* serve_backup.c's: leaders of this shard that stand still */
     struct long_replies *long_replies;
