@@ -85,7 +85,7 @@ static bool refuse(char refusal[REFUSAL_EXEC_BYTES], const char *what, uint64_t 
     return true;
 }
 
-static bool exec_exceeds(struct run_clock *clock, size_t reply_bytes,
+static bool exec_exceeds(struct run_clock *clock, bool refused, size_t reply_bytes,
                          char refusal[REFUSAL_EXEC_BYTES])
 {
     if (reply_bytes > (size_t)EXEC_REPLY_MEBIBYTES_MAX << 20)
@@ -94,9 +94,10 @@ static bool exec_exceeds(struct run_clock *clock, size_t reply_bytes,
         return false;
     const struct call c = {.node = clock->front->node, .shard = clock->front->shard};
     uint64_t us_max = call_time_ns_max(&c, true) / 1000;
-    /* A command that has used up the limit by itself keeps its own error. */
     uint64_t before_us = c.shard->runs_long ? clock->before_ns / 1000 : 0;
-    return (run_clock_past(clock, before_us < us_max ? us_max - before_us : us_max) ||
+    if (refused && before_us >= us_max)
+        return false; /* a command that has used up the limit by itself keeps its own error */
+    return (run_clock_past(clock, before_us < us_max ? us_max - before_us : 0) ||
             front_now_us(clock->front) - clock->begin_us > call_stall_us_max(&c)) &&
            refuse(refusal, "it ran for longer", us_max / 1000, "ms");
 }
@@ -104,7 +105,7 @@ static bool exec_exceeds(struct run_clock *clock, size_t reply_bytes,
 bool run_exec_aborts(const struct refusal *refused, struct run_clock *clock, size_t reply_bytes,
                      char error[REFUSAL_EXEC_BYTES])
 {
-    if (exec_exceeds(clock, reply_bytes, error))
+    if (exec_exceeds(clock, refused->kind != REFUSAL_NONE, reply_bytes, error))
         return true;
     if (PLANTED(limits_exec_goes_on))
         return false;

@@ -176,8 +176,8 @@ static void fail_or_again(struct txn *t, const struct txn_part *part)
     if (outcome == MACHINE_STALE) /* the view comes a moment later */
         t->tries = t->tries < 2 ? 2 : t->tries < STALE_TRIES_MAX ? t->tries : STALE_TRIES_MAX;
     t->apart = refused;
-    if (t->contends && outcome == MACHINE_LOCKED && machine_txn_holder(result, &holder) &&
-        holder.stamp != 0) /* else a scan goes first */
+    if (t->contends && !over_due(t) && outcome == MACHINE_LOCKED &&
+        machine_txn_holder(result, &holder) && holder.stamp != 0) /* else a scan goes first */
         settle(t, TXN_CONTENDED);
     else if (refused || over_due(t))
         fail_part(t, part);
