@@ -34,6 +34,7 @@
     X(moved_back)            \
     /* drills_strong.c */    \
     X(snapshot_hides_commit) \
+    X(came_and_went)         \
     X(script_deposed)        \
     X(late_after_reboot)
 

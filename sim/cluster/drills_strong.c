@@ -1,4 +1,6 @@
 /* Drills in database 0, which is a strong keyspace. */
+#include <stdio.h>
+
 #include "ring/slot.h"
 #include "sim/cluster/drills.h"
 
@@ -6,6 +8,9 @@
 #define LIMIT_MS    8000 /* above cluster-timeout */
 #define HELD_MS     20000
 #define FLUSH_MS    200
+#define ROUND_MS    120 /* for which each round of a read is held up */
+#define FAR_TRIES   100
+#define WORDS_BYTES 16
 #define SCRIPT      "EVAL \"return redis.call('INCR', KEYS[1])\" 1 @runs"
 #define FILLERS     80 /* together longer than the log that a leader keeps for a follower */
 
@@ -83,4 +88,43 @@ void drills_late_after_reboot(struct drill *d)
     drill_wait(d, HELD_MS - LIMIT_MS);
     drill_heal(d);
     drill_expect(other, "GET @late", "second");
+}
+
+/* Finds a key whose partition another node leads, and returns that node. */
+static unsigned find_far_key(struct drill *d, char ret_key[WORDS_BYTES])
+{
+    for (unsigned n = 0; n < FAR_TRIES; n++) {
+        snprintf(ret_key, WORDS_BYTES, "far%u", n);
+        unsigned partition = key_make(slice_str(ret_key), 0, d->sim.partitions, 0).partition;
+        unsigned leader = process_id(cluster_sim_leader(&d->sim, partition)->p);
+        if (leader != leader_of(d))
+            return leader;
+    }
+    drill_check(d, false, "one node leads all partitions");
+    return leader_of(d);
+}
+
+/* A key is renamed to another partition and back, so that both rounds of an atomic read miss it
+ * under both names. */
+void drills_came_and_went(struct drill *d)
+{
+    char key[WORDS_BYTES], exists[2 * WORDS_BYTES];
+    unsigned near = leader_of(d), far = find_far_key(d, key), third = 1;
+    while (third == near || third == far)
+        third++;
+    struct drill_client *reader = connect_strong(d, third), *mover = connect_strong(d, near);
+    snprintf(exists, sizeof(exists), "EXISTS @near %s", key);
+    drill_expect(reader, "KEYSPACE ALTER 0 ATOMIC yes", "OK");
+    drill_ask(mover, "SET %s 1", key);
+    drill_expect(reader, exists, "1");
+    uint64_t begin_us = world_now_us(d->sim.world);
+    net_clog(d->sim.net, third, far, begin_us + ROUND_MS * UINT64_C(1000));
+    drill_send(reader, exists);
+    drill_wait(d, ROUND_MS / 5);
+    net_clog(d->sim.net, third, near, begin_us + ROUND_MS * UINT64_C(2000));
+    drill_ask(mover, "RENAME %s @near", key);
+    drill_wait(d, ROUND_MS);
+    drill_ask(mover, "RENAME @near %s", key);
+    drill_check(d, strcmp(drill_reply(reader), "1") == 0, "the key does not have one name");
+    drill_expect(reader, "KEYSPACE ALTER 0 ATOMIC no", "OK");
 }

@@ -3,7 +3,7 @@
  * tiny caches. Keys are spread, or in a keyspace with PARTITIONS 1.
  * The workload `etcd` is the same run with the clients of etcd_clients.h instead.
  * So is `limits`, with those of limits_clients.h, and with nodes that use CPU time.
- * So is `home`, with those of home_clients.h.
+ * So is `home`, with those of home_clients.h, and `atomic`, with those of atomic_clients.h.
  *
  * After the faults the clients go through the phases of queue_client.h. Then the stored rows must
  * pass cluster_trees.h, or the run fails as `trees`.
@@ -15,6 +15,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "sim/cluster/atomic_clients.h"
 #include "sim/cluster/cluster_damage.h"
 #include "sim/cluster/cluster_trees.h"
 #include "sim/cluster/etcd_clients.h"
@@ -45,6 +46,7 @@ struct run {
     struct etcd_clients *etcd;     /* NULL except in the workload `etcd` */
     struct feed_clients *feed;     /* NULL except in the workload `feed` */
     struct home_clients *home;     /* NULL except in the workload `home` */
+    struct atomic_clients *atomic; /* NULL except in the workload `atomic` */
     struct limits_clients *limits; /* NULL except in the workload `limits` */
     uint64_t phase_us;             /* when the phase began */
 };
@@ -98,6 +100,11 @@ static void begin_home(struct run *r)
     r->home = home_clients_new(&r->scene);
 }
 
+static void begin_atomic(struct run *r)
+{
+    r->atomic = atomic_clients_new(&r->scene);
+}
+
 static void begin_queues(struct run *r)
 {
     r->jobs = queue_jobs_new(&r->scene);
@@ -133,6 +140,10 @@ static void end_clients(struct run *r)
         home_clients_free(r->home);
         return;
     }
+    if (r->atomic != NULL) {
+        atomic_clients_free(r->atomic);
+        return;
+    }
     if (r->feed != NULL) {
         feed_clients_free(r->feed);
         return;
@@ -157,6 +168,8 @@ static void *create(void (*begin_clients)(struct run *r), struct world *w, struc
     scene->standalone = queue_draw(scene, 4) == 0;
     scene->homed =
         queue_draw(scene, 2) == 0 || begin_clients == begin_etcd || begin_clients == begin_home;
+    if (begin_clients == begin_atomic)
+        scene->standalone = scene->homed = false;
     scene->serial_only = queue_draw(scene, 6) == 0;
     rates.loss_permille = queue_draw(scene, 3);
     r->nodes = scene->standalone ? 1 : NODES;
@@ -202,6 +215,12 @@ static void *create_home(struct world *w, struct net **ret_net, struct process *
                          unsigned *ret_count)
 {
     return create(begin_home, w, ret_net, ret_processes, ret_count);
+}
+
+static void *create_atomic(struct world *w, struct net **ret_net, struct process ***ret_processes,
+                           unsigned *ret_count)
+{
+    return create(begin_atomic, w, ret_net, ret_processes, ret_count);
 }
 
 static void *create_feed(struct world *w, struct net **ret_net, struct process ***ret_processes,
@@ -265,6 +284,8 @@ static bool phase_is_over(struct run *r, uint64_t lasts_us)
                etcd_clients_ready(r->etcd);
     if (r->home != NULL && r->scene.phase != QUEUE_BUSY)
         return home_clients_ready(r->home);
+    if (r->atomic != NULL && r->scene.phase != QUEUE_BUSY)
+        return atomic_clients_ready(r->atomic);
     switch (r->scene.phase) {
     case QUEUE_BUSY:
         return is_settled(r) && r->scene.done > 0;
@@ -294,7 +315,7 @@ static bool finished(void *run)
             world_fail(w, "liveness", "too long after healing: %s",
                        r->etcd != NULL && r->scene.phase != QUEUE_BUSY
                            ? "leases do not end, or a watch stalls"
-                       : (r->limits != NULL || r->home != NULL) && r->scene.phase == QUEUE_DRAIN
+                       : r->jobs == NULL && r->scene.phase == QUEUE_DRAIN
                            ? "requests are not served"
                            : stuck[r->scene.phase]);
         }
@@ -376,6 +397,15 @@ const struct workload workload_home = {
     .about = "pipelines, and scripts that list keys, with PARTITIONS 1 on one node or three",
     .operations_min = 300,
     .create = create_home,
+    .finished = finished,
+    SHARED_FIELDS,
+};
+
+const struct workload workload_atomic = {
+    .name = "atomic",
+    .about = "MGET, EXISTS and DEL across the partitions of an ATOMIC keyspace, on three nodes",
+    .operations_min = 300,
+    .create = create_atomic,
     .finished = finished,
     SHARED_FIELDS,
 };

@@ -36,9 +36,9 @@ int keyspace_find_alone(struct call *c)
 /* Refuses an option that is given twice, since it is ambiguous. */
 static bool is_repeated(struct call *c, int i, unsigned *inout_given)
 {
-    static const char *const names[] = {"REPLICAS", "MODE",     "TTL",        "TOGETHER",
-                                        "READ",     "WRITE",    "PARTITIONS", "FLUSH",
-                                        "DB",       "SIBLINGS", "HISTORY",    "ONLINE"};
+    static const char *const names[] = {"REPLICAS", "MODE",       "TTL",   "TOGETHER", "READ",
+                                        "WRITE",    "PARTITIONS", "FLUSH", "DB",       "SIBLINGS",
+                                        "HISTORY",  "ONLINE",     "ATOMIC"};
     for (unsigned n = 0; n < ARRAY_SIZE(names); n++) {
         if (!call_arg_is(c, i, names[n]))
             continue;
@@ -79,6 +79,16 @@ static bool parse_number(struct call *c, int i, struct keyspace_options *o)
     o->numbered = true;
     o->number = (uint16_t)number;
     return true;
+}
+
+static bool parse_atomic(struct call *c, int i, struct keyspace_options *o)
+{
+    o->has_atomic = true;
+    o->atomic = i < c->argc && call_arg_is(c, i, "yes");
+    if (o->atomic || (i < c->argc && call_arg_is(c, i, "no")))
+        return true;
+    reply_error(c, "ERR ATOMIC is yes or no");
+    return false;
 }
 
 bool keyspace_options_parse(struct call *c, struct keyspace_options *o)
@@ -123,6 +133,9 @@ bool keyspace_options_parse(struct call *c, struct keyspace_options *o)
                 return false;
         } else if (call_arg_is(c, i, "flush")) {
             o->flush = true;
+        } else if (call_arg_is(c, i, "atomic")) {
+            if (!parse_atomic(c, ++i, o))
+                return false;
         } else if (call_arg_is(c, i, "together")) {
             o->together = true;
         } else if (call_arg_is(c, i, "siblings")) {
@@ -163,6 +176,16 @@ bool keyspace_options_take(struct call *c, struct keyspace_options *o)
     }
     if (o->siblings && !o->quorum) {
         reply_error(c, "ERR SIBLINGS is for keyspaces of MODE quorum");
+        return false;
+    }
+    if (o->has_atomic && alter) {
+        if (c->argc > 5)
+            reply_error(
+                c, "ERR ATOMIC can't be changed together with other options: use two commands");
+        return c->argc == 5;
+    }
+    if (o->atomic && o->quorum) {
+        reply_error(c, QUORUM_ATOMIC_TEXT);
         return false;
     }
     bool numbers = o->read != 0 || o->write != 0;

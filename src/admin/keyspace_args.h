@@ -6,6 +6,7 @@
 #include "cluster/cluster_view.h"
 
 #define QUORUM_HISTORY_TEXT "NEEDSTRONG HISTORY is for strong keyspaces, not for MODE quorum"
+#define QUORUM_ATOMIC_TEXT  "NEEDSTRONG ATOMIC is for strong keyspaces, not for MODE quorum"
 #define REHOME_HISTORY_TEXT \
     "ERR PARTITIONS can't be changed while the keyspace has a history: set HISTORY 0 first"
 
@@ -18,6 +19,7 @@ struct keyspace_options {
     bool numbered;   /* DB was given */
     uint16_t number; /* 0: none */
     bool siblings;
+    bool has_atomic, atomic; /* ATOMIC was given; its value */
 };
 
 const struct cluster_keyspace *keyspace_find(struct call *c, const struct cluster_view *view);

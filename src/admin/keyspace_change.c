@@ -21,6 +21,11 @@ static bool options_alone(struct call *c, struct keyspace_options *o)
                     "JOIN host:port (the port of a node's peers) makes it part of one");
         return false;
     }
+    if (o->atomic) {
+        reply_error(c, "ERR ATOMIC is for clusters: on a standalone node MGET, EXISTS and DEL are "
+                       "always atomic. Set it after other nodes have joined");
+        return false;
+    }
     if (o->replicas <= 1)
         return true;
     reply_error(c,

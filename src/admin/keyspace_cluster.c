@@ -60,8 +60,53 @@ static void history_behind_create(struct call *c, const struct cluster_result *r
     c->front->group->relay->history(c, k, (uint32_t)o.history_s);
 }
 
+static void switch_on(struct call *c, uint8_t feature, cluster_then_fn *then)
+{
+    struct cluster_command command = {.code = CLUSTER_FEATURE, .feature = {.feature = feature}};
+    cluster_change_judged(c, &command, then);
+}
+
+/* The last step of ALTER. In CREATE only the history follows it. */
+static void atomic_behind_feature(struct call *c, const struct cluster_result *result)
+{
+    const struct cluster_keyspace *k =
+        cluster_state_keyspace(c->shard->view->state, call_arg(c, 2));
+    struct keyspace_options o;
+    CHECK(keyspace_options_parse(c, &o)); /* already validated */
+    if (result->st < 0 && result->st != ST_EXISTS) {
+        cluster_reply_refusal(c, 0, result);
+    } else if (k == NULL) {
+        reply_error(c, "UNCERTAIN ATOMIC was not set, as this node does not find the keyspace: "
+                       "check KEYSPACE INFO, and run KEYSPACE ALTER");
+    } else {
+        const struct cluster_command command = {
+            .code = CLUSTER_ATOMIC,
+            .atomic = {.keyspace = k->id, .epoch = k->epoch, .on = o.atomic},
+        };
+        cluster_change(c, &command, o.history_s > 0 ? history_behind_create : NULL);
+    }
+}
+
+static void atomic_behind_create(struct call *c, const struct cluster_result *result)
+{
+    switch_on(c, WIRE_FEATURE_RESHARD, atomic_behind_feature);
+}
+
+static void atomic_in_cluster(struct call *c, const struct cluster_keyspace *k, bool on)
+{
+    const struct cluster_state *s = c->shard->view->state;
+    if (cluster_state_is_quorum(s, k->layer))
+        reply_error(c, QUORUM_ATOMIC_TEXT);
+    else if (!on && !(cluster_state_features(s) >> WIRE_FEATURE_RESHARD & 1))
+        reply_ok(c); /* it was never set, and older members do not know the command */
+    else
+        switch_on(c, WIRE_FEATURE_RESHARD, atomic_behind_feature);
+}
+
 static cluster_then_fn *behind_create(const struct keyspace_options *o)
 {
+    if (o->atomic)
+        return atomic_behind_create;
     return o->history_s > 0 ? history_behind_create : NULL;
 }
 
@@ -154,12 +199,6 @@ static void create_behind_feature(struct call *c, const struct cluster_result *r
     create(c, &o);
 }
 
-static void switch_on(struct call *c, uint8_t feature, cluster_then_fn *then)
-{
-    struct cluster_command command = {.code = CLUSTER_FEATURE, .feature = {.feature = feature}};
-    cluster_change_judged(c, &command, then);
-}
-
 /* A keyspace of MODE QUORUM, or with a home, may also need its own layer. Every build with either
  * feature supports layers too. So this step can't be refused after the first feature was
  * irreversibly switched on. */
@@ -243,6 +282,10 @@ static void alter_in_cluster(struct call *c, const struct cluster_view *view,
     }
     if (o->numbered) {
         renumber_in_cluster(c, k, o);
+        return;
+    }
+    if (o->has_atomic) {
+        atomic_in_cluster(c, k, o->atomic);
         return;
     }
     if (o->history_s >= 0) {
@@ -397,6 +440,8 @@ static bool may_begin(struct call *c, const struct cluster_view *view,
     struct cluster_result result = {0};
     if (o->history_s > 0)
         result.st = cluster_feature_check(view->state, WIRE_FEATURE_HISTORY, &result);
+    if (o->atomic && result.st == 0)
+        result.st = cluster_feature_check(view->state, WIRE_FEATURE_RESHARD, &result);
     if (result.st != 0) {
         cluster_reply_refusal(c, 0, &result);
         return false;

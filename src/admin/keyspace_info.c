@@ -14,6 +14,7 @@ struct info {
     unsigned wanted, possible;
     uint32_t history_s;
     uint16_t home, number;
+    bool atomic;
     struct cluster_numbers numbers;           /* numbers.replicas is 0 for a strong keyspace */
     const struct cluster_keyspace *spreading; /* NULL: it has no attempt to spread on record */
 };
@@ -46,6 +47,7 @@ static struct info of_cluster(const struct cluster_view *view, const struct clus
                          .ttl_ms = k->ttl_ms,
                          .home = k->home,
                          .number = k->number,
+                         .atomic = k->atomic,
                          .history_s = k->history_seconds,
                          .wanted = layer == NULL ? 0 : layer->replicas,
                          .possible = cluster_look_wanted(view, k->layer),
@@ -63,10 +65,10 @@ static void reply_number(struct call *c, const char *name, unsigned number)
         reply_null(c);
 }
 
-/* Only a keyspace with a given number, siblings, a history or a home has these fields. */
+/* Only a keyspace with a given number, siblings, ATOMIC, a history or a home has these fields. */
 static unsigned optional_fields(const struct info *info)
 {
-    return (info->number != 0) + info->numbers.siblings + (info->history_s != 0) +
+    return (info->number != 0) + info->numbers.siblings + info->atomic + (info->history_s != 0) +
            (info->home != SLOT_NO_HOME ? 2 : 0);
 }
 
@@ -76,6 +78,8 @@ static void reply_optional(struct call *c, const struct info *info)
         reply_field_int(c, "db", info->number);
     if (info->numbers.siblings)
         reply_field_int(c, "siblings", 1);
+    if (info->atomic)
+        reply_field_int(c, "atomic", 1);
     if (info->history_s != 0)
         reply_field_int(c, "history", info->history_s);
     if (info->home == SLOT_NO_HOME)

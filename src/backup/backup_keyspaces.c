@@ -73,6 +73,8 @@ void backup_keyspace_describe(const struct backup_target_keyspace *kind, struct 
         buffer_printf(out, " DB %u", kind->number);
     if (kind->history_s != 0)
         buffer_printf(out, " HISTORY %" PRIu64, kind->history_s);
+    if (kind->atomic)
+        buffer_append_str(out, " ATOMIC yes");
 }
 
 void backup_keyspace_tell_fit(const struct backup_target *t, const struct backup_keyspace *k,
@@ -212,23 +214,34 @@ int backup_keyspace_set_number(struct client *client, const char *name, unsigned
     return st;
 }
 
-int backup_keyspace_set_history(struct client *client, const char *name, uint64_t seconds,
-                                struct failure *failure)
+static int set_or_warn(struct client *client, const char *name, const char *option,
+                       const char *value, struct failure *failure)
 {
-    char digits[NUMBER_BYTES];
     struct resp_reply reply;
-    snprintf(digits, sizeof(digits), "%" PRIu64, seconds);
     int st = client_call_words(client, failure, &reply, 5,
-                               (const char *[]){"KEYSPACE", "ALTER", name, "HISTORY", digits});
+                               (const char *[]){"KEYSPACE", "ALTER", name, option, value});
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_ERROR)
         fprintf(stderr,
-                "torc: WARNING: keyspace %s has HISTORY %s in the backup, but setting it here "
+                "torc: WARNING: keyspace %s has %s %s in the backup, but setting it here "
                 "failed: %.*s\n",
-                name, digits, (int)reply.len, (const char *)reply.data);
+                name, option, value, (int)reply.len, (const char *)reply.data);
     resp_reply_free(&reply);
     return 0;
+}
+
+int backup_keyspace_set_history(struct client *client, const char *name, uint64_t seconds,
+                                struct failure *failure)
+{
+    char digits[NUMBER_BYTES];
+    snprintf(digits, sizeof(digits), "%" PRIu64, seconds);
+    return set_or_warn(client, name, "HISTORY", digits, failure);
+}
+
+int backup_keyspace_set_atomic(struct client *client, const char *name, struct failure *failure)
+{
+    return set_or_warn(client, name, "ATOMIC", "yes", failure);
 }
 
 /* --- existing keys --- */

@@ -148,6 +148,8 @@ static json_t *keyspace_json(const struct backup_keyspace *k)
         json_object_set_new(o, "partitions", number(1));
     if (k->siblings)
         json_object_set_new(o, "siblings", number(1));
+    if (k->atomic)
+        json_object_set_new(o, "atomic", number(1));
     if (k->history_s != 0)
         json_object_set_new(o, "history", number(k->history_s));
     if (k->collections)
@@ -311,6 +313,7 @@ static bool read_keyspace(const json_t *o, unsigned partitions, struct backup_ke
     k->number = (unsigned)get_number(o, "db");
     k->one_partition = get_number(o, "partitions") == 1;
     k->siblings = get_number(o, "siblings") == 1;
+    k->atomic = get_number(o, "atomic") == 1;
     k->history_s = get_number(o, "history");
     k->collections = get_number(o, "collections") == 1;
     k->sum = (struct backup_sum){

@@ -35,6 +35,7 @@ struct backup_keyspace {
     unsigned number;      /* DB; 0: none */
     bool one_partition;   /* PARTITIONS 1 */
     bool siblings;        /* SIBLINGS */
+    bool atomic;          /* ATOMIC */
     bool collections;     /* its pages have heads or nodes */
     struct backup_sum sum;
     struct backup_page *pages;

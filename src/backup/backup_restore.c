@@ -54,6 +54,7 @@ struct plan {
     bool gets_home;             /* it exists, and is altered to PARTITIONS 1 */
     bool gets_number;           /* it gets the backup's DB number */
     bool gets_history;          /* it gets the backup's HISTORY setting, without events */
+    bool gets_atomic;           /* it gets ATOMIC yes */
     bool unused;                /* no key of it matches, so it is left alone */
     uint64_t rows, overwritten; /* set only by count_rows() */
     struct backup_trees *trees;
@@ -413,6 +414,8 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
     p->gets_history = k->history_s != 0 && p->kind.history_s == 0 && !o->rows_only &&
                       (r->whole || !p->exists) && strcmp(p->name, k->name) == 0;
     p->kind.history_s = p->gets_history ? k->history_s : p->kind.history_s;
+    p->gets_atomic = k->atomic && !p->kind.atomic && !o->rows_only && (r->whole || !p->exists);
+    p->kind.atomic |= p->gets_atomic && r->target.clustered;
     st = plan_collections(r, i, failure);
     if (st < 0)
         return st;
@@ -510,6 +513,9 @@ static int create_keyspaces(struct restore *r, struct failure *failure)
         if (r->plans[i].gets_number && !r->plans[i].unused)
             st = backup_keyspace_set_number(r->client, r->plans[i].name, r->plans[i].kind.number,
                                             failure);
+    for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
+        if (r->plans[i].gets_atomic && !r->plans[i].unused)
+            st = backup_keyspace_set_atomic(r->client, r->plans[i].name, failure);
     /* Before the rows: keys that are older than the history have no event when they expire. */
     for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
         if (r->plans[i].gets_history && !r->plans[i].unused)

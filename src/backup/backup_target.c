@@ -73,6 +73,7 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
             .keys = (uint64_t)fields_int(&reply, "keys", 0),
             .number = (unsigned)fields_int(&reply, "db", 0),
             .one_partition = fields_int(&reply, "partitions", 0) == 1,
+            .atomic = fields_int(&reply, "atomic", 0) == 1,
             .siblings = fields_int(&reply, "siblings", 0) == 1,
         };
     resp_reply_free(&reply);
@@ -146,6 +147,10 @@ void backup_target_compare(const struct backup_target *t, const struct backup_ke
         fprintf(stderr,
                 "torc: keyspace %s has DB %u in the backup, but does not get that number here.\n",
                 name, k->number);
+    if (k->atomic && !there->atomic && !there->one_partition && t->clustered)
+        fprintf(stderr,
+                "torc: keyspace %s has ATOMIC yes in the backup, but keeps ATOMIC no here.\n",
+                name);
     if (k->one_partition != there->one_partition)
         fprintf(
             stderr,

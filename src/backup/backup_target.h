@@ -20,7 +20,7 @@ struct backup_target_keyspace {
     uint64_t ttl_s, history_s, keys;
     unsigned number;    /* DB; 0: none */
     bool one_partition; /* PARTITIONS 1 */
-    bool siblings;
+    bool siblings, atomic;
 };
 
 /* Queries the server. Limits that it does not report count as unlimited. */

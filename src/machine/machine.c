@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "call/history_notes.h"
 #include "machine/machine_history.h"
+#include "machine/machine_peek.h"
 #include "machine/machine_private.h"
 #include "machine/machine_reshard.h"
 #include "machine/machine_writes.h"
@@ -314,6 +315,7 @@ void machine_free(struct machine *m)
 {
     if (m == NULL)
         return;
+    machine_peek_free(m);
     reply_free(&m->reply);
     buffer_free(&m->scratch);
     buffer_free(&m->argv);

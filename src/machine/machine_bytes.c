@@ -71,9 +71,7 @@ static bool take_head(struct slice bytes, struct machine_opened *o)
         o->caller = reader_bytes(&r);
     o->rest = r;
     return !r.failed && (o->version == 2 || o->version == 3) &&
-           o->value_bytes_max <= VALUE_BYTES_MAX &&
-           ((o->op >= MACHINE_RUN && o->op <= MACHINE_NODES) ||
-            (o->op >= MACHINE_RECALL && o->op <= MACHINE_UNSEAL));
+           o->value_bytes_max <= VALUE_BYTES_MAX && o->op >= MACHINE_RUN && o->op <= MACHINE_UNSEAL;
 }
 
 bool machine_bytes_open(struct slice bytes, struct machine_opened *o)

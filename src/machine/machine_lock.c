@@ -223,7 +223,7 @@ enum machine_outcome machine_read_nodes(struct machine *m, struct group *g,
         if (st == ST_COLD)
             cold_keys_add(&m->cold, &key);
         else if (m->cold.count == 0)
-            step_write_record(out, st == 0 ? &record : NULL);
+            step_write_record(out, &k, st == 0 ? &record : NULL);
     }
     return out->len > begin ? MACHINE_DONE : MACHINE_COLD;
 }
@@ -385,7 +385,7 @@ static void lock_result(struct machine *m, struct group_apply *apply,
             continue;
         struct key key = step_row_key(m, apply->group, &k);
         int st = group_get_read(apply, &key, &record);
-        step_write_record(out, st == 0 ? &record : NULL);
+        step_write_record(out, &k, st == 0 ? &record : NULL);
         buffer_append_u64(&stamps, machine_version_of(st, &record));
     }
     buffer_append_slice(out, buffer_slice(&stamps));

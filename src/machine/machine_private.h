@@ -2,6 +2,7 @@
  *
  *   machine.c        the commands of an entry, applied
  *   machine_read.c   reads, which make no entry
+ *   machine_peek.c   those that are part of an atomic read of several partitions
  *   machine_item.c   one command: decoded, and run by its handler
  *   machine_rows.c   how a handler reads and writes a group's rows
  *   machine_writes.c the rows that a lane has written, applied

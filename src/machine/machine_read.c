@@ -1,5 +1,6 @@
 /* Reads of a replicated partition. They run on the group's current rows, and add no log entry. */
 #include "base/planted.h"
+#include "machine/machine_peek.h"
 #include "machine/machine_private.h"
 #include "machine/machine_reshard.h"
 
@@ -83,7 +84,8 @@ static enum machine_outcome read_gate(struct machine *m, struct group *g,
         return MACHINE_DONE;
     if (unlikely(machine_gate_news(&gate, o)))
         return MACHINE_NEW;
-    if (likely(gate.txns == 0) || o->op == MACHINE_NODES || PLANTED(txn_read_ignores_locks))
+    if (likely(gate.txns == 0) || o->op == MACHINE_NODES || o->op == MACHINE_PEEK ||
+        PLANTED(txn_read_ignores_locks))
         return MACHINE_DONE;
     return machine_look_locks(m, g, o, locked);
 }
@@ -111,6 +113,8 @@ enum machine_outcome machine_read(struct machine *m, struct group *g, struct sli
         outcome = read_command(m, g, &o, local, seed, result);
     else if (outcome == MACHINE_DONE && o.op == MACHINE_RECALL)
         outcome = machine_request_recall(m, g, &o.request, result);
+    else if (outcome == MACHINE_DONE && o.op == MACHINE_PEEK)
+        outcome = machine_peek(m, g, &o, &locked, result);
     else if (outcome == MACHINE_DONE && o.op == MACHINE_NODES)
         outcome = machine_read_nodes(m, g, &o, result);
     else if (outcome == MACHINE_DONE && o.op == MACHINE_FILLED)

@@ -113,13 +113,14 @@ void step_skip_conditions(const struct machine_opened *o, struct reader *r)
         CHECK(machine_next_condition(r, &c)); /* validated by step_sound() */
 }
 
-void step_write_record(struct buffer *out, const struct record *record)
+void step_write_record(struct buffer *out, const struct lock_key *k, const struct record *record)
 {
-    bool typed = record != NULL && record_typed(record);
+    bool whole = record != NULL && !(k->flags & MACHINE_KEY_BARE);
+    bool typed = whole && record_typed(record);
     buffer_append_u8(out, typed ? MACHINE_FOUND_TYPED : record != NULL);
     buffer_append_u64(out, record != NULL ? record_expiry(record) : 0);
-    buffer_append_u32(out, record != NULL ? (uint32_t)record->value.len : 0);
-    if (record != NULL)
+    buffer_append_u32(out, whole ? (uint32_t)record->value.len : 0);
+    if (whole)
         buffer_append_slice(out, record->value);
 }
 

@@ -35,5 +35,5 @@ struct key step_data_key(const struct machine *m, const struct group *g, uint32_
                          struct slice bytes);
 /* The key of the row that `k` names: a user's key or a tree node. */
 struct key step_row_key(const struct machine *m, const struct group *g, const struct lock_key *k);
-/* Appends the record to a step's result. `record` is NULL for an absent row. */
-void step_write_record(struct buffer *out, const struct record *record);
+/* Appends the record of `k` to a step's result. `record` is NULL for an absent row. */
+void step_write_record(struct buffer *out, const struct lock_key *k, const struct record *record);

@@ -115,9 +115,10 @@ static void attempt_over(struct begin *x)
 
 static void reply_keyspace(struct call *c, const char *name, uint32_t space, unsigned layer,
                            uint64_t ttl_ms, const struct cluster_numbers *numbers, uint16_t home,
-                           uint16_t number, uint32_t history_s)
+                           uint16_t number, uint32_t history_s, bool atomic)
 {
-    unsigned fields = history_s != 0         ? 11
+    unsigned fields = atomic                 ? 12
+                      : history_s != 0       ? 11
                       : numbers->siblings    ? 10
                       : number != 0          ? 9
                       : home != SLOT_NO_HOME ? 8
@@ -138,6 +139,8 @@ static void reply_keyspace(struct call *c, const char *name, uint32_t space, uns
         reply_int(c, numbers->siblings);
     if (fields >= 11)
         reply_int(c, history_s);
+    if (fields >= 12)
+        reply_int(c, atomic);
 }
 
 /* Lists only explicitly set settings: a restore leaves the others unchanged. The cluster's name is
@@ -189,7 +192,7 @@ static void reply_alone(struct call *c, const struct begin *x)
         char number[4];
         if (k->id[db] != NODE_SPACE_NONE)
             reply_keyspace(c, node_space_name(c->node, db, number), k->id[db], 0, k->ttl_ms[db],
-                           &none, k->home[db], k->number[db], k->history_seconds[db]);
+                           &none, k->home[db], k->number[db], k->history_seconds[db], false);
     }
     reply_text(c, "nodes");
     reply_array(c, 1);
@@ -252,7 +255,7 @@ static void reply_cluster(struct call *c, const struct begin *x)
         if (numbers.replicas == 0)
             numbers.replicas = ring_map_layer(map, all[i].layer)->replicas;
         reply_keyspace(c, all[i].name, all[i].incarnation, all[i].layer, all[i].ttl_ms, &numbers,
-                       all[i].home, all[i].number, all[i].history_seconds);
+                       all[i].home, all[i].number, all[i].history_seconds, all[i].atomic);
     }
     reply_nodes(c, x);
     reply_settings(c, x->view);

@@ -7,10 +7,12 @@
  * MGET, EXISTS, TOUCH, DEL and UNLINK with keys of several partitions are asked in parts, one a
  * partition, and their replies merged: such an MGET is not of one point in time, such a DEL is not
  * atomic. What has to be atomic is a transaction (txn.h) when its keys are of several partitions.
+ * In a keyspace with the option ATOMIC, so are these five.
  */
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/planted.h"
 #include "call/db_number.h"
 #include "call/refusal.h"
 #include "command/atomic/eval.h"
@@ -380,6 +382,19 @@ static bool in_quorum(const struct session *s, const struct call *c)
     return (s->front->reach->quorum >> c->db & 1) != 0;
 }
 
+/* Whether a command on several partitions is sent in parts. The retry of a numbered DEL must take
+ * the form of its first copy, so it does not follow an option that may change in between. */
+static bool goes_in_parts(const struct session *s, const struct call *c)
+{
+    const struct reach *r = s->front->reach;
+    if (merge_of(c->command, in_quorum(s, c)) == RELAY_NONE)
+        return false;
+    if (PLANTED(atomic_del_in_parts) && c->command->does == DO_del)
+        return true;
+    const struct cluster_keyspace *k = cluster_state_place(r->view->state, c->db);
+    return s->request_number > 0 ? k->former_home == SLOT_NO_HOME : !k->atomic;
+}
+
 static enum verdict gather(struct session *s, struct call *c, bool one)
 {
     struct relay *y = relay_get(s);
@@ -401,8 +416,9 @@ enum verdict relay_txn_gathered(struct session *s, struct call *c, struct relay 
                                 struct buffer *bytes)
 {
     bool may_spread = relay_may_spread(s, c);
+    bool peeks = (c->command->flags & CMD_READONLY) && merge_of(c->command, false) != RELAY_NONE;
     y->gather.full = true;
-    if (may_spread && relay_is_contended(s, c)) {
+    if (may_spread && !peeks && relay_is_contended(s, c)) {
         relay_spread_add(y, buffer_slice(bytes), c->caller);
         return relay_gathered(y, c);
     }
@@ -478,8 +494,7 @@ enum verdict relay_data(struct session *s, struct call *c)
         return VERDICT_DONE;
     if (asks)
         relay_get(s)->gather.full = true; /* it may use any key, so it travels alone */
-    return !one && merge_of(c->command, in_quorum(s, c)) == RELAY_NONE ? relay_txn(s, c)
-                                                                       : gather(s, c, one);
+    return !one && !goes_in_parts(s, c) ? relay_txn(s, c) : gather(s, c, one);
 }
 
 /* No leader would correct what an old view makes of the command. */

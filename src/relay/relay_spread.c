@@ -73,6 +73,7 @@ void relay_spread_instead(struct relay *y)
     s->contended_until_us = s->shard->now_us + CONTENDED_US;
     buffer_clear(&y->answers);
     relay_spread_add(y, txn_command(y->txn), txn_caller(y->txn));
+    route_last(y->route)->write = !txn_is_read(y->txn);
     txn_free(y->txn);
     y->txn = NULL;
 }

@@ -409,7 +409,8 @@ static void item_write(struct serve_item *i, struct group *g)
     if (st == 0)
         item_propose(i, g, i->request.command, ITEM_PROPOSED);
     if (st == 0 && i->state == ITEM_PROPOSED) {
-        i->locks = i->tells = machine_op_locks(op);
+        i->locks = machine_op_locks(op);
+        i->tells = i->locks && !(flags & MACHINE_TXN_LONG);
         i->frees = step && !i->locks;
         serve_part(i)->unlocking += i->frees;
         serve_part(i)->locking += i->locks;

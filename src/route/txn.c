@@ -48,7 +48,7 @@ static void settle(struct txn *t, enum txn_outcome outcome)
 }
 
 /* Nothing undoes it any more: subscribers hear of it. */
-static void settle_done(struct txn *t)
+void txn_settle_done(struct txn *t)
 {
     if (!t->settled)
         notices_send(t->front, &t->overlay.notices, 0);
@@ -159,7 +159,7 @@ static void try_as_move(struct txn *t)
 }
 
 /* What the partitions said lets it not go on: once more, or an error. */
-static void fail_or_again(struct txn *t, const struct txn_part *part)
+void txn_fail_or_again(struct txn *t, const struct txn_part *part)
 {
     struct slice result;
     enum machine_outcome outcome = txn_answer_of(t, part, &result);
@@ -246,7 +246,7 @@ static void committed(struct txn *t)
     if (t->broken)
         settle(t, TXN_BROKEN);
     else
-        settle_done(t);
+        txn_settle_done(t);
 }
 
 static void commit(struct txn *t);
@@ -269,12 +269,12 @@ static void commit_back(struct txn *t)
     /* It was pushed and aborted, unless it was committed so long ago that this is forgotten. */
     if (outcome == MACHINE_GONE && !(t->uncertain && over_due(t))) {
         t->uncertain = false;
-        fail_or_again(t, home);
+        txn_fail_or_again(t, home);
         return;
     }
     t->uncertain |= route != ROUTE_REFUSED && route != ROUTE_UNREACHED;
     if (!t->uncertain)
-        fail_or_again(t, home);
+        txn_fail_or_again(t, home);
     else if (!over_due(t))
         commit(t); /* decided once, it says so */
     else
@@ -303,7 +303,7 @@ static void intent_back(struct txn *t)
 {
     struct txn_part *failed = txn_first_failed(t);
     if (failed != NULL)
-        fail_or_again(t, failed);
+        txn_fail_or_again(t, failed);
     else
         commit(t);
 }
@@ -349,7 +349,7 @@ static void read_back(struct txn *t)
             again(t);
         return;
     }
-    settle_done(t);
+    txn_settle_done(t);
 }
 
 static void read_release(struct txn *t)
@@ -491,7 +491,7 @@ static void step_back(struct txn *t,
     else if (failed != NULL && may_try_as_move(t, failed))
         try_as_move(t);
     else if (failed != NULL)
-        fail_or_again(t, failed);
+        txn_fail_or_again(t, failed);
     else
         gather(t);
 }
@@ -516,6 +516,7 @@ static void lock(struct txn *t, const struct txn_part *only)
 {
     uint8_t flags = (only != NULL ? MACHINE_TXN_WAITS : 0) |
                     (t->overlay.frees ? MACHINE_TXN_FREES : 0) |
+                    (t->overlay.fans_out ? MACHINE_TXN_LONG : 0) |
                     (t->overlay.moves_only ? MACHINE_TXN_MOVES : 0);
     CHECK(only == NULL || !only->sent);
     txn_step_begin(t);
@@ -719,6 +720,8 @@ void txn_start(struct txn *t)
         fail_text(t, "NOKEYSPACE the keyspace was dropped meanwhile: nothing was done");
         return;
     }
+    if (txn_peek(t))
+        return;
     if (!shard_has_stamps(s)) {
         fail_without_stamps(t);
         return;
@@ -733,7 +736,7 @@ void txn_start(struct txn *t)
     if (t->blind && !may_write(t))
         return;
     if (t->blind && txn_overlay_count(&t->overlay) == 0) { /* a script that asks for nothing */
-        settle_done(t);
+        txn_settle_done(t);
         return;
     }
     if (txn_overlay_count(&t->overlay) == 0) { /* an EXEC of such scripts */

@@ -35,8 +35,17 @@ static struct txn_row *row_find(struct txn_overlay *o, const struct key *key)
     return map_get(o->by_name, name_of(o, key->keyspace, key->bytes));
 }
 
+enum need { NEED_STAMP, NEED_EXISTENCE, NEED_VALUE };
+
+static enum need need_of(const struct command *command)
+{
+    bool counts =
+        command->does == DO_del || command->does == DO_exists || command->does == DO_touch;
+    return counts ? NEED_EXISTENCE : NEED_VALUE;
+}
+
 static struct txn_row *row_note(struct txn_overlay *o, unsigned db, const struct key *key,
-                                bool command)
+                                enum need need)
 {
     struct txn_row *row = row_find(o, key);
     if (row == NULL) {
@@ -46,7 +55,8 @@ static struct txn_row *row_note(struct txn_overlay *o, unsigned db, const struct
         map_put(o->by_name, name_of(o, key->keyspace, key->bytes), row);
         buffer_append(&o->rows, &row, sizeof(row));
     }
-    row->command |= command;
+    row->bare = need == NEED_EXISTENCE && (row->bare || !row->command);
+    row->command |= need != NEED_STAMP;
     return row;
 }
 
@@ -55,7 +65,7 @@ static struct txn_row *row_add(struct txn_overlay *o, unsigned db, const struct 
 {
     struct key copy = *key;
     copy.bytes.data = mem_dup(key->bytes.data, key->bytes.len);
-    struct txn_row *row = row_note(o, db, &copy, true);
+    struct txn_row *row = row_note(o, db, &copy, NEED_VALUE);
     row->added = row->copied = true;
     return row;
 }
@@ -92,6 +102,7 @@ struct txn_row *txn_overlay_row(const struct txn_overlay *o, unsigned i)
 void txn_overlay_know(struct txn_overlay *o, struct txn_row *row, const struct record *record)
 {
     CHECK(!row->known);
+    free((void *)row->record.value.data);
     row->known = true;
     row->record = *record;
     row->record.value.data =
@@ -150,7 +161,7 @@ static void note_other_db(struct txn_overlay *o, const struct machine_item *item
         struct key key;
         if (machine_key_in(o->machine, NULL, &o->opened, db,
                            db_target_key(item->command, item->argv), &key))
-            row_note(o, db, &key, true);
+            row_note(o, db, &key, NEED_VALUE);
     }
 }
 
@@ -197,7 +208,7 @@ bool txn_overlay_open(struct txn_overlay *o, struct front *f, struct machine *m,
         if (!machine_next_condition(&r, &c) ||
             !machine_key_in(m, NULL, &o->opened, c.db, c.key, &key))
             return false;
-        row_note(o, c.db, &key, false);
+        row_note(o, c.db, &key, NEED_STAMP);
     }
     for (uint32_t n = 0; n < o->opened.commands; n++) {
         struct machine_item item;
@@ -205,10 +216,13 @@ bool txn_overlay_open(struct txn_overlay *o, struct front *f, struct machine *m,
             return false;
         const struct call_key *keys = (const struct call_key *)m->keys.data;
         for (size_t k = 0; k < m->keys.len / sizeof(*keys); k++)
-            row_note(o, item.db, &keys[k].key, true);
+            row_note(o, item.db, &keys[k].key, need_of(item.command));
         if (item.command->flags & CMD_OTHER_DB)
             note_other_db(o, &item);
         o->asks |= (item.command->flags & (CMD_SCRIPT | CMD_NODES)) != 0;
+        o->fans_out = o->opened.op == MACHINE_RUN && o->opened.commands == 1 &&
+                      (need_of(item.command) == NEED_EXISTENCE || item.command->does == DO_mget);
+        o->reads = o->fans_out && !(item.command->flags & CMD_WRITE);
         o->limited |= machine_way_of(item.command) == MACHINE_BY_LANE;
     }
     if (o->asks)
@@ -222,6 +236,7 @@ void txn_overlay_share(struct txn_overlay *o, const struct txn_request *requests
 {
     o->shared = requests;
     o->requests = count;
+    o->reads = false; /* it has come to the lane for locks */
     for (unsigned i = 0; i < txn_overlay_count(o); i++)
         txn_overlay_row(o, i)->command = true; /* a watched key's stamp comes with its record */
 }
@@ -345,6 +360,10 @@ static int below_read_node(struct overlay_rows *rows, const struct key *key,
 static void below_reach(struct overlay_rows *rows, unsigned db, const struct key *key)
 {
     struct txn_row *row = row_find(overlay_of(rows), key);
+    if (row != NULL && row->bare) { /* it is read again, with its value */
+        rows->missed |= row->known;
+        row->bare = row->known = false;
+    }
     if (row != NULL && row->command)
         return;
     if (row == NULL)

@@ -2,6 +2,7 @@
  *
  *   txn_driver.c  the lifetime of a transaction, and the loop that runs its steps
  *   txn.c         the protocol: locks, commands, intents, the decision
+ *   txn_peek.c    reads in two rounds, without locks
  *   txn_steps.c   encodes each step's requests to the partitions, and decodes their answers */
 #pragma once
 
@@ -16,6 +17,7 @@ struct txn_part { /* a participating partition */
     unsigned first, count; /* its range of the overlay's rows */
     unsigned unread;  /* the first of them that is an unknown tree node; else the range's end */
     bool lacks_locks; /* one of its keys is not locked, or its record is missing */
+    uint64_t version; /* from the first round of txn_peek.c */
     unsigned item;    /* its index in the current route */
     bool sent;        /* the transaction may hold locks there */
     bool asked;       /* the current route has a request for it */
@@ -36,6 +38,7 @@ struct txn {
     uint64_t commit_due_us; /* no leader starts its COMMIT from then on */
     unsigned tries;
     unsigned misses;    /* runs that missed rows */
+    unsigned peeks;     /* failed attempts without locks */
     unsigned home;      /* index in `parts` */
     unsigned conflicts; /* attempts that hit a lock */
     uint16_t contended; /* the partition of the last conflict */
@@ -73,6 +76,9 @@ static inline const struct txn_request *txn_requests(const struct txn *t)
 }
 
 void txn_start(struct txn *t); /* the first step of each attempt */
+bool txn_peek(struct txn *t);  /* begins an attempt without locks, or returns false */
+void txn_settle_done(struct txn *t);
+void txn_fail_or_again(struct txn *t, const struct txn_part *part);
 
 /* Builds `parts` from the overlay's rows, and chooses the home. */
 void txn_parts_make(struct txn *t);
@@ -87,7 +93,7 @@ static inline bool txn_part_lacks_nodes(const struct txn_part *part)
 
 /* A step is one route: call this, then txn_step_add() for each partition, then txn_step_send(). */
 void txn_step_begin(struct txn *t);
-/* Returns false if the request would exceed txn_part_bytes_max(). */
+/* Returns false if the request would exceed txn_part_bytes_max(). MACHINE_PEEK has no limit. */
 bool txn_step_add(struct txn *t, struct txn_part *part, enum machine_op op, uint8_t flags);
 /* Begins a step that asks each partition which may have been its home before a keyspace spread.
  * Returns false if there is none. */

@@ -94,7 +94,8 @@ static bool row_named(const struct txn *t, const struct txn_row *row, enum machi
                       struct machine_txn_key *ret_key)
 {
     struct record record;
-    bool reads = op == MACHINE_NODES || (machine_op_locks(op) && !t->blind);
+    bool reads = op == MACHINE_NODES || (op == MACHINE_PEEK && !row->known) ||
+                 (machine_op_locks(op) && !t->blind);
     bool written = !reads && txn_overlay_written(&t->overlay, row, &record);
     *ret_key = (struct machine_txn_key){
         .db = row->db, .flags = row->node ? MACHINE_KEY_NODE : 0, .key = row->key.bytes};
@@ -106,11 +107,15 @@ static bool row_named(const struct txn *t, const struct txn_row *row, enum machi
         ret_key->expire_ms = record_expiry(&record);
     } else if (reads && row->command && !row->node) {
         ret_key->flags |= MACHINE_KEY_WANTED;
+        if (row->bare && !t->overlay.moves_only) /* a move is told by the sizes of values */
+            ret_key->flags |= MACHINE_KEY_BARE;
     }
     switch (op) {
     case MACHINE_LOCK:
     case MACHINE_LOCK_MORE:
         return written || row_lacks_lock(row);
+    case MACHINE_PEEK:
+        return true;
     case MACHINE_NODES:
         return row_lacks_node(row);
     case MACHINE_INTENT: /* it replaces the list of locks */
@@ -170,9 +175,10 @@ bool txn_step_add(struct txn *t, struct txn_part *part, enum machine_op op, uint
         head.dbs |= UINT64_C(1) << row->db;
         head.commands++;
     }
-    if (conditions.len + keys.len > txn_part_bytes_max(t->front))
+    if (conditions.len + keys.len > txn_part_bytes_max(t->front) && op != MACHINE_PEEK)
         return false;
-    part->item = route_add(t->route, part->partition, op != MACHINE_NODES, &out);
+    part->item =
+        route_add(t->route, part->partition, op != MACHINE_NODES && op != MACHINE_PEEK, &out);
     part->asked = true;
     machine_write_head(out, &head);
     machine_write_txn(out, &t->id, flags, t->time, others, other_count);

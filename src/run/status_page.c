@@ -205,6 +205,7 @@ struct keyspace_row {
     uint64_t ttl_ms;
     uint32_t history_s;
     uint16_t home, number;
+    bool atomic;
     struct cluster_usage usage;
 };
 
@@ -221,6 +222,8 @@ static void append_keyspace(const struct keyspace_row *k, bool first, struct buf
     append_known(out, "write", quorum, k->numbers.write);
     append_known(out, "siblings", quorum, k->numbers.siblings);
     append_known(out, "ttl", true, k->ttl_ms / 1000);
+    if (k->atomic)
+        append_known(out, "atomic", true, 1);
     if (k->history_s != 0)
         append_known(out, "history", true, k->history_s);
     append_known(out, "home", k->home != SLOT_NO_HOME, slot_home_partition(k->home));
@@ -246,6 +249,7 @@ static void append_cluster_keyspaces(const struct server_look *look, struct buff
             .history_s = k->history_seconds,
             .home = k->home,
             .number = k->number,
+            .atomic = k->atomic,
             .usage = cluster_usage(&look->facts, k),
         };
         append_keyspace(&row, i == 0, out);

@@ -62,7 +62,7 @@ static void write_any_item(struct buffer *out)
 
 static void write_any_key(struct buffer *out)
 {
-    machine_write_txn_key(out, &(struct machine_txn_key){0, (uint8_t)below(2 * MACHINE_KEY_NODE),
+    machine_write_txn_key(out, &(struct machine_txn_key){0, (uint8_t)below(2 * MACHINE_KEY_BARE),
                                                          slice_str("{a}b"), slice_str("v"), 0});
 }
 
@@ -71,7 +71,7 @@ static void write_any_head(struct buffer *out, enum machine_op op)
 {
     static const uint8_t caller[8 + 4 + 4] = {1};
     struct machine_head head = head_of(op);
-    bool step = machine_lock_is(op) || op == MACHINE_NODES;
+    bool step = machine_lock_is(op) || op == MACHINE_NODES || op == MACHINE_PEEK;
     head.lane = below(3) > 0;
     head.spread = below(3) == 0;
     head.large = below(4) == 0;
@@ -284,9 +284,10 @@ static void test_rows_are_no_request(void **state)
 
 static void test_any_requests(void **state)
 {
-    static const enum machine_op ops[] = {
-        MACHINE_RUN,       MACHINE_RUN,   MACHINE_EXEC, MACHINE_EXEC,  MACHINE_SCRIPT,
-        MACHINE_FIRST_TRY, MACHINE_NODES, MACHINE_WAIT, MACHINE_SWEEP, MACHINE_LOCK_MORE};
+    static const enum machine_op ops[] = {MACHINE_RUN,       MACHINE_RUN,    MACHINE_EXEC,
+                                          MACHINE_EXEC,      MACHINE_SCRIPT, MACHINE_FIRST_TRY,
+                                          MACHINE_NODES,     MACHINE_WAIT,   MACHINE_SWEEP,
+                                          MACHINE_LOCK_MORE, MACHINE_PEEK};
     unsigned served[OPS] = {0};
     start(12);
     for (unsigned n = 0; n < 4000; n++) {

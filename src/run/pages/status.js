@@ -288,7 +288,8 @@ function drawMoves(m) {
 function keyspaceRow(k) {
   const about = k.estimated ? "≈" : "";
   const options = [k.db != null && `DB ${k.db}`, k.ttl > 0 && `TTL ${duration(k.ttl)}`, k.home != null && `only in partition ${k.home}`,
-    k.history > 0 && `history ${duration(k.history)}`, k.read != null && `read ${k.read}, write ${k.write}`, k.siblings > 0 && "siblings"].filter(Boolean);
+    k.history > 0 && `history ${duration(k.history)}`, k.read != null && `read ${k.read}, write ${k.write}`, k.siblings > 0 && "siblings",
+    k.atomic > 0 && "atomic"].filter(Boolean);
   return make("tr", "", make("td", "", make("strong", "", k.name), " ", note(options.join(" · "))), make("td", "", k.mode),
     ...[count(k.replicas), about + count(k.keys), about + bytes(k.bytes)].map((text) => make("td", "number", text)));
 }
