@@ -12,16 +12,16 @@
 #define WAVE_US      30000000 /* then a wave has failed */
 
 struct target {
-    struct buffer rows;    /* of the next page */
-    uint64_t sequence;     /* of the last page */
-    struct buffer request; /* of this wave; empty once it has succeeded */
-    bool fills;            /* that is a FILL, else a FILLED */
+    struct buffer rows, sent; /* of the next page, and of this wave's */
+    uint64_t sequence, index; /* of the last page, and of its entry */
+    enum machine_op request;  /* MACHINE_FILL or MACHINE_FILLED; 0: none in this wave any more */
 };
 
 struct reshard_pages {
     struct reshard_owner *owner;
     uint64_t bytes; /* of all targets' rows */
     enum reshard_wave wave;
+    uint64_t time; /* of its pages */
     unsigned left; /* targets that have a request */
     bool confirmed;
     struct route *route; /* NULL: nothing is in flight */
@@ -47,7 +47,7 @@ void reshard_pages_free(struct reshard_pages *p)
     route_free(p->route);
     for (unsigned i = 0; i < p->count; i++) {
         buffer_free(&p->targets[i].rows);
-        buffer_free(&p->targets[i].request);
+        buffer_free(&p->targets[i].sent);
     }
     free(p);
 }
@@ -80,33 +80,21 @@ bool reshard_pages_confirmed(const struct reshard_pages *p)
 
 /* --- requests --- */
 
-static void request_begin(const struct reshard_pages *p, struct target *t, enum machine_op op)
+static void request_write(const struct reshard_pages *p, const struct target *t, struct buffer *out)
 {
-    buffer_clear(&t->request);
-    machine_reshard_write_head(&t->request, op, p->owner->keyspace.id, p->owner->keyspace.next);
-    t->fills = op == MACHINE_FILL;
-}
-
-static void request_fill(const struct reshard_pages *p, struct target *t)
-{
-    const struct fill_page page = {.sequence = ++t->sequence,
-                                   .time = p->owner->time,
-                                   .last = p->wave == WAVE_LAST,
-                                   .rows = buffer_slice(&t->rows)};
-    request_begin(p, t, MACHINE_FILL);
-    machine_fill_write_page(&t->request, &page);
-    buffer_free(&t->rows);
-}
-
-static void request_filled(const struct reshard_pages *p, struct target *t, uint64_t index)
-{
-    request_begin(p, t, MACHINE_FILLED);
-    buffer_append_u64(&t->request, index);
+    const struct fill_page page = {t->sequence, p->time, p->wave == WAVE_LAST,
+                                   buffer_slice(&t->sent)};
+    machine_reshard_write_head(out, t->request, p->owner->keyspace.id, p->owner->keyspace.next);
+    if (t->request == MACHINE_FILL)
+        machine_fill_write_page(out, &page);
+    else
+        buffer_append_u64(out, t->index);
 }
 
 static void request_end(struct reshard_pages *p, struct target *t)
 {
-    buffer_free(&t->request);
+    buffer_free(&t->sent);
+    t->request = 0;
     p->left--;
 }
 
@@ -128,11 +116,11 @@ static void requests_send(struct reshard_pages *p)
     for (unsigned i = 0; i < p->count; i++) {
         const struct target *t = &p->targets[i];
         struct buffer *out;
-        if (t->request.len == 0)
+        if (t->request == 0)
             continue;
-        route_add(p->route, (uint16_t)slot_place(p->owner->keyspace.layer, i, p->count), t->fills,
-                  &out);
-        buffer_append_slice(out, buffer_slice(&t->request));
+        route_add(p->route, (uint16_t)slot_place(p->owner->keyspace.layer, i, p->count),
+                  t->request == MACHINE_FILL, &out);
+        request_write(p, t, out);
         route_added(p->route);
     }
     if (route_go(p->route, on_answered, p))
@@ -143,16 +131,18 @@ void reshard_pages_send(struct reshard_pages *p, enum reshard_wave wave)
 {
     CHECK(p->left == 0);
     p->wave = wave;
+    p->time = p->owner->time;
     p->confirmed = wave == WAVE_REHEARSAL;
     p->begun_us = front_now_us(p->owner->front);
     p->bytes = 0;
     for (unsigned i = 0; i < p->count; i++) {
         struct target *t = &p->targets[i];
         if (wave == WAVE_PROBE)
-            request_filled(p, t, 0);
+            t->request = MACHINE_FILLED;
         else if (wave != WAVE_ROWS || t->rows.len > 0)
-            request_fill(p, t);
-        p->left += t->request.len > 0;
+            *t = (struct target){
+                .sent = t->rows, .sequence = t->sequence + 1, .request = MACHINE_FILL};
+        p->left += t->request != 0;
     }
     requests_send(p);
 }
@@ -183,14 +173,16 @@ static void take_result(struct reshard_pages *p, struct target *t, struct slice 
     uint8_t outcome = reader_u8(&r);
     if (outcome == MACHINE_LATE)
         return;
-    if (outcome != MACHINE_DONE)
+    if (outcome != MACHINE_DONE) {
         r.failed = true;
-    else if (!t->fills)
+    } else if (t->request == MACHINE_FILLED) {
         take_filled(p, t, &r);
-    else if (p->wave == WAVE_ROWS)
+    } else if (p->wave == WAVE_ROWS) {
         request_end(p, t);
-    else
-        request_filled(p, t, reader_u64(&r));
+    } else {
+        t->request = MACHINE_FILLED;
+        t->index = reader_u64(&r);
+    }
     if (r.failed)
         p->owner->failure = RESHARD_PAGE_FAILED;
 }
