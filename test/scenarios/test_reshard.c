@@ -16,7 +16,7 @@ static void begin_home(uint64_t seed)
     begin_with(seed, 8);
     grow_to_three();
     for (unsigned node = 1; node <= 3; node++)
-        host(node)->node->reshard.limits = (struct reshard_limits){1, 256, 1024};
+        host(node)->node->reshard.limits = (struct reshard_limits){1, 256, 256};
     say("KEYSPACE ALTER 0 PARTITIONS 1 FLUSH");
     say("EVAL \"for i=1,%u do redis.call('SET','s'..i,i) end\" 0", STRINGS);
     say("EVAL \"for i=1,%u do redis.call('HSET','a','f'..i,i) end\" 0", FIELDS);
@@ -46,20 +46,23 @@ static const char *changed_meanwhile(uint64_t seed)
 {
     unsigned n = 0;
     begin_home(seed);
+    /* More trees, so that the scan goes on after it has passed "a". */
+    say("EVAL \"for i=1,%u do redis.call('HSET','h'..i%%8,i,('x'):rep(40)) end\" 0", 3 * STRINGS);
     say(SPREAD);
     while (n < FIELDS - 8 && zero()->next != 0) {
         say("DEL s%u", ++n);
         say("HDEL a f%u", n);
         say("RENAME a b");
-        rig_run(&rig, below(300));
+        rig_run(&rig, below(100));
         say("DEL s%u", ++n);
         say("HDEL b f%u", n);
         say("RENAME b a");
+        rig_run(&rig, below(100));
         say("EVAL \"redis.call('RENAME','a','c') redis.call('RENAME','c','a')\" 0");
     }
     await_end();
     expect(zero()->home == SLOT_NO_HOME, "the keyspace has not spread");
-    expect(say("DBSIZE") == STRINGS - n + 1, "the number of keys is wrong");
+    expect(say("DBSIZE") == STRINGS - n + 1 + 8, "the number of keys is wrong");
     expect(say("HLEN a") == FIELDS - n, "the number of fields is wrong");
     sweep_on_full_disks();
     check_trees(true);
@@ -75,6 +78,8 @@ static void test_changed_meanwhile(void **state)
 static void test_planted(void **state)
 {
     expect_found(PLANTED_reshard_delete_unnoted, changed_meanwhile);
+    expect_found(PLANTED_reshard_object_id_kept, changed_meanwhile);
+    expect_found(PLANTED_reshard_object_id_of_key, changed_meanwhile);
 }
 
 static void test_refusals(void **state)
