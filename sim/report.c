@@ -19,11 +19,18 @@ struct report report_make(const struct workload *workload)
     return (struct report){.workload = workload, .began_ms = now_ms()};
 }
 
-static void add_mark(struct report *r, const struct world_mark *mark)
+/* Returns marks_count if there is no such mark. */
+static size_t find_mark(const struct report *r, const char *name)
 {
     size_t i = 0;
-    while (i < r->marks_count && strcmp(r->marks[i].name, mark->name) != 0)
+    while (i < r->marks_count && strcmp(r->marks[i].name, name) != 0)
         i++;
+    return i;
+}
+
+static void add_mark(struct report *r, const struct world_mark *mark)
+{
+    size_t i = find_mark(r, mark->name);
     if (i == ARRAY_SIZE(r->marks))
         return;
     if (i == r->marks_count) {
@@ -145,6 +152,13 @@ static uint64_t print_kinds(FILE *to, const struct report *r)
     }
     for (size_t i = 0; i < r->marks_count; i++)
         fprintf(to, "  %-36s %8" PRIu64 "\n", r->marks[i].name, r->marks[i].count);
+    for (size_t i = 0; r->seeds >= REPORT_MARKS_SEEDS && i < ARRAY_SIZE(r->workload->marks); i++) {
+        const char *name = r->workload->marks[i];
+        if (name == NULL || find_mark(r, name) < r->marks_count)
+            continue;
+        fprintf(to, "FAILED no seed has reached %s\n", name);
+        missing++;
+    }
     return missing;
 }
 

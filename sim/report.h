@@ -7,7 +7,8 @@
 #include "sim/shrink.h"
 
 #define REPORT_COVERAGE_SEEDS \
-    200 /* from here on what never happened, and thin runs, are failures */
+    200                       /* from here on what never happened, and thin runs, are failures */
+#define REPORT_MARKS_SEEDS 20 /* from here on a workload must have reached its `marks` */
 
 struct report {
     const struct workload *workload;

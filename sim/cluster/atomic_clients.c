@@ -99,13 +99,13 @@ static void ask_triple(struct queue_client *a)
     }
 }
 
-static bool knows_option(const struct cluster_host *h)
+static bool is_atomic_at(const struct cluster_host *h)
 {
     for (unsigned i = 0; i < h->shards; i++) {
         const struct cluster_view *view = h->parts[i].shard->view;
         const struct cluster_keyspace *k =
             cluster_view_clustered(view) ? cluster_view_db(view, 0) : NULL;
-        if (k == NULL || !k->atomic)
+        if (k == NULL || (!k->atomic && k->home == SLOT_NO_HOME))
             return false;
     }
     return true;
@@ -115,7 +115,7 @@ static void ask(struct queue_client *a)
 {
     if (a->scene->phase >= QUEUE_CALM)
         return;
-    a->hears_errors = !knows_option(a->conn.host);
+    a->hears_errors = !is_atomic_at(a->conn.host);
     if (a->hears_errors)
         queue_send(a, NULL, 0, "KEYSPACE ALTER 0 ATOMIC yes");
     else if (queue_draw(a->scene, 4) == 0)

@@ -18,6 +18,7 @@
 #include "sim/cluster/cluster_conn.h"
 #include "sim/cluster/cluster_parts.h"
 #include "sim/cluster/cluster_watch.h"
+#include "sim/cluster/reshard_watch.h"
 #include "store/engine_limit.h"
 #include "store/tier.h"
 #include "wire/version.h"
@@ -89,6 +90,7 @@ static void hook_publish(void *ctx, struct cluster_view *view)
         h->parts[i].view = i == 0 ? view : cluster_view_ref(view);
     }
     cluster_watch_view(h->sim, view);
+    reshard_watch_view(h->sim, view);
 }
 
 static void hook_event(void *ctx, const char *name, const char *text)
@@ -169,6 +171,8 @@ static int make_cluster(struct cluster_host *h)
         .join = s->join[id],
         .promise = buffer_slice(&s->promised[id]),
     };
+    if (world_reshards(s->world)) /* so that several founders begin with homes, too */
+        options.features |= UINT64_C(1) << WIRE_FEATURE_ONE_REDIS;
     return cluster_create(&options, &h->cluster);
 }
 
@@ -245,6 +249,8 @@ static int keyspaces_load(struct cluster_host *h)
     BUFFER_AUTO struct buffer stored = {0};
     struct tier *tier = process_tier(h->p);
     int st = tier->ops->get_meta(tier, slice_str(META_KEYSPACES), &stored);
+    if (st == ST_NOTFOUND && world_reshards(h->sim->world))
+        node_begin_with_homes(h->node);
     return st == ST_NOTFOUND ? 0 : st == 0 ? node_load_meta(h->node, buffer_slice(&stored)) : st;
 }
 
@@ -430,7 +436,8 @@ static void host_world(struct cluster_host *h)
     }
     for (unsigned i = 0; i < h->shards; i++) { /* the others now or a turn later */
         struct cluster_part *part = &h->parts[i];
-        if (part->view == NULL || (i > 0 && prng_below(&h->sim->prng, 2) == 0))
+        if (part->view == NULL || h->sim->views_held[id] ||
+            (i > 0 && prng_below(&h->sim->prng, 2) == 0))
             continue;
         cluster_shard_view(part->cluster_shard, part->view);
         part->view = NULL;
@@ -531,6 +538,7 @@ static bool host_turn_end(struct process *p)
     more |= cluster_parts_have_mail(h);
     cluster_watch_turn(h);
     cluster_holds_turn(h);
+    reshard_watch_turn(h);
     if (h->port != NULL) {
         grpc_port_collect(h->port);
         h->sim->turned(h);

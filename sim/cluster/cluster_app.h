@@ -19,6 +19,7 @@
 
 struct cluster_sim;
 struct grpc_port;
+struct reshard_watch;
 
 struct cluster_part { /* a shard of it */
     struct cluster_host *host;
@@ -94,6 +95,7 @@ struct cluster_sim {
     void (*said)(struct cluster_sim *s, unsigned node, const char *name, const char *text);
     void *ctx;
     struct cluster_sim_limits limits; /* all 0: the defaults */
+    struct reshard_watch *reshard;    /* NULL: no home spreads */
 
     struct prng prng;
     struct process *p[CLUSTER_SIM_NODES + 1];
@@ -105,6 +107,7 @@ struct cluster_sim {
     unsigned expect[CLUSTER_SIM_NODES + 1]; /* its settings */
     struct cluster_founding founding[CLUSTER_SIM_NODES + 1];
     bool join[CLUSTER_SIM_NODES + 1];
+    bool views_held[CLUSTER_SIM_NODES + 1]; /* its shards get no newer view meanwhile */
     /* gossip */
     bool in[CLUSTER_SIM_NODES + 1]; /* hears and is heard */
     struct buffer meta[CLUSTER_SIM_NODES + 1];

@@ -44,7 +44,8 @@ bool cluster_callers_key(const struct cluster_callers *c, const struct cluster_h
         cluster_state_keyspace(h->shard->view->state, slice_str(CLUSTER_CALLERS_SPACE));
     if (k == NULL)
         return false;
-    *ret_key = key_make(slice_str(name), k->incarnation, h->node->partitions, h->node->hash_seed);
+    *ret_key = key_make_in(slice_str(name), k->incarnation, k->home, h->node->partitions,
+                           h->node->hash_seed);
     ret_key->partition = (uint16_t)slot_place(k->layer, ret_key->partition, h->node->partitions);
     return true;
 }
@@ -236,7 +237,9 @@ static const struct cluster_conn_ops conn_ops = {.reply = on_reply, .lost = on_l
  * them one by one. */
 static enum kind kind_with_flushes(struct cluster_callers *c, enum kind kind)
 {
-    if (prng_below(&c->flush_random, FLUSH_EVERY) == 0)
+    /* A flush cancels a spread, so it has to be rare then. */
+    unsigned every = world_reshards(c->sim->world) ? 10 * FLUSH_EVERY : FLUSH_EVERY;
+    if (prng_below(&c->flush_random, every) == 0)
         return KIND_FLUSH;
     return kind == KIND_ROW_PEEK ? KIND_ROW_GET
            : kind == KIND_APPEND ? KIND_MOVE
@@ -307,6 +310,19 @@ struct cluster_callers *cluster_callers_new(struct cluster_sim *s, unsigned alon
         a->conn.ctx = a;
     }
     return c;
+}
+
+struct cluster_command cluster_callers_create_space(const struct cluster_callers *c,
+                                                    unsigned replicas)
+{
+    struct slice name = slice_str(CLUSTER_CALLERS_SPACE);
+    if (world_reshards(c->sim->world))
+        return (struct cluster_command){
+            .code = CLUSTER_HOME_CREATE,
+            .home_create = {.name = name, .replicas = (uint8_t)replicas, .home = slot_home(1)}};
+    return (struct cluster_command){
+        .code = CLUSTER_KEYSPACE_CREATE,
+        .keyspace_create = {.name = name, .mode = RING_STRONG, .replicas = (uint8_t)replicas}};
 }
 
 void cluster_callers_lossy(struct cluster_callers *c)

@@ -253,7 +253,17 @@ static bool has_row(const struct buffer *rows, const struct backup_row *row)
     return false;
 }
 
-/* Stores the rows of a fully read place. Merges an incremental read with the last backup. */
+static bool has_space(const struct callers_backup *b, int64_t space)
+{
+    const struct resp_reply *all = field(b, "keyspaces");
+    for (size_t i = 0; i < all->count; i++)
+        if (all->items[i].items[1].integer == space)
+            return true;
+    return false;
+}
+
+/* Stores the rows of a fully read place. Merges an incremental read with the last backup. Like
+ * `torc`, it drops the rows of incarnations that the backup does not name. */
 static void end_place(struct callers_backup *b, int64_t place)
 {
     struct all_rows *now = &b->now;
@@ -267,7 +277,7 @@ static void end_place(struct callers_backup *b, int64_t place)
         if (!has_row(&b->part, &row))
             backup_row_put(&to->rows, &row);
     while (backup_row_take(&part, &row) == 0)
-        if (row.kind != BACKUP_GONE)
+        if (row.kind != BACKUP_GONE && has_space(b, row.space))
             backup_row_put(&to->rows, &row);
     buffer_append_slice(&b->data, buffer_slice(&to->rows));
     buffer_clear(&b->part);

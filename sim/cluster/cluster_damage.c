@@ -3,7 +3,7 @@
 #include "base/status.h"
 
 /* A node must be a member for this long before its disk is damaged, since a restored copy may be
- * that old. */
+ * that old. Runs that spread homes restore no copy. */
 #define MEMBER_US (UINT64_C(20) * 1000000)
 #define ROTTEN_US 5000000 /* mean time until a corrupt disk is replaced */
 
@@ -26,8 +26,9 @@ bool cluster_damage_may(struct cluster_damage *d, unsigned node)
 {
     cluster_damage_look(d);
     uint64_t since_us = d->member_us[node];
+    uint64_t age_us = world_reshards(d->sim->world) ? 0 : MEMBER_US;
     if (d->over || d->node != 0 || since_us == 0 ||
-        world_now_us(d->sim->world) < since_us + MEMBER_US || !d->spares(d->ctx))
+        world_now_us(d->sim->world) < since_us + age_us || !d->spares(d->ctx))
         return false;
     d->node = node;
     d->any = true;

@@ -221,10 +221,7 @@ static void change_space(struct run *r)
         if (r->damage.node != 0)
             return; /* as below */
         r->altered_us = world_now_us(r->sim.world);
-        c = (struct cluster_command){.code = CLUSTER_KEYSPACE_CREATE,
-                                     .keyspace_create = {.name = slice_str(CLUSTER_CALLERS_SPACE),
-                                                         .mode = RING_STRONG,
-                                                         .replicas = least}};
+        c = cluster_callers_create_space(r->callers, least);
     } else {
         if (prng_below(&r->apart_random, 3) > 0 || k->layer == 0 || r->damage.node != 0 ||
             replicas == ring_map_layer(map, k->layer)->replicas)
@@ -280,6 +277,12 @@ static void change_timeout(struct run *r)
     give(r, &c);
 }
 
+/* Runs that spread homes are short. */
+static uint64_t change_us(const struct world *w)
+{
+    return world_reshards(w) ? CHANGE_US / 4 : CHANGE_US;
+}
+
 static void operate(struct world_event *event)
 {
     struct run *r = container_of(event, struct run, operator_event);
@@ -287,7 +290,7 @@ static void operate(struct world_event *event)
     const struct ring_member *m = draw_member(r, &count);
     uint64_t what = prng_below(&r->random, 12);
     struct cluster_host *h;
-    world_after(r->sim.world, event, 1 + prng_below(&r->random, 2 * CHANGE_US));
+    world_after(r->sim.world, event, 1 + prng_below(&r->random, 2 * change_us(r->sim.world)));
     cluster_damage_look(&r->damage);
     if (r->apart && m != NULL &&
         (!r->healed || cluster_state_keyspace(cluster_sim_newest(&r->sim),
@@ -391,7 +394,7 @@ static struct run *create_run(struct world *w, bool sessions, struct net **ret_n
                                   .ctx = r};
     bool together = prng_below(&r->random, 3) == 0;
     r->sim.sync_always = !together || prng_below(&r->random, 2) == 0;
-    r->sim.commands = prng_below(&r->random, 3) > 0 || sessions;
+    r->sim.commands = prng_below(&r->random, 3) > 0 || sessions || world_reshards(w);
     struct prng shards = world_prng(w, "cluster shards", 0);
     if (r->sim.commands && prng_below(&shards, 3) == 0)
         r->sim.shards = 2 + 2 * (unsigned)prng_below(&shards, 2);
@@ -428,7 +431,7 @@ static struct run *create_run(struct world *w, bool sessions, struct net **ret_n
         .sim = &r->sim, .random = &r->random, .spares = all_stand, .ctx = r};
     cluster_damage_init(&r->damage);
     r->plain_event.fire = plain;
-    world_after(w, &r->operator_event, CHANGE_US);
+    world_after(w, &r->operator_event, change_us(w));
     world_after(w, &r->plain_event, together ? 1 : 300000);
     *ret_net = r->sim.net;
     *ret_processes = r->processes;
@@ -514,7 +517,7 @@ static bool finished(void *run)
     const char *why = cluster_sim_unsettled(&r->sim, 0);
     if (!r->quiet && why == NULL && !lively(r))
         why = "a partition, or a kind of transaction, serves nobody";
-    if (!r->quiet && why == NULL &&
+    if (!r->quiet && why == NULL && !world_reshards(r->sim.world) &&
         (cluster_hang_begins(&r->hang) || cluster_late_begins(&r->late)))
         return false;
     if (!r->quiet && why == NULL) {

@@ -359,6 +359,9 @@ struct drill *drill_new(struct world *w, unsigned script_ms)
                                   .commands = true};
     d->sim.limits.script_ms = script_ms;
     d->sim.shards = script_ms != 0 && drill_coin(d) ? 2 : 1;
+    d->sim.tiny_nodes = world_reshards(w);
+    if (world_reshards(w))
+        d->sim.shards = 1u << prng_below(&d->random, 3);
     cluster_sim_begin(&d->sim);
     for (unsigned i = 1; i <= DRILL_NODES; i++)
         start_node(d, i);

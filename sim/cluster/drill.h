@@ -41,7 +41,8 @@ struct drill {
 };
 
 /* Bootstraps the cluster, and creates the keyspace q. With a script-time-max other than 0, nodes
- * use CPU time, and may have two shards. */
+ * use CPU time, and may have two shards. With world_reshards(), they have up to four, and tiny
+ * trees. */
 struct drill *drill_new(struct world *w, unsigned script_ms);
 void drill_free(struct drill *d);
 /* Heals the cluster, closes all connections, and draws new keys and roles. */

@@ -1,8 +1,10 @@
 #include "sim/cluster/home_clients.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
+#include "sim/cluster/reshard_watch.h"
 
 #define WRITERS   3
 #define MAKERS    2
@@ -13,7 +15,7 @@
 #define READ_ALL                                                          \
     "EVAL_RO \"local w = ARGV[1] return {redis.call('GET', 's0:' .. w), " \
     "redis.call('GET', 's1:' .. w), redis.call('HGET', 'h:' .. w, 'f'), " \
-    "redis.call('ZSCORE', 'z:' .. w, 'm')}\" 1 s0:%u %u"
+    "redis.call('ZSCORE', 'z:' .. w, 'm')}\" "
 #define SWEEP                                                                     \
     "EVAL \"local found = {} for i, key in ipairs(%s) do redis.call('DEL', key) " \
     "found[i] = key:sub(3) end return {redis.call('INCR', 'epoch'), found}\" %s"
@@ -60,6 +62,11 @@ static struct home_clients *clients_of(struct queue_client *a)
                            : container_of(a, struct other, client)->of;
 }
 
+static bool has_spread(const struct queue_client *a)
+{
+    return a->scene->sim->reshard != NULL && a->scene->sim->reshard->switches > 0;
+}
+
 /* --- order --- */
 
 /* With wrong clocks a partition may refuse a session. */
@@ -78,7 +85,7 @@ static void on_read(struct queue_client *a, uint32_t index, enum queue_outcome o
                     const struct resp_reply *r)
 {
     struct reading *reading = (struct reading *)clients_of(a)->readings.data + index;
-    if (outcome != QUEUE_DONE)
+    if (outcome != QUEUE_DONE || (reading->after == UNKNOWN && has_spread(a)))
         return;
     if (r->count == 0 || reading->first + r->count > KEYS) {
         world_fail(a->scene->sim->world, "reply", "client %u read %zu values", a->id, r->count);
@@ -102,8 +109,11 @@ static void send_read(struct queue_client *a, unsigned writer, uint32_t after, u
         queue_send(a, on_read, index, "HMGET h:%u f", writer);
     else if (kind == KEY_ZSET)
         queue_send(a, on_read, index, "ZMSCORE z:%u m", writer);
+    else if (world_reshards(a->scene->sim->world))
+        queue_send(a, on_read, index, READ_ALL "4 s0:%u s1:%u h:%u z:%u %u", writer, writer, writer,
+                   writer, writer);
     else
-        queue_send(a, on_read, index, READ_ALL, writer, writer);
+        queue_send(a, on_read, index, READ_ALL "1 s0:%u %u", writer, writer);
 }
 
 static void send_write(struct writer *w, bool plain, bool numbered)
@@ -125,6 +135,9 @@ static void send_write(struct writer *w, bool plain, bool numbered)
         queue_send(a, NULL, 0, "MULTI");
         queue_send(a, NULL, 0, "SET s%u:%u %u", key, a->id, n);
         queue_send(a, on_written, n, "EXEC");
+    } else if (world_reshards(a->scene->sim->world)) {
+        queue_send(a, on_written, n, "EVAL \"return redis.call('SET', KEYS[1], %u)\" 1 s%u:%u", n,
+                   key, a->id);
     } else {
         queue_send(a, on_written, n, "EVAL \"return redis.call('SET', unpack(ARGV))\" %s s%u:%u %u",
                    way == 2 ? "0" : "1 unused", key, a->id, n);
@@ -213,9 +226,14 @@ static void on_swept(struct queue_client *a, uint32_t arg, enum queue_outcome ou
     struct home_clients *h = clients_of(a);
     if (outcome != QUEUE_DONE)
         return;
+    h->swept_healed |= a->scene->phase == QUEUE_DRAIN;
+    if (r->type == RESP_REPLY_ERROR) {
+        if (!has_spread(a) || strstr((const char *)r->data, "PARTITIONS 1") == NULL)
+            world_fail(a->scene->sim->world, "reply", "client %u got -%s", a->id, r->data);
+        return;
+    }
     CHECK(r->count == 2 && r->items[0].integer < NUMBERS);
     h->swept[r->items[0].integer] = true;
-    h->swept_healed |= a->scene->phase == QUEUE_DRAIN;
     for (size_t i = 0; i < r->items[1].count; i++) {
         uint32_t key = queue_number(&r->items[1].items[i]);
         if (key > h->made || h->keys[key].found != 0)
@@ -267,6 +285,7 @@ struct home_clients *home_clients_new(struct queue_scene *scene)
         other_begin(h, &h->makers[i], ask_maker, 80000);
     other_begin(h, &h->observer, ask_observer, 20000);
     other_begin(h, &h->sweeper, ask_sweeper, 150000);
+    h->sweeper.client.hears_errors = true;
     return h;
 }
 

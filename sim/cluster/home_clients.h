@@ -6,7 +6,10 @@
  * uncertain write may be missing, or late.
  *
  * `phantom`: a script raises an epoch, and deletes all keys that KEYS or SCAN finds. Other clients
- * create such a key and read the epoch in one step. So exactly the next epoch's script finds it. */
+ * create such a key and read the epoch in one step. So exactly the next epoch's script finds it.
+ *
+ * Where the home spreads, scripts declare their keys. After the switch a writer's own reads are
+ * judged as before, but another client's are not, and scripts can't list keys. */
 #pragma once
 
 #include "sim/cluster/queue_client.h"

@@ -299,7 +299,7 @@ static bool finished(void *run)
     const char *why = cluster_sim_unsettled(&r->sim, NODES);
     if (why == NULL)
         why = cluster_lives_missing(r->lives, 0);
-    if (why == NULL && cluster_hang_begins(&r->hang))
+    if (why == NULL && !world_reshards(r->sim.world) && cluster_hang_begins(&r->hang))
         return false;
     if (why != NULL && world_now_us(r->sim.world) > r->deadline_us)
         world_fail(r->sim.world, "liveness", "too long after healing: %s", why);

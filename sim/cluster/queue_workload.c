@@ -105,7 +105,7 @@ static void begin_atomic(struct run *r)
     r->atomic = atomic_clients_new(&r->scene);
 }
 
-static void begin_queues(struct run *r)
+static void begin_queue(struct run *r)
 {
     r->jobs = queue_jobs_new(&r->scene);
     r->serial = queue_serial_new(&r->scene);
@@ -165,7 +165,7 @@ static void *create(void (*begin_clients)(struct run *r), struct world *w, struc
     struct queue_scene *scene = &r->scene;
     struct net_rates rates = lossless;
     *scene = (struct queue_scene){.sim = &r->sim, .random = world_prng(w, "queue workload", 0)};
-    scene->standalone = queue_draw(scene, 4) == 0;
+    scene->standalone = queue_draw(scene, 4) == 0 && !world_reshards(w);
     scene->homed =
         queue_draw(scene, 2) == 0 || begin_clients == begin_etcd || begin_clients == begin_home;
     if (begin_clients == begin_atomic)
@@ -197,42 +197,6 @@ static void *create(void (*begin_clients)(struct run *r), struct world *w, struc
     *ret_processes = r->processes;
     *ret_count = r->nodes;
     return r;
-}
-
-static void *create_queue(struct world *w, struct net **ret_net, struct process ***ret_processes,
-                          unsigned *ret_count)
-{
-    return create(begin_queues, w, ret_net, ret_processes, ret_count);
-}
-
-static void *create_etcd(struct world *w, struct net **ret_net, struct process ***ret_processes,
-                         unsigned *ret_count)
-{
-    return create(begin_etcd, w, ret_net, ret_processes, ret_count);
-}
-
-static void *create_home(struct world *w, struct net **ret_net, struct process ***ret_processes,
-                         unsigned *ret_count)
-{
-    return create(begin_home, w, ret_net, ret_processes, ret_count);
-}
-
-static void *create_atomic(struct world *w, struct net **ret_net, struct process ***ret_processes,
-                           unsigned *ret_count)
-{
-    return create(begin_atomic, w, ret_net, ret_processes, ret_count);
-}
-
-static void *create_feed(struct world *w, struct net **ret_net, struct process ***ret_processes,
-                         unsigned *ret_count)
-{
-    return create(begin_feed, w, ret_net, ret_processes, ret_count);
-}
-
-static void *create_limits(struct world *w, struct net **ret_net, struct process ***ret_processes,
-                           unsigned *ret_count)
-{
-    return create(begin_limits, w, ret_net, ret_processes, ret_count);
 }
 
 static uint64_t faulty_us(void *run)
@@ -370,60 +334,35 @@ static void end(void *run, struct workload_counts *ret_counts)
     free(r);
 }
 
-#define SHARED_FIELDS                                                             \
-    .without = 1u << FAULT_rot, .faulty_us = faulty_us, .may_damage = may_damage, \
-    .refused = refused, .heal = heal, .end = end
+/* Defines workload_NAME, whose clients begin_NAME() starts. */
+#define WORKLOAD(NAME, operations, is_finished, text)                                \
+    static void *create_##NAME(struct world *w, struct net **ret_net,                \
+                               struct process ***ret_processes, unsigned *ret_count) \
+    {                                                                                \
+        return create(begin_##NAME, w, ret_net, ret_processes, ret_count);           \
+    }                                                                                \
+    const struct workload workload_##NAME = {                                        \
+        .name = #NAME,                                                               \
+        .about = (text),                                                             \
+        .operations_min = (operations),                                              \
+        .without = 1u << FAULT_rot,                                                  \
+        .create = create_##NAME,                                                     \
+        .faulty_us = faulty_us,                                                      \
+        .may_damage = may_damage,                                                    \
+        .refused = refused,                                                          \
+        .heal = heal,                                                                \
+        .finished = (is_finished),                                                   \
+        .end = end,                                                                  \
+    }
 
-const struct workload workload_queue = {
-    .name = "queue",
-    .about = "job queues, blocking pops and large collections, on one node or three",
-    .operations_min = 500,
-    .create = create_queue,
-    .finished = finished,
-    SHARED_FIELDS,
-};
-
-const struct workload workload_etcd = {
-    .name = "etcd",
-    .about = "etcd's API: keys, transactions, leases and watches, on one node or three",
-    .operations_min = 300,
-    .create = create_etcd,
-    .finished = finished,
-    SHARED_FIELDS,
-};
-
-const struct workload workload_home = {
-    .name = "home",
-    .about = "pipelines, and scripts that list keys, with PARTITIONS 1 on one node or three",
-    .operations_min = 300,
-    .create = create_home,
-    .finished = finished,
-    SHARED_FIELDS,
-};
-
-const struct workload workload_atomic = {
-    .name = "atomic",
-    .about = "MGET, EXISTS and DEL across the partitions of an ATOMIC keyspace, on three nodes",
-    .operations_min = 300,
-    .create = create_atomic,
-    .finished = finished,
-    SHARED_FIELDS,
-};
-
-const struct workload workload_feed = {
-    .name = "feed",
-    .about = "mirrors by snapshot and change feed, on one node or three",
-    .operations_min = 100,
-    .create = create_feed,
-    .finished = feed_finished,
-    SHARED_FIELDS,
-};
-
-const struct workload workload_limits = {
-    .name = "limits",
-    .about = "transactions and scripts that reach tiny limits, on one node or three",
-    .operations_min = 300,
-    .create = create_limits,
-    .finished = finished,
-    SHARED_FIELDS,
-};
+WORKLOAD(queue, 500, finished,
+         "job queues, blocking pops and large collections, on one node or three");
+WORKLOAD(etcd, 300, finished,
+         "etcd's API: keys, transactions, leases and watches, on one node or three");
+WORKLOAD(home, 300, finished,
+         "pipelines, and scripts that list keys, with PARTITIONS 1 on one node or three");
+WORKLOAD(atomic, 300, finished,
+         "MGET, EXISTS and DEL across the partitions of an ATOMIC keyspace, on three nodes");
+WORKLOAD(feed, 100, feed_finished, "mirrors by snapshot and change feed, on one node or three");
+WORKLOAD(limits, 300, finished,
+         "transactions and scripts that reach tiny limits, on one node or three");

@@ -24,6 +24,7 @@
 #include "ring/slot.h"
 #include "sim/cluster/cluster_callers.h"
 #include "sim/cluster/cluster_rows.h"
+#include "sim/cluster/reshard_watch.h"
 #include "sim/world/faults.h"
 #include "wire/version.h"
 
@@ -72,8 +73,9 @@ struct run {
     enum step step; /* the next step */
     uint64_t step_us, deadline_us;
     struct cluster_nodes lost;
-    unsigned later; /* the node that is lost in the middle of the rebuild */
-    bool early;     /* the lost nodes come back before they are forgotten */
+    unsigned later;    /* the node that is lost in the middle of the rebuild */
+    bool early;        /* the lost nodes come back before they are forgotten */
+    bool spread_first; /* step 2 waits for a switch, which needs all replicas */
     bool blocked[NODES + 1][NODES + 1];
     struct cluster_proposal order;
     struct cluster_host *ordered_at; /* the host that is proposing `order`, or NULL */
@@ -169,10 +171,8 @@ static bool is_formed(struct run *r, const struct cluster_state *s)
         return false;
     if (r->shape->apart == 0 || cluster_state_keyspace(s, name) != NULL)
         return true;
-    give(r, &(struct cluster_command){.code = CLUSTER_KEYSPACE_CREATE,
-                                      .keyspace_create = {.name = name,
-                                                          .mode = RING_STRONG,
-                                                          .replicas = (uint8_t)r->shape->apart}});
+    const struct cluster_command create = cluster_callers_create_space(r->callers, r->shape->apart);
+    give(r, &create);
     return false;
 }
 
@@ -244,7 +244,7 @@ static uint64_t step(struct run *r, const struct cluster_state *s)
 {
     switch (r->step) {
     case STEP_FORM:
-        if (!is_formed(r, s))
+        if (!is_formed(r, s) || (r->spread_first && r->sim.reshard->switches == 0))
             return 0;
         choose_lost(r, s);
         if (!r->shape->lossy)
@@ -328,6 +328,7 @@ static void *create(struct world *w, struct net **ret_net, struct process ***ret
     r->shape = &SHAPES[world_seed(w) % ARRAY_SIZE(SHAPES)];
     r->random = world_prng(w, "rebuild workload", 0);
     r->early = prng_below(&r->random, 2) == 0;
+    r->spread_first = world_reshards(w) && prng_below(&r->random, 2) == 0;
     r->sim = (struct cluster_sim){.world = w,
                                   .net = net_new(w, NODES, &rates),
                                   .partitions = PARTITIONS,

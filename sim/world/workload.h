@@ -25,7 +25,8 @@ struct fault;
 struct workload {
     const char *name, *about;
     uint64_t operations_min, elections_min; /* per seed on average, asserted over many; 0: not */
-    uint64_t without; /* bits of enum fault_kind: what never happens; drift: clocks run right */
+    const char *marks[3]; /* of world_mark(): their totals over many seeds must not be 0 */
+    uint64_t without;     /* bits of enum fault_kind: what never happens; drift: clocks run right */
     void (*alone)(struct world *w,
                   struct workload_counts *ret_counts); /* NULL: the rest is there */
     /* Builds network and processes, starts them, sets its own events; all drawn from world_prng().

@@ -12,6 +12,7 @@
 
 struct world {
     uint64_t seed, now_us, events, hash;
+    bool reshards;
     struct heap heap;
     void (*line)(void *ctx, const char *text);
     void *line_ctx;
@@ -45,6 +46,16 @@ uint64_t world_seed(const struct world *w)
 uint64_t world_now_us(const struct world *w)
 {
     return w->now_us;
+}
+
+bool world_reshards(const struct world *w)
+{
+    return w->reshards;
+}
+
+void world_set_reshards(struct world *w)
+{
+    w->reshards = true;
 }
 
 struct prng world_prng(const struct world *w, const char *concern, uint64_t n)

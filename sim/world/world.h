@@ -38,6 +38,10 @@ void world_free(struct world *w); /* events still armed are not touched */
 uint64_t world_seed(const struct world *w);
 uint64_t world_now_us(const struct world *w);
 
+/* Whether database 0 begins as a home, which the run spreads (sim/cluster/reshard_watch.h). */
+bool world_reshards(const struct world *w);
+void world_set_reshards(struct world *w);
+
 /* The generator of a concern, and of its n-th instance; the same whenever it is asked for. */
 struct prng world_prng(const struct world *w, const char *concern, uint64_t n);
 
