@@ -21,7 +21,6 @@
 #include "route/serve_wait.h"
 #include "route/txn.h"
 #include "route/wait_bytes.h"
-#include "wire/version.h"
 
 static const struct machine_txn nobody;
 
@@ -102,7 +101,6 @@ void serve_failed(struct serve_item *i, int st)
 
 #define PUSH_US    1000000 /* a holder is asked after when one has waited so long for it */
 #define LOCKING_US 20000   /* waited at most for LOCKs that are on their way */
-#define CREATED_US 100000  /* a local read waits at most so long for its replica to be created */
 #define SCANS_US   50000   /* scans that waited so long go before new LOCKs */
 
 void serve_block(struct serve_item *i, const struct machine_txn *holder)
@@ -486,7 +484,7 @@ void serve_fetch(struct serve_item *i, struct group *g)
 
 /* After long runs the shard serves other work, else a pipeline of them would cost it its
  * leaderships. true: the item waits for that. */
-static bool item_rests(struct serve_item *i, const struct group *g)
+bool serve_rests(struct serve_item *i, const struct group *g)
 {
     struct front *f = i->batch->front;
     if (likely(!eval_read_waits(f)) ||
@@ -507,7 +505,7 @@ static bool item_awaits_link(struct serve_item *i)
     return true;
 }
 
-static enum machine_outcome item_run(struct serve_item *i, struct group *g, bool local)
+enum machine_outcome serve_run_read(struct serve_item *i, struct group *g, bool local)
 {
     struct front *f = i->batch->front;
     if (i->seed == 0)
@@ -521,94 +519,14 @@ static enum machine_outcome item_run(struct serve_item *i, struct group *g, bool
     return outcome;
 }
 
-/* The local read waits for its replica, as long as its sender does. */
-static void item_behind(struct serve_item *i)
-{
-    if (front_now_us(i->batch->front) >= i->request.index_due_us)
-        serve_refuse(i, SERVE_BEHIND_TEXT);
-    else
-        serve_block(i, &nobody); /* the next tick looks again */
-}
-
-/* Whether a local read waits, because its keyspace has spread and the replica has not applied the
- * last page. This shard's view may be older than that of the sender's shard. */
-static bool item_awaits_pages(struct serve_item *i, struct group *g)
-{
-    const struct cluster_view *view = i->batch->front->reach->view;
-    struct machine_opened o;
-    if (likely(!(cluster_state_features(view->state) >> WIRE_FEATURE_RESHARD & 1)) ||
-        !machine_bytes_open(i->request.command, &o) || o.dbs == 0 ||
-        PLANTED(reroute_read_precedes_pages))
-        return false;
-    unsigned db = (unsigned)__builtin_ctzll(o.dbs);
-    const struct cluster_keyspace *k = cluster_view_db(view, db);
-    if (k == NULL || k->id != o.spaces.keyspace[db] || o.spaces.home[db] != SLOT_NO_HOME ||
-        (k->former_home == SLOT_NO_HOME && k->home == SLOT_NO_HOME))
-        return false;
-    int st = machine_filled(g, k->id, o.spaces.incarnation[db]);
-    if (st == ST_COLD) {
-        uint8_t gate[2], counter[MACHINE_FILL_KEY_BYTES];
-        const struct key rows[] = {machine_gate_key(g, gate), machine_fill_key(g, k->id, counter)};
-        struct cold_keys cold = {0};
-        for (size_t n = 0; n < ARRAY_SIZE(rows); n++)
-            cold_keys_add(&cold, &rows[n]);
-        serve_fetch_keys(i, &cold);
-        cold_keys_clear(&cold);
-    } else if (st != 0) {
-        item_behind(i);
-    }
-    return st != 0;
-}
-
-/* Of this node's own replica. */
-static void item_local(struct serve_item *i, struct group *g)
-{
-    struct serve_batch *b = i->batch;
-    struct front *f = b->front;
-    struct group_status status;
-    if (g != NULL)
-        group_status(g, &status);
-    /* A new replica votes once it has caught up. Until then its keys would read as absent. */
-    bool filled = g != NULL && raft_config_votes(group_config(g), status.id);
-    if (!filled && serve_awaits_replica(i, CREATED_US))
-        return; /* a view that has just come is acted on at the end of the turn */
-    if (!filled || status.state != GROUP_RUNNING) {
-        serve_refuse(i, "NOREPLICA this node has no replica of the key's partition");
-        return;
-    }
-    if (unlikely(group_applied(g) < i->request.index)) {
-        item_behind(i);
-        return;
-    }
-    if (item_awaits_pages(i, g) || item_rests(i, g))
-        return;
-    uint64_t behind_us = UINT64_MAX;
-    size_t at = b->results.len;
-    group_staleness(g, front_now_us(f), &behind_us);
-    switch (item_run(i, g, true)) {
-    case MACHINE_COLD:
-        b->results.len = at;
-        serve_fetch(i, g);
-        return;
-    case MACHINE_DONE:
-        buffer_append_u64(&b->results, behind_us);
-        break;
-    default:
-        break;
-    }
-    i->request.result_at = at;
-    i->request.result_len = b->results.len - at;
-    serve_end(i, SERVE_DONE);
-}
-
 /* The rows may be looked at in this turn. */
 static void item_look(struct serve_item *i, struct group *g)
 {
-    if (serve_scan(i, g) || item_rests(i, g) || item_awaits_link(i))
+    if (serve_scan(i, g) || serve_rests(i, g) || item_awaits_link(i))
         return;
     struct serve_batch *b = i->batch;
     size_t at = b->results.len;
-    enum machine_outcome outcome = item_run(i, g, false);
+    enum machine_outcome outcome = serve_run_read(i, g, false);
     if (outcome == MACHINE_LOCKED) {
         struct machine_txn holder;
         if (machine_txn_holder(slice_make(b->results.data + at + 1, b->results.len - at - 1),
@@ -734,7 +652,7 @@ void serve_begin(struct serve_item *i)
     }
     bool stands = g == NULL || may_serve(i, g);
     if (i->request.kind == SERVE_LOCAL) {
-        item_local(i, stands ? g : NULL);
+        serve_local(i, stands ? g : NULL);
     } else if (unlikely(!stands)) {
         i->request.leader = 0; /* to whom it has gone is not known here */
         serve_end(i, SERVE_MOVED);

@@ -2,6 +2,7 @@
  *
  *   serve_batch.c  batches: there and back, their items in order
  *   serve.c        an item: writes, reads of keys, locks in the way
+ *   serve_local.c  reads of a replica that need not lead
  *   serve_scan.c   reads of many rows
  *   serve_changes.c   reads of a history
  *   lane*.c        scripts, writes of collections, and the requests beside them
@@ -85,6 +86,12 @@ void serve_advance(struct serve_batch *b);
 /* Has the rows that the item needs read from disk, and then begins it again. */
 void serve_fetch(struct serve_item *i, struct group *g);
 void serve_fetch_keys(struct serve_item *i, const struct cold_keys *keys); /* these rows */
+
+/* Whether the read waits, because long runs have used up the shard's turn. */
+bool serve_rests(struct serve_item *i, const struct group *g);
+/* machine_read() into the batch's results. */
+enum machine_outcome serve_run_read(struct serve_item *i, struct group *g, bool local);
+void serve_local(struct serve_item *i, struct group *g); /* g is NULL without a replica */
 
 /* Whether it is a scan; then it is begun. */
 bool serve_scan(struct serve_item *i, struct group *g);

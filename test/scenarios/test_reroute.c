@@ -179,7 +179,7 @@ static void test_numbered_requests_run_once(void **state)
 {
     static const char *const cases[][2] = {
         {"GET x\nREQ 1 INCR a\nREQ 2 INCR b\nREQ 3 LPUSH c x", "$-1\r\n:1\r\n:1\r\n:1\r\n"},
-        {"REQ 1 MSETNX a 1 d 1\nREQ 2 MSETNX b 1 c 1", ":1\r\n:1\r\n"},
+        {"REQ 1 MSETNX a 1 d 1\nREQ 2 MSETNX b 1 c 1\nREQ 3 DEL a b", ":1\r\n:1\r\n:2\r\n"},
         {"REQ 1 EVAL \"return redis.call('INCR', 'a')\" 1 c", ":1\r\n"},
         {"MULTI\nINCR a\nINCR d\nREQ 1 EXEC", OK QUEUED QUEUED "*2\r\n:1\r\n:1\r\n"},
         {"REQ 1 SET a 1\nREQ 2 COPY a c DB 1", OK ":1\r\n"},
