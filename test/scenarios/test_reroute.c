@@ -249,6 +249,8 @@ static void test_token_at_an_old_view(void **state)
     late = client_connect(&rig, node);
     client_expect(late, "MSET a 1 b 1", OK);
     spread_unheard_by(node);
+    client_free(admin);
+    admin = client_connect(&rig, 1); /* has not used the home */
     client_expect(admin, "INCR a", ":2\r\n");
     hand_over(admin, "SESSION TOKEN", late, "SESSION TOKEN");
     assert_true(late->session->token[home] > 0);
