@@ -6,18 +6,36 @@
 #include "base/planted.h"
 #include "machine/machine_step.h"
 
-#define COUNTERS 32768
+#define SLOTS 16384
 
+/* Puts are numbered. A number that has wrapped around can only look too recent. */
 struct machine_puts {
     struct shard_watcher watcher;
     uint64_t salt; /* tells this table from those of other nodes and earlier runs */
-    uint32_t counts[COUNTERS];
+    uint32_t count;
+    struct put_slot {
+        uint32_t tag, last; /* the last put: the high half of its key's hash, and its number */
+        uint32_t other;     /* the number of the last put with another tag */
+    } slots[SLOTS];
 };
 
 static void on_put(struct shard_watcher *watcher, const struct key *key)
 {
-    if (key->keyspace < ROW_KEYSPACE_OWN_FIRST && !PLANTED(atomic_puts_uncounted))
-        container_of(watcher, struct machine_puts, watcher)->counts[key->hash % COUNTERS]++;
+    struct machine_puts *p = container_of(watcher, struct machine_puts, watcher);
+    struct put_slot *slot = &p->slots[key->hash % SLOTS];
+    if (key->keyspace >= ROW_KEYSPACE_OWN_FIRST || PLANTED(atomic_puts_uncounted))
+        return;
+    if (slot->tag != key->hash >> 32)
+        slot->other = slot->last;
+    slot->tag = (uint32_t)(key->hash >> 32);
+    slot->last = ++p->count;
+}
+
+static bool may_be_put_since(const struct machine_puts *p, const struct key *key, uint32_t count)
+{
+    const struct put_slot *slot = &p->slots[key->hash % SLOTS];
+    uint32_t last = slot->tag == key->hash >> 32 ? slot->last : slot->other;
+    return p->count - last < p->count - count;
 }
 
 void machine_peek_free(struct machine *m)
@@ -29,7 +47,7 @@ void machine_peek_free(struct machine *m)
 
 /* A snapshot brings rows without puts, but never within a term that this replica leads. */
 static uint64_t absent_version(struct machine *m, const struct group_status *status,
-                               const struct key *key)
+                               const struct key *key, uint32_t since)
 {
     if (m->puts == NULL) {
         m->puts = mem_zalloc(sizeof(*m->puts));
@@ -37,7 +55,7 @@ static uint64_t absent_version(struct machine *m, const struct group_status *sta
         m->puts->salt = m->shard->env->ops->random(m->shard->env);
         shard_watch(m->shard, &m->puts->watcher);
     }
-    const uint64_t words[] = {status->id, status->raft.term, m->puts->counts[key->hash % COUNTERS]};
+    const uint64_t words[] = {status->id, status->raft.term, may_be_put_since(m->puts, key, since)};
     return hash_bytes(m->puts->salt, words, sizeof(words));
 }
 
@@ -69,8 +87,10 @@ enum machine_outcome machine_peek(struct machine *m, struct group *g,
         return MACHINE_COLD;
     group_status(g, &status);
     uint64_t version = 0;
+    uint32_t count = m->puts != NULL ? m->puts->count : 0;
     size_t version_at = out->len;
     buffer_append_u64(out, 0);
+    buffer_append_u32(out, count);
     buffer_append_u64(out, status.applied_stamp);
     for (uint32_t n = 0; n < o->commands; n++) {
         struct lock_key k;
@@ -89,8 +109,9 @@ enum machine_outcome machine_peek(struct machine *m, struct group *g,
             cold_keys_add(&m->cold, &key);
         if (m->cold.count > 0)
             continue;
+        uint32_t since = wanted ? count : (uint32_t)s.time;
         uint8_t word[8];
-        bytes_put_u64(word, st == 0 ? record.stamp : absent_version(m, &status, &key));
+        bytes_put_u64(word, st == 0 ? record.stamp : absent_version(m, &status, &key, since));
         version = hash_bytes(version, word, sizeof(word));
         if (wanted)
             step_write_record(out, &k, st == 0 ? &record : NULL);

@@ -3,12 +3,15 @@
  * The request has the bytes of a LOCK (machine_txn.h), but is a read, and waits for locked keys as
  * any read does. The result is
  *
- *   u64 version | u64 the log's time | a record for each key with MACHINE_KEY_WANTED
+ *   u64 version | u32 count of puts | u64 the log's time
+ *   | a record for each key with MACHINE_KEY_WANTED
  *
- * If two reads of the same keys get the same version, no key changed between them. The version is a
- * hash over the stamps of the keys that exist. An absent key has no stamp, and may have come and
- * gone. For it the hash takes the leader's term and a count of puts, from a table in memory whose
- * counters are shared by many keys. So then a version may also change without a reason. */
+ * The second read of the same keys wants no records, and has the first one's count as its time. If
+ * both get the same version, no key changed between them.
+ *
+ * The version is a hash over the stamps of the keys that exist. An absent key has no stamp, and may
+ * have come and gone. For it the hash takes the leader's term, and whether a table in memory has
+ * seen a put since the count. The table wrongly says yes if two other keys of a slot were put. */
 #pragma once
 
 #include "machine/machine_item.h"

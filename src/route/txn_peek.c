@@ -39,6 +39,7 @@ static void try_again(struct txn *t)
     const struct shard *s = t->front->shard;
     if (++t->peeks == TRIES_MAX)
         metrics_add(&s->node->metrics[s->id].atomic_reads_locked, 1);
+    t->due_us = t->last_us; /* the partitions answer, and a read of many keys needs the time */
     t->then = txn_start;
     t->ready = true;
 }
@@ -87,6 +88,7 @@ static void records_back(struct txn *t)
         struct reader r = {0};
         txn_answer_of(t, part, &r.left);
         part->version = reader_u64(&r);
+        part->puts = reader_u32(&r);
         sound = !r.failed && txn_take_records(t, part, r.left);
     }
     if (!sound || has_expired_key(t))

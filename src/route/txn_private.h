@@ -18,6 +18,7 @@ struct txn_part { /* a participating partition */
     unsigned unread;  /* the first of them that is an unknown tree node; else the range's end */
     bool lacks_locks; /* one of its keys is not locked, or its record is missing */
     uint64_t version; /* from the first round of txn_peek.c */
+    uint32_t puts;    /* likewise */
     unsigned item;    /* its index in the current route */
     bool sent;        /* the transaction may hold locks there */
     bool asked;       /* the current route has a request for it */

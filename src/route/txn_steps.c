@@ -181,7 +181,8 @@ bool txn_step_add(struct txn *t, struct txn_part *part, enum machine_op op, uint
         route_add(t->route, part->partition, op != MACHINE_NODES && op != MACHINE_PEEK, &out);
     part->asked = true;
     machine_write_head(out, &head);
-    machine_write_txn(out, &t->id, flags, t->time, others, other_count);
+    machine_write_txn(out, &t->id, flags, op == MACHINE_PEEK ? part->puts : t->time, others,
+                      other_count);
     buffer_append_slice(out, buffer_slice(&conditions));
     buffer_append_slice(out, buffer_slice(&keys));
     route_added(t->route);
