@@ -95,18 +95,20 @@ def end(process: subprocess.Popen[bytes]) -> None:
     process.communicate()
 
 
-def compare(plan: Plan, places: dict[str, tuple[Server, int]]) -> Result:
+def case(plan: Plan, library: str, places: dict[str, tuple[Server, int]], round_s: float) -> Result:
     """`places` has the server and the database of each column."""
-    cases = []
-    for library in LIBRARIES:
-        with contextlib.ExitStack() as stack:
-            applications = {name: Application(stack, library, server, db) for name, (server, db) in places.items()}
-            loads: dict[str, tuple[Server, Load]] = {}
-            for name, application in applications.items():
-                application.work(0)  # connects, and loads the scripts
-                loads[name] = application.server, functools.partial(application.work, 0.1 if plan.quick else plan.round_s())
-            cases.append(alternate(plan, library, "", loads, plan.rounds()))
-    return {"at_once": AT_ONCE, "cases": cases}
+    with contextlib.ExitStack() as stack:
+        applications = {name: Application(stack, library, server, db) for name, (server, db) in places.items()}
+        loads: dict[str, tuple[Server, Load]] = {}
+        for name, application in applications.items():
+            application.work(0)  # connects, and loads the scripts
+            loads[name] = application.server, functools.partial(application.work, 0.1 if plan.quick else round_s)
+        result = alternate(plan, library, "", loads, plan.rounds())
+    return result
+
+
+def compare(plan: Plan, places: dict[str, tuple[Server, int]]) -> Result:
+    return {"at_once": AT_ONCE, "cases": [case(plan, library, places, plan.round_s()) for library in LIBRARIES]}
 
 
 def standalone(plan: Plan) -> Result:

@@ -36,6 +36,10 @@ def paired(ours: list[Figures], theirs: list[Figures], figure: str = "per_s") ->
     return Ratio(statistics.median(each), min(each), max(each))
 
 
+def cpu_ratio(ours: list[Figures], theirs: list[Figures]) -> Ratio:
+    return paired(ours, theirs, "cpu_us")._replace(middle=cpu_us(ours) / cpu_us(theirs))
+
+
 def fastest_peer(case: Result) -> str:
     rounds: dict[str, list[Figures]] = case["rounds"]
     return max((name for name in rounds if not name.startswith("Torc")), key=lambda name: median(rounds[name]))

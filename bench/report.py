@@ -5,7 +5,7 @@ import textwrap
 import typing
 
 from parts import Result
-from ratios import cpu_us, fastest_peer, median, paired, to_fastest_peer
+from ratios import cpu_ratio, cpu_us, fastest_peer, median, paired, to_fastest_peer
 
 MIB = 1 << 20
 README_BEGIN, README_END = "<!-- bench/run writes from here -->", "<!-- to here -->"
@@ -78,7 +78,7 @@ def costs(part: Result, ratios: list[tuple[str, str]]) -> Blocks:
         rounds = case["rounds"]
         cpu = {name: cpu_us(rounds[name]) for name in names}
         rows.append([case["title"], *(f"{cpu[name]:,.2f}" for name in names),
-                     *(paired(rounds[a], rounds[b], "cpu_us")._replace(middle=cpu[a] / cpu[b]).text() for a, b in ratios),
+                     *(cpu_ratio(rounds[a], rounds[b]).text() for a, b in ratios),
                      "/".join(f"{median(rounds[name], 'wakeups'):.3f}" for name in names)])
     return [table(["CPU µs a request", *names, *map("÷".join, ratios), "Wake-ups a request"], rows),
             text(f"""Lower is better. The load is `redis-benchmark` with 50 clients (`bench/costs.py`). Times and their ratios use
@@ -220,6 +220,41 @@ def cluster_queues(part: Result) -> Blocks:
             *jobs(part)]
 
 
+def one_redis(part: Result) -> Blocks:
+    torc = {case["title"]: case["rounds"]["Torc"] for case in part["cases"]}
+    queue, sets = part["bullmq"]["rounds"].values(), part["pipelined"]["rounds"].values()
+    mset, kills = (torc["MSET of 10"], torc["SET"]), part["failover"]
+    rows = [["BullMQ, jobs/s", "a single Redis with `appendfsync always`", *(f"{median(one):,.0f}" for one in queue), paired(*queue).text()],
+            ["MSET of 10, CPU µs", "a SET", *(f"{cpu_us(one):.1f}" for one in mset), cpu_ratio(*mset).text()],
+            ["SET, depth 16, CPU µs", "a spread database", *(f"{cpu_us(one):.1f}" for one in sets), cpu_ratio(*sets).text()],
+            ["A pipeline through a failover, s", "a spread database", *(f"{median(one, 'seconds'):.2f}" for one in kills.values()),
+             paired(kills["home"], kills["spread"], "seconds").text()]]
+    return [text(f"""Three nodes have [`redis-mode standalone`](one-redis.md) and `fsync always`. Clients connect to the master that
+                 `SENTINEL` names, and write 100 bytes to {part['keys']:,} keys. The script calls `SET` and `INCR`. The peer is a primary
+                 with two replicas and `appendfsync always`; unlike Torc, it replies without waiting for a replica. The figures are
+                 the sums of three processes. On two cores a node has one shard. With more, most requests pass between threads,
+                 and cost more."""),
+            *costs(part, first_to_others(part)),
+            table(["In a home", "Compared with", "Home", "Other", "Home÷other"], rows, labels=2),
+            text(f"""The spread database is on the same nodes. For a failover the home's leader is killed with `kill -9`. The time runs
+                 until another node has acknowledged a pipeline of {part['probe_keys']:,} writes.""")]
+
+
+def spreading(part: Result) -> Blocks:
+    def latency(when: str) -> str:
+        return " / ".join(f"{part[when][name]:,.1f}" for name in ("p50", "p99", "max")) + " ms"
+
+    return [text(f"""Three nodes with `redis-mode standalone` have {part['bytes'] / MIB:,.0f} MiB of values in one home.
+                 `KEYSPACE ALTER 0 PARTITIONS ALL ONLINE` spreads it, while `torc bench {part['command']}` reads and writes at the
+                 home's leader. The load ends {part['after_s']} s after the switch. Latency counts from when a request was due, so
+                 no pause is longer than its maximum."""),
+            table(["Measurement", "Result"], [
+                ["time until the switch", f"{part['seconds']:.1f} s"],
+                ["latency before, p50 / p99 / max", latency("before")],
+                ["latency while the home spreads", latency("during")],
+                ["requests that failed, got no reply or missed their key", f"{part['errors']:,} of {part['requests']:,}"]])]
+
+
 def siblings(part: Result) -> Blocks:
     return [text(f"""Three nodes with default settings have a quorum keyspace with [siblings](siblings.md) and a plain one, each with
                  {part['keys']:,} values of 100 bytes. A round reads or replaces each value once, without conflicts.
@@ -298,7 +333,8 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "failover": ("Failover", failover), "memory": ("Memory and restart", memory),
     "latency": ("Tail latency", tail_latency), "operations": ("Backups", operations),
     "types": ("Collections", types), "large": ("One large key", large_key), "queues": ("Job queues", queues),
-    "cluster-queues": ("Job queues on three nodes", cluster_queues), "siblings": ("Siblings", siblings),
+    "cluster-queues": ("Job queues on three nodes", cluster_queues), "one-redis": ("Three nodes as one Redis", one_redis),
+    "spreading": ("Spreading a home", spreading), "siblings": ("Siblings", siblings),
     "feed": ("The change feed", feed), "long": ("Long commands", long_commands),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}

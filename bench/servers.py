@@ -19,6 +19,7 @@ SETTLE_S = 3  # the longest wait for background work between two rounds
 IDLE_CORES = 0.15  # a server that uses less has no background work
 PORTS = range(32000, 32768)  # below the ephemeral ports, which any outgoing connection can take before a server starts
 NEXT_PORTS = itertools.cycle(PORTS)
+SLOTS, PARTITIONS = 16384, 256
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
@@ -230,6 +231,8 @@ class Kvrocks(Server):
 
 
 class TorcCluster(Server):
+    CLUSTER_INFO = "CLUSTER INFO"
+
     def __init__(self, programs: Programs, *flags: str, name: str = "Torc", nodes: int = 3) -> None:
         super().__init__(name)
         self.torc, self.ports, peers = programs.torc, free_ports(nodes), free_ports(nodes)
@@ -245,10 +248,44 @@ class TorcCluster(Server):
             ask(self.ports[0], "CLUSTER SET moves-per-node 32", "CLUSTER SET moves 1024")
             output(self.torc, "-p", str(self.ports[0]), "cluster", "moves", "--watch")
         for port in self.ports:
-            info = ask(port, "CLUSTER INFO")[0].split()
+            info = ask(port, self.CLUSTER_INFO)[0].split()
             if "cluster_state:ok" not in info or f"cluster_size:{len(self.ports)}" not in info:
                 return False
         return all(output(self.torc, "-p", str(port), "status") for port in self.ports)
+
+
+class TorcAsOneRedis(TorcCluster):
+    """A cluster with redis-mode standalone. After start(), node 0 leads the home of database 0."""
+    CLUSTER_INFO = "CLUSTER SHOW INFO"
+
+    def __init__(self, programs: Programs, *flags: str) -> None:
+        super().__init__(programs, "--redis-mode", "standalone", "--partitions", str(PARTITIONS), *flags)
+
+    def call(self, command: str) -> typing.Any:
+        return json.loads(output("redis-cli", "-e", "--json", "-p", str(self.ports[0]), *command.split()))
+
+    def leaders(self) -> list[int]:
+        """Returns the port of each partition's leader."""
+        return [row[2][1] for row in sorted(self.call("CLUSTER SHOW SLOTS")) for _ in range(row[0], row[1], SLOTS // PARTITIONS)]
+
+    def serves(self) -> bool:
+        """Also waits until the leaders are balanced, since the home's leader may change until then."""
+        if not super().serves():
+            return False
+        leaders = self.leaders()
+        time.sleep(0.5)
+        return len(leaders) == PARTITIONS and min(map(leaders.count, self.ports)) >= PARTITIONS // 3 - 1 and self.leaders() == leaders
+
+    def start(self) -> None:
+        super().start()
+        leader = self.ports.index(self.leaders()[self.call("KEYSPACE INFO 0")["home"]])
+        self.ports[0], self.ports[leader] = self.ports[leader], self.ports[0]
+        self.commands[0], self.commands[leader] = self.commands[leader], self.commands[0]
+        self.processes[0], self.processes[leader] = self.processes[leader], self.processes[0]
+
+    def wait_master(self) -> None:
+        address = ["127.0.0.1", str(self.ports[0])]
+        wait_until("the leader as master", lambda: self.call("SENTINEL get-master-addr-by-name mymaster") == address)
 
 
 class TorcAsEtcd(TorcCluster):
