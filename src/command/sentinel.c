@@ -186,13 +186,18 @@ void sentinel_announce(struct front *f, struct sentinel_watch *w)
     const struct cluster_state *state = f->shard->view->state;
     if (node_loading(f->node) || state == NULL || cluster_state_map(state) == NULL)
         return;
-    const struct ring_member *master = follow_leader(f, w) ? choose_master(f) : NULL;
+    bool decided = follow_leader(f, w);
+    const struct ring_member *master = choose_master(f);
     if (master == NULL)
         return;
     struct sentinel_address at = sentinel_address_of(f, master);
     bool same = at.port == w->announced.port && strcmp(at.host, w->announced.host) == 0;
-    if (!same && serves(f) && (w->announced.port == 0 || publish(f, &w->announced, &at)))
+    w->owed |= !same && !decided;
+    if ((!same || w->owed) && decided && serves(f) &&
+        (w->announced.port == 0 || publish(f, &w->announced, &at))) {
         w->announced = at;
+        w->owed = false;
+    }
 }
 
 /* --- clients without a login --- */

@@ -31,6 +31,7 @@ struct sentinel_watch {
     struct sentinel_address announced;
     uint64_t wanted, wanted_since_us; /* the member that becomes master if nothing changes */
     uint64_t election_due_us;         /* a master with a fault is replaced by then */
+    bool owed; /* clients may have been sent elsewhere, so even the same master is announced */
 };
 
 /* Iterates over the names in the setting sentinel-names. Returns false at the end. */
