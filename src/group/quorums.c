@@ -337,6 +337,11 @@ static void synced(struct quorums *qs)
     }
 }
 
+bool quorums_await_sync(const struct groups *gs)
+{
+    return gs->quorums->syncs;
+}
+
 void quorums_retime(struct groups *gs)
 {
     size_t at = 0;

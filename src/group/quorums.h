@@ -52,6 +52,7 @@ bool quorum_starts(const struct quorum *q);
 
 struct quorum *quorums_find(const struct groups *gs, uint32_t place); /* NULL: none here */
 struct quorum *quorums_next(const struct groups *gs, uint32_t *at);   /* as groups_next() */
+bool quorums_await_sync(const struct groups *gs); /* some replica waits for a sync of the log */
 
 uint32_t quorum_place(const struct quorum *q);
 uint64_t quorum_id(const struct quorum *q); /* 0: a leftover whose id is not read yet */

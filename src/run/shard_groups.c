@@ -1,6 +1,7 @@
 #include "run/shard_groups.h"
 
 #include "base/hlc.h"
+#include "group/quorums.h"
 #include "host/committer.h"
 #include "run/shard_thread.h"
 
@@ -133,4 +134,10 @@ bool shard_groups_waiting(const struct shard_thread *t)
 {
     const struct shard_groups *g = &t->groups;
     return g->any && committer_synced_lsn(t->shared->committer) != g->synced_lsn;
+}
+
+bool shard_groups_await_sync(const struct shard_thread *t)
+{
+    const struct shard_groups *g = &t->groups;
+    return g->groups != NULL && (g->synced_lsn < g->asked_lsn || quorums_await_sync(g->groups));
 }

@@ -22,6 +22,7 @@ struct shard_groups {
     uint64_t log_segment_bytes;
     bool any;            /* groups_any() */
     uint64_t synced_lsn; /* as the groups saw it last */
+    uint64_t asked_lsn;  /* the log's end at the last sync that they asked for */
     uint64_t cut_us, look_us, flush_us, rewrite_next_lsn;
     uint64_t *leaders;               /* by partition, as seen at the last look */
     _Atomic uint64_t cut_lsn;        /* this shard needs nothing of the log below */
@@ -34,3 +35,4 @@ void shard_groups_turn(struct shard_thread *t);  /* last before shard_turn_end()
 void shard_groups_ended(struct shard_thread *t); /* behind it */
 /* Whether something waits for a turn; asked before the thread sleeps. */
 bool shard_groups_waiting(const struct shard_thread *t);
+bool shard_groups_await_sync(const struct shard_thread *t);

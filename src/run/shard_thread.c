@@ -128,9 +128,10 @@ static void lend_begin(struct shard_thread *t)
 
 static void lend_end(struct shard_thread *t)
 {
+    if (atomic_load_explicit(&t->committed, memory_order_relaxed))
+        atomic_store(&t->committed, false);
     if (!t->lends)
         return;
-    atomic_store(&t->committed, false);
     if (!latch_take(&t->latch, 0)) {
         shard_lend_end(t->shard);
         loop_clock_update(t->loop);
@@ -238,15 +239,25 @@ static void log_flush_error(struct shard_thread *t)
     }
 }
 
+/* In a cluster, a shard that waits for no sync neither starts one nor is woken by one. A home keeps
+ * one shard syncing, and waking all the others would cost as much again. */
+static bool ignores_syncs(const struct shard_thread *t)
+{
+    return t->shared->count > 1 && t->live && cluster_view_clustered(t->shard->view) &&
+           t->shard->committed_turn == t->shard->turn && !shard_groups_await_sync(t);
+}
+
 static void sync_turn(struct shard_thread *t)
 {
     if (t->shared->committer == NULL)
         return;
-    if (sync_gather_pending(&t->sync) && sync_gather_over(&t->sync, os_mono_us()))
+    if (sync_gather_pending(&t->sync) && sync_gather_over(&t->sync, os_mono_us())) {
         committer_sync_soon(t->shared->committer);
+        t->groups.asked_lsn = committer_end_lsn(t->shared->committer);
+    }
     /* Replies that do not need this sync do not wait for it; but who publishes is not answered
      * before the message is on its way. */
-    if (committer_turn_syncs(t->shared->committer)) {
+    if (committer_turn_syncs(t->shared->committer) && !ignores_syncs(t)) {
         bool replies = !front_hands_out(t->front);
         if (replies) {
             conn_flush_all(t);
@@ -317,6 +328,8 @@ static void turn(struct shard_thread *t)
     send_all(t);
     conn_flush_all(t);
     grpc_conns_flush(t->grpc);
+    if (ignores_syncs(t))
+        atomic_store_explicit(&t->committed, true, memory_order_relaxed);
     lend_begin(t);
     loop_submit(t->loop);
     atomic_store_explicit(&t->turn_us, 0, memory_order_relaxed);
