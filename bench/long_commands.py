@@ -63,10 +63,10 @@ def cpu_ms(cluster: Server, db: int, case: Case, size: int) -> float:
 
 def measure(plan: Plan) -> Result:
     rows = []
-    with TorcCluster(plan.programs) as cluster:
-        ask(cluster.ports[0], "KEYSPACE ALTER 0 PARTITIONS 1 FLUSH", "HSET a f v", "CLUSTER FEATURE 33")  # no case waits for a feature
-        for case in CASES:
-            for db, keys in enumerate(("one partition", "spread")):
+    for case in CASES:
+        for db, keys in enumerate(("one partition", "spread")):
+            with TorcCluster(plan.programs) as cluster:  # a new one, or compactions of earlier cases would count
+                ask(cluster.ports[0], "KEYSPACE ALTER 0 PARTITIONS 1 FLUSH", "HSET a f v", "CLUSTER FEATURE 33")  # no case waits for a feature
                 size = max(10, plan.size(case.sizes[db]))
                 tenth, full = (statistics.median(cpu_ms(cluster, db, case, n) for _ in range(min(3, plan.rounds()))) for n in (size // 10, size))
                 plan.say(f"{case.title}, {keys}: {tenth:.0f} and {full:.0f} ms")
