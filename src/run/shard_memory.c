@@ -76,17 +76,12 @@ void shard_memory_note_large(const struct shard_thread *t, uint64_t bytes)
 void shard_memory_lend(struct shard_thread *t)
 {
     struct shard_memory_large *large = &t->shared->large;
-    uint64_t longest = engine_take_longest(t->shard->engine);
+    uint64_t longest = engine_take_longest(t->shard->engine), bytes = 0;
     if (unlikely(longest > LARGE_ABOVE_BYTES)) /* its entry may be short, as for SETRANGE */
         shard_memory_note_large(t, longest);
-    uint64_t until_us = atomic_load(&large->until_us);
-    if (t->shard->now_us >= until_us)
-        until_us = 0;
-    if (likely(until_us == t->memory.lent_until_us))
-        return;
-    t->memory.lent_until_us = until_us;
-    uint64_t bytes = until_us != 0 ? atomic_load(&large->bytes) * LARGE_COPIES : 0;
-    engine_cache_lend(t->shard->engine, bytes / t->shared->count);
+    if (unlikely(t->shard->now_us < atomic_load(&large->until_us)))
+        bytes = atomic_load(&large->bytes) * LARGE_COPIES / t->shared->count;
+    engine_cache_lend(t->shard->engine, bytes);
 }
 
 void shard_memory_warn(struct shard_thread *t)

@@ -19,7 +19,6 @@ struct shard_memory {
     struct engine_evictions evictions;
     _Atomic uint64_t bytes, kept_bytes; /* for the other shards, as of the last turn's end */
     uint64_t warned_us;                 /* when the log last said that memory is full */
-    uint64_t lent_until_us;             /* of the loan that the cache has made; 0: none */
 };
 
 struct shard_memory_large { /* the node's longest recent write */

@@ -48,7 +48,6 @@ void engine_prefetch_record(struct engine *e, uint64_t hash)
 
 void engine_fill(struct engine *e, const struct key *key, const struct record *record)
 {
-    e->limit.reclaimed_bytes += key->bytes.len + (record != NULL ? record->value.len : 0);
     if (table_fill_read(e->table, key, record) && record != NULL)
         engine_filled(e, key, record);
 }

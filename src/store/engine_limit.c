@@ -50,7 +50,6 @@ void engine_cache_keep(struct engine *e, bool keep)
 void engine_cache_lend(struct engine *e, uint64_t bytes)
 {
     e->limit.lent_bytes = bytes;
-    e->limit.reclaimed_bytes = 0;
 }
 
 uint64_t engine_take_longest(struct engine *e)
@@ -89,8 +88,7 @@ static void cache_yield(struct engine *e)
                        e->changed_bytes + e->filters_bytes + e->cold_keys.bytes;
     uint64_t cache_bytes = less(e->options.cache_bytes, indexes);
     uint64_t kept_bytes = cache_bytes / NEVER_LENT_PART;
-    cache_bytes = kept_bytes + less(cache_bytes - kept_bytes,
-                                    less(e->limit.lent_bytes, e->limit.reclaimed_bytes));
+    cache_bytes = kept_bytes + less(cache_bytes - kept_bytes, e->limit.lent_bytes);
     table_cache_limit(e->table, cache_bytes > 0 ? cache_bytes : 1); /* 0 would disable the cache */
     table_spare_limit(e->table, e->options.table_bytes + cache_bytes);
 }

@@ -168,7 +168,6 @@ struct engine_limit {
     struct engine_evictions *watcher; /* NULL: engine_limit() does not apply */
     uint64_t bytes, ceiling_bytes;    /* of table_usage(): the limit, and where writers wait */
     uint64_t lent_bytes;              /* engine_cache_lend() */
-    uint64_t reclaimed_bytes;         /* read from the cold tier since then */
     uint64_t longest_bytes;           /* engine_take_longest() */
 };
 
