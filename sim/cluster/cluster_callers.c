@@ -316,10 +316,11 @@ struct cluster_command cluster_callers_create_space(const struct cluster_callers
                                                     unsigned replicas)
 {
     struct slice name = slice_str(CLUSTER_CALLERS_SPACE);
+    uint16_t home = slot_home(world_seed(c->sim->world) % c->sim->partitions);
     if (world_reshards(c->sim->world))
         return (struct cluster_command){
             .code = CLUSTER_HOME_CREATE,
-            .home_create = {.name = name, .replicas = (uint8_t)replicas, .home = slot_home(1)}};
+            .home_create = {.name = name, .replicas = (uint8_t)replicas, .home = home}};
     return (struct cluster_command){
         .code = CLUSTER_KEYSPACE_CREATE,
         .keyspace_create = {.name = name, .mode = RING_STRONG, .replicas = (uint8_t)replicas}};

@@ -38,6 +38,7 @@
 #define FAULTY_US  (UINT64_C(60) * 1000000)
 #define LIVELY_US  (UINT64_C(150) * 1000000) /* after healing */
 #define CHANGE_US  4000000                   /* between what the operator does, about */
+#define HURRIED_US 100000
 #define ALTERED_US 10000000 /* no disk is damaged so long after the replicas of one changed */
 #define ORDERS_MAX 8        /* of the operator's, under way */
 
@@ -277,10 +278,17 @@ static void change_timeout(struct run *r)
     give(r, &c);
 }
 
-/* Runs that spread homes are short. */
-static uint64_t change_us(const struct world *w)
+/* A run that spreads homes is short, so the clients' keyspace comes before any other change. */
+static bool hurries(struct run *r)
 {
-    return world_reshards(w) ? CHANGE_US / 4 : CHANGE_US;
+    const struct cluster_state *s = cluster_sim_newest(&r->sim);
+    return world_reshards(r->sim.world) && r->apart &&
+           (s == NULL || cluster_state_keyspace(s, slice_str(CLUSTER_CALLERS_SPACE)) == NULL);
+}
+
+static uint64_t change_us(struct run *r)
+{
+    return hurries(r) ? HURRIED_US : world_reshards(r->sim.world) ? CHANGE_US / 2 : CHANGE_US;
 }
 
 static void operate(struct world_event *event)
@@ -290,13 +298,13 @@ static void operate(struct world_event *event)
     const struct ring_member *m = draw_member(r, &count);
     uint64_t what = prng_below(&r->random, 12);
     struct cluster_host *h;
-    world_after(r->sim.world, event, 1 + prng_below(&r->random, 2 * change_us(r->sim.world)));
+    world_after(r->sim.world, event, 1 + prng_below(&r->random, 2 * change_us(r)));
     cluster_damage_look(&r->damage);
     if (r->apart && m != NULL &&
         (!r->healed || cluster_state_keyspace(cluster_sim_newest(&r->sim),
                                               slice_str(CLUSTER_CALLERS_SPACE)) == NULL))
         change_space(r);
-    if (r->healed || m == NULL)
+    if (r->healed || m == NULL || hurries(r))
         return;
     if (is_timed(r->sim.world))
         change_timeout(r);
@@ -392,7 +400,7 @@ static struct run *create_run(struct world *w, bool sessions, struct net **ret_n
                                   .clock_reserved = true,
                                   .stopping = stopping,
                                   .ctx = r};
-    bool together = prng_below(&r->random, 3) == 0;
+    bool together = prng_below(&r->random, 3) == 0 || world_reshards(w);
     r->sim.sync_always = !together || prng_below(&r->random, 2) == 0;
     r->sim.commands = prng_below(&r->random, 3) > 0 || sessions || world_reshards(w);
     struct prng shards = world_prng(w, "cluster shards", 0);
@@ -400,7 +408,7 @@ static struct run *create_run(struct world *w, bool sessions, struct net **ret_n
         r->sim.shards = 2 + 2 * (unsigned)prng_below(&shards, 2);
     r->apart_random = world_prng(w, "cluster apart", 0);
     r->cut_random = world_prng(w, "cluster cut off", 0);
-    r->apart = r->sim.commands && prng_below(&r->apart_random, 4) == 0;
+    r->apart = r->sim.commands && prng_below(&r->apart_random, world_reshards(w) ? 2 : 4) == 0;
     struct prng keep = world_prng(w, "cluster log kept", 0);
     r->sim.log_keep_bytes = prng_below(&keep, 2) == 0 ? prng_below(&keep, 1000) : 20000;
     world_trace(w, 0, "cluster", {"together", together}, {"always", r->sim.sync_always},
@@ -431,7 +439,7 @@ static struct run *create_run(struct world *w, bool sessions, struct net **ret_n
         .sim = &r->sim, .random = &r->random, .spares = all_stand, .ctx = r};
     cluster_damage_init(&r->damage);
     r->plain_event.fire = plain;
-    world_after(w, &r->operator_event, change_us(w));
+    world_after(w, &r->operator_event, change_us(r));
     world_after(w, &r->plain_event, together ? 1 : 300000);
     *ret_net = r->sim.net;
     *ret_processes = r->processes;

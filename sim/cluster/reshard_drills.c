@@ -10,6 +10,7 @@
 #define MOMENT_MS   100    /* several round trips */
 #define ELECTION_MS 1500   /* a new leader serves by then */
 #define ROUND_MS    1500   /* a stalled attempt has copied its noted rows by then */
+#define COMPACT_MS  1500   /* a group has dropped its flushed entries by then */
 #define AHEAD_US    450000 /* less than max-clock-skew */
 #define FILLERS     80     /* together longer than the log that a leader keeps for a follower */
 
@@ -84,6 +85,7 @@ static void leader_returns(struct reshard_scene *s)
     for (unsigned i = 0; i < FILLERS; i++)
         drill_ask(c, "SET @filler %0400u", i);
     scene_flush_tables(s);
+    drill_wait(s->d, COMPACT_MS);
     for (size_t i = 0; i < ARRAY_SIZE(s->followers); i++)
         drill_join(s->d, s->leader, s->followers[i]);
     scene_await_leader(s);
@@ -124,8 +126,18 @@ static void old_view(struct reshard_scene *s)
 {
     switch_unheard(s);
     drill_kill(s->d, s->leader);
-    drill_wait(s->d, ELECTION_MS);
+    drill_wait(s->d, DRILL_DEAD_MS);
     expect_no_old_read(s, s->followers[0]);
+}
+
+/* Two of the cluster log's four voters fail while SWITCH is under way. The home has a majority. */
+static void log_silent(struct reshard_scene *s)
+{
+    scene_spread_until(s, RESHARD_SWITCHING);
+    drill_kill(s->d, s->outsider);
+    drill_kill(s->d, s->followers[0]);
+    drill_wait(s->d, DRILL_DEAD_MS);
+    drill_expect(s->near, "SET k0 changed", "-*");
 }
 
 /* --- late commands. Faults hardly ever delay one for so long, so the drills propose a copy. --- */
@@ -174,21 +186,14 @@ static void late_unseal(struct reshard_scene *s)
     expect_no_old_read(s, s->leader);
 }
 
-static void on_decided(struct cluster_proposal *p, int st, const struct cluster_result *result)
-{
-}
-
 static void late_switch(struct reshard_scene *s)
 {
-    BUFFER_AUTO struct buffer bytes = {0};
-    const struct cluster_command command = {.code = CLUSTER_RESHARD_SWITCH,
-                                            .reshard_switch = {s->cancelled.id, s->cancelled.next}};
+    const struct cluster_command command = {
+        .code = CLUSTER_RESHARD_SWITCH,
+        .reshard_switch = {.keyspace = s->cancelled.id, .next = s->cancelled.next}};
     scene_spread_and_stall(s);
     drill_expect(s->near, "SET @uncopied 1", "OK");
-    s->proposal.done = on_decided;
-    cluster_command_encode(&bytes, &command);
-    cluster_propose(s->near->conn.host->shard, &s->proposal, buffer_slice(&bytes));
-    drill_wait(s->d, ELECTION_MS);
+    scene_propose(s, s->leader, &command);
 }
 
 /* --- rows that change after they were copied --- */
@@ -266,18 +271,48 @@ static void pipelined(struct reshard_scene *s)
     expect_reply(s->far, "OK2222 2 2", "a pipeline has lost its order");
 }
 
+/* The seal is lifted while the pipeline's first write is being refused. */
+static void straddles_unseal(struct reshard_scene *s)
+{
+    BUFFER_AUTO struct buffer seal = {0}, unseal = {0};
+    struct world *w = s->d->sim.world;
+    machine_reshard_write_head(&seal, MACHINE_SEAL, s->cancelled.id, s->cancelled.next + 1);
+    machine_reshard_write_head(&unseal, MACHINE_UNSEAL, s->cancelled.id, s->cancelled.next + 1);
+    for (uint64_t delay_us = 0; delay_us < 1000; delay_us += 100) {
+        propose(s, s->home, &seal);
+        drill_send(s->near, "SET a 1\r\nGET a\r\nINCR a\r\nDEL a");
+        world_run_until(w, world_now_us(w) + delay_us);
+        propose(s, s->home, &unseal);
+        drill_wait(s->d, MOMENT_MS);
+        expect_reply(s->near, "OK121", "a pipeline does not survive a cancel");
+    }
+}
+
+struct scan {
+    uint64_t cursor, seen; /* a bit for each of the scene's strings */
+};
+
+static void scan_on(struct reshard_scene *s, struct scan *scan, unsigned count)
+{
+    char *keys;
+    const char *reply = drill_ask(s->far, "SCAN %" PRIu64 " COUNT %u", scan->cursor, count);
+    scan->cursor = strtoull(reply, &keys, 10);
+    while ((keys = strstr(keys, " k")) != NULL)
+        scan->seen |= UINT64_C(1) << strtoul(keys + 2, &keys, 10);
+}
+
 static void scanned(struct reshard_scene *s)
 {
-    uint64_t cursor = 0, seen = 0;
-    do {
-        char *keys;
-        cursor = strtoull(drill_ask(s->far, "SCAN %" PRIu64 " COUNT 12", cursor), &keys, 10);
-        while ((keys = strstr(keys, " k")) != NULL)
-            seen |= UINT64_C(1) << strtoul(keys + 2, &keys, 10);
-        if (!scene_has_switched(s))
-            spread(s);
-    } while (cursor != 0);
-    drill_check(s->d, __builtin_popcountll(seen) == SCENE_STRINGS, "a SCAN has missed a key");
+    struct scan scans[SCENE_STRINGS / 2] = {0};
+    for (unsigned i = 0; i < ARRAY_SIZE(scans); i++)
+        scan_on(s, &scans[i], i + 1);
+    spread(s);
+    for (unsigned i = 0; i < ARRAY_SIZE(scans); i++) {
+        while (scans[i].cursor != 0)
+            scan_on(s, &scans[i], i + 1);
+        drill_check(s->d, __builtin_popcountll(scans[i].seen) == SCENE_STRINGS,
+                    "a SCAN has missed a key");
+    }
 }
 
 /* A node that starts alone applies no entry beyond its last flush. So it shows "new" or an error.
@@ -331,9 +366,11 @@ static const struct {
     {"came_back", expired},
     {"repeated", repeated},
     {"pipeline", pipelined},
+    {"order", straddles_unseal},
     {"listing", scanned},
     {"local_unfilled", local_unfilled},
     {"local_unsealed", local_unsealed},
+    {"log_silent", log_silent},
     {"leader_returns", leader_returns},
     {"leader_killed", leader_killed},
     {"leader_cut_off", leader_cut_off},

@@ -91,6 +91,24 @@ void scene_flush_tables(struct reshard_scene *s)
     drill_wait(s->d, MOMENT_MS);
 }
 
+static void on_decided(struct cluster_proposal *p, int st, const struct cluster_result *result)
+{
+    p->done = NULL;
+}
+
+void scene_propose(struct reshard_scene *s, unsigned node, const struct cluster_command *command)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    uint64_t since_us = world_now_us(s->d->sim.world);
+    if (failed(s))
+        return;
+    s->proposal.done = on_decided;
+    cluster_command_encode(&bytes, command);
+    cluster_propose(cluster_sim_life(&s->d->sim, node)->shard, &s->proposal, buffer_slice(&bytes));
+    while (s->proposal.done != NULL && waits(s, since_us, "the cluster log"))
+        drill_wait(s->d, MOMENT_MS);
+}
+
 /* --- begin and end --- */
 
 /* Sends `head` and then `word` for each number below `count`, with the number in place of "#". */
@@ -147,12 +165,24 @@ static bool leaders_rest(struct reshard_scene *s)
     return __builtin_popcount(leaders) == DRILL_NODES;
 }
 
+/* KEYSPACE ALTER would always choose partition 0. */
+static void flush_into_home(struct reshard_scene *s)
+{
+    const struct cluster_state *state = cluster_sim_newest(&s->d->sim);
+    if (failed(s))
+        return;
+    s->home = (unsigned)prng_below(&s->d->random, s->d->sim.partitions);
+    const struct cluster_command flush = {
+        .code = CLUSTER_HOME_FLUSH,
+        .home_flush = {.keyspace = cluster_state_keyspace(state, slice_str("0"))->id,
+                       .home = slot_home(s->home)}};
+    scene_propose(s, 1, &flush);
+}
+
 static void find_roles(struct reshard_scene *s)
 {
     struct drill *d = s->d;
-    const struct cluster_state *state = cluster_sim_newest(&d->sim);
     char tag[16];
-    s->home = slot_home_partition(cluster_state_keyspace(state, slice_str("0"))->home);
     s->leader = process_id(cluster_sim_leader(&d->sim, s->home)->p);
     for (unsigned node = 1, count = 0; node <= DRILL_NODES; node++) {
         if (scene_group(s, node, s->home) == NULL)
@@ -177,7 +207,7 @@ bool scene_next(struct reshard_scene *s)
     s->watch.limits.wave_bytes = 64;
     s->switches = s->watch.switches;
     drill_next(d);
-    drill_expect(drill_open(d, 1), "KEYSPACE ALTER 0 PARTITIONS 1 FLUSH", "OK");
+    flush_into_home(s);
     uint64_t since_us = world_now_us(d->sim.world);
     while (!leaders_rest(s) && waits(s, since_us, "balanced leaders"))
         drill_wait(d, MOMENT_MS);

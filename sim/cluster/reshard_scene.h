@@ -13,8 +13,8 @@ struct reshard_scene {
     struct reshard_watch watch;
     unsigned reached; /* a bit for each step that `leader` has entered since the last order */
     struct cluster_keyspace cancelled; /* an attempt that was cancelled before the drill */
-    struct cluster_proposal proposal;  /* for a drill; it must outlive the nodes */
-    unsigned switches;                 /* of the earlier drills */
+    struct cluster_proposal proposal;
+    unsigned switches;     /* of the earlier drills */
     unsigned home, target; /* partitions; "@" spreads to the target, which the outsider leads */
     unsigned leader, followers[DRILL_OWNERS - 1], outsider; /* of the home */
     struct drill_client *near, *far;                        /* at the leader; at the outsider */
@@ -35,6 +35,8 @@ bool scene_has_switched(const struct reshard_scene *s);
 /* Heals the cluster, spreads the home if it still is one, and reads the strings and the tree. */
 void scene_finish(struct reshard_scene *s);
 
+/* Returns once the cluster log has applied or refused it. */
+void scene_propose(struct reshard_scene *s, unsigned node, const struct cluster_command *command);
 void scene_flush_tables(struct reshard_scene *s); /* of all nodes */
 /* The node's replica of the partition, or NULL. */
 struct group *scene_group(struct reshard_scene *s, unsigned node, unsigned partition);

@@ -27,9 +27,9 @@
 
 /* Their number is a prime, since some of them choose by the seed's number, too. */
 static const struct workload *const bases[] = {
-    &workload_cluster, &workload_queue,   &workload_keys,  &workload_lives,
-    &workload_backup,  &workload_rebuild, &workload_home,  &workload_atomic,
-    &workload_cluster, &workload_keys,    &workload_queue,
+    &workload_cluster, &workload_queue,   &workload_keys,   &workload_lives,
+    &workload_backup,  &workload_rebuild, &workload_home,   &workload_atomic,
+    &workload_cluster, &workload_keys,    &workload_backup,
 };
 
 struct run {
@@ -39,7 +39,7 @@ struct run {
     unsigned nodes;
     struct prng random;
     struct reshard_watch watch;
-    struct world_event order, strike, relent;
+    struct world_event order, revoke, strike, relent;
     struct cluster_conn conn;
     unsigned one_in;          /* of the planned faults happens */
     enum reshard_step ambush; /* the step that the next aimed fault waits for */
@@ -87,16 +87,28 @@ static void on_lost(void *ctx)
 {
 }
 
+static void alter(struct run *r, const char *keyspace, const char *partitions)
+{
+    cluster_conn_close(&r->conn);
+    if (cluster_conn_any(&r->conn, r->sim, &r->random))
+        cluster_conn_say(&r->conn, OPERATOR, "KEYSPACE ALTER %s PARTITIONS %s ONLINE\r\n", keyspace,
+                         partitions);
+}
+
+static void revoke_order(struct world_event *event)
+{
+    struct run *r = container_of(event, struct run, revoke);
+    if (r->watch.attempt.next != 0)
+        alter(r, r->watch.attempt.name, "1");
+}
+
 static void give_order(struct world_event *event)
 {
     struct run *r = container_of(event, struct run, order);
     const char *name = next_home(r);
     world_after(r->sim->world, event, 1 + draw(r, UINT64_C(2) * ORDER_US));
-    if (name == NULL || r->watch.attempt.next != 0)
-        return;
-    cluster_conn_close(&r->conn);
-    if (cluster_conn_any(&r->conn, r->sim, &r->random))
-        cluster_conn_say(&r->conn, OPERATOR, "KEYSPACE ALTER %s PARTITIONS ALL ONLINE\r\n", name);
+    if (name != NULL && r->watch.attempt.next == 0)
+        alter(r, name, "ALL");
 }
 
 /* --- aimed faults --- */
@@ -165,6 +177,8 @@ static void on_step(struct reshard_watch *w, unsigned node, enum reshard_step st
     struct run *r = container_of(w, struct run, watch);
     if (step == RESHARD_BEGINNING)
         r->ambush = (enum reshard_step)draw(r, RESHARD_UNSEALING + 1);
+    if (step == RESHARD_FINISHING && r->healed_us == 0 && draw(r, 3) > 0)
+        world_after(r->sim->world, &r->revoke, draw(r, STRIKE_US));
     if (step != r->ambush || r->striking || r->healed_us != 0)
         return;
     r->striking = true;
@@ -185,6 +199,7 @@ static void *create(struct world *w, struct net **ret_net, struct process ***ret
                       .random = world_prng(w, "reshard workload", 0),
                       .watch.entered = on_step,
                       .order.fire = give_order,
+                      .revoke.fire = revoke_order,
                       .strike.fire = strike,
                       .relent.fire = relent,
                       .conn = {.ops = &ops, .ctx = r}};
@@ -265,6 +280,7 @@ static void end(void *run, struct workload_counts *ret_counts)
 {
     struct run *r = run;
     world_cancel(r->sim->world, &r->order);
+    world_cancel(r->sim->world, &r->revoke);
     world_cancel(r->sim->world, &r->strike);
     world_cancel(r->sim->world, &r->relent);
     cluster_conn_close(&r->conn);

@@ -440,7 +440,10 @@ void cmd_scan(struct call *c)
     if (c->session->unrestricted) /* else each read is checked, or goes to the audit log */
         g->values_bytes = options.values_bytes;
     g->home = has_home_cursors(c);
-    if (position.home != g->home && !PLANTED(reroute_cursor_survives))
+    if (PLANTED(reroute_cursor_survives) && position.home && !g->home)
+        position.partition =
+            position.key_hash % c->node->partitions; /* as a spread cursor has it */
+    else if (position.home != g->home)
         position = (struct scan_position){0};
     g->partition = position.partition;
     g->seek = position.key_hash;
