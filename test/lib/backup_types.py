@@ -44,11 +44,13 @@ def fill(server, keyspace="0", large=150):
         conn.must("SET", "string", "x")
 
 
-def contents(server, keyspace="0"):
-    """Returns {key: (type, contents, expiry)}."""
+def contents(server, keyspace="0", only=None):
+    """Returns {key: (type, contents, expiry)}, of all keys or of those in `only`."""
     found = {}
     with use(server, keyspace) as conn:
         for key in conn.must("KEYS", "*"):
+            if only is not None and key.decode() not in only:
+                continue
             kind = conn.must("TYPE", key)
             command = ("XINFO", "STREAM", key, "FULL", "COUNT", 0) if kind == b"stream" else (READ[kind][0], key, *READ[kind][1:])
             found[key.decode()] = kind, conn.must(*command), conn.must("PEXPIRETIME", key)
