@@ -43,8 +43,7 @@
  *
  * KEYSPACE ALTER ... PARTITIONS is a flush whose new incarnation has another home. A command for
  * the closed incarnation went to the wrong partition then, and is rerouted (route/reroute.h). To
- * spare later commands that delay, the reply also waits until the
- * other members know of the change.
+ * spare later commands that delay, the reply also waits until the other members know of the change.
  *
  * KEYSPACE ... HISTORY takes the same steps, and sends MACHINE_HISTORY to the groups.
  *

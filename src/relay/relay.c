@@ -543,6 +543,14 @@ static enum verdict relay_take(struct session *s, struct call *c)
 
 /* --- sent, and back --- */
 
+/* The request's keys are no longer in the partitions that were noted for the session's token. */
+static void touch_new_layout(struct session *s, struct slice request)
+{
+    struct machine_opened o;
+    CHECK(machine_bytes_open(request, &o)); /* this node encoded it */
+    session_touch_all(s, o.dbs);
+}
+
 static void answered(struct relay *y)
 {
     struct gather *g = &y->gather;
@@ -559,8 +567,6 @@ static void answered(struct relay *y)
     relay_timed(y, now_us - y->begin_us);
     if (unlikely(y->scripts > 0))
         relay_scripts_took(y, now_us - y->begin_us);
-    if (unlikely(y->home != g->front->homes[g->session->db]))
-        session_touch_all(g->session, UINT64_C(1) << g->session->db);
 }
 
 static void on_done(void *owner);
@@ -576,7 +582,7 @@ static struct route *first_route(struct relay *y)
 /* What was sent last is over. Returns the route that has to follow it, or NULL. */
 static struct route *next_route(struct relay *y)
 {
-    const struct session *s = y->gather.session;
+    struct session *s = y->gather.session;
     if (unlikely(y->recall != NULL)) {
         recall_take(y->route, y->recall);
         route_free(y->recall);
@@ -584,6 +590,8 @@ static struct route *next_route(struct relay *y)
         return y->route;
     }
     enum txn_outcome outcome = y->txn != NULL ? txn_outcome(y->txn) : TXN_DONE;
+    if (y->txn != NULL && unlikely(txn_rehomed(y->txn)))
+        touch_new_layout(s, txn_command(y->txn));
     if (unlikely(outcome == TXN_YIELDED || outcome == TXN_CONTENDED)) {
         (outcome == TXN_YIELDED ? relay_script_to_lane : relay_spread_instead)(y);
         route_hurries(y->route, y->begin_us + timing_command_us(y->gather.front->node));
@@ -591,8 +599,9 @@ static struct route *next_route(struct relay *y)
     }
     if (likely(!reroute_needed(y->route)))
         return NULL;
-    y->route = reroute(y->route, relay_spread_partition(s), s->token);
-    y->numbered = true;
+    touch_new_layout(s, route_command(y->route, 0)); /* all items are of one keyspace */
+    y->route = reroute(y->route, s->token);
+    y->numbered = true; /* the try of a blocking command may have become a repeat */
     return first_route(y);
 }
 
@@ -616,7 +625,6 @@ static bool relay_send(struct gather *g)
 {
     struct relay *y = container_of(g, struct relay, gather);
     y->begin_us = front_now_us(g->front);
-    y->home = g->front->homes[g->session->db];
     if (unlikely(y->flags & CMD_PUSH))
         relay_mark_pushes(y);
     if (unlikely(g->session->unconfirmed_us != 0) && y->txn == NULL)

@@ -57,7 +57,6 @@ struct relay {
     struct buffer answers; /* struct relay_answer */
     struct buffer orders;  /* u16 */
     uint64_t begin_us;     /* it was sent on */
-    uint16_t home;         /* of the selected keyspace, at that time */
     bool numbered;         /* it has a REQ, or was rerouted and may have a repeated try */
 };
 
@@ -94,6 +93,9 @@ enum verdict relay_script(struct session *s, struct call *c);
 /* Has the text that EVALSHA names looked for, once. false: parked meanwhile. */
 bool relay_text_sought(struct session *s, struct call *c);
 void relay_script_to_lane(struct relay *y); /* its transaction said TXN_YIELDED */
+/* The leader of a home that spreads may run a script as a transaction, which follows the switch by
+ * itself. So the session's token must name all partitions. */
+void relay_touch_spreading(struct session *s, unsigned db);
 void relay_scripts_took(struct relay *y, uint64_t took_us);
 const struct caller *relay_limited_caller(
     const struct caller *caller); /* NULL: it needs no check */

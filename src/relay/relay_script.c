@@ -81,6 +81,13 @@ bool relay_scripts_fit_lane(const struct session *s, const struct call *c, struc
     return true;
 }
 
+void relay_touch_spreading(struct session *s, unsigned db)
+{
+    const struct reach *r = s->front->reach;
+    if (r->spaces.home[db] != SLOT_NO_HOME && unlikely(cluster_view_db(r->view, db)->next != 0))
+        session_touch_all(s, UINT64_C(1) << db);
+}
+
 static void request_add(struct relay *y, const struct call *c, uint16_t partition, bool spread)
 {
     const struct session *s = y->gather.session;
@@ -102,6 +109,7 @@ static void request_add(struct relay *y, const struct call *c, uint16_t partitio
     head.spread = spread;
     head.caller = buffer_slice(&caller);
     head.dbs = UINT64_C(1) << c->db;
+    relay_touch_spreading(y->gather.session, c->db);
     route_queues(y->route);
     route_add(y->route, partition, !reads, &out);
     machine_write_head(out, &head);

@@ -72,8 +72,10 @@ static enum verdict exec_gather(struct session *s, struct call *c, uint16_t part
     head.caller = caller;
     relay_answer_add(y, RELAY_EXEC)->items = 1;
     y->gather.full = true;
-    if (multi_has_scripts(s))
+    if (multi_has_scripts(s)) {
+        relay_touch_spreading(s, (unsigned)__builtin_ctzll(head.dbs));
         route_queues(y->route);
+    }
     route_add(y->route, partition, true, &out);
     multi_write(s, &head, out);
     route_added(y->route);

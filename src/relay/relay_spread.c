@@ -7,17 +7,14 @@
  * databases, or declares no key. */
 #include "command/atomic/multi.h"
 #include "relay/relay_private.h"
-#include "ring/slot.h"
 #include "route/lane_request.h"
+#include "route/lane_txn.h"
 
 #define CONTENDED_US 10000000
 
 uint16_t relay_spread_partition(const struct session *s)
 {
-    const struct machine_spaces *spaces = &s->front->reach->spaces;
-    unsigned partitions = s->front->node->partitions;
-    return (uint16_t)slot_place(spaces->layer[s->db], spaces->keyspace[s->db] % partitions,
-                                partitions);
+    return lane_txn_place(s->front->reach, s->db);
 }
 
 /* A single command stays here while a watched key is absent, since its reply may show that the key

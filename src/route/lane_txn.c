@@ -4,6 +4,8 @@
 
 #include "base/mem.h"
 #include "call/history.h"
+#include "command/blocking/blocking_numbers.h"
+#include "ring/slot.h"
 #include "route/lane_request.h"
 #include "route/serve_private.h"
 #include "route/txn.h"
@@ -167,6 +169,8 @@ static void txn_end(struct lane_txn *t)
             serve_part(i)->lane_moved_us = front_now_us(t->front);
         if (shared)
             answer_shared(t, i, results[i->lane.position]);
+        else if (outcome == TXN_FAILED && blocking_number_lost(result))
+            serve_answer(i, MACHINE_BAD, result); /* final, whereas a refusal may be resent */
         else if (outcome == TXN_FAILED)
             serve_refuse_with(i, result);
         else if (outcome == TXN_BROKEN)
@@ -212,6 +216,13 @@ static void on_done(void *owner)
 static void on_timer(struct env_timer *timer)
 {
     go(container_of(timer, struct lane_txn, timer));
+}
+
+uint16_t lane_txn_place(const struct reach *r, unsigned db)
+{
+    unsigned partitions = r->front->node->partitions;
+    return (uint16_t)slot_place(r->spaces.layer[db], r->spaces.keyspace[db] % partitions,
+                                partitions);
 }
 
 void lane_txn_enter(struct serve_item *i, uint64_t lane)

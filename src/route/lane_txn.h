@@ -22,6 +22,8 @@
 struct reach;
 struct serve_item;
 
+/* The place whose leader has the keyspace's lane. */
+uint16_t lane_txn_place(const struct reach *r, unsigned db);
 /* Queues the item under the lane's name. The item must be its connection's first unfinished one. It
  * ends in a later turn. */
 void lane_txn_enter(struct serve_item *i, uint64_t lane);

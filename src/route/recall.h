@@ -13,8 +13,8 @@
 
 /* The place of the database's former home if that may remember the request, else -1. */
 int recall_place(const struct reach *r, unsigned db, const struct machine_request *q);
-/* Adds the question to a route. Its result is empty if the
- * request may run. Otherwise it is the request's own, with its outcome. */
+/* Adds the question to a route. Its result is empty if the request may run. Otherwise
+ * it is the request's own, with its outcome. */
 void recall_add(struct route *questions, uint16_t place, const struct machine_opened *o);
 
 /* The questions for the numbered writes of an unsent route. NULL if there are none. */

@@ -2,6 +2,7 @@
 
 #include "base/planted.h"
 #include "machine/machine_item.h"
+#include "route/lane_txn.h"
 #include "route/recall.h"
 #include "route/route_private.h"
 
@@ -55,20 +56,20 @@ static void place_key(void *ctx, const struct key *key)
 }
 
 /* Chooses the item's partition, or the keyspace's lane. */
-static void place(const struct route *r, struct route_item *i, struct machine_opened *o,
-                  uint16_t lane)
+static void place(const struct route *r, struct route_item *i, struct machine_opened *o)
 {
     struct machine *m = r->reach->machine;
     struct placement p = {0};
     struct key any;
     unsigned db = (unsigned)__builtin_ctzll(o->dbs);
     if (o->spaces.home[db] != SLOT_NO_HOME && machine_key_in(m, NULL, o, db, slice_str(""), &any))
-        place_key(&p, &any);                                   /* for a script without keys */
-    bool sound = machine_each_need(m, NULL, o, place_key, &p); /* else the leader refuses it */
+        place_key(&p, &any); /* for a script without keys */
+    /* A malformed request is sent anyway, and gets its error from the leader. */
+    bool sound = machine_each_need(m, NULL, o, place_key, &p);
     bool script = sound && o->commands > 0 && (m->last.item.command->flags & CMD_SCRIPT);
     o->spread = p.apart || p.keys == 0;
     o->lane |= o->spread;
-    i->request.partition = o->spread ? lane : p.partition;
+    i->request.partition = o->spread ? lane_txn_place(r->reach, db) : p.partition;
     i->barrier = (o->spread || script) && !PLANTED(reroute_reorders);
 }
 
@@ -84,7 +85,7 @@ static void break_watches(struct route *r, struct route_item *i, unsigned keys)
 }
 
 /* Encodes the item for the new layout, or ends it. */
-static void reroute_item(struct route *r, struct route_item *i, uint16_t lane)
+static void reroute_item(struct route *r, struct route_item *i)
 {
     struct machine_opened o;
     CHECK(machine_bytes_open(i->request.command, &o)); /* this node encoded it */
@@ -98,7 +99,7 @@ static void reroute_item(struct route *r, struct route_item *i, uint16_t lane)
         route_item_end(r, i, ROUTE_UNCERTAIN);
         return;
     }
-    place(r, i, &o, lane);
+    place(r, i, &o);
     reroute_encode(&r->bytes, &o);
     if (o.spread && o.op == MACHINE_VERSIONS)
         break_watches(r, i, o.conditions);
@@ -113,7 +114,7 @@ bool reroute_needed(const struct route *r)
     return r->rehomed;
 }
 
-struct route *reroute(struct route *old, uint16_t lane, const uint64_t *token)
+struct route *reroute(struct route *old, const uint64_t *token)
 {
     struct route *r = route_create(old->reach->front);
     r->queues = old->queues;
@@ -130,7 +131,7 @@ struct route *reroute(struct route *old, uint16_t lane, const uint64_t *token)
         i.request.leader = 0;
         if (was->request.outcome == ROUTE_REHOMED) {
             i.follows = i.depends = was->depends;
-            reroute_item(r, &i, lane);
+            reroute_item(r, &i);
         } else {
             i.state = ITEM_ENDED;
             buffer_append_slice(&r->bytes, was->request.command);

@@ -21,8 +21,8 @@
 /* Whether a route that is over has items with ROUTE_REHOMED. */
 bool reroute_needed(const struct route *r);
 /* Frees `old`, and returns an unsent route with the same items and deadline. Those that had another
- * outcome keep it. `lane`: the place of the keyspace's lane. `token`: the session's, or NULL. */
-struct route *reroute(struct route *old, uint16_t lane, const uint64_t *token);
+ * outcome keep it. `token`: the session's, or NULL. */
+struct route *reroute(struct route *old, const uint64_t *token);
 
 /* Gives the request the current incarnations and homes. Returns false if a keyspace is gone. */
 bool reroute_renew(struct machine_opened *o, const struct machine_spaces *now);

@@ -46,6 +46,9 @@ void route_item_done(struct route *r, struct route_item *i, uint64_t asked, stru
     }
     if (outcome == MACHINE_STALE && !r->raw) {
         item_again(r, i, RETRY_US);
+        if (r->queues && !r->met_stale && !i->unsure)
+            route_set_due(r); /* it may have queued beyond its deadline, and must outlast a seal */
+        r->met_stale = true;
         /* The keyspace was flushed. The local replica is healthy, so the retry goes to it again. */
         if (asked == r->reach->self && route_is_quorum(r->reach, i->request.partition))
             i->tries--;
@@ -194,6 +197,11 @@ static bool is_excused(struct route *r, const struct route_item *i)
 
 static void give_up(struct route *r, uint64_t now_us)
 {
+    for (unsigned n = 0; n < route_item_count(r); n++) {
+        const struct route_item *i = route_item_of(r, n);
+        if (i->barrier && (word_comes(r, i, now_us) || is_excused(r, i)))
+            return; /* the other items were sent with it, or have yet to begin */
+    }
     push_order_give_up(r);
     for (unsigned n = 0; n < route_item_count(r); n++) {
         struct route_item *i = route_item_of(r, n);

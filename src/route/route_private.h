@@ -42,7 +42,7 @@ struct route_item {
     bool barrier;      /* it keeps its order with the items of all partitions (reroute.h) */
     bool held;         /* it has waited because of a barrier */
     bool recalls;      /* the former home is asked about it first (recall.h) */
-    bool ended_before; /* before the route was sent, so it has overtaken no item */
+    bool ended_before; /* it ended before the route was sent, so it overtook no item */
     uint8_t state;
 };
 
@@ -82,8 +82,9 @@ struct route {
     bool queues;                     /* its items wait in a lane at the leader */
     bool sleeps;                     /* see route_sleeps() */
     bool passed;                     /* forwarded by a node that can't reach the leaders */
-    bool rehomed; /* an item has ended with ROUTE_REHOMED; all unapplied ones will */
-    bool reorder; /* order must be checked, as after the first round */
+    bool rehomed;                    /* unapplied items now end with ROUTE_REHOMED */
+    bool met_stale;                  /* an item has got MACHINE_STALE */
+    bool reorder;                    /* order must be checked, as after the first round */
 };
 
 static inline struct route_item *route_item_of(const struct route *r, unsigned i)

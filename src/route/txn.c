@@ -24,7 +24,7 @@
 
 #define PAUSE_US        2000 /* before another try, times how often; at most: */
 #define PAUSE_US_MAX    40000
-#define STALE_TRIES_MAX 5 /* that lengthen the pause while an incarnation is closed or sealed */
+#define STALE_TRIES_MAX 5 /* under a seal, further tries do not lengthen the pause */
 #define SHARED_MISSES_MAX                                                   \
     16 /* runs that miss rows; then the requests that still do are left out \
         */
@@ -604,6 +604,7 @@ static int rehome(struct txn *t)
     buffer_free(&t->bytes);
     t->bytes = bytes;
     t->recalled = false;
+    t->rehomed = true;
     return 0;
 }
 

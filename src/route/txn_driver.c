@@ -167,6 +167,11 @@ const struct caller *txn_caller(const struct txn *t)
     return t->caller;
 }
 
+bool txn_rehomed(const struct txn *t)
+{
+    return t->rehomed;
+}
+
 bool txn_apart(const struct txn *t)
 {
     return t->apart && t->requests.len > sizeof(struct txn_request);

@@ -48,7 +48,7 @@ struct txn {
     bool broken;    /* a condition failed; it only remains to record that at home */
     bool uncertain; /* a COMMIT may have been applied */
     bool recalled;  /* its number was looked up where earlier layouts kept it (recall.h) */
-    bool apart, contends;
+    bool apart, contends, rehomed;
     uint64_t yields; /* txn_set_yields(): the database's bit, until the first run is over */
     struct route *route;
     unsigned rests; /* that it has waited for: eval_wake_us() */

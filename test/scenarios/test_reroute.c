@@ -111,6 +111,16 @@ static void test_keys_that_end_up_apart(void **state)
     }
 }
 
+static void test_exec_from_a_quorum_keyspace(void **state)
+{
+    rig.quorum = 3;
+    flush_unheard(true);
+    say(late, "SELECT 2\nMULTI\nSELECT 0\nINCR a\nINCR b\nEXEC");
+    expect_with_view(OK OK QUEUED QUEUED QUEUED "*3\r\n" OK ":1\r\n:1\r\n");
+    assert_int_equal(late->session->touched[0], (1u << PARTITIONS) - 1);
+    end();
+}
+
 static void on_proposed(struct group_proposal *p, int st, struct slice result)
 {
     assert_int_equal(st, 0);
@@ -284,6 +294,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_pipelines_go_on),
         cmocka_unit_test(test_keys_that_end_up_apart),
+        cmocka_unit_test(test_exec_from_a_quorum_keyspace),
         cmocka_unit_test(test_order_through_a_cancel),
         cmocka_unit_test(test_numbered_requests_run_once),
         cmocka_unit_test(test_uncertain_requests_run_once),
