@@ -27,8 +27,8 @@ static void on_timer(struct env_timer *timer)
 {
 }
 
-/* A node's signals end when it sends messages again. Those of the current turn are unread, so an
- * excuse does not age during a late turn. */
+/* A leader that is no longer busy sends heartbeats instead of signals. If this shard is in a long
+ * turn itself, it has not read them yet. So the time of that turn is added to the last signal's. */
 static uint64_t busy_us(const struct raft_excuses *excuses, uint64_t node, uint32_t group,
                         uint64_t heard_us)
 {

@@ -1,7 +1,7 @@
 /* Carries busy signals (node/busy.h), and keeps the links open while a local shard is busy. */
 #include "net/peers_private.h"
 
-#define RENEW_US 500000 /* the longest gap between a signal and a part, or between two parts */
+#define RENEW_US 2000000 /* how long after its arrival a signal may be renewed */
 
 bool peers_busy_look(struct peers *p)
 {
@@ -26,7 +26,7 @@ int peers_busy_in(struct peers *p, struct peer_link *link, struct slice signal)
     if (h->busy_heard == NULL)
         return 0;
     if (signal.len >= sizeof(link->signal)) {
-        memmove(link->signal, signal.data, sizeof(link->signal));
+        memcpy(link->signal, signal.data, sizeof(link->signal));
         link->signal_until_us = link->heard_us + RENEW_US;
     }
     return h->busy_heard(p->options.ctx, link->handshake.peer.node, signal);
@@ -35,7 +35,8 @@ int peers_busy_in(struct peers *p, struct peer_link *link, struct slice signal)
 void peers_busy_renew(struct peers *p, struct peer_link *link)
 {
     if (link->heard_us < link->signal_until_us)
-        peers_busy_in(p, link, slice_make(link->signal, sizeof(link->signal)));
+        p->options.handlers.busy_heard(p->options.ctx, link->handshake.peer.node,
+                                       slice_make(link->signal, sizeof(link->signal)));
 }
 
 uint64_t peers_busy_shedding(const struct peers *p, size_t frame_bytes)
