@@ -593,8 +593,10 @@ static struct route *next_route(struct relay *y)
     if (y->txn != NULL && unlikely(txn_rehomed(y->txn)))
         touch_new_layout(s, txn_command(y->txn));
     if (unlikely(outcome == TXN_YIELDED || outcome == TXN_CONTENDED)) {
+        bool writes = !txn_is_read(y->txn); /* a read may be past its first deadline (txn_peek.c) */
         (outcome == TXN_YIELDED ? relay_script_to_lane : relay_spread_instead)(y);
-        route_hurries(y->route, y->begin_us + timing_command_us(y->gather.front->node));
+        if (writes)
+            route_hurries(y->route, y->begin_us + timing_command_us(y->gather.front->node));
         return first_route(y);
     }
     if (likely(!reroute_needed(y->route)))

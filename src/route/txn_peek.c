@@ -39,7 +39,8 @@ static void try_again(struct txn *t)
     const struct shard *s = t->front->shard;
     if (++t->peeks == TRIES_MAX)
         metrics_add(&s->node->metrics[s->id].atomic_reads_locked, 1);
-    t->due_us = t->last_us; /* the partitions answer, and a read of many keys needs the time */
+    /* All partitions are reachable, so extend the deadline: each try of many keys takes long. */
+    t->due_us = t->last_us;
     t->then = txn_start;
     t->ready = true;
 }

@@ -107,7 +107,8 @@ static bool row_named(const struct txn *t, const struct txn_row *row, enum machi
         ret_key->expire_ms = record_expiry(&record);
     } else if (reads && row->command && !row->node) {
         ret_key->flags |= MACHINE_KEY_WANTED;
-        if (row->bare && !t->overlay.moves_only) /* a move is told by the sizes of values */
+        /* On a short disk, the sizes of the old values decide whether the writes are admitted. */
+        if (row->bare && !t->overlay.moves_only)
             ret_key->flags |= MACHINE_KEY_BARE;
     }
     switch (op) {
