@@ -403,6 +403,12 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
                            "would lose concurrent values here. Restore it into a cluster, and name "
                            "a new keyspace or one with SIBLINGS with -n and --into.",
                            k->name);
+    if (p->kind.spreading && !o->rows_only) /* the switch would drop half-restored collections */
+        return failure_set(
+            failure, ST_UNSUPPORTED,
+            "nothing was restored: keyspace %s is spreading. Wait until `torc status` says done, "
+            "or cancel that with `torc keyspace alter %s partitions 1 online`.",
+            p->name, p->name);
     /* Setting PARTITIONS 1 flushes the keyspace. So it must be empty, with no concurrent writers
      * expected. */
     p->gets_home = p->exists && k->one_partition && !p->kind.one_partition && p->kind.write == 0 &&

@@ -548,7 +548,7 @@ static int give(struct backup_source *s, const struct reading *r, unsigned place
         k->collections |= row->form == BACKUP_HEAD || row->form == BACKUP_NODE;
         return r->visit->row(r->visit->ctx, partition_of(s, place), k, row, failure);
     }
-    return 0; /* the row's keyspace was dropped or flushed before the backup */
+    return 0; /* the row's keyspace was dropped or flushed, or the row is a spreading home's copy */
 }
 
 /* Visits the transaction writes that sort up to `row`, or all of the place if `row` is NULL.

@@ -74,6 +74,7 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
             .number = (unsigned)fields_int(&reply, "db", 0),
             .one_partition = fields_int(&reply, "partitions", 0) == 1,
             .atomic = fields_int(&reply, "atomic", 0) == 1,
+            .spreading = strcmp(fields_text(&reply, "spreading"), "copying") == 0,
             .siblings = fields_int(&reply, "siblings", 0) == 1,
         };
     resp_reply_free(&reply);

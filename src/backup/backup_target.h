@@ -21,6 +21,7 @@ struct backup_target_keyspace {
     unsigned number;    /* DB; 0: none */
     bool one_partition; /* PARTITIONS 1 */
     bool siblings, atomic;
+    bool spreading; /* its home is being copied to all partitions */
 };
 
 /* Queries the server. Limits that it does not report count as unlimited. */
