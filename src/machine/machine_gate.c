@@ -11,12 +11,12 @@
  * flushed the keyspace died before he told all groups. So in each partition all that is done in one
  * incarnation precedes all that is done in the next.
  *
- * A SEAL refuses older incarnations too, but can be lifted (machine_reshard.h). It ends when they
- * are closed.
- *
  * A transaction that holds locks then may still commit. Its writes go nowhere, but a history must
  * show them before the flush. So the gate DRAINS until no transaction is left: it admits no further
- * locks, and no writes that have events, and readers of the history do not pass the flush. */
+ * locks, and no writes that have events, and readers of the history do not pass the flush.
+ *
+ * A SEAL refuses older incarnations too, but can be lifted (machine_reshard.h). It ends when they
+ * are closed. */
 #include "base/codec.h"
 #include "base/planted.h"
 #include "machine/machine_history.h"

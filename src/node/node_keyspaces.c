@@ -34,6 +34,8 @@ static bool map_lacks(const struct node_keyspaces *k, uint32_t keyspace)
     return __atomic_load_n(&k->sequence, __ATOMIC_RELAXED) == sequence;
 }
 
+/* The map lacks the next incarnation of a spreading home: only cluster_state_dropped() spares it.
+ */
 bool node_keyspace_dropped(const struct node *node, uint32_t keyspace)
 {
     return map_lacks(&node->keyspaces, node_incarnation_of(node, keyspace));

@@ -10,6 +10,7 @@
 #include "base/planted.h"
 #include "cluster/cluster.h"
 #include "cluster/cluster_look.h"
+#include "command/upkeep/sweep.h"
 #include "group/groups.h"
 #include "machine/machine_gate.h"
 #include "node/timing.h"
@@ -250,7 +251,7 @@ static void attempt_begin(struct reshard *x, const struct cluster_keyspace *k)
     const struct group *g = led_home(x, k);
     struct group_status status;
     if (k->inherited) { /* this node may lack the home */
-        if (s->id != 0 || __atomic_load_n(&s->node->applying, __ATOMIC_RELAXED) > 0)
+        if (s->id != 0)
             return;
         x->owner.keyspace = *k;
         x->attempt.sealed_ms = s->now_ms;
@@ -408,11 +409,11 @@ static void copy_step(struct reshard *x)
     }
 }
 
-/* A partition that this node lacks never answers, which fails the wave. */
+/* A wrong CANCEL would drop acknowledged writes. So it needs every replica's answer. */
 static void probe_step(struct reshard *x)
 {
     struct reshard_pages *pages = x->attempt.pages;
-    bool ended = reshard_pages_step(pages) || x->owner.failure != RESHARD_NOT_CANCELLED;
+    bool ended = reshard_pages_step(pages);
     bool opened = reshard_pages_confirmed(pages);
     x->owner.failure = ended && !opened ? RESHARD_BY_ANEW : RESHARD_NOT_CANCELLED;
     if (opened && may_ask_again(x))
@@ -505,6 +506,8 @@ void reshard_follow_view(struct reach *r)
         return;
     if (x->next_seen != 0 && cluster_state_dropped(r->view->state, x->next_seen))
         retire_incarnation(r, x->next_seen);
+    if (x->next_seen != 0 && r->front->sweep != NULL)
+        r->front->group->sweep->pass_soon(r->front); /* for the trees that it had to skip */
     x->next_seen = next;
     step_at(&x->owner, 0);
 }

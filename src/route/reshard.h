@@ -23,8 +23,10 @@
  * won, so a sealed home waits while the cluster log has no majority. After found-anew, the former
  * cluster may have switched: the attempt then switches if any gate has opened J.
  *
+ * A cancelled J is retired too. Pages that a lagging replica applies later are left to compaction.
+ *
  * Invariants
- *   1. At most one incarnation serves. The sweep enters neither I nor J during an attempt.
+ *   1. At most one incarnation serves. The sweep enters neither a sealed I nor a next J.
  *   2. SWITCH and CANCEL apply only while their J is next, so exactly one wins.
  *   3. UNSEAL lifts only its own J's seal, and needs a view in which J is dropped and I is current.
  *      A view that merely lacks J may be from before BEGIN.

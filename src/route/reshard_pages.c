@@ -6,6 +6,7 @@
 #include "node/timing.h"
 #include "route/reach.h"
 #include "route/route.h"
+#include "wire/reply.h"
 
 #define RESEND_US    5000
 #define REHEARSAL_US 1000000  /* then a rehearsal stops waiting for slow replicas */
@@ -15,6 +16,7 @@ struct target {
     struct buffer rows, sent; /* of the next page, and of this wave's */
     uint64_t sequence, index; /* of the last page, and of its entry */
     enum machine_op request;  /* MACHINE_FILL or MACHINE_FILLED; 0: none in this wave any more */
+    bool held;                /* a probe has found a replica on this node */
 };
 
 struct reshard_pages {
@@ -122,6 +124,8 @@ static void requests_send(struct reshard_pages *p)
                   t->request == MACHINE_FILL, &out);
         request_write(p, t, out);
         route_added(p->route);
+        if (p->wave == WAVE_PROBE && !t->held)
+            route_last(p->route)->kind = SERVE_LOCAL;
     }
     if (route_go(p->route, on_answered, p))
         on_answered(p);
@@ -191,8 +195,16 @@ static void take_answers(struct reshard_pages *p)
 {
     for (unsigned n = 0; n < route_count(p->route); n++) {
         unsigned partition = slot_place_partition(route_partition(p->route, n), p->count);
-        if (route_outcome(p->route, n) == ROUTE_DONE)
-            take_result(p, &p->targets[partition], route_result(p->route, n));
+        struct target *t = &p->targets[partition];
+        enum route_outcome outcome = route_outcome(p->route, n);
+        bool local = p->wave == WAVE_PROBE && !t->held;
+        if (local && outcome == ROUTE_REFUSED &&
+            reply_begins(route_result(p->route, n), "-NOREPLICA "))
+            request_end(p, t);
+        else if (local)
+            t->held = outcome == ROUTE_DONE; /* but it may not have applied its log yet */
+        else if (outcome == ROUTE_DONE)
+            take_result(p, t, route_result(p->route, n));
     }
     route_free(p->route);
     p->route = NULL;
@@ -206,7 +218,7 @@ bool reshard_pages_step(struct reshard_pages *p)
         return false;
     if (p->left == 0)
         return true;
-    if (has_taken(p, WAVE_US))
+    if (p->wave != WAVE_PROBE && has_taken(p, WAVE_US))
         p->owner->failure = RESHARD_PAGE_FAILED;
     else if (front_now_us(p->owner->front) >= p->resend_us)
         requests_send(p);

@@ -26,7 +26,7 @@ enum reshard_wave {
     WAVE_ROWS,      /* the pages that have rows */
     WAVE_REHEARSAL, /* a page for every partition; waits a moment for all replicas to hold it */
     WAVE_LAST,      /* the same, and waits until they do */
-    WAVE_PROBE,     /* no pages: asks whether any partition has opened the incarnation */
+    WAVE_PROBE,     /* no pages: asks whether any partition held here has opened the incarnation */
 };
 
 struct reshard_pages *reshard_pages_create(struct reshard_owner *o);

@@ -228,6 +228,8 @@ static void item_met(struct serve_item *i, struct slice result)
 
 /* --- writes --- */
 
+#define FILL_AHEAD_MS 500 /* as far as group_reach_time() goes */
+
 /* In a lane the results of other items may follow the item's, so that is moved to the end. */
 static void receipt_add(struct serve_item *i, const struct group_proposal *entry)
 {
@@ -357,6 +359,18 @@ static bool meets_seal(const struct serve_item *i, struct group *g)
     return machine_open(g, o.spaces.keyspace[db], o.spaces.incarnation[db]) == MACHINE_STALE;
 }
 
+/* A page applies only after its time. If that is too far ahead to reach, it waits for the clock. */
+static bool fill_waits(struct serve_item *i, struct group *g)
+{
+    uint64_t stamp = machine_fill_stamp_min(i->request.command);
+    bool waits = hlc_wall_ms(stamp) > group_now_ms(g) + FILL_AHEAD_MS;
+    if (waits)
+        serve_block(i, &nobody); /* the next tick checks again */
+    else
+        group_reach_time(g, stamp);
+    return waits;
+}
+
 static void item_write(struct serve_item *i, struct group *g)
 {
     if (unlikely(is_leaders_own(i->request.command))) {
@@ -390,6 +404,9 @@ static void item_write(struct serve_item *i, struct group *g)
         serve_block(i, &nobody);
         return;
     }
+    if (unlikely(i->request.command.len > 1 && i->request.command.data[1] == MACHINE_FILL) &&
+        fill_waits(i, g))
+        return;
     bool large = unlikely(i->request.command.len > i->batch->front->node->large.above_bytes);
     int st =
         large && !group_claim_large(g, i->batch->due_us) ? ST_AGAIN : item_room(i, g, op, flags);
@@ -397,8 +414,6 @@ static void item_write(struct serve_item *i, struct group *g)
         serve_block(i, &nobody); /* it waits here, or its sender would resend all of it */
         return;
     }
-    if (unlikely(i->request.command.len > 1 && i->request.command.data[1] == MACHINE_FILL))
-        group_reach_time(g, machine_fill_stamp_min(i->request.command));
     if (step && st == 0) {
         group_reach_time(g, time);
         serve_part(i)->steps++;

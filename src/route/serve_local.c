@@ -26,7 +26,7 @@ static bool item_awaits_pages(struct serve_item *i, struct group *g)
     const struct cluster_view *view = i->batch->front->reach->view;
     struct machine_opened o;
     if (likely(!(cluster_state_features(view->state) >> WIRE_FEATURE_RESHARD & 1)) ||
-        !machine_bytes_open(i->request.command, &o) || o.dbs == 0 ||
+        !machine_bytes_open(i->request.command, &o) || o.dbs == 0 || o.op == MACHINE_FILLED ||
         PLANTED(reroute_read_precedes_pages))
         return false;
     unsigned db = (unsigned)__builtin_ctzll(o.dbs);

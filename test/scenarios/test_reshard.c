@@ -64,7 +64,7 @@ static const char *changed_meanwhile(uint64_t seed)
     expect(zero()->home == SLOT_NO_HOME, "the keyspace has not spread");
     expect(say("DBSIZE") == STRINGS - n + 1 + 8, "the number of keys is wrong");
     expect(say("HLEN a") == FIELDS - n, "the number of fields is wrong");
-    sweep_on_full_disks();
+    rig_run(&rig, 6000); /* the sweep makes a pass */
     check_trees(true);
     return end();
 }

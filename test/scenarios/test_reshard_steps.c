@@ -167,8 +167,11 @@ static void test_found_anew_follows_the_gates(void **state)
 
     uint32_t next = inherit_sealed_attempt();
     assert_int_equal(propose(1, MACHINE_CLOSE, next, slice_str("")), MACHINE_DONE);
-    host_view(host_of(&rig, 1));
+    process_pause(rig.p[2], 40000000); /* silence is no answer */
+    process_pause(rig.p[3], 40000000);
     rig_run(&rig, 1000000);
+    host_view(host_of(&rig, 1));
+    rig_run(&rig, 45000000);
     assert_int_equal(zero()->incarnation, next);
     assert_true(serves());
 }

@@ -113,8 +113,8 @@ static bool sweeps_place(const struct sweep *x, unsigned place)
 }
 
 /* While a home spreads, the next incarnation has trees whose head is yet to come, and the current
- * one is about to be dropped (route/reshard.h). */
-static bool sweeps_incarnation(const struct shard *s, uint32_t incarnation)
+ * one rests under the seal (route/reshard.h). */
+static bool sweeps_incarnation(const struct shard *s, struct group *g, uint32_t incarnation)
 {
     unsigned count;
     if (!cluster_view_clustered(s->view))
@@ -122,14 +122,15 @@ static bool sweeps_incarnation(const struct shard *s, uint32_t incarnation)
     const struct cluster_keyspace *all = cluster_state_keyspaces(s->view->state, &count);
     for (unsigned i = 0; i < count; i++)
         if (all[i].incarnation == incarnation)
-            return all[i].next == 0;
+            return all[i].next == 0 || machine_open(g, all[i].id, incarnation) != MACHINE_STALE;
     return PLANTED(reshard_sweep_enters_next) &&
            !cluster_state_dropped(s->view->state, incarnation);
 }
 
 static bool sweeps(const struct sweep *x, const struct sweep_object *o)
 {
-    return sweeps_place(x, o->partition) && sweeps_incarnation(x->shard, o->incarnation);
+    return sweeps_place(x, o->partition) &&
+           sweeps_incarnation(x->shard, group_of(x, o->partition), o->incarnation);
 }
 
 /* --- the queue --- */
@@ -555,6 +556,13 @@ static void turn_end(struct front *f)
         f->shard->env->ops->timer(f->shard->env, &x->timer, due_us);
 }
 
+static void pass_soon(struct front *f)
+{
+    struct sweep *x = f->sweep;
+    x->pass.due_us = front_now_us(f) + PASS_FIRST_US;
+    x->overflowed |= x->pass.running; /* another one follows */
+}
+
 static void sweep_free(struct front *f)
 {
     struct sweep *x = f->sweep;
@@ -580,6 +588,7 @@ static void sweep_free(struct front *f)
 
 void sweep_install(struct front_group *group)
 {
-    static const struct sweep_ops ops = {.turn_end = turn_end, .free = sweep_free};
+    static const struct sweep_ops ops = {
+        .turn_end = turn_end, .pass_soon = pass_soon, .free = sweep_free};
     group->sweep = &ops;
 }

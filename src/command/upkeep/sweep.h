@@ -23,6 +23,7 @@ struct front_group;
  * groups. */
 struct sweep_ops {
     void (*turn_end)(struct front *f);
+    void (*pass_soon)(struct front *f);
     void (*free)(struct front *f);
 };
 
