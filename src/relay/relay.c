@@ -142,8 +142,8 @@ static void quorum_item(struct relay *y, uint8_t level, uint16_t partition)
 }
 
 /* An entry is applied whole, however full the table gets. The lane gives each of these short
- * commands an entry without the others. Further commands on the same key, as on a large bitmap, add
- * no memory and skip the lane. */
+ * commands an entry without the others. Further commands on the same key, as on a large bitmap,
+ * rarely add memory and skip the lane. */
 static bool makes_large_string(const struct front *f, const struct call *c)
 {
     struct reach *r = f->reach;
