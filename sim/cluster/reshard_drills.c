@@ -11,7 +11,8 @@
 #define ELECTION_MS 1500   /* a new leader serves by then */
 #define ROUND_MS    1500   /* a stalled attempt has copied its noted rows by then */
 #define COMPACT_MS  1500   /* a group has dropped its flushed entries by then */
-#define AHEAD_US    450000 /* less than max-clock-skew */
+#define AHEAD_US    300000 /* less than max-clock-skew */
+#define CLOCK_US    450000 /* no clock of drill.h is further ahead */
 #define FILLERS     80     /* together longer than the log that a leader keeps for a follower */
 
 static void expect_reply(struct drill_client *c, const char *wanted, const char *what)
@@ -224,7 +225,7 @@ static void renamed(struct reshard_scene *s)
 /* The copy of a head expires, while the key lives on at the home. */
 static void persisted(struct reshard_scene *s)
 {
-    drill_expect(s->near, "EXPIRE @tree 3", "1");
+    drill_expect(s->near, "EXPIRE @tree 9", "1");
     scene_spread_and_stall(s);
     drill_expect(s->near, "PERSIST @tree", "1");
     drill_wait(s->d, 6000);
@@ -236,8 +237,9 @@ static void expired(struct reshard_scene *s)
     struct cluster_sim *sim = &s->d->sim;
     for (unsigned node = 1; node <= DRILL_NODES; node++)
         sim_clock_set(process_clock(sim->p[node]), world_now_us(sim->world),
-                      node == s->leader ? 2 * AHEAD_US : AHEAD_US);
+                      node == s->leader ? CLOCK_US + AHEAD_US : CLOCK_US);
     drill_wait(s->d, ELECTION_MS);
+    scene_await_leader(s);
     drill_expect(s->near, "SET a@ 1 PX 50", "OK");
     scene_spread_until(s, RESHARD_COPYING);
     drill_wait(s->d, 50);

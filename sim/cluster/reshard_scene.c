@@ -8,7 +8,7 @@
 #define ORDER       "KEYSPACE ALTER 0 PARTITIONS ALL ONLINE"
 #define POLL_US     50 /* shorter than any message takes */
 #define PATIENCE_US 20000000
-#define COPIED_MS   1500 /* includes an election for the outsider's partition */
+#define COPIED_MS   7000 /* a page that went to the outsider has been sent again by then */
 #define MOMENT_MS   100
 #define ORDERS_MAX  5 /* an attempt is cancelled when a leadership moves back after a fault */
 

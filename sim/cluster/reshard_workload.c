@@ -229,7 +229,9 @@ static uint64_t faulty_us(void *run)
 static bool may_happen(void *run, const struct fault *fault)
 {
     struct run *r = run;
-    if (fault->at_us % r->one_in != 0 || !base_allows(r, fault))
+    /* The bases refuse most drills and wipes, so they are offered more of those. */
+    unsigned one_in = fault->kind == FAULT_drill ? 1 : fault->kind == FAULT_wipe ? 4 : r->one_in;
+    if (fault->at_us % one_in != 0 || !base_allows(r, fault))
         return false;
     r->clock_jumped |= fault->kind == FAULT_clock_forward || fault->kind == FAULT_clock_back;
     return true;
@@ -243,8 +245,10 @@ static bool may_damage(void *run, unsigned i)
 
 static bool drill(void *run, uint64_t extra)
 {
-    const struct run *r = run;
-    return r->base->drill != NULL && r->base->drill(r->base_run, extra);
+    struct run *r = run;
+    bool begins = r->base->drill != NULL && r->base->drill(r->base_run, extra);
+    r->clock_jumped |= begins; /* only `lives` has a drill */
+    return begins;
 }
 
 static void heal(void *run)
