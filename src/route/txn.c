@@ -425,7 +425,7 @@ static bool run_locked(struct txn *t)
     struct txn_overlay *o = &t->overlay;
     uint64_t begin_us = reruns_begin(&o->reruns, t->front);
     buffer_clear(&t->result);
-    bool done = txn_overlay_run(o, hlc_wall_ms(t->time), &t->result);
+    bool done = txn_overlay_run(o, txn_clock_read(&t->clock, o, hlc_wall_ms(t->time)), &t->result);
     uint64_t due_us = t->due_us + reruns_end(&o->reruns, t->front, begin_us);
     if (due_us <= t->last_us)
         t->due_us = due_us;
@@ -751,6 +751,7 @@ void txn_start(struct txn *t)
     if (!t->blind) {
         txn_overlay_forget(&t->overlay);
         t->time = 0; /* the partitions', as they answer */
+        t->clock = (struct txn_clock){0};
     }
     txn_parts_make(t); /* scripts may have added some */
     if (!refused && yields(t)) {

@@ -10,6 +10,7 @@
 #include "node/env.h"
 #include "route/route.h"
 #include "route/txn.h"
+#include "route/txn_clock.h"
 #include "route/txn_overlay.h"
 
 struct txn_part { /* a participating partition */
@@ -33,6 +34,7 @@ struct txn {
     struct buffer requests; /* struct txn_request, if it is shared */
     struct machine_txn id;
     uint64_t time; /* the stamp at which the commands run */
+    struct txn_clock clock;
     uint64_t late; /* the stamp of a partition that rejected this node's stamp as too old */
     uint64_t due_us;
     uint64_t last_us;       /* due_us never moves beyond this */
