@@ -23,7 +23,8 @@ break a program:
 - **[Limits](limits.md).** By default a script or a command on a collection is aborted without effect after 5 s. A key may have 64 KiB,
   a value 64 MiB, and the writes of a request in a cluster up to 64 MiB.
 - **Commands on all keys.** `KEYS` and `SCAN` are refused inside `MULTI`, and in a cluster's scripts without `PARTITIONS 1`. No script may call `DBSIZE` or `FLUSHDB`.
-- **Atomicity and order.** In a cluster `MGET` and `DEL` are atomic only within each partition. Pipelined commands on different keys
+- **Atomicity and order.** In a cluster `MGET` and `DEL` are atomic only within each partition, unless the keyspace is
+  [`ATOMIC`](keyspaces.md#atomic-mget-exists-and-del). Pipelined commands on different keys
   [may be reordered](guarantees.md#atomicity-and-order). Use `MULTI` where that matters.
 - **Failover.** A write can get [`-UNCERTAIN`](guarantees.md#what-an-error-means): it may or may not have been applied.
 - **Eviction and expiry.** With persistence no key is evicted, and a key that is only on disk sends no `expired` event.
