@@ -77,7 +77,7 @@ def spread(torc: TorcAsOneRedis) -> float:
     """Returns the seconds until database 0 has no home."""
     began = time.monotonic()
     ask(torc.ports[0], "KEYSPACE ALTER 0 PARTITIONS ALL ONLINE")
-    while "home" in (info := torc.call("KEYSPACE INFO 0")):
+    while "home" in (info := torc.call("KEYSPACE LIST DETAILS")[0]):
         if info.get("spreading") == "cancelled":
             raise Failed(f"spreading was cancelled: {info['spreading_reason']}")
         if time.monotonic() > began + SPREADING_S:
