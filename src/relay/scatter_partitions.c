@@ -167,6 +167,7 @@ static void add_count(struct route *r, const struct call *c)
 {
     struct machine_head head = route_layer_head(c->front, MACHINE_COUNT, UINT64_C(1) << c->db);
     const struct cluster_view *view = c->front->reach->view;
+    route_queues(r); /* counting a million keys on disk can outlast cluster-timeout */
     for (unsigned p = 0; p < c->node->partitions; p++)
         if ((home_of(c) == SLOT_NO_HOME || home_of(c) == slot_home(p)) &&
             (!c->session->counts_own || cluster_look_server(c, view, p) == view->self)) {

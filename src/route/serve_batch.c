@@ -190,12 +190,27 @@ static bool is_excused(const struct serve_batch *b)
     return excused;
 }
 
+/* Whether the batch is still counting keys. On a bad disk a scan may never end. */
+static bool is_counting(const struct serve_batch *b, uint64_t now_us)
+{
+    bool scans = false;
+    if (now_us >= b->last_us || node_disk_short(b->front->node) || node_disk_failed(b->front->node))
+        return false;
+    for (const struct serve_item *i = b->items; i < b->items + b->count; i++) {
+        if (i->request.write)
+            return false;
+        scans |= i->state == ITEM_SCANS && i->request.command.data[1] == MACHINE_COUNT;
+    }
+    return scans;
+}
+
 void serve_due(struct front *f, uint64_t now_us)
 {
     struct list_head *all = &f->reach->batches;
     list_foreach_safe (node, spare, all) {
         struct serve_batch *b = list_entry(node, struct serve_batch, link);
-        if (b->due_us > now_us || (b->lanes && lane_keeps(b, now_us)) || is_excused(b))
+        if (b->due_us > now_us || (b->lanes && lane_keeps(b, now_us)) || is_excused(b) ||
+            is_counting(b, now_us))
             continue;
         stop(b);
         over(b);
