@@ -103,7 +103,7 @@ static void latency_end(struct shard *s, enum latency_event event, uint64_t begi
 /* now_ms follows the wall clock and never runs backwards. After the wall clock was set back it goes
  * on a little slower than real time until the two meet, so that times to live keep running
  * meanwhile. */
-static void clock_update(struct shard *s)
+static inline void clock_update(struct shard *s)
 {
     uint64_t wall_ms = s->env->ops->now_wall_ms(s->env);
     uint64_t mono_us = s->env->ops->now_mono_us(s->env);

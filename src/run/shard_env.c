@@ -107,11 +107,9 @@ static enum env_tls real_tls(struct env *env, uint64_t node)
     return t->shared->peers != NULL ? peers_tls(t->shared->peers, node) : ENV_TLS_FINE;
 }
 
-static bool real_log_room(struct env *env, uint64_t bytes)
+/* Not inlined, so that real_log_room() needs no stack frame. */
+static __attribute__((noinline)) bool large_log_room(const struct shard_thread *t, uint64_t bytes)
 {
-    const struct shard_thread *t = of_env(env);
-    if (likely(bytes <= LARGE_ABOVE_BYTES))
-        return committer_room(t->shared->committer, t->shard->id, bytes);
     shard_memory_note_large(t, bytes);
     /* Set first, since committer_room() may wait for a new segment. */
     uint64_t until_us = os_mono_us() + LARGE_RECORD_US;
@@ -120,6 +118,14 @@ static bool real_log_room(struct env *env, uint64_t bytes)
     if (!room)
         atomic_compare_exchange_strong(&t->shared->large_until_us, &until_us, before_us);
     return room;
+}
+
+static bool real_log_room(struct env *env, uint64_t bytes)
+{
+    const struct shard_thread *t = of_env(env);
+    if (likely(bytes <= LARGE_ABOVE_BYTES))
+        return committer_room(t->shared->committer, t->shard->id, bytes);
+    return large_log_room(t, bytes);
 }
 
 static int real_log_lack(struct env *env)

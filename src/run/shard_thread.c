@@ -126,7 +126,7 @@ static void lend_begin(struct shard_thread *t)
     wake_others(t);
 }
 
-static void lend_end(struct shard_thread *t)
+static inline void lend_end(struct shard_thread *t)
 {
     if (atomic_load_explicit(&t->committed, memory_order_relaxed))
         atomic_store(&t->committed, false);
@@ -241,7 +241,7 @@ static void log_flush_error(struct shard_thread *t)
 
 /* In a cluster, a shard that waits for no sync neither starts one nor is woken by one. A home keeps
  * one shard syncing, and waking all the others would cost as much again. */
-static bool ignores_syncs(const struct shard_thread *t)
+static inline bool ignores_syncs(const struct shard_thread *t)
 {
     return t->shared->count > 1 && t->live && cluster_view_clustered(t->shard->view) &&
            t->shard->committed_turn == t->shard->turn && !shard_groups_await_sync(t);
