@@ -199,7 +199,10 @@ static bool is_counting(const struct serve_batch *b, uint64_t now_us)
     for (const struct serve_item *i = b->items; i < b->items + b->count; i++) {
         if (i->request.write)
             return false;
-        scans |= i->state == ITEM_SCANS && i->request.command.data[1] == MACHINE_COUNT;
+        /* A count that meets an expired key advances the group's time, and starts again. */
+        bool restarts = i->state == ITEM_TICKS && i->scan_ms != 0;
+        scans |=
+            (i->state == ITEM_SCANS || restarts) && i->request.command.data[1] == MACHINE_COUNT;
     }
     return scans;
 }
