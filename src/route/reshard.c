@@ -465,7 +465,7 @@ static void step(struct reshard_owner *o)
         attempt_step(x);
     unseal_any(x, x->gate.left == 0);
     k = cluster_resharding(x->reach->view->state);
-    /* A node is no member of the state from before found-anew. */
+    /* After --found-anew, wait for the new cluster's state: the old one lacks this node. */
     if (k != NULL && x->reach->reshard_step == RESHARD_IDLE &&
         cluster_look_self(x->reach->view) != NULL)
         attempt_begin(x, k);

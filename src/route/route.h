@@ -53,8 +53,8 @@ void route_repeats(struct route *r);
 /* Ends a write with ROUTE_UNCERTAIN as soon as its node is unresponsive. For callers that can
  * recover from that. */
 void route_impatient(struct route *r);
-/* Declares that the items queue in a lane at the leader (lane.h), or count keys. While that makes
- * progress, the route waits for up to ROUTE_QUEUE_US. */
+/* Declares that the items queue in a lane at the leader (lane.h), or count keys. While the lane
+ * makes progress or the count runs, the route waits for up to ROUTE_QUEUE_US. */
 void route_queues(struct route *r);
 /* Declares that the only item is a wait (serve_wait.h). While that is in flight, only the slow tick
  * visits the route. */

@@ -2,7 +2,7 @@
  *
  * That is the latest time of its partitions, so it advances with each round of locks. But a script
  * may name a key after TIME or the id of an XADD, and would then ask for another key in every run.
- * So the time stands still from the second round that finds only absent keys, until a round finds a
+ * So the time is frozen from the second round that finds only absent keys, until a round finds a
  * key that exists or a known key expires. A key that was deleted meanwhile is seen as absent. The
  * time is never before the request began. */
 #pragma once
