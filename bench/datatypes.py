@@ -28,17 +28,18 @@ KINDS: dict[str, tuple[bytes, str, typing.Callable[[int, int], bytes]]] = {
     "zset": (b"ZADD", "ZCARD", lambda n, count: b"%d %s" % (random.random() * count, MEMBER % n))}
 
 # The order matters: RPOP removes what LPUSH has added. N stands for a random number.
-COMMANDS = {"HSET, small hashes": "HSET small:N field5 VALUE", "HGET, small hashes": "HGET small:N field5",
-            "HSET": "HSET hash element:N VALUE", "HGET": "HGET hash element:N", "LPUSH": "LPUSH list VALUE", "RPOP": "RPOP list",
-            "SADD": "SADD set element:N", "ZADD": "ZADD zset N element:N", "XADD": "XADD stream * field VALUE"}
+WRITES = {"LPUSH": "LPUSH list VALUE", "RPOP": "RPOP list", "XADD": "XADD stream * field VALUE", "SADD": "SADD set element:N",
+          "ZADD": "ZADD zset N element:N", "HSET": "HSET hash element:N VALUE"}
+OTHERS = {"HSET, small hashes": "HSET small:N field5 VALUE", "HGET, small hashes": "HGET small:N field5", "HGET": "HGET hash element:N"}
+COMMANDS = OTHERS | WRITES
 LARGE_COMMANDS = {
     "hash": {"HGET": COMMANDS["HGET"], "HSET": COMMANDS["HSET"]},
     "zset": {"ZSCORE": "ZSCORE zset element:N", "ZRANK": "ZRANK zset element:N", "ZRANGE of 10": "ZRANGE zset N +inf BYSCORE LIMIT 0 10",
              "ZADD, other score": COMMANDS["ZADD"], "ZADD, new member": "ZADD zset N N:N"}}
 
 
-def value() -> bytes:
-    return random.randbytes(VALUE_BYTES // 2).hex().encode()
+def value(size: int = VALUE_BYTES) -> bytes:
+    return random.randbytes(size // 2).hex().encode()
 
 
 def send(servers: list[Server], pipelines: typing.Iterable[list[bytes]]) -> None:
@@ -97,8 +98,8 @@ def commands(plan: Plan) -> Result:
             fill_key(servers, kind, count)
         fields = b" ".join(b"field%d %s" % (n, value()) for n in range(10))
         send(servers, ([b"HSET small:%012d %s" % (n, fields) for n in range(count)[at:at + BATCH]] for at in range(0, count, BATCH)))
-        for depth, requests in (1, plan.requests(30_000)), (16, plan.requests(10_000) * 16):
-            cases += [compare(plan, servers, f"{title}, depth {depth}", command, depth, requests, count) for title, command in COMMANDS.items()]
+        for depth, requests, some in (1, plan.requests(30_000), COMMANDS), (16, plan.requests(10_000) * 16, OTHERS):
+            cases += [compare(plan, servers, f"{title}, depth {depth}", command, depth, requests, count) for title, command in some.items()]
             check_length(servers, "list", count)
             check_length(servers, "hash", count)  # the loads name elements that exist
     return {"common": f"-r {count}", "elements": count, "cases": cases}

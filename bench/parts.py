@@ -24,6 +24,7 @@ SMALL_TABLE = "--table-memory", "8mb", "--shards", "1"
 SCRIPT = "local n = redis.call('INCR', KEYS[1]) redis.call('EXPIRE', KEYS[1], 600) return n"
 PROBE_KEYS = 2000  # enough to hit every partition
 PROBE_CLIENTS = 100
+ROUND_S = 5
 
 
 @dataclasses.dataclass(frozen=True)
@@ -34,19 +35,20 @@ class Plan:
     scale: float
     short: bool
     within_s: int  # the time limit of the headline
+    full_round_s: float = ROUND_S
 
     def size(self, full: int) -> int:
         return max(1, round(full * self.scale) // (50 if self.quick else 1))
 
     def requests(self, short: int) -> int:
         """Returns the size of a round for a generator that has no duration option."""
-        return self.size(short if self.quick or self.short else 10 * short)
+        return self.size(short if self.quick or self.short else round(2 * self.full_round_s * short))
 
     def rounds(self) -> int:
         return 1 if self.quick else 2 if self.short else 5
 
     def round_s(self) -> float:
-        return 0.3 if self.quick else 1 if self.short else 5
+        return 0.3 if self.quick else 1 if self.short else self.full_round_s
 
     def time(self, full: str = "") -> str:
         return full if full and not (self.quick or self.short) else f"{self.round_s() * 1000:.0f}ms"

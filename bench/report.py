@@ -71,7 +71,7 @@ def headline(part: Result) -> Blocks:
             table(["Load", "Command (`N` is `__rand_int__`, `VALUE` is 100 bytes)"], commands, labels=2)]
 
 
-def costs(part: Result, ratios: list[tuple[str, str]]) -> Blocks:
+def costs(part: Result, ratios: list[tuple[str, str]], module: str = "costs") -> Blocks:
     """A row for each case: each server's CPU time and wake-ups a request, and these ratios of CPU time."""
     names, rows = list(part["cases"][0]["rounds"]), []
     for case in part["cases"]:
@@ -81,7 +81,7 @@ def costs(part: Result, ratios: list[tuple[str, str]]) -> Blocks:
                      *(cpu_ratio(rounds[a], rounds[b]).text() for a, b in ratios),
                      "/".join(f"{median(rounds[name], 'wakeups'):.3f}" for name in names)])
     return [table(["CPU µs a request", *names, *map("÷".join, ratios), "Wake-ups a request"], rows),
-            text(f"""Lower is better. The load is `redis-benchmark` with 50 clients (`bench/costs.py`). Times and their ratios use
+            text(f"""Lower is better. The load is `redis-benchmark` with 50 clients (`bench/{module}.py`). Times and their ratios use
                  the mean, so that a flush in one round counts. {rounds_line(part)}""")]
 
 
@@ -186,6 +186,30 @@ def types(part: Result) -> Blocks:
                  fields. Each other load has one key, which starts with that many elements; the stream starts empty. `N` stands for
                  `__rand_int__`, and `VALUE` for 100 bytes. `SADD` finds its member there already."""),
             *comparison(part, "redis-benchmark")]
+
+
+def trees(part: Result) -> Blocks:
+    return [text(f"""The writes of the previous section run at depth 16, on one shard. Each load but the last has one key. Keys start
+                 empty, fields and members are drawn from {part['names']:,} names, and pops take what earlier rows have added."""),
+            *costs(part, first_to_others(part), "trees")]
+
+
+def beyond_memory(part: Result) -> Blocks:
+    if not part["cases"]:
+        return ["It needs Kvrocks, which was not installed."]
+    figures = ("CPU µs an element", "cpu_us", 1), ("bytes written an element", "bytes", 1), ("largest resident set, MiB", "peak_bytes", MIB)
+    rows = ([kind, title, *(f"{one[figure] / unit:,.0f}" for one in servers.values()),
+             f"**{servers['Torc'][figure] / servers['Kvrocks'][figure]:.2f}**" if servers["Kvrocks"][figure] else ""]
+            for kind, servers in part["fills"].items() for title, figure, unit in figures)
+    peaks = ", ".join(f"{name} {size / MIB:,.0f} MiB" for name, size in part["peak_bytes"].items())
+    return [text(f"""Torc has `{part['flags']}`, which limits the whole process. Kvrocks has as much for its cache and write buffers:
+                 `{part['kvrocks_flags']}`. One pipelining client adds {part['elements']:,} elements to one key, one a command and in
+                 random order. The hash's values have {part['value_bytes']} bytes. Each fill is measured once, until the server is idle
+                 again; bytes are `write_bytes` of `/proc/PID/io`."""),
+            table(["Filling a", "Figure", "Torc", "Kvrocks", "Torc÷Kvrocks"], rows, labels=2),
+            text(f"""Strings are read uniformly. For the rows "disk", the files are dropped from the page cache before each round.
+                 Largest resident sets: {peaks}."""),
+            *comparison(part)]
 
 
 def large_key(part: Result) -> Blocks:
@@ -332,7 +356,8 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "replication": ("The cost of replication", replication), "idle": ("Idle clusters", idle),
     "failover": ("Failover", failover), "memory": ("Memory and restart", memory),
     "latency": ("Tail latency", tail_latency), "operations": ("Backups", operations),
-    "types": ("Collections", types), "large": ("One large key", large_key), "queues": ("Job queues", queues),
+    "types": ("Collections", types), "trees": ("Pipelined writes of collections", trees), "beyond": ("Beyond memory", beyond_memory),
+    "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues), "one-redis": ("Three nodes as one Redis", one_redis),
     "spreading": ("Spreading a home", spreading), "siblings": ("Siblings", siblings),
     "feed": ("The change feed", feed), "long": ("Long commands", long_commands),
@@ -380,7 +405,7 @@ def method() -> Blocks:
     make bench                                                # the whole page
     make bench ARGS="--only headline --update --within 450"   # the headline, in under eight minutes""",
             text(f"""`--only PART` measures one section, and `--short` takes two short rounds of the main ones. Both leave this page
-                 alone, unless `--update` is given. The parts, in the order of the sections:
+                 alone, unless `--update` is given. `--round SECONDS` changes the length of most rounds. The parts, in the order of the sections:
                  {', '.join(f'`{name}`' for name in SECTIONS)}. The last three run only when they are named: they put 20 GiB
                  into 2 GiB of memory, and 100,000,000 elements into 1 GiB.""")]
 
