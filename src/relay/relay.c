@@ -35,9 +35,6 @@
 #include "route/census.h"
 #include "route/pubsub_backlog.h"
 #include "route/pubsub_nodes.h"
-#include "route/recall.h"
-#include "route/recent.h"
-#include "route/reroute.h"
 #include "route/rpc.h"
 #include "route/script_nodes.h"
 #include "wire/version.h"
@@ -539,100 +536,6 @@ static enum verdict relay_take(struct session *s, struct call *c)
         return VERDICT_DONE;
     }
     return relay_data(s, c);
-}
-
-/* --- sent, and back --- */
-
-/* The request's keys are no longer in the partitions that were noted for the session's token. */
-static void touch_new_layout(struct session *s, struct slice request)
-{
-    struct machine_opened o;
-    CHECK(machine_bytes_open(request, &o)); /* this node encoded it */
-    session_touch_all(s, o.dbs);
-}
-
-static void answered(struct relay *y)
-{
-    struct gather *g = &y->gather;
-    uint64_t now_us = front_now_us(g->front);
-    const struct gather_command *commands = (const struct gather_command *)g->commands.data;
-    uint64_t count = g->commands.len / sizeof(*commands), writes = 0;
-    for (uint64_t i = 0; i < count; i++)
-        writes += commands[i].command != NULL && command_may_commit(commands[i].command);
-    struct recent *recent = g->front->reach->recent;
-    if (count > writes)
-        recent_add(&recent[RECENT_READS], now_us, now_us - y->begin_us, count - writes);
-    if (writes > 0)
-        recent_add(&recent[RECENT_WRITES], now_us, now_us - y->begin_us, writes);
-    relay_timed(y, now_us - y->begin_us);
-    if (unlikely(y->scripts > 0))
-        relay_scripts_took(y, now_us - y->begin_us);
-}
-
-static void on_done(void *owner);
-
-/* The relay's unsent route, or the questions that must precede it. */
-static struct route *first_route(struct relay *y)
-{
-    if (unlikely(y->numbered) && (y->recall = recall_questions(y->route)) != NULL)
-        return y->recall;
-    return y->route;
-}
-
-/* What was sent last is over. Returns the route that has to follow it, or NULL. */
-static struct route *next_route(struct relay *y)
-{
-    struct session *s = y->gather.session;
-    if (unlikely(y->recall != NULL)) {
-        recall_take(y->route, y->recall);
-        route_free(y->recall);
-        y->recall = NULL;
-        return y->route;
-    }
-    enum txn_outcome outcome = y->txn != NULL ? txn_outcome(y->txn) : TXN_DONE;
-    if (y->txn != NULL && unlikely(txn_rehomed(y->txn)))
-        touch_new_layout(s, txn_command(y->txn));
-    if (unlikely(outcome == TXN_YIELDED || outcome == TXN_CONTENDED)) {
-        bool writes = !txn_is_read(y->txn); /* a read may be past its first deadline (txn_peek.c) */
-        (outcome == TXN_YIELDED ? relay_script_to_lane : relay_spread_instead)(y);
-        if (writes)
-            route_hurries(y->route, y->begin_us + timing_command_us(y->gather.front->node));
-        return first_route(y);
-    }
-    if (likely(!reroute_needed(y->route)))
-        return NULL;
-    touch_new_layout(s, route_command(y->route, 0)); /* all items are of one keyspace */
-    y->route = reroute(y->route, s->token);
-    y->numbered = true; /* the try of a blocking command may have become a repeat */
-    return first_route(y);
-}
-
-static bool is_answered(struct relay *y)
-{
-    for (struct route *r; (r = next_route(y)) != NULL;)
-        if (!route_go(r, on_done, y))
-            return false;
-    answered(y);
-    return true;
-}
-
-static void on_done(void *owner)
-{
-    struct relay *y = owner;
-    if (is_answered(y))
-        gather_back(&y->gather);
-}
-
-static bool relay_send(struct gather *g)
-{
-    struct relay *y = container_of(g, struct relay, gather);
-    y->begin_us = front_now_us(g->front);
-    if (unlikely(y->flags & CMD_PUSH))
-        relay_mark_pushes(y);
-    if (unlikely(g->session->unconfirmed_us != 0) && y->txn == NULL)
-        route_hurries(y->route, unconfirmed_take_due_us(g->session));
-    bool over = y->txn != NULL ? txn_go(y->txn, on_done, y) : route_go(first_route(y), on_done, y);
-    return over && is_answered(y);
 }
 
 static const struct gather_ops gather_ops = {

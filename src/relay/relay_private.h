@@ -1,6 +1,7 @@
 /* Inside of relay*.c:
  *
- *   relay.c          what is gathered, sent, and answered at home
+ *   relay.c          what is gathered, and answered at home
+ *   relay_send.c     sending, and sending again by another route
  *   relay_reply.c    replies, from what came back
  *   relay_special.c  WATCH, EXEC, AT, RECEIPT, and what is of all partitions
  *   relay_script.c   EVAL and its kin
@@ -80,6 +81,7 @@ bool relay_fits(struct session *s, struct call *c);                /* else it is
 enum verdict relay_txn_gathered(struct session *s, struct call *c, struct relay *y,
                                 struct buffer *bytes);
 struct relay *relay_get(struct session *s);
+bool relay_send(struct gather *g); /* for gather.h */
 /* The reply of one command: what gather.h calls. */
 bool relay_reply(struct gather *g, const struct gather_command *command);
 void relay_timed(struct relay *y, uint64_t took_us);
