@@ -49,6 +49,16 @@ static bool item_awaits_pages(struct serve_item *i, struct group *g)
     return st != 0;
 }
 
+/* After found-anew, a spread cancels if no replica here has its switch (reshard_pages.h). A replica
+ * that has data but can't serve must not count as absent then. */
+static bool probe_must_wait(const struct serve_item *i, const struct group *g,
+                            const struct group_status *status)
+{
+    struct machine_opened o;
+    return (status->state != GROUP_RUNNING || group_applied(g) > 0) &&
+           machine_bytes_open(i->request.command, &o) && o.op == MACHINE_FILLED;
+}
+
 void serve_local(struct serve_item *i, struct group *g)
 {
     struct serve_batch *b = i->batch;
@@ -61,7 +71,10 @@ void serve_local(struct serve_item *i, struct group *g)
     if (!filled && serve_awaits_replica(i, CREATED_US))
         return; /* a view that has just come is acted on at the end of the turn */
     if (!filled || status.state != GROUP_RUNNING) {
-        serve_refuse(i, "NOREPLICA this node has no replica of the key's partition");
+        if (g != NULL && probe_must_wait(i, g, &status))
+            serve_refuse(i, SERVE_BEHIND_TEXT);
+        else
+            serve_refuse(i, "NOREPLICA this node has no replica of the key's partition");
         return;
     }
     if (unlikely(group_applied(g) < i->request.index)) {

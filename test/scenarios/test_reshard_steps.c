@@ -176,6 +176,16 @@ static void test_found_anew_follows_the_gates(void **state)
     assert_true(serves());
 }
 
+static void test_found_anew_waits_for_a_stopped_replica(void **state)
+{
+    uint32_t next = inherit_sealed_attempt();
+    assert_int_equal(propose(1, MACHINE_CLOSE, next, slice_str("")), MACHINE_DONE);
+    group_damaged(groups_find(host_of(&rig, 1)->on.groups, 1), ST_CORRUPT);
+    host_view(host_of(&rig, 1));
+    rig_run(&rig, 10000000);
+    assert_int_equal(zero()->next, next);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -183,6 +193,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_malformed_page_puts_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_seal_belongs_to_its_attempt, setup, teardown),
         cmocka_unit_test_setup_teardown(test_found_anew_follows_the_gates, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_found_anew_waits_for_a_stopped_replica, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
