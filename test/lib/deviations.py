@@ -63,6 +63,7 @@ class Deviation:
         self.only = re.compile(entry["only"].encode("latin-1")) if "only" in entry else None
         # A deviation that only some seeds meet can't be asked to appear in every run.
         self.rare = entry.get("rare", False)
+        self.peer = re.compile(entry.get("peer", ""))
         self.used = 0
 
     def allows(self, command, redis, torc):
@@ -73,7 +74,8 @@ class Deviation:
 
 
 class Table:
-    def __init__(self, text=None):
+    def __init__(self, text=None, peer="redis 7.0"):
+        self.peer = peer
         if text is None:
             with open(TABLE, "rb") as file:
                 text = file.read().decode()
@@ -86,13 +88,13 @@ class Table:
         """The first entry that allows this difference, or None."""
         line = b" ".join(args)
         for entry in self.entries:
-            if entry.allows(line, redis, torc):
+            if entry.peer.match(self.peer) and entry.allows(line, redis, torc):
                 entry.used += 1
                 return entry
         return None
 
     def unused(self):
-        return [entry.name for entry in self.entries if not entry.used and not entry.rare]
+        return [entry.name for entry in self.entries if not entry.used and not entry.rare and entry.peer.match(self.peer)]
 
     def document(self):
         def cell(text):

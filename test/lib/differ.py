@@ -7,7 +7,7 @@ import socket
 import time
 
 import normalise
-from report import Failure, short, wait_for
+from report import Failure, check, short, wait_for
 from resp import Closed, Conn, encode, parse
 
 CLOSED = b"<closed>"
@@ -153,6 +153,14 @@ class Differ:
             for side in self.sides:
                 side.close()
         return self.mismatches
+
+    def check(self, script, protocol, generator):
+        """Runs the script, and fails for any mismatch."""
+        before = self.replies
+        mismatches = self.run(script, protocol, generator)
+        check(not mismatches, "%d differences in %d replies:\n%s", len(mismatches), self.replies - before, "\n".join(map(str, mismatches)))
+        check(self.replies > before, "the script compared nothing")
+        print("     %d replies" % (self.replies - before))
 
     def clean(self):
         for side in self.sides:

@@ -21,14 +21,22 @@ A line may begin with directives:
     @before COMMAND      runs COMMAND before each following command (alone: forget all)
     @after COMMAND       runs COMMAND after each following command (alone: forget all)
     @protocols 2 3       the protocols this script is run with (default: both)
+    @peers redis 8.0     diff_current: the products that it is compared with, and their oldest versions (default: redis 7.4 valkey 8.0)
+    @ways MULTI script   diff_current: also runs it with each command inside MULTI, or inside a script
     @random PROFILE N    N commands of a generator, from SEED
     = "bytes"            the expected reply of the line above (scripts without Redis), raw
     =~ regex             the same, as a regular expression over the raw bytes
 """
 
+import glob
 import itertools
+import os
 import re
 
+import names
+from report import check
+
+SCRIPTS = os.path.join(names.ROOT, "test", "diff")
 ALTERNATION = re.compile(r"\{([^{}]*\|[^{}]*)\}")
 REPEAT = re.compile(r"^<(.+)\*(\d+)>$", re.S)
 ESCAPES = {"n": 10, "r": 13, "t": 9, "b": 8, "a": 7}
@@ -64,6 +72,8 @@ class Script:
     def __init__(self, name):
         self.name = name
         self.protocols = [2, 3]
+        self.peers = {"redis": "7.4", "valkey": "8.0"}
+        self.ways = []
         self.steps = []
 
 
@@ -150,6 +160,10 @@ class _Parser:
             steps[-1].expected = split_words(line[2:])[0]
         elif line.startswith("@protocols "):
             self.script.protocols = [int(word) for word in line.split()[1:]]
+        elif line.startswith("@peers "):
+            self.script.peers = dict(zip(line.split()[1::2], line.split()[2::2]))
+        elif line.startswith("@ways "):
+            self.script.ways = line.split()[1:]
         elif line.split()[0] in ("@before", "@after"):
             hooks = self.before if line.startswith("@before") else self.after
             rest = line.split(None, 1)[1:]
@@ -217,3 +231,13 @@ class _Parser:
 
 def parse_script(name, text):
     return _Parser(name, text).script
+
+
+def load(pattern):
+    scripts = []
+    for path in sorted(glob.glob(os.path.join(SCRIPTS, pattern))):
+        with open(path, encoding="latin-1") as file:
+            name = os.path.splitext(os.path.relpath(path, SCRIPTS))[0]
+            scripts.append(parse_script(name, file.read()))
+    check(scripts, "no scripts found: %s", pattern)
+    return scripts
