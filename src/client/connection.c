@@ -227,8 +227,11 @@ int connection_take_socket(struct connection *c, struct tls **ret_tls)
 
 void connection_queue(struct connection *c, size_t argc, const struct slice *argv)
 {
-    if (c->sent == c->out.len) {
-        buffer_clear(&c->out);
+    /* A pipeline to a slower server never drains, so sent bytes are dropped before that. */
+    size_t unsent = connection_unsent_bytes(c);
+    if (c->sent > unsent) {
+        memmove(c->out.data, c->out.data + c->sent, unsent);
+        c->out.len = unsent;
         c->sent = 0;
     }
     buffer_printf(&c->out, "*%zu\r\n", argc);
