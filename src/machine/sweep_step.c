@@ -3,7 +3,6 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "machine/machine_private.h"
-#include "store/engine_reclaim.h"
 
 /* --- row access, standalone or in a group --- */
 
@@ -127,7 +126,6 @@ static void erase_nodes(const struct rows *rows, const struct sweep_step *step)
             sweep_node_key(rows->shard, &step->object, nodes_key(bytes, step->object.id, number));
         erase(rows, &key);
     }
-    engine_reclaim_note(rows->shard->engine, count);
     metrics_add(&rows->shard->node->metrics[rows->shard->id].sweep_nodes, count);
 }
 

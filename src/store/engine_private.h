@@ -145,7 +145,9 @@ struct engine_drop {
 
 struct engine_reclaim {
     enum { RECLAIM_COUNTS, RECLAIM_FLUSHES, RECLAIM_TIDIES } state;
-    uint64_t rows, due_ms; /* deleted since it last flushed */
+    uint64_t rows;         /* freed since it last flushed */
+    uint64_t checked_rows; /* `rows` at the last check */
+    uint64_t due_ms;       /* of the next check */
     uint64_t lsn;          /* that it waits for */
     unsigned repeats;      /* compactions that it will still ask for */
     uint64_t repeat_ms;    /* when the next of them is due */
@@ -332,6 +334,9 @@ void engine_flushes_read(struct engine *e); /* nobody does any more */
 /* Drops. */
 void engine_drops_turn(struct engine *e);
 void engine_reclaim_turn(struct engine *e);
+/* Accounts for the put or delete of a tree node. `tally` is that of its keyspace. */
+void engine_reclaim_note(struct engine *e, const struct engine_tally *tally,
+                         const struct table_before *before, const struct record *after);
 void engine_drops_start(struct engine *e); /* the tier's part; while no flush runs */
 bool engine_drops_has(const struct engine *e, uint32_t keyspace);
 struct flush_dropped engine_drops_set(const struct engine *e);

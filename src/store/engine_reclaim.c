@@ -1,21 +1,38 @@
-#include "store/engine_reclaim.h"
-
+/* Gives disk space back after collections have shrunk or were swept. Tombstones are small, so in an
+ * idle engine they would neither fill the table nor cause a compaction. Once the shrinking pauses,
+ * and covers a large part of the tier, the engine flushes and requests compactions.
+ *
+ * Growth is subtracted, because it causes compactions by itself. So a queue of steady length
+ * requests none, and does not delay those for other keys. */
 #include "store/engine_scan.h"
 
-#define PAUSE_MS 1000  /* time without deletes before reclaiming starts */
-#define CHECK_MS 60000 /* interval between checks of the tier's size */
+#define ROW_BYTES  2048 /* a long tree node counts as one row for each of these */
+#define PAUSE_MS   1000 /* shrinking has paused if this time has freed at most PAUSE_ROWS */
+#define PAUSE_ROWS 64
+#define CHECK_MS   10000 /* interval between checks of the tier's size */
 
 /* A requested compaction moves tombstones down by only one level. So the request is repeated until
  * the tier fails to shrink REPEATS times in a row, once for each possible level. */
 #define REPEATS   6
 #define REPEAT_MS 10000
 
-void engine_reclaim_note(struct engine *e, uint64_t rows)
+static uint64_t rows_of(uint64_t bytes)
 {
-    if (e->tier == NULL)
-        return;
-    e->reclaim.rows += rows;
-    e->reclaim.due_ms = e->now_ms + PAUSE_MS;
+    return bytes > ROW_BYTES ? bytes / ROW_BYTES : 1;
+}
+
+void engine_reclaim_note(struct engine *e, const struct engine_tally *tally,
+                         const struct table_before *before, const struct record *after)
+{
+    uint64_t added = after->flags & RECORD_TOMBSTONE ? 0 : rows_of(after->value.len);
+    uint64_t freed = e->reclaim.rows;
+    if (before->known == TABLE_LIVE)
+        freed += rows_of(before->value_bytes);
+    else if (before->known == TABLE_UNKNOWN && added == 0) /* assume the average size */
+        freed += tally->live > 0 && tally->bytes > 0
+                     ? rows_of((uint64_t)(tally->bytes / tally->live))
+                     : 1;
+    e->reclaim.rows = freed > added ? freed - added : 0;
 }
 
 static void tidy_run(struct work *work)
@@ -60,9 +77,13 @@ void engine_reclaim_turn(struct engine *e)
         tidy_begin(e);
     if (likely(r->rows < SCAN_DEAD_ROWS) || r->state != RECLAIM_COUNTS || e->now_ms < r->due_ms)
         return;
+    bool shrinks = r->rows > r->checked_rows + PAUSE_ROWS;
+    r->checked_rows = r->rows;
+    r->due_ms = e->now_ms + (shrinks ? PAUSE_MS : CHECK_MS);
+    if (shrinks)
+        return;
     struct tier_stats stats;
     e->tier->ops->stats(e->tier, &stats);
-    r->due_ms = e->now_ms + CHECK_MS;
     if (!scan_dead_many(r->rows, 0, stats.disk_bytes))
         return;
     *r = (struct engine_reclaim){.state = RECLAIM_FLUSHES, .lsn = e->lsn};

@@ -10,7 +10,6 @@
 #include "ring/slot.h"
 #include "store/engine.h"
 #include "store/engine_keyspaces.h"
-#include "store/engine_reclaim.h"
 
 #ifndef FAKE_PARTITIONS_MAX
 #define FAKE_PARTITIONS_MAX 16384
@@ -327,10 +326,6 @@ int engine_peek_active(struct engine *e, const struct key *key, struct record *r
 int engine_load(struct engine *e, const struct key *key, struct record *ret_record)
 {
     return engine_look(e, key, ret_record);
-}
-
-void engine_reclaim_note(struct engine *e, uint64_t rows)
-{
 }
 
 void engine_warm(struct engine *e)
