@@ -10,12 +10,12 @@
 #include "call/handlers.h"
 #include "call/refusal.h"
 #include "handlers/zset.h"
+#include "types/collection_load.h"
 #include "types/type_set.h"
 #include "types/type_zset.h"
 
 #define LOOK_AHEAD_MIN   256 /* members; see filter() */
 #define LOOK_AHEAD_TIMES 8
-#define SORTED_BYTES_MAX (64u << 20) /* items and members of unite_sorted() */
 
 enum operation { UNION, INTER, DIFF };
 enum output { TO_REPLY, TO_KEY, TO_COUNT };
@@ -38,7 +38,7 @@ struct combination {
     struct source *sources; /* in argument order */
     struct source **order;  /* in processing order */
 
-    struct collection *result; /* NULL with TO_COUNT */
+    struct collection_load result; /* it has no collection with TO_COUNT */
     uint64_t matches;
 };
 
@@ -180,8 +180,9 @@ static bool source_find(struct source *source, struct slice member, double *ret_
 
 /* --- combining --- */
 
-static double aggregate(const struct combination *all, double so_far, double score)
+static double aggregate(const void *ctx, double so_far, double score)
 {
+    const struct combination *all = ctx;
     if (all->aggregate == AGGREGATE_SUM)
         return zero_if_nan(so_far + score);
     return (all->aggregate == AGGREGATE_MIN ? score < so_far : score > so_far) ? score : so_far;
@@ -194,85 +195,22 @@ static bool run_failed(const struct combination *all)
 
 static void add_to_result(struct combination *all, struct element element)
 {
-    double old;
     all->matches++;
-    if (all->result == NULL || run_failed(all))
-        return;
-    if (all->type == TYPE_SET) {
-        type_set_add(all->result, element.member);
-        return;
-    }
-    if (all->operation == UNION && type_zset_score(all->result, element.member, &old))
-        element.score = aggregate(all, old, element.score);
-    type_zset_set(all->result, element.member, element.score);
+    if (all->output != TO_COUNT)
+        collection_load_add(&all->result, &element);
 }
 
 static void unite(struct combination *all)
 {
     struct collection_walk walk;
     struct element element;
+    all->result.combine = aggregate;
+    all->result.ctx = all;
     for (int i = 0; i < all->count; i++) {
         collection_walk(&all->order[i]->key.collection, 0, UINT64_MAX, false, &walk);
         while (source_next(all->order[i], &walk, &element))
             add_to_result(all, element);
     }
-}
-
-/* Whether a union of sorted sets is sure to be a tree, and its sources are small enough to sort. */
-static bool is_sortable(const struct combination *all)
-{
-    const struct nodes *largest = &all->order[all->count - 1]->key.collection.nodes;
-    uint64_t bytes = 0;
-    for (int i = 0; i < all->count && bytes <= SORTED_BYTES_MAX; i++) {
-        struct leaf_ref root = all->order[i]->key.collection.nodes.head.roots[TREE_FIRST];
-        bytes += root.bytes + root.count * sizeof(struct zset_item);
-    }
-    return bytes <= SORTED_BYTES_MAX &&
-           largest->head.roots[TREE_FIRST].bytes > largest->rows->sizes.inline_bytes;
-}
-
-static int by_prefix(const void *a, const void *b, const void *context)
-{
-    const struct zset_item *x = a, *y = b;
-    if (x->prefix != y->prefix)
-        return x->prefix < y->prefix ? -1 : 1;
-    return slice_compare(x->member, y->member);
-}
-
-/* Like unite(), but sorts the elements and builds each tree at once, which is several times faster.
- * The sort is stable, so scores are aggregated in the order of the sources. */
-static void unite_sorted(struct call *c, struct combination *all)
-{
-    BUFFER_AUTO struct buffer list = {0};
-    struct collection_walk walk;
-    struct element e;
-    nodes_new_object(&all->result->nodes);
-    for (int i = 0; i < all->count; i++) {
-        collection_walk(&all->order[i]->key.collection, 0, UINT64_MAX, false, &walk);
-        while (source_next(all->order[i], &walk, &e)) {
-            const struct zset_item item = {element_hash(&all->result->nodes.head, e.member),
-                                           e.member, e.score};
-            buffer_append(&list, &item, sizeof(item));
-        }
-    }
-    elements_sort(c, &list, sizeof(struct zset_item), by_prefix, NULL);
-    if (run_failed(all))
-        return;
-    struct zset_item *items = (struct zset_item *)(void *)list.data;
-    size_t count = 0;
-    for (size_t i = 0; i < list.len / sizeof(*items); i++) {
-        if (count > 0 && by_prefix(&items[count - 1], &items[i], NULL) == 0)
-            items[count - 1].score = aggregate(all, items[count - 1].score, items[i].score);
-        else
-            items[count++] = items[i];
-    }
-    type_zset_build(all->result, TREE_SECOND, items, count);
-    for (size_t i = 0; i < count; i++)
-        items[i].prefix = element_score_bits(items[i].score);
-    list.len = count * sizeof(*items);
-    elements_sort(c, &list, sizeof(*items), by_prefix, NULL);
-    if (!run_failed(all))
-        type_zset_build(all->result, TREE_FIRST, (const void *)list.data, count);
 }
 
 /* Whether all other sources have the member, or for a difference none. After a cold node the answer
@@ -325,20 +263,19 @@ static void combine(struct call *c, enum head_type type, enum operation operatio
     if (output == TO_KEY) {
         if (!call_open_anew(c, call_key(c, 1), type, &target))
             return;
-        all.result = &target.collection;
+        all.result.to = &target.collection;
     } else if (output == TO_REPLY) {
         const struct nodes *any = &all.sources[0].key.collection.nodes;
         collection_open(&unsaved, any->rows, any->owner, type, NULL);
-        all.result = &unsaved;
+        all.result.to = &unsaved;
     }
-    if (operation != UNION)
-        filter(&all);
-    else if (type == TYPE_ZSET && is_sortable(&all))
-        unite_sorted(c, &all);
-    else
+    if (operation == UNION)
         unite(&all);
+    else
+        filter(&all);
+    collection_load_flush(&all.result);
 
-    uint64_t count = all.result != NULL ? collection_count(all.result) : all.matches;
+    uint64_t count = output != TO_COUNT ? collection_count(all.result.to) : all.matches;
     if (output == TO_KEY)
         call_save(c, &target, event);
     if (output != TO_REPLY)

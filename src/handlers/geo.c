@@ -5,6 +5,7 @@
 #include "base/number.h"
 #include "call/handlers.h"
 #include "handlers/zset.h"
+#include "types/collection_load.h"
 #include "types/geohash.h"
 #include "types/type_zset.h"
 
@@ -386,9 +387,12 @@ static void store_matches(struct call *c, const struct search *s, const struct m
     OPEN_KEY_AUTO struct open_key target = {0};
     if (!call_open_anew(c, call_key(c, s->target_arg), TYPE_ZSET, &target))
         return;
-    for (size_t i = 0; i < count && call_going(c); i++)
-        type_zset_set(&target.collection, matches[i].member,
-                      s->stores_distance ? matches[i].distance_m / s->unit_m : matches[i].score);
+    struct collection_load load = {.to = &target.collection};
+    for (size_t i = 0; i < count && call_going(c); i++) {
+        double score = s->stores_distance ? matches[i].distance_m / s->unit_m : matches[i].score;
+        collection_load_add(&load, &(struct element){.member = matches[i].member, .score = score});
+    }
+    collection_load_flush(&load);
     call_save(c, &target, s->form >= FORM_SEARCH ? EVENT_GEOSEARCHSTORE : EVENT_GEORADIUSSTORE);
     reply_int(c, (int64_t)count);
 }

@@ -10,8 +10,8 @@
 
 #include "call/handlers.h"
 #include "handlers/elements.h"
+#include "types/collection_load.h"
 #include "types/type_hash.h"
-#include "types/type_list.h"
 
 #define ROUND_BYTES 4096 /* one call_going() for each chunk of this size in a weight */
 
@@ -263,6 +263,7 @@ static void deliver(struct call *c, struct sort *s, struct rank_range range)
     const struct item *items = (const struct item *)(const void *)s->items.data;
     const struct pattern *gets = (const struct pattern *)(const void *)s->gets.data;
     uint64_t each = s->gets.len / sizeof(*gets), total = range.count * each;
+    struct collection_load load = {.to = &s->target.collection};
     CHECK((range.first + range.count) * sizeof(*items) <= s->items.len);
     if (s->target_arg == 0)
         reply_array(c, total);
@@ -271,13 +272,14 @@ static void deliver(struct call *c, struct sort *s, struct rank_range range)
         if (c->trees->status != 0)
             continue;
         if (s->target_arg != 0)
-            type_list_insert(&s->target.collection, n, buffer_slice(&s->value));
+            collection_load_add(&load, &(struct element){.member = buffer_slice(&s->value)});
         else if (found)
             reply_bulk(c, buffer_slice(&s->value));
         else
             reply_null(c);
     }
     if (s->target_arg != 0) {
+        collection_load_flush(&load);
         call_save(c, &s->target, EVENT_SORTSTORE);
         reply_int(c, (int64_t)total);
     }

@@ -2,8 +2,6 @@
  * commands that combine several keys in combine.c. */
 #include "handlers/zset.h"
 
-#include <ctype.h>
-#include <errno.h>
 #include <math.h>
 #include <stdlib.h>
 
@@ -19,32 +17,9 @@ static bool open_zset(struct call *c, struct open_key *ret_zset)
 
 /* --- scores --- */
 
-/* number_parse_float() would round twice, and has the range of a long double. */
-static bool parse_score(struct slice text, double *ret_score)
-{
-    BUFFER_AUTO struct buffer copy = {0};
-    int64_t integer;
-    char *end;
-    if (number_parse_i64(text, &integer) == 0) {
-        *ret_score = (double)integer;
-        return true;
-    }
-    if (text.len == 0 || isspace(text.data[0]))
-        return false;
-    buffer_append_slice(&copy, text);
-    buffer_append_u8(&copy, '\0');
-    errno = 0;
-    double score = strtod((char *)copy.data, &end);
-    if (end != (char *)copy.data + text.len || isnan(score) ||
-        (errno == ERANGE && (isinf(score) || score == 0)))
-        return false;
-    *ret_score = score;
-    return true;
-}
-
 bool call_arg_score(struct call *c, int i, const char *error, double *ret_score)
 {
-    if (parse_score(call_arg(c, i), ret_score))
+    if (element_parse_score(call_arg(c, i), ret_score))
         return true;
     reply_error(c, "%s", error != NULL ? error : "ERR value is not a valid float");
     return false;

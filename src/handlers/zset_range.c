@@ -5,6 +5,7 @@
 
 #include "call/handlers.h"
 #include "handlers/elements.h"
+#include "types/collection_load.h"
 #include "types/type_zset.h"
 
 enum range_by { BY_RANK, BY_SCORE, BY_MEMBER };
@@ -205,8 +206,10 @@ void cmd_zrangestore(struct call *c)
     if (!source.found)
         call_event(c, EVENT_KEYMISS, source.key);
     collection_walk(&source.collection, ranks.first, ranks.count, false, &walk);
+    struct collection_load load = {.to = &target.collection};
     while (collection_next(&walk, &element))
-        type_zset_set(&target.collection, element.member, element.score);
+        collection_load_add(&load, &element);
+    collection_load_flush(&load);
     call_save(c, &target, EVENT_ZRANGESTORE);
     reply_int(c, (int64_t)ranks.count);
 }

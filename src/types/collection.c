@@ -64,7 +64,7 @@ bool collection_at(struct collection *c, uint64_t rank, struct element *ret_elem
 
 static enum head_tree hashed_tree(const struct collection *c)
 {
-    return c->nodes.head.type == TYPE_ZSET ? TREE_SECOND : TREE_FIRST;
+    return element_member_tree(&c->nodes.head);
 }
 
 bool collection_seek_member(struct collection *c, struct slice member, struct tree_path *path)
@@ -131,19 +131,18 @@ void collection_remove(struct collection *c, uint64_t first, uint64_t count)
 
 /* --- from inline to tree, and copies --- */
 
-static bool outgrows_inline(const struct nodes *n)
+bool collection_outgrows_inline(const struct head *head, const struct tree_sizes *sizes)
 {
-    const struct tree_sizes *sizes = &n->rows->sizes;
-    const struct leaf_ref *leaf = &n->head.roots[TREE_FIRST];
-    if (n->head.type == TYPE_HASH)
+    const struct leaf_ref *leaf = &head->roots[TREE_FIRST];
+    if (head->type == TYPE_HASH)
         return leaf->count > sizes->hash_inline_fields || leaf->bytes > sizes->hash_inline_bytes;
-    return leaf->bytes + n->head.roots[TREE_SECOND].bytes > sizes->inline_bytes;
+    return leaf->bytes + head->roots[TREE_SECOND].bytes > sizes->inline_bytes;
 }
 
 void collection_grow(struct collection *c, collection_add_fn *add)
 {
     struct nodes *n = &c->nodes;
-    if (!n->head.is_inline || !outgrows_inline(n))
+    if (!n->head.is_inline || !collection_outgrows_inline(&n->head, &n->rows->sizes))
         return;
     BUFFER_AUTO struct buffer leaf = {0};
     const struct head old = n->head;
@@ -164,7 +163,7 @@ void collection_grow_stream(struct collection *c)
     struct buffer leaves[TREES] = {0};
     struct leaf_entry entry;
     struct tree_path path;
-    if (!n->head.is_inline || !outgrows_inline(n))
+    if (!n->head.is_inline || !collection_outgrows_inline(&n->head, &n->rows->sizes))
         return;
     for (int tree = 0; tree < TREES; tree++)
         buffer_append_slice(&leaves[tree], n->head.leaves[tree]);

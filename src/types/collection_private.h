@@ -15,6 +15,8 @@ bool collection_seek_member(struct collection *c, struct slice member, struct tr
 /* For hashes and sets. Also returns false if the member is absent. */
 bool collection_remove_member(struct collection *c, struct slice member);
 
+/* Whether the leaves that the roots describe are too large for the inline form. */
+bool collection_outgrows_inline(const struct head *head, const struct tree_sizes *sizes);
 /* Call collection_grow() after adding or replacing an entry. If the inline form has become too
  * large, it starts a tree and passes each element to `add`. */
 typedef void collection_add_fn(struct collection *c, const struct element *element);

@@ -3,11 +3,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "types/collection_load.h"
 #include "types/rdb_stream.h"
-#include "types/type_hash.h"
-#include "types/type_list.h"
-#include "types/type_set.h"
-#include "types/type_zset.h"
 
 #define FOOTER_BYTES             10
 #define VERSION_MAX_BEFORE_TYPES 12
@@ -86,22 +83,6 @@ bool dump_needs_types(struct slice payload)
            (payload.data[0] != RDB_STRING || version > VERSION_MAX_BEFORE_TYPES);
 }
 
-/* This and add_piece() return false for a duplicate. */
-static bool add_element(struct collection *c, const struct element *element)
-{
-    switch (c->nodes.head.type) {
-    case TYPE_HASH:
-        return type_hash_set(c, element->member, element->value);
-    case TYPE_SET:
-        return type_set_add(c, element->member);
-    case TYPE_ZSET:
-        return type_zset_set(c, element->member, element->score);
-    default:
-        type_list_insert(c, collection_count(c), element->member);
-        return true;
-    }
-}
-
 static void add_entry(struct collection *c, struct stream_entry entry)
 {
     if (entry.words > ELEMENT_BYTES_MAX) { /* bounds the allocation below */
@@ -114,11 +95,14 @@ static void add_entry(struct collection *c, struct stream_entry entry)
     type_stream_append(c, entry.id, words, entry.words);
 }
 
-static bool add_piece(struct collection *c, const struct piece *piece)
+/* Returns false for a duplicate. */
+static bool add_piece(struct collection_load *load, const struct piece *piece)
 {
+    struct collection *c = load->to;
     switch (piece->kind) {
     case PIECE_ELEMENT:
-        return add_element(c, &piece->element);
+        collection_load_add(load, &piece->element);
+        return !load->repeated;
     case PIECE_ENTRY:
         add_entry(c, piece->entry);
         return true;
@@ -137,9 +121,9 @@ static bool add_piece(struct collection *c, const struct piece *piece)
 
 static int on_piece(void *ctx, const struct piece *piece)
 {
-    struct dump_target *to = ctx;
-    bool is_new = add_piece(to->collection, piece);
-    if (to->collection->nodes.rows->status != 0)
+    struct collection_load *load = ctx;
+    bool is_new = add_piece(load, piece);
+    if (load->to->nodes.rows->status != 0)
         return ST_AGAIN;
     return is_new ? 0 : ST_CORRUPT;
 }
@@ -147,7 +131,8 @@ static int on_piece(void *ctx, const struct piece *piece)
 int dump_decode(struct slice payload, struct dump_target *to)
 {
     struct rdb_in in = open_payload(payload);
-    struct rdb_value value = {.in = &in, .visit = on_piece, .ctx = to};
+    struct collection_load load = {.to = to->collection};
+    struct rdb_value value = {.in = &in, .visit = on_piece, .ctx = &load};
     if (in.status != 0 || !rdb_version_is_known(in.version) ||
         (to->as_before_types && in.version > VERSION_MAX_BEFORE_TYPES) ||
         bytes_get_u64(payload.data + payload.len - 8) !=
@@ -164,7 +149,9 @@ int dump_decode(struct slice payload, struct dump_target *to)
         rdb_read_string(&in, to->string);
     else
         rdb_value_read(&value, rdb_type);
-    if (!rdb_require(&in, in.ready.len == 0, NULL))
+    if (!collection_load_flush(&load))
+        return ST_AGAIN;
+    if (!rdb_require(&in, in.ready.len == 0 && !load.repeated, NULL))
         return in.status == ST_VERSION ? ST_CORRUPT : in.status;
     memcpy(to->refusal, value.refusal, sizeof(to->refusal));
     return value.refusal[0] != '\0' ? ST_UNSUPPORTED : 0;

@@ -28,9 +28,19 @@ struct element {
 
 uint32_t element_hash(const struct head *head, struct slice member);
 uint64_t element_score_bits(double score);
+bool element_parse_score(struct slice text, double *ret_score); /* as ZADD does */
+
+/* The tree in which a member is looked up. */
+static inline enum head_tree element_member_tree(const struct head *head)
+{
+    return head->type == TYPE_ZSET ? TREE_SECOND : TREE_FIRST;
+}
 
 /* Whether this tree's keys begin with a hash. */
 bool element_is_hashed(const struct head *head, enum head_tree tree);
 /* Returns false if the entry is malformed. */
 bool element_decode(const struct head *head, enum head_tree tree, struct leaf_entry entry,
                     struct element *ret_element);
+/* Appends the element's entry to a leaf. */
+void element_append(struct buffer *out, const struct head *head, enum head_tree tree,
+                    const struct element *element);

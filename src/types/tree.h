@@ -58,8 +58,6 @@ bool tree_seek_range(struct nodes *n, enum head_tree tree, uint64_t rank, uint64
 void tree_insert(struct tree_path *path, struct leaf_entry entry);
 void tree_replace(struct tree_path *path, struct slice value);
 void tree_remove(struct tree_path *path);
-/* Fills an empty tree that is not inline. `entries` are in order, and have the format of a leaf. */
-void tree_build(struct nodes *n, enum head_tree tree, struct slice entries);
 /* Leaves that lie wholly in the range are dropped without being read. */
 void tree_remove_range(struct nodes *n, enum head_tree tree, uint64_t first, uint64_t count);
 

@@ -272,14 +272,6 @@ void tree_insert(struct tree_path *path, struct leaf_entry entry)
     rewrite(path, depth, change);
 }
 
-void tree_build(struct nodes *n, enum head_tree tree, struct slice entries)
-{
-    CHECK(tree_count(n, tree) == 0);
-    buffer_clear(&n->scratch);
-    split_entries(n, &(struct tree_node){.tree = tree}, (struct slice){0}, entries);
-    set_root(n, tree, 0);
-}
-
 static int64_t found_bytes(const struct tree_path *path)
 {
     CHECK(path->found);

@@ -121,26 +121,6 @@ bool type_zset_set(struct collection *c, struct slice member, double score)
     return !index.found;
 }
 
-void type_zset_build(struct collection *c, enum head_tree tree, const struct zset_item *items,
-                     size_t count)
-{
-    BUFFER_AUTO struct buffer entries = {0};
-    uint8_t prefix[sizeof(uint64_t)], score[ELEMENT_SCORE_BYTES];
-    size_t prefix_len = tree == TREE_FIRST ? ELEMENT_SCORE_BYTES : ELEMENT_HASH_BYTES;
-    struct slice value = slice_make(score, tree == TREE_FIRST ? 0 : sizeof(score));
-    for (size_t i = 0; i < count; i++) {
-        bytes_put_be64(prefix, items[i].prefix);
-        bytes_put_be64(score, element_score_bits(items[i].score));
-        buffer_clear(&c->key);
-        buffer_append(&c->key, prefix + sizeof(prefix) - prefix_len, prefix_len);
-        buffer_append_slice(&c->key, items[i].member);
-        leaf_append(&entries, (struct leaf_entry){buffer_slice(&c->key), value});
-        if (!nodes_spend(&c->nodes, c->key.len))
-            return;
-    }
-    tree_build(&c->nodes, tree, buffer_slice(&entries));
-}
-
 uint64_t type_zset_below_score(struct collection *c, double score, bool or_equal)
 {
     struct tree_path path;

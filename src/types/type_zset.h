@@ -13,16 +13,6 @@ bool type_zset_remove(struct collection *c, struct slice member);
 /* Returns true if the member is new. Setting an unchanged score writes nothing. */
 bool type_zset_set(struct collection *c, struct slice member, double score);
 
-/* Bulk loading: call nodes_new_object() on an empty sorted set, then this for each of its trees.
- * The items are sorted by `prefix` and member. Members are unique, and there is at least one. */
-struct zset_item {
-    uint64_t prefix; /* element_score_bits() for the first tree, element_hash() for the second */
-    struct slice member;
-    double score;
-};
-void type_zset_build(struct collection *c, enum head_tree tree, const struct zset_item *items,
-                     size_t count);
-
 /* Counts the elements with a score < `score`, or <= if `or_equal`. */
 uint64_t type_zset_below_score(struct collection *c, double score, bool or_equal);
 /* Like type_zset_below_score(), but compares members. They must ascend with their ranks, as they do
