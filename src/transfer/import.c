@@ -14,6 +14,7 @@
 #include "client/progress.h"
 #include "client/quote.h"
 #include "client/sink.h"
+#include "transfer/bulk.h"
 #include "transfer/dry_run.h"
 #include "transfer/label.h"
 #include "transfer/migrate_redis.h"
@@ -34,6 +35,7 @@ struct import {
     struct input *input;       /* the source's */
     struct snapshot *snapshot; /* the source's; NULL: a text */
     struct sink *sink;
+    struct bulk *bulk;
     struct dry_run dry_run;
     struct buffer key;                            /* with its prefix */
     char keyspace[CLIENT_KEYSPACE_BYTES_MAX + 1]; /* that is written to */
@@ -181,7 +183,7 @@ static int store(struct import *im, const struct entry_view *entry, struct failu
     if (im->has_expired)
         return 0;
     im->has_parts |= entry->part.kind != PART_STRING && !im->args->dry_run;
-    return part_store(im->sink, buffer_slice(&im->key), entry, &im->mark, failure);
+    return bulk_store(im->bulk, buffer_slice(&im->key), entry, &im->mark, failure);
 }
 
 /* The current key fails if it lacks parts. */
@@ -639,6 +641,7 @@ int import_run(const struct args *args, struct client *client)
         .seen.keys_max = SEEN_KEYS_MAX,
     };
     im.sink = sink_create(client, &ops, &im);
+    im.bulk = bulk_create(args->dry_run ? NULL : client, im.sink);
     int code = CLI_ERROR;
     int st = begin(&im, &failure);
     if (st < 0) {
@@ -647,6 +650,7 @@ int import_run(const struct args *args, struct client *client)
         st = run(&im, &failure);
         code = finish(&im, st, &failure);
     }
+    bulk_free(im.bulk);
     sink_free(im.sink);
     source_close(im.source);
     seen_done(&im.seen);

@@ -9,6 +9,7 @@
 #include "client/options.h"
 #include "client/progress.h"
 #include "client/sink.h"
+#include "transfer/bulk.h"
 #include "transfer/dry_run.h"
 #include "transfer/redis_source.h"
 
@@ -19,6 +20,7 @@ struct migration {
     const struct args *args;
     struct redis_source *source;
     struct sink *sink;
+    struct bulk *bulk;
     struct scan_counts counts;
     struct progress progress;
     struct buffer key; /* with its prefix */
@@ -76,7 +78,7 @@ static int on_item(void *ctx, const struct entry_view *item, struct failure *fai
         return 0;
     }
     m->has_parts |= item->part.kind != PART_STRING;
-    return part_store(m->sink, buffer_slice(&m->key), item, &mark, failure);
+    return bulk_store(m->bulk, buffer_slice(&m->key), item, &mark, failure);
 }
 
 static void append_left(const struct scan_counts *counts, bool json, struct buffer *out)
@@ -253,6 +255,7 @@ int migrate_redis_run(const struct args *args, struct client *target)
     };
     snprintf(m.database, sizeof(m.database), "%d", url.keyspace);
     m.sink = sink_create(target, &ops, &m);
+    m.bulk = bulk_create(args->dry_run ? NULL : target, m.sink);
     progress_start(&m.progress, 0);
     st = copy(&m, &url, target, &failure);
     progress_end(&m.progress);
@@ -263,6 +266,7 @@ int migrate_redis_run(const struct args *args, struct client *target)
     if (st == 0 || m.counts.keys > 0)
         print_summary(&m, st == 0);
     redis_source_close(m.source);
+    bulk_free(m.bulk);
     sink_free(m.sink);
     buffer_free(&m.key);
     return st == ST_AGAIN ? CLI_INTERRUPTED : st < 0 || m.failed > 0 ? CLI_ERROR : CLI_OK;
