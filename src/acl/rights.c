@@ -36,14 +36,14 @@ static bool part_channel(const struct user_part *part, struct slice name, bool p
 
 /* --- keys named in the arguments --- */
 
-/* SET reads with GET; BITFIELD writes unless all its operations are GET. */
+/* SET reads with GET or IFEQ; BITFIELD writes unless all its operations are GET. */
 static uint8_t access_of(const struct command *cmd, int n, const struct slice *argv, int argc)
 {
     uint8_t access = cmd->key_access[n > 0];
     if (cmd->does == DO_set) {
         access = COMMAND_WRITES;
         for (int i = 3; i < argc; i++)
-            if (slice_is_word(argv[i], "get"))
+            if (slice_is_word(argv[i], "get") || slice_is_word(argv[i], "ifeq"))
                 access |= COMMAND_READS;
     } else if (cmd->does == DO_bitfield) {
         int i = 2;

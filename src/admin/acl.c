@@ -178,21 +178,24 @@ static bool is_allowed(struct call *c, const struct user *u, const struct call *
     int arg;
     enum rights rights = rights_check(u, cmd, asked->argv, asked->argc, &arg);
     BUFFER_AUTO struct buffer text = {0};
+    if (call_redis_74(c))
+        buffer_printf(&text, "User %s", u->name);
+    else
+        buffer_append_str(&text, "This user");
     switch (rights) {
     case RIGHTS_YES:
         return true;
     case RIGHTS_NO_COMMAND:
-        buffer_printf(&text, "This user has no permissions to run the '%s' command", cmd->name);
+        buffer_printf(&text, " has no permissions to run the '%s' command", cmd->name);
         break;
     case RIGHTS_NO_KEY:
     case RIGHTS_NO_CHANNEL:
-        buffer_append_str(&text, "This user has no permissions to access the '");
+        buffer_append_str(&text, " has no permissions to access the '");
         buffer_append_slice(&text, asked->argv[arg]);
         buffer_append_str(&text, rights == RIGHTS_NO_KEY ? "' key" : "' channel");
         break;
     case RIGHTS_NO_WHOLE:
-        buffer_printf(&text, "This user has no permissions to access all keys that '%s' reaches",
-                      cmd->name);
+        buffer_printf(&text, " has no permissions to access all keys that '%s' reaches", cmd->name);
         break;
     }
     reply_bulk(c, buffer_slice(&text));
@@ -271,7 +274,7 @@ static void reply_denial(struct call *c, const struct denial *d)
     static const char *const reasons[] = {"command", "key", "channel", "auth", "tls-cert"};
     static const char *const places[] = {"toplevel", "multi", "lua"};
     uint64_t age_ms = (front_now_us(c->front) - d->at_us) / 1000;
-    reply_map(c, 7);
+    reply_map(c, call_redis_74(c) ? 10 : 7);
     reply_field_int(c, "count", (int64_t)d->count);
     reply_field(c, "reason", reasons[d->reason]);
     reply_field(c, "context", places[d->where]);
@@ -281,6 +284,12 @@ static void reply_denial(struct call *c, const struct denial *d)
     reply_text(c, "age-seconds");
     reply_double(c, (double)age_ms / 1000);
     reply_field(c, "client-info", d->client);
+    if (!call_redis_74(c))
+        return;
+    reply_field_int(c, "entry-id", (int64_t)d->id);
+    reply_field_int(c, "timestamp-created", (int64_t)d->created_ms);
+    reply_field_int(c, "timestamp-last-updated",
+                    (int64_t)(d->created_ms + (d->at_us - d->first_us) / 1000));
 }
 
 struct logged {
@@ -303,8 +312,11 @@ static bool merge(struct logged *list, unsigned count, const struct logged *olde
             continue;
         l->shards |= older->shards;
         l->denial.count += older->denial.count;
-        if (older->denial.first_us < l->denial.first_us)
+        if (older->denial.first_us < l->denial.first_us) {
             l->denial.first_us = older->denial.first_us;
+            l->denial.created_ms = older->denial.created_ms;
+            l->denial.id = older->denial.id;
+        }
         return true;
     }
     return false;

@@ -122,12 +122,15 @@ static void append_session(struct call *c, struct buffer *out, const struct sess
                   (unsigned long long)((now_us - s->created_us) / 1000000),
                   (unsigned long long)((now_us - s->active_us) / 1000000));
     append_flags(out, s);
+    buffer_printf(out, " db=%u sub=%u psub=%u ssub=%u multi=%d", session_db_shown(s),
+                  pubsub_count(s, TOPIC_CHANNEL), pubsub_count(s, TOPIC_PATTERN),
+                  pubsub_count(s, TOPIC_SHARD), multi_count(s));
+    if (call_redis_74(c))
+        buffer_printf(out, " watch=%u", s->watch_count);
     buffer_printf(out,
-                  " db=%u sub=%u psub=%u ssub=%u multi=%d qbuf=%zu qbuf-free=%zu argv-mem=0 "
+                  " qbuf=%zu qbuf-free=%zu argv-mem=0 "
                   "multi-mem=%llu rbs=%u rbp=%u obl=0 oll=%u omem=%llu tot-mem=%llu events=r "
                   "cmd=%s user=%s redir=-1 resp=%u lib-name=%s lib-ver=%s%s%s\n",
-                  session_db_shown(s), pubsub_count(s, TOPIC_CHANNEL),
-                  pubsub_count(s, TOPIC_PATTERN), pubsub_count(s, TOPIC_SHARD), multi_count(s),
                   queued, s->resp.in.cap - s->resp.in.len, (unsigned long long)multi_bytes(s),
                   REPLY_CHUNK_BYTES, REPLY_CHUNK_BYTES, chunk_count(&s->reply),
                   (unsigned long long)s->reply.memory_bytes, (unsigned long long)session_memory(s),
@@ -285,6 +288,8 @@ struct killing {
     struct slice peer, local; /* data NULL: any */
     const struct user *user;  /* NULL: any */
     enum client_type type;
+    int64_t age_s_min;
+    uint64_t now_us;
     bool skip_me;
     unsigned killed;
 };
@@ -296,6 +301,7 @@ static void kill_visit(struct session *s, void *ctx)
         (k->peer.data != NULL && !slice_equal(k->peer, slice_str(s->peer))) ||
         (k->local.data != NULL && !slice_equal(k->local, slice_str(s->local))) ||
         (k->user != NULL && strcmp(s->user->name, k->user->name) != 0) ||
+        (int64_t)(k->now_us - s->created_us) / 1000000 < k->age_s_min ||
         (k->skip_me && s == k->self))
         return;
     k->killed++;
@@ -318,6 +324,11 @@ static bool kill_option(struct call *c, int i, struct killing *k)
         if (!parse_type(c, i + 1, &type))
             return false;
         k->type = k->type == TYPE_ANY || k->type == type ? type : TYPE_ABSENT;
+    } else if (call_arg_is(c, i, "maxage")) {
+        return call_arg_range(c, i + 1, INT64_MIN, INT64_MAX,
+                              "ERR maxage is not an integer or out of range", &k->age_s_min) &&
+               call_arg_range(c, i + 1, 1, INT64_MAX, "ERR maxage should be greater than 0",
+                              &k->age_s_min);
     } else if (call_arg_is(c, i, "addr")) {
         k->peer = call_arg(c, i + 1);
     } else if (call_arg_is(c, i, "laddr")) {
@@ -342,7 +353,7 @@ static bool kill_option(struct call *c, int i, struct killing *k)
 
 void cmd_client_kill(struct call *c)
 {
-    struct killing k = {.self = c->session, .skip_me = true};
+    struct killing k = {.self = c->session, .now_us = front_now_us(c->front), .skip_me = true};
     if (c->argc == 3) { /* the old form: by address, this connection too */
         k.peer = call_arg(c, 2);
         k.skip_me = false;

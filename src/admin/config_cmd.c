@@ -39,10 +39,15 @@ static bool has_glob(struct slice pattern)
     return false;
 }
 
-static void find_matching(struct slice pattern, struct found *found)
+/* As in Redis 7.0, a pattern does not find the encoding settings of later versions. */
+static void find_matching(const struct call *c, struct slice pattern, struct found *found)
 {
     for (unsigned i = 0; i < CONFIG_COUNT; i++) {
         const char *alias = config_alias(i);
+        if ((i == CONFIG_INDEX_set_max_listpack_entries ||
+             i == CONFIG_INDEX_set_max_listpack_value) &&
+            !call_redis_74(c))
+            continue;
         if (glob_match(pattern, slice_str(config_name(i)), true))
             find(found, &found->name[i], slice_str(config_name(i)));
         if (alias != NULL && glob_match(pattern, slice_str(alias), true))
@@ -57,7 +62,7 @@ void cmd_config_get(struct call *c)
         struct slice pattern = call_arg(c, i);
         int setting = has_glob(pattern) ? -1 : config_find(pattern);
         if (setting < 0) {
-            find_matching(pattern, &found);
+            find_matching(c, pattern, &found);
             continue;
         }
         /* By name: as it was written. */

@@ -1,6 +1,7 @@
 /* Commands on the connection itself, but CLIENT: client.c, and AUTH: auth.c. */
 #include <string.h>
 
+#include "base/redis_version.h"
 #include "call/handlers.h"
 #include "command/access/auth.h"
 #include "command/cluster_call.h"
@@ -44,17 +45,25 @@ void cmd_reset(struct call *c)
 
 static void hello_go_on(struct call *c, int checked);
 
+enum {
+    HELLO_CHECKS = 0,
+    HELLO_LOGS_IN = 1,
+    HELLO_NAMES = 2
+}; /* what a pass over the options does */
+
 /* Options up to argument `checked` are done. false: replied, or suspended. */
-static bool hello_options(struct call *c, int checked)
+static bool hello_options(struct call *c, int checked, unsigned does)
 {
     for (int i = checked + 1; i < c->argc; i++) {
         int more = c->argc - 1 - i;
         if (call_arg_is(c, i, "AUTH") && more >= 2) {
             i += 2;
-            if (auth_try(c, call_arg(c, i - 1), call_arg(c, i), i, hello_go_on) != AUTH_YES)
+            if ((does & HELLO_LOGS_IN) &&
+                auth_try(c, call_arg(c, i - 1), call_arg(c, i), i, hello_go_on) != AUTH_YES)
                 return false;
         } else if (call_arg_is(c, i, "SETNAME") && more >= 1) {
-            if (!session_set_name(c, call_arg(c, i + 1)))
+            if (!(does & HELLO_NAMES ? session_set_name : session_name_valid)(c,
+                                                                              call_arg(c, i + 1)))
                 return false;
             i++;
         } else {
@@ -79,22 +88,28 @@ static void hello_go_on(struct call *c, int checked)
             return;
         }
     }
-    if (!hello_options(c, checked))
+    bool redis_74 = call_redis_74(c); /* there a HELLO that fails changes nothing */
+    if ((redis_74 && !hello_options(c, checked, HELLO_CHECKS)) ||
+        !hello_options(c, checked, redis_74 ? HELLO_LOGS_IN : HELLO_LOGS_IN | HELLO_NAMES))
         return;
     if (session_needs_auth(s) && !sentinel_admits_guest(s, c)) {
-        reply_error(c, "NOAUTH HELLO must be called with the client already authenticated, "
-                       "otherwise the HELLO AUTH <user> <pass> option can be used to "
-                       "authenticate the client and select the RESP protocol version at the same "
-                       "time");
+        reply_error(c,
+                    "NOAUTH HELLO must be called with the client already authenticated, "
+                    "otherwise the HELLO %sAUTH <user> <pass> option can be used to "
+                    "authenticate the client and select the RESP protocol version at the same "
+                    "time",
+                    redis_74 ? "<proto> " : "");
         return;
     }
+    if (redis_74 && !hello_options(c, 1, HELLO_NAMES))
+        return;
     s->reply.version = (uint8_t)version;
     bool hidden = cluster_look_clustered(c) && !cluster_look_shown(c);
     reply_map(c, 7 + hidden);
     reply_text(c, "server");
     reply_text(c, "redis"); /* what clients look for to know which protocol this is */
     reply_text(c, "version");
-    reply_text(c, COMMAND_REDIS_VERSION);
+    reply_text(c, redis_version(call_redis_74(c)).text);
     reply_text(c, "proto");
     reply_int(c, version);
     reply_text(c, "id");

@@ -6,6 +6,7 @@
 #include "base/build.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "base/redis_version.h"
 #include "call/handlers.h"
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_tls.h"
@@ -78,7 +79,7 @@ static void lines_zero(struct buffer *out, const char *names)
 static void info_server(struct call *c, struct buffer *out, const struct figures *f)
 {
     const struct settings *s = call_settings(c);
-    line_text(out, "redis_version", COMMAND_REDIS_VERSION);
+    line_text(out, "redis_version", redis_version(call_redis_74(c)).text);
     line_text(out, "torc_version", TORC_VERSION);
     line_text(out, "torc_build", build_name());
     lines_zero(out, "redis_git_sha1 redis_git_dirty redis_build_id");
@@ -254,6 +255,12 @@ static void info_stats(struct call *c, struct buffer *out, const struct figures 
     line(out, "pubsub_channels", pubsub_topics(c->front, TOPIC_CHANNEL));
     line(out, "pubsub_patterns", pubsub_topics(c->front, TOPIC_PATTERN));
     line(out, "pubsubshard_channels", pubsub_topics(c->front, TOPIC_SHARD));
+    if (call_redis_74(c)) {
+        line(out, "acl_access_denied_auth", f->metrics.acl_denied_auth);
+        line(out, "acl_access_denied_cmd", f->metrics.acl_denied_command);
+        line(out, "acl_access_denied_key", f->metrics.acl_denied_key);
+        line(out, "acl_access_denied_channel", f->metrics.acl_denied_channel);
+    }
     lines_zero(out, "latest_fork_usec "
                     "total_forks migrate_cached_sockets slave_expires_tracked_keys "
                     "active_defrag_hits active_defrag_misses active_defrag_key_hits "

@@ -189,7 +189,7 @@ static void reply_spec(struct call *c, const struct command *cmd, unsigned n)
         reply_search(c, "find_keys", "keynum", 3);
         reply_number_field(c, "keynumidx", 0);
         reply_number_field(c, "firstkey", 1);
-        reply_number_field(c, "keystep", 1);
+        reply_number_field(c, "keystep", cmd->step);
     } else {
         reply_search(c, "find_keys", "range", 3);
         reply_number_field(c, "lastkey", spec.last_key);

@@ -5,7 +5,6 @@
 #include "base/number.h"
 #include "call/db_number.h"
 #include "call/handlers.h"
-#include "cluster/cluster_numbers.h"
 #include "command/atomic/watch.h"
 #include "command/cluster_call.h"
 #include "command/pending.h"
@@ -107,39 +106,6 @@ void cmd_time(struct call *c)
     reply_array(c, 2);
     reply_bulk(c, slice_make(text, number_format_u64(text, now_us / 1000000)));
     reply_bulk(c, slice_make(text, number_format_u64(text, now_us % 1000000)));
-}
-
-/* How many replicas beside one surely have what was acknowledged, whatever the key: a majority, or
- * as many as a keyspace of MODE quorum has writes wait for. */
-static unsigned other_replicas(const struct call *c, const struct cluster_view *view,
-                               const struct cluster_keyspace *k)
-{
-    struct cluster_numbers n = cluster_numbers(view->state, k);
-    unsigned owners = cluster_look_owners(view, k->layer);
-    unsigned level = cluster_level_replicas((enum cluster_level)c->level, n.replicas);
-    unsigned have = level != 0 ? level : n.write;
-    if (n.replicas == 0 || owners == 0 || have == n.replicas / 2u + 1)
-        return owners / 2;
-    return (have < owners ? have : owners) - 1;
-}
-
-/* What was acknowledged is done, there is nothing to wait for. */
-void cmd_wait(struct call *c)
-{
-    int64_t replicas, timeout_ms;
-    if (!call_arg_i64(c, 1, &replicas))
-        return;
-    if (number_parse_i64(call_arg(c, 2), &timeout_ms) < 0) {
-        reply_error(c, "ERR timeout is not an integer or out of range");
-        return;
-    }
-    if (timeout_ms < 0) {
-        reply_error(c, "ERR timeout is negative");
-        return;
-    }
-    const struct cluster_view *view = cluster_look_known(c) ? c->shard->view : NULL;
-    const struct cluster_keyspace *k = view != NULL ? cluster_view_db(view, c->db) : NULL;
-    reply_int(c, k != NULL ? other_replicas(c, view, k) : 0);
 }
 
 void cmd_role(struct call *c)

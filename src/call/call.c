@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/double_text.h"
 #include "base/number.h"
 #include "call/history_notes.h"
 #include "call/host.h"
@@ -83,6 +84,11 @@ const char *call_name(const struct call *c)
 const struct settings *call_settings(const struct call *c)
 {
     return __atomic_load_n(&c->node->settings, __ATOMIC_ACQUIRE);
+}
+
+bool call_redis_74(const struct call *c)
+{
+    return settings_redis_74(call_settings(c)) && !call_in_entry(c);
 }
 
 uint64_t call_value_bytes_max(const struct call *c)
@@ -356,6 +362,12 @@ void reply_error(struct call *c, const char *format, ...)
     c->errors++;
     if (c->place == NULL || c->place->counts_errors)
         call_host(c)->error_replied(c, slice_make(text, kept));
+}
+
+void reply_double(struct call *c, double value)
+{
+    char text[DOUBLE_TEXT_BYTES];
+    reply_write_double_text(c->reply, double_text(text, value, call_redis_74(c)));
 }
 
 void reply_wrong_type(struct call *c)

@@ -136,6 +136,9 @@ uint64_t call_value_bytes_max(const struct call *c);
 uint64_t call_bulk_bytes_max(const struct call *c);         /* proto-max-bulk-len */
 bool call_in_entry(const struct call *c);                   /* each replica runs it, from the log */
 const struct settings *call_settings(const struct call *c); /* what data depends on is above */
+/* Whether to behave as Redis 7.4 where it differs from 7.0. Never in a log entry, whose result must
+ * not depend on a setting. */
+bool call_redis_74(const struct call *c);
 
 /* --- data --- */
 
@@ -248,10 +251,6 @@ static inline void reply_set(struct call *c, uint64_t count)
 {
     reply_write_set(c->reply, count);
 }
-static inline void reply_double(struct call *c, double value)
-{
-    reply_write_double(c->reply, value);
-}
 static inline void reply_verbatim(struct call *c, struct slice text)
 {
     reply_write_verbatim(c->reply, text);
@@ -260,6 +259,7 @@ static inline void reply_null_array(struct call *c)
 {
     reply_write_null_array(c->reply);
 }
+void reply_double(struct call *c, double value);
 void reply_error(struct call *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void reply_wrong_type(struct call *c);
 void reply_syntax_error(struct call *c);

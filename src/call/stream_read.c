@@ -34,7 +34,8 @@ const char *stream_read_parse(const struct slice *argv, int argc, struct stream_
         } else if (slice_is_word(argv[i], "count") && more > 0) {
             error = parse_count(argv[++i], read);
         } else if (slice_is_word(argv[i], "streams") && more > 0) {
-            if (more % 2 != 0)
+            read->unbalanced = more % 2 != 0;
+            if (read->unbalanced)
                 return "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' "
                        "must be specified.";
             read->first_key = i + 1;

@@ -23,6 +23,7 @@ struct stream_read {
     bool wants_marks;    /* BLOCK's argument is STREAM_READ_TRY */
     uint64_t count;      /* entries for each key; UINT64_MAX: all */
     bool noack;
+    bool unbalanced; /* the error is that a key lacks its id */
 };
 
 /* Returns NULL, or the error text. After an error, *read has the options parsed so far. Does not

@@ -9,7 +9,8 @@
 #define COLLECTIONS_TEXT                                                           \
     STRONG("hashes, lists, sets, sorted sets and streams need a strong keyspace: " \
            "here one of two concurrent changes would be lost")
-#define RDB_TYPE_MAX 31 /* a payload of DUMP begins with its type, which is 0 for a string */
+#define COMPARES_TEXT STRONG("this compares and writes in one step, which needs a strong keyspace")
+#define RDB_TYPE_MAX  31 /* a payload of DUMP begins with its type, which is 0 for a string */
 
 static const char *look_at_set(const struct slice *argv, int argc)
 {
@@ -18,6 +19,8 @@ static const char *look_at_set(const struct slice *argv, int argc)
             return STRONG(
                 "SET with NX or XX depends on whether the key exists, which no replica knows for "
                 "certain: send SET without it, or use a strong keyspace (locks need one)");
+        if (slice_is_word(argv[i], "IFEQ"))
+            return COMPARES_TEXT;
         if (slice_is_word(argv[i], "GET"))
             return STRONG(
                 "SET with GET reads and writes in one step: send GET, then SET" OTHERWISE);
@@ -78,6 +81,8 @@ const char *command_needs_strong(const struct command *cmd, const struct slice *
     case DO_msetnx:
         return STRONG("this depends on whether keys exist, which no replica knows for certain: "
                       "send SET or MSET, or use a strong keyspace (locks need one)");
+    case DO_msetex:
+        return STRONG("MSETEX writes its keys in one step: send a SET for each" OTHERWISE);
     case DO_getset:
         return STRONG("GETSET reads and writes in one step: send GET, then SET" OTHERWISE);
     case DO_getdel:
@@ -118,8 +123,9 @@ const char *command_needs_strong(const struct command *cmd, const struct slice *
     case DO_evalsha_ro:
         return STRONG("scripts read and write in one step, which needs a strong keyspace");
     case DO_cas:
+    case DO_delifeq:
     case DO_watch:
-        return STRONG("this compares and writes in one step, which needs a strong keyspace");
+        return COMPARES_TEXT;
     default:
         return COLLECTIONS_TEXT;
     }
@@ -156,6 +162,7 @@ const char *command_siblings_refusal(const struct command *cmd, bool siblings)
         return STRONG("numbered requests need a strong keyspace: VSET and VDEL may be sent again "
                       "without a number, and VGET shows a repeated value once");
     case DO_del:
+    case DO_delifeq:
     case DO_getdel:
         return CONTEXT(", then send VDEL key context");
     case DO_expire:

@@ -75,7 +75,9 @@ static uint32_t of_group(const struct command *cmd, bool container)
         if (cmd->does == DO_sort || cmd->does == DO_sort_ro)
             return 1u << CATEGORY_SET | 1u << CATEGORY_SORTEDSET | 1u << CATEGORY_LIST |
                    1u << CATEGORY_DANGEROUS;
-        return container || strcmp(cmd->name, "wait") == 0 ? 0 : 1u << CATEGORY_KEYSPACE;
+        return container || cmd->does == DO_wait || cmd->does == DO_waitaof
+                   ? 0
+                   : 1u << CATEGORY_KEYSPACE;
     case GROUP_CONNECTION:
         return container ? 0 : 1u << CATEGORY_CONNECTION;
     case GROUP_TRANSACTIONS:
@@ -114,7 +116,7 @@ uint32_t categories_derive(const struct command *cmd)
         bits |= 1u << CATEGORY_ADMIN | 1u << CATEGORY_DANGEROUS;
     if (named_in(cmd->name, dangerous, ARRAY_SIZE(dangerous)))
         bits |= 1u << CATEGORY_DANGEROUS;
-    if (strcmp(cmd->name, "wait") == 0 || cmd->does == DO_cluster_accepted ||
+    if (cmd->does == DO_wait || cmd->does == DO_waitaof || cmd->does == DO_cluster_accepted ||
         cmd->does == DO_command || strncmp(cmd->name, "command|", 8) == 0)
         bits |= 1u << CATEGORY_CONNECTION;
     if (flags & CMD_OWN)

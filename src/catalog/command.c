@@ -226,12 +226,14 @@ static struct command_keys keys_from(int first, int count)
 }
 
 /* As many as the argument before them says. */
-static struct command_keys keys_counted(int first, const struct slice *argv, int argc)
+static struct command_keys keys_counted(int first, int step, const struct slice *argv, int argc)
 {
     int64_t count;
     bool some = argc > first && number_parse_i64(argv[first - 1], &count) == 0 && count > 0 &&
-                count <= argc - first;
-    return keys_from(first, some ? (int)count : 0);
+                count <= argc && count * step <= argc - first;
+    if (!some)
+        return keys_from(first, 0);
+    return (struct command_keys){first, first + step, first + ((int)count - 1) * step, step};
 }
 
 /* The first half of what follows STREAMS. A group or consumer may have that name, too. */
@@ -276,7 +278,7 @@ struct command_keys command_keys_movable(const struct command *cmd, const struct
     case DO_zinterstore:
     case DO_zunionstore:
     case DO_zdiffstore:
-        return after_first_key(keys_counted(3, argv, argc));
+        return after_first_key(keys_counted(3, 1, argv, argc));
     case DO_xread:
     case DO_xreadgroup:
         return keys_of_streams(argv, argc);
@@ -289,7 +291,7 @@ struct command_keys command_keys_movable(const struct command *cmd, const struct
     case DO_georadius:
         return after_first_key(key_stored(6, argv, argc));
     default:
-        return keys_counted(cmd->first, argv, argc);
+        return keys_counted(cmd->first, cmd->step, argv, argc);
     }
 }
 
@@ -303,6 +305,14 @@ bool command_asks_for_keys(const struct command *cmd, const struct slice *argv, 
         if (pattern && argv[i].len > 0 && memchr(argv[i].data, '*', argv[i].len) != NULL)
             return true;
     }
+    return false;
+}
+
+bool command_set_compares(const struct slice *argv, int argc)
+{
+    for (int i = 3; i + 1 < argc; i++)
+        if (argv[i].len == strlen("ifeq") && slice_is_word(argv[i], "ifeq"))
+            return true;
     return false;
 }
 

@@ -14,9 +14,6 @@
 
 struct call;
 
-/* The Redis whose commands these are; clients choose what they use by it. */
-#define COMMAND_REDIS_VERSION "7.0.15"
-
 enum command_flags {
     CMD_WRITE = 1 << 0,
     CMD_READONLY = 1 << 1,
@@ -182,11 +179,14 @@ static inline void command_keys_next(struct command_keys *k)
 /* Whether it is a SORT whose BY or GET reads other keys. Their names depend on the elements. */
 bool command_asks_for_keys(const struct command *cmd, const struct slice *argv, int argc);
 
+/* Whether a SET has the option IFEQ. */
+bool command_set_compares(const struct slice *argv, int argc);
+
 /* false: a value lacks its key, or a key its value, as in MSET a b c. What stands in the place of a
  * key may then be a value, and is not to be logged. */
 static inline bool command_keys_sure(const struct command *cmd, int argc)
 {
-    return cmd->step <= 1 || (argc - cmd->first) % cmd->step == 0;
+    return cmd->step <= 1 || (cmd->flags & CMD_MOVABLE) || (argc - cmd->first) % cmd->step == 0;
 }
 
 /* Its time may have a commit in it: it counts as a write wherever latency is shown. */

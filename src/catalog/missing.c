@@ -64,9 +64,6 @@ static const struct missing table[] = {
     {"slaveof", true, NO_PRIMARY},
     {"sync", true, NO_STREAM},
     {"ts.", false, NO_MODULES ": keep samples in a stream (XADD, XRANGE) or a sorted set"},
-    {"waitaof", false,
-     "Torc syncs a write as the setting fsync says: RECEIPT shows how many replicas have synced "
-     "it"},
 };
 
 static bool is_named(struct slice name, const char *known)

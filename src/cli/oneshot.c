@@ -157,9 +157,10 @@ static int make_request(const struct args *args, struct client *client, struct b
 /* Commands whose answer 0 means that no key was found, or that nothing was done. */
 static bool zero_is_no(struct slice command)
 {
-    static const char *const names[] = {
-        "delete",   "del",  "unlink", "exists", "touch",   "cas",      "setnx",     "msetnx",
-        "renamenx", "copy", "move",   "expire", "pexpire", "expireat", "pexpireat", "persist"};
+    static const char *const names[] = {"delete",  "del",     "unlink",  "exists",   "touch",
+                                        "cas",     "setnx",   "msetnx",  "renamenx", "copy",
+                                        "move",    "expire",  "pexpire", "expireat", "pexpireat",
+                                        "persist", "delifeq", "msetex"};
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (slice_is_word(command, names[i]))
             return true;

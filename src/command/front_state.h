@@ -53,6 +53,7 @@ struct front_group {
     uint64_t next_client_id;
     uint64_t watches;                  /* total over all sessions */
     uint64_t pubsub_serial;            /* serial number of the last published message */
+    uint64_t denial_ids;               /* atomic: the next id of an entry of ACL LOG */
     struct users *users;               /* the initial users, or the last local change: users.h */
     uint64_t users_version;            /* atomic: how many times the users were stored */
     uint64_t users_start_epoch;        /* epoch of the users loaded at startup; 0: unknown */

@@ -342,7 +342,7 @@ bool session_needs_auth(const struct session *s)
     return !s->authenticated && !permit_is_open(s->front);
 }
 
-bool session_set_name(struct call *c, struct slice name)
+bool session_name_valid(struct call *c, struct slice name)
 {
     for (size_t i = 0; i < name.len; i++) {
         if (name.data[i] < '!' || name.data[i] > '~') {
@@ -355,6 +355,13 @@ bool session_set_name(struct call *c, struct slice name)
         reply_error(c, "ERR Client names cannot be longer than %d bytes", CLIENT_NAME_BYTES_MAX);
         return false;
     }
+    return true;
+}
+
+bool session_set_name(struct call *c, struct slice name)
+{
+    if (!session_name_valid(c, name))
+        return false;
     struct session *s = c->session;
     free(s->name);
     s->name = NULL;

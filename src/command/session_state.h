@@ -192,6 +192,7 @@ unsigned session_db_shown(const struct session *s);
 /* For CLIENT SETNAME and HELLO SETNAME. An empty name clears it. Returns false after replying with
  * an error. */
 bool session_set_name(struct call *c, struct slice name);
+bool session_name_valid(struct call *c, struct slice name); /* else it replies the error */
 
 /* The identity of the current numbered request. */
 #define session_request(s)               \

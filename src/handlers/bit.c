@@ -130,13 +130,28 @@ static bool bit_range(int64_t start, int64_t end, bool in_bits, size_t len, uint
     return true;
 }
 
+/* Redis 7.4 checks the range at argv[from] before it looks at the key. false: replied. */
+static bool range_checked(struct call *c, int from, bool needs_end)
+{
+    int64_t number;
+    bool in_bits;
+    int count = c->argc - from;
+    if (count == 0 || !call_redis_74(c))
+        return true;
+    if (count > 3 || (count == 1 && needs_end))
+        return reply_syntax_error(c), false;
+    return call_arg_i64(c, from, &number) && (!needs_end || call_arg_i64(c, from + 1, &number)) &&
+           (count < 3 || parse_unit(c, from + 2, &in_bits)) &&
+           (count < 2 || call_arg_i64(c, from + 1, &number));
+}
+
 void cmd_bitcount(struct call *c)
 {
     struct record r;
     bool found;
-    if (!read_bytes(c, 1, &r, &found))
+    if (!range_checked(c, 2, true) || !read_bytes(c, 1, &r, &found))
         return;
-    if (!found) { /* Redis looks at the other arguments only when there is something to count */
+    if (!found) { /* Redis 7.0 looks at the other arguments only if there is something to count */
         reply_int(c, 0);
         return;
     }
@@ -171,7 +186,7 @@ void cmd_bitpos(struct call *c)
     }
     struct record r;
     bool found, in_bits = false, end_given = c->argc >= 5;
-    if (!read_bytes(c, 1, &r, &found))
+    if (!range_checked(c, 3, false) || !read_bytes(c, 1, &r, &found))
         return;
     if (!found) { /* an endless row of zeros */
         reply_int(c, bit ? -1 : 0);

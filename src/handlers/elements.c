@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/double_text.h"
 #include "base/glob.h"
 #include "base/number.h"
 #include "call/args.h"
@@ -12,7 +13,6 @@
 #define MATCH_STEPS          (1 << 23) /* base budget for matching a scan's pattern */
 #define MATCH_STEPS_PER_BYTE 4         /* extra budget for each byte of a member */
 #define SCAN_COUNT_DEFAULT   10
-#define SCORE_TEXT_BYTES     32
 
 struct rank_range rank_range_between(int64_t start, int64_t stop, uint64_t all)
 {
@@ -162,6 +162,9 @@ static bool parse_scan_options(struct call *c, enum head_type type, struct scan_
             valid = options->count > 0;
         } else if (has_value && call_arg_is(c, i, "match")) {
             options->pattern = call_arg(c, ++i);
+        } else if (type != TYPE_HASH && call_arg_is(c, i, "novalues") && call_redis_74(c)) {
+            reply_error(c, "ERR NOVALUES option can only be used in HSCAN");
+            return false;
         } else {
             valid = options->members_only = type == TYPE_HASH && call_arg_is(c, i, "novalues");
         }
@@ -210,10 +213,9 @@ void elements_scan(struct call *c, enum head_type type)
     reply_cursor(c, cursor);
     reply_array(c, options.members_only ? matches : 2 * matches);
     for (; matches > 0 && next_match(c, &walk, &options, &element); matches--) {
-        char score[SCORE_TEXT_BYTES]; /* a string in RESP3, too */
+        char score[DOUBLE_TEXT_BYTES]; /* a string in RESP3, too */
         if (type == TYPE_ZSET)
-            element.value =
-                slice_make(score, (size_t)snprintf(score, sizeof(score), "%.17g", element.score));
+            element.value = double_text(score, element.score, call_redis_74(c));
         reply_bulk(c, element.member);
         if (!options.members_only)
             reply_bulk(c, element.value);

@@ -386,17 +386,19 @@ static bool all_integers(struct slice leaf)
 }
 
 /* Redis' name for its compact form while the collection is inline, else for its large form. */
-static const char *collection_encoding_name(const struct head *head)
+static const char *collection_encoding_name(const struct head *head, bool redis_74)
 {
     switch (head->type) {
     case TYPE_HASH:
         return head->is_inline ? "listpack" : "hashtable";
     case TYPE_SET:
-        return head->is_inline && all_integers(head->leaves[TREE_FIRST]) ? "intset" : "hashtable";
+        if (head->is_inline && all_integers(head->leaves[TREE_FIRST]))
+            return "intset";
+        return head->is_inline && redis_74 ? "listpack" : "hashtable";
     case TYPE_ZSET:
         return head->is_inline ? "listpack" : "skiplist";
     case TYPE_LIST:
-        return "quicklist";
+        return head->is_inline && redis_74 ? "listpack" : "quicklist";
     default:
         return head_type_name(head->type);
     }
@@ -421,7 +423,7 @@ void cmd_object_encoding(struct call *c)
     if (!record_typed(&r))
         reply_text(c, encoding_name(r.value));
     else if (call_head(c, call_key(c, 2), &r, &head))
-        reply_text(c, collection_encoding_name(&head));
+        reply_text(c, collection_encoding_name(&head, call_redis_74(c)));
 }
 
 void cmd_object_refcount(struct call *c)

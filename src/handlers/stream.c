@@ -82,9 +82,18 @@ bool stream_find_key_and_group(struct call *c, struct open_key *stream, int name
 }
 
 bool stream_see_consumer(struct call *c, struct collection *stream, struct slice group,
-                         struct slice name)
+                         struct slice name, bool active)
 {
-    return stream_consumer_put(stream, group, (struct stream_consumer){name, c->now_ms});
+    struct stream_consumer before, seen = {name, c->now_ms};
+    if (!call_redis_74(c))
+        return stream_consumer_put(stream, group, seen);
+    uint64_t active_ms = active ? c->now_ms : STREAM_UNKNOWN;
+    if (!active && stream_consumer_get(stream, group, name, &before))
+        active_ms = stream_activity_get(stream, group, before);
+    bool is_new = stream_consumer_put(stream, group, seen);
+    if (active_ms != stream_activity_get(stream, group, seen))
+        stream_activity_put(stream, group, seen, active_ms);
+    return is_new;
 }
 
 /* --- replies --- */

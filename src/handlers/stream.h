@@ -31,9 +31,10 @@ bool stream_find_group(struct call *c, struct open_key *stream, int name,
                        struct stream_group *ret_group);
 bool stream_find_key_and_group(struct call *c, struct open_key *stream, int name,
                                struct stream_group *ret_group);
-/* Updates the consumer's seen time, and creates it if necessary. Returns true if it is new. */
+/* Updates the consumer's seen time, and creates it if necessary. `active`: it has got new pending
+ * entries. Returns true if it is new. */
 bool stream_see_consumer(struct call *c, struct collection *stream, struct slice group,
-                         struct slice name);
+                         struct slice name, bool active);
 
 /* Clocks of nodes differ, so `then_ms` may be in the future. */
 static inline int64_t stream_idle_ms(const struct call *c, uint64_t then_ms)

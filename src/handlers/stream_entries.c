@@ -238,6 +238,9 @@ void cmd_xsetid(struct call *c)
     struct stream_counters counters = type_stream_counters(entries);
     if (!stream.found) {
         reply_error(c, "ERR no such key");
+    } else if (stream_id_less(set.last, counters.max_deleted) && call_redis_74(c)) {
+        reply_error(c,
+                    "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
     } else if (type_stream_span(entries, stream_range_after(set.last)).count > 0) {
         reply_error(c, "ERR The ID specified in XSETID is smaller than the target stream top item");
     } else if (set.added >= 0 && (uint64_t)set.added < collection_count(entries)) {

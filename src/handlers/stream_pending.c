@@ -202,13 +202,14 @@ static void claim_take(struct call *c, struct claim *claim, struct stream_pendin
     stream_pending_put(&claim->stream.collection, claim->group.name, pending);
 }
 
-/* Replies with the claimed entries. Marks the consumer as seen only if it claimed any. Returns the
- * event for call_save(). */
+/* Replies with the claimed entries. Redis 7.0 marks the consumer as seen only if it claimed any.
+ * Returns the event for call_save(). */
 static enum event claim_finish(struct call *c, struct claim *claim)
 {
     struct collection *stream = &claim->stream.collection;
-    bool is_new = claim->claimed.len > 0 &&
-                  stream_see_consumer(c, stream, claim->group.name, c->argv[ARG_CONSUMER]);
+    bool active = claim->claimed.len > 0;
+    bool is_new = (active || call_redis_74(c)) &&
+                  stream_see_consumer(c, stream, claim->group.name, c->argv[ARG_CONSUMER], active);
     if (claim->just_ids)
         stream_reply_ids(c, buffer_slice(&claim->claimed));
     else

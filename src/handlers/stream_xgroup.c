@@ -102,7 +102,7 @@ void cmd_xgroup_createconsumer(struct call *c)
     if (!open_stream(c, false, &stream) || !stream_find_group(c, &stream, ARG_GROUP, &group))
         return;
     reply_int(c, !stream_consumer_get(&stream.collection, group.name, name, &existing) &&
-                     stream_see_consumer(c, &stream.collection, group.name, name));
+                     stream_see_consumer(c, &stream.collection, group.name, name, false));
     call_save(c, &stream, EVENT_XGROUP_CREATECONSUMER);
 }
 

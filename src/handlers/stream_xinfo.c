@@ -95,8 +95,10 @@ static void pairs_full(struct call *c, struct collection *stream, const struct s
         reply_text(c, "consumers");
         reply_array(c, stream_consumer_walk(stream, group.name, &consumers));
         while (stream_consumer_next(&consumers, &consumer)) {
-            begin_named(c, 4, consumer.name);
+            begin_named(c, 4 + call_redis_74(c), consumer.name);
             pair_int(c, "seen-time", consumer.seen_ms);
+            if (call_redis_74(c))
+                pair_int(c, "active-time", stream_activity_get(stream, group.name, consumer));
             pairs_pending(c, stream, group.name, &consumer.name, limit);
         }
     }
@@ -185,9 +187,14 @@ void cmd_xinfo_consumers(struct call *c)
         return;
     reply_array(c, stream_consumer_walk(stream, group.name, &consumers));
     while (stream_consumer_next(&consumers, &consumer)) {
-        begin_named(c, 3, consumer.name);
+        begin_named(c, 3 + call_redis_74(c), consumer.name);
         pair_int(c, "pending", stream_pending_count(stream, group.name, &consumer.name));
         pair_int(c, "idle", (uint64_t)stream_idle_ms(c, consumer.seen_ms));
+        if (!call_redis_74(c))
+            continue;
+        uint64_t active_ms = stream_activity_get(stream, group.name, consumer);
+        reply_text(c, "inactive");
+        reply_int(c, active_ms != STREAM_UNKNOWN ? stream_idle_ms(c, active_ms) : -1);
     }
 }
 

@@ -20,6 +20,7 @@ struct source { /* a key and its id */
     struct stream_id after;
     struct stream_span span; /* the entries to reply with, unless `of_history` */
     struct buffer history;   /* with `of_history`: the ids of the consumer's pending entries */
+    bool last_only;          /* the id is "+" */
     bool of_history, new_consumer;
 };
 
@@ -45,10 +46,15 @@ static void xread_free(struct xread *x)
 static bool parse_after(struct call *c, int i, bool of_group, struct source *s)
 {
     bool latest = stream_arg_is(c, i, "$"), undelivered = stream_arg_is(c, i, ">");
+    s->last_only = stream_arg_is(c, i, "+") && (!of_group || call_redis_74(c));
+    latest |= s->last_only;
     if (latest && of_group) {
-        reply_error(c, "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read "
-                       "the history of this consumer by specifying a proper ID, or use the > ID to "
-                       "get new messages. The $ ID would just return an empty result set.");
+        char id = s->last_only ? '+' : '$';
+        reply_error(c,
+                    "ERR The %c ID is meaningless in the context of XREADGROUP: you want to read "
+                    "the history of this consumer by specifying a proper ID, or use the > ID to "
+                    "get new messages. The %c ID would just return an empty result set.",
+                    id, id);
         return false;
     }
     if (undelivered && !of_group) {
@@ -85,6 +91,11 @@ static bool open_next(struct call *c, struct xread *x)
 
 static void find_entries(const struct stream_read *args, struct source *s)
 {
+    if (s->last_only) {
+        uint64_t length = collection_count(&s->stream->collection);
+        s->span = length > 0 ? (struct stream_span){length - 1, 1} : (struct stream_span){0};
+        return;
+    }
     s->span = type_stream_span(&s->stream->collection, stream_range_after(s->after));
     if (s->span.count > args->count)
         s->span.count = args->count;
@@ -102,8 +113,12 @@ static void deliver(struct call *c, const struct stream_read *args, struct sourc
         return;
     s->after = group.last;
     find_entries(args, s);
-    if (s->span.count == 0)
+    if (s->span.count == 0) {
+        if (call_redis_74(c))
+            s->new_consumer =
+                stream_see_consumer(c, stream, group.name, c->argv[args->group + 1], false);
         return;
+    }
     const struct stream_shape shape = stream_shape_of(stream);
     collection_walk(stream, s->span.first, s->span.count, false, &walk);
     while (type_stream_next(&walk, &entry)) {
@@ -114,7 +129,7 @@ static void deliver(struct call *c, const struct stream_read *args, struct sourc
     struct stream_pending pending = {
         .consumer = c->argv[args->group + 1], .delivered_ms = c->now_ms, .deliveries = 1};
     stream_group_put(stream, group);
-    s->new_consumer = stream_see_consumer(c, stream, group.name, pending.consumer);
+    s->new_consumer = stream_see_consumer(c, stream, group.name, pending.consumer, !args->noack);
     for (struct slice rest = buffer_slice(&ids); stream_id_take(&rest, &pending.id);)
         stream_pending_put(stream, group.name, pending);
 }
@@ -136,7 +151,7 @@ static void redeliver(struct call *c, const struct stream_read *args, struct sou
     stream_pending_walk(stream, query, &walk);
     while (stream_pending_next(&walk, &pending))
         stream_id_append(&s->history, pending.id);
-    s->new_consumer = stream_see_consumer(c, stream, group, consumer);
+    s->new_consumer = stream_see_consumer(c, stream, group, consumer, false);
     for (struct slice rest = buffer_slice(&s->history); stream_id_take(&rest, &id);)
         if (type_stream_get(stream, id, &entry) && stream_pending_get(stream, group, id, &pending))
             stream_pending_put(
@@ -200,9 +215,16 @@ void cmd_xread(struct call *c)
 {
     __attribute__((cleanup(xread_free))) struct xread x = {0};
     const char *error = stream_read_parse(c->argv, c->argc, &x.args);
-    if (x.args.block != 0 && c->in_script) {
+    if (x.args.block != 0 && c->in_script && !call_redis_74(c)) {
         reply_error(c, "ERR %.*s command is not allowed with BLOCK option from scripts",
                     STREAM_SHOWN(c->argv[0]));
+        return;
+    }
+    if (x.args.unbalanced && call_redis_74(c)) {
+        reply_error(c,
+                    "ERR Unbalanced '%s' list of streams: for each stream key an ID or '%c' must "
+                    "be specified.",
+                    c->command->name, c->command->does == DO_xread ? '$' : '>');
         return;
     }
     if (error != NULL) {

@@ -1,7 +1,9 @@
-/* Strings: GET, SET and their kin, as Redis 7.0 answers them. */
+/* Strings: GET, SET and their kin, as Redis 7.0 answers them. SET IFEQ and DELIFEQ follow Valkey,
+ * and MSETEX follows Redis 8. */
 #include <limits.h>
 
 #include "base/buffer.h"
+#include "base/mem.h"
 #include "base/number.h"
 #include "base/status.h"
 #include "call/call.h"
@@ -20,16 +22,37 @@ enum set_flags {
     SET_KEEPTTL = 4,
     SET_GET = 8,
     SET_PERSIST = 16,
+    SET_IFEQ = 32,
+    SET_CONDITIONS = SET_NX | SET_XX | SET_IFEQ,
 };
 
 struct set_options {
     unsigned flags;
     enum expiry_unit unit;
     int expire_arg; /* index of the time, 0: none */
+    int equal_arg;  /* index of the value after IFEQ */
 };
 
-/* Options of SET (for_set) and GETEX from argv[from] on. Replies and returns false on an error. */
-static bool set_options_parse(struct call *c, int from, bool for_set, struct set_options *o)
+static unsigned set_flag_at(const struct call *c, int i)
+{
+    if (call_arg_is(c, i, "NX"))
+        return SET_NX;
+    if (call_arg_is(c, i, "XX"))
+        return SET_XX;
+    if (call_arg_is(c, i, "GET"))
+        return SET_GET;
+    if (call_arg_is(c, i, "KEEPTTL"))
+        return SET_KEEPTTL;
+    if (call_arg_is(c, i, "PERSIST"))
+        return SET_PERSIST;
+    /* Only older builds put IFEQ into a log entry. To them it is a syntax error, and all replicas
+     * must agree. */
+    return call_arg_is(c, i, "IFEQ") && i + 1 < c->argc && !call_in_entry(c) ? SET_IFEQ : 0;
+}
+
+/* Parses an expiry and the `allowed` flags from argv[from] on. Replies and returns false on an
+ * error. */
+static bool set_options_parse(struct call *c, int from, unsigned allowed, struct set_options *o)
 {
     static const struct {
         const char *name;
@@ -51,18 +74,13 @@ static bool set_options_parse(struct call *c, int from, bool for_set, struct set
         }
         if (known)
             continue;
-        if (for_set && call_arg_is(c, i, "NX") && !(o->flags & SET_XX))
-            o->flags |= SET_NX;
-        else if (for_set && call_arg_is(c, i, "XX") && !(o->flags & SET_NX))
-            o->flags |= SET_XX;
-        else if (for_set && call_arg_is(c, i, "GET"))
-            o->flags |= SET_GET;
-        else if (for_set && call_arg_is(c, i, "KEEPTTL") && o->expire_arg == 0)
-            o->flags |= SET_KEEPTTL;
-        else if (!for_set && call_arg_is(c, i, "PERSIST") && o->expire_arg == 0)
-            o->flags |= SET_PERSIST;
-        else
+        unsigned flag = set_flag_at(c, i) & allowed;
+        if (flag == 0 || (flag & SET_CONDITIONS && o->flags & SET_CONDITIONS & ~flag) ||
+            (flag & (SET_KEEPTTL | SET_PERSIST) && o->expire_arg != 0))
             return reply_syntax_error(c), false;
+        o->flags |= flag;
+        if (flag == SET_IFEQ)
+            o->equal_arg = ++i;
     }
     return true;
 }
@@ -70,7 +88,7 @@ static bool set_options_parse(struct call *c, int from, bool for_set, struct set
 bool expiry_parse_options(struct call *c, int from, uint64_t *ret_expire_ms)
 {
     struct set_options o;
-    if (!set_options_parse(c, from, false, &o))
+    if (!set_options_parse(c, from, SET_PERSIST, &o))
         return false;
     if (o.expire_arg != 0)
         return expiry_parse(c, o.expire_arg, o.unit, ret_expire_ms);
@@ -107,6 +125,16 @@ void cmd_get(struct call *c)
         reply_stored(c, key, old.value);
 }
 
+static inline void set_put(struct call *c, const struct set_options *o, const struct key *key,
+                           int value_arg, uint64_t expire_ms)
+{
+    call_put(c, key, call_arg(c, value_arg), expire_ms, EVENT_SET);
+    if (o->expire_arg != 0)
+        call_event(c, EVENT_EXPIRE, key);
+    if (o->expire_arg != 0 && expire_ms <= c->now_ms)
+        call_event(c, EVENT_EXPIRED, key);
+}
+
 /* SET and its older spellings, once their arguments are understood. */
 static void set_generic(struct call *c, const struct set_options *o, int value_arg)
 {
@@ -115,9 +143,9 @@ static void set_generic(struct call *c, const struct set_options *o, int value_a
     if (o->expire_arg != 0 && !expiry_parse(c, o->expire_arg, o->unit, &expire_ms))
         return;
     const struct key *key = call_key(c, 1);
-    if (o->flags & (SET_NX | SET_XX | SET_GET | SET_KEEPTTL)) {
+    if (o->flags & (SET_CONDITIONS | SET_GET | SET_KEEPTTL)) {
         struct record old;
-        int st = (o->flags & SET_GET ? call_read_string : call_read)(c, key, &old);
+        int st = (o->flags & (SET_GET | SET_IFEQ) ? call_read_string : call_read)(c, key, &old);
         if (call_ends(st))
             return;
         bool found = st == 0;
@@ -125,7 +153,9 @@ static void set_generic(struct call *c, const struct set_options *o, int value_a
             call_event(c, EVENT_KEYMISS, key);
         if (o->flags & SET_GET)
             found ? reply_bulk(c, old.value) : reply_null(c);
-        if ((o->flags & SET_NX && found) || (o->flags & SET_XX && !found)) {
+        if ((o->flags & SET_NX && found) || (o->flags & SET_XX && !found) ||
+            (o->flags & SET_IFEQ &&
+             !(found && slice_equal(old.value, call_arg(c, o->equal_arg))))) {
             if (!(o->flags & SET_GET))
                 reply_null(c);
             return;
@@ -135,11 +165,7 @@ static void set_generic(struct call *c, const struct set_options *o, int value_a
     }
     if (o->expire_arg == 0 && !kept)
         expire_ms = call_expiry(c);
-    call_put(c, key, call_arg(c, value_arg), expire_ms, EVENT_SET);
-    if (o->expire_arg != 0)
-        call_event(c, EVENT_EXPIRE, key);
-    if (o->expire_arg != 0 && expire_ms <= c->now_ms)
-        call_event(c, EVENT_EXPIRED, key);
+    set_put(c, o, key, value_arg, expire_ms);
     if (!(o->flags & SET_GET))
         reply_ok(c);
 }
@@ -152,7 +178,7 @@ void cmd_set(struct call *c)
         return;
     }
     struct set_options o;
-    if (set_options_parse(c, 3, true, &o))
+    if (set_options_parse(c, 3, SET_CONDITIONS | SET_GET | SET_KEEPTTL, &o))
         set_generic(c, &o, 2);
 }
 
@@ -204,10 +230,22 @@ void cmd_getdel(struct call *c)
     call_delete(c, call_key(c, 1), EVENT_DEL);
 }
 
+void cmd_delifeq(struct call *c)
+{
+    struct record old;
+    int st = call_read_string(c, call_key(c, 1), &old);
+    if (call_ends(st))
+        return;
+    bool equal = st == 0 && slice_equal(old.value, call_arg(c, 2));
+    if (equal)
+        call_delete(c, call_key(c, 1), EVENT_DEL);
+    reply_int(c, equal);
+}
+
 void cmd_getex(struct call *c)
 {
     struct set_options o;
-    if (!set_options_parse(c, 2, false, &o))
+    if (!set_options_parse(c, 2, SET_PERSIST, &o))
         return;
     struct record old;
     int st = call_read_string(c, call_key(c, 1), &old);
@@ -282,6 +320,36 @@ void cmd_msetnx(struct call *c)
     if (!found)
         put_pairs(c);
     reply_int(c, !found);
+}
+
+/* MSETEX numkeys key value [key value ...] [NX | XX] [expiry | KEEPTTL] */
+void cmd_msetex(struct call *c)
+{
+    struct set_options o;
+    int64_t count;
+    uint64_t expire_ms = call_expiry(c);
+    if (!call_arg_range(c, 1, 1, INT32_MAX, "ERR invalid numkeys value", &count))
+        return;
+    if (count > (c->argc - 2) / 2) {
+        reply_error(c, "ERR wrong number of key-value pairs");
+        return;
+    }
+    if (!set_options_parse(c, 2 + 2 * (int)count, SET_NX | SET_XX | SET_KEEPTTL, &o) ||
+        (o.expire_arg != 0 && !expiry_parse(c, o.expire_arg, o.unit, &expire_ms)))
+        return;
+    MEM_AUTO uint64_t *expiries = mem_alloc((size_t)count * sizeof(*expiries));
+    bool holds = true;
+    for (int n = 0; n < count; n++) {
+        struct record old;
+        int st = o.flags != 0 ? call_read(c, call_key(c, 2 + 2 * n), &old) : ST_NOTFOUND;
+        if (call_ends(st))
+            return;
+        holds &= !(o.flags & (st == 0 ? SET_NX : SET_XX));
+        expiries[n] = st == 0 && o.flags & SET_KEEPTTL ? record_expiry(&old) : expire_ms;
+    }
+    for (int n = 0; holds && n < count; n++)
+        set_put(c, &o, call_key(c, 2 + 2 * n), 3 + 2 * n, expiries[n]);
+    reply_int(c, holds);
 }
 
 /* --- parts --- */

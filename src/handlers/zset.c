@@ -207,7 +207,7 @@ static void reply_rank(struct call *c, bool reverse)
     uint64_t rank;
     double score;
     if (c->argc > 3 && !with_score) {
-        reply_arity_error(c);
+        (c->argc == 4 && call_redis_74(c) ? reply_syntax_error : reply_arity_error)(c);
         return;
     }
     if (!open_zset(c, &zset))

@@ -37,6 +37,7 @@ enum config_io { IO_AUTO, IO_EPOLL, IO_URING };
 enum config_fsync { FSYNC_ALWAYS, FSYNC_EVERYSEC, FSYNC_NEVER };
 enum config_mode { MODE_STRONG, MODE_QUORUM };
 enum config_redis_mode { REDIS_MODE_CLUSTER, REDIS_MODE_STANDALONE };
+enum config_redis_version { REDIS_VERSION_70, REDIS_VERSION_74 };
 enum config_endpoint { ENDPOINT_IP, ENDPOINT_HOSTNAME, ENDPOINT_UNKNOWN };
 enum config_debug { DEBUG_NOBODY, DEBUG_LOCAL, DEBUG_EVERYBODY };
 enum config_policy {
@@ -117,6 +118,11 @@ void settings_unref(struct settings *s); /* NULL is allowed */
 static inline bool settings_one_redis(const struct settings *s)
 {
     return s->redis_mode == REDIS_MODE_STANDALONE;
+}
+
+static inline bool settings_redis_74(const struct settings *s)
+{
+    return s->redis_version == REDIS_VERSION_74;
 }
 
 /* Index of the setting with this name or alias (any case, _ for - allowed), or -1. */

@@ -69,7 +69,7 @@ static const char ignored_patterns[] =
     "cluster-slave-* cluster-slot-* "
     /* memory and encodings */
     "active* array-* disable-thp hash-seed jemalloc-* key-memory-* lazyfree-* lfu-* "
-    "maxmemory-clients maxmemory-eviction-tenacity maxmemory-samples set-max-listpack-* "
+    "maxmemory-clients maxmemory-eviction-tenacity maxmemory-samples "
     "stream-idmp-* tracking-table-max-keys vset-* "
     /* the process and its log */
     "*[-_]cpulist acllog-max-len always-show-logo commandlog-* crash-* daemonize dynamic-hz hz "

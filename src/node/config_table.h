@@ -111,6 +111,9 @@
     X(ENUM, redis_mode, "redis-mode", NULL, "cluster", 0, 0, "cluster|standalone", START,          \
       "what a cluster is to Redis clients; the same on all nodes. standalone: one Redis, and a "   \
       "new cluster or data directory keeps each of keyspaces 0 to 15 in one partition")            \
+    X(ENUM, redis_version, "redis-version", NULL, "7.0", 0, 0, "7.0|7.4", START,                   \
+      "the version of Redis that Torc reports, and follows where replies have changed; the same "  \
+      "on all nodes. Newer commands work with either")                                             \
     X(TEXT, sentinel_names, "sentinel-names", NULL, "mymaster", 0, 1024, NULL, LIVE,               \
       "master names by which Sentinel clients ask for this cluster, separated by spaces; the "     \
       "same on all nodes")                                                                         \
@@ -290,6 +293,10 @@
     X(INT, list_compress_depth, "list-compress-depth", NULL, "0", 0, INT32_MAX, NULL, LIVE,        \
       SETTING_OF_ENCODINGS)                                                                        \
     X(INT, set_max_intset_entries, "set-max-intset-entries", NULL, "512", 0, INT64_MAX, NULL,      \
+      LIVE, SETTING_OF_ENCODINGS)                                                                  \
+    X(INT, set_max_listpack_entries, "set-max-listpack-entries", NULL, "128", 0, INT64_MAX, NULL,  \
+      LIVE, SETTING_OF_ENCODINGS)                                                                  \
+    X(BYTES, set_max_listpack_value, "set-max-listpack-value", NULL, "64", 0, INT64_MAX, NULL,     \
       LIVE, SETTING_OF_ENCODINGS)                                                                  \
     X(INT, zset_max_listpack_entries, "zset-max-listpack-entries", "zset-max-ziplist-entries",     \
       "128", 0, INT64_MAX, NULL, LIVE, SETTING_OF_ENCODINGS)                                       \

@@ -160,7 +160,8 @@ void relay_item_add(struct relay *y, const struct call *c, const struct slice *a
     struct machine_head head;
     struct buffer *out;
     relay_head(y->gather.session, c, &head);
-    if (unlikely(machine_way_of(c->command) != MACHINE_BY_ENTRY))
+    if (unlikely(machine_way_of(c->command) != MACHINE_BY_ENTRY ||
+                 machine_is_recent(c->command, argv, argc)))
         head.lane = relay_needs_lane(y->gather.session, c);
     else if (unlikely(c->command->flags & CMD_STRONG))
         head.lane = makes_large_string(y->gather.front, c);
@@ -483,7 +484,9 @@ enum verdict relay_data(struct session *s, struct call *c)
     if (unlikely(s->front->reach->quorum != 0 || (c->command->flags & CMD_SIBLINGS)) &&
         !relay_quorum_admits(s, c, relay_dbs(s, c)))
         return VERDICT_DONE;
-    if (unlikely(machine_way_of(c->command) == MACHINE_BY_LANE) && !relay_members_know(s, c))
+    if (unlikely(machine_way_of(c->command) == MACHINE_BY_LANE ||
+                 machine_is_recent(c->command, c->argv, c->argc)) &&
+        !relay_members_know(s, c))
         return VERDICT_DONE;
     if (one && !asks && read_here(s, c))
         return VERDICT_DONE;

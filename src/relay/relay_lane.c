@@ -13,6 +13,8 @@
 static bool is_no_entry(const struct reach *r, const struct command *cmd, const struct slice *argv)
 {
     enum machine_way way = machine_way_of(cmd);
+    if (cmd->does == DO_object_encoding) /* see call_redis_74() */
+        return settings_redis_74(r->front->settings) && types_on(r);
     if (way != MACHINE_BY_ENTRY_ON_STRINGS)
         return way == MACHINE_BY_LANE;
     return types_on(r) || (cmd->does == DO_restore && dump_needs_types(argv[3]) && types_known(r));
@@ -21,7 +23,9 @@ static bool is_no_entry(const struct reach *r, const struct command *cmd, const 
 bool relay_needs_lane(const struct session *s, const struct call *c)
 {
     const struct reach *r = s->front->reach;
-    return is_no_entry(r, c->command, c->argv) && !(r->quorum >> c->db & 1) &&
+    return (is_no_entry(r, c->command, c->argv) ||
+            machine_is_recent(c->command, c->argv, c->argc)) &&
+           !(r->quorum >> c->db & 1) &&
            ((c->command->flags & CMD_WRITE) || command_asks_for_keys(c->command, c->argv, c->argc));
 }
 
@@ -32,6 +36,8 @@ bool relay_exec_needs_lane(const struct session *s)
     for (int i = 0; (cmd = multi_queued(s, i, &argv)) != NULL; i++)
         if ((cmd->flags & CMD_SCRIPT) || is_no_entry(s->front->reach, cmd, argv))
             return true;
+    if (multi_has_recent(s))
+        return true;
     /* An entry can't undo its first commands when a later one is refused. */
     return (s->front->reach->features >> WIRE_FEATURE_LANE & 1) &&
            multi_refusable(s, large_value_bytes_max(s->front->node)) &&
@@ -48,11 +54,25 @@ static bool has_new_command(const struct session *s, const struct call *c)
     return false;
 }
 
+static bool recent_refused(const struct session *s, struct call *c)
+{
+    const struct reach *r = s->front->reach;
+    struct cluster_result result;
+    if (likely(r->features >> WIRE_FEATURE_REDIS_74 & 1) ||
+        !(machine_is_recent(c->command, c->argv, c->argc) || multi_has_recent(s)) ||
+        cluster_feature_check(r->view->state, WIRE_FEATURE_REDIS_74, &result) == 0)
+        return false;
+    reply_error(c, "ERR this cluster can't run SET IFEQ, DELIFEQ or MSETEX: %s", result.why);
+    return true;
+}
+
 bool relay_members_know(struct session *s, struct call *c)
 {
     char error[TYPES_ERROR_BYTES];
     const struct reach *r = s->front->reach;
     bool etcd = c->command->group == GROUP_ETCD && !types_etcd_on(r);
+    if (recent_refused(s, c))
+        return false;
     if (likely(types_known(r) && !etcd) || !has_new_command(s, c) || !types_refused(r, etcd, error))
         return true;
     reply_error(c, "%s", error);

@@ -53,7 +53,8 @@ static bool take_commands(struct machine *m, struct lane_request *q)
         q->scripts |= (q->item.command->flags & CMD_SCRIPT) != 0;
         if (machine_way_of(q->item.command) > q->way)
             q->way = machine_way_of(q->item.command);
-        if (q->item.command->does == DO_restore && dump_needs_types(q->item.argv[3]))
+        if ((q->item.command->does == DO_restore && dump_needs_types(q->item.argv[3])) ||
+            machine_is_recent(q->item.command, q->item.argv, q->item.argc))
             q->way = MACHINE_BY_LANE;
     }
     return r.left.len == 0;

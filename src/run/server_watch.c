@@ -15,6 +15,7 @@
 
 #include "base/logger.h"
 #include "base/mem.h"
+#include "base/redis_version.h"
 #include "base/status.h"
 #include "command/abandoned.h"
 #include "command/access/auth.h"
@@ -100,6 +101,11 @@ static bool clustered(void *ctx)
 {
     const struct server *server = ((struct server_watch *)ctx)->server;
     return server_clustered(server) && !settings_one_redis(server->settings);
+}
+
+static const char *version(void *ctx)
+{
+    return redis_version(settings_redis_74(((struct server_watch *)ctx)->server->settings)).text;
 }
 
 static enum config_tls tls(void *ctx)
@@ -245,8 +251,8 @@ static void destroy(struct server_watch *w)
 
 int server_watch_start(struct server *server)
 {
-    static const struct stand_in_handlers handlers = {needs_password, knows_users, matches,
-                                                      clustered,      tls,         give_back};
+    static const struct stand_in_handlers handlers = {
+        needs_password, knows_users, matches, clustered, version, tls, give_back};
     struct server_watch *w = mem_zalloc(sizeof(*w));
     w->server = server;
     w->stand_in = stand_in_create(&handlers, w);

@@ -10,7 +10,6 @@
 
 #include "base/logger.h"
 #include "base/mem.h"
-#include "catalog/command.h"
 #include "run/conn_tls.h"
 #include "tls/tls.h"
 #include "wire/reply.h"
@@ -151,7 +150,7 @@ static void hello(const struct stand_in *s, struct client *c, const struct slice
     c->out.version = version;
     reply_write_map(&c->out, 7); /* as cmd_hello() */
     pair(c, "server", "redis");
-    pair(c, "version", COMMAND_REDIS_VERSION);
+    pair(c, "version", s->handlers.version(s->ctx));
     reply_write_bulk(&c->out, slice_str("proto"));
     reply_write_int(&c->out, version);
     reply_write_bulk(&c->out, slice_str("id"));
@@ -167,11 +166,12 @@ static void info(const struct stand_in *s, struct client *c)
     char text[TEXT_BYTES_MAX];
     bool clustered = s->handlers.clustered(s->ctx);
     snprintf(text, sizeof(text),
-             "# Server\r\nredis_version:" COMMAND_REDIS_VERSION "\r\ntorc_version:" TORC_VERSION
+             "# Server\r\nredis_version:%s\r\ntorc_version:" TORC_VERSION
              "\r\nredis_mode:%s\r\n\r\n# Persistence\r\nloading:0\r\n\r\n"
              "# Replication\r\nrole:master\r\n\r\n# Cluster\r\ncluster_enabled:%d\r\n\r\n"
              "# Torc\r\ndisk_hung:%d\r\ndisk_waits_ms:%u\r\n",
-             clustered ? "cluster" : "standalone", clustered, s->certain, s->waits_ms);
+             s->handlers.version(s->ctx), clustered ? "cluster" : "standalone", clustered,
+             s->certain, s->waits_ms);
     reply_write_verbatim(&c->out, slice_str(text));
 }
 

@@ -32,7 +32,8 @@ struct stand_in_handlers {
      * audited. */
     bool (*knows_users)(void *ctx);
     bool (*matches)(void *ctx, struct slice password);
-    bool (*clustered)(void *ctx); /* clients are told that this node belongs to a cluster */
+    bool (*clustered)(void *ctx);      /* clients are told that this node belongs to a cluster */
+    const char *(*version)(void *ctx); /* of Redis, as clients are told */
     enum config_tls (*tls)(void *ctx);
     void (*give_back)(void *ctx, int fd, const struct conn_talk *talk); /* takes ownership of fd */
 };

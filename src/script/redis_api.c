@@ -3,17 +3,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/number.h"
+#include "base/double_text.h"
+#include "base/redis_version.h"
 #include "script/sha1.h"
 #include "script/state.h"
 
-#define REDIS_VERSION     "7.0.15" /* the version whose API and errors we emulate */
-#define REDIS_VERSION_NUM 0x0007000f
-
 enum { REPL_NONE = 0, REPL_AOF = 1, REPL_REPLICA = 2, REPL_ALL = 3 };
 
-#define HASH_BYTES   (64u << 10) /* bytes hashed between two time checks */
-#define NUMBER_BYTES 32          /* a number as "%.17g", with its terminator */
+#define HASH_BYTES (64u << 10) /* bytes hashed between two time checks */
 
 void push_error(lua_State *L, struct slice text)
 {
@@ -44,15 +41,6 @@ static int raise(lua_State *L, const char *text)
     return lua_error(L);
 }
 
-static size_t format_number(char *to, lua_Number number)
-{
-    if (number == 0 && signbit(number))
-        return (size_t)snprintf(to, NUMBER_BYTES, "-0");
-    if (fabs(number) < 1e17 && number == (lua_Number)(int64_t)number)
-        return number_format_i64(to, (int64_t)number);
-    return (size_t)snprintf(to, NUMBER_BYTES, "%.17g", number);
-}
-
 /* Converts all Lua arguments to slices in s->argv. Pushes an error and returns false if there are
  * none, or if one is neither a string nor a number. */
 static bool take_arguments(lua_State *L, struct script *s, int *ret_argc)
@@ -65,7 +53,7 @@ static bool take_arguments(lua_State *L, struct script *s, int *ret_argc)
     buffer_clear(&s->argv);
     buffer_clear(&s->numbers);
     struct slice *argv = (void *)buffer_reserve(&s->argv, (size_t)argc * sizeof(*argv));
-    char *numbers = (void *)buffer_reserve(&s->numbers, (size_t)argc * NUMBER_BYTES);
+    char *numbers = (void *)buffer_reserve(&s->numbers, (size_t)argc * DOUBLE_TEXT_BYTES);
     for (int i = 0; i < argc; i++) {
         int type = lua_type(L, i + 1);
         if (type == LUA_TSTRING) {
@@ -73,8 +61,8 @@ static bool take_arguments(lua_State *L, struct script *s, int *ret_argc)
             const char *text = lua_tolstring(L, i + 1, &len);
             argv[i] = slice_make(text, len);
         } else if (type == LUA_TNUMBER) {
-            argv[i] = slice_make(numbers, format_number(numbers, lua_tonumber(L, i + 1)));
-            numbers += NUMBER_BYTES;
+            argv[i] = double_text(numbers, lua_tonumber(L, i + 1), s->redis_74);
+            numbers += DOUBLE_TEXT_BYTES;
         } else {
             push_error(L, slice_str("Lua redis lib command arguments must be strings or integers"));
             return false;
@@ -287,7 +275,7 @@ void redis_api_open(lua_State *L)
                    {"LOG_NOTICE", SCRIPT_NOTICE}, {"LOG_WARNING", SCRIPT_WARNING},
                    {"REPL_NONE", REPL_NONE},      {"REPL_AOF", REPL_AOF},
                    {"REPL_SLAVE", REPL_REPLICA},  {"REPL_REPLICA", REPL_REPLICA},
-                   {"REPL_ALL", REPL_ALL},        {"REDIS_VERSION_NUM", REDIS_VERSION_NUM}};
+                   {"REPL_ALL", REPL_ALL}};
     lua_newtable(L);
     for (size_t i = 0; i < ARRAY_SIZE(functions); i++) {
         lua_pushcfunction(L, functions[i].func);
@@ -297,6 +285,9 @@ void redis_api_open(lua_State *L)
         lua_pushinteger(L, numbers[i].value);
         lua_setfield(L, -2, numbers[i].name);
     }
-    lua_pushliteral(L, REDIS_VERSION);
+    struct redis_version version = redis_version(script_of(L)->redis_74);
+    lua_pushinteger(L, version.number);
+    lua_setfield(L, -2, "REDIS_VERSION_NUM");
+    lua_pushstring(L, version.text);
     lua_setfield(L, -2, "REDIS_VERSION");
 }

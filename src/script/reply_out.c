@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/double_text.h"
 #include "base/number.h"
 #include "script/state.h"
 
@@ -68,15 +69,12 @@ static void add_null(struct script *s)
 
 static void add_double(struct script *s, double number)
 {
-    char text[40];
-    if (isinf(number))
-        snprintf(text, sizeof(text), "%sinf", number < 0 ? "-" : "");
-    else
-        snprintf(text, sizeof(text), "%.17g", number);
+    char bytes[DOUBLE_TEXT_BYTES];
+    struct slice text = double_text(bytes, number, s->redis_74);
     if (s->run->resp == 2)
-        add_bulk(&s->body, slice_str(text));
+        add_bulk(&s->body, text);
     else
-        add_line(&s->body, ',', slice_str(text));
+        add_line(&s->body, ',', text);
 }
 
 static struct slice string_at(lua_State *L, int index)

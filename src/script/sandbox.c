@@ -119,6 +119,14 @@ static void close_globals(lua_State *L)
     lua_pop(L, 1);
 }
 
+static int os_clock(lua_State *L)
+{
+    const struct script *s = script_of(L);
+    uint64_t ns = (s->host->ran_ns != NULL ? s->host->ran_ns : s->host->now_ns)(s->run->context);
+    lua_pushnumber(L, (lua_Number)ns / 1e9);
+    return 1;
+}
+
 void sandbox_open(lua_State *L)
 {
     open_library(L, "", luaopen_base);
@@ -141,6 +149,13 @@ void sandbox_open(lua_State *L)
             lua_getglobal(L, libraries[i].name);
         libraries[i].open(L);
         lua_setglobal(L, libraries[i].name);
+    }
+    if (script_of(L)->redis_74) {
+        lua_newtable(L);
+        lua_pushcfunction(L, os_clock);
+        lua_setfield(L, -2, "clock");
+        proxy_wrap(L);
+        lua_setglobal(L, "os");
     }
     lua_pushcfunction(L, handle_error);
     lua_setglobal(L, "__redis__err__handler");

@@ -170,6 +170,11 @@ struct script *script_create(const struct script_host *host, struct script_memor
     return s;
 }
 
+void script_follow_redis_74(struct script *s)
+{
+    s->redis_74 = true;
+}
+
 void script_free(struct script *s)
 {
     if (s == NULL)

@@ -64,6 +64,8 @@ struct script_host {
 /* The caller owns `host` and `memory`, which must outlive the interpreter. */
 struct script *script_create(const struct script_host *host, struct script_memory *memory);
 void script_free(struct script *s);
+/* Gives scripts the version, number format and os.clock() of Redis 7.4. Call it before any run. */
+void script_follow_redis_74(struct script *s);
 
 void script_sha1(struct slice text, char ret_sha1[SCRIPT_SHA1_BYTES]);
 

@@ -25,6 +25,7 @@ struct text {
 struct script {
     const struct script_host *host;
     struct script_memory *memory;
+    bool redis_74;
     struct blocks *blocks;
     lua_State *lua;       /* NULL: created on next use */
     struct map *compiled; /* SHA-1 -> struct compiled; freed with `lua` */

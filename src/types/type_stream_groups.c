@@ -3,7 +3,13 @@
 #include "base/check.h"
 #include "types/collection_private.h"
 
-enum tag { TAG_CONSUMER = 'C', TAG_GROUP = 'G', TAG_OWNER = 'O', TAG_PENDING = 'P' };
+enum tag {
+    TAG_ACTIVITY = 'A',
+    TAG_CONSUMER = 'C',
+    TAG_GROUP = 'G',
+    TAG_OWNER = 'O',
+    TAG_PENDING = 'P'
+};
 
 /* --- keys: each is built in c->key --- */
 
@@ -137,6 +143,7 @@ bool stream_group_remove(struct collection *c, struct slice name)
     if (!seek_name(c, NULL, name, &path) || !path.found)
         return false;
     tree_remove(&path);
+    remove_prefix(c, TAG_ACTIVITY, name, NULL);
     remove_prefix(c, TAG_CONSUMER, name, NULL);
     remove_prefix(c, TAG_OWNER, name, NULL);
     remove_prefix(c, TAG_PENDING, name, NULL);
@@ -186,6 +193,45 @@ bool stream_consumer_put(struct collection *c, struct slice group, struct stream
            put(c, &path, slice_make(value, sizeof(value)));
 }
 
+static bool seek_activity(struct collection *c, struct slice group, struct slice name,
+                          struct tree_path *path)
+{
+    if (c->nodes.rows->stopped)
+        return false;
+    key_begin(c, TAG_ACTIVITY, &group, NULL);
+    buffer_append_slice(&c->key, name);
+    return seek(c, path);
+}
+
+uint64_t stream_activity_get(struct collection *c, struct slice group,
+                             struct stream_consumer consumer)
+{
+    struct tree_path path;
+    uint64_t seen_ms = 0, active_ms = 0;
+    if (!seek_activity(c, group, consumer.name, &path) || !path.found)
+        return consumer.seen_ms;
+    if (!take_u64(&path.entry.value, &seen_ms) || !take_u64(&path.entry.value, &active_ms))
+        nodes_corrupt(&c->nodes, 0);
+    return seen_ms == consumer.seen_ms ? active_ms : consumer.seen_ms;
+}
+
+void stream_activity_put(struct collection *c, struct slice group, struct stream_consumer consumer,
+                         uint64_t active_ms)
+{
+    struct tree_path path;
+    uint8_t value[2 * sizeof(uint64_t)];
+    bytes_put_u64(value, consumer.seen_ms);
+    bytes_put_u64(value + sizeof(uint64_t), active_ms);
+    if (seek_activity(c, group, consumer.name, &path))
+        put(c, &path, slice_make(value, sizeof(value)));
+}
+
+uint64_t stream_activity_count(struct collection *c)
+{
+    key_begin(c, TAG_ACTIVITY, NULL, NULL);
+    return prefix_span(c).count;
+}
+
 /* Removes a consumer's TAG_PENDING entries, but not its TAG_OWNER entries. */
 static void remove_owned(struct collection *c, struct slice group, struct slice consumer)
 {
@@ -207,6 +253,8 @@ uint64_t stream_consumer_remove(struct collection *c, struct slice group, struct
     if (!seek_name(c, &group, name, &path) || !path.found)
         return 0;
     tree_remove(&path);
+    if (seek_activity(c, group, name, &path) && path.found)
+        tree_remove(&path);
     uint64_t owned = stream_pending_count(c, group, &name);
     if (owned == stream_pending_count(c, group, NULL))
         remove_prefix(c, TAG_PENDING, group, NULL);

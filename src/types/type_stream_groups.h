@@ -3,12 +3,16 @@
  *                  key                               value
  *   group          'G' | name                        last delivered id | u64 entries read
  *   consumer       'C' | <group> | name              u64 seen at
+ *   its activity   'A' | <group> | name              u64 seen at | u64 active at
  *   pending entry  'P' | <group> | id                varint delivered at | varint deliveries
  *                                                    | consumer's name
  *   its owner      'O' | <group> | <consumer> | id
  *
  * <name> is varint length | name. Times are Unix milliseconds. No counts are stored: each is the
  * distance between two ranks.
+ *
+ * An 'A' counts only while its "seen at" equals the consumer's; otherwise the consumer was active
+ * when it was last seen. So builds and settings that ignore it may change the stream.
  *
  * Invariants: a consumer's group exists. A pending entry has exactly one 'O', whose consumer
  * exists. The stream's entry with that id may be gone. Callers put a group before its consumers,
@@ -47,6 +51,12 @@ bool stream_group_remove(struct collection *c, struct slice name);
 bool stream_consumer_get(struct collection *c, struct slice group, struct slice name,
                          struct stream_consumer *ret_consumer);
 bool stream_consumer_put(struct collection *c, struct slice group, struct stream_consumer consumer);
+/* When the consumer last got an entry; STREAM_UNKNOWN: never. */
+uint64_t stream_activity_get(struct collection *c, struct slice group,
+                             struct stream_consumer consumer);
+void stream_activity_put(struct collection *c, struct slice group, struct stream_consumer consumer,
+                         uint64_t active_ms);
+uint64_t stream_activity_count(struct collection *c); /* of all groups, outdated ones included */
 /* Also removes its pending entries, and returns their number. */
 uint64_t stream_consumer_remove(struct collection *c, struct slice group, struct slice name);
 

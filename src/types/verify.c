@@ -131,7 +131,7 @@ static const char *verify_stream(struct collection *c)
     struct stream_walk groups;
     struct stream_group group;
     const char *fault = NULL;
-    uint64_t reached = 0;
+    uint64_t reached = stream_activity_count(c);
     collection_walk(c, 0, UINT64_MAX, false, &entries);
     while (fault == NULL && type_stream_next(&entries, &entry))
         if (stream_id_less(last, entry.id))

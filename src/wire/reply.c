@@ -1,6 +1,5 @@
 #include "wire/reply.h"
 
-#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -319,17 +318,6 @@ void reply_write_map(struct reply *r, size_t pairs)
 void reply_write_set(struct reply *r, size_t count)
 {
     write_header(r, r->version == 3 ? '~' : '*', (int64_t)count);
-}
-
-void reply_write_double(struct reply *r, double value)
-{
-    char text[64];
-    /* Most scores are integers, which need no snprintf(). Zero does, for its sign. */
-    bool integer = value > -1e17 && value < 1e17 && value != 0 && value == (double)(int64_t)value;
-    int len = integer        ? (int)number_format_i64(text, (int64_t)value)
-              : isinf(value) ? snprintf(text, sizeof(text), value > 0 ? "inf" : "-inf")
-                             : snprintf(text, sizeof(text), "%.17g", value);
-    reply_write_double_text(r, slice_make(text, (size_t)len));
 }
 
 void reply_write_double_text(struct reply *r, struct slice text)

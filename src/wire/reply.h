@@ -102,6 +102,5 @@ void reply_write_null_array(struct reply *r); /* *-1 or _ */
 void reply_write_array(struct reply *r, size_t count);
 void reply_write_map(struct reply *r, size_t pairs); /* version 2: an array of twice as many */
 void reply_write_set(struct reply *r, size_t count);
-void reply_write_double(struct reply *r, double value);
 void reply_write_double_text(struct reply *r, struct slice text); /* already formatted */
 void reply_write_verbatim(struct reply *r, struct slice text);    /* txt */

@@ -4,6 +4,7 @@ An entry allows a difference only when its patterns match the command, Redis' re
 entry that no script of a whole run needed is out of date, and the suite fails for it.
 """
 
+import collections
 import os
 import re
 import tomllib
@@ -12,12 +13,13 @@ import names
 import normalise
 
 TABLE = os.path.join(names.ROOT, "test", "diff", "deviations.toml")
+PEERS = os.path.join(names.ROOT, "test", "diff", "current", "peers.toml")
 DOC = os.path.join(names.ROOT, "docs", "deviations.md")
 
 HEAD = """# Differences from Redis
 
-Torc's [commands](commands.md) reply as in Redis 7.0, byte for byte, except as listed here. These differences are the most likely to
-break a program:
+Torc's [commands](commands.md) reply as in Redis 7.0, or [as in 7.4](redis-versions.md), byte for byte, except as listed here. These
+differences are the most likely to break a program:
 
 - **Missing features.** `CLIENT TRACKING`, functions, modules, and Redis' replication (`REPLICAOF`, `SYNC`, `MIGRATE`) get an error.
 - **[Limits](limits.md).** By default a script or a command on a collection is aborted without effect after 5 s. A key may have 64 KiB,
@@ -64,10 +66,13 @@ class Deviation:
         # A deviation that only some seeds meet can't be asked to appear in every run.
         self.rare = entry.get("rare", False)
         self.peer = re.compile(entry.get("peer", ""))
+        self.normaliser = entry.get("normaliser")
         self.used = 0
 
     def allows(self, command, redis, torc):
         if self.only and not normalise.equal(self.only.sub(rb"\1", redis), self.only.sub(rb"\1", torc)):
+            return False
+        if self.normaliser and not normalise.equal(redis, torc, self.normaliser):
             return False
         return bool(self.match_command.search(command) and self.match_redis.search(redis)
                     and self.match_torc.search(torc))
@@ -76,6 +81,10 @@ class Deviation:
 class Table:
     def __init__(self, text=None, peer="redis 7.0"):
         self.peer = peer
+        with open(PEERS, "rb") as file:
+            peers = tomllib.load(file)
+        self.changes = [Deviation(collections.defaultdict(str, entry)) for entry in peers["change"]]
+        self.withheld = [entry for entry in peers["withheld"] if re.match(entry["peer"], peer)]
         if text is None:
             with open(TABLE, "rb") as file:
                 text = file.read().decode()
@@ -87,11 +96,17 @@ class Table:
     def allow(self, args, redis, torc):
         """The first entry that allows this difference, or None."""
         line = b" ".join(args)
-        for entry in self.entries:
+        for entry in self.entries + self.changes:
             if entry.peer.match(self.peer) and entry.allows(line, redis, torc):
                 entry.used += 1
                 return entry
         return None
+
+    def withholds(self, args):
+        return any(re.search(entry["command"].encode(), b" ".join(args), re.I) for entry in self.withheld if "command" in entry)
+
+    def why_withheld(self, script):
+        return next((entry["reason"] for entry in self.withheld if re.fullmatch(entry.get("script", ""), script.name)), None)
 
     def unused(self):
         return [entry.name for entry in self.entries if not entry.used and not entry.rare and entry.peer.match(self.peer)]

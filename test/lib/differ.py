@@ -182,7 +182,7 @@ class Differ:
             self.read(step)
         elif step.kind == "random":
             generator.run(self, step)
-        else:
+        elif not self.table.withholds(step.args):
             self.command(step)
 
     def read(self, step):
@@ -239,6 +239,7 @@ class Differ:
 
     def batch(self, connection, commands, way=None):
         """Pipelines commands [(args, normaliser, its argument)]; stops at the first mismatch."""
+        commands = [command for command in commands if not self.table.withholds(command[0])]
         data = b"".join(self.sides[0].request(args, way) for args, _, _ in commands)
         begin = time.monotonic()
         for side in self.sides:

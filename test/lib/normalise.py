@@ -22,7 +22,7 @@ CLIENT_FIELDS = "id addr laddr fd name age idle flags db multi cmd user".split()
 CLIENT_FIELDS_EQUAL = "name db user".split()
 
 # In replies about streams: what stands before an age or a moment, and the figures of Redis' radix tree.
-STREAM_TIME = re.compile(rb"(\r\nidle\r\n|\r\nseen-time\r\n|\*[34]\r\n\$\d+\r\n\d+-\d+\r\n(?:\$\d+\r\n[^\r]*\r\n)?):(\d+)")
+STREAM_TIME = re.compile(rb"(\r\n(?:idle|inactive|seen-time|active-time)\r\n|\*[34]\r\n\$\d+\r\n\d+-\d+\r\n(?:\$\d+\r\n[^\r]*\r\n)?):(\d+)")
 STREAM_TREE = re.compile(rb"(\r\nradix-tree-(?:keys|nodes)\r\n):\d+")
 STREAM_NEAR_MS = 30 * 60 * 1000
 
@@ -131,6 +131,13 @@ def stream(redis, torc, _):
     return a[0::3] == b[0::3] and a[1::3] == b[1::3] and all(abs(int(x) - int(y)) < STREAM_NEAR_MS for x, y in zip(a[2::3], b[2::3]))
 
 
+def doubles(redis, torc, _):
+    """Numbers of many digits may differ in the last ones."""
+    a, b = (re.split(rb"(?:\$\d+\r\n|,)(-?\d[\d.]*(?:e[-+]\d+)?)\r\n", raw) for raw in (redis, torc))
+    return a[::2] == b[::2] and all(x == y or (max(len(x), len(y)) > 16 and abs(float(x) - float(y)) < 2e-17)
+                                    for x, y in zip(a[1::2], b[1::2]))
+
+
 def hello(redis, torc, _):
     """HELLO: server, version and id name the product and the process; all else is compared."""
     a, b = _value(redis), _value(torc)
@@ -145,7 +152,7 @@ def _hello(reply):
 
 
 NORMALISERS = {f.__name__: f for f in
-               (near, shape, unordered, pairs, scan, info, command, client_list, dump, memory, product, hello)}
+               (near, shape, unordered, pairs, scan, info, command, client_list, dump, memory, product, doubles, hello)}
 
 BY_COMMAND = [
     (re.compile(rb"^KEYS\b", re.I), "unordered"),

@@ -109,6 +109,8 @@ void denials_add(struct front *f, const struct session *s, const struct denial_w
     count(f, what->reason);
     struct denial *before = find_same(denials, d);
     if (before == NULL) {
+        d->id = __atomic_fetch_add(&f->group->denial_ids, 1, __ATOMIC_RELAXED);
+        d->created_ms = f->shard->now_ms;
         list_push_front(&denials->list, &d->link);
         denials->count++;
         keep(denials, DENIALS_MAX);

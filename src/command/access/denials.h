@@ -23,6 +23,8 @@ struct denial {
     struct list_node link; /* front->denials */
     uint64_t count, at_us; /* at_us: monotonic time of the latest occurrence */
     uint64_t first_us;     /* ... and of the first */
+    uint64_t created_ms;   /* Unix time of the first */
+    uint64_t id;           /* rises with each new entry of the node */
     uint8_t reason, where;
     char *user, *client; /* the user's name, and a description of the connection */
     char *object;        /* the command, key or channel; for a login: AUTH, HELLO or TLS */

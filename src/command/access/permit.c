@@ -92,6 +92,19 @@ bool permit_etcd_port(const struct front *f, const struct user *u, const struct 
            may_choose(f, u, slice_str(settings->etcd_keyspace));
 }
 
+/* The wording of Redis 7.4. */
+static const char *denial_74(const char *prefix, const struct user *u, const struct command *cmd,
+                             enum rights rights, char error[PERMIT_TEXT_BYTES])
+{
+    if (rights == RIGHTS_NO_COMMAND)
+        snprintf(error, PERMIT_TEXT_BYTES, "%s User %s has no permissions to run the '%s' command",
+                 prefix, u->name, cmd->name);
+    else
+        snprintf(error, PERMIT_TEXT_BYTES, "%s No permissions to access a %s", prefix,
+                 rights == RIGHTS_NO_CHANNEL ? "channel" : "key");
+    return error;
+}
+
 bool permit_command(struct session *s, const struct command *cmd, const struct slice *argv,
                     int argc, char error[PERMIT_TEXT_BYTES])
 {
@@ -133,6 +146,8 @@ bool permit_command(struct session *s, const struct command *cmd, const struct s
                      : "has to stay within one pattern, as SCAN 0 MATCH app:* does in ~app:*");
         break;
     }
+    if (rights != RIGHTS_NO_WHOLE && settings_redis_74(s->front->settings))
+        denial_74("NOPERM", s->user, cmd, rights, error);
     note(s->front, s, s->user, s->multi != NULL ? DENIED_IN_MULTI : DENIED_PLAINLY, rights, cmd,
          argv, argc, arg);
     audit_denied(s, cmd, argv, argc);
@@ -148,7 +163,8 @@ void permit_note_refused(struct session *s, const struct command *cmd, const str
 }
 
 const char *permit_called(const struct call *outer, struct audit_calls *calls,
-                          const struct command *cmd, const struct slice *argv, int argc)
+                          const struct command *cmd, const struct slice *argv, int argc,
+                          char error[PERMIT_TEXT_BYTES])
 {
     int arg;
     if (likely(outer->caller == NULL))
@@ -159,6 +175,8 @@ const char *permit_called(const struct call *outer, struct audit_calls *calls,
     if (rights == RIGHTS_YES)
         return NULL;
     note(outer->front, outer->session, u, DENIED_IN_SCRIPT, rights, cmd, argv, argc, arg);
+    if (call_redis_74(outer))
+        return denial_74("ERR ACL failure in script:", u, cmd, rights, error);
     return rights == RIGHTS_NO_COMMAND
                ? "ERR The user executing the script can't run this command or subcommand"
            : rights == RIGHTS_NO_CHANNEL

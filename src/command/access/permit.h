@@ -31,9 +31,10 @@ bool permit_etcd_port(const struct front *f, const struct user *u, const struct 
 void permit_note_refused(struct session *s, const struct command *cmd, const struct slice *argv,
                          int argc);
 /* Checks a command called by the script `outer`, and records the outcome in `calls`. Returns NULL
- * if it is allowed, or the error text. */
+ * if it is allowed, or the error text, which may be in `error`. */
 const char *permit_called(const struct call *outer, struct audit_calls *calls,
-                          const struct command *cmd, const struct slice *argv, int argc);
+                          const struct command *cmd, const struct slice *argv, int argc,
+                          char error[PERMIT_TEXT_BYTES]);
 
 /* --- a connection's user --- */
 

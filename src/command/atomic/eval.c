@@ -58,6 +58,8 @@ struct eval *eval_of(struct front *f)
     struct eval *e = f->eval = mem_zalloc(sizeof(*e));
     e->front = f;
     e->script = script_create(&eval_host, memory);
+    if (settings_redis_74(settings))
+        script_follow_redis_74(e->script);
     e->overlay = overlay_create();
     script_texts_init(&e->texts);
     reply_init(&e->called);

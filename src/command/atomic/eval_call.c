@@ -100,6 +100,13 @@ static const char *not_there(const struct command *cmd, const struct eval_run *r
     return NULL;
 }
 
+/* From Redis 7.2 on, a script may call commands that block. They return at once, as in MULTI. */
+static bool runs_without_blocking(const struct eval_run *run, const struct command *cmd)
+{
+    bool blocks = (cmd->flags & (CMD_BLOCKING | CMD_OWN)) == CMD_BLOCKING || cmd->does == DO_wait;
+    return blocks && call_redis_74(run->rows->outer);
+}
+
 /* Returns NULL if the call is allowed, or the error text. *ret_own: Redis would have allowed it. */
 static const char *call_error(const struct eval_run *run, const struct command *cmd,
                               const struct script_call *call, bool *ret_own)
@@ -117,7 +124,7 @@ static const char *call_error(const struct eval_run *run, const struct command *
     }
     if (cmd->does == DO_none || !command_arity_ok(cmd, argc))
         return "ERR Wrong number of args calling Redis command from script";
-    if (cmd->flags & CMD_NOSCRIPT)
+    if ((cmd->flags & CMD_NOSCRIPT) && !runs_without_blocking(run, cmd))
         return NOT_ALLOWED;
     if (run->read_only && (cmd->flags & writes))
         return "ERR Write commands are not allowed from read-only scripts.";
@@ -291,6 +298,7 @@ static int on_call(void *context, const struct script_call *call, struct slice *
     struct eval *e = run->eval;
     struct call *outer = run->rows->outer;
     const struct command *cmd = command_if_enabled(command_resolve(call->argv, call->argc));
+    char denial[PERMIT_TEXT_BYTES];
     bool own;
     const char *why = call_error(run, cmd, call, &own);
     if (call->asks_right) {
@@ -298,7 +306,7 @@ static int on_call(void *context, const struct script_call *call, struct slice *
         return 0;
     }
     if (why == NULL)
-        why = permit_called(outer, &e->audited, cmd, call->argv, call->argc);
+        why = permit_called(outer, &e->audited, cmd, call->argv, call->argc, denial);
     eval_called_clear(e);
     if (overlay_bytes(run->rows->overlay) > ATOMIC_BYTES_MAX)
         return ST_NOSPACE;

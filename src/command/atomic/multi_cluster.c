@@ -39,11 +39,21 @@ uint64_t multi_dbs(const struct session *s, const struct machine_spaces *spaces)
     return dbs;
 }
 
-/* Inside EXEC, ACL LOAD and ACL SAVE answer at once, and need no other shard. */
+bool multi_has_recent(const struct session *s)
+{
+    for (int i = 0, count = multi_count(s); i < count; i++) {
+        const struct queued *q = &s->multi->queue[i];
+        if (machine_is_recent(q->command, q->argv, q->argc))
+            return true;
+    }
+    return false;
+}
+
+/* Inside EXEC, ACL LOAD, ACL SAVE and WAITAOF answer at once, and need no other shard. */
 static bool is_impossible(const struct command *cmd)
 {
     return (cmd->flags & (CMD_ALL | CMD_ASYNC | CMD_KEYSPACES)) != 0 && cmd->does != DO_acl_load &&
-           cmd->does != DO_acl_save;
+           cmd->does != DO_acl_save && cmd->does != DO_waitaof;
 }
 
 enum multi_place multi_place(struct session *s, struct call *c, const struct machine_spaces *spaces,

@@ -265,6 +265,12 @@ static void take_marks(struct block *b, struct slice reply)
         stream_read_take_mark(&reply, &b->keys[i].after);
 }
 
+/* In Redis 7.4, XREADGROUP runs again when its stream or group is gone, and fails as usual. */
+static bool try_reports_loss(const struct block *b)
+{
+    return b->args.kind == WAIT_FOR_GROUP && settings_redis_74(b->session->front->settings);
+}
+
 /* Whether the try found nothing. Once the client is blocked, a key of another type counts as empty,
  * and the wait reports a deleted stream or group. But a move's WRONGTYPE is an error, since it
  * concerns the target. */
@@ -280,7 +286,7 @@ static bool found_nothing(struct block *b, struct slice reply)
     }
     if (PLANTED(blocking_repeats_unnumbered) && reply_begins(reply, "-UNCERTAIN "))
         return true;
-    return b->blocked && !b->args.moves &&
+    return b->blocked && !b->args.moves && !try_reports_loss(b) &&
            (reply_begins(reply, "-WRONGTYPE ") || reply_begins(reply, "-NOGROUP "));
 }
 
@@ -389,7 +395,7 @@ static bool choose_try(struct block *b, const struct call *c)
         wait_for_keys(b, c);
         return false;
     }
-    if (b->keys[key].news != WAIT_READY) {
+    if (b->keys[key].news != WAIT_READY && !try_reports_loss(b)) {
         write_failure(s, b->keys[key].news == WAIT_NO_KEY
                              ? "UNBLOCKED the stream key no longer exists"
                              : "NOGROUP the consumer group this client was blocked on no longer "

@@ -395,7 +395,7 @@ static void to_self(struct call *c, struct publish *p)
 {
     struct session *s = c->session;
     const struct delivery *d = p->to[c->shard->id];
-    if (s == NULL || !s->subscribed || d == NULL)
+    if (s == NULL || !s->subscribed || d == NULL || call_redis_74(c))
         return;
     struct pubsub *b = c->front->pubsub;
     p->own = s->id;

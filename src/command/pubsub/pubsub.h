@@ -11,6 +11,7 @@
  * Guarantees: a subscription gets messages published after the reply to SUBSCRIBE, and none from
  * before it subscribed. One connection's messages arrive in order. No message follows the reply to
  * UNSUBSCRIBE. A subscribed publisher gets its own message before the reply, as in Redis 7.0.
+ * With redis-version 7.4 it gets it afterwards, like any other subscriber.
  *
  * No step monopolizes a turn: pattern matching, delivery and a long SUBSCRIBE each get up to
  * PUBSUB_SLICE_US per turn. Each shard's queue is bounded, and publishers wait while it is full. A

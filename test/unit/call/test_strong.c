@@ -37,9 +37,9 @@ static const char works[] =
     "object|freq "
     "object|idletime object|refcount ";
 /* Commands that need a strong keyspace. */
-static const char needs[] =
-    " setnx msetnx getset getdel append setrange setbit bitfield bitop incrbyfloat rename renamenx "
-    "copy move cas lcs watch multi req eval evalsha eval_ro evalsha_ro ";
+static const char needs[] = " delifeq msetex setnx msetnx getset getdel append setrange setbit "
+                            "bitfield bitop incrbyfloat rename renamenx "
+                            "copy move cas lcs watch multi req eval evalsha eval_ro evalsha_ro ";
 
 static bool is_in(const char *list, const char *name)
 {

@@ -53,8 +53,13 @@ static enum config_tls tls(void *ctx)
     return need;
 }
 
-static const struct stand_in_handlers handlers = {needs_password, knows_users, matches,
-                                                  clustered,      tls,         give_back};
+static const char *version(void *ctx)
+{
+    return "7.0.15";
+}
+
+static const struct stand_in_handlers handlers = {needs_password, knows_users, matches,  clustered,
+                                                  version,        tls,         give_back};
 
 static int setup(void **state)
 {

@@ -1,4 +1,3 @@
-#include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -47,8 +46,8 @@ static void write_all(struct reply *r)
     reply_write_array(r, 2);
     reply_write_map(r, 2);
     reply_write_set(r, 3);
-    reply_write_double(r, 1.5);
-    reply_write_double(r, -INFINITY);
+    reply_write_double_text(r, slice_str("1.5"));
+    reply_write_double_text(r, slice_str("-inf"));
     reply_write_verbatim(r, slice_str("text"));
 }
 
