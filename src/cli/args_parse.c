@@ -150,7 +150,8 @@ static int apply_parsed(struct args *args, enum option_id id, const char *value,
                                "--every must be 1s to 10m, like 60s, not \"%s\".", value);
         return 0;
     case OPTION_FORMAT:
-        for (args->format = FILE_JSON_OBJECT; args->format != FILE_BY_NAME; args->format--)
+        args->format = args->action == ARGS_EXPORT ? FILE_RDB : FILE_JSON_OBJECT;
+        for (; args->format != FILE_BY_NAME; args->format--)
             if (strcmp(value, args_format_name(args->format)) == 0)
                 return 0;
         return failure_set(failure, ST_INVALID,
@@ -260,6 +261,18 @@ static int apply(struct args *args, enum option_id id, const char *value, struct
         return 0;
     case OPTION_DRY_RUN:
         args->dry_run = true;
+        return 0;
+    case OPTION_FOLLOW:
+        args->follow = true;
+        return 0;
+    case OPTION_VERIFY:
+        args->verify = true;
+        return 0;
+    case OPTION_RELEASE_TTLS:
+        args->release_ttls = true;
+        return 0;
+    case OPTION_TARGET:
+        args->target = value;
         return 0;
     case OPTION_WATCH:
         args->watch = true;
@@ -595,7 +608,7 @@ void args_print_help(FILE *to)
         "FILE is JSON Lines, {\"key\":\"a\",\"value\":\"b\",\"ttl_ms\":1000}, or CSV with the "
         "columns\n"
         "key,value,ttl_ms, by its name (.csv) or --format; `-` is the standard input or output.\n"
-        "CSV holds only strings. import also reads a snapshot of Redis or Valkey (dump.rdb).\n"
+        "CSV holds only strings. FILE may also be a snapshot of Redis or Valkey (dump.rdb).\n"
         "Bytes that are not text are in \"key_b64\" and \"value_b64\". What an import that stopped "
         "has\n"
         "done is in FILE.torc-import, where --resume finds it.\n"
@@ -606,6 +619,7 @@ void args_print_help(FILE *to)
         "             of backup restore --skip-damaged: 1 some rows were missing\n"
         "             of backup restore --match: 1 no key matches\n"
         "             of backup create, verify and restore: 1 the backup is partial\n"
+        "             of import --verify: 1 the two differ\n"
         "             of status: 0 ok   1 degraded   3 down\n"
         "             130 interrupted\n"
         "\n"

@@ -32,12 +32,20 @@ enum args_action {
 };
 
 enum args_output { OUTPUT_AUTO, OUTPUT_TTY, OUTPUT_RAW, OUTPUT_JSON };
-enum args_file_format { FILE_BY_NAME, FILE_JSONL, FILE_CSV, FILE_TSV, FILE_JSON, FILE_JSON_OBJECT };
+enum args_file_format {
+    FILE_BY_NAME,
+    FILE_JSONL,
+    FILE_CSV,
+    FILE_TSV,
+    FILE_JSON,
+    FILE_JSON_OBJECT,
+    FILE_RDB,
+};
 
 /* As --format takes it; NULL for FILE_BY_NAME. */
 static inline const char *args_format_name(enum args_file_format format)
 {
-    static const char *const names[] = {NULL, "jsonl", "csv", "tsv", "json", "json-object"};
+    static const char *const names[] = {NULL, "jsonl", "csv", "tsv", "json", "json-object", "rdb"};
     return names[format];
 }
 
@@ -49,7 +57,7 @@ static inline bool args_format_is_table(enum args_file_format format)
 /* Texts point into argv or the environment, except `password`, which is owned. */
 struct args {
     enum args_action action;
-    uint64_t given, given_twice; /* sets of OPTION_BIT() (client/options.h): on this line */
+    unsigned __int128 given, given_twice; /* each an option_set (client/options.h): on this line */
     struct address_list servers;
     struct secure secure;
     const char *user;
@@ -71,6 +79,8 @@ struct args {
     enum entry_unit ttl_unit;
     bool no_header, resume, dry_run, utc, keys_as_written, no_quotes, guard_formulas;
     bool all; /* keyspaces */
+    bool follow, verify, release_ttls;
+    const char *target; /* of an export as RDB; NULL: not said */
     bool watch;
     bool initial;                   /* of the verb watch, as are: */
     const char *from, *cursor_file; /* NULL: not said */

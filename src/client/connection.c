@@ -27,6 +27,7 @@ struct connection {
     size_t sent; /* bytes of `out`, to the socket or to `tls` */
     struct resp_reply_reader *reader;
     bool takes_pushes;
+    struct buffer *raw; /* takes the input in place of the reader; or NULL */
 };
 
 static int timed_out(const struct connection *c, const char *doing, struct failure *failure)
@@ -283,13 +284,21 @@ static int push_out(struct connection *c, struct failure *failure, bool *ret_mov
     return 0;
 }
 
+static void feed(struct connection *c, struct slice bytes)
+{
+    if (c->raw != NULL)
+        buffer_append_slice(c->raw, bytes);
+    else
+        resp_reply_reader_feed(c->reader, bytes);
+}
+
 static int read_text(struct connection *c, struct failure *failure)
 {
     uint8_t text[TLS_RECORD_BYTES];
     size_t len;
     int st;
     while ((st = tls_read(c->tls, text, sizeof(text), &len)) == 0)
-        resp_reply_reader_feed(c->reader, slice_make(text, len));
+        feed(c, slice_make(text, len));
     if (st == ST_AGAIN)
         return 0;
     return st == ST_CLOSED ? lost(c, 0, failure) : secure_refused(c->tls, c->name, failure);
@@ -311,7 +320,7 @@ static int pull_in(struct connection *c, struct failure *failure, bool *ret_move
         tls_feed(c->tls, slice_make(bytes, (size_t)n));
         return read_text(c, failure);
     }
-    resp_reply_reader_feed(c->reader, slice_make(bytes, (size_t)n));
+    feed(c, slice_make(bytes, (size_t)n));
     return 0;
 }
 
@@ -403,4 +412,17 @@ int connection_receive(struct connection *c, struct failure *failure, struct res
         if (moved)
             since_ms = now_ms();
     }
+}
+
+int connection_receive_bytes(struct connection *c, int wait_ms, struct buffer *out,
+                             struct failure *failure)
+{
+    bool moved;
+    int st = push_out(c, failure, &moved);
+    if (st < 0 || poll(&(struct pollfd){.fd = c->fd, .events = POLLIN}, 1, wait_ms) <= 0)
+        return st;
+    c->raw = out;
+    st = pull_in(c, failure, &moved);
+    c->raw = NULL;
+    return st;
 }

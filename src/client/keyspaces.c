@@ -131,6 +131,19 @@ const char *keyspaces_current(const struct client *client, char text[CLIENT_KEYS
     return text;
 }
 
+const struct resp_reply *keyspaces_details(const struct client *client,
+                                           const struct resp_reply *list)
+{
+    char name[CLIENT_KEYSPACE_BYTES_MAX + 1];
+    bool by_number = client->keyspace_name[0] == '\0' && client->keyspace >= KEYSPACES_NUMBERED;
+    keyspaces_current(client, name);
+    for (size_t i = 0; i < list->count; i++)
+        if (by_number ? fields_int(&list->items[i], "db", -1) == client->keyspace
+                      : strcmp(fields_text(&list->items[i], "name"), name) == 0)
+            return &list->items[i];
+    return NULL;
+}
+
 /* word: SELECT, USE, CREATE, or DB, which creates a keyspace with the number `name`. */
 static int ask(struct client *client, const char *word, const char *name, struct failure *failure)
 {

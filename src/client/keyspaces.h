@@ -30,6 +30,11 @@ bool keyspaces_is_numbered(const char *name);
 const char *keyspaces_current(const struct client *client,
                               char text[CLIENT_KEYSPACE_BYTES_MAX + 1]);
 
+/* Finds the client's current keyspace in a reply to KEYSPACE LIST DETAILS. NULL: it is not there.
+ */
+const struct resp_reply *keyspaces_details(const struct client *client,
+                                           const struct resp_reply *list);
+
 /* Switches the client's keyspace, for later connections too. With `create`, a missing keyspace is
  * created and *ret_created is set. */
 int keyspaces_use(struct client *client, const char *name, bool create, struct failure *failure,

@@ -131,7 +131,7 @@ static void append_verbs(struct buffer *out, const struct option_row *row)
     }
 }
 
-int options_check(uint64_t given, const char *verb, struct failure *failure)
+int options_check(option_set given, const char *verb, struct failure *failure)
 {
     for (unsigned id = 0; id < OPTION_COUNT; id++) {
         if (!(given & OPTION_BIT(id)) || takes(verb, &options[id]))
@@ -146,7 +146,7 @@ int options_check(uint64_t given, const char *verb, struct failure *failure)
     return 0;
 }
 
-void options_warn_unused(uint64_t given, enum option_id id, const char *where)
+void options_warn_unused(option_set given, enum option_id id, const char *where)
 {
     if (given & OPTION_BIT(id))
         fprintf(stderr, "torc: WARNING: option --%s has no effect %s.\n", options[id].name, where);

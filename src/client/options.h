@@ -28,8 +28,9 @@ enum option_id {
     OPTION_COUNT
 };
 
-#define OPTION_BIT(id) (UINT64_C(1) << (id))
-_Static_assert(OPTION_COUNT <= 64, "a set of options is one word");
+typedef unsigned __int128 option_set;
+#define OPTION_BIT(id) ((option_set)1 << (id))
+_Static_assert(OPTION_COUNT <= 128, "a set of options is one integer");
 
 struct option_row {
     const char *name;
@@ -48,11 +49,11 @@ int options_find(const char *text, struct failure *failure, enum option_id *ret_
 
 /* Fails for the first option of the set `given` that `verb`, such as "backup create", does not
  * take. */
-int options_check(uint64_t given, const char *verb, struct failure *failure);
+int options_check(option_set given, const char *verb, struct failure *failure);
 
 /* Warns if the set `given` has the option. Used for ineffective combinations that earlier releases
  * accepted, so that scripts keep working. `where` ends the warning, as in "without --cert". */
-void options_warn_unused(uint64_t given, enum option_id id, const char *where);
+void options_warn_unused(option_set given, enum option_id id, const char *where);
 
 /* Returns the failure for an option that was given before its verb. */
 int options_refuse_early(enum option_id id, struct failure *failure);

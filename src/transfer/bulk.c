@@ -1,5 +1,6 @@
 #include "transfer/bulk.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
 
@@ -19,8 +20,6 @@
 #define KEEP_ALIVE_MS 250
 #define TOKEN_BYTES   16
 #define COMMAND_WORDS 4 /* RESTOREROWS key token NODES */
-
-#define REPLY_AUTO    __attribute__((cleanup(resp_reply_free)))
 
 struct bulk {
     struct client *client;

@@ -13,8 +13,6 @@
 #define CLUSTER_COMMAND_BYTES ((uint64_t)8 << 20) /* cluster-command-bytes-max: least default */
 #define TRIED_WORDS_MAX       6
 
-#define REPLY_AUTO            __attribute__((cleanup(resp_reply_free)))
-
 /* The commands of an import. */
 static const struct form {
     const char *name;

@@ -12,16 +12,21 @@
 #include <unistd.h>
 
 #include "base/plural.h"
+#include "client/fields.h"
 #include "client/interrupt.h"
 #include "client/keyspaces.h"
 #include "client/progress.h"
 #include "client/quote.h"
 #include "transfer/csv.h"
 #include "transfer/jsonl.h"
+#include "transfer/rdb_writer.h"
 #include "transfer/scan.h"
 #include "transfer/source.h"
+#include "types/rdb_bytes.h"
 
-#define WRITE_BYTES (256u << 10)
+#define WRITE_BYTES              (256u << 10)
+#define RDB_VERSION_REDIS_7_4    12
+#define FUNCTION_DUMP_TAIL_BYTES 10 /* version and checksum */
 
 struct export
 {
@@ -32,6 +37,8 @@ struct export
     int fd;
     enum args_file_format format;
     struct csv_style style;
+    struct rdb_writer rdb;
+    bool lacks_number; /* the current keyspace can't be a database of that file */
     bool has_records;
     uint64_t failed;                /* keys that are missing, or lack their last part */
     uint64_t formulas;              /* rows with a cell that a spreadsheet would run */
@@ -84,6 +91,56 @@ static void append_record(struct export *ex, const struct entry_view *entry)
     ex->has_records = true;
 }
 
+static int on_rdb_bytes(void *ctx, struct slice bytes, struct failure *failure)
+{
+    struct export *ex = ctx;
+    buffer_append_slice(&ex->out, bytes);
+    return write_out(ex, failure);
+}
+
+static int begin_rdb(struct export *ex, struct client *client, struct failure *failure)
+{
+    REPLY_AUTO struct resp_reply dump = {0};
+    if (isatty(ex->fd))
+        return failure_set(failure, ST_INVALID, "RDB is binary: name a file, or pipe the output.");
+    int st = client_call_words(client, failure, &dump, 2, (const char *[]){"FUNCTION", "DUMP"});
+    if (dump.type == RESP_REPLY_ERROR && !client_error_is(&dump, "ERR unknown"))
+        fprintf(stderr, "torc: function libraries are left out: %s\n", (const char *)dump.data);
+    bool has_any = dump.type == RESP_REPLY_STRING && dump.len > FUNCTION_DUMP_TAIL_BYTES;
+    rdb_writer_begin(&ex->rdb,
+                     slice_make(dump.data, has_any ? dump.len - FUNCTION_DUMP_TAIL_BYTES : 0));
+    return st;
+}
+
+/* A keyspace that is exported alone and by its name becomes database 0. */
+static int select_rdb(struct export *ex, struct client *client, struct failure *failure)
+{
+    REPLY_AUTO struct resp_reply list = {0};
+    int64_t database = client->keyspace;
+    int st = 0;
+    if (ex->args->all && client->keyspace_name[0] != '\0') {
+        st = client_call_words(client, failure, &list, 3,
+                               (const char *[]){"KEYSPACE", "LIST", "DETAILS"});
+        database = fields_int(keyspaces_details(client, &list), "db", -1);
+    }
+    ex->lacks_number = database < 0;
+    ex->rdb.database = (uint64_t)database;
+    return st;
+}
+
+static int append_rdb(struct export *ex, const struct entry_view *entry, struct failure *failure)
+{
+    if (ex->lacks_number)
+        return failure_set(failure, ST_INVALID,
+                           "RDB has only numbered databases: send KEYSPACE ALTER %s DB number, or "
+                           "export each keyspace with -n.",
+                           ex->keyspace);
+    if (entry->is_sibling)
+        return failure_set(failure, ST_INVALID,
+                           "RDB can't hold siblings: resolve them, or export JSON Lines.");
+    return rdb_writer_add(&ex->rdb, entry, failure);
+}
+
 static int on_item(void *ctx, const struct entry_view *item, struct failure *failure)
 {
     struct export *ex = ctx;
@@ -97,8 +154,10 @@ static int on_item(void *ctx, const struct entry_view *item, struct failure *fai
         ex->failed++;
         return 0;
     }
-    append_record(ex, &entry);
     progress_update(&ex->progress, ex->counts.keys, ex->estimate, exported(ex));
+    if (ex->format == FILE_RDB)
+        return append_rdb(ex, &entry, failure);
+    append_record(ex, &entry);
     return ex->out.len >= WRITE_BYTES ? write_out(ex, failure) : 0;
 }
 
@@ -184,19 +243,20 @@ static int close_output(struct export *ex, int st, struct failure *failure)
     return sync_parent(ex->target, failure);
 }
 
-static struct scan_from scan_from_server(const struct export *ex, struct client *client)
+static int export_current(struct export *ex, struct client *client, struct failure *failure)
 {
-    return (struct scan_from){.client = client,
-                              .name = "the server",
-                              .advice = client_advice,
-                              .is_torc = true,
-                              .only_strings = args_format_is_table(ex->format)};
+    const struct scan_from from = {.client = client,
+                                   .name = "the server",
+                                   .advice = client_advice,
+                                   .is_torc = true,
+                                   .only_strings = args_format_is_table(ex->format)};
+    int st = ex->format == FILE_RDB ? select_rdb(ex, client, failure) : 0;
+    return st < 0 ? st : scan_run(&from, ex->args->match, on_item, ex, &ex->counts, failure);
 }
 
 /* All keyspaces that hold keys, one after the other. */
 static int export_all(struct export *ex, struct client *client, struct failure *failure)
 {
-    const struct scan_from from = scan_from_server(ex, client);
     struct keyspaces list;
     bool created;
     int st = keyspaces_list(client, false, failure, &list);
@@ -207,7 +267,7 @@ static int export_all(struct export *ex, struct client *client, struct failure *
         st = keyspaces_use(client, ex->keyspace, false, failure, &created);
         ex->estimate += ex->args->match || st < 0 ? 0 : scan_estimate(client);
         if (st == 0)
-            st = scan_run(&from, ex->args->match, on_item, ex, &ex->counts, failure);
+            st = export_current(ex, client, failure);
     }
     keyspaces_free(&list);
     return st;
@@ -215,10 +275,9 @@ static int export_all(struct export *ex, struct client *client, struct failure *
 
 static int export_one(struct export *ex, struct client *client, struct failure *failure)
 {
-    const struct scan_from from = scan_from_server(ex, client);
     char own[CLIENT_KEYSPACE_BYTES_MAX + 1];
     ex->estimate = ex->args->match ? 0 : scan_estimate(client);
-    int st = scan_run(&from, ex->args->match, on_item, ex, &ex->counts, failure);
+    int st = export_current(ex, client, failure);
     struct failure why; /* the export is complete without it */
     if (st == 0 && keyspaces_list(client, true, &why, &ex->others) < 0)
         fprintf(stderr, "torc: whether other keyspaces hold keys is not known: %s\n", why.text);
@@ -240,10 +299,12 @@ static int run(struct export *ex, struct client *client, struct failure *failure
     if (args_format_is_table(ex->format))
         csv_append_header(&ex->out, &ex->style);
     buffer_append_str(&ex->out, ex->format == FILE_JSON ? "[" : "");
-    st = ex->args->all ? export_all(ex, client, failure) : export_one(ex, client, failure);
+    st = ex->format == FILE_RDB ? begin_rdb(ex, client, failure) : 0;
+    if (st == 0)
+        st = ex->args->all ? export_all(ex, client, failure) : export_one(ex, client, failure);
     buffer_append_str(&ex->out, ex->format == FILE_JSON ? "\n]\n" : "");
     if (st == 0)
-        st = write_out(ex, failure);
+        st = ex->format == FILE_RDB ? rdb_writer_end(&ex->rdb, failure) : write_out(ex, failure);
     return close_output(ex, st, failure);
 }
 
@@ -286,6 +347,10 @@ static void print_summary(const struct export *ex)
         buffer_printf(&text, " record%s in %.1f s\n", exported(ex) == 1 ? "" : "s", seconds);
     }
     append_left(ex, &text);
+    if (ex->rdb.has_two_forms)
+        buffer_append_str(&text, "torc: a stream has a value of a length whose encoding changed in "
+                                 "Redis 8.8 and Valkey 9.1. For these and later versions export "
+                                 "with --target, and for earlier ones without.\n");
     if (ex->formulas > 0 && !ex->style.guard)
         buffer_printf(&text,
                       "torc: %" PRIu64
@@ -296,9 +361,32 @@ static void print_summary(const struct export *ex)
         fwrite(text.data, 1, text.len, stderr);
 }
 
+static int choose_rdb_version(struct export *ex, struct failure *failure)
+{
+    const char *target = ex->args->target;
+    ex->rdb.write = on_rdb_bytes;
+    ex->rdb.ctx = ex;
+    if (target == NULL)
+        ex->rdb.version = RDB_VERSION_WRITTEN;
+    else if (ex->format != FILE_RDB)
+        return failure_set(failure, ST_INVALID,
+                           "--target is for RDB: leave it out, or say --format rdb.");
+    else if (strcasecmp(target, "redis") == 0)
+        ex->rdb.version = RDB_VERSION_REDIS_7_4;
+    else if (strcasecmp(target, "valkey") == 0)
+        ex->rdb.version = RDB_VERSION_VALKEY;
+    else
+        return failure_set(failure, ST_INVALID, "--target must be redis or valkey, not \"%s\".",
+                           target);
+    return 0;
+}
+
 static int choose_format(struct export *ex, struct failure *failure)
 {
     ex->format = source_format(ex->args, ex->path ? ex->path : "-");
+    const char *extension = ex->path ? strrchr(ex->path, '.') : NULL;
+    if (ex->format == FILE_BY_NAME && extension != NULL && strcasecmp(extension, ".rdb") == 0)
+        ex->format = FILE_RDB;
     ex->style = (struct csv_style){.separator = ex->format == FILE_TSV ? '\t' : ',',
                                    .keyspace = ex->args->all,
                                    .guard = ex->args->guard_formulas};
@@ -314,7 +402,7 @@ static int choose_format(struct export *ex, struct failure *failure)
         return failure_set(
             failure, ST_INVALID,
             "--guard-formulas is for CSV and TSV: leave it out, or say --format csv.");
-    return 0;
+    return choose_rdb_version(ex, failure);
 }
 
 int export_run(const struct args *args, struct client *client)
@@ -343,6 +431,7 @@ int export_run(const struct args *args, struct client *client)
     int st = run(&ex, client, &failure);
     progress_end(&ex.progress);
     interrupt_allow_exit();
+    rdb_writer_done(&ex.rdb);
     buffer_free(&ex.out);
     if (st < 0) {
         keyspaces_free(&ex.others);

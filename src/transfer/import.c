@@ -16,6 +16,7 @@
 #include "client/sink.h"
 #include "transfer/bulk.h"
 #include "transfer/dry_run.h"
+#include "transfer/follow/move.h"
 #include "transfer/label.h"
 #include "transfer/migrate_redis.h"
 #include "transfer/resume.h"
@@ -630,6 +631,8 @@ int import_run(const struct args *args, struct client *client)
         failure_print(&failure);
         return CLI_ERROR;
     }
+    if (args->follow || args->verify || args->release_ttls)
+        return move_run(args, client);
     if (strstr(args->operands[0], "://") != NULL)
         return migrate_redis_run(args, client);
     interrupt_install();

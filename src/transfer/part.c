@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/check.h"
 #include "types/element.h"
@@ -29,6 +30,29 @@ enum part_kind part_kind_of(enum head_type type)
     while (part_forms[kind].type != type)
         CHECK(++kind < PART_REFUSED);
     return kind;
+}
+
+struct slice part_take_word(struct slice *row)
+{
+    struct slice word;
+    return leaf_take_word(row, &word) ? word : slice_str("");
+}
+
+int64_t part_take_number(struct slice *row)
+{
+    int64_t number;
+    return number_parse_i64(part_take_word(row), &number) == 0 ? number : 0;
+}
+
+uint64_t part_take_score(struct slice *row)
+{
+    struct slice word = part_take_word(row);
+    char text[64];
+    uint64_t bits;
+    snprintf(text, sizeof(text), "%.*s", (int)word.len, (const char *)word.data);
+    double score = strtod(text, NULL) + 0.0;
+    memcpy(&bits, &score, sizeof(bits));
+    return bits;
 }
 
 /* --- making parts --- */

@@ -27,6 +27,11 @@ extern const struct part_form part_forms[PART_REFUSED];
 
 enum part_kind part_kind_of(enum head_type type); /* the kind of its elements or entries */
 
+/* These take the next word of a row. What is missing or malformed reads as empty, or as 0. */
+struct slice part_take_word(struct slice *row);
+int64_t part_take_number(struct slice *row);
+uint64_t part_take_score(struct slice *row); /* the bits of the double; -0 is 0 */
+
 typedef int (*entry_visit)(void *ctx, const struct entry_view *entry, struct failure *failure);
 
 /* Cuts rows into parts. The first failure of visit() stays in `status`. */

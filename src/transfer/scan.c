@@ -28,6 +28,7 @@ struct scan {
     struct client *source; /* from->client */
     const char *match;
     entry_visit visit;
+    names_visit visit_names; /* in place of `visit`; or NULL */
     void *ctx;
     struct scan_counts *counts;
     struct failure *failure;
@@ -70,13 +71,12 @@ static int unexpected(struct scan *s, const char *command, const struct resp_rep
     return scan_unexpected(s->from, command, reply, s->failure);
 }
 
-/* The next reply, freed when it is not what was asked for. */
-static int receive(struct scan *s, const char *command, enum resp_reply_type type,
-                   struct resp_reply *ret_reply)
+int scan_receive(const struct scan_from *from, const char *command, enum resp_reply_type type,
+                 struct failure *failure, struct resp_reply *ret_reply)
 {
-    int st = connection_receive(s->source->connection, s->failure, ret_reply);
+    int st = connection_receive(from->client->connection, failure, ret_reply);
     if (st == 0 && ret_reply->type != type) {
-        st = unexpected(s, command, ret_reply);
+        st = scan_unexpected(from, command, ret_reply, failure);
         resp_reply_free(ret_reply);
     }
     return st;
@@ -92,7 +92,7 @@ static int receive_info(struct scan *s, struct slice key, struct key_info *ret_i
 {
     struct resp_reply reply;
     struct key_info info = {0};
-    int st = receive(s, "TYPE", RESP_REPLY_STATUS, &reply);
+    int st = scan_receive(s->from, "TYPE", RESP_REPLY_STATUS, s->failure, &reply);
     if (st < 0)
         return st;
     info.is_string = slice_is_word(resp_reply_text(&reply), "string");
@@ -115,7 +115,7 @@ static int receive_info(struct scan *s, struct slice key, struct key_info *ret_i
         info.bytes = SIBLINGS_BYTES;
     resp_reply_free(&reply);
 
-    st = receive(s, "PTTL", RESP_REPLY_INTEGER, &reply);
+    st = scan_receive(s->from, "PTTL", RESP_REPLY_INTEGER, s->failure, &reply);
     if (st < 0)
         return st;
     info.expiry = reply.integer;
@@ -278,7 +278,7 @@ static int take_bare_keys(struct scan *s, const struct resp_reply *portion)
     for (size_t i = 0; i < portion->count; i++)
         if (!has_value(&portion->items[i]))
             items[keys.count++] = portion->items[i];
-    return take_keys(s, &keys);
+    return s->visit_names != NULL ? s->visit_names(s->ctx, &keys, s->failure) : take_keys(s, &keys);
 }
 
 /* The server reads the next portion while the values of this one are delivered. */
@@ -290,7 +290,7 @@ static int take_portion(struct scan *s, struct slice cursor, const struct resp_r
         ask_portion(s, cursor);
         st = connection_send(s->source->connection, s->failure);
     }
-    for (size_t i = 0; st == 0 && i < portion->count; i++) {
+    for (size_t i = 0; st == 0 && s->visit != NULL && i < portion->count; i++) {
         if (!has_value(&portion->items[i]))
             continue;
         const struct resp_reply *row = portion->items[i].items;
@@ -320,32 +320,66 @@ static int next_portion(struct scan *s, bool first)
     return st;
 }
 
+static struct scan scan_make(const struct scan_from *from, entry_visit visit, void *ctx,
+                             struct scan_counts *counts, struct failure *failure)
+{
+    return (struct scan){
+        .from = from,
+        .source = from->client,
+        .visit = visit,
+        .ctx = ctx,
+        .counts = counts,
+        .failure = failure,
+        .collections = {.from = from,
+                        .counts = counts,
+                        .maker = {.visit = visit, .ctx = ctx, .failure = failure}}};
+}
+
+static int take_portions(struct scan *s, const char *match)
+{
+    int st = 0;
+    s->match = match;
+    ask_portion(s, slice_str("0"));
+    for (bool first = true; st == 0 && !s->ended; first = false) {
+        st = next_portion(s, first);
+        if (st == 0 && interrupt_pending())
+            st = failure_set(s->failure, ST_AGAIN, "interrupted.");
+    }
+    return st;
+}
+
+static int scan_end(struct scan *s, int st)
+{
+    part_maker_free(&s->collections.maker);
+    if (st < 0)
+        client_disconnect(s->source); /* answers may still be on their way */
+    return st;
+}
+
 int scan_run(const struct scan_from *from, const char *match, entry_visit visit, void *ctx,
              struct scan_counts *counts, struct failure *failure)
 {
-    struct scan s = {.from = from,
-                     .source = from->client,
-                     .match = match,
-                     .visit = visit,
-                     .ctx = ctx,
-                     .counts = counts,
-                     .failure = failure,
-                     .collections = {.from = from,
-                                     .counts = counts,
-                                     .maker = {.visit = visit, .ctx = ctx, .failure = failure}}};
+    struct scan s = scan_make(from, visit, ctx, counts, failure);
     int st = learn_expiry(&s);
     s.with_values = from->is_torc && s.absolute;
-    if (st == 0)
-        ask_portion(&s, slice_str("0"));
-    for (bool first = true; st == 0 && !s.ended; first = false) {
-        st = next_portion(&s, first);
-        if (st == 0 && interrupt_pending())
-            st = failure_set(failure, ST_AGAIN, "interrupted.");
-    }
-    part_maker_free(&s.collections.maker);
-    if (st < 0)
-        client_disconnect(from->client); /* answers may still be on their way */
-    return st;
+    return scan_end(&s, st < 0 ? st : take_portions(&s, match));
+}
+
+int scan_names(const struct scan_from *from, const char *match, names_visit visit, void *ctx,
+               struct failure *failure)
+{
+    struct scan s = scan_make(from, NULL, ctx, NULL, failure);
+    s.visit_names = visit;
+    return scan_end(&s, take_portions(&s, match));
+}
+
+int scan_keys(const struct scan_from *from, const struct resp_reply *keys, entry_visit visit,
+              void *ctx, struct failure *failure)
+{
+    struct scan_counts counts = {0};
+    struct scan s = scan_make(from, visit, ctx, &counts, failure);
+    int st = learn_expiry(&s);
+    return scan_end(&s, st < 0 ? st : take_keys(&s, keys));
 }
 
 uint64_t scan_estimate(struct client *source)

@@ -34,6 +34,17 @@ struct scan_from {
 int scan_run(const struct scan_from *from, const char *match, entry_visit visit, void *ctx,
              struct scan_counts *counts, struct failure *failure);
 
+/* The two halves of scan_run(): pages of names, which the visitor may reorder, and the entries of
+ * the keys of such a page. */
+typedef int (*names_visit)(void *ctx, struct resp_reply *keys, struct failure *failure);
+int scan_names(const struct scan_from *from, const char *match, names_visit visit, void *ctx,
+               struct failure *failure);
+int scan_keys(const struct scan_from *from, const struct resp_reply *keys, entry_visit visit,
+              void *ctx, struct failure *failure);
+
+/* The next reply, which must have this type. */
+int scan_receive(const struct scan_from *from, const char *command, enum resp_reply_type type,
+                 struct failure *failure, struct resp_reply *ret_reply);
 /* The failure for a reply that is an error, or not of the expected form. */
 int scan_unexpected(const struct scan_from *from, const char *command,
                     const struct resp_reply *reply, struct failure *failure);

@@ -18,8 +18,6 @@
 #define LIST_SAMPLES     8                    /* evenly spaced, to estimate a list's size */
 #define SAMPLE_ROWS      10
 
-#define REPLY_AUTO       __attribute__((cleanup(resp_reply_free)))
-
 /* The pages of a key's elements or entries, or of a group's pending entries. */
 struct pages {
     struct slice key, group;

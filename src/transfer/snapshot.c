@@ -99,7 +99,10 @@ static void read_key(struct reading *r, const struct rdb_file *file)
     part_begin(m, (struct entry_view){.key = buffer_slice(&file->key),
                                       .expires_at_ms = file->expires_at_ms,
                                       .keyspace = database});
+    r->snapshot->rdb_type = file->rdb_type;
+    r->snapshot->value_offset = r->in.offset;
     rdb_value_read(&value, file->rdb_type);
+    r->snapshot->behind.offset = r->in.offset;
     if (!r->wanted)
         return;
     if (r->in.why != NULL && m->entry.part.number > 1)
@@ -142,6 +145,7 @@ int snapshot_read(struct snapshot *s, uint64_t first, entry_visit visit, void *c
     s->functions = file.functions;
     s->module_records = file.module_records;
     s->slot_imports = file.slot_imports;
+    s->stream_database = file.stream_database;
     buffer_free(&file.key);
     part_maker_free(&r.maker);
     return r.in.why != NULL ? explain(s, &r.in, failure) : r.in.status;

@@ -11,6 +11,9 @@ struct snapshot {
     struct input *input;
     const char *path;
 
+    uint8_t rdb_type;         /* of the key being visited */
+    uint64_t value_offset;    /* where its value begins; at its last part, it ends at `behind` */
+    uint64_t stream_database; /* see struct rdb_file */
     /* The position after the key being visited. Its `line` is the next key's number, from 1. */
     struct input_place behind;
     uint64_t functions, module_records, slot_imports; /* counts of skipped records */

@@ -1,64 +1,39 @@
 #include "transfer/spool.h"
 
-#include <errno.h>
-#include <stdlib.h>
-#include <unistd.h>
-
 #define BLOCK_BYTES 32768
 
 struct run {
-    off_t at, end;
+    uint64_t at, end;
     struct buffer block;
     struct slice rest;       /* the unparsed end of the block */
     struct leaf_entry entry; /* the run's current entry */
 };
 
-static const char *directory(void)
-{
-    const char *named = getenv("TMPDIR");
-    return named != NULL && named[0] != '\0' ? named : "/var/tmp"; /* /tmp is often in memory */
-}
-
-static int failed(int err, struct failure *failure)
-{
-    return failure_set(failure, ST_IO,
-                       "can't sort a large collection in %s: %s. Set TMPDIR to a directory with "
-                       "free space.",
-                       directory(), strerror(err));
-}
-
 int spool_open(struct spool *s, struct failure *failure)
 {
-    BUFFER_AUTO struct buffer path = {0};
-    buffer_printf(&path, "%s/torc-sort-XXXXXX%c", directory(), '\0');
-    int fd = mkstemp((char *)path.data);
-    if (fd < 0)
-        return failed(errno, failure);
-    unlink((char *)path.data);
-    s->file = fdopen(fd, "w");
-    if (s->file != NULL)
-        return 0;
-    close(fd);
-    return failed(ENOMEM, failure);
+    return temp_file_append(&s->file, (struct slice){0}, failure);
 }
 
 int spool_spill(struct spool *s, size_t bytes_max, struct failure *failure)
 {
     if (entry_list_bytes(&s->run) <= bytes_max)
         return 0;
-    BUFFER_AUTO struct buffer entry = {0};
-    struct run run = {.at = ftello(s->file)};
+    BUFFER_AUTO struct buffer block = {0};
+    struct run run = {.at = s->file.bytes};
+    int st = 0;
     entry_list_sort(&s->run, NULL);
-    for (size_t i = 0; i < s->run.count; i++) {
-        buffer_clear(&entry);
-        leaf_append(&entry, entry_list_at(&s->run, i));
-        if (!entry_list_repeats(&s->run, i) && fwrite(entry.data, entry.len, 1, s->file) != 1)
-            return failed(errno, failure);
+    for (size_t i = 0; st == 0 && i < s->run.count; i++) {
+        if (!entry_list_repeats(&s->run, i))
+            leaf_append(&block, entry_list_at(&s->run, i));
+        if (block.len >= BLOCK_BYTES || i + 1 == s->run.count) {
+            st = temp_file_append(&s->file, buffer_slice(&block), failure);
+            buffer_clear(&block);
+        }
     }
     entry_list_free(&s->run);
-    run.end = ftello(s->file);
+    run.end = s->file.bytes;
     buffer_append(&s->runs, &run, sizeof(run));
-    return fflush(s->file) == 0 ? 0 : failed(errno, failure);
+    return st;
 }
 
 /* Reads the run's next entry. Returns ST_NOTFOUND at its end. */
@@ -71,11 +46,10 @@ static int advance(const struct spool *s, struct run *r, struct failure *failure
         if (r->rest.len > 0)
             memmove(r->block.data, r->rest.data, r->rest.len);
         r->block.len = r->rest.len;
-        ssize_t n = pread(fileno(s->file), buffer_reserve(&r->block, len), len, r->at);
-        if (n <= 0)
-            return failed(n < 0 ? errno : EIO, failure);
-        r->at += n;
-        r->block.len += (size_t)n;
+        int st = temp_file_read(&s->file, r->at, len, &r->block, failure);
+        if (st < 0)
+            return st;
+        r->at += len;
         r->rest = buffer_slice(&r->block);
     }
     return 0;
@@ -115,7 +89,7 @@ int spool_merge(struct spool *s, spool_visit *visit, void *ctx, struct failure *
             sift_down(heap, count, i);
     while (st == 0 && count > 0) {
         sift_down(heap, count, 0);
-        if (!slice_equal(heap->entry.key, buffer_slice(&last_key)))
+        if (last_key.data == NULL || !slice_equal(heap->entry.key, buffer_slice(&last_key)))
             st = visit(ctx, heap->entry);
         buffer_clear(&last_key);
         buffer_append_slice(&last_key, heap->entry.key);
@@ -134,7 +108,5 @@ void spool_free(struct spool *s)
         buffer_free(&runs[i].block);
     buffer_free(&s->runs);
     entry_list_free(&s->run);
-    if (s->file != NULL)
-        fclose(s->file);
-    s->file = NULL;
+    temp_file_close(&s->file);
 }

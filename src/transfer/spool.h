@@ -3,16 +3,14 @@
  * file has no name, so it goes with the process. A zeroed spool is empty and has no file. */
 #pragma once
 
-#include <stdio.h>
-
-#include "client/failure.h"
+#include "transfer/temp_file.h"
 #include "types/entry_list.h"
 
 #define SPOOL_RUN_BYTES ((size_t)32 << 20)
 
 struct spool {
     struct entry_list run; /* the caller adds entries here; no key is empty */
-    FILE *file;
+    struct temp_file file;
     struct buffer runs; /* their places in the file */
 };
 

@@ -99,6 +99,14 @@ static void skip_slot_import(struct rdb_file *file)
     file->slot_imports++;
 }
 
+static void read_aux(struct rdb_file *file)
+{
+    bool wanted = slice_is_word(rdb_read_string(file->in, &file->key), "repl-stream-db");
+    struct slice value = rdb_read_string(file->in, &file->key);
+    if (wanted && number_parse_u64(value, &file->stream_database) < 0)
+        file->stream_database = 0; /* -1: the stream begins with SELECT */
+}
+
 /* Returns false if `opcode` is not one of the opcodes that can precede a key. */
 static bool read_operands(struct rdb_file *file, uint8_t opcode)
 {
@@ -125,8 +133,7 @@ static bool read_operands(struct rdb_file *file, uint8_t opcode)
         (in->version == RDB_VERSION_VALKEY ? skip_slot_import : skip_key_metadata)(file);
         return true;
     case OP_AUX:
-        rdb_read_string(in, &file->key);
-        rdb_read_string(in, &file->key);
+        read_aux(file);
         return true;
     case OP_FREQUENCY:
         rdb_read_fixed(in, 1);
@@ -159,4 +166,32 @@ bool rdb_file_next(struct rdb_file *file)
         rdb_fail(in, ST_VERSION, "a record has a type that Torc does not know");
     rdb_read_string(in, &file->key);
     return in->status == 0;
+}
+
+void rdb_file_append_start(struct buffer *out, unsigned version)
+{
+    buffer_printf(out, "%s%03u", version == RDB_VERSION_VALKEY ? "VALKEY" : "REDIS0", version);
+}
+
+void rdb_file_append_database(struct buffer *out, uint64_t database)
+{
+    buffer_append_u8(out, OP_DATABASE);
+    rdb_append_length(out, database);
+}
+
+void rdb_file_append_key(struct buffer *out, uint8_t rdb_type, struct slice key,
+                         int64_t expires_at_ms)
+{
+    if (expires_at_ms != 0) {
+        buffer_append_u8(out, OP_EXPIRY_MS);
+        buffer_append_u64(out, (uint64_t)expires_at_ms);
+    }
+    buffer_append_u8(out, rdb_type);
+    rdb_append_string(out, key);
+}
+
+void rdb_file_append_end(struct buffer *out, uint64_t crc)
+{
+    buffer_append_u8(out, OP_END);
+    buffer_append_u64(out, rdb_crc(crc, buffer_slice(out)));
 }

@@ -169,6 +169,22 @@ void listpack_append_word(struct buffer *items, struct slice word)
     append_back(items, start);
 }
 
+bool listpack_has_two_forms(struct slice word)
+{
+    uint64_t len = 1 + sizeof(uint32_t) + word.len;
+    return len == (1u << 14) - 1 || len == (1u << 21) - 1 || len == (1u << 28) - 1;
+}
+
+void listpack_append_newer_word(struct buffer *items, struct slice word)
+{
+    size_t back = items->len + 1 + sizeof(uint32_t) + word.len;
+    listpack_append_word(items, word);
+    if (listpack_has_two_forms(word)) { /* 00 ff ff becomes 7f ff */
+        items->data[back] = 0x7f;
+        items->len--;
+    }
+}
+
 void listpack_append_integer(struct buffer *items, int64_t integer)
 {
     size_t start = items->len;

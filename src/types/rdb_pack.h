@@ -34,6 +34,10 @@ struct slice pack_word(struct pack *pack, char digits[NUMBER_TEXT_MAX]);
 int64_t pack_integer(struct pack *pack);
 
 void listpack_append_word(struct buffer *items, struct slice word);
+/* For three lengths of a word, Redis 8.8 and Valkey 9.1 have a shorter encoding than earlier
+ * versions, and neither reads the other's. listpack_append_word() writes the earlier one. */
+bool listpack_has_two_forms(struct slice word);
+void listpack_append_newer_word(struct buffer *items, struct slice word);
 void listpack_append_integer(struct buffer *items, int64_t integer);
 /* Appends the listpack of `count` items as a string of RDB. */
 void listpack_finish(struct buffer *out, struct slice items, uint64_t count);

@@ -4,8 +4,7 @@
 
 #include "types/rdb_pack.h"
 
-#define LISTPACK_ENTRIES 100 /* entries per listpack when writing */
-#define ENTRY_HEAD_ITEMS 3   /* flags and id */
+#define ENTRY_HEAD_ITEMS 3 /* flags and id */
 
 enum { ENTRY_DELETED = 1, ENTRY_HAS_COMMON_FIELDS = 2 };
 
@@ -212,14 +211,15 @@ void rdb_stream_read(struct rdb_value *v, uint8_t rdb_type)
 
 /* --- writing --- */
 
-static void append_id(struct buffer *out, struct stream_id id)
+void rdb_stream_append_id(struct buffer *out, struct stream_id id)
 {
     rdb_append_length(out, id.ms);
     rdb_append_length(out, id.seq);
 }
 
 /* Returns the number of items. */
-static uint64_t append_entry(struct buffer *items, struct stream_id base, struct stream_entry entry)
+static uint64_t append_entry(struct buffer *items, struct stream_id base, struct stream_entry entry,
+                             listpack_word_writer append_word)
 {
     uint64_t count = ENTRY_HEAD_ITEMS + 1 + entry.words;
     listpack_append_integer(items, 0);
@@ -227,31 +227,54 @@ static uint64_t append_entry(struct buffer *items, struct stream_id base, struct
     listpack_append_integer(items, (int64_t)(entry.id.seq - base.seq));
     listpack_append_integer(items, (int64_t)entry.words / 2);
     for (struct slice word; stream_entry_take(&entry, &word);)
-        listpack_append_word(items, word);
+        append_word(items, word);
     listpack_append_integer(items, (int64_t)count);
     return count + 1;
 }
 
-/* Appends a listpack without common fields. Returns false if the walk fails. */
+/* The listpack has no common fields. Returns the number of items. */
+static uint64_t begin_listpack(struct buffer *items, uint64_t entries)
+{
+    const int64_t header[] = {(int64_t)entries, 0, 0, 0};
+    uint64_t count = 0;
+    for (; count < sizeof(header) / sizeof(header[0]); count++)
+        listpack_append_integer(items, header[count]);
+    return count;
+}
+
+static void end_listpack(struct buffer *out, struct stream_id base, const struct buffer *items,
+                         uint64_t count)
+{
+    rdb_append_length(out, STREAM_ID_BYTES);
+    stream_id_append(out, base);
+    listpack_finish(out, buffer_slice(items), count);
+}
+
+void rdb_stream_append_entries(struct buffer *out, const struct stream_entry *entries, size_t count,
+                               listpack_word_writer append_word)
+{
+    BUFFER_AUTO struct buffer items = {0};
+    uint64_t item_count = begin_listpack(&items, count);
+    for (size_t i = 0; i < count; i++)
+        item_count += append_entry(&items, entries[0].id, entries[i], append_word);
+    end_listpack(out, entries[0].id, &items, item_count);
+}
+
+/* Returns false if the walk fails. */
 static bool append_listpack(struct buffer *out, struct collection_walk *walk, uint64_t entries,
                             size_t bytes_max)
 {
     BUFFER_AUTO struct buffer items = {0};
-    const int64_t header[] = {(int64_t)entries, 0, 0, 0};
     struct stream_id base = {0};
     struct stream_entry entry;
-    uint64_t count = 0;
-    for (; count < sizeof(header) / sizeof(header[0]); count++)
-        listpack_append_integer(&items, header[count]);
+    uint64_t count = begin_listpack(&items, entries);
     for (uint64_t i = 0; i < entries && items.len <= bytes_max; i++) {
         if (!type_stream_next(walk, &entry))
             return false;
         base = i == 0 ? entry.id : base;
-        count += append_entry(&items, base, entry);
+        count += append_entry(&items, base, entry, listpack_append_word);
     }
-    rdb_append_length(out, STREAM_ID_BYTES);
-    stream_id_append(out, base);
-    listpack_finish(out, buffer_slice(&items), count);
+    end_listpack(out, base, &items, count);
     return true;
 }
 
@@ -262,7 +285,7 @@ static void append_group(struct buffer *out, struct collection *c, struct stream
     struct stream_consumer consumer;
     struct stream_pending pending;
     rdb_append_string(out, group.name);
-    append_id(out, group.last);
+    rdb_stream_append_id(out, group.last);
     rdb_append_length(out, group.read);
     rdb_append_length(out, stream_pending_walk(c, stream_pending_all(group.name, NULL), &walk));
     while (out->len <= bytes_max && stream_pending_next(&walk, &pending)) {
@@ -288,17 +311,20 @@ void rdb_stream_append(struct buffer *out, struct collection *c, size_t bytes_ma
     struct collection_walk entries;
     struct stream_walk groups;
     struct stream_group group;
-    rdb_append_length(out, (length + LISTPACK_ENTRIES - 1) / LISTPACK_ENTRIES);
+    rdb_append_length(out,
+                      (length + RDB_STREAM_LISTPACK_ENTRIES - 1) / RDB_STREAM_LISTPACK_ENTRIES);
     collection_walk(c, 0, length, false, &entries);
-    for (uint64_t done = 0; done < length && out->len <= bytes_max; done += LISTPACK_ENTRIES) {
-        uint64_t count = length - done < LISTPACK_ENTRIES ? length - done : LISTPACK_ENTRIES;
+    for (uint64_t done = 0; done < length && out->len <= bytes_max;
+         done += RDB_STREAM_LISTPACK_ENTRIES) {
+        uint64_t count = length - done < RDB_STREAM_LISTPACK_ENTRIES ? length - done
+                                                                     : RDB_STREAM_LISTPACK_ENTRIES;
         if (!append_listpack(out, &entries, count, bytes_max))
             break;
     }
     rdb_append_length(out, length);
-    append_id(out, counters.last);
-    append_id(out, type_stream_first_id(c));
-    append_id(out, counters.max_deleted);
+    rdb_stream_append_id(out, counters.last);
+    rdb_stream_append_id(out, type_stream_first_id(c));
+    rdb_stream_append_id(out, counters.max_deleted);
     rdb_append_length(out, counters.added);
     rdb_append_length(out, stream_group_walk(c, &groups));
     while (out->len <= bytes_max && stream_group_next(&groups, &group))

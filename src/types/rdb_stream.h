@@ -16,6 +16,15 @@
 
 #include "types/rdb_value.h"
 
+#define RDB_STREAM_LISTPACK_ENTRIES 100 /* when writing */
+
 void rdb_stream_read(struct rdb_value *v, uint8_t rdb_type);
 /* Appends the stream as RDB_STREAM_2. Stops early once *out exceeds bytes_max. */
 void rdb_stream_append(struct buffer *out, struct collection *stream, size_t bytes_max);
+
+typedef void (*listpack_word_writer)(struct buffer *items, struct slice word); /* of rdb_pack.h */
+
+/* For a stream that is not a collection here: an id, and a base id with its listpack. */
+void rdb_stream_append_id(struct buffer *out, struct stream_id id);
+void rdb_stream_append_entries(struct buffer *out, const struct stream_entry *entries, size_t count,
+                               listpack_word_writer append_word);

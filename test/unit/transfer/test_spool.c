@@ -1,4 +1,5 @@
 /* A spool gives each key once, in order and with its last value, however the runs were cut. */
+#include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -63,8 +64,7 @@ static void test_merges_runs(void **state)
 
 static void test_a_full_disk_is_an_error(void **state)
 {
-    char disk[10];
-    struct spool s = {.file = fmemopen(disk, sizeof(disk), "w")};
+    struct spool s = {.file = {.is_open = true, .fd = open("/dev/full", O_RDWR)}};
     struct failure failure;
     add(&s, 1, 100);
     assert_int_equal(spool_merge(&s, visit, NULL, &failure), ST_IO);

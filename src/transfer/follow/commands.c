@@ -1,0 +1,217 @@
+#include "transfer/follow/commands.h"
+
+#include "base/check.h"
+#include "base/codec.h"
+#include "base/number.h"
+
+#define SPARE_WORDS 1 /* that adapting may add */
+
+/* --- parsing --- */
+
+/* Takes a line such as "*3\r\n". */
+static int take_count(struct slice *in, uint8_t kind, size_t max, size_t *ret_count)
+{
+    size_t count = 0, at = 1;
+    if (in->len > 0 && in->data[0] != kind)
+        return ST_PROTOCOL;
+    for (; at < in->len && at < NUMBER_TEXT_MAX && isdigit(in->data[at]); at++) {
+        count = 10 * count + (size_t)(in->data[at] - '0');
+        if (count > max)
+            return ST_LIMIT;
+    }
+    struct slice line;
+    if (!take_bytes(in, at + 2, &line))
+        return ST_AGAIN;
+    if (at == 1 || memcmp(line.data + at, "\r\n", 2) != 0)
+        return ST_PROTOCOL;
+    *ret_count = count;
+    return 0;
+}
+
+static void finish_words(struct command_words *w)
+{
+    buffer_reserve(&w->memory, SPARE_WORDS * sizeof(struct slice));
+    w->argv = (void *)w->memory.data;
+    w->argc = w->memory.len / sizeof(struct slice);
+}
+
+void commands_set(struct command_words *w, size_t argc, const struct slice *argv)
+{
+    buffer_clear(&w->memory);
+    buffer_append(&w->memory, argv, argc * sizeof(*argv));
+    finish_words(w);
+}
+
+int commands_take(struct slice *in, struct command_words *w)
+{
+    struct slice rest = *in, word, end;
+    size_t argc, len;
+    int st = take_count(&rest, '*', COMMANDS_WORDS_MAX, &argc);
+    if (st < 0 || argc == 0)
+        return st < 0 ? st : ST_PROTOCOL;
+    buffer_clear(&w->memory);
+    while (argc-- > 0) {
+        st = take_count(&rest, '$', COMMANDS_UNIT_BYTES_MAX, &len);
+        if (st < 0)
+            return st;
+        if (!take_bytes(&rest, len, &word) || !take_bytes(&rest, 2, &end))
+            return ST_AGAIN;
+        if (memcmp(end.data, "\r\n", 2) != 0)
+            return ST_PROTOCOL;
+        buffer_append(&w->memory, &word, sizeof(word));
+    }
+    finish_words(w);
+    *in = rest;
+    return 0;
+}
+
+int commands_take_unit(struct slice *in, struct command_words *scratch, struct slice *ret_unit)
+{
+    struct slice rest = *in;
+    bool is_open = false;
+    do {
+        int st = commands_take(&rest, scratch);
+        if (st < 0)
+            return st == ST_AGAIN && in->len > COMMANDS_UNIT_BYTES_MAX ? ST_LIMIT : st;
+        if (slice_is_word(scratch->argv[0], is_open ? "multi" : "exec"))
+            return ST_PROTOCOL;
+        is_open ^= slice_is_word(scratch->argv[0], is_open ? "exec" : "multi");
+    } while (is_open);
+    take_bytes(in, in->len - rest.len, ret_unit);
+    return 0;
+}
+
+/* --- adapting --- */
+
+static const struct time_form {
+    const char *option, *command, *field_command;
+    int64_t unit_ms;
+    bool is_relative;
+} forms[] = {
+    {"PXAT", "PEXPIREAT", "HPEXPIREAT", 1, false},
+    {"PX", "PEXPIRE", "HPEXPIRE", 1, true},
+    {"EXAT", "EXPIREAT", "HEXPIREAT", 1000, false},
+    {"EX", "EXPIRE", "HEXPIRE", 1000, true},
+};
+
+/* Where a command has its time. The function that finds it gives the command the form of PXAT. */
+struct time_place {
+    size_t at; /* 0: it has none */
+    const struct time_form *form;
+};
+
+static bool is(const struct command_words *w, size_t at, const char *word)
+{
+    return at < w->argc && slice_is_word(w->argv[at], word);
+}
+
+static void remove_words(struct command_words *w, size_t at, size_t count)
+{
+    w->argc -= count;
+    memmove(w->argv + at, w->argv + at + count, (w->argc - at) * sizeof(*w->argv));
+}
+
+/* Returns the index behind a count at `at` and that many pairs. */
+static size_t behind_pairs(const struct command_words *w, size_t at)
+{
+    uint64_t count;
+    return number_parse_u64(w->argv[at], &count) == 0 && count < w->argc ? at + 1 + 2 * count
+                                                                         : w->argc;
+}
+
+static struct time_place adapt_options(struct command_words *w, size_t at)
+{
+    struct time_place place = {0};
+    while (at + 1 < w->argc) {
+        for (size_t i = 0; i < ARRAY_SIZE(forms); i++)
+            if (is(w, at, forms[i].option))
+                place = (struct time_place){at + 1, &forms[i]};
+        if (place.at == at + 1) {
+            w->argv[at] = slice_str("PXAT");
+            at += 2;
+        } else if (is(w, at, "ifeq") || is(w, at, "ifne") || is(w, at, "ifdeq") ||
+                   is(w, at, "ifdne")) {
+            remove_words(w, at, 2); /* the condition held, or the write would not have come */
+        } else {
+            at = is(w, at, "fields") ? behind_pairs(w, at + 1) : at + 1;
+        }
+    }
+    return place;
+}
+
+/* The source replaces ~ by the exact result, but leaves LIMIT, which is only valid with ~. */
+static void adapt_trimming(struct command_words *w)
+{
+    for (size_t at = 2; at < w->argc;) {
+        if (is(w, at, "limit") && at + 1 < w->argc)
+            remove_words(w, at, 2);
+        else if (is(w, at, "keepref"))
+            remove_words(w, at, 1);
+        else if (is(w, at, "maxlen") || is(w, at, "minid"))
+            at += is(w, at + 1, "=") ? 3 : 2;
+        else if (is(w, at, "nomkstream"))
+            at++;
+        else
+            break;
+    }
+}
+
+static struct time_place adapt_restore(struct command_words *w)
+{
+    if (w->argc < 4 || is(w, 2, "0"))
+        return (struct time_place){0};
+    for (size_t at = 4; at < w->argc; at++)
+        if (is(w, at, "absttl"))
+            return (struct time_place){2, &forms[0]};
+    w->argv[w->argc++] = slice_str("ABSTTL");
+    return (struct time_place){2, &forms[1]};
+}
+
+static struct time_place adapt(struct command_words *w)
+{
+    if (w->argc == 4 && (is(w, 0, "setex") || is(w, 0, "psetex"))) {
+        const struct slice set[] = {slice_str("SET"), w->argv[1], w->argv[3],
+                                    slice_str(is(w, 0, "setex") ? "EX" : "PX"), w->argv[2]};
+        commands_set(w, ARRAY_SIZE(set), set);
+    }
+    if (is(w, 0, "set"))
+        return adapt_options(w, 3);
+    if (is(w, 0, "hsetex"))
+        return adapt_options(w, 2);
+    if (is(w, 0, "msetex"))
+        return adapt_options(w, behind_pairs(w, 1));
+    if (is(w, 0, "restore"))
+        return adapt_restore(w);
+    if (is(w, 0, "xadd") || is(w, 0, "xtrim"))
+        adapt_trimming(w);
+    for (size_t i = 0; i < ARRAY_SIZE(forms); i++) {
+        bool of_key = is(w, 0, forms[i].command);
+        if (of_key || is(w, 0, forms[i].field_command)) {
+            w->argv[0] = slice_str(of_key ? "PEXPIREAT" : "HPEXPIREAT");
+            return (struct time_place){2, &forms[i]};
+        }
+    }
+    return (struct time_place){0};
+}
+
+int commands_adapt(struct command_words *w, int64_t now_ms, struct held *held)
+{
+    struct time_place place = w->argc > 2 ? adapt(w) : (struct time_place){0};
+    int64_t at_ms;
+    if (place.at == 0)
+        return 0;
+    if (number_parse_i64(w->argv[place.at], &at_ms) < 0 ||
+        __builtin_mul_overflow(at_ms, place.form->unit_ms, &at_ms) ||
+        __builtin_add_overflow(at_ms, place.form->is_relative ? now_ms : 0, &at_ms) ||
+        held_is(at_ms))
+        return ST_RANGE;
+    if (at_ms >= 0 && at_ms < HELD_SPAN_MS) {
+        if (is(w, 0, "hsetex") || is(w, 0, "hpexpireat"))
+            held->has_fields = true;
+        else
+            held_note_key(held, w->argv[is(w, 0, "msetex") ? 2 : 1], at_ms - now_ms);
+        at_ms += HELD_SHIFT_MS;
+    }
+    w->argv[place.at] = slice_make(w->time, number_format_i64(w->time, at_ms));
+    return 0;
+}

@@ -1,0 +1,47 @@
+/* Turns a source's snapshot and stream into writes for the applier. It decides which databases are
+ * followed and where they go, and what each command without keys means for Torc. */
+#pragma once
+
+#include "client/args.h"
+#include "transfer/follow/applier.h"
+#include "transfer/follow/commands.h"
+#include "transfer/temp_file.h"
+
+#define MIRROR_DATABASES 32768 /* Torc's numbers */
+
+struct mirror { /* all zero at first, but for the first three */
+    const struct args *args;
+    int only_database; /* that is followed without --all */
+    struct applier applier;
+
+    struct held held;
+    uint64_t keys;     /* of the snapshot */
+    uint64_t writes;   /* of the stream, of which: */
+    uint64_t deletes;  /* could be expiries, which go on when all writers have stopped */
+    uint64_t messages; /* of PUBLISH, which are left out */
+
+    /* Private: */
+    int database; /* that the source has selected */
+    bool is_known[MIRROR_DATABASES];
+    struct command_words words;
+};
+
+/* Checks that the keyspaces are empty, and store what they are given. */
+int mirror_begin(struct mirror *m, struct failure *failure);
+/* Stores a snapshot. Nothing is stored if it is damaged, or has a type that Torc lacks. */
+int mirror_load(struct mirror *m, const struct temp_file *snapshot, struct failure *failure);
+/* Adds a result of commands_take_unit() to the applier, which the caller flushes. */
+int mirror_add_unit(struct mirror *m, struct slice unit, struct failure *failure);
+/* Releases the held TTLs of all keyspaces that were written. */
+int mirror_release(struct mirror *m, struct failure *failure);
+void mirror_done(struct mirror *m);
+
+/* --- between mirror.c and mirror_load.c --- */
+
+bool mirror_follows(const struct mirror *m, int database);
+int mirror_select(struct mirror *m, struct slice number, struct failure *failure);
+/* Adds a write to the selected database, if that is followed. */
+int mirror_add(struct mirror *m, size_t argc, const struct slice *argv, struct failure *failure);
+/* Adds the writes that RESTORE stands for, to the open unit. */
+int mirror_add_restored(struct mirror *m, struct slice key, int64_t expires_at_ms,
+                        struct slice payload, struct failure *failure);

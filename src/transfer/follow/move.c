@@ -1,0 +1,389 @@
+#include "transfer/follow/move.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/plural.h"
+#include "client/interrupt.h"
+#include "client/now.h"
+#include "transfer/compare.h"
+#include "transfer/follow/mirror.h"
+#include "transfer/follow/receiver.h"
+
+#define READ_BYTES ((size_t)1 << 20)
+#define BATCH_EVERY_MS \
+    100 /* a batch costs a commit in each partition, so small ones are wasteful */
+#define REPORT_EVERY_MS 1000
+#define QUIET_MS        100 /* without a write, before a move ends as equal */
+#define POLL_MS         5
+
+struct move {
+    const struct args *args;
+    struct address_url url;
+    struct redis_source *source; /* for questions; the receiver has its own connection */
+    struct receiver receiver;
+    struct mirror mirror;
+    struct buffer unparsed; /* the stream from the applied offset on */
+    struct command_words scratch;
+
+    uint64_t mark, mark_ms; /* an offset of the source that is not applied yet, and its time */
+    uint64_t complete_ms;   /* all that the source had at this time is applied */
+    uint64_t reported_ms;
+    bool reported_equal;
+};
+
+static volatile sig_atomic_t is_following;
+
+static void on_signal(int number)
+{
+    if (!is_following)
+        interrupt_again();
+    is_following = false;
+}
+
+static void catch_signals(void)
+{
+    const struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
+    sigaction(SIGINT, &action, NULL);
+    sigaction(SIGTERM, &action, NULL);
+    if (signal(SIGHUP, SIG_IGN) != SIG_IGN) /* not under nohup */
+        sigaction(SIGHUP, &action, NULL);
+    signal(SIGPIPE, SIG_IGN);
+}
+
+static int pause_until(uint64_t until_ms, struct failure *failure)
+{
+    uint64_t now = now_ms();
+    if (now < until_ms)
+        interrupt_poll(NULL, 0, (int)(until_ms - now));
+    return interrupt_pending() ? failure_set(failure, ST_AGAIN, "interrupted.") : 0;
+}
+
+/* Prints "state: text", or a line of JSON. */
+__attribute__((format(printf, 4, 5))) static void report(struct move *m, const char *state,
+                                                         uint64_t lag_bytes, const char *format,
+                                                         ...)
+{
+    m->reported_ms = now_ms();
+    if (m->args->output == OUTPUT_JSON) {
+        printf("{\"state\":\"%s\",\"keys\":%" PRIu64 ",\"writes\":%" PRIu64 ",\"offset\":%" PRIu64
+               ",\"lag_bytes\":%" PRIu64 ",\"lag_ms\":%" PRIu64 "}\n",
+               state, m->mirror.keys, m->mirror.writes, (uint64_t)m->receiver.applied, lag_bytes,
+               lag_bytes > 0 ? m->reported_ms - m->complete_ms : 0);
+    } else {
+        va_list args;
+        va_start(args, format);
+        printf("%s: ", state);
+        vprintf(format, args);
+        putchar('\n');
+        va_end(args);
+    }
+    fflush(stdout);
+}
+
+/* --- the stream --- */
+
+static uint64_t received(const struct move *m)
+{
+    return m->receiver.snapshot_offset + m->receiver.stream.bytes;
+}
+
+/* The source's replication offset; if it forbids INFO, what has been received. */
+static int ask_offset(struct move *m, struct failure *failure, uint64_t *ret_offset)
+{
+    static const char field[] = "\nmaster_repl_offset:";
+    REPLY_AUTO struct resp_reply info = {0};
+    struct client *client = &m->source->client;
+    if (!m->receiver.is_connected)
+        return failure_set(failure, ST_CLOSED,
+                           "the source is not connected, so Torc may lack its last writes.");
+    if (client->connection != NULL && connection_is_closed(client->connection))
+        client_disconnect(client);
+    int st = redis_source_use(m->source, 0, "0", failure);
+    if (st == 0)
+        st = client_call_words(client, failure, &info, 2, (const char *[]){"INFO", "replication"});
+    if (st < 0)
+        return st;
+    const char *at = info.data != NULL ? strstr((const char *)info.data, field) : NULL;
+    *ret_offset = at != NULL ? strtoull(at + strlen(field), NULL, 10) : received(m);
+    return 0;
+}
+
+/* Applies one batch of what has been received. Sets *ret_more if more than that was waiting. */
+static int apply_received(struct move *m, struct failure *failure, bool *ret_more)
+{
+    struct receiver *r = &m->receiver;
+    bool has_failed = r->has_failed; /* read first: the stream is final if it is set */
+    uint64_t start = r->applied - r->snapshot_offset, end = r->stream.bytes;
+    int st = 0, parsed = 0;
+    size_t at = 0;
+    while (st == 0 && !applier_is_full(&m->mirror.applier) && at < 2 * READ_BYTES) {
+        struct slice rest = leaf_from(buffer_slice(&m->unparsed), at), unit;
+        parsed = commands_take_unit(&rest, &m->scratch, &unit);
+        if (parsed == 0) {
+            st = mirror_add_unit(&m->mirror, unit, failure);
+            at += unit.len;
+        } else if (parsed == ST_AGAIN && start + m->unparsed.len < end) {
+            st = temp_file_read(&r->stream, start + m->unparsed.len, READ_BYTES, &m->unparsed,
+                                failure);
+        } else {
+            break;
+        }
+    }
+    struct failure why;
+    if (applier_flush(&m->mirror.applier, &why) < 0)
+        return (*failure = why).status;
+    if (st < 0)
+        return st;
+    if (at > 0) {
+        m->unparsed.len -= at;
+        memmove(m->unparsed.data, m->unparsed.data + at, m->unparsed.len);
+        temp_file_discard(&r->stream, start + at);
+        r->applied += at;
+    }
+    if (parsed == ST_PROTOCOL || parsed == ST_LIMIT)
+        return failure_set(failure, parsed, "the source's stream %s after offset %" PRIu64 ".",
+                           parsed == ST_LIMIT ? "has a write that is too large" : "is malformed",
+                           (uint64_t)r->applied);
+    if (parsed == ST_AGAIN && has_failed)
+        return (*failure = r->failure).status;
+    *ret_more = parsed == 0;
+    return 0;
+}
+
+/* is_quiet: the latest batch had no write. */
+static void report_lag(struct move *m, bool is_quiet)
+{
+    char size[NUMBER_SIZE_TEXT_BYTES];
+    struct failure ignored; /* the receiver reports a source that is down */
+    uint64_t applied = m->receiver.applied, offset = received(m), asked_ms = now_ms();
+    bool is_known = ask_offset(m, &ignored, &offset) == 0;
+    uint64_t lag_bytes = offset > applied ? offset - applied : 0;
+    if (is_known && applied >= m->mark) {
+        m->complete_ms = lag_bytes == 0 ? asked_ms : m->mark_ms;
+        m->mark = offset;
+        m->mark_ms = asked_ms;
+    }
+    m->reported_equal &= is_quiet && is_known;
+    if (m->reported_equal)
+        return;
+    m->reported_equal = is_quiet && is_known && lag_bytes == 0;
+    if (m->reported_equal)
+        report(m, "equal", 0, "lag 0 after %" PRIu64 " %s. Ctrl-C ends the move",
+               COUNTED(m->mirror.writes, "write", "writes"));
+    else if (now_ms() - m->reported_ms >= REPORT_EVERY_MS)
+        report(m, is_known ? "following" : "disconnected", lag_bytes,
+               "lag %.1f s (%s) after %" PRIu64 " %s", (double)(now_ms() - m->complete_ms) / 1000,
+               number_format_size(size, lag_bytes), COUNTED(m->mirror.writes, "write", "writes"));
+}
+
+static int follow(struct move *m, struct failure *failure)
+{
+    int st = 0;
+    for (is_following = true; st == 0 && is_following;) {
+        uint64_t began_ms = now_ms(), writes = m->mirror.writes;
+        bool more = false;
+        st = apply_received(m, failure, &more);
+        if (st < 0)
+            break;
+        report_lag(m, m->mirror.writes == writes);
+        st = pause_until(more || !is_following ? 0 : began_ms + BATCH_EVERY_MS, failure);
+    }
+    is_following = false;
+    return st;
+}
+
+/* Applies all that the source has now. If it is down, all that has been received. */
+static int catch_up(struct move *m, struct failure *failure)
+{
+    struct failure why;
+    uint64_t offset = 0;
+    int st = 0, asked = ask_offset(m, &why, &offset);
+    for (bool more = true; st == 0 && (asked == 0 ? m->receiver.applied < offset : more);) {
+        st = pause_until(more ? 0 : now_ms() + POLL_MS, failure);
+        if (st == 0)
+            st = apply_received(m, failure, &more);
+    }
+    return st == 0 && asked < 0 ? (*failure = why).status : st;
+}
+
+static int finish(struct move *m, struct failure *failure)
+{
+    uint64_t began_ms = now_ms();
+    int st = catch_up(m, failure);
+    uint64_t changes = m->mirror.writes - m->mirror.deletes;
+    if (st == 0)
+        st = pause_until(began_ms + QUIET_MS, failure);
+    if (st == 0)
+        st = catch_up(m, failure);
+    if (st == 0 && m->mirror.writes - m->mirror.deletes > changes)
+        return failure_set(failure, ST_AGAIN,
+                           "interrupted while the source still takes writes, so the two differ.");
+    return st;
+}
+
+/* --- a move --- */
+
+static int copy_snapshot(struct move *m, struct failure *failure)
+{
+    struct receiver *r = &m->receiver;
+    char size[NUMBER_SIZE_TEXT_BYTES];
+    int st = receiver_start(r, failure);
+    m->complete_ms = m->mark_ms = now_ms();
+    report(m, "waiting", 0, "for a snapshot of %s", m->source->name);
+    while (st == 0 && !r->has_failed && !r->has_snapshot)
+        st = pause_until(now_ms() + POLL_MS, failure);
+    if (st < 0 || !r->has_snapshot)
+        return st < 0 ? st : (*failure = r->failure).status;
+    report(m, "loading", 0, "a snapshot of %s", number_format_size(size, r->snapshot.bytes));
+    st = mirror_load(&m->mirror, &r->snapshot, failure);
+    temp_file_close(&r->snapshot);
+    if (st == 0)
+        r->applied = r->snapshot_offset;
+    return st;
+}
+
+static void print_notes(const struct mirror *mirror)
+{
+    if (mirror->messages > 0)
+        fprintf(stderr, "torc: published at the source, and not passed on: %" PRIu64 " %s.\n",
+                COUNTED(mirror->messages, "message", "messages"));
+    if (mirror->applier.lost_replies > 0)
+        fprintf(stderr,
+                "torc: Torc ran %" PRIu64 " writes whose replies were lost, so an error among them "
+                "would show only in --verify.\n",
+                mirror->applier.lost_replies);
+}
+
+static int release(struct move *m, struct failure *failure)
+{
+    const struct held *held = &m->mirror.held;
+    interrupt_clear();
+    int st = held->has_keys || held->has_fields ? mirror_release(&m->mirror, failure) : 0;
+    if (st < 0)
+        return failure_set(failure, st,
+                           "%.400s%s Some keys don't expire until you run the same command with "
+                           "--release-ttls in place of --follow.",
+                           failure->text, failure_full_stop(failure));
+    return 0;
+}
+
+static int run_move(struct move *m, struct failure *failure)
+{
+    struct failure why;
+    int st = mirror_begin(&m->mirror, failure);
+    if (st < 0)
+        return st;
+    catch_signals();
+    st = copy_snapshot(m, failure);
+    if (st == 0)
+        st = follow(m, failure);
+    if (st == 0)
+        st = finish(m, failure);
+    if (st == 0)
+        report(m, "ready", 0, "Torc has all writes of the source. %s",
+               m->args->verify ? "Keep the writers stopped for --verify"
+                               : "Start the writers on Torc");
+    print_notes(&m->mirror);
+    if (st < 0 && m->mirror.applier.request > 0) {
+        failure_print(failure); /* now, since the release may take long */
+        failure_set(failure, st, "the move is incomplete. To repeat it, flush what was copied.");
+    }
+    if (release(m, &why) < 0)
+        return (*failure = why).status;
+    if (st == 0)
+        report(m, "done", 0, "copied %" PRIu64 " %s and %" PRIu64 " %s; TTLs are running",
+               COUNTED(m->mirror.keys, "key", "keys"),
+               COUNTED(m->mirror.writes, "write", "writes"));
+    return st;
+}
+
+/* --release-ttls, after a move that was killed. */
+static int run_release(struct move *m, struct client *target, struct failure *failure)
+{
+    REPLY_AUTO struct resp_reply probe = {0};
+    struct held *held = &m->mirror.held;
+    struct keyspaces list = {0};
+    bool created;
+    int st = client_call_words(target, failure, &probe, 1, (const char *[]){"HPEXPIRETIME"});
+    held->has_fields = !client_error_is(&probe, "ERR unknown command");
+    if (st == 0)
+        st = m->args->all ? keyspaces_list(target, true, failure, &list)
+                          : held_release(held, target, failure);
+    for (size_t i = 0; st == 0 && i < list.count; i++) {
+        st = keyspaces_use(target, list.rows[i].name, false, failure, &created);
+        if (st == 0)
+            st = held_release(held, target, failure);
+    }
+    keyspaces_free(&list);
+    if (st == 0)
+        report(m, "done", 0, "released %" PRIu64 " %s", COUNTED(held->released, "TTL", "TTLs"));
+    return st;
+}
+
+static const char *misuse(const struct args *args)
+{
+    if (strstr(args->operands[0], "://") == NULL)
+        return "--follow, --verify and --release-ttls need redis://host:port, and not a file";
+    if (args->resume || args->dry_run || args->key_prefix || args_describe_text(args))
+        return "--follow, --verify and --release-ttls take keys as they are: leave out --resume, "
+               "--dry-run, --key-prefix and the options for files";
+    if (args->match && (args->follow || args->release_ttls))
+        return "a move takes whole databases, since a write may read any key: leave out --match";
+    if (args->release_ttls && (args->follow || args->verify))
+        return "--release-ttls is for a move that was killed: leave out --follow and --verify";
+    if (args->all && args->keyspace_given)
+        return "--all takes each database with the keyspace of its number: leave out --keyspace";
+    return args->follow && args->in_session ? "--follow does not run at the prompt" : NULL;
+}
+
+static int run(struct move *m, struct client *target, struct failure *failure, bool *ret_equal)
+{
+    const struct args *args = m->args;
+    if (misuse(args) != NULL)
+        return failure_set(failure, ST_INVALID, "%s.", misuse(args));
+    int st = address_parse_url(args->operands[0], failure, &m->url);
+    if (st == 0 && (args->all ? m->url.keyspace != 0 : m->url.keyspace >= MIRROR_DATABASES))
+        return failure_set(failure, ST_INVALID, "leave /%d out of the address.", m->url.keyspace);
+    if (st == 0)
+        st = client_connect(target, failure);
+    if (st == 0 && args->release_ttls)
+        return run_release(m, target, failure);
+    if (st == 0)
+        st = redis_source_open(&m->url, &args->secure, args->timeout_ms, failure, &m->source);
+    if (st < 0)
+        return st;
+    if (m->source->node_count > 1)
+        return failure_set(failure, ST_UNSUPPORTED,
+                           "--follow and --verify take one server, and this is a Redis Cluster. "
+                           "Stop its writers, and import without these options.");
+    m->mirror.only_database = m->url.keyspace;
+    st = args->follow ? run_move(m, failure) : 0;
+    receiver_stop(&m->receiver);
+    return st == 0 && args->verify ? compare_run(args, m->source, target, failure, ret_equal) : st;
+}
+
+int move_run(const struct args *args, struct client *target)
+{
+    MEM_AUTO struct move *m = mem_zalloc(sizeof(*m));
+    struct failure failure;
+    bool is_equal = true;
+    m->args = m->receiver.args = m->mirror.args = args;
+    m->receiver.url = &m->url;
+    m->mirror.applier.client = target;
+    int st = run(m, target, &failure, &is_equal);
+    if (st < 0)
+        failure_print(&failure);
+    redis_source_close(m->source);
+    mirror_done(&m->mirror);
+    buffer_free(&m->unparsed);
+    buffer_free(&m->scratch.memory);
+    if (st < 0)
+        return st == ST_AGAIN ? CLI_INTERRUPTED : CLI_ERROR;
+    return is_equal ? CLI_OK : CLI_NOT_FOUND;
+}

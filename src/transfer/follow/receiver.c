@@ -1,0 +1,159 @@
+#include "transfer/follow/receiver.h"
+
+#include <inttypes.h>
+#include <signal.h>
+
+#include "base/check.h"
+#include "base/number.h"
+#include "transfer/follow/retry.h"
+#include "transfer/redis_source.h"
+
+#define ACK_EVERY_MS   100
+#define SILENCE_MS_MAX 60000 /* Redis' repl-timeout. A source sends PING every 10 s */
+#define SNAPSHOTS_MAX  3     /* each costs the source a fork */
+#define GATHER_MS      2     /* a pause after a short read, which makes the next one longer */
+#define GATHER_BYTES   16384
+
+static int request(struct receiver *r, struct client *client)
+{
+    struct resp_reply reply;
+    char offset[NUMBER_TEXT_MAX] = "-1";
+    /* Without a version, Valkey 9 refuses to send hashes with field TTLs. Redis rejects that word,
+     * but only after it has taken the others. */
+    const char *replconf[] = {"REPLCONF", "capa", "eof", "capa", "psync2", "version", "9.1.0"};
+    int st = client_call_words(client, &r->failure, &reply, ARRAY_SIZE(replconf), replconf);
+    if (st < 0)
+        return st;
+    if (client_error_is(&reply, "NOPERM") || client_error_is(&reply, "ERR unknown command"))
+        st = failure_set(&r->failure, ST_DENIED, "%s", (const char *)reply.data);
+    resp_reply_free(&reply);
+    if (r->has_snapshot)
+        snprintf(offset, sizeof(offset), "%" PRIu64, r->snapshot_offset + r->stream.bytes + 1);
+    else
+        temp_file_close(&r->snapshot);
+    const struct slice psync[] = {slice_str("PSYNC"), slice_str(r->has_snapshot ? r->id : "?"),
+                                  slice_str(offset)};
+    connection_queue(client->connection, ARRAY_SIZE(psync), psync);
+    return st;
+}
+
+static int take(struct receiver *r, struct psync *p, struct slice bytes)
+{
+    struct slice snapshot, stream;
+    int st = psync_take(p, bytes, &snapshot, &stream);
+    if (st == ST_DENIED && (strstr(p->line, "-LOADING") || strstr(p->line, "-NOMASTERLINK") ||
+                            strstr(p->line, "-BUSY")))
+        return failure_set(&r->failure, ST_CLOSED, "the source is not ready: %s", p->line + 1);
+    if (st == ST_DENIED)
+        return failure_set(&r->failure, st, "%s", p->line + 1);
+    if (st < 0 || (p->stage == PSYNC_STREAM && !p->is_full && !r->has_snapshot))
+        return failure_set(&r->failure, ST_PROTOCOL, "the source answers PSYNC with \"%s\".",
+                           p->line);
+    if (p->is_full && r->has_snapshot && !r->is_connected)
+        return failure_set(&r->failure, ST_PROTOCOL,
+                           "the source can't continue its stream where the connection broke. It "
+                           "has restarted, or its repl-backlog-size is too small.");
+    if (snapshot.len > 0)
+        st = temp_file_append(&r->snapshot, snapshot, &r->failure);
+    if (st < 0 || p->stage != PSYNC_STREAM)
+        return st;
+    if (p->id[0] != '\0')
+        memcpy(r->id, p->id, sizeof(r->id));
+    if (!r->has_snapshot)
+        r->snapshot_offset = (uint64_t)p->offset;
+    r->is_connected = true;
+    r->has_snapshot = true;
+    return temp_file_append(&r->stream, stream, &r->failure);
+}
+
+static void acknowledge(struct receiver *r, struct connection *connection)
+{
+    char digits[NUMBER_TEXT_MAX];
+    const struct slice ack[] = {slice_str("REPLCONF"), slice_str("ACK"),
+                                slice_make(digits, number_format_u64(digits, r->applied))};
+    if (connection_unsent_bytes(connection) == 0)
+        connection_queue(connection, ARRAY_SIZE(ack), ack);
+}
+
+/* Serves one connection. Returns ST_CLOSED or ST_TIMEOUT if another one is worth a try. */
+static int receive(struct receiver *r, struct redis_source *source, struct retry *retry)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    struct psync p = {0};
+    uint64_t heard_ms = now_ms(), acked_ms = 0, received = r->stream.bytes;
+    int st = request(r, &source->client);
+    while (st == 0 && r->is_running) {
+        buffer_clear(&bytes);
+        st = connection_receive_bytes(source->client.connection, ACK_EVERY_MS, &bytes, &r->failure);
+        if (bytes.len > 0) {
+            heard_ms = now_ms();
+            st = take(r, &p, buffer_slice(&bytes));
+        } else if (st == 0 && now_ms() - heard_ms > SILENCE_MS_MAX) {
+            st = failure_set(&r->failure, ST_TIMEOUT, "%s has gone silent.", source->name);
+        }
+        if (r->is_connected && now_ms() - acked_ms >= ACK_EVERY_MS) {
+            acked_ms = now_ms();
+            acknowledge(r, source->client.connection);
+        }
+        if (bytes.len < GATHER_BYTES && r->is_connected)
+            interrupt_poll(NULL, 0, GATHER_MS);
+    }
+    r->is_connected = false;
+    if (p.is_full || r->stream.bytes > received)
+        retry->failures = 0;
+    if (st == ST_DENIED)
+        return failure_set(
+            &r->failure, st,
+            "%s refuses a replica: %.200s\nIts user needs +psync +replconf. If the provider "
+            "forbids "
+            "these, stop the writers, and then import without --follow, or import a snapshot "
+            "(dump.rdb) from the provider's backups.",
+            source->name, r->failure.text);
+    if (st < 0 && p.is_full && !r->has_snapshot && ++r->snapshots == SNAPSHOTS_MAX)
+        return failure_set(&r->failure, ST_LIMIT,
+                           "the snapshot was cut short %d times: %s See the source's log, and its "
+                           "client-output-buffer-limit for replicas.",
+                           SNAPSHOTS_MAX, r->failure.text);
+    return st;
+}
+
+static void *run(void *ctx)
+{
+    struct receiver *r = ctx;
+    struct retry retry = {.timeout_ms = r->args->timeout_ms};
+    int st = 0;
+    while (st == 0 && r->is_running) {
+        struct redis_source *source;
+        st = redis_source_open(r->url, &r->args->secure, ARGS_TIMEOUT_MS, &r->failure, &source);
+        bool is_unreachable = st < 0;
+        if (st == 0)
+            st = receive(r, source, &retry);
+        redis_source_close(source);
+        if (is_unreachable || st == ST_CLOSED || st == ST_TIMEOUT)
+            st = retry_wait(&retry, &r->failure);
+    }
+    r->has_failed = st < 0;
+    return NULL;
+}
+
+int receiver_start(struct receiver *r, struct failure *failure)
+{
+    sigset_t all, before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_BLOCK, &all, &before); /* signals must wake the caller's thread */
+    r->is_running = true;
+    int err = pthread_create(&r->thread, NULL, run, r);
+    r->is_running = err == 0;
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return err != 0 ? failure_errno(failure, err, "can't start", "a thread") : 0;
+}
+
+void receiver_stop(struct receiver *r)
+{
+    if (!r->is_running)
+        return;
+    r->is_running = false;
+    pthread_join(r->thread, NULL);
+    temp_file_close(&r->snapshot);
+    temp_file_close(&r->stream);
+}
