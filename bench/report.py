@@ -279,6 +279,19 @@ def spreading(part: Result) -> Blocks:
                 ["requests that failed, got no reply or missed their key", f"{part['errors']:,} of {part['requests']:,}"]])]
 
 
+def move(part: Result) -> Blocks:
+    rows = [("snapshot and catching up", "{catch_up_s:.0f} s"), ("`SET`s / all writes a second", "{sets_per_s:,.0f} / {writes_per_s:,.0f}"),
+            ("lag, median / max", "{lag_ms:,.0f} / {lag_ms_max:,.0f} ms"), ("CPU a write, all nodes / importer", "{torc_us:.1f} / {importer_us:.1f} µs"),
+            ("importer's peak memory, caught up / at the end", "{0:.0f} / {1:.0f} MiB"), ("**the writers' pause**", "**{pause_s:.2f} s**"),
+            (f"then releasing {part['ttl_keys']:,} TTLs", "{release_s:.1f} s"), ("`--verify`", "{equal_keys:,} equal keys in {verify_s:.0f} s")]
+    return [text(f"""A Redis takes `SET`s of 100 bytes and up to {part['jobs_per_s']} jobs of BullMQ a second, while
+                 [`torc import --follow`](moving.md#2-bring-the-data) moves it to three nodes on the same machine. The writers stop
+                 {part['steady_s']:.0f} s after it has caught up. Their pause lasts until it says `ready`, and excludes their own start."""),
+            table(["Measurement", *part["modes"]],
+                  ([title, *(form.format(one["early_bytes"] / MIB, one["late_bytes"] / MIB, **one) for one in part["modes"].values())]
+                   for title, form in rows))]
+
+
 def siblings(part: Result) -> Blocks:
     return [text(f"""Three nodes with default settings have a quorum keyspace with [siblings](siblings.md) and a plain one, each with
                  {part['keys']:,} values of 100 bytes. A round reads or replaces each value once, without conflicts.
@@ -359,7 +372,7 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "types": ("Collections", types), "trees": ("Pipelined writes of collections", trees), "beyond": ("Beyond memory", beyond_memory),
     "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues), "one-redis": ("Three nodes as one Redis", one_redis),
-    "spreading": ("Spreading a home", spreading), "siblings": ("Siblings", siblings),
+    "spreading": ("Spreading a home", spreading), "move": ("A move from Redis", move), "siblings": ("Siblings", siblings),
     "feed": ("The change feed", feed), "long": ("Long commands", long_commands),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
