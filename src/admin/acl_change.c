@@ -241,6 +241,21 @@ static bool is_prepared(struct call *c, const struct cluster_view *view)
     return false;
 }
 
+static bool rules_name(struct slice rules, const char *command)
+{
+    size_t end = 1 + strlen(command);
+    while (rules.len > 0) {
+        struct slice word = slice_word(&rules);
+        if (word.len < end || (word.data[0] != '+' && word.data[0] != '-'))
+            continue;
+        /* The name may be followed by an argument, or by the end of a selector. */
+        if ((word.len == end || word.data[end] == '|' || word.data[end] == ')') &&
+            slice_is_word(slice_make(word.data + 1, end - 1), command))
+            return true;
+    }
+    return false;
+}
+
 /* Refuses rules that older members can't parse. They accept all Redis commands, but not the newer
  * Torc-specific ones. */
 static bool all_can_read(struct call *c, const struct cluster_view *view, struct slice rules)
@@ -254,23 +269,29 @@ static bool all_can_read(struct call *c, const struct cluster_view *view, struct
                  {"VDEL", "@write", WIRE_FEATURE_SIBLINGS},
                  {"ETCD", "@read and @write with the key ~store: (~store +@read +@write)",
                   WIRE_FEATURE_ETCD}};
-    while (rules.len > 0) {
-        struct slice word = slice_word(&rules);
-        if (word.len == 0 || (word.data[0] != '+' && word.data[0] != '-'))
+    for (size_t i = 0; i < ARRAY_SIZE(newer); i++) {
+        if ((cluster_state_features(view->state) >> newer[i].feature & 1) ||
+            !rules_name(rules, newer[i].command))
             continue;
-        size_t len = 1; /* the name may be followed by an argument, or by the end of a selector */
-        while (len < word.len && word.data[len] != '|' && word.data[len] != ')')
-            len++;
-        for (size_t i = 0; i < ARRAY_SIZE(newer); i++) {
-            if ((cluster_state_features(view->state) >> newer[i].feature & 1) ||
-                !slice_is_word(slice_make(word.data + 1, len - 1), newer[i].command))
-                continue;
-            reply_error(c, "ERR A rule can name %s only once feature %u is on. Until then use %s",
-                        newer[i].command, newer[i].feature, newer[i].instead);
-            return false;
-        }
+        reply_error(c, "ERR A rule can name %s only once feature %u is on. Until then use %s",
+                    newer[i].command, newer[i].feature, newer[i].instead);
+        return false;
     }
     return true;
+}
+
+/* Older builds can't parse rules that name these commands. Returns false if it has proposed their
+ * feature; the command then runs again. */
+static bool is_prepared_for(struct call *c, const struct cluster_view *view, struct slice rules)
+{
+    const struct cluster_command command = {.code = CLUSTER_FEATURE,
+                                            .feature = {.feature = WIRE_FEATURE_REDIS_74}};
+    if ((cluster_state_features(view->state) >> WIRE_FEATURE_REDIS_74 & 1) ||
+        !(rules_name(rules, "delifeq") || rules_name(rules, "msetex") ||
+          rules_name(rules, "cluster|myshardid")))
+        return true;
+    cluster_change_judged(c, &command, on_prepared);
+    return false;
 }
 
 static void set_in_cluster(struct call *c, const struct user *u, cluster_then_fn *then)
@@ -280,7 +301,8 @@ static void set_in_cluster(struct call *c, const struct user *u, cluster_then_fn
     if (view == NULL || !is_prepared(c, view))
         return;
     user_text(u, &rules);
-    if (!all_can_read(c, view, buffer_slice(&rules)))
+    if (!all_can_read(c, view, buffer_slice(&rules)) ||
+        !is_prepared_for(c, view, buffer_slice(&rules)))
         return;
     struct cluster_command command = {.code = CLUSTER_USER_SET,
                                       .user_set = {.name = slice_str(u->name),
