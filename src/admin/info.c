@@ -12,6 +12,7 @@
 #include "cluster/cluster_tls.h"
 #include "command/admin.h"
 #include "command/atomic/eval.h"
+#include "command/atomic/functions.h"
 #include "command/cluster_call.h"
 #include "command/front_state.h"
 #include "command/pubsub/pubsub.h"
@@ -157,11 +158,16 @@ static void info_memory(struct call *c, struct buffer *out, const struct figures
     line_overhead(out, "allocator_rss", resident, active);
     line_overhead(out, "rss_overhead", rss, resident);
     line(out, "number_of_cached_scripts", scripts.scripts);
-    line(out, "used_memory_vm_eval", scripts.memory_bytes);
+    line(out, "used_memory_vm_eval", scripts.memory_bytes - scripts.functions_bytes);
     line(out, "used_memory_scripts_eval", scripts.text_bytes);
     line(out, "used_memory_vm_total", scripts.memory_bytes);
-    lines_zero(out, "mem_cluster_links mem_total_replication_buffers number_of_functions "
-                    "number_of_libraries used_memory_vm_functions used_memory_functions");
+    lines_zero(out, "mem_cluster_links mem_total_replication_buffers");
+    struct slice set = functions_libraries(c->front);
+    uint64_t functions, libraries = libraries_count(set, &functions);
+    line(out, "number_of_functions", functions);
+    line(out, "number_of_libraries", libraries);
+    line(out, "used_memory_vm_functions", scripts.functions_bytes);
+    line(out, "used_memory_functions", set.len);
 }
 
 /* Where the commit log ends; 0 while it is being read, when there is none to ask. */

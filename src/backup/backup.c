@@ -433,6 +433,8 @@ static void print_restored(const struct backup_restore_options *o, const struct 
         buffer_printf(&text, " of keyspace %s", o->only.keyspace);
     if (o->only.into != NULL)
         buffer_printf(&text, " into %s", o->only.into);
+    if (done->libraries > 0)
+        buffer_printf(&text, ", %" PRIu64 " %s", COUNTED(done->libraries, "library", "libraries"));
     if (done->users > 0)
         buffer_printf(&text, ", %u user%s", done->users, done->users == 1 ? "" : "s");
     if (done->expired > 0 && !at)

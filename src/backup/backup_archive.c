@@ -36,6 +36,7 @@ struct ground {
     char cluster[BACKUP_ID_CHARS + 1]; /* the latest backup's cluster id */
     struct backup_point last;          /* name "": there is none */
     int64_t id;
+    uint64_t libraries_hash; /* of the last point */
     bool outgrown;
 };
 
@@ -91,6 +92,7 @@ static int find_last(struct store *s, struct ground *g, struct failure *failure)
     st = backup_manifest_get_as(s, object, failure, &m);
     if (st == 0) {
         g->id = m.id;
+        g->libraries_hash = m.libraries_hash;
         backup_manifest_free(&m);
     }
     return st == ST_CORRUPT ? 0 : st; /* a damaged point can't be a base */
@@ -266,6 +268,8 @@ static int make(struct making *c, struct client *client, const struct ground *g,
         st = backup_source_begin(client, failure, &c->m, &source);
     if (st == 0) {
         name_point(c, g, label);
+        if (c->m.libraries_hash == g->libraries_hash)
+            buffer_free(&c->m.libraries);
         c->rows = mem_zalloc((c->m.keyspace_count + 1) * sizeof(*c->rows));
         st = backup_source_read(source, &visit, failure);
     }

@@ -14,6 +14,7 @@
 #define FORMAT_PARTIAL     2
 #define FORMAT_COLLECTIONS 3
 #define FORMAT_SIBLINGS    4
+#define FORMAT_LIBRARIES   6
 #define PARTIAL            "-partial" /* suffix of a partial backup's name */
 #define LEVEL              3
 #define NAMES_TRIED        100
@@ -30,6 +31,7 @@ void backup_manifest_free(struct backup_manifest *m)
     free(m->lacks);
     free(m->settings);
     buffer_free(&m->users);
+    buffer_free(&m->libraries);
     *m = (struct backup_manifest){0};
 }
 
@@ -82,6 +84,8 @@ bool backup_manifest_has_collections(const struct backup_manifest *m)
 /* The lowest format version with which no older build misreads `m`. */
 static unsigned format_of(const struct backup_manifest *m)
 {
+    if (m->libraries_hash != 0)
+        return FORMAT_LIBRARIES;
     for (size_t i = 0; i < m->keyspace_count; i++)
         if (m->keyspaces[i].siblings)
             return FORMAT_SIBLINGS;
@@ -175,12 +179,12 @@ static json_t *partitions_json(const struct backup_whole *items, size_t count)
     return all;
 }
 
-/* Hex-encoded: ACL patterns may hold any bytes, which JSON strings can't. */
-static json_t *users_json(const struct buffer *users)
+/* Hex-encoded: ACL patterns and libraries may hold any bytes, which JSON strings can't. */
+static json_t *hex_json(const struct buffer *bytes)
 {
-    size_t size = users->len * 2 + 1;
+    size_t size = bytes->len * 2 + 1;
     MEM_AUTO char *text = mem_alloc(size);
-    return json_string(sodium_bin2hex(text, size, users->data, users->len));
+    return json_string(sodium_bin2hex(text, size, bytes->data, bytes->len));
 }
 
 static json_t *settings_json(const struct backup_manifest *m)
@@ -204,7 +208,11 @@ static char *manifest_text(const struct backup_manifest *m)
     json_object_set_new(all, "partitions", number(m->partitions));
     json_object_set_new(all, "keyspaces", keyspaces);
     if (m->users.len > 0)
-        json_object_set_new(all, "users", users_json(&m->users));
+        json_object_set_new(all, "users", hex_json(&m->users));
+    if (m->libraries.len > 0)
+        json_object_set_new(all, "libraries", hex_json(&m->libraries));
+    if (m->libraries_hash != 0)
+        json_object_set_new(all, "libraries_hash", number(m->libraries_hash));
     if (m->setting_count > 0)
         json_object_set_new(all, "settings", settings_json(m));
     json_object_set_new(all, "after", json_string(m->after));
@@ -368,15 +376,15 @@ static bool read_lacks(const json_t *all, struct backup_manifest *m)
     return true;
 }
 
-static bool read_users(const json_t *text, struct buffer *users)
+static bool read_hex(const json_t *text, struct buffer *bytes)
 {
     size_t chars = json_string_length(text), len = 0;
     if (text == NULL)
         return true;
-    if (sodium_hex2bin(buffer_reserve(users, chars / 2 + 1), chars / 2 + 1, json_string_value(text),
+    if (sodium_hex2bin(buffer_reserve(bytes, chars / 2 + 1), chars / 2 + 1, json_string_value(text),
                        chars, NULL, &len, NULL) != 0)
         return false;
-    users->len = len;
+    bytes->len = len;
     return len == chars / 2;
 }
 
@@ -400,11 +408,13 @@ static bool read_manifest(const json_t *all, struct backup_manifest *m)
         strcpy(m->cluster, cluster);
     m->id = (int64_t)get_number(all, "id");
     m->moment_ms = get_number(all, "moment_ms");
+    m->libraries_hash = get_number(all, "libraries_hash");
     m->still_us = get_number(all, "still_us");
     m->partitions = (unsigned)get_number(all, "partitions");
     if (!json_is_array(keyspaces) || m->partitions == 0 || m->partitions > PARTITIONS_MAX ||
         !read_point(all, m) || !read_lacks(all, m) ||
-        !read_users(json_object_get(all, "users"), &m->users) ||
+        !read_hex(json_object_get(all, "libraries"), &m->libraries) ||
+        !read_hex(json_object_get(all, "users"), &m->users) ||
         !read_settings(json_object_get(all, "settings"), m))
         return false;
     m->keyspaces = mem_zalloc((count + 1) * sizeof(*m->keyspaces));
@@ -445,7 +455,7 @@ int backup_manifest_get_as(struct store *s, const char *object, struct failure *
                       ? json_loadb((const char *)text.data, text.len, 0, NULL)
                       : NULL;
     uint64_t format = get_number(all, "format");
-    if (all != NULL && format > FORMAT_SIBLINGS)
+    if (all != NULL && format > FORMAT_LIBRARIES)
         st = failure_set(failure, ST_VERSION,
                          "backup %s was written by a later version of torc: use that one.", name);
     else if (all == NULL || !read_manifest(all, &m))

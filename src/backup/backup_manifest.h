@@ -12,7 +12,10 @@
  * fifth field. Restoring a point in time reads all manifests in its chain, so a single one with
  * format 3 stops an older build.
  *
- * A backup with a SIBLINGS keyspace has format 4, and that keyspace has "siblings": 1. */
+ * A backup with a SIBLINGS keyspace has format 4, and that keyspace has "siblings": 1.
+ *
+ * A backup with function libraries has format 6. A point in time has only their hash if the
+ * previous point has the same ones. */
 #pragma once
 
 #include "backup/backup_page.h"
@@ -57,7 +60,9 @@ struct backup_manifest {
     unsigned partitions;
     struct backup_keyspace *keyspaces;
     size_t keyspace_count;
-    struct buffer users; /* see backup/backup_users.h; empty: users were left out */
+    struct buffer users;     /* see backup/backup_users.h; empty: users were left out */
+    struct buffer libraries; /* the payload of FUNCTION DUMP */
+    uint64_t libraries_hash; /* of that; 0: there are no libraries */
     struct backup_setting *settings;
     size_t setting_count;
     struct backup_whole

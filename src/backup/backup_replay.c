@@ -379,6 +379,10 @@ static void build(const struct replay *r, const struct backup_manifest *base,
     m->moment_ms = last->moment_ms;
     m->longest = r->longest;
     buffer_append_slice(&m->users, buffer_slice(&base->users));
+    m->libraries_hash = last->libraries_hash;
+    for (size_t i = 0; i < r->count && m->libraries.len == 0; i++)
+        if (r->steps[i].m.libraries_hash == m->libraries_hash)
+            buffer_append_slice(&m->libraries, buffer_slice(&r->steps[i].m.libraries));
     for (size_t i = 0; i < last->setting_count; i++)
         CHECK(backup_manifest_add_setting(m, last->settings[i].name, last->settings[i].value));
     m->keyspaces = mem_zalloc((last->keyspace_count + 1) * sizeof(*m->keyspaces));

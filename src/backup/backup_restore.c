@@ -25,6 +25,7 @@
 #include "client/progress.h"
 #include "client/quote.h"
 #include "client/sink.h"
+#include "types/dump_libraries.h"
 
 #define SESSION_AHEAD_MS 60000 /* how far ahead a client may date the start of its SESSION */
 /* VSET's limits for one key, as in replica/siblings.h. */
@@ -584,6 +585,21 @@ static int end_sessions(struct restore *r, struct failure *failure)
     return st;
 }
 
+static int put_libraries(struct restore *r, struct failure *failure)
+{
+    const struct slice argv[] = {slice_str("FUNCTION"), slice_str("RESTORE"),
+                                 buffer_slice(&r->m->libraries), slice_str("REPLACE")};
+    struct resp_reply reply = {0};
+    int st = client_call(r->client, 4, argv, failure, &reply);
+    if (st == 0 && reply.type == RESP_REPLY_ERROR)
+        st = failure_set(failure, ST_DENIED,
+                         "no key was restored, as the backup's function libraries were refused: "
+                         "%.*s%s. With -n only keys are restored.",
+                         (int)reply.len, (const char *)reply.data, client_advice(&reply));
+    resp_reply_free(&reply);
+    return st;
+}
+
 static int write_all(struct restore *r, struct failure *failure)
 {
     const struct backup_selection *only = &r->options->only;
@@ -591,6 +607,8 @@ static int write_all(struct restore *r, struct failure *failure)
     int st = create_keyspaces(r, failure);
     if (st == 0 && r->whole)
         st = end_sessions(r, failure);
+    if (st == 0 && r->whole && r->m->libraries_hash != 0)
+        st = put_libraries(r, failure);
     if (st == 0 && !r->options->rows_only)
         st = backup_unfinished_begin(r->client, only, r->m->moment_ms, failure, &recorded);
     if (st < 0)
@@ -640,6 +658,7 @@ int backup_restore(struct client *client, struct store *store, const struct back
     if (st == 0 && !options->dry_run)
         st = write_all(&r, failure);
     lanes_end(&r, &counts);
+    counts.libraries = r.whole ? dump_libraries_count(buffer_slice(&m->libraries)) : 0;
     for (size_t i = 0; i < m->keyspace_count && options->dry_run; i++) {
         counts.rows += plans[i].rows;
         counts.overwritten += plans[i].overwritten;

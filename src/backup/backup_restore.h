@@ -4,13 +4,15 @@
  *   1. Checks, which change nothing. A dry run ends here.
  *   2. Keyspaces are created (backup/backup_keyspaces.h). If one is refused, no key is restored.
  *      Sessions of numbered requests are ended, as a backup does not record their answers.
+ *      Function libraries are loaded, and replace those of the same names.
  *   3. The target records that a restore has begun (backup/backup_unfinished.h).
  *   4. For each keyspace, the tree nodes of collections are written (backup/backup_trees.h),
  *      then the keys. The cluster's settings follow (backup/backup_settings.h).
  *   5. The record of step 3 is removed.
  *   6. Users are written. They come last, as they may take this client's rights away.
  *
- * A restore of selected keys leaves sessions, settings, users and existing keyspaces as they are.
+ * A restore of selected keys leaves sessions, settings, libraries, users and existing keyspaces as
+ * they are.
  *
  * Each of a key's siblings is added by its own VSET. Siblings beyond the key's limits are reported
  * and skipped, and the restore continues.
@@ -39,6 +41,7 @@ struct backup_restored {
     uint64_t damaged;       /* collections that were left out */
     uint64_t siblings_left; /* values that were left out, as their key had too many */
     uint64_t trees_hash;    /* sum of all keyspaces' backup_trees_summary() hashes */
+    uint64_t libraries;
     unsigned users;
     struct backup_missing missing;
 };

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/hash.h"
 #include "base/mem.h"
 #include "client/fields.h"
 #include "client/interrupt.h"
@@ -126,6 +127,15 @@ static bool take_settings(struct backup_manifest *m, const struct resp_reply *re
     return true;
 }
 
+static void take_libraries(struct backup_manifest *m, const struct resp_reply *payload)
+{
+    if (payload == NULL)
+        return;
+    buffer_append_slice(&m->libraries, resp_reply_text(payload));
+    /* positive as a JSON integer, and not 0 */
+    m->libraries_hash = hash_bytes(0, m->libraries.data, m->libraries.len) >> 1 | 1;
+}
+
 static void take_node(struct backup_source *s, const struct resp_reply *row, struct client *client)
 {
     struct node *node = &s->nodes[s->node_count++];
@@ -193,7 +203,9 @@ static int take_begin(struct backup_source *s, const struct resp_reply *reply,
     m->id = s->id = fields_int(reply, "id", 0);
     m->moment_ms = (uint64_t)fields_int(reply, "moment_ms", 0);
     m->still_us = (uint64_t)fields_int(reply, "still_us", 0);
-    m->partitions = s->partitions = (unsigned)fields_int(reply, "partitions", 0);
+    m->partitions = s->partitions =
+        (unsigned)fields_int(reply, "partitions", fields_int(reply, "partition_count", 0));
+    take_libraries(m, fields_get(reply, "libraries"));
     take_keyspaces(s, reply);
     s->nodes = mem_zalloc((nodes + 1) * sizeof(*s->nodes));
     for (size_t i = 0; i < nodes; i++)

@@ -121,6 +121,8 @@ const char *command_needs_strong(const struct command *cmd, const struct slice *
     case DO_evalsha:
     case DO_eval_ro:
     case DO_evalsha_ro:
+    case DO_fcall:
+    case DO_fcall_ro:
         return STRONG("scripts read and write in one step, which needs a strong keyspace");
     case DO_cas:
     case DO_delifeq:

@@ -32,7 +32,7 @@ enum command_flags {
     CMD_ASYNC = 1 << 13, /* may end later (call_scan, call_count, call_suspend) */
     CMD_ATOMIC = 1 << 14,    /* writes more than once though it has one key */
     CMD_OTHER_DB = 1 << 15,  /* COPY, MOVE: a key in another database too */
-    CMD_KEYSPACES = 1 << 16, /* changes what SELECT's numbers mean */
+    CMD_KEYSPACES = 1 << 16, /* changes what SELECT's numbers mean, or the function libraries */
     CMD_IN_MULTI = 1 << 17,  /* executed, not queued, inside MULTI */
     CMD_ANY_PAUSE = 1 << 18, /* not held up by CLIENT PAUSE */
     CMD_MAY_REPLICATE = 1 << 19,

@@ -6,8 +6,7 @@
 #include "base/check.h"
 #include "catalog/command.h"
 
-#define NO_FUNCTIONS "Torc has no functions: run the script by EVAL, or SCRIPT LOAD and EVALSHA"
-#define NO_MODULES   "Torc has no modules"
+#define NO_MODULES "Torc has no modules"
 #define NO_STREAM                                                                             \
     "Torc has no replication stream and writes no RDB files: copy its data with torc export " \
     "or torc backup create, and add a replica with JOIN"
@@ -25,14 +24,7 @@ static const struct missing table[] = {
     {"bf.", false, NO_BLOOM},
     {"cf.", false, NO_BLOOM},
     {"failover", true, "Torc elects leaders by itself: CLUSTER TRANSFER moves them off a node"},
-    {"fcall", true, NO_FUNCTIONS},
-    {"fcall_ro", true, NO_FUNCTIONS},
     {"ft.", false, NO_MODULES ": keep an index in a set or a sorted set, or find keys by RANGE"},
-    {"function|delete", true, NO_FUNCTIONS},
-    {"function|dump", true, NO_FUNCTIONS},
-    {"function|kill", true, NO_FUNCTIONS},
-    {"function|load", true, NO_FUNCTIONS},
-    {"function|restore", true, NO_FUNCTIONS},
     {"hexpire", false, NO_FIELD_TTL},
     {"hexpireat", false, NO_FIELD_TTL},
     {"hexpiretime", false, NO_FIELD_TTL},

@@ -85,9 +85,9 @@ static int read_stdin(struct buffer *out, size_t bytes_max, struct failure *fail
 /* Commands whose arguments are not stored as values, so that they may be longer than one. */
 static bool takes_more_than_a_value(struct slice command)
 {
-    static const char *const names[] = {"echo",    "ping",       "publish", "spublish",
-                                        "restore", "script",     "eval",    "eval_ro",
-                                        "evalsha", "evalsha_ro", "pfadd"};
+    static const char *const names[] = {"echo",   "ping",     "publish", "spublish", "restore",
+                                        "script", "eval",     "eval_ro", "evalsha",  "evalsha_ro",
+                                        "pfadd",  "function", "fcall",   "fcall_ro"};
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (slice_is_word(command, names[i]))
             return true;

@@ -19,6 +19,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "cluster/cluster_inner.h"
+#include "cluster/cluster_libraries.h"
 #include "node/timing.h"
 
 #define PULL_US            1000000
@@ -146,6 +147,8 @@ static void on_state(struct cluster *c, uint64_t from, const struct message_clus
     const struct ring_map *map = cluster_state_map(state);
     bool fits = cluster_state_id(state) == c->id && map != NULL &&
                 ring_map_partitions(map) == c->shard->node->partitions;
+    if (fits)
+        cluster_libraries_note(c->shard->node, state);
     if (fits && keeps_rows(c, map))
         cluster_removed_for_good(c);
     else if (fits)

@@ -185,7 +185,7 @@ static bool data_here(const struct cluster *c)
 {
     struct node *node = c->shard->node;
     bool written = false, empty = true;
-    if (node_upgraded(node))
+    if (node_upgraded(node) || node->libraries.len > 0)
         return true;
     for (unsigned db = NODE_DBS; db < NODE_SPACES; db++)
         if (node_space_there(node, db))

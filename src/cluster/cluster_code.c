@@ -15,6 +15,7 @@
  *             | u64 sealed ms | u8 atomic   in format 7, which WIRE_FEATURE_RESHARD brings
  *   u16 n | n x setting    ascending by name:  text name | text value
  *   u64 users' epoch | u32 length | users    from format 3 on: cluster/cluster_users.c
+ *   u64 libraries' epoch | u32 length | libraries    if STATE_LIBRARIES is added to the format
  *   map                    the rest: ring/map_code.h
  *   text: u16 length | bytes
  *
@@ -29,6 +30,7 @@
 #include "cluster/cluster_homes.h"
 #include "cluster/cluster_private.h"
 #include "cluster/cluster_reshard.h"
+#include "node/libraries.h"
 #include "ring/map_code.h"
 #include "ring/slot.h"
 #include "wire/version.h"
@@ -40,6 +42,7 @@
 #define STATE_FORMAT_HOMELESS  3
 #define STATE_FORMAT_USERLESS  2
 #define STATE_FORMAT_PLACELESS 1
+#define STATE_LIBRARIES        0x80
 
 /* --- encoding --- */
 
@@ -122,7 +125,7 @@ void cluster_state_encode(struct buffer *out, const struct cluster_state *s)
                      : s->users_epoch != 0     ? STATE_FORMAT_HOMELESS
                      : !places_follow(s)       ? STATE_FORMAT_USERLESS
                                                : STATE_FORMAT_PLACELESS;
-    buffer_append_u8(out, format);
+    buffer_append_u8(out, format | (s->libraries_epoch != 0 ? STATE_LIBRARIES : 0));
     buffer_append_u8(out, s->map != NULL);
     if (s->map == NULL)
         return;
@@ -151,6 +154,11 @@ void cluster_state_encode(struct buffer *out, const struct cluster_state *s)
         buffer_append_u64(out, s->users_epoch);
         buffer_append_u32(out, (uint32_t)s->users.len);
         buffer_append_slice(out, buffer_slice(&s->users));
+    }
+    if (s->libraries_epoch != 0) {
+        buffer_append_u64(out, s->libraries_epoch);
+        buffer_append_u32(out, (uint32_t)s->libraries.len);
+        buffer_append_slice(out, buffer_slice(&s->libraries));
     }
     ring_map_encode(out, s->map);
 }
@@ -272,7 +280,16 @@ static void get_users(struct reader *r, struct cluster_state *s)
         buffer_append_slice(&s->users, users);
 }
 
-static int get_founded(struct reader *r, struct cluster_state *s, uint8_t format)
+static void get_libraries(struct reader *r, struct cluster_state *s)
+{
+    s->libraries_epoch = reader_u64(r);
+    struct slice set = reader_bytes(r);
+    r->failed |= s->libraries_epoch == 0 || !libraries_valid(set);
+    if (!r->failed)
+        buffer_append_slice(&s->libraries, set);
+}
+
+static int get_founded(struct reader *r, struct cluster_state *s, uint8_t format, bool libraries)
 {
     get_head(r, s);
     get_lists(r, s, format);
@@ -280,6 +297,8 @@ static int get_founded(struct reader *r, struct cluster_state *s, uint8_t format
     r->failed |= format_of_options(s) != (format >= STATE_FORMAT_HOMES ? format : 0);
     if (format > STATE_FORMAT_USERLESS && !r->failed)
         get_users(r, s);
+    if (libraries)
+        get_libraries(r, s);
     if (r->failed)
         return ST_PROTOCOL;
     int st = ring_map_decode(r->left, &s->map);
@@ -300,12 +319,14 @@ int cluster_state_decode(struct slice bytes, struct cluster_state **ret_state)
     uint8_t format = reader_u8(&r), founded = reader_u8(&r);
     if (r.failed)
         return ST_PROTOCOL;
+    bool libraries = founded == 1 && (format & STATE_LIBRARIES);
+    format -= libraries ? STATE_LIBRARIES : 0;
     if (format < STATE_FORMAT_PLACELESS || format > STATE_FORMAT)
         return ST_VERSION;
     struct cluster_state *s = cluster_state_create();
     int st;
     if (founded == 1)
-        st = get_founded(&r, s, format);
+        st = get_founded(&r, s, format, libraries);
     else
         st = founded == 0 && r.left.len == 0 ? 0 : ST_PROTOCOL;
     if (st != 0) {
@@ -424,6 +445,8 @@ static const char *keyspaces_broken(const struct cluster_state *s)
     }
     if (s->users_epoch > ring_map_epoch(s->map))
         return "users of a later epoch";
+    if (s->libraries_epoch > ring_map_epoch(s->map))
+        return "libraries of a later epoch";
     for (unsigned i = 1; i < s->setting_count; i++) {
         if (strcmp(s->settings[i - 1].name, s->settings[i].name) >= 0)
             return "settings out of order";

@@ -35,6 +35,12 @@ static void put_text(struct buffer *out, struct slice text)
     buffer_append_slice(out, text);
 }
 
+static void put_bytes(struct buffer *out, struct slice bytes)
+{
+    put_u32(out, (uint32_t)bytes.len);
+    buffer_append_slice(out, bytes);
+}
+
 static void put_nodes(struct buffer *out, struct cluster_nodes nodes)
 {
     CHECK(nodes.count <= RING_REPLICAS_MAX);
@@ -86,11 +92,12 @@ void cluster_places_add(struct buffer *bytes, struct cluster_places *places, uin
 
 /* --- decoding --- */
 
-#define get_u8   reader_u8
-#define get_u16  reader_u16
-#define get_u32  reader_u32
-#define get_u64  reader_u64
-#define get_text reader_text
+#define get_u8    reader_u8
+#define get_u16   reader_u16
+#define get_u32   reader_u32
+#define get_u64   reader_u64
+#define get_text  reader_text
+#define get_bytes reader_bytes
 
 static struct cluster_nodes get_nodes(struct reader *r)
 {

@@ -53,6 +53,7 @@ typedef uint16_t cluster_u16;
 typedef uint32_t cluster_u32;
 typedef uint64_t cluster_u64;
 typedef struct slice cluster_text;
+typedef struct slice cluster_bytes;
 typedef struct cluster_nodes cluster_nodes;
 typedef struct cluster_places cluster_places;
 

@@ -13,6 +13,7 @@
 #include "base/status.h"
 #include "cluster/cluster_homes.h"
 #include "cluster/cluster_inner.h"
+#include "cluster/cluster_libraries.h"
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_redis_mode.h"
 #include "cluster/cluster_setting.h"
@@ -549,7 +550,8 @@ static void drive(struct cluster *c, struct group *g, bool voters_in_force)
             propose(c, g, buffer_slice(&command), 0);
         return;
     }
-    if (founds_with_trees(c, &command)) {
+    if (founds_with_trees(c, &command) ||
+        cluster_libraries_bring(c->shard->node, cluster_newest(c), &command)) {
         propose(c, g, buffer_slice(&command), 0);
         return;
     }

@@ -20,6 +20,7 @@
 #include "base/check.h"
 #include "base/status.h"
 #include "cluster/cluster_inner.h"
+#include "cluster/cluster_libraries.h"
 #include "wire/version.h"
 
 #define STATE_KEY    "state"
@@ -100,6 +101,7 @@ static void machine_apply(struct group_machine *machine, struct group_apply *app
     BUFFER_AUTO struct buffer bytes = {0};
     cluster_state_encode(&bytes, c->log);
     upgrade_for(c, c->log);
+    cluster_libraries_note(c->shard->node, c->log);
     group_put(apply, &key, buffer_slice(&bytes), 0);
     cluster_newest_take(c, buffer_slice(&bytes), cluster_state_epoch(c->log));
 }
@@ -141,6 +143,7 @@ static void load(struct cluster *c)
     c->load_wanted = false;
     if (st != 0 || !record_live(&record, 0) || cluster_state_decode(record.value, &state) != 0)
         return;
+    cluster_libraries_note(c->shard->node, state);
     cluster_newest_take(c, record.value, cluster_state_epoch(state));
     cluster_state_free(state);
 }

@@ -24,6 +24,7 @@ void cluster_state_free(struct cluster_state *s)
         return;
     ring_map_free(s->map);
     buffer_free(&s->users);
+    buffer_free(&s->libraries);
     free(s->members);
     free(s->settings);
     free(s);

@@ -11,6 +11,7 @@
 #include "command/access/audit.h"
 #include "command/access/permit.h"
 #include "command/admit.h"
+#include "command/atomic/functions.h"
 #include "command/atomic/multi.h"
 #include "command/dispatch.h"
 #include "command/gather.h"
@@ -245,7 +246,8 @@ bool admit_lengths_fit(const struct front *f, const struct command *cmd, const s
     if (cmd->does == DO_restore)
         longest += DUMP_OVERHEAD_BYTES_MAX; /* the value inside is looked at when it is unpacked */
     for (int i = 1; i < argc; i++) {
-        if (unlikely(argv[i].len > longest) && !is_key(cmd, argv, argc, i)) {
+        if (unlikely(argv[i].len > longest) && !is_key(cmd, argv, argc, i) &&
+            !functions_changes(cmd)) {
             snprintf(error, ADMIT_TEXT_BYTES,
                      "ERR value is longer than value-bytes-max (%lld bytes)",
                      (long long)f->settings->value_bytes_max);

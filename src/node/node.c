@@ -52,6 +52,7 @@ void node_free(struct node *node)
     if (node == NULL)
         return;
     buffer_free(&node->plain_row); /* where the replay has failed */
+    buffer_free(&node->libraries);
     free(node->refused);
     free(node->leader_hints);
     free(node->parts);

@@ -281,6 +281,8 @@ struct node {
     void (*quorums_replay)(struct groups *groups, const struct record_op *op);
     struct shard_metrics metrics[NODE_SHARDS_MAX];
     uint64_t replayed;         /* records of the log, so far */
+    struct buffer libraries;   /* as a standalone node: node_libraries.h */
+    uint64_t libraries_epoch;  /* atomic: cluster_libraries_note() */
     struct buffer plain_row;   /* see replay_plain(); empty but for the replay */
     int64_t keyspace_replayed; /* the highest that rows were found of */
     uint64_t start_wall_ms;
@@ -443,7 +445,7 @@ void node_swap_db(struct node *node, struct shard *s, unsigned a, unsigned b);
  * stored map: its next_id says which ids it can't know yet. */
 void node_keyspaces_follow(struct node *node, const struct node_keyspaces *to);
 
-/* The keyspace map as stored; ST_CORRUPT, ST_VERSION. */
+/* The keyspace map as stored, with the libraries; ST_CORRUPT, ST_VERSION. */
 void node_keyspaces_encode(const struct node *node, struct buffer *out);
 int node_load_meta(struct node *node, struct slice stored);
 

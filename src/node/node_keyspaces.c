@@ -211,7 +211,7 @@ static void keyspaces_change(struct node *node, struct shard *s, struct node_key
     k->version++;
     node_keyspaces_install(&node->keyspaces, k);
     BUFFER_AUTO struct buffer encoded = {0};
-    node_keyspaces_encode(node, &encoded);
+    node_keyspaces_encode_map(node, &encoded);
     if (node_has_homes(node) || node_keyspaces_have_numbers(k))
         shard_upgrade_directory(s);
     shard_log_meta(s, buffer_slice(&encoded));

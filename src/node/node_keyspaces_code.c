@@ -3,6 +3,7 @@
 
 #include "base/bytes.h"
 #include "base/status.h"
+#include "node/node_libraries.h"
 #include "node/node_private.h"
 
 #define KEYSPACES_FORMAT          5
@@ -20,6 +21,12 @@ static bool space_told(const struct node_keyspaces *k, unsigned db)
 }
 
 void node_keyspaces_encode(const struct node *node, struct buffer *out)
+{
+    node_libraries_encode(node, out);
+    node_keyspaces_encode_map(node, out);
+}
+
+void node_keyspaces_encode_map(const struct node *node, struct buffer *out)
 {
     const struct node_keyspaces *k = &node->keyspaces;
     uint32_t next_id = k->next_id; /* in a cluster, ids may be ahead of next_id (route/reach.c) */

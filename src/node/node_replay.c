@@ -3,6 +3,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "node/log_splice.h"
+#include "node/node_libraries.h"
 #include "node/node_private.h"
 
 /* During replay, the number of records between two engine turns. */
@@ -11,7 +12,9 @@
 int node_load_meta(struct node *node, struct slice stored)
 {
     struct node_keyspaces k;
-    int st = node_keyspaces_decode(node, stored, &k);
+    int st = node_libraries_load(node, &stored);
+    if (st == 0)
+        st = node_keyspaces_decode(node, stored, &k);
     if (st < 0)
         return st;
     node_keyspaces_install(&node->keyspaces, &k);
@@ -24,7 +27,10 @@ int node_load_meta(struct node *node, struct slice stored)
 static int replay_meta(struct node *node, struct slice payload)
 {
     struct node_keyspaces k;
-    int st = node_keyspaces_decode(node, payload, &k);
+    int st = node_libraries_replay(node, payload);
+    if (st != ST_NOTFOUND)
+        return st;
+    st = node_keyspaces_decode(node, payload, &k);
     if (st < 0)
         return st;
     if (k.version <= node->keyspaces.version)

@@ -12,6 +12,7 @@
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_numbers.h"
 #include "cluster/cluster_setting.h"
+#include "command/atomic/functions.h"
 #include "command/pending.h"
 #include "node/timing.h"
 #include "relay/route_layer.h"
@@ -165,17 +166,26 @@ static void reply_settings(struct call *c, const struct cluster_view *view)
     }
 }
 
+/* An older torc would leave the libraries out. So with them "partitions" has another name, and such
+ * a torc stops and says that it may be too old. */
 static void reply_head(struct call *c, const struct begin *x)
 {
-    reply_map(c, 7);
+    BUFFER_AUTO struct buffer payload = {0};
+    struct slice libraries = functions_libraries(c->front);
+    reply_map(c, libraries.len > 0 ? 8 : 7);
     reply_text(c, "id");
     reply_int(c, (int64_t)x->id);
     reply_text(c, "moment_ms");
     reply_int(c, (int64_t)x->moment_ms);
     reply_text(c, "still_us");
     reply_int(c, (int64_t)x->still_us);
-    reply_text(c, "partitions");
+    reply_text(c, libraries.len > 0 ? "partition_count" : "partitions");
     reply_int(c, c->node->partitions);
+    if (libraries.len > 0) {
+        functions_dump(libraries, &payload);
+        reply_text(c, "libraries");
+        reply_bulk(c, buffer_slice(&payload));
+    }
 }
 
 static void reply_alone(struct call *c, const struct begin *x)

@@ -122,3 +122,8 @@ void relay_restore(struct call *c, const struct lost *lost);   /* CONFLICTS REST
 bool relay_token(struct relay *y, const struct relay_answer *answer, struct reply *reply);
 /* Before the relay's route is sent: marks its pushes, and the writes that they wait for. */
 void relay_mark_pushes(struct relay *y);
+
+/* --- relay_functions.c --- */
+
+/* Returns VERDICT_RUN if the command or EXEC uses no function libraries, or they are current. */
+enum verdict relay_functions_admit(struct session *s, struct call *c);

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "command/access/audit.h"
 #include "command/atomic/eval.h"
+#include "command/atomic/functions.h"
 #include "command/dispatch.h"
 #include "relay/relay_private.h"
 #include "route/lane_request.h"
@@ -98,7 +99,8 @@ static void request_add(struct relay *y, const struct call *c, uint16_t partitio
     struct machine_head head;
     struct buffer *out;
     /* A numbered request must keep the client's exact command, as it does in a transaction. */
-    if (!lane || (text.len <= TEXT_SENT_BYTES_MAX && s->request_number == 0)) {
+    if (!functions_calls(c->command) &&
+        (!lane || (text.len <= TEXT_SENT_BYTES_MAX && s->request_number == 0))) {
         argv[0] = slice_str(reads ? "EVAL_RO" : "EVAL");
         argv[1] = text;
     }
@@ -165,6 +167,9 @@ void relay_scripts_took(struct relay *y, uint64_t took_us)
 
 enum verdict relay_script(struct session *s, struct call *c)
 {
+    enum verdict admitted = relay_functions_admit(s, c);
+    if (admitted != VERDICT_RUN)
+        return admitted;
     bool fits = fits_lane(s, c), one = c->key_count > 0 && relay_one_entry(s, c);
     bool spread = !one && relay_may_spread(s, c) && relay_is_contended(s, c);
     uint16_t partition = one ? c->keys[0].key.partition : spread ? relay_spread_partition(s) : 0;

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "command/atomic/eval.h"
+#include "command/atomic/functions.h"
 #include "command/atomic/multi.h"
 #include "command/atomic/watch.h"
 #include "command/dispatch.h"
@@ -113,6 +114,9 @@ enum verdict relay_exec(struct session *s, struct call *c)
     const struct machine_spaces *spaces = &s->front->reach->spaces;
     if (s->multi == NULL)
         return VERDICT_RUN; /* refused */
+    enum verdict admitted = relay_functions_admit(s, c);
+    if (admitted != VERDICT_RUN)
+        return admitted;
     if (unlikely(s->front->reach->quorum != 0) && !multi_spoiled(s)) {
         struct call multi = *c; /* what the client may do without */
         multi.command = command_find(slice_str("multi"));
@@ -234,8 +238,11 @@ enum verdict relay_special(struct session *s, struct call *c)
         return relay_session(s, c);
     if (does == DO_flushdb || does == DO_flushall || does == DO_backup_endsessions)
         return dispatch_pending(s, c, route_flush) ? VERDICT_GATHERED : VERDICT_PARKED;
+    enum verdict admitted = relay_functions_admit(s, c);
+    if (admitted != VERDICT_RUN)
+        return admitted;
     if (does == DO_keyspace_create || does == DO_keyspace_alter || does == DO_keyspace_drop ||
-        sets_events(c))
+        sets_events(c) || functions_changes(c->command))
         return dispatch_pending(s, c, NULL) ? VERDICT_GATHERED : VERDICT_PARKED;
     if (!(c->command->flags & CMD_KEYSPACES))
         return VERDICT_RUN;

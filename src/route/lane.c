@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "base/sm.h"
 #include "command/atomic/eval.h"
+#include "command/atomic/functions.h"
 #include "group/group_large.h"
 #include "node/timing.h"
 #include "route/lane_batch.h"
@@ -621,7 +622,8 @@ bool lane_may_run(const struct serve_item *i, const struct lane_request *q)
     const struct serve_batch *b = i->batch;
     const struct front *f = b->front;
     return front_now_us(f) < lane_due_us(i) && b->results.len <= SERVE_RESULT_BYTES_MAX &&
-           f->reach->spaces.keyspace[q->db] == q->keyspace && f->users_epoch >= q->users_epoch;
+           f->reach->spaces.keyspace[q->db] == q->keyspace && f->users_epoch >= q->users_epoch &&
+           (q->libraries_epoch == 0 || functions_epoch(f) >= q->libraries_epoch);
 }
 
 struct serve_item *lane_follower(const struct serve_item *i, struct lane_request *ret_request)

@@ -73,7 +73,7 @@ void lane_mark(struct serve_batch *b);
 void lane_enter(struct serve_item *i);
 uint64_t lane_due_us(const struct serve_item *i); /* the item is not run from then on */
 /* Returns false if the item's deadline has passed, its connection's replies fill one answer, or
- * this shard does not yet have the sender's version of the keyspace or the users. */
+ * this shard does not yet have the sender's version of the keyspace, users or libraries. */
 bool lane_may_run(const struct serve_item *i, const struct lane_request *q);
 /* The connection's next request for the same partition, if that may run now; else NULL. */
 struct serve_item *lane_follower(const struct serve_item *i, struct lane_request *ret_request);

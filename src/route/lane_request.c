@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "acl/users.h"
+#include "command/atomic/functions.h"
 #include "route/reach.h"
 #include "types/dump.h"
 
@@ -15,12 +16,15 @@ static void write_text(struct buffer *out, const char *text)
 void lane_request_write_caller(struct buffer *out, const struct front *f,
                                const struct caller *caller)
 {
-    if (caller == NULL)
+    uint64_t libraries_epoch = functions_epoch(f);
+    if (caller == NULL && libraries_epoch == 0)
         return;
-    CHECK(f->users_epoch != 0);
-    buffer_append_u64(out, f->users_epoch);
-    write_text(out, caller->user->name);
-    write_text(out, caller->peer);
+    CHECK(caller == NULL || f->users_epoch != 0);
+    buffer_append_u64(out, caller != NULL ? f->users_epoch : 0);
+    write_text(out, caller != NULL ? caller->user->name : "");
+    write_text(out, caller != NULL ? caller->peer : "");
+    if (libraries_epoch != 0)
+        buffer_append_u64(out, libraries_epoch);
 }
 
 static void take_caller(struct reader *r, struct lane_request *q)
@@ -32,6 +36,7 @@ static void take_caller(struct reader *r, struct lane_request *q)
     if (len > 0)
         memcpy(q->peer, peer.data, len);
     q->peer[len] = '\0';
+    q->libraries_epoch = r->left.len > 0 ? reader_u64(r) : 0;
 }
 
 /* Returns false if the conditions or commands are malformed. */
@@ -79,7 +84,7 @@ bool lane_request_open(struct front *f, struct slice bytes, struct lane_request 
     q->keyspace = o->spaces.keyspace[q->db];
     q->incarnation = o->spaces.incarnation[q->db];
     q->command = o->rest.left;
-    q->users_epoch = 0;
+    q->users_epoch = q->libraries_epoch = 0;
     struct reader caller = {.left = o->caller};
     if (o->caller.len > 0)
         take_caller(&caller, q);

@@ -7,7 +7,10 @@
  *
  * The head names the caller if its scripts' calls need ACL checks:
  *
- *   u64 epoch of the users | u32 length | user | u32 length | client's address */
+ *   u64 epoch of the users | u32 length | user | u32 length | client's address
+ *
+ * Once the cluster has had function libraries, their u64 epoch follows. An unrestricted caller is
+ * then written too, with epoch 0 and empty texts. */
 #pragma once
 
 #include "acl/caller.h"
@@ -25,7 +28,7 @@ struct lane_request {
     bool scripts; /* at least one command is a script */
     unsigned db;
     uint32_t keyspace, incarnation;
-    uint64_t users_epoch;
+    uint64_t users_epoch, libraries_epoch;
     struct slice user;
     char peer[LANE_PEER_BYTES];
 };
@@ -35,7 +38,7 @@ static inline bool lane_request_needed(struct slice bytes)
     return bytes.len >= 4 && ((bytes.data[3] & MACHINE_LANE) || bytes.data[1] == MACHINE_SCRIPT);
 }
 
-/* Encodes machine_head.caller. Writes nothing for a NULL caller, whose scripts are unrestricted. */
+/* Encodes machine_head.caller. The scripts of a NULL caller are unrestricted. */
 void lane_request_write_caller(struct buffer *out, const struct front *f,
                                const struct caller *caller);
 /* Returns false if the bytes have none of the forms above. */

@@ -13,6 +13,7 @@
 #include "command/access/permit.h"
 #include "command/access/users_store.h"
 #include "command/atomic/eval.h"
+#include "command/atomic/functions.h"
 #include "command/front_state.h"
 #include "command/unconfirmed.h"
 #include "group/groups.h"
@@ -436,6 +437,7 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
         retire_replayed(f, view);
     events_bring(f);
     users_follow(f, view);
+    functions_follow(f);
     unconfirmed_follow_view(f, view);
     rights_follow(f, view);
     users_bring(f);

@@ -21,6 +21,7 @@
 #include "command/sentinel.h"
 #include "machine/machine.h"
 #include "route/lane_advice.h"
+#include "route/libraries_lease.h"
 #include "route/reach_confirm.h"
 
 #define REACH_TICK_US      10000
@@ -92,6 +93,7 @@ struct reach {
     struct cluster_numbers numbers[NODE_SPACES]; /* of those */
     uint64_t looked_us; /* the clock in this session's share of the turn: for leases */
     struct reach_confirm confirm;
+    struct libraries_lease lease;
 
     struct recent *recent;   /* what commands took that went through groups */
     struct list_head routes; /* struct route: of this front, under way */

@@ -168,6 +168,8 @@ static void on_answer(struct front *f, uint64_t from, const struct message_answe
     reach_peer(r, from)->silent_since_us = front_now_us(f);
     reach_peer(r, from)->mute = false;
     reach_confirm_answered(r, from, m->id);
+    if (unlikely(r->lease.begin_us != 0))
+        libraries_lease_answered(r, from, m->id);
     if (m->id == ASK_TOLD_ID && m->body.len == ASK_TOLD_BYTES && m->body.data[0] == ASK_FORMAT)
         on_told(r, from, bytes_get_u64(m->body.data + ASK_HEAD_BYTES));
     if (x == NULL || x->node != from)

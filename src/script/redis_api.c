@@ -81,8 +81,8 @@ static void keep_error(lua_State *L, struct script *s, struct slice reply)
     buffer_clear(&s->error);
     buffer_append(&s->error, reply.data + 1, reply.len - 3);
     if (lua_getstack(L, 1, &at) && lua_getinfo(L, "Sl", &at))
-        buffer_printf(&s->error, " script: %.*s, on %s:%d.", SCRIPT_SHA1_BYTES, s->run->sha1,
-                      at.source, at.currentline);
+        buffer_printf(&s->error, " script: %.*s, on %s:%d.", (int)script_name(s).len,
+                      (const char *)script_name(s).data, at.source, at.currentline);
 }
 
 static struct slice ask_host(lua_State *L, struct script *s, int argc, bool asks_right)

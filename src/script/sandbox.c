@@ -23,6 +23,20 @@ static int refuse_name(lua_State *L)
                       lua_tostring(L, 2));
 }
 
+static void make_strict(lua_State *L)
+{
+    lua_createtable(L, 0, 1);
+    lua_pushcfunction(L, refuse_name);
+    lua_setfield(L, -2, "__index");
+    lua_setmetatable(L, -2);
+}
+
+void sandbox_push_strict(lua_State *L)
+{
+    lua_newtable(L);
+    make_strict(L);
+}
+
 void proxy_wrap(lua_State *L)
 {
     lua_newtable(L);
@@ -105,10 +119,7 @@ static void close_globals(lua_State *L)
     }
     close_strings(L);
     lua_pushvalue(L, LUA_GLOBALSINDEX);
-    lua_createtable(L, 0, 1);
-    lua_pushcfunction(L, refuse_name);
-    lua_setfield(L, -2, "__index");
-    lua_setmetatable(L, -2);
+    make_strict(L);
     lua_pushvalue(L, -1);
     lua_rawseti(L, LUA_REGISTRYINDEX, REGISTRY_GLOBALS);
     lua_pushvalue(L, -1);

@@ -8,13 +8,15 @@
 #include "script/state.h"
 
 #define CHUNK              "@user_script"
+#define LIBRARY_CHUNK      "@user_function"
+#define REGISTER_NS_MAX    500000000
 #define TEXT_BYTES_KEPT    (64u << 10) /* larger buffers are freed after a run */
 #define KEPT_BYTES_MAX     (8u << 20)  /* memory kept between runs, besides compiled scripts */
 #define COMPILED_BYTES_MAX (16u << 20) /* above this, all compiled scripts are dropped */
 
 struct compiled {
     char sha1[SCRIPT_SHA1_BYTES];
-    int function; /* in LUA_REGISTRYINDEX */
+    int function; /* in LUA_REGISTRYINDEX; for a library, a table of its functions */
     unsigned flags;
 };
 
@@ -57,14 +59,13 @@ int handle_error(lua_State *L)
     return 1;
 }
 
-static void set_array(lua_State *L, const char *name, const struct slice *items, int count)
+static void push_array(lua_State *L, const struct slice *items, int count)
 {
     lua_createtable(L, count, 0);
     for (int i = 0; i < count; i++) {
         lua_pushlstring(L, (const char *)items[i].data, items[i].len);
         lua_rawseti(L, -2, i + 1);
     }
-    lua_setfield(L, -2, name);
 }
 
 static void reply_failure(lua_State *L, struct script *s, struct buffer *reply)
@@ -78,9 +79,31 @@ static void reply_failure(lua_State *L, struct script *s, struct buffer *reply)
     lua_getfield(L, -2, "source");
     lua_getfield(L, -3, "line");
     if (lua_isstring(L, -2) && lua_isstring(L, -1))
-        buffer_printf(&text, " script: %.*s, on %s:%s.", SCRIPT_SHA1_BYTES, s->run->sha1,
-                      lua_tostring(L, -2), lua_tostring(L, -1));
+        buffer_printf(&text, " script: %.*s, on %s:%s.", (int)script_name(s).len,
+                      (const char *)script_name(s).data, lua_tostring(L, -2), lua_tostring(L, -1));
     reply_out_error(reply, buffer_slice(&text));
+}
+
+/* These push what body() calls, and return the number of its arguments. */
+static int push_script(lua_State *L, const struct script_run *run)
+{
+    lua_rawgeti(L, LUA_REGISTRYINDEX, REGISTRY_GLOBALS);
+    push_array(L, run->keys, run->key_count);
+    lua_setfield(L, -2, "KEYS");
+    push_array(L, run->args, run->arg_count);
+    lua_setfield(L, -2, "ARGV");
+    lua_pop(L, 1);
+    lua_pushvalue(L, 1);
+    return 0;
+}
+
+static int push_function(lua_State *L, const struct script_run *run)
+{
+    lua_pushlstring(L, (const char *)run->function.data, run->function.len);
+    lua_rawget(L, 1);
+    push_array(L, run->keys, run->key_count);
+    push_array(L, run->args, run->arg_count);
+    return 2;
 }
 
 /* Arguments: the function, struct buffer *reply. */
@@ -88,13 +111,8 @@ static int body(lua_State *L)
 {
     struct script *s = script_of(L);
     struct buffer *reply = lua_touserdata(L, 2);
-    lua_rawgeti(L, LUA_REGISTRYINDEX, REGISTRY_GLOBALS);
-    set_array(L, "KEYS", s->run->keys, s->run->key_count);
-    set_array(L, "ARGV", s->run->args, s->run->arg_count);
-    lua_settop(L, 2);
     lua_rawgeti(L, LUA_REGISTRYINDEX, REGISTRY_HANDLER);
-    lua_pushvalue(L, 1);
-    int st = lua_pcall(L, 0, 1, 3);
+    int st = lua_pcall(L, s->libraries ? push_function(L, s->run) : push_script(L, s->run), 1, 3);
     if (s->ended != 0)
         return lua_error(L);
     if (st == 0) {
@@ -146,7 +164,7 @@ static void need_state(struct script *s)
     if (s->lua != NULL)
         return;
     s->compiled = map_create(0);
-    s->compiled_bytes = 0;
+    s->compiled_bytes = s->libraries_ns = 0;
     s->blocks = blocks_create(s->memory);
     s->blocks->refuse = limits_refuse;
     s->blocks->context = s;
@@ -170,6 +188,14 @@ struct script *script_create(const struct script_host *host, struct script_memor
     return s;
 }
 
+struct script *script_create_for_libraries(const struct script_host *host,
+                                           struct script_memory *memory)
+{
+    struct script *s = script_create(host, memory);
+    s->libraries = true;
+    return s;
+}
+
 void script_follow_redis_74(struct script *s)
 {
     s->redis_74 = true;
@@ -188,14 +214,50 @@ void script_free(struct script *s)
     free(s);
 }
 
+uint64_t script_memory_bytes(const struct script *s)
+{
+    return s->lua != NULL ? s->blocks->used_bytes : 0;
+}
+
 /* --- compiling --- */
 
 /* Compiles under the run's limits, because the source may be long. */
-static int load(struct script *s, struct slice text)
+static int load(struct script *s, struct slice text, struct buffer *reply)
 {
     s->blocks->limited = true;
-    int st = load_text(s->lua, text, CHUNK, false);
+    int st = load_text(s->lua, text, s->libraries ? LIBRARY_CHUNK : CHUNK, false);
     s->blocks->limited = false;
+    if (st == 0 || s->ended != 0)
+        return st == 0 ? 0 : s->ended;
+    BUFFER_AUTO struct buffer message = {0};
+    buffer_printf(&message, "ERR Error compiling %s: %s",
+                  s->libraries ? "function" : "script (new function)", lua_tostring(s->lua, -1));
+    reply_out_error(reply, buffer_slice(&message));
+    lua_pop(s->lua, 1);
+    return ST_INVALID;
+}
+
+static int load_script(struct script *s, unsigned *ret_flags, struct buffer *reply)
+{
+    struct slice text = s->run->text;
+    int st = shebang_read(&text, ret_flags, reply);
+    return st != 0 ? st : load(s, text, reply);
+}
+
+static int load_library(struct script *s, struct buffer *reply)
+{
+    struct slice text = s->run->text, name;
+    uint64_t begin_ns = s->host->now_ns(s->run->context);
+    int st = script_library_name(&text, &name, reply);
+    if (st == 0)
+        st = load(s, text, reply);
+    if (st != 0)
+        return st;
+    uint64_t until_ns = s->host->now_ns(s->run->context) + REGISTER_NS_MAX;
+    if (s->run->registered != NULL && until_ns < s->until_ns)
+        s->until_ns = until_ns;
+    st = library_register(s, reply);
+    s->libraries_ns += s->host->now_ns(s->run->context) - begin_ns;
     return st;
 }
 
@@ -209,32 +271,24 @@ static int compile(struct script *s, const struct compiled **ret_compiled, struc
         *ret_compiled = s->last;
         return 0;
     }
-    if (s->compiled_bytes > COMPILED_BYTES_MAX) {
+    if (s->compiled_bytes > COMPILED_BYTES_MAX && !s->libraries) {
         drop_state(s);
         need_state(s);
     }
-    struct slice text = s->run->text;
-    unsigned flags;
-    int st = shebang_read(&text, &flags, reply);
+    unsigned flags = 0;
+    uint64_t before = s->blocks->used_bytes;
+    int st = s->libraries ? load_library(s, reply) : load_script(s, &flags, reply);
     if (st != 0)
         return st;
-    uint64_t before = s->blocks->used_bytes;
-    if (load(s, text) != 0) {
-        if (s->ended != 0)
-            return s->ended;
-        BUFFER_AUTO struct buffer message = {0};
-        buffer_printf(&message, "ERR Error compiling script (new function): %s",
-                      lua_tostring(s->lua, -1));
-        reply_out_error(reply, buffer_slice(&message));
-        lua_pop(s->lua, 1);
-        return ST_INVALID;
-    }
     struct compiled *c = mem_zalloc(sizeof(*c));
     memcpy(c->sha1, sha1.data, SCRIPT_SHA1_BYTES);
     c->flags = flags;
     c->function = luaL_ref(s->lua, LUA_REGISTRYINDEX);
     map_put(s->compiled, sha1, c);
-    s->compiled_bytes += s->blocks->used_bytes - before;
+    if (s->libraries) /* the collector lets garbage grow beyond the size of the live data */
+        s->compiled_bytes = 3 * (uint64_t)lua_gc(s->lua, LUA_GCCOUNT, 0) << 10;
+    else
+        s->compiled_bytes += s->blocks->used_bytes - before;
     *ret_compiled = c;
     return 0;
 }
@@ -326,6 +380,7 @@ int script_run(struct script *s, const struct script_run *run, struct buffer *re
 void script_hurry(struct script *s, uint64_t until_ns)
 {
     s->final = true;
+    until_ns += s->libraries_ns;
     if (until_ns < s->until_ns)
         s->until_ns = until_ns;
 }

@@ -63,9 +63,14 @@ struct script_host {
 
 /* The caller owns `host` and `memory`, which must outlive the interpreter. */
 struct script *script_create(const struct script_host *host, struct script_memory *memory);
+/* An interpreter whose texts are function libraries. Compiling one also runs its top level. Its
+ * local variables last from run to run, until an abort or a run that leaves much memory in use. */
+struct script *script_create_for_libraries(const struct script_host *host,
+                                           struct script_memory *memory);
 void script_free(struct script *s);
 /* Gives scripts the version, number format and os.clock() of Redis 7.4. Call it before any run. */
 void script_follow_redis_74(struct script *s);
+uint64_t script_memory_bytes(const struct script *s);
 
 void script_sha1(struct slice text, char ret_sha1[SCRIPT_SHA1_BYTES]);
 
@@ -79,6 +84,14 @@ enum script_flag {
     SCRIPT_CROSS_SLOT = 32,
 };
 
+const char *script_flag_name(unsigned flag); /* as in `flags=`; NULL: there is no such flag */
+
+#define SCRIPT_REGISTER_ERROR "ERR Error registering functions: "
+
+/* Strips a library's first line, `#!lua name=...`, from *text. On failure, appends an error reply
+ * and returns ST_INVALID. */
+int script_library_name(struct slice *text, struct slice *ret_name, struct buffer *reply);
+
 struct script_run {
     const char *sha1;  /* SHA-1 of `text`, SCRIPT_SHA1_BYTES long */
     struct slice text; /* the source; read only if it is not compiled yet */
@@ -88,6 +101,11 @@ struct script_run {
     uint64_t time_ns_max; /* time limit, from the start of the run */
     uint64_t seed;        /* seed for math.random() */
     void *context;        /* passed to the script_host callbacks */
+    /* Only for libraries: */
+    struct slice function; /* the one to run, as it was registered */
+    /* For FUNCTION LOAD, else NULL: gets each function, whose description may have no `data`. The
+     * top level may then run for only half a second, as in Redis. */
+    void (*registered)(void *context, struct slice name, struct slice description, unsigned flags);
 };
 
 /* Compiles run->text unless it is cached, and returns 0. On failure, appends an error reply and
@@ -106,5 +124,5 @@ int script_compile(struct script *s, const struct script_run *run, unsigned *ret
 int script_run(struct script *s, const struct script_run *run, struct buffer *reply);
 
 /* Moves the run's deadline to `until_ns`, on the now_ns() clock, if that is earlier. Call it from a
- * callback. */
+ * callback. An abort drops compiled libraries, so their compile time is added to `until_ns`. */
 void script_hurry(struct script *s, uint64_t until_ns);

@@ -77,3 +77,65 @@ int shebang_read(struct slice *text, unsigned *ret_flags, struct buffer *reply)
     *ret_flags = found;
     return 0;
 }
+
+const char *script_flag_name(unsigned flag)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
+        if (flags[i].flag == flag)
+            return flags[i].name;
+    return NULL;
+}
+
+/* --- the first line of a library:  #!lua name=NAME --- */
+
+bool library_name_valid(struct slice name)
+{
+    for (size_t i = 0; i < name.len; i++) {
+        unsigned c = name.data[i];
+        if ((c | ' ') - 'a' >= 26 && c - '0' >= 10 && c != '_')
+            return false;
+    }
+    return name.len > 0;
+}
+
+static struct slice unquoted(struct slice word)
+{
+    bool quoted = word.len >= 2 && (word.data[0] == '"' || word.data[0] == '\'') &&
+                  word.data[word.len - 1] == word.data[0];
+    return quoted ? slice_make(word.data + 1, word.len - 2) : word;
+}
+
+int script_library_name(struct slice *text, struct slice *ret_name, struct buffer *reply)
+{
+    const struct slice none = slice_str("");
+    if (text->len < 2 || memcmp(text->data, "#!", 2) != 0)
+        return refuse(reply, "Missing library metadata", none);
+    const uint8_t *end = memchr(text->data, '\n', text->len);
+    if (end == NULL)
+        return refuse(reply, "Invalid library metadata", none);
+    struct slice line = slice_make(text->data + 2, (size_t)(end - text->data) - 2);
+    struct slice engine = cut(&line, " \t\r"), name = {0};
+    while (line.len > 0) {
+        struct slice word = unquoted(cut(&line, " \t\r"));
+        if (word.len == 0)
+            continue;
+        if (word.len < 5 || !slice_is_word(slice_make(word.data, 5), "name="))
+            return refuse(reply, "Invalid metadata value given: ", word);
+        if (name.data != NULL)
+            return refuse(reply, "Invalid metadata value, name argument was given multiple times",
+                          none);
+        name = unquoted(slice_make(word.data + 5, word.len - 5));
+    }
+    if (name.data == NULL)
+        return refuse(reply, "Library name was not given", none);
+    if (!library_name_valid(name))
+        return refuse(reply, "Library" NAME_RULE, none);
+    if (!slice_is_word(engine, "lua")) {
+        BUFFER_AUTO struct buffer rest = {0};
+        buffer_printf(&rest, "'%.*s' not found", (int)engine.len, (const char *)engine.data);
+        return refuse(reply, "Engine ", buffer_slice(&rest));
+    }
+    *text = slice_make(end, text->len - (size_t)(end - text->data));
+    *ret_name = name;
+    return 0;
+}

@@ -31,12 +31,15 @@ struct script {
     struct map *compiled; /* SHA-1 -> struct compiled; freed with `lua` */
     uint64_t compiled_bytes;
     const struct compiled *last; /* result of the last lookup in `compiled`, or NULL */
+    bool libraries;              /* the texts are function libraries */
+    uint64_t libraries_ns;       /* the time that compiling them took */
 
     /* the current run */
     const struct script_run *run; /* NULL: none */
     uint64_t until_ns, hook_ns;   /* the deadline; time of the last hook call */
     uint64_t ran_ns, ran_next_ns; /* thread CPU time shortly before the run; when to reread it */
     bool final;                   /* until_ns can no longer be extended */
+    bool registers;               /* a library's top level is running */
     int instructions;             /* Lua instructions between two hook calls */
     lua_State *running;           /* the running coroutine */
     int ended;                    /* 0, or the status that script_run() returns */
@@ -105,6 +108,8 @@ static inline void text_append_char(lua_State *L, struct text *t, char c)
 
 /* sandbox.c: creates all globals that a script can access. Called in protected mode. */
 void sandbox_open(lua_State *L);
+/* Pushes a new table in which reading a missing name is an error. */
+void sandbox_push_strict(lua_State *L);
 /* Replaces the table on top of the stack with a proxy: an empty table that forwards reads to it,
  * and refuses writes. */
 void proxy_wrap(lua_State *L);
@@ -140,6 +145,20 @@ void random_seed(struct script *s, uint32_t seed);
 /* Strips the shebang line from *text and parses its flags. On failure, appends an error reply and
  * returns ST_INVALID. */
 int shebang_read(struct slice *text, unsigned *ret_flags, struct buffer *reply);
+
+#define NAME_RULE                                                                           \
+    " names can only contain letters, numbers, or underscores(_) and must be at least one " \
+    "character long"
+bool library_name_valid(struct slice name); /* of a library or a function */
+/* library.c: runs the compiled library on the stack, and replaces it with a table of its functions.
+ * Returns s->ended, or appends an error reply and returns ST_INVALID. */
+int library_register(struct script *s, struct buffer *reply);
+
+/* The SHA-1 or function name by which errors name the run. */
+static inline struct slice script_name(const struct script *s)
+{
+    return s->libraries ? s->run->function : slice_make(s->run->sha1, SCRIPT_SHA1_BYTES);
+}
 
 /* script.c: converts an error to the table {err=, source=, line=} for script_run()'s reply. */
 int handle_error(lua_State *L);

@@ -17,6 +17,7 @@
 #include "transfer/bulk.h"
 #include "transfer/dry_run.h"
 #include "transfer/follow/move.h"
+#include "transfer/import_libraries.h"
 #include "transfer/label.h"
 #include "transfer/migrate_redis.h"
 #include "transfer/resume.h"
@@ -37,6 +38,7 @@ struct import {
     struct snapshot *snapshot; /* the source's; NULL: a text */
     struct sink *sink;
     struct bulk *bulk;
+    struct import_libraries libraries;
     struct dry_run dry_run;
     struct buffer key;                            /* with its prefix */
     char keyspace[CLIENT_KEYSPACE_BYTES_MAX + 1]; /* that is written to */
@@ -292,12 +294,21 @@ static int on_snapshot_entry(void *ctx, const struct entry_view *entry, struct f
     return take_entry(im, entry, slice_str(entry->keyspace), &mark, failure);
 }
 
+static void on_library(void *ctx, struct slice code)
+{
+    import_libraries_add(&((struct import *)ctx)->libraries, code);
+}
+
 static int run_snapshot(struct import *im, struct failure *failure)
 {
+    import_libraries_clear(&im->libraries);
+    im->snapshot->on_library = on_library;
     int st = snapshot_read(im->snapshot, im->state.place.line, on_snapshot_entry, im, failure);
     if (st != 0 && st != ST_CORRUPT && st != ST_VERSION && st != ST_LIMIT && st != ST_INVALID)
         return st;
     int finished = finish_writes(im, failure); /* so that the summary has all keys before a fault */
+    if (finished == 0 && st == 0)
+        st = import_libraries_store(&im->libraries, im->args, im->client, failure);
     return finished < 0 ? finished : st;
 }
 
@@ -544,9 +555,7 @@ static void append_left_out(const struct import *im, struct buffer *text)
         progress_append_number(text, im->seen.keys);
         buffer_append_str(text, " keys\n");
     }
-    if (im->snapshot != NULL && im->snapshot->functions > 0)
-        buffer_printf(text, "left out, because Torc has no FUNCTION: %" PRIu64 " %s\n",
-                      COUNTED(im->snapshot->functions, "library", "libraries"));
+    buffer_append_slice(text, buffer_slice(&im->libraries.summary));
     if (im->snapshot != NULL && im->snapshot->module_records > 0)
         buffer_printf(text, "left out, because Torc has no modules: %" PRIu64 " %s of theirs\n",
                       COUNTED(im->snapshot->module_records, "record", "records"));
@@ -618,9 +627,9 @@ static int finish(struct import *im, int status, const struct failure *failure)
             fputs("torc: the same command with --resume goes on from there.\n", stderr);
     }
     print_summary(im, status);
-    return status == ST_AGAIN                   ? CLI_INTERRUPTED
-           : status < 0 || im->state.failed > 0 ? CLI_ERROR
-                                                : CLI_OK;
+    return status == ST_AGAIN                                           ? CLI_INTERRUPTED
+           : status < 0 || im->state.failed > 0 || im->libraries.failed ? CLI_ERROR
+                                                                        : CLI_OK;
 }
 
 int import_run(const struct args *args, struct client *client)
@@ -657,6 +666,7 @@ int import_run(const struct args *args, struct client *client)
     sink_free(im.sink);
     source_close(im.source);
     seen_done(&im.seen);
+    import_libraries_clear(&im.libraries);
     buffer_free(&im.key);
     buffer_free(&im.default_keyspace);
     return code;

@@ -11,6 +11,7 @@
 #include "client/sink.h"
 #include "transfer/bulk.h"
 #include "transfer/dry_run.h"
+#include "transfer/import_libraries.h"
 #include "transfer/redis_source.h"
 
 #define SHOWN_ERRORS_MAX  10
@@ -27,6 +28,7 @@ struct migration {
     char database[16]; /* that the address names */
     uint64_t estimate, stored, failed;
     bool has_parts; /* a collection was begun */
+    struct import_libraries libraries;
     struct dry_run dry_run;
     bool others_hidden; /* the source's user may not list the other databases */
     uint64_t skipped;   /* keys of types that Torc lacks */
@@ -151,6 +153,9 @@ static void print_summary(const struct migration *m, bool complete)
                           COUNTED(m->source->slots_missing, "slot", "slots"));
     }
     fwrite(text.data, 1, text.len, stdout);
+    if (m->libraries.summary.len > 0)
+        fwrite(m->libraries.summary.data, 1, m->libraries.summary.len,
+               m->args->output == OUTPUT_JSON ? stderr : stdout);
 }
 
 /* One database, of all nodes. */
@@ -226,6 +231,10 @@ static int copy(struct migration *m, const struct address_url *url, struct clien
     if (st < 0)
         return st;
     st = m->args->all ? copy_all(m, target, failure) : copy_database(m, m->database, failure);
+    if (st == 0)
+        st = import_libraries_fetch(&m->libraries, &m->source->client, failure);
+    if (st == 0)
+        st = import_libraries_store(&m->libraries, m->args, target, failure);
     if (st == 0 && !m->args->all)
         list_others(m);
     if (st == 0 && m->source->slots_moved)
@@ -269,5 +278,7 @@ int migrate_redis_run(const struct args *args, struct client *target)
     bulk_free(m.bulk);
     sink_free(m.sink);
     buffer_free(&m.key);
-    return st == ST_AGAIN ? CLI_INTERRUPTED : st < 0 || m.failed > 0 ? CLI_ERROR : CLI_OK;
+    bool failed = m.failed > 0 || m.libraries.failed;
+    import_libraries_clear(&m.libraries);
+    return st == ST_AGAIN ? CLI_INTERRUPTED : st < 0 || failed ? CLI_ERROR : CLI_OK;
 }

@@ -136,7 +136,8 @@ int snapshot_read(struct snapshot *s, uint64_t first, entry_visit visit, void *c
         .snapshot = s,
         .maker = {.visit = visit, .ctx = ctx, .failure = failure},
     };
-    struct rdb_file file = {.in = &r.in};
+    struct rdb_file file = {
+        .in = &r.in, .on_library = visit != NULL ? s->on_library : NULL, .ctx = ctx};
     s->behind = (struct input_place){.line = 1};
     while (r.in.status == 0 && rdb_file_next(&file)) {
         r.wanted = s->behind.line++ >= first;

@@ -10,6 +10,8 @@ struct snapshot {
     const struct args *args;
     struct input *input;
     const char *path;
+    /* Gets each function library, with the context of snapshot_read(). May be NULL. */
+    void (*on_library)(void *ctx, struct slice code);
 
     uint8_t rdb_type;         /* of the key being visited */
     uint64_t value_offset;    /* where its value begins; at its last part, it ends at `behind` */

@@ -124,6 +124,8 @@ static bool read_operands(struct rdb_file *file, uint8_t opcode)
     case OP_FUNCTION:
         rdb_read_string(in, &file->key);
         file->functions++;
+        if (in->status == 0 && file->on_library != NULL)
+            file->on_library(file->ctx, buffer_slice(&file->key));
         return true;
     case OP_MODULE:
         rdb_value_read(&(struct rdb_value){.in = in}, RDB_MODULE);

@@ -11,6 +11,8 @@
 
 struct rdb_file {
     struct rdb_in *in;
+    void (*on_library)(void *ctx, struct slice code); /* gets function libraries; may be NULL */
+    void *ctx;
 
     /* The current key: */
     uint64_t database;

@@ -1,4 +1,5 @@
-/* Fuzzes scripts. None may crash, overrun its time limit, leak memory, or affect the next script.
+/* Fuzzes scripts and libraries. None may crash, overrun its time limit, leak memory, or affect the
+ * next script.
  *
  * The clock is this thread's CPU time. A whole second of overrun is allowed: this build is slow. */
 #include <stdlib.h>
@@ -62,6 +63,7 @@ static void run(struct script *s, struct slice text, uint64_t limit_ns, struct b
     struct slice words[] = {slice_str("k"), slice_str("a")};
     struct script_run r = {.sha1 = sha1,
                            .text = text,
+                           .function = slice_str("f"),
                            .keys = words,
                            .args = words + 1,
                            .key_count = 1,
@@ -87,6 +89,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     run(s, slice_make(data, size), LIMIT_NS, &reply);
     run(s, slice_str(probe), 1000 * (uint64_t)LIMIT_NS, &after);
     CHECK(slice_equal(buffer_slice(&before), buffer_slice(&after)));
+    struct script *libraries = script_create_for_libraries(&host, &memory);
+    buffer_clear(&reply);
+    run(libraries, slice_make(data, size), LIMIT_NS, &reply);
+    script_free(libraries);
     CHECK(memory.used_bytes < 40 << 20);
     return 0;
 }

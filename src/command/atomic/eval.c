@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "command/admit.h"
 #include "command/atomic/eval_private.h"
+#include "command/atomic/functions.h"
 #include "command/pubsub/pubsub.h"
 #include "command/stats/limit_errors.h"
 
@@ -32,6 +33,7 @@ void eval_free(struct eval *e)
     if (e == NULL)
         return;
     script_free(e->script);
+    functions_forget(e->front);
     script_texts_clear(&e->texts);
     overlay_free(e->overlay);
     reply_free(&e->called);
@@ -70,16 +72,16 @@ struct eval *eval_of(struct front *f)
 
 /* --- running --- */
 
-enum eval_kind { EVAL_SHA1 = 1, EVAL_READ_ONLY = 2 };
+enum eval_kind { EVAL_SHA1 = 1, EVAL_READ_ONLY = 2, EVAL_FUNCTION = 4 };
 
 static unsigned kind_of(const struct command *cmd)
 {
     return (cmd->does == DO_evalsha || cmd->does == DO_evalsha_ro ? EVAL_SHA1 : 0) |
-           (cmd->flags & CMD_READONLY ? EVAL_READ_ONLY : 0);
+           (cmd->flags & CMD_READONLY ? EVAL_READ_ONLY : 0) |
+           (functions_calls(cmd) ? EVAL_FUNCTION : 0);
 }
 
-/* Parses EVAL's numkeys. Returns false after replying with an error. */
-static bool key_count(struct call *c, int *ret_keys)
+bool eval_key_count(struct call *c, int *ret_keys)
 {
     int64_t keys;
     if (!call_arg_i64(c, 2, &keys))
@@ -164,12 +166,35 @@ static bool audit_once(const struct call *c, const struct eval *e)
     return same || audit_calls_write(c, calls);
 }
 
+/* Fills in the script's text, SHA-1 and number of keys. Returns false if `c` has an error reply or
+ * must run again. */
+static bool prepare(struct call *c, struct eval *e, unsigned kind, struct script_run *run,
+                    char sha1[SCRIPT_SHA1_BYTES])
+{
+    if ((kind & EVAL_SHA1) && c->argv[1].len != SCRIPT_SHA1_BYTES) {
+        reply_error(c, NOSCRIPT_TEXT);
+        return false;
+    }
+    if (!eval_key_count(c, &run->key_count))
+        return false;
+    if (!(kind & EVAL_SHA1)) {
+        run->text = c->argv[1];
+        script_sha1(run->text, sha1);
+        return true;
+    }
+    const struct script_text *text = eval_text_named(c, e, sha1);
+    if (text != NULL)
+        run->text = text->text;
+    return text != NULL;
+}
+
 /* Runs the call's script on `rows`, and leaves its reply in e->reply. Unless this returns 0, the
  * caller must undo the writes. ST_DENIED: the script did not run, and `c` has an error reply or
  * must run again. */
 static int run_script(struct call *c, struct eval *e, unsigned kind, struct overlay_rows *rows)
 {
     struct eval_run context = {.eval = e,
+                               .script = e->script,
                                .rows = rows,
                                .now_ms = c->now_ms,
                                .db = c->db,
@@ -178,7 +203,6 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
                                .admitted = c->script == NULL || c->in_exec,
                                .guesses = prng_u64(&e->guesses) & 1 ? GUESSES_MAX : 0};
     char sha1[SCRIPT_SHA1_BYTES];
-    const struct script_text *text = NULL;
     struct script_run run = {
         .sha1 = sha1, .resp = c->reply->version, .seed = rows->seed, .context = &context};
     uint64_t time_ns_max = call_time_ns_max(c, c->script == NULL), away_ns = 0;
@@ -187,27 +211,15 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
         spent_ns = &rows->place.spent_ns; /* the commands of an EXEC share one limit */
     buffer_clear(&e->reply);
     monitor_calls_clear(&e->monitored);
-    if ((kind & EVAL_SHA1) && c->argv[1].len != SCRIPT_SHA1_BYTES) {
-        reply_error(c, NOSCRIPT_TEXT);
+    if (!(kind & EVAL_FUNCTION ? functions_prepare(c, &context, &run)
+                               : prepare(c, e, kind, &run, sha1)))
         return ST_DENIED;
-    }
-    if (!key_count(c, &run.key_count))
-        return ST_DENIED;
-    if (!(kind & EVAL_SHA1)) {
-        run.text = c->argv[1];
-        script_sha1(run.text, sha1);
-    } else {
-        text = eval_text_named(c, e, sha1);
-        if (text == NULL)
-            return ST_DENIED;
-        run.text = text->text;
-    }
     run.keys = c->argv + 3;
     run.args = run.keys + run.key_count;
     run.arg_count = c->argc - 3 - run.key_count;
     run.time_ns_max = time_ns_max > *spent_ns ? time_ns_max - *spent_ns : 1;
     unsigned flags;
-    int st = script_compile(e->script, &run, &flags, &e->reply);
+    int st = script_compile(context.script, &run, &flags, &e->reply);
     if (st != 0)
         return judge_end(c, e, rows, st);
     context.read_only |= (flags & SCRIPT_NO_WRITES) != 0;
@@ -219,12 +231,12 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     notices_clear(&e->notices);
     e->notices.classes = c->notices != NULL ? c->notices->classes : 0;
     buffer_clear(&e->unavailable);
-    st = judge_end(c, e, rows, script_run(e->script, &run, &e->reply));
+    st = judge_end(c, e, rows, script_run(context.script, &run, &e->reply));
     uint64_t took_ns = eval_host.now_ns(&context) - begin_ns;
     *spent_ns += took_ns;
     if (spent_ns != &rows->place.spent_ns) /* else the caller counts it */
         eval_count_ns(c->front, took_ns);
-    if (text == NULL)
+    if (!(kind & (EVAL_SHA1 | EVAL_FUNCTION)))
         script_texts_add(&e->texts, sha1, run.text, false, eval_texts_max(c->front));
     if (unlikely(c->caller != NULL) && !rows->missed && !audit_once(c, e))
         return refuse(e, rows, REFUSAL_AUDIT, AUDIT_REFUSED_TEXT);
@@ -397,6 +409,8 @@ void eval_rehearse(struct eval_rehearsal *r, const struct command *command,
         pass_misses(&sub, &r->rows);
     } else if (command->does == DO_script_load) {
         eval_load(&sub); /* a later EVALSHA in the transaction may need it */
+    } else if (functions_changes(command)) {
+        functions_rehearse(&sub, e);
     } else if (command->first > 0 && !(command->flags & CMD_SESSION)) {
         struct eval_run run = {
             .eval = e, .rows = &r->rows, .now_ms = sub.now_ms, .db = db, .admitted = true};
@@ -425,6 +439,7 @@ bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes,
         call_script_random(r->call); /* the real run draws the same numbers */
     }
     eval_called_clear(r->eval);
+    functions_rehearse_end(r->eval);
     overlay_free(r->overlay);
     free(r);
     return all;

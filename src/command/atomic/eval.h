@@ -23,8 +23,8 @@ struct eval_group *eval_group_create(void); /* what the shards of a node share *
 void eval_group_free(struct eval_group *group);
 void eval_free(struct eval *e); /* NULL is allowed */
 
-/* Runs EVAL, EVALSHA or their _RO variants. If the call has a place, that is its EXEC's write
- * buffer, and c->notices collects what the script publishes. */
+/* Runs EVAL, EVALSHA, FCALL or their _RO variants. If the call has a place, that is its EXEC's
+ * write buffer, and c->notices collects what the script publishes. */
 void eval_run(struct call *c);
 /* Whether the call's reply goes to a script, a rehearsal or a cluster's coordinator, and so not
  * straight to a client. */
@@ -33,7 +33,8 @@ bool eval_reply_is_indirect(const struct call *c);
 /* --- texts: eval_texts.c --- */
 
 bool eval_load(struct call *c); /* SCRIPT LOAD. Returns false after replying with an error */
-/* The text of the call's script. `data` is NULL for an EVALSHA whose text this shard lacks. */
+/* The text of the call's script, or the name in an FCALL. `data` is NULL for an EVALSHA whose text
+ * this shard lacks. */
 struct slice eval_text(const struct call *c);
 /* Searches all shards, which must be held. `data` is NULL if none has the text. */
 struct slice eval_text_find(struct front *f, struct slice sha1);
@@ -43,6 +44,7 @@ void eval_texts_drop(struct front *f); /* on all shards, which must be held */
 /* Totals for INFO. All shards must be held. */
 struct eval_figures {
     uint64_t scripts, text_bytes, memory_bytes;
+    uint64_t functions_bytes; /* the part of memory_bytes that compiled libraries take */
 };
 void eval_figures(const struct call *c, struct eval_figures *ret_figures);
 

@@ -169,7 +169,7 @@ static const char *write_refusal(struct eval_run *run, struct call *sub)
     if (why == NULL && !shard_has_stamps(sub->shard)) /* a script can't wait */
         why = NOT_EXTENDED_TEXT;
     run->admitted = why == NULL && reserve_need_of(sub->command) == RESERVE_ADDS;
-    run->rows->needs_memory |= (sub->command->flags & CMD_DENYOOM) != 0;
+    run->rows->needs_memory |= (sub->command->flags & CMD_DENYOOM) && !run->allows_oom;
     return why;
 }
 
@@ -343,7 +343,7 @@ static int on_call(void *context, const struct script_call *call, struct slice *
     if (unlikely(run->rows->missed) && !run->hurried) {
         uint64_t missed_ns = now_ns(run), so_far_ns = missed_ns - run->run_begin_ns;
         run->hurried = true;
-        script_hurry(e->script,
+        script_hurry(run->script,
                      missed_ns + LEARN_NS + (sub.status == ST_COLD ? 1 : LEARN_TIMES) * so_far_ns);
     }
     return 0;
@@ -354,7 +354,7 @@ static void on_log(void *context, enum script_level level, struct slice text)
 {
     const struct eval_run *run = context;
     struct eval *e = run->eval;
-    if (run->rows->repeats || e->log.len + text.len > SHARD_BATCH_BYTES_MAX)
+    if ((run->rows != NULL && run->rows->repeats) || e->log.len + text.len > SHARD_BATCH_BYTES_MAX)
         return;
     buffer_append_u8(&e->log, (uint8_t)level);
     buffer_append_u32(&e->log, (uint32_t)text.len);

@@ -18,6 +18,9 @@ struct eval {
     struct front *front;
     struct script *script;
     struct script_texts texts;
+    struct functions *functions; /* NULL until an FCALL needs it */
+    struct buffer libraries;     /* as a rehearsal has changed them, if `rehearses_libraries` */
+    bool rehearses_libraries;
     struct overlay *overlay;
     struct reply called; /* the reply of the command that the script called */
     struct buffer contiguous, scratch, keys, reply;
@@ -36,16 +39,30 @@ struct eval {
 
 struct eval_run { /* the context of the interpreter's callbacks */
     struct eval *eval;
-    struct overlay_rows *rows;
+    struct script *script;
+    struct overlay_rows *rows; /* NULL while a text is only loaded */
     uint64_t now_ms;
     uint64_t begin_ns;     /* start time, moved back by the duration of earlier runs */
     uint64_t run_begin_ns; /* start time of this run */
     unsigned db;
-    bool read_only, admitted, hurried;
+    bool read_only, allows_oom, admitted, hurried;
     unsigned guesses; /* how many more missed rows read as 0 instead of absent */
 };
 
 struct eval *eval_of(struct front *f); /* creates it on first use */
+/* Parses numkeys. Returns false after replying with an error. */
+bool eval_key_count(struct call *c, int *ret_keys);
+
+/* --- functions.c --- */
+
+struct script *functions_interpreter(const struct front *f); /* a new one; the caller frees it */
+/* Fills in FCALL's interpreter, flags, text and number of keys. Returns false after replying with
+ * an error. */
+bool functions_prepare(struct call *c, struct eval_run *context, struct script_run *run);
+/* Applies a FUNCTION command to a copy of the libraries, which the rehearsal's FCALLs then use. */
+void functions_rehearse(struct call *c, struct eval *e);
+void functions_rehearse_end(struct eval *e);
+uint64_t functions_memory_bytes(const struct eval *e);
 
 /* --- eval_texts.c --- */
 

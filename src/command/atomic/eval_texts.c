@@ -130,6 +130,7 @@ void eval_figures(const struct call *c, struct eval_figures *ret_figures)
             continue;
         f.scripts += script_texts_count(&e->texts);
         f.text_bytes += e->texts.bytes;
+        f.functions_bytes += functions_memory_bytes(e);
     }
     *ret_figures = f;
 }

@@ -6,6 +6,7 @@
 #include "call/handlers.h"
 #include "call/refusal.h"
 #include "command/access/permit.h"
+#include "command/atomic/functions.h"
 #include "command/atomic/multi.h"
 #include "command/atomic/multi_private.h"
 #include "command/atomic/watch.h"
@@ -113,9 +114,12 @@ bool multi_permitted(struct session *s, char *error)
 
 bool multi_spaces(const struct session *s)
 {
-    for (int i = 0; s->multi != NULL && i < s->multi->count; i++)
-        if (s->multi->queue[i].command->flags & CMD_KEYSPACES)
+    for (int i = 0; s->multi != NULL && i < s->multi->count; i++) {
+        const struct command *cmd = s->multi->queue[i].command;
+        bool idle = cmd->does == DO_function_flush && functions_libraries(s->front).len == 0;
+        if ((cmd->flags & CMD_KEYSPACES) && !idle)
             return true;
+    }
     return false;
 }
 

@@ -1,6 +1,7 @@
 /* A transaction in a cluster: whether the queued commands run on this node, in one group or in
  * several, and their encoding for machine/machine.h. */
 #include "call/db_number.h"
+#include "command/atomic/functions.h"
 #include "command/atomic/multi.h"
 #include "command/atomic/multi_private.h"
 #include "command/atomic/watch.h"
@@ -49,9 +50,12 @@ bool multi_has_recent(const struct session *s)
     return false;
 }
 
-/* Inside EXEC, ACL LOAD, ACL SAVE and WAITAOF answer at once, and need no other shard. */
-static bool is_impossible(const struct command *cmd)
+/* Inside EXEC, ACL LOAD, ACL SAVE and WAITAOF answer at once, and need no other shard. So does a
+ * FUNCTION FLUSH with nothing to delete. */
+static bool is_impossible(const struct front *f, const struct command *cmd)
 {
+    if (cmd->does == DO_function_flush)
+        return functions_libraries(f).len > 0;
     return (cmd->flags & (CMD_ALL | CMD_ASYNC | CMD_KEYSPACES)) != 0 && cmd->does != DO_acl_load &&
            cmd->does != DO_acl_save && cmd->does != DO_waitaof;
 }
@@ -72,7 +76,7 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
     }
     for (int i = 0; i < m->count; i++) {
         const struct queued *q = &m->queue[i];
-        if (is_impossible(q->command))
+        if (is_impossible(s->front, q->command))
             return refuse(s, c,
                           "EXECABORT Transaction discarded because of: '%s' can't be part of a "
                           "transaction in a cluster",

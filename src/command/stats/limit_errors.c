@@ -4,6 +4,7 @@
 #include "base/glob.h"
 #include "call/refusal.h"
 #include "command/atomic/eval.h"
+#include "command/atomic/functions.h"
 #include "command/session_state.h"
 #include "node/refused.h"
 #include "wire/resp_quote.h"
@@ -108,7 +109,9 @@ static void append_word(struct buffer *out, const char *label, struct slice word
 static void append_arguments(struct buffer *out, const struct command *cmd,
                              const struct slice *argv, int argc)
 {
-    if (cmd->flags & CMD_SCRIPT) {
+    if (functions_calls(cmd)) {
+        append_word(out, "function", argv[1]);
+    } else if (cmd->flags & CMD_SCRIPT) {
         char sha1[EVAL_SHA1_BYTES];
         eval_sha1(&(struct call){.command = cmd, .argv = argv, .argc = argc}, sha1);
         buffer_printf(out, "script %.*s, ", EVAL_SHA1_BYTES, sha1);

@@ -37,9 +37,10 @@ static const char works[] =
     "object|freq "
     "object|idletime object|refcount ";
 /* Commands that need a strong keyspace. */
-static const char needs[] = " delifeq msetex setnx msetnx getset getdel append setrange setbit "
-                            "bitfield bitop incrbyfloat rename renamenx "
-                            "copy move cas lcs watch multi req eval evalsha eval_ro evalsha_ro ";
+static const char needs[] =
+    " delifeq msetex setnx msetnx getset getdel append setrange setbit "
+    "bitfield bitop incrbyfloat rename renamenx "
+    "copy move cas lcs watch multi req eval evalsha eval_ro evalsha_ro fcall fcall_ro ";
 
 static bool is_in(const char *list, const char *name)
 {

@@ -86,7 +86,7 @@ static void test_pipelined_commands_max_on_other_shards(void **state)
     assert_true(slice_equal(buffer_slice(&client->out), buffer_slice(&answers)));
 }
 
-#define NO_FUNCTIONS "(Torc has no functions: run the script by EVAL, or SCRIPT LOAD and EVALSHA)"
+#define NO_MODULES "(Torc has no modules)"
 
 static void test_unknown(void **state)
 {
@@ -97,13 +97,13 @@ static void test_unknown(void **state)
     fake_expect(client, "client|id\r\n",
                 "-ERR unknown command 'client|id', with args beginning with: \r\n");
     fake_expect(client, "GET\r\n", "-ERR wrong number of arguments for 'get' command\r\n");
-    fake_expect(client, "FCALL f 0\r\n",
-                "-ERR unknown command 'FCALL', with args beginning with: 'f' '0' " NO_FUNCTIONS
-                "\r\n");
-    fake_expect(client, "SCRIPT DEBUG x\r\nFUNCTION load y\r\nSCRIPT FOO\r\n",
+    fake_expect(client, "PFDEBUG f 0\r\n",
+                "-ERR unknown command 'PFDEBUG', with args beginning with: 'f' '0' "
+                "(Torc has no commands to debug HyperLogLogs: GET shows their bytes)\r\n");
+    fake_expect(client, "SCRIPT DEBUG x\r\nMODULE load y\r\nSCRIPT FOO\r\n",
                 "-ERR unknown subcommand 'DEBUG'. Try SCRIPT HELP. (Torc has no debugger for "
                 "scripts: use redis.log, or MONITOR)\r\n"
-                "-ERR unknown subcommand 'load'. Try FUNCTION HELP. " NO_FUNCTIONS "\r\n"
+                "-ERR unknown subcommand 'load'. Try MODULE HELP. " NO_MODULES "\r\n"
                 "-ERR unknown subcommand 'FOO'. Try SCRIPT HELP.\r\n");
 }
 

@@ -1,0 +1,177 @@
+/* FUNCTION LOAD, RESTORE, DELETE and FLUSH.
+ *
+ * A standalone node applies and logs the change with all shards held. In a cluster:
+ *
+ *   1. The change is tried on a copy, so that a refused one switches no feature on.
+ *   2. The cluster log switches WIRE_FEATURE_FUNCTIONS on, and applies the change.
+ *   3. The new state is sent to all members.
+ *   4. If one does not confirm it, the reply waits for its lease (route/libraries_lease.h). */
+#include <stdlib.h>
+
+#include "admin/cluster_change.h"
+#include "base/mem.h"
+#include "call/handlers.h"
+#include "cluster/cluster_spread.h"
+#include "command/admin.h"
+#include "command/atomic/functions.h"
+#include "command/pending.h"
+#include "node/node_libraries.h"
+#include "route/libraries_lease.h"
+#include "wire/version.h"
+
+#define LEASE_SPARE_US 100000 /* for clocks of different speed, and views on their way to shards \
+                               */
+
+static void reply_result(struct call *c, int st, const char *error)
+{
+    bool loads = c->command->does == DO_function_load;
+    struct slice name = loads ? functions_loaded_name(c) : slice_str("");
+    if (st == ST_EXISTS && loads && strncmp(error, "Library ", strlen("Library ")) == 0)
+        reply_error(c, "ERR Library '%.*s' already exists", (int)name.len, (const char *)name.data);
+    else if (st < 0)
+        reply_error(c, "ERR %s", error);
+    else if (loads)
+        reply_bulk(c, name);
+    else
+        reply_ok(c);
+}
+
+/* --- in a cluster --- */
+
+struct spreading {
+    /* Must be first, so that cluster_change() sees that the call continues. NULL: the client is
+     * gone. */
+    struct call *call;
+    struct cluster_spread spread;
+    struct env_timer timer;
+    uint64_t epoch;
+    bool uncertain; /* a majority of the voters may still grant leases on the old libraries */
+};
+
+static void spreading_cancel(struct call *c)
+{
+    ((struct spreading *)c->state)->call = NULL;
+    c->state = NULL;
+}
+
+static void spreading_end(struct env_timer *timer)
+{
+    struct spreading *w = container_of(timer, struct spreading, timer);
+    struct call *c = w->call;
+    if (c == NULL) {
+        free(w);
+        return;
+    }
+    if (w->uncertain)
+        reply_error(c, "UNCERTAIN the libraries are changed, but some nodes may still use the old "
+                       "ones: check CLUSTER STATUS");
+    else
+        reply_result(c, 0, "");
+    call_resume(c); /* frees `w` */
+}
+
+static void on_spread(struct cluster_spread *spread)
+{
+    struct spreading *w = container_of(spread, struct spreading, spread);
+    struct call *c = w->call;
+    if (c == NULL) {
+        free(w);
+        return;
+    }
+    uint64_t epoch, wait_us = spread->left_count > 0 ? LIBRARIES_LEASE_US + LEASE_SPARE_US : 0;
+    const struct ring_set *voters = cluster_state_voters(c->shard->view->state, &epoch);
+    unsigned missing = 0;
+    for (unsigned i = 0; i < spread->left_count; i++)
+        missing += ring_set_has_node(voters, spread->left[i]);
+    w->uncertain = 2 * missing > voters->count || functions_epoch(c->front) < w->epoch;
+    c->shard->env->ops->timer(c->shard->env, &w->timer, front_now_us(c->front) + wait_us);
+}
+
+static void on_applied(struct call *c, const struct cluster_result *result)
+{
+    if (result->st < 0) {
+        reply_result(c, result->st, result->why);
+        return;
+    }
+    struct spreading *w = mem_alloc(sizeof(*w));
+    *w = (struct spreading){
+        .call = c, .spread.done = on_spread, .timer.fire = spreading_end, .epoch = result->epoch};
+    free(c->state);
+    c->state = w;
+    call_suspend(c, spreading_cancel);
+    cluster_spread(c->shard, &w->spread, w->epoch);
+}
+
+static void propose(struct call *c, struct slice change)
+{
+    const struct cluster_command command = {.code = CLUSTER_LIBRARIES, .libraries = {change}};
+    cluster_change_judged(c, &command, on_applied);
+}
+
+static void on_switched(struct call *c, const struct cluster_result *result)
+{
+    BUFFER_AUTO struct buffer change = {0};
+    if (result->st < 0 && result->st != ST_EXISTS)
+        cluster_reply_refusal(c, 0, result);
+    else if (functions_read_change(c, &change))
+        propose(c, buffer_slice(&change));
+}
+
+static void change_in_cluster(struct call *c, struct slice change)
+{
+    const struct cluster_command feature = {.code = CLUSTER_FEATURE,
+                                            .feature = {.feature = WIRE_FEATURE_FUNCTIONS}};
+    bool on = cluster_state_features(c->shard->view->state) >> WIRE_FEATURE_FUNCTIONS & 1;
+    BUFFER_AUTO struct buffer copy = {0};
+    char error[LIBRARIES_ERROR_BYTES];
+    buffer_append_slice(&copy, functions_libraries(c->front));
+    bool was_empty = copy.len == 0;
+    int st = libraries_apply(&copy, change, error);
+    if (st < 0 || (was_empty && copy.len == 0 && (!on || c->in_exec)))
+        reply_result(c, st, error);
+    else if (c->in_exec)
+        reply_error(c, "ERR libraries can't be changed by a transaction in a cluster");
+    else if (on)
+        propose(c, change);
+    else
+        cluster_change_judged(c, &feature, on_switched);
+}
+
+/* --- the commands --- */
+
+static void change_libraries(struct call *c)
+{
+    BUFFER_AUTO struct buffer change = {0};
+    char error[LIBRARIES_ERROR_BYTES];
+    if (!functions_read_change(c, &change))
+        return;
+    if (call_clustered(c)) {
+        change_in_cluster(c, buffer_slice(&change));
+        return;
+    }
+    int st = node_libraries_change(c->node, c->shard, buffer_slice(&change), error);
+    for (unsigned i = 0; st == 0 && i < c->node->shards; i++)
+        functions_forget(call_front(c, i));
+    c->gate = c->shard->turn;
+    reply_result(c, st, error);
+}
+
+void cmd_function_load(struct call *c)
+{
+    change_libraries(c);
+}
+
+void cmd_function_restore(struct call *c)
+{
+    change_libraries(c);
+}
+
+void cmd_function_delete(struct call *c)
+{
+    change_libraries(c);
+}
+
+void cmd_function_flush(struct call *c)
+{
+    change_libraries(c);
+}
