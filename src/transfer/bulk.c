@@ -24,7 +24,7 @@
 struct bulk {
     struct client *client;
     struct sink *sink;
-    bool unavailable; /* the server has refused step 2, or there is no temporary file */
+    bool unavailable; /* the server has refused step 2, or TMPDIR is unusable */
 
     /* Of the current key: */
     enum { BULK_PASSES, BULK_COPIES, BULK_COLLECTS } state;
@@ -35,6 +35,7 @@ struct bulk {
     uint64_t asked_ms;
     struct spool spools[TREES];
     struct tree_load load;
+    struct part_maker replayed;
     struct buffer batch; /* the words of unsent nodes */
 
     /* Of the current call: */
@@ -148,6 +149,53 @@ static void send_trees(struct bulk *b)
     send_head(b, &b->head, b->expire_ms, NULL);
 }
 
+/* --- if TMPDIR is unusable --- */
+
+static void warn_of_tmpdir(const struct failure *why)
+{
+    fprintf(stderr, "torc: %s The import goes on, but more slowly.\n", why->text);
+}
+
+static int store_replayed(void *ctx, const struct entry_view *entry, struct failure *failure)
+{
+    struct bulk *b = ctx;
+    struct entry_view middle = *entry; /* neither the key's first part nor its last */
+    middle.part.number++;
+    middle.part.more = true;
+    return interrupt_pending() ? failure_set(failure, ST_AGAIN, "interrupted.")
+                               : part_store(b->sink, b->key, &middle, NULL, failure);
+}
+
+static int replay_entry(void *ctx, struct leaf_entry entry)
+{
+    struct bulk *b = ctx;
+    struct element e;
+    char score[32];
+    CHECK(element_decode(&b->head, element_member_tree(&b->head), entry, &e));
+    if (b->kind == PART_ZSET) {
+        snprintf(score, sizeof(score), "%.17g", e.score);
+        e.value = slice_str(score);
+    }
+    part_add_word(&b->replayed, e.member);
+    if (b->kind != PART_SET)
+        part_add_word(&b->replayed, e.value);
+    return part_end_row(&b->replayed, b->kind);
+}
+
+/* Sends the collected elements by ordinary commands. */
+static void replay(struct bulk *b)
+{
+    warn_of_tmpdir(b->failure);
+    b->unavailable = true;
+    b->replayed = (struct part_maker){.visit = store_replayed, .ctx = b, .failure = b->failure};
+    part_begin(&b->replayed, (struct entry_view){0});
+    b->status =
+        spool_replay(&b->spools[element_member_tree(&b->head)], replay_entry, b, b->failure);
+    if (b->status == 0)
+        b->status = part_end(&b->replayed);
+    part_maker_free(&b->replayed);
+}
+
 /* --- steps 1 and 2 --- */
 
 static void begin_key(struct bulk *b, const struct entry_view *entry)
@@ -155,7 +203,7 @@ static void begin_key(struct bulk *b, const struct entry_view *entry)
     forget_key(b);
     b->kind = entry->part.kind;
     if (b->unavailable || (b->kind != PART_HASH && b->kind != PART_SET && b->kind != PART_ZSET) ||
-        (!entry->part.more && entry->value.len < FIRST_ROWS))
+        (!entry->part.more && entry->value.len < FIRST_ROWS)) /* a row takes at least a byte */
         return;
     b->state = BULK_COPIES;
     b->head = (struct head){.type = part_forms[b->kind].type};
@@ -189,7 +237,7 @@ static bool open_spools(struct bulk *b)
     struct failure why;
     for (int tree = 0; tree < TREES; tree++) {
         if (spool_open(&b->spools[tree], &why) < 0) {
-            fprintf(stderr, "torc: %s The import goes on, but more slowly.\n", why.text);
+            warn_of_tmpdir(&why);
             return false;
         }
     }
@@ -273,6 +321,8 @@ int bulk_store(struct bulk *b, struct slice key, const struct entry_view *entry,
             return keep_alive(b);
         if (part.part.kind != PART_REFUSED)
             send_trees(b);
+        if (b->spools[TREE_FIRST].full || b->spools[TREE_SECOND].full)
+            replay(b);
         forget_key(b);
     }
     return b->status < 0 ? b->status : part_store(b->sink, key, &part, mark, failure);

@@ -8,7 +8,8 @@
  *   3. At the key's end they are sorted, and sent as tree nodes and a head.
  *
  * A row that is unusual, such as a long element or an invalid score, brings step 3 forward. That
- * row and the rest go by ordinary commands, so the server judges them. */
+ * row and the rest go by ordinary commands, so the server judges them. If TMPDIR fills up,
+ * the collected elements go by ordinary commands too. */
 #pragma once
 
 #include "transfer/part.h"

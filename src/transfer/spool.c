@@ -30,10 +30,13 @@ int spool_spill(struct spool *s, size_t bytes_max, struct failure *failure)
             buffer_clear(&block);
         }
     }
+    s->full = st < 0;
+    if (s->full)
+        return st;
     entry_list_free(&s->run);
-    run.end = s->file.bytes;
+    run.end = s->end = s->file.bytes;
     buffer_append(&s->runs, &run, sizeof(run));
-    return st;
+    return 0;
 }
 
 /* Reads the run's next entry. Returns ST_NOTFOUND at its end. */
@@ -101,6 +104,19 @@ int spool_merge(struct spool *s, spool_visit *visit, void *ctx, struct failure *
     return st;
 }
 
+int spool_replay(struct spool *s, spool_visit *visit, void *ctx, struct failure *failure)
+{
+    struct run all = {.end = s->end};
+    int st = 0;
+    while (st == 0 && (all.at < all.end || all.rest.len > 0))
+        if ((st = advance(s, &all, failure)) == 0)
+            st = visit(ctx, all.entry);
+    buffer_free(&all.block);
+    for (size_t i = 0; st == 0 && i < s->run.count; i++)
+        st = visit(ctx, entry_list_at(&s->run, i));
+    return st;
+}
+
 void spool_free(struct spool *s)
 {
     struct run *runs = (struct run *)(void *)s->runs.data;
@@ -109,4 +125,5 @@ void spool_free(struct spool *s)
     buffer_free(&s->runs);
     entry_list_free(&s->run);
     temp_file_close(&s->file);
+    *s = (struct spool){0};
 }

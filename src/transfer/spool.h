@@ -12,6 +12,8 @@ struct spool {
     struct entry_list run; /* the caller adds entries here; no key is empty */
     struct temp_file file;
     struct buffer runs; /* their places in the file */
+    uint64_t end;       /* of the last complete run */
+    bool full;          /* a write has failed; spool_replay() still has all entries */
 };
 
 /* Creates the file in TMPDIR, or else in /var/tmp. */
@@ -21,4 +23,6 @@ int spool_spill(struct spool *s, size_t bytes_max, struct failure *failure);
 /* Visits the entries by ascending key; of equal keys only the one added last. Call it once. */
 typedef int spool_visit(void *ctx, struct leaf_entry entry);
 int spool_merge(struct spool *s, spool_visit *visit, void *ctx, struct failure *failure);
+/* Visits the entries unsorted, without writing. Of equal keys, the one added last comes last. */
+int spool_replay(struct spool *s, spool_visit *visit, void *ctx, struct failure *failure);
 void spool_free(struct spool *s); /* leaves it zeroed */
