@@ -10,15 +10,15 @@ import time
 
 import jobs
 from parts import NO_REWRITE, Plan, Result, bench, fill
-from servers import WAIT_S, Failed, Redis, Server, TorcAsOneRedis, TorcCluster, ask, output
+from servers import WAIT_S, Failed, Redis, Server, TorcAsOneRedis, TorcCluster, ask, output, wait_until
 
 KEYS = 1_000_000
 TTL_EVERY = 10  # one more key, with a TTL, for so many
 WRITES_PER_S = 20_000
-JOBS_EVERY_S = 1  # one backlog of jobs
+JOBS_PER_S = 200
 STEADY_ROUNDS = 6
 CAUGHT_UP_MS = 1000
-CATCH_UP_S_MAX = 300
+CATCH_UP_S_MAX = 180  # then it goes on, and the lag and the pause show the backlog
 
 
 class Importer(Server):
@@ -36,26 +36,25 @@ class Importer(Server):
         lines = map(json.loads, self.out.read_text(encoding="utf-8").split("\n")[:-1])
         return [line for line in lines if line["state"] in states]
 
-    def end(self) -> tuple[float, float]:
-        """Returns when writers could start, and when all TTLs ran."""
-        self.processes[0].send_signal(signal.SIGINT)
-        times, deadline = [], time.monotonic() + WAIT_S
-        for state in "ready", "done":
-            while not self.reports(state):
-                if time.monotonic() > deadline:
-                    raise Failed(f"{self.name} did not say {state}")
-                time.sleep(0.01)
-            times.append(time.monotonic())
-        return times[0], times[1]
+    def has_caught_up(self) -> bool:
+        return any(line["lag_ms"] < CAUGHT_UP_MS for line in self.reports("following", "equal"))
+
+    def time_of(self, state: str) -> float:
+        deadline = time.monotonic() + WAIT_S
+        while not self.reports(state):
+            if time.monotonic() > deadline:
+                raise Failed(f"{self.name} did not say {state}")
+            time.sleep(0.01)
+        return time.monotonic()
 
 
 def write(plan: Plan, redis: Server, queue: jobs.Application, seconds: float) -> float:
     """Returns the rate of SETs, once both loads have ended."""
     arguments = f"set --keys {plan.size(KEYS)} --rate {plan.size(WRITES_PER_S)} -c 4 -P 16 --for {seconds * 1000:.0f}ms"
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        sets, last = pool.submit(bench, plan, redis, arguments), time.monotonic() + seconds - JOBS_EVERY_S / 2
+        sets, last = pool.submit(bench, plan, redis, arguments), time.monotonic() + seconds - 0.5
         while True:
-            due = time.monotonic() + JOBS_EVERY_S
+            due = time.monotonic() + jobs.BACKLOG / plan.size(JOBS_PER_S)
             queue.work(0)
             if due > last:
                 return float(sets.result()["per_s"])
@@ -73,16 +72,19 @@ def move(plan: Plan, redis: Server, torc: Server) -> Result:
         queue.work(0)
         began, importer = time.monotonic(), Importer([*command, "--follow"])
         stack.enter_context(importer)
-        while not (before := importer.reports("following", "equal")) or before[-1]["lag_ms"] > CAUGHT_UP_MS:
-            if time.monotonic() > began + CATCH_UP_S_MAX:
-                raise Failed(f"{importer.name} did not catch up: {before[-1:]}")
+        while not plan.quick and not importer.has_caught_up() and time.monotonic() < began + CATCH_UP_S_MAX * plan.scale:
             write(plan, redis, queue, plan.round_s())
+        wait_until("the end of the snapshot", lambda: importer.reports("following", "equal"))
+        before = importer.reports("following", "equal")
         steady, early_bytes, cpu_s = time.monotonic(), importer.peak_bytes(), (torc.cpu_s(), importer.cpu_s())
         sets_per_s = write(plan, redis, queue, STEADY_ROUNDS * plan.round_s())
         stopped = time.monotonic()
         writers.close()
-        torc_s, importer_s, late_bytes = torc.cpu_s() - cpu_s[0], importer.cpu_s() - cpu_s[1], importer.peak_bytes()
-        ready, done = importer.end()
+        importer_s, late_bytes = importer.cpu_s() - cpu_s[1], importer.peak_bytes()
+        importer.processes[0].send_signal(signal.SIGINT)
+        ready = importer.time_of("ready")
+        torc_s = torc.cpu_s() - cpu_s[0]
+        done = importer.time_of("done")
         lags = [line["lag_ms"] for line in importer.reports("following", "equal")[len(before) - 1:]]
         writes = importer.reports("done")[0]["writes"] - before[-1]["writes"]
     verdict = json.loads(output(*command, "--verify"))  # which fails if they differ
@@ -98,5 +100,5 @@ def measure(plan: Plan) -> Result:
         with Redis("Redis", plan.programs.redis, *NO_REWRITE, "--repl-diskless-sync-delay", "0") as redis, cluster(plan.programs) as torc:
             modes[mode] = move(plan, redis, torc)
         plan.say(f"{mode}: " + ", ".join(f"{name} {figure:,.2f}" for name, figure in modes[mode].items()))
-    return {"modes": modes, "jobs_per_s": jobs.BACKLOG // JOBS_EVERY_S, "ttl_keys": plan.size(KEYS) // TTL_EVERY,
+    return {"modes": modes, "jobs_per_s": plan.size(JOBS_PER_S), "ttl_keys": plan.size(KEYS) // TTL_EVERY,
             "steady_s": STEADY_ROUNDS * plan.round_s()}
