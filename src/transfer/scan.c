@@ -278,13 +278,14 @@ static int take_bare_keys(struct scan *s, const struct resp_reply *portion)
     for (size_t i = 0; i < portion->count; i++)
         if (!has_value(&portion->items[i]))
             items[keys.count++] = portion->items[i];
-    return s->visit_names != NULL ? s->visit_names(s->ctx, &keys, s->failure) : take_keys(s, &keys);
+    return take_keys(s, &keys);
 }
 
 /* The server reads the next portion while the values of this one are delivered. */
-static int take_portion(struct scan *s, struct slice cursor, const struct resp_reply *portion)
+static int take_portion(struct scan *s, struct slice cursor, struct resp_reply *portion)
 {
-    int st = take_bare_keys(s, portion);
+    int st = s->visit_names != NULL ? s->visit_names(s->ctx, portion, s->failure)
+                                    : take_bare_keys(s, portion);
     s->ended = slice_equal(cursor, slice_str("0"));
     if (st == 0 && !s->ended) {
         ask_portion(s, cursor);
@@ -370,6 +371,7 @@ int scan_names(const struct scan_from *from, const char *match, names_visit visi
 {
     struct scan s = scan_make(from, NULL, ctx, NULL, failure);
     s.visit_names = visit;
+    s.with_values = from->is_torc;
     return scan_end(&s, take_portions(&s, match));
 }
 

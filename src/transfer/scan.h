@@ -35,7 +35,8 @@ int scan_run(const struct scan_from *from, const char *match, entry_visit visit,
              struct scan_counts *counts, struct failure *failure);
 
 /* The two halves of scan_run(): pages of names, which the visitor may reorder, and the entries of
- * the keys of such a page. */
+ * the keys of such a page. With is_torc, a page may have [key, value, expiry time] in place of a
+ * string's name. */
 typedef int (*names_visit)(void *ctx, struct resp_reply *keys, struct failure *failure);
 int scan_names(const struct scan_from *from, const char *match, names_visit visit, void *ctx,
                struct failure *failure);

@@ -88,12 +88,19 @@ static int release_keys(void *ctx, struct resp_reply *keys, struct failure *fail
     size_t count = 0;
     int st = 0;
     for (size_t i = 0; i < keys->count; i++) {
-        struct slice key = resp_reply_text(&keys->items[i]);
+        const struct resp_reply *item = &keys->items[i];
+        if (item->count == 3 && held_is(item->items[2].integer))
+            list[count++] = (struct todo){resp_reply_text(&item->items[0]), ""};
+        if (item->count > 0) /* a string, which came with its time */
+            continue;
+        struct slice key = resp_reply_text(item);
         connection_queue(connection, 2, (struct slice[]){slice_str("PEXPIRETIME"), key});
         if (r->held->has_fields)
             connection_queue(connection, 2, (struct slice[]){slice_str("TYPE"), key});
     }
     for (size_t i = 0; st == 0 && i < keys->count; i++) {
+        if (keys->items[i].count > 0)
+            continue;
         REPLY_AUTO struct resp_reply at = {0}, type = {0};
         st = scan_receive(&r->from, "PEXPIRETIME", RESP_REPLY_INTEGER, failure, &at);
         if (st == 0 && r->held->has_fields)
@@ -123,9 +130,10 @@ static int release_urgent(struct release *r, struct failure *failure)
 /* A scan misses a key that is renamed meanwhile, so scans are repeated until one finds nothing. */
 int held_release(struct held *h, struct client *client, struct failure *failure)
 {
-    struct release r = {.held = h,
-                        .from = {.client = client, .name = "Torc", .advice = client_advice},
-                        .retry.timeout_ms = client->timeout_ms};
+    struct release r = {
+        .held = h,
+        .from = {.client = client, .name = "Torc", .advice = client_advice, .is_torc = true},
+        .retry.timeout_ms = client->timeout_ms};
     for (;;) {
         int st = client_connect(client, failure);
         if (st == 0)
