@@ -111,13 +111,24 @@ static int store_entry(void *ctx, const struct entry_view *entry, struct failure
     return complete_stream(l, entry, failure);
 }
 
+static void store_library(void *ctx, struct slice code)
+{
+    struct applier *applier = &((struct load *)ctx)->mirror->applier;
+    const struct slice load[] = {slice_str("FUNCTION"), slice_str("LOAD"), slice_str("REPLACE"),
+                                 code};
+    applier_add(applier, APPLIER_OWN_KEYSPACE, ARRAY_SIZE(load), load);
+    applier_end_unit(applier);
+}
+
 static int read_file(struct load *l, entry_visit visit, struct failure *failure)
 {
     static const struct args all_databases = {.all = true};
     static const struct sink_ops ops = {.stored = on_stored, .refused = on_refused};
     char path[32];
     snprintf(path, sizeof(path), "/proc/self/fd/%d", l->file->fd);
-    l->snapshot = (struct snapshot){.args = &all_databases, .path = "the source's snapshot"};
+    l->snapshot = (struct snapshot){.args = &all_databases,
+                                    .path = "the source's snapshot",
+                                    .on_library = visit == store_entry ? store_library : NULL};
     int st = input_open(path, "bytes", failure, &l->snapshot.input);
     if (st < 0)
         return st;
@@ -136,8 +147,6 @@ int mirror_load(struct mirror *m, const struct temp_file *snapshot, struct failu
     int st = read_file(&l, check_entry, failure);
     if (st < 0)
         return st;
-    if (l.snapshot.functions > 0)
-        return failure_set(failure, ST_UNSUPPORTED, "Torc can't store the source's functions.");
     if (l.snapshot.module_records > 0)
         fputs("torc: the global data of the source's modules is left out.\n", stderr);
     progress_start(&l.progress, 0);
