@@ -12,6 +12,7 @@ struct caller *caller_copy(const struct caller *caller)
         return NULL;
     size_t peer_bytes = strlen(caller->peer) + 1;
     struct caller *copy = mem_alloc(sizeof(*copy) + peer_bytes);
+    *copy = *caller;
     copy->user = user_ref(caller->user);
     copy->peer = memcpy(copy + 1, caller->peer, peer_bytes);
     return copy;

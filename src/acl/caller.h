@@ -4,11 +4,16 @@
  * its session, so it gets a copy. */
 #pragma once
 
+#include <stdint.h>
+
 struct user;
 
 struct caller {
     const struct user *user;
     const char *peer; /* the client's address */
+    /* For CLIENT TRACKING; otherwise 0. */
+    uint64_t reader; /* the client that tracks the script's reads. The script runs at its shard */
+    uint64_t writer; /* with NOLOOP: names the client in the changes that it makes */
 };
 
 /* The copy holds a reference to the user, and owns its address. Both functions accept NULL. */

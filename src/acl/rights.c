@@ -352,10 +352,8 @@ static bool reads_keys(const struct command *cmd)
     }
 }
 
-static bool may_read(const struct user *u, struct slice key)
+bool rights_reads_key(const struct user *u, struct slice key)
 {
-    if (u->part_count == 1) /* the only rule set has already allowed the subscription */
-        return part_key(u->parts, key, COMMAND_READS);
     for (const struct user_part *part = u->parts; part < u->parts + u->part_count; part++) {
         if (!part_key(part, key, COMMAND_READS))
             continue;
@@ -364,6 +362,13 @@ static bool may_read(const struct user *u, struct slice key)
                 return true;
     }
     return false;
+}
+
+static bool may_read(const struct user *u, struct slice key)
+{
+    if (u->part_count == 1) /* the only rule set has already allowed the subscription */
+        return part_key(u->parts, key, COMMAND_READS);
+    return rights_reads_key(u, key);
 }
 
 /* Checks the key in `__keyspace@DB__:KEY`. A keyspace name may contain `__:`, so the key must be

@@ -15,6 +15,7 @@
 #include "command/atomic/watch.h"
 #include "command/blocking/blocking.h"
 #include "command/pubsub/pubsub.h"
+#include "command/tracking/tracker.h"
 
 #define PAUSE_MS_MAX (INT64_MAX / 2000) /* 146 million years; longer is as long */
 
@@ -83,6 +84,10 @@ static void append_flags(struct buffer *out, const struct session *s)
         buffer_append_str(out, "d");
     if (s->wait == WAIT_PENDING || s->wait == WAIT_PAUSE || blocking_is_blocked(s))
         buffer_append_str(out, "b");
+    if (tracker_options(s).on)
+        buffer_append_str(out, s->tracker->redirect_broken ? "tR" : "t");
+    if (tracker_options(s).bcast)
+        buffer_append_str(out, "B");
     if (s->closing)
         buffer_append_str(out, "c");
     if (s->no_evict)
@@ -130,11 +135,12 @@ static void append_session(struct call *c, struct buffer *out, const struct sess
     buffer_printf(out,
                   " qbuf=%zu qbuf-free=%zu argv-mem=0 "
                   "multi-mem=%llu rbs=%u rbp=%u obl=0 oll=%u omem=%llu tot-mem=%llu events=r "
-                  "cmd=%s user=%s redir=-1 resp=%u lib-name=%s lib-ver=%s%s%s\n",
+                  "cmd=%s user=%s redir=%lld resp=%u lib-name=%s lib-ver=%s%s%s\n",
                   queued, s->resp.in.cap - s->resp.in.len, (unsigned long long)multi_bytes(s),
                   REPLY_CHUNK_BYTES, REPLY_CHUNK_BYTES, chunk_count(&s->reply),
                   (unsigned long long)s->reply.memory_bytes, (unsigned long long)session_memory(s),
-                  cmd == NULL ? "NULL" : cmd->name, s->user->name, s->reply.version,
+                  cmd == NULL ? "NULL" : cmd->name, s->user->name,
+                  (long long)tracker_redirect_shown(s), s->reply.version,
                   s->lib_name == NULL ? "" : s->lib_name,
                   s->lib_version == NULL ? "" : s->lib_version, s->space == 0 ? "" : " keyspace=",
                   s->space == 0 ? "" : node_space_name(c->node, s->db, number));
@@ -489,56 +495,6 @@ void cmd_client_unblock(struct call *c)
     struct unblocking u = {.id = (uint64_t)id, .end = error ? BLOCKING_ERROR : BLOCKING_TIMEOUT};
     each_session(c, unblock_visit, &u);
     found_here(c, u.done, id > 0 ? u.id : UINT64_MAX);
-}
-
-/* --- client side caching: there is none --- */
-
-static bool tracking_options(const struct call *c)
-{
-    for (int i = 3; i < c->argc; i++) {
-        if (call_arg_is(c, i, "prefix") && i + 1 < c->argc)
-            i++;
-        else if (!call_arg_is(c, i, "bcast") && !call_arg_is(c, i, "noloop") &&
-                 !call_arg_is(c, i, "optin") && !call_arg_is(c, i, "optout"))
-            return false;
-    }
-    return true;
-}
-
-void cmd_client_tracking(struct call *c)
-{
-    bool on;
-    if (!parse_switch(c, &on))
-        return;
-    if (!on && !tracking_options(c))
-        reply_syntax_error(c);
-    else if (on)
-        reply_error(c, "ERR CLIENT TRACKING is not supported: Torc sends no invalidations");
-    else
-        reply_ok(c);
-}
-
-void cmd_client_trackinginfo(struct call *c)
-{
-    reply_map(c, 3);
-    reply_text(c, "flags");
-    reply_set(c, 1);
-    reply_text(c, "off");
-    reply_text(c, "redirect");
-    reply_int(c, -1);
-    reply_text(c, "prefixes");
-    reply_array(c, 0);
-}
-
-void cmd_client_getredir(struct call *c)
-{
-    reply_int(c, -1);
-}
-
-void cmd_client_caching(struct call *c)
-{
-    reply_error(c, "ERR CLIENT CACHING can be called only when the client is in tracking mode with "
-                   "OPTIN or OPTOUT mode enabled");
 }
 
 void cmd_client_help(struct call *c)

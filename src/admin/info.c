@@ -16,6 +16,7 @@
 #include "command/cluster_call.h"
 #include "command/front_state.h"
 #include "command/pubsub/pubsub.h"
+#include "command/tracking/tracking.h"
 #include "route/reach.h"
 #include "route/recent.h"
 
@@ -114,7 +115,8 @@ static void info_clients(struct call *c, struct buffer *out, const struct figure
     line(out, "client_recent_max_input_buffer", memory.input_max);
     line(out, "client_recent_max_output_buffer", memory.output_max);
     line(out, "blocked_clients", f->metrics.blocked_clients);
-    lines_zero(out, "tracking_clients clients_in_timeout_table");
+    line(out, "tracking_clients", tracking_counts(c->front).clients);
+    lines_zero(out, "clients_in_timeout_table");
 }
 
 static void info_memory(struct call *c, struct buffer *out, const struct figures *f)
@@ -270,8 +272,12 @@ static void info_stats(struct call *c, struct buffer *out, const struct figures 
     lines_zero(out, "latest_fork_usec "
                     "total_forks migrate_cached_sockets slave_expires_tracked_keys "
                     "active_defrag_hits active_defrag_misses active_defrag_key_hits "
-                    "active_defrag_key_misses tracking_total_keys tracking_total_items "
-                    "tracking_total_prefixes unexpected_error_replies");
+                    "active_defrag_key_misses");
+    struct tracking_counts tracking = tracking_counts(c->front);
+    line(out, "tracking_total_keys", tracking.keys);
+    line(out, "tracking_total_items", tracking.items);
+    line(out, "tracking_total_prefixes", tracking.prefixes);
+    lines_zero(out, "unexpected_error_replies");
     line(out, "total_error_replies", f->metrics.error_replies);
     lines_zero(out, "dump_payload_sanitizations");
     line(out, "total_reads_processed", f->metrics.socket_reads);

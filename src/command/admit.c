@@ -17,6 +17,7 @@
 #include "command/gather.h"
 #include "command/sentinel.h"
 #include "command/stats/monitor.h"
+#include "command/tracking/tracker.h"
 #include "command/unconfirmed.h"
 #include "types/dump.h"
 
@@ -152,6 +153,8 @@ static bool selects_by_name(const struct session *s, const struct call *c)
 enum verdict admit_command(struct session *s, struct request *q, struct call *c)
 {
     const struct command *cmd = q->command;
+    if (unlikely(s->tracker != NULL))
+        tracker_begin(s, q);
     if (cmd == NULL) {
         if (is_http(c->argv)) {
             session_kill(s);
@@ -220,6 +223,8 @@ enum verdict admit_command(struct session *s, struct request *q, struct call *c)
         list_push_back(&s->front->paused, &s->wait_link);
         return VERDICT_PARKED;
     }
+    if (unlikely(s->tracker != NULL) && !tracker_admit(s, c))
+        return VERDICT_PARKED;
     if (monitor_is_on(s->front))
         monitor_request(s, q, c);
     return VERDICT_RUN;

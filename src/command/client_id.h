@@ -1,5 +1,8 @@
-/* The ids of clients. By default each node counts from 1. With `redis-mode standalone` an id names
- * one connection in the whole cluster, and is below 2^53, so that a double holds it:
+/* The ids of clients. A standalone node counts from 1. A member counts from a random number
+ * below 2^30, so that a REDIRECT to another node's client does not name one of its own.
+ *
+ * With `redis-mode standalone` an id names one connection in the whole cluster, and is below 2^53,
+ * so that a double holds it:
  *
  *   1 bit, set | 36 bits: a counter | 16 bits: the lowest of the node's id
  *
@@ -19,6 +22,21 @@
 static inline uint64_t client_id_first(uint64_t node, uint64_t random)
 {
     return CLIENT_ID_MARK + random * CLIENT_ID_STEP % (CLIENT_ID_MARK / 2) + node % CLIENT_ID_STEP;
+}
+
+/* The first id that a member gives out by default. */
+static inline uint64_t client_id_of_member(uint64_t random)
+{
+    return CLIENT_ID_STEP + random % ((UINT64_C(1) << 30) - CLIENT_ID_STEP);
+}
+
+/* Raises the counter to at least `first`. Any thread may call it. */
+static inline void client_id_skip_to(uint64_t *next, uint64_t first)
+{
+    uint64_t seen = __atomic_load_n(next, __ATOMIC_RELAXED);
+    while (seen < first && !__atomic_compare_exchange_n(next, &seen, first, true, __ATOMIC_RELAXED,
+                                                        __ATOMIC_RELAXED))
+        continue;
 }
 
 /* Takes an id from a counter that began at 1, or at client_id_first(). Any thread may call it. */

@@ -554,7 +554,7 @@ static void take_batch(struct session *s, int64_t commands_max)
         q->command = q->args.argc > 0 ? resolve(s, argv, (int)q->args.argc) : NULL;
         q->key_first = q->key_count = 0;
         q->level = CLUSTER_LEVEL_DEFAULT;
-        q->noted = q->inner_noted = q->shown = false;
+        q->noted = q->inner_noted = q->shown = q->begun = false;
         if (unlikely(q->command != NULL && q->command->does == DO_at))
             take_level(s, q);
         s->batch_len++;

@@ -18,6 +18,7 @@
 #include "command/stats/limit_errors.h"
 #include "command/stats/monitor.h"
 #include "command/stats/slowlog.h"
+#include "command/tracking/tracking.h"
 #include "command/upkeep/sweep.h"
 
 struct front_group *front_group_create(struct node *node)
@@ -134,6 +135,12 @@ static void error_replied(struct call *c, struct slice text)
         limit_errors_note(c->session, text, c->command, c->argv, c->argc);
 }
 
+static void key_written(struct call *c, const struct key *key)
+{
+    watch_touch(c, key);
+    tracking_key_written(c, key);
+}
+
 static const char *room_refusal(struct call *c, uint64_t bytes)
 {
     return admit_room_refusal(c, reserve_need_of(c->command), bytes);
@@ -146,7 +153,7 @@ struct front *front_create(struct front_group *group, struct shard *shard)
     struct front *f = mem_zalloc(sizeof(*f));
     f->host = (struct call_host){
         .watches = &group->watches,
-        .key_written = watch_touch,
+        .key_written = key_written,
         .error_replied = error_replied,
         .room_refusal = room_refusal,
     };
@@ -173,6 +180,7 @@ struct front *front_create(struct front_group *group, struct shard *shard)
     f->part_bytes = OUTPUT_PAUSE_BYTES;
     permit_front_init(f);
     pubsub_create(f);
+    tracking_create(f);
     notices_follow(f);
     group->fronts[shard->id] = f;
     return f;
@@ -199,6 +207,7 @@ void front_free(struct front *f)
     if (f->group->shards != NULL)
         f->group->shards->free(f);
     pubsub_free(f);
+    tracking_free(f);
     notices_expiry_watch(f, false);
     notices_free(&f->notices);
     f->shard->notices = NULL;
@@ -212,7 +221,8 @@ void front_free(struct front *f)
 
 bool front_hands_out(const struct front *f)
 {
-    return f->notices.bytes.len > 0 || f->pubsub->outbox_bytes > 0;
+    return f->notices.bytes.len > 0 || f->pubsub->outbox_bytes > 0 ||
+           (unlikely(f->tracks) && tracking_hands_out(f));
 }
 
 void front_evicted(struct front *f, const struct key *key)
@@ -245,6 +255,8 @@ void front_turn_end(struct front *f, bool loading)
             f->group->relay->turn_end(f);
         if (f->group->sweep != NULL)
             f->group->sweep->turn_end(f);
+        if (unlikely(f->tracks))
+            tracking_turn_end(f);
     }
     if (!f->pause_changed)
         return;

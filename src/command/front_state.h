@@ -38,6 +38,12 @@ struct front_blocking {         /* owned by blocking.c */
     const struct wait_transport *transport;
 };
 
+struct front_tracking {     /* command/tracking/tracking.h; all atomic */
+    unsigned clients;       /* that have tracking on */
+    unsigned readers;       /* that need the changes of other nodes */
+    uint64_t sure_until_us; /* then a leader's report is overdue (route/tracking_nodes.h) */
+};
+
 struct front_group {
     struct node *node;
     struct eval_group *eval;               /* owned by eval.c */
@@ -62,9 +68,11 @@ struct front_group {
     uint64_t heartbeat_us, resumed_us; /* atomic: last heartbeat, end of last pause (abandoned.c) */
     /* atomic: whether SENTINEL was ever received, and ever refused (sentinel.h) */
     bool sentinel_asked, sentinel_refused;
-    uint64_t sentinel_kept; /* atomic: the master's id, with redis-mode standalone */
-    bool begins_clustered;  /* the node starts as a member, or to become one */
+    uint64_t sentinel_kept;    /* atomic: the master's id, with redis-mode standalone */
+    uint64_t member_client_id; /* ids in a cluster begin here: client_id.h */
+    bool begins_clustered;     /* the node starts as a member, or to become one */
     struct front_saves saves;
+    struct front_tracking tracking;
     struct front_rates rates;
     /* A ring of the settings that CONFIG SET replaced. They are kept for a while, because threads
      * that are not held (the main thread's timer) may still read them. */
@@ -116,6 +124,8 @@ struct front {
     struct slowlog *slowlog;        /* owned by slowlog.c */
     struct scan_cursors *scans;     /* owned by scan.c */
     struct pubsub *pubsub;          /* pubsub.h */
+    struct tracking *tracking;      /* tracking.h */
+    bool tracks;                    /* `tracking` is awake */
     struct eval *eval;              /* owned by eval.c; NULL until first used */
     struct sweep *sweep;            /* owned by sweep.c */
     struct history_upkeep *history; /* owned by history_upkeep.c; NULL until a history exists */
@@ -125,6 +135,7 @@ struct front {
     const uint8_t *layers;          /* layer by db; points into `reach`. NULL: all in layer 0 */
     struct notices notices;         /* events that wait for the turn's end; shard->notices */
     struct engine_expiry expiry;    /* owned by notices_expiry.c */
+    bool expired_events;            /* notices_expiry_watch() */
     uint64_t born_ms;               /* wall time of the front's creation */
     int64_t cluster_events;         /* cluster-wide notify-keyspace-events; -1: not set */
     bool clustered; /* keys are accessed through groups; updated when a session runs */

@@ -12,6 +12,7 @@
 #include "command/atomic/multi.h"
 #include "command/blocking/blocking.h"
 #include "command/dispatch.h"
+#include "command/tracking/tracker.h"
 #include "machine/machine.h"
 
 #define ID_BYTES 32 /* hexadecimal: when it was begun, and chance */
@@ -80,6 +81,8 @@ bool inner_command(struct session *s, struct call *c, int from, uint32_t flags,
         c->errors++;
         return false;
     }
+    if (unlikely(s->tracker != NULL))
+        tracker_admit_inner(s, &inner, c->command->does == DO_at);
     *ret_inner = inner;
     return true;
 }

@@ -15,6 +15,7 @@ struct lost;
 struct raft_message;
 struct scatter_ops;
 struct session;
+struct tracking_nodes_ops;
 struct wait_transport;
 
 /* Replies, once the other nodes have done their part: route/script_nodes.h. */
@@ -42,6 +43,7 @@ struct relay_ops {
     const struct gather_ops *gather;    /* commands of sessions, while the node is of a cluster */
     const struct scatter_ops *scatter;  /* scans and counts, then */
     const struct wait_transport *waits; /* of blocked clients, then */
+    const struct tracking_nodes_ops *tracking;
     /* The keyspace that it uses was dropped, as far as is known here. */
     bool (*space_gone)(const struct session *s);
     /* Writes that again, which lost against a concurrent write, and replies. */

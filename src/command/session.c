@@ -20,6 +20,7 @@
 #include "command/pubsub/pubsub.h"
 #include "command/relay_ops.h"
 #include "command/stats/monitor.h"
+#include "command/tracking/tracker.h"
 
 /* As in Redis, a client that CLIENT PAUSE holds counts as blocked. */
 static bool counts_as_paused(const struct session *s)
@@ -81,6 +82,7 @@ void session_free(struct session *s)
     multi_discard(s);
     pubsub_leave(s);
     monitor_leave(s);
+    tracker_free(s);
     list_remove(&s->wait_link);
     list_remove(&s->doom_link);
     list_remove(&s->link);
@@ -378,6 +380,7 @@ void session_reset(struct session *s)
     multi_discard(s);
     pubsub_leave(s);
     monitor_leave(s);
+    tracker_stop(s);
     s->db = s->space = 0;
     s->provisional_number = 0;
     s->reply.version = 2;

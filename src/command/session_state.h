@@ -45,6 +45,7 @@ struct request { /* a command taken from the parser */
      * again. */
     bool noted, inner_noted;
     bool shown; /* already sent to monitors */
+    bool begun; /* tracker_begin() has seen it */
 };
 
 struct session_gate {
@@ -121,7 +122,7 @@ struct session {
     uint32_t space; /* the `born` id of the named keyspace in use; 0: db is SELECT's number */
     const struct user *user; /* in front->users; `default` until it logs in */
     bool authenticated;
-    bool unrestricted; /* logged in with all rights, and not audited */
+    bool unrestricted; /* logged in with all rights, not audited, and not tracking */
     bool internal;     /* permit_internal() */
     bool of_etcd_port; /* the server chose its keyspace: permit_etcd_port() */
     /* Decided by a cluster state that may be outdated (unconfirmed.h): */
@@ -152,6 +153,7 @@ struct session {
     bool subscribed;                     /* has at least one subscription */
     bool monitors;                       /* it has sent MONITOR: monitor.h */
     struct list_node monitor_link;
+    struct tracker *tracker; /* tracker.h; NULL: none */
     int fd;
     char peer[SESSION_ADDRESS_BYTES], local[SESSION_ADDRESS_BYTES];
     struct caller caller; /* `user` and `peer`, for its scripts */

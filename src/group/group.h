@@ -77,6 +77,8 @@ void group_delete(struct group_apply *apply, const struct key *key);
 /* Whether this replica proposed the entry, and still leads: of all that apply it one at most did.
  * For what is to happen once. */
 bool group_applies_own(const struct group_apply *apply);
+/* While a command is applied whose proposal waits here: its `writer`. Otherwise 0. */
+uint64_t group_applying_writer(const struct group *g);
 
 /* A key of the group's partition, whatever slot its bytes would have. The same bytes in the same
  * keyspace must not be used in another partition too: rows in memory are found without it. */
@@ -92,7 +94,8 @@ struct group_proposal {
      * ST_AGAIN: leadership is being handed away, ST_NOSPACE: the disk is full; all surely not
      * applied. ST_UNCERTAIN: may be applied or not. */
     void (*done)(struct group_proposal *p, int st, struct slice result);
-    uint64_t stamp; /* of the entry that it was applied with */
+    uint64_t stamp;  /* of the entry that it was applied with */
+    uint64_t writer; /* for group_applying_writer(); not logged */
     /* the group's; index: of the entry, from done() */
     struct list_node link;
     uint64_t index, term;

@@ -321,6 +321,18 @@ bool group_applies_own(const struct group_apply *apply)
     return g->leads && apply->term == raft_term(g->raft);
 }
 
+uint64_t group_applying_writer(const struct group *g)
+{
+    const struct group_apply *apply = g->of->applying;
+    if (apply == NULL || apply->group != g || list_empty(&g->work->waiting))
+        return 0;
+    const struct group_proposal *p =
+        list_entry(list_first(&g->work->waiting), struct group_proposal, link);
+    bool same =
+        p->index == apply->index && p->term == apply->term && p->position == apply->position;
+    return same ? p->writer : 0;
+}
+
 /* Leaders before it applied no entry of a time behind term_after_ms while they led. */
 bool group_led_at(const struct group *g, uint64_t ms)
 {
@@ -424,6 +436,7 @@ static void apply_commands(struct group *g, struct group_apply *apply, struct sl
 {
     struct group_machine *machine = group_machine(g);
     struct buffer *result = &g->of->result;
+    g->of->applying = apply;
     for (uint32_t i = 0; i < end; i++) {
         struct slice command;
         CHECK(command_next(&data, &command) == 0); /* prepare() has seen it */
@@ -434,7 +447,7 @@ static void apply_commands(struct group *g, struct group_apply *apply, struct sl
         machine->apply(machine, apply, command, result);
         if (unlikely(apply->damaged)) {
             result->len = at;
-            return;
+            break;
         }
         struct group_proposal *p = proposal_of(g, apply->index, apply->term, i);
         if (p == NULL) { /* it was not proposed here, so nobody needs the result */
@@ -446,6 +459,7 @@ static void apply_commands(struct group *g, struct group_apply *apply, struct sl
         p->result_at = at;
         p->result_len = result->len - at;
     }
+    g->of->applying = NULL;
 }
 
 /* 0; ST_COLD: not yet, not at all. */

@@ -209,6 +209,7 @@ struct groups {
     bool clock_told;   /* a log line said that it is off */
     struct list_head peers_full;
     struct raft_actions actions;
+    const struct group_apply *applying; /* NULL: no command is being applied */
     struct buffer result;
     struct wire_refusals refusals;
     struct groups_counters counters;

@@ -47,8 +47,6 @@ void machine_gate_close(struct group_apply *apply, const struct machine_opened *
 /* Refuses the keyspace's incarnations below `next`; 0 lifts the seal. */
 void machine_gate_seal(struct group_apply *apply, uint32_t keyspace, uint32_t next);
 bool machine_gate_open(const struct machine_gate *gate, const struct machine_opened *o);
-bool machine_gate_open_one(const struct machine_gate *gate, uint32_t keyspace,
-                           uint32_t incarnation);
 /* Whether the write or lock must wait until the gate has drained. */
 bool machine_gate_holds_back(const struct machine_gate *gate, const struct machine_opened *o);
 void machine_result_held_back(struct buffer *out); /* MACHINE_LOCKED, without a holder */

@@ -70,7 +70,7 @@ static const char ignored_patterns[] =
     /* memory and encodings */
     "active* array-* disable-thp hash-seed jemalloc-* key-memory-* lazyfree-* lfu-* "
     "maxmemory-clients maxmemory-eviction-tenacity maxmemory-samples "
-    "stream-idmp-* tracking-table-max-keys vset-* "
+    "stream-idmp-* vset-* "
     /* the process and its log */
     "*[-_]cpulist acllog-max-len always-show-logo commandlog-* crash-* daemonize dynamic-hz hz "
     "enable-module-command enable-protected-configs extended-redis-compatibility "

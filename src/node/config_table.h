@@ -252,6 +252,10 @@
       LIVE, "texts of scripts that are kept for EVALSHA")                                          \
     X(INT, slowlog_log_slower_than, "slowlog-log-slower-than", NULL, "10000", -1, INT64_MAX, NULL, \
       LIVE, "commands that took longer (microseconds) go to SLOWLOG; -1: none")                    \
+    X(INT, tracking_table_max_keys, "tracking-table-max-keys", NULL, "1000000", 0, INT64_MAX,      \
+      NULL, LIVE,                                                                                  \
+      "keys that CLIENT TRACKING remembers; above that, or above 128 MiB, the oldest are "         \
+      "invalidated. 0: only 128 MiB applies")                                                      \
     X(INT, slowlog_max_len, "slowlog-max-len", NULL, "128", 0, 100000, NULL, LIVE,                 \
       "entries that SLOWLOG keeps")                                                                \
     X(MILLIS, latency_monitor_threshold, "latency-monitor-threshold", NULL, "0", 0, INT32_MAX,     \

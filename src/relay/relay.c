@@ -37,6 +37,7 @@
 #include "route/pubsub_nodes.h"
 #include "route/rpc.h"
 #include "route/script_nodes.h"
+#include "route/tracking_nodes.h"
 #include "wire/version.h"
 
 /* Gathered at most, before it is sent. */
@@ -64,6 +65,8 @@ struct relay *relay_get(struct session *s)
     list_node_init(&y->link);
     gather_begin(&y->gather, &gather_ops, s);
     y->route = route_create(s->front);
+    if (unlikely(s->caller.writer != 0))
+        route_set_writer(y->route, s->caller.writer);
     return y;
 }
 
@@ -582,6 +585,11 @@ static bool message(struct front *f, uint64_t from, const struct raft_message *m
     case MESSAGE_PUBLISH:
         pubsub_nodes_take(f, from, m->publish.body);
         return true;
+    case MESSAGE_TRACK_POLL:
+    case MESSAGE_TRACK_CHANGE:
+    case MESSAGE_TRACK_REPORT:
+        tracking_nodes_message(f, from, m);
+        return true;
     case MESSAGE_SCRIPT_ASK:
     case MESSAGE_SCRIPT_ANSWER:
         script_nodes_message(f, from, m);
@@ -604,6 +612,7 @@ static const struct relay_ops ops = {
     .message = message,
     .gather = &gather_ops,
     .waits = &wait_leaders,
+    .tracking = &tracking_nodes_ops,
     .space_gone = space_gone,
     .scatter = &scatter_partitions,
     .restore = relay_restore,

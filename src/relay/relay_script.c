@@ -62,9 +62,9 @@ static bool fits_lane(const struct session *s, const struct call *c)
     const struct front *f = s->front;
     bool limited = relay_limited_caller(c->caller) != NULL;
     if ((s->request_number != 0 && !types_on(f->reach)) ||
-        (c->caller != NULL && audit_has_data(f)) ||
+        (c->caller != NULL && (audit_has_data(f) || c->caller->reader != 0)) ||
         (limited && (f->users_epoch == 0 || (f->audits & AUDIT_DENIED))))
-        return false; /* it needs MACHINE_ROWS, or this node's audit log or users */
+        return false; /* it needs MACHINE_ROWS, or this node's audit log, users or tracked keys */
     return has_feature(s, WIRE_FEATURE_LANE) || (has_feature(s, WIRE_FEATURE_SCRIPTS) && !limited &&
                                                  c->key_count > 0 && c->db < NODE_DBS);
 }

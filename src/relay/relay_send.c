@@ -1,6 +1,7 @@
 /* Sends what a relay has gathered. Requests take another route if their transaction gave way to a
  * lane, or if their keyspace has spread meanwhile. */
 #include "command/token.h"
+#include "command/tracking/tracker.h"
 #include "command/unconfirmed.h"
 #include "node/timing.h"
 #include "relay/relay_private.h"
@@ -14,6 +15,16 @@ static void touch_new_layout(struct session *s, struct slice request)
     struct machine_opened o;
     CHECK(machine_bytes_open(request, &o)); /* this node encoded it */
     session_touch_all(s, o.dbs);
+}
+
+static bool is_uncertain(const struct relay *y)
+{
+    if (y->txn != NULL)
+        return txn_outcome(y->txn) == TXN_FAILED;
+    for (unsigned i = 0; i < route_count(y->route); i++)
+        if (route_outcome(y->route, i) == ROUTE_UNCERTAIN)
+            return true;
+    return false;
 }
 
 static void answered(struct relay *y)
@@ -30,6 +41,8 @@ static void answered(struct relay *y)
     if (writes > 0)
         recent_add(&recent[RECENT_WRITES], now_us, now_us - y->begin_us, writes);
     relay_timed(y, now_us - y->begin_us);
+    if (unlikely(g->session->caller.writer != 0) && is_uncertain(y))
+        tracker_write_uncertain(g->session);
     if (unlikely(y->scripts > 0))
         relay_scripts_took(y, now_us - y->begin_us);
 }

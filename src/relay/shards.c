@@ -100,9 +100,10 @@ static bool may_travel(const struct session *s, const struct call *c)
     if (c->key_count == 0 || (c->command->flags & stateful) != 0 || s->multi != NULL ||
         s->reply_mode != REPLIES_ON || c->wrap != WRAP_NONE)
         return false;
-    if (unlikely(c->command->flags & CMD_MOVABLE) &&
-        command_asks_for_keys(c->command, c->argv, c->argc))
-        return false; /* it may read any key, so it keeps its place in the pipeline */
+    /* A SORT that may read any key keeps its place in the pipeline. A script tracks keys here. */
+    if (unlikely(c->command->flags & (CMD_MOVABLE | CMD_SCRIPT)) &&
+        (s->caller.reader != 0 || command_asks_for_keys(c->command, c->argv, c->argc)))
+        return false;
     const struct node *node = s->front->node;
     unsigned shard = node_shard_index(node, c->keys[0].key.partition);
     for (int i = 1; i < c->key_count; i++)

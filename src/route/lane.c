@@ -393,6 +393,15 @@ static void on_confirmed(struct group_read *r, int st)
     go(l, false);
 }
 
+/* A batch merges its requests' writes, so NOLOOP may hide them only if all are from one client. */
+static bool is_only_writer(struct lane *l, uint64_t writer)
+{
+    list_foreach (node, &l->running)
+        if (writer == 0 || item_of(node)->batch->writer != writer)
+            return false;
+    return true;
+}
+
 static void batch_propose(struct lane *l, struct group *g, struct slice command)
 {
     struct serve_item *last = item_of(list_last(&l->running)); /* a large item closes its batch */
@@ -409,6 +418,7 @@ static void batch_propose(struct lane *l, struct group *g, struct slice command)
     if (st == ST_NOSPACE && l->batch.need != RESERVE_ADDS)
         reserve_ask(l->front->node);
     l->proposal.done = on_applied;
+    l->proposal.writer = is_only_writer(l, last->batch->writer) ? last->batch->writer : 0;
     if (st == 0)
         st = group_propose(g, &l->proposal, command);
     if (st == 0) {

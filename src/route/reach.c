@@ -14,6 +14,7 @@
 #include "command/access/users_store.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/functions.h"
+#include "command/client_id.h"
 #include "command/front_state.h"
 #include "command/unconfirmed.h"
 #include "group/groups.h"
@@ -36,6 +37,7 @@
 #include "route/serve.h"
 #include "route/serve_backup.h"
 #include "route/serve_wait.h"
+#include "route/tracking_nodes.h"
 #include "route/txn.h"
 #include "store/engine_keyspaces.h"
 #include "wire/version.h"
@@ -164,6 +166,7 @@ static struct reach *reach_create(struct front *f)
     r->survey_last = r->rpc_last;
     rpc_deadline_init(r);
     f->trust = f->group->begins_clustered ? CLUSTER_UNCONFIRMED : CLUSTER_CONFIRMED;
+    client_id_skip_to(&f->group->next_client_id, f->group->member_client_id);
     f->reach = r;
     return r;
 }
@@ -191,6 +194,7 @@ void reach_free(struct front *f)
     pubsub_nodes_free(r);
     pubsub_idle_free(r);
     pubsub_backlog_free(r);
+    tracking_nodes_free(r);
     rpc_free_all(r);
     if (r->timer.armed)
         f->shard->env->ops->timer_cancel(f->shard->env, &r->timer);

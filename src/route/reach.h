@@ -73,6 +73,7 @@ struct reach_part {            /* of a partition that is led here, as to transac
     uint64_t scans_us;         /* one at least since then */
     unsigned lanes_first;      /* lanes that hold back plain writes and LOCKs (lane.h) */
     uint64_t lane_moved_us;    /* a lane last began or finished something */
+    uint64_t lingers_until_us; /* until then, a transaction counts as slow to unlock */
     bool clean;                /* the sweep found nothing, and no step was proposed since */
     struct reach_shown *shown; /* route_shown.c's, of a quorum keyspace; NULL: nothing yet */
 };
@@ -113,7 +114,9 @@ struct reach {
     struct pubsub_backlog *backlog;         /* NULL: nothing waited yet */
     const struct cluster_view *pubsub_view; /* the one looked at, and who lacks the feature in it */
     const char *pubsub_older;
-    struct map64 *surveys; /* struct survey, by id: those that wait */
+    struct map64 *tracking_streams;     /* tracking_nodes.c's, by node; NULL: none */
+    struct tracking_listener *listener; /* the same file's; NULL: none */
+    struct map64 *surveys;              /* struct survey, by id: those that wait */
     uint64_t survey_last;
     struct list_head scripts_sought; /* script_nodes.c's */
     struct list_head batches;        /* struct serve_batch: that run here */

@@ -195,6 +195,11 @@ void route_passes(struct route *r, uint64_t due_us)
     r->last_us = due_us + WORD_US / 2; /* that one waits for our word */
 }
 
+void route_set_writer(struct route *r, uint64_t writer)
+{
+    r->writer = writer;
+}
+
 void route_hurries(struct route *r, uint64_t due_us)
 {
     r->hurry_us = due_us;

@@ -73,6 +73,7 @@ struct route {
     uint64_t due_us;                 /* the deadline */
     uint64_t last_us;                /* the extended deadline, for targets that are responsive */
     uint64_t hurry_us;               /* set by route_hurries(), or 0 */
+    uint64_t writer;                 /* set by route_set_writer(), or 0 */
     unsigned left;                   /* items that have not ended; valid from route_go() on */
     bool apart, raw, stepping, gone; /* gone: freed, but other shards still have parts */
     bool over;                       /* all items have ended, and the owner was notified */

@@ -243,6 +243,7 @@ static bool part_send(struct route_part *part)
         part->batch.items = part->serve;
         part->batch.count = part->count;
         part->batch.apart = r->apart;
+        part->batch.writer = r->writer;
         if (!serve_send(&part->batch, f))
             return false;
         part_collect(part);
@@ -255,6 +256,7 @@ static bool part_send(struct route_part *part)
     for (unsigned n = 0; n < part->count; n++)
         requests[n] = &route_item_of(r, part->items[n])->request;
     struct rpc_terms terms = {.due_us = r->repeats ? 0 : r->due_us,
+                              .writer = r->writer,
                               .pass = part->pass,
                               .queues = r->queues && !part->pass};
     part->owner = (struct rpc_owner){on_answered, on_over};

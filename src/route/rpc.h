@@ -20,6 +20,7 @@ struct rpc_owner {
 };
 struct rpc_terms {
     uint64_t due_us; /* the sender's deadline: no write starts later. 0: none */
+    uint64_t writer; /* route_set_writer() */
     bool pass;       /* the node is to forward the requests to a leader that we can't reach */
     bool queues;     /* a script that arrives in time may queue; the node sends keepalives */
 };

@@ -6,7 +6,7 @@
  *   ASK:    u8 format 1 | u16 n | n x (u16 partition | u8 write + 2 * kind + 16 * level
  *           | u32 length | command)
  * If 8 is added to that u8, the writes that the client has seen (replica/shown.h) precede the
- * command.
+ * command. With WIRE_FEATURE_TRACKING a u64 may follow the items: their writer (acl/caller.h).
  *
  *   ANSWER: u8 format 1 | u16 n | n x (u8 enum serve_outcome | u64 leader | u32 length | result)
  *

@@ -288,8 +288,9 @@ static bool incoming_items(struct incoming *in, struct slice body)
         counts[node_shard_index(node, partition)]++;
         at = slice_make(at.data + ASK_ITEM_HEAD_BYTES + len, at.len - ASK_ITEM_HEAD_BYTES - len);
     }
-    if (at.len != 0)
+    if (at.len != 0 && at.len != sizeof(uint64_t))
         return false;
+    uint64_t writer = at.len != 0 ? bytes_get_u64(at.data) : 0;
     in->body = mem_dup(body.data, body.len);
     in->order = mem_zalloc(in->count * sizeof(*in->order));
     const uint8_t *bytes = in->body;
@@ -305,6 +306,7 @@ static bool incoming_items(struct incoming *in, struct slice body)
             list_node_init(&part->batch.link);
             part->batch.shard = shard;
             part->batch.asker = in->from;
+            part->batch.writer = writer;
             part->batch.items = part->items;
             part->batch.done = part_done;
         }

@@ -295,6 +295,7 @@ static void item_propose(struct serve_item *i, struct group *g, struct slice com
                          enum item_state state)
 {
     i->proposal.done = on_applied;
+    i->proposal.writer = i->batch->writer;
     int st = group_propose(g, &i->proposal, command);
     if (st == 0)
         i->state = (uint8_t)state;

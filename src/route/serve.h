@@ -76,6 +76,7 @@ struct serve_batch {
     uint64_t due_us;  /* no write is begun then or later, and the batch ends: as serve_cancel() */
     uint64_t last_us; /* the same for a script that waits for others (lane.h) */
     uint64_t asker;   /* the node that gets the results; 0: this one */
+    uint64_t writer;  /* route_set_writer() */
     struct buffer results;
     void (*done)(struct serve_batch *b); /* on the shard that sent it; never in serve_send() */
     /* serve_batch.c's */

@@ -71,7 +71,7 @@ static void release(struct txn *t)
         part->sent = false;
     }
     if (count > 0)
-        txn_tail(t->front, &t->id, t->time, TAIL_RELEASES, parts, count);
+        txn_tail(t->front, &t->id, t->time, TAIL_RELEASES, parts, count, 0);
 }
 
 static void fail_text(struct txn *t, const char *text)
@@ -242,7 +242,7 @@ static void committed(struct txn *t)
             parts[count++] = txn_part_of(t, i)->partition;
     if (PLANTED(txn_resolve_forgets) && count > 0)
         count--;
-    txn_tail(t->front, &t->id, t->time, TAIL_COMMITS, parts, count);
+    txn_tail(t->front, &t->id, t->time, TAIL_COMMITS, parts, count, txn_writer(t));
     if (t->broken)
         settle(t, TXN_BROKEN);
     else

@@ -80,7 +80,8 @@ uint16_t txn_partition(const struct txn *t);
 /* Of its scripts, as in struct call; it is copied. */
 void txn_set_caller(struct txn *t, const struct caller *caller);
 const struct caller *txn_caller(const struct txn *t);
-bool txn_rehomed(const struct txn *t); /* one of its keyspaces got another layout meanwhile */
+uint64_t txn_writer(const struct txn *t); /* the caller's, or 0 */
+bool txn_rehomed(const struct txn *t);    /* one of its keyspaces got another layout meanwhile */
 bool txn_apart(const struct txn *t);
 bool txn_is_read(const struct txn *t); /* one MGET, EXISTS or TOUCH */
 void txn_free_all(struct reach *r);

@@ -162,6 +162,11 @@ void txn_set_caller(struct txn *t, const struct caller *caller)
     t->overlay.caller = t->caller = caller_copy(caller);
 }
 
+uint64_t txn_writer(const struct txn *t)
+{
+    return t->caller != NULL ? t->caller->writer : 0;
+}
+
 const struct caller *txn_caller(const struct txn *t)
 {
     return t->caller;

@@ -80,7 +80,7 @@ static void push_back(void *owner)
     if (route_outcome(p->route, 0) == ROUTE_DONE && machine_result(&result, &outcome) == 0 &&
         outcome == MACHINE_DONE && result.len == 1)
         txn_tail(p->front, &p->id, 0, result.data[0] ? TAIL_COMMITS_ONE : TAIL_RELEASES,
-                 &p->partition, 1);
+                 &p->partition, 1, 0);
     push_free(p);
 }
 
@@ -319,6 +319,9 @@ static void look_at(struct sweep *w, const struct engine_row *row)
     if (w->kind == MACHINE_ROW_TXN) {
         struct seen *s = see(w, row->key);
         w->clean = false;
+        if (s == NULL || s->last_us > s->first_us)
+            w->front->reach->parts[w->partition].lingers_until_us =
+                front_now_us(w->front) + UINT64_C(2) * REACH_TXN_SWEEP_US;
         if (s == NULL || s->last_us - s->first_us <= SWEEP_AGE_US ||
             s->last_us - s->pushed_us < SWEEP_AGAIN_US)
             return;
@@ -336,7 +339,7 @@ static void look_at(struct sweep *w, const struct engine_row *row)
     MEM_AUTO uint16_t *list = mem_alloc((count + 1) * sizeof(*list));
     for (unsigned i = 0; i < count; i++)
         list[i] = bytes_get_u16(parts.data + 2 * i);
-    txn_tail(w->front, &txn, time, TAIL_COMMITS, list, count);
+    txn_tail(w->front, &txn, time, TAIL_COMMITS, list, count, 0);
 }
 
 static void on_scanned(struct engine_scan *scan, int st)

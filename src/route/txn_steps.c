@@ -85,6 +85,7 @@ void txn_step_begin(struct txn *t)
     route_apart(t->route);
     route_raw(t->route);
     route_impatient(t->route);
+    route_set_writer(t->route, txn_writer(t));
     for (unsigned i = 0; i < txn_part_count(t); i++)
         txn_part_of(t, i)->asked = false;
 }

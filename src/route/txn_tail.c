@@ -74,7 +74,7 @@ static void on_back(void *owner)
 }
 
 void txn_tail(struct front *f, const struct machine_txn *id, uint64_t time, enum txn_tail_kind kind,
-              const uint16_t *parts, unsigned count)
+              const uint16_t *parts, unsigned count, uint64_t writer)
 {
     struct txn_tail *t = mem_zalloc(sizeof(*t));
     t->front = f;
@@ -84,6 +84,7 @@ void txn_tail(struct front *f, const struct machine_txn *id, uint64_t time, enum
     list_node_init(&t->link);
     list_push_back(&f->reach->tails, &t->link);
     t->route = route_create(f);
+    route_set_writer(t->route, writer);
     route_apart(t->route);
     route_raw(t->route);
     route_repeats(t->route);

@@ -16,5 +16,5 @@ enum txn_tail_kind {
     TAIL_COMMITS_ONE,
 };
 void txn_tail(struct front *f, const struct machine_txn *id, uint64_t time, enum txn_tail_kind kind,
-              const uint16_t *parts, unsigned count);
+              const uint16_t *parts, unsigned count, uint64_t writer);
 void txn_tail_free_all(struct reach *r);

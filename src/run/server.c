@@ -241,6 +241,7 @@ static int shards_make(struct server *server, char error[CONFIG_ERROR_BYTES])
     int st = executor_create(server->sizes.io_threads, FLUSH_THREADS, &server->shared.executor);
     handlers_register();
     server->fronts = front_group_create(server->shared.node);
+    server->fronts->member_client_id = client_id_of_member(os_random());
     if (settings_one_redis(server->shared.node->settings))
         server->fronts->next_client_id = client_id_first(server->dir.identity.node_id, os_random());
     shards_install(server->fronts);

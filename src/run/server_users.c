@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "command/access/users_store.h"
+#include "command/client_id.h"
 #include "command/front_state.h"
 #include "host/disk_posix.h"
 #include "host/file_read.h"
@@ -187,6 +188,8 @@ int server_users_load(struct server *server, char error[CONFIG_ERROR_BYTES])
     if (st < 0)
         return st;
     server->fronts->begins_clustered = !server_begins_alone(server);
+    if (server->fronts->begins_clustered)
+        client_id_skip_to(&server->fronts->next_client_id, server->fronts->member_client_id);
     st = server->durable ? load_stored(server) : 0;
     if (named != NULL && !server->durable)
         be_users(server, users_ref(named));

@@ -135,6 +135,8 @@ struct engine_expiry {
                  uint64_t put_stamp);
     /* By the clock it is over, but not by its partition's judge_ms. true: that moves on soon. */
     bool (*late)(struct engine_expiry *x, const struct key *key, uint64_t expire_ms);
+    /* A record that has yet to expire leaves the cache, so `over` may never come. May be NULL. */
+    void (*leaves)(struct engine_expiry *x, const struct key *key);
 };
 void engine_expiry_watch(struct engine *e, struct engine_expiry *x); /* NULL: nobody */
 

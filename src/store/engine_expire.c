@@ -1,9 +1,16 @@
 /* Active expiry: each turn scans a part of the table for expired records. */
 #include "store/engine_private.h"
 
+static void on_leaves(void *ctx, const struct key *key)
+{
+    struct engine_expiry *x = ctx;
+    x->leaves(x, key);
+}
+
 void engine_expiry_watch(struct engine *e, struct engine_expiry *x)
 {
     e->expiry = x;
+    table_watch_expiring(e->table, x != NULL && x->leaves != NULL ? on_leaves : NULL, x);
     table_expire_within(e->table, x != NULL ? ENGINE_EXPIRY_WATCHED_MS : TABLE_EXPIRE_WITHIN_MS);
 }
 

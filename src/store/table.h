@@ -91,6 +91,10 @@ int table_find_active(struct table *t, const struct key *key, struct record *ret
 typedef void table_replaced(void *ctx, const struct key *key, struct slice value,
                             const struct record *next);
 void table_watch_typed(struct table *t, table_replaced *replaced, void *ctx); /* NULL: nobody */
+/* Told of each record that leaves the cache before table_expire() has reported its expiry. Must not
+ * call the table. */
+typedef void table_leaves(void *ctx, const struct key *key);
+void table_watch_expiring(struct table *t, table_leaves *leaves, void *ctx); /* NULL: nobody */
 
 /* Caches what the tier holds: a record, or NULL for nothing. False, and nothing done, when the key
  * is known. One that had expired by the last table_expire() counts as reported. */

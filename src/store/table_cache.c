@@ -114,6 +114,12 @@ bool table_cache_room(const struct table *t, uint64_t bytes)
     return t->small.bytes + t->main.bytes + CHUNK_BYTES + bytes <= t->cache_bytes;
 }
 
+void table_watch_expiring(struct table *t, table_leaves *leaves, void *ctx)
+{
+    t->leaves = leaves;
+    t->leaves_ctx = ctx;
+}
+
 static void row_evict(struct table *t, struct row *r)
 {
     struct key key = row_key_view(t, r);
@@ -122,6 +128,8 @@ static void row_evict(struct table *t, struct row *r)
     ghost_add(t, key.hash);
     if (t->evicted != NULL && !(r->flags & ROW_ABSENT))
         hash_filter_add(t->evicted, key.hash);
+    if (unlikely(t->leaves != NULL) && (r->flags & RECORD_EXPIRES) && !(r->meta & ROW_TOLD))
+        t->leaves(t->leaves_ctx, &key);
     table_forget(t, key.hash, &place);
     t->counted.evictions++;
 }

@@ -181,6 +181,8 @@ struct table {
     uint32_t evict_offset, compact_offset;
     uint64_t debt_rows; /* rows appended since the last step */
     struct hash_filter *evicted;
+    table_leaves *leaves;
+    void *leaves_ctx;
     struct ghost *ghosts;
     uint64_t ghost_mask;
     uint32_t ghost_time;

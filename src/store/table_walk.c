@@ -92,6 +92,11 @@ static void chunk_expire_next(struct table *t, struct chunk *c)
 
 void table_expire_within(struct table *t, uint32_t ms)
 {
+    for (uint32_t i = 0; ms < t->expire_wait_max_ms && i < t->chunk_count; i++) {
+        struct chunk *c = t->chunks[i]; /* it may have been put off by the longer wait */
+        if (c->expire_ms != EXPIRE_NEVER && c->expire_ms > t->expire_wait_max_ms)
+            c->expire_ms -= t->expire_wait_max_ms;
+    }
     t->expire_wait_max_ms = ms;
 }
 

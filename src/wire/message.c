@@ -333,6 +333,21 @@ static enum wire_refusal check_publish(const struct raft_message *m)
     return FINE; /* route/pubsub_nodes.c reads the body */
 }
 
+static enum wire_refusal check_track_poll(const struct raft_message *m)
+{
+    return FINE;
+}
+
+static enum wire_refusal check_track_change(const struct raft_message *m)
+{
+    return FINE;
+}
+
+static enum wire_refusal check_track_report(const struct raft_message *m)
+{
+    return FINE; /* route/tracking_nodes.c reads the partitions */
+}
+
 static enum wire_refusal check_script_ask(const struct raft_message *m)
 {
     bool known = m->script_ask.ask >= SCRIPT_ASK_TEXT && m->script_ask.ask <= SCRIPT_ASK_FLUSH;

@@ -8,6 +8,7 @@
 #include "command/access/audit.h"
 #include "command/pubsub/pubsub.h"
 #include "command/sentinel.h"
+#include "command/tracking/tracker.h"
 #include "command/unconfirmed.h"
 #include "node/config.h"
 
@@ -200,13 +201,23 @@ bool permit_is_open(const struct front *f)
     return is_open(f, f->users->preset);
 }
 
+void permit_choose_path(struct session *s)
+{
+    s->unrestricted = s->authenticated && s->user->unrestricted &&
+                      !(s->front->audits & AUDIT_COMMANDS) && !tracker_options(s).on;
+}
+
 static void be(struct session *s, const struct user *u, bool authenticated)
 {
+    bool other = u != s->user;
     s->user = u;
-    s->caller = (struct caller){.user = u, .peer = s->peer};
+    s->caller.user = u;
+    s->caller.peer = s->peer;
     s->authenticated = authenticated;
     s->internal = false;
-    s->unrestricted = authenticated && u->unrestricted && !(s->front->audits & AUDIT_COMMANDS);
+    permit_choose_path(s);
+    if (other)
+        tracker_user_changed(s);
 }
 
 void permit_begin(struct session *s, bool authenticated)

@@ -10,7 +10,7 @@
  *
  * Each shard has its own snapshot of the users. A change applies from the next command on. A user
  * with all rights skips the checks (session->unrestricted), unless commands are audited
- * (audit.h). */
+ * (audit.h) or the session tracks keys. */
 #pragma once
 
 #include "acl/users.h"
@@ -42,6 +42,7 @@ const char *permit_called(const struct call *outer, struct audit_calls *calls,
  * password. */
 void permit_begin(struct session *s, bool authenticated);
 void permit_login(struct session *s, const struct user *u);
+void permit_choose_path(struct session *s); /* updates s->unrestricted */
 /* Creates a user with all rights, outside the node's user list. Release it with user_unref(). */
 struct user *permit_almighty(const char *name);
 /* Marks the session as the server's own, with a user from permit_almighty(). It is not audited. */

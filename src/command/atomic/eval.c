@@ -196,6 +196,7 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     struct eval_run context = {.eval = e,
                                .script = e->script,
                                .rows = rows,
+                               .untracked = c,
                                .now_ms = c->now_ms,
                                .db = c->db,
                                .read_only = (kind & EVAL_READ_ONLY) != 0,

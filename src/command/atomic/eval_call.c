@@ -9,6 +9,7 @@
 #include "command/atomic/eval_private.h"
 #include "command/dispatch.h"
 #include "command/pubsub/pubsub.h"
+#include "command/tracking/tracker.h"
 #include "ring/slot.h"
 
 /* How long a run continues after a missed row, only to discover other rows that it needs: a
@@ -292,6 +293,18 @@ static int call_refused(struct eval_run *run, struct slice *ret_reply)
     return 0;
 }
 
+/* In Redis 7.0, the first read also tracks all keys that the script has declared. */
+static void track_read(struct eval_run *run, const struct call *sub)
+{
+    uint64_t reader = run->rows->outer->caller->reader;
+    if (!(sub->command->flags & CMD_READONLY))
+        return;
+    tracker_script_read(reader, sub, run->rows->missed);
+    if (run->untracked != NULL && !call_redis_74(sub))
+        tracker_script_read(reader, run->untracked, run->rows->missed);
+    run->untracked = NULL;
+}
+
 static int on_call(void *context, const struct script_call *call, struct slice *ret_reply)
 {
     struct eval_run *run = context;
@@ -334,6 +347,8 @@ static int on_call(void *context, const struct script_call *call, struct slice *
     *ret_reply = why == NULL ? call_reply(run, &sub) : error_reply(e, why);
     if (overlay_rows_refused(run->rows))
         return call_refused(run, ret_reply);
+    if (unlikely(outer->caller != NULL) && outer->caller->reader != 0 && why == NULL)
+        track_read(run, &sub);
     if (run->guesses > 0 && run->rows->missed && is_null(*ret_reply)) {
         run->guesses--;
         *ret_reply = slice_str("$1\r\n0\r\n");

@@ -46,7 +46,8 @@ struct eval_run { /* the context of the interpreter's callbacks */
     uint64_t run_begin_ns; /* start time of this run */
     unsigned db;
     bool read_only, allows_oom, admitted, hurried;
-    unsigned guesses; /* how many more missed rows read as 0 instead of absent */
+    const struct call *untracked; /* the script's own call, until CLIENT TRACKING sees a read */
+    unsigned guesses;             /* how many more missed rows read as 0 instead of absent */
 };
 
 struct eval *eval_of(struct front *f); /* creates it on first use */

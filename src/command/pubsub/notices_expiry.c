@@ -8,9 +8,12 @@
  *   a quorum keyspace  the first owner that was up at that time, and still is (quorum_first_at())
  *
  * A group's rows expire by the time in its log, which does not advance without writes. So while
- * the event is enabled, the leader appends an entry to advance the time. */
+ * the event is enabled, the leader appends an entry to advance the time.
+ *
+ * Client tracking learns of expired keys here, too. */
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
+#include "command/tracking/tracking.h"
 #include "group/groups.h"
 #include "group/quorums.h"
 
@@ -37,6 +40,8 @@ static void on_over(struct engine_expiry *x, const struct key *key, uint64_t exp
                     uint64_t put_stamp)
 {
     struct front *f = front_of(x);
+    if (f->tracks && put_stamp == 0)
+        tracking_key_expired(f, key);
     const struct group *g = group_of(f, key->partition);
     uint64_t now_ms = g != NULL && put_stamp != 0 ? hlc_wall_ms(put_stamp) : f->shard->now_ms;
     if (expire_ms > now_ms || key->keyspace >= ROW_KEYSPACE_OWN_FIRST || node_loading(f->node))
@@ -45,18 +50,26 @@ static void on_over(struct engine_expiry *x, const struct key *key, uint64_t exp
                  : cluster_view_clustered(f->shard->view)
                      ? was_first_owner(f, key->partition, expire_ms)
                      : expire_ms > f->born_ms;
-    if (tells)
+    if (tells && f->expired_events)
         notices_event(&f->notices, EVENT_EXPIRED, key);
 }
 
 static bool on_late(struct engine_expiry *x, const struct key *key, uint64_t expire_ms)
 {
     struct group *g = group_of(front_of(x), key->partition);
-    return g != NULL && key->keyspace < ROW_KEYSPACE_OWN_FIRST && group_time_comes(g, expire_ms);
+    return g != NULL && key->keyspace < ROW_KEYSPACE_OWN_FIRST &&
+           (group_time_comes(g, expire_ms) || front_of(x)->tracks); /* it may lead by then */
+}
+
+static void on_leaves(struct engine_expiry *x, const struct key *key)
+{
+    if (front_of(x)->tracks)
+        tracking_key_expired(front_of(x), key);
 }
 
 void notices_expiry_watch(struct front *f, bool wanted)
 {
-    f->expiry = (struct engine_expiry){.over = on_over, .late = on_late};
-    engine_expiry_watch(f->shard->engine, wanted ? &f->expiry : NULL);
+    f->expiry = (struct engine_expiry){.over = on_over, .late = on_late, .leaves = on_leaves};
+    f->expired_events = wanted;
+    engine_expiry_watch(f->shard->engine, wanted || f->tracks ? &f->expiry : NULL);
 }

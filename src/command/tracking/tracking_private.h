@@ -1,0 +1,83 @@
+/* What the files of this folder share. */
+#pragma once
+
+#include "command/tracking/tracked_keys.h"
+#include "command/tracking/tracker.h"
+#include "command/tracking/tracking.h"
+
+enum mail_kind {
+    MAIL_CHANGE,     /* of the key in `bytes`, by the writer `from` */
+    MAIL_REDIRECTED, /* messages of the client `from`, on from_shard, for the client `to` */
+    MAIL_BROKEN,     /* the answer to that, if its receiver is gone */
+    MAIL_NODES,      /* tracking_forward() */
+};
+
+struct mail {
+    struct mail *next;
+    enum mail_kind kind;
+    unsigned from_shard;
+    uint64_t from, to;
+    struct slice bytes;
+};
+
+struct tracking { /* one per shard */
+    struct front *front;
+    struct tracked_keys keys;
+    struct map64 *trackers; /* by client id */
+    struct list_head bcast; /* trackers in BCAST mode */
+    struct list_head busy;  /* trackers with held or queued invalidations */
+    unsigned clients;       /* trackers that are on */
+    struct env_timer timer;
+    uint64_t overdue_us; /* when silent leaders last caused all keys to be invalidated */
+
+    uint32_t incarnations[NODE_SPACES]; /* as of these two: */
+    uint64_t spaces_version, view_serial;
+
+    /* tracking_source.c's; a borrower of the shard uses them too */
+    struct shard_watcher watcher;
+    uint64_t announced_hash; /* of a key whose next put was announced already; 0: none */
+
+    /* All from here on is atomic. */
+    bool has_bcast;
+    struct mail *inbox; /* the newest first */
+    uint64_t inbox_bytes;
+    bool overflowed, doubted;
+    bool rung; /* `bell` is in the shard's mailbox */
+    struct env_task bell;
+};
+
+static inline uint64_t tracking_hash(const struct front *f, struct slice key)
+{
+    return hash_bytes(f->node->hash_seed, key.data, key.len);
+}
+
+/* --- tracking.c --- */
+
+/* These two are safe on any shard's thread. */
+void tracking_mail(struct front *f, unsigned shard, struct mail mail); /* copies mail.bytes */
+void tracking_ring(struct front *f, unsigned shard);                   /* wakes it, for a turn */
+/* Turns all that the shard can know of into held invalidations. */
+void tracking_catch_up(struct tracking *g);
+/* Invalidates up to `most` old keys while the node tracks too many. Returns whether it still does.
+ */
+bool tracking_trim(struct tracking *g, unsigned most);
+
+/* --- tracking_source.c --- */
+
+void tracking_source_watch(struct tracking *g, bool on);
+uint64_t tracking_writer(const struct front *f, uint64_t client);
+/* The writer whose changes NOLOOP hides from this client. */
+static inline uint64_t tracker_writer(const struct tracker *t)
+{
+    return tracking_writer(t->session->front, t->session->id) + t->uncertain_writes;
+}
+
+/* --- tracker_output.c --- */
+
+void tracker_invalidate(struct tracker *t, struct slice key);
+void tracker_invalidate_all(struct tracker *t);
+void tracker_queue_all(struct tracker *t); /* the same for a receiver, without holding it */
+void tracker_take_mail(struct tracking *g, const struct mail *mail);
+void tracker_release(struct tracker *t); /* passes on what is held, due or not */
+/* Passes on and writes what is due. Returns true if it should be called again very soon. */
+bool tracker_flush(struct tracker *t);
