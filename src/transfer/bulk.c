@@ -32,7 +32,7 @@ struct bulk {
     struct head head;
     uint8_t token[TOKEN_BYTES];
     uint64_t expire_ms; /* from the keyspace's TTL; 0: none */
-    uint64_t asked_ms;
+    uint64_t deleted_ms, asked_ms;
     struct spool spools[TREES];
     struct tree_load load;
     struct part_maker replayed;
@@ -146,7 +146,8 @@ static void send_trees(struct bulk *b)
     if (b->status == 0)
         b->status = sink_finish(b->sink, b->failure);
     b->head.next_node = b->head.nodes + 1;
-    send_head(b, &b->head, b->expire_ms, NULL);
+    uint64_t absent_ms = now_ms() - b->deleted_ms; /* does not count against the TTL */
+    send_head(b, &b->head, b->expire_ms != 0 ? b->expire_ms + absent_ms : 0, NULL);
 }
 
 /* --- if TMPDIR is unusable --- */
@@ -278,6 +279,7 @@ static bool take_over(struct bulk *b)
     b->unavailable = limits_learn(b->client).value_bytes_max < 3 * ROW_BYTES_MAX || !open_spools(b);
     if (b->unavailable)
         return false;
+    b->deleted_ms = now_ms();
     send_head(b, &any, 1, &deleted);
     b->unavailable = client_error_is(&deleted, "ERR") || client_error_is(&deleted, "NOPERM");
     return !b->unavailable; /* after any other error, such as a timeout, the key may be gone */
