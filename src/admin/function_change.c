@@ -2,7 +2,8 @@
  *
  * A standalone node applies and logs the change with all shards held. In a cluster:
  *
- *   1. The change is tried on a copy, so that a refused one switches no feature on.
+ *   1. The change is tried on a copy, so that a refused one switches no feature on. One that
+ *      alters nothing ends here too, unless steps 3 and 4 of the last change may be under way.
  *   2. The cluster log switches WIRE_FEATURE_FUNCTIONS on, and applies the change.
  *   3. The new state is sent to all members.
  *   4. If one does not confirm it, the reply waits for its lease (route/libraries_lease.h). */
@@ -11,16 +12,18 @@
 #include "admin/cluster_change.h"
 #include "base/mem.h"
 #include "call/handlers.h"
+#include "cluster/cluster_libraries.h"
 #include "cluster/cluster_spread.h"
 #include "command/admin.h"
 #include "command/atomic/functions.h"
 #include "command/pending.h"
 #include "node/node_libraries.h"
+#include "node/timing.h"
 #include "route/libraries_lease.h"
 #include "wire/version.h"
 
-#define LEASE_SPARE_US 100000 /* for clocks of different speed, and views on their way to shards \
-                               */
+/* With a margin for clocks of different speed, and for views on their way to shards. */
+#define LEASE_WAIT_US (LIBRARIES_LEASE_US + 100000)
 
 static void reply_result(struct call *c, int st, const char *error)
 {
@@ -78,12 +81,13 @@ static void on_spread(struct cluster_spread *spread)
         free(w);
         return;
     }
-    uint64_t epoch, wait_us = spread->left_count > 0 ? LIBRARIES_LEASE_US + LEASE_SPARE_US : 0;
-    const struct ring_set *voters = cluster_state_voters(c->shard->view->state, &epoch);
+    uint64_t epoch, wait_us = spread->left_count > 0 ? LEASE_WAIT_US : 0;
+    const struct cluster_state *state = c->shard->view->state;
+    const struct ring_set *voters = cluster_state_voters(state, &epoch);
     unsigned missing = 0;
     for (unsigned i = 0; i < spread->left_count; i++)
         missing += ring_set_has_node(voters, spread->left[i]);
-    w->uncertain = 2 * missing > voters->count || functions_epoch(c->front) < w->epoch;
+    w->uncertain = 2 * missing > voters->count || cluster_state_epoch(state) < w->epoch;
     c->shard->env->ops->timer(c->shard->env, &w->timer, front_now_us(c->front) + wait_us);
 }
 
@@ -102,9 +106,15 @@ static void on_applied(struct call *c, const struct cluster_result *result)
     cluster_spread(c->shard, &w->spread, w->epoch);
 }
 
+static struct cluster_libraries request_of(const struct call *c, struct slice change)
+{
+    return (struct cluster_libraries){cluster_look_shown(c) ? c->shard->view->self : 0, change};
+}
+
 static void propose(struct call *c, struct slice change)
 {
-    const struct cluster_command command = {.code = CLUSTER_LIBRARIES, .libraries = {change}};
+    struct cluster_command command = {.code = CLUSTER_LIBRARIES,
+                                      .libraries = request_of(c, change)};
     cluster_change_judged(c, &command, on_applied);
 }
 
@@ -121,13 +131,17 @@ static void change_in_cluster(struct call *c, struct slice change)
 {
     const struct cluster_command feature = {.code = CLUSTER_FEATURE,
                                             .feature = {.feature = WIRE_FEATURE_FUNCTIONS}};
-    bool on = cluster_state_features(c->shard->view->state) >> WIRE_FEATURE_FUNCTIONS & 1;
+    const struct cluster_state *state = c->shard->view->state;
+    const struct cluster_libraries request = request_of(c, change);
+    bool on = cluster_state_features(state) >> WIRE_FEATURE_FUNCTIONS & 1;
+    bool settled =
+        functions_age_us(c->front) > timing_wait_us(c->node, CLUSTER_SPREAD_US) + LEASE_WAIT_US;
     BUFFER_AUTO struct buffer copy = {0};
     char error[LIBRARIES_ERROR_BYTES];
     buffer_append_slice(&copy, functions_libraries(c->front));
-    bool was_empty = copy.len == 0;
     int st = libraries_apply(&copy, change, error);
-    if (st < 0 || (was_empty && copy.len == 0 && (!on || c->in_exec)))
+    bool same = slice_equal(buffer_slice(&copy), functions_libraries(c->front));
+    if (st < 0 ? !cluster_libraries_may_repeat(state, &request) : same && (settled || c->in_exec))
         reply_result(c, st, error);
     else if (c->in_exec)
         reply_error(c, "ERR libraries can't be changed by a transaction in a cluster");

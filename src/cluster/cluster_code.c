@@ -16,6 +16,7 @@
  *   u16 n | n x setting    ascending by name:  text name | text value
  *   u64 users' epoch | u32 length | users    from format 3 on: cluster/cluster_users.c
  *   u64 libraries' epoch | u32 length | libraries    if STATE_LIBRARIES is added to the format
+ *             | u32 length | senders    cluster/cluster_libraries.h
  *   map                    the rest: ring/map_code.h
  *   text: u16 length | bytes
  *
@@ -159,6 +160,8 @@ void cluster_state_encode(struct buffer *out, const struct cluster_state *s)
         buffer_append_u64(out, s->libraries_epoch);
         buffer_append_u32(out, (uint32_t)s->libraries.len);
         buffer_append_slice(out, buffer_slice(&s->libraries));
+        buffer_append_u32(out, (uint32_t)s->library_senders.len);
+        buffer_append_slice(out, buffer_slice(&s->library_senders));
     }
     ring_map_encode(out, s->map);
 }
@@ -287,6 +290,7 @@ static void get_libraries(struct reader *r, struct cluster_state *s)
     r->failed |= s->libraries_epoch == 0 || !libraries_valid(set);
     if (!r->failed)
         buffer_append_slice(&s->libraries, set);
+    buffer_append_slice(&s->library_senders, reader_bytes(r));
 }
 
 static int get_founded(struct reader *r, struct cluster_state *s, uint8_t format, bool libraries)

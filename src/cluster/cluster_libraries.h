@@ -1,6 +1,11 @@
 /* The cluster's function libraries (node/libraries.h). They are part of its state, so every member
  * gets them, also one that joins later or was away. route/libraries_lease.h keeps a node from using
- * outdated ones. */
+ * outdated ones.
+ *
+ * Clients of a Redis Cluster send a change to every primary, and fail if one refuses it. So each
+ * other node may repeat a change once, while it is in effect. The state has the latest senders:
+ *
+ *   senders:  n x (u64 hash of the change | u64 node), oldest first; node 0: it was applied */
 #pragma once
 
 #include "cluster/cluster_state.h"
@@ -10,6 +15,9 @@ struct node;
 /* The epoch of their last change; 0: there was none. */
 uint64_t cluster_libraries_epoch(const struct cluster_state *s);
 struct slice cluster_libraries(const struct cluster_state *s);
+
+/* Whether a change that libraries_apply() refuses is accepted as such a repeat. */
+bool cluster_libraries_may_repeat(const struct cluster_state *s, const struct cluster_libraries *c);
 
 /* Raises node->libraries_epoch to that of a state, before the state is published or confirmed to
  * other nodes. Only the cluster's shard calls this. */

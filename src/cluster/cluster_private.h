@@ -15,7 +15,7 @@ struct cluster_state {
     uint64_t users_epoch;   /* 0: there are none */
     struct buffer users;    /* cluster_users.c's */
     uint64_t libraries_epoch;
-    struct buffer libraries; /* cluster_libraries.h */
+    struct buffer libraries, library_senders; /* cluster_libraries.h */
     unsigned member_count, keyspace_count, setting_count;
     struct cluster_keyspace keyspaces[CLUSTER_KEYSPACES_MAX]; /* ascending by id */
     /* With room for just as many as there are, as in struct ring_map. */

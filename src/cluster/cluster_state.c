@@ -25,6 +25,7 @@ void cluster_state_free(struct cluster_state *s)
     ring_map_free(s->map);
     buffer_free(&s->users);
     buffer_free(&s->libraries);
+    buffer_free(&s->library_senders);
     free(s->members);
     free(s->settings);
     free(s);

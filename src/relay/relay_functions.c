@@ -2,6 +2,7 @@
  * its libraries are current (route/libraries_lease.h). After that FCALL is routed as any script. */
 #include "command/atomic/functions.h"
 #include "command/atomic/multi.h"
+#include "node/node_libraries.h"
 #include "node/timing.h"
 #include "relay/relay_private.h"
 #include "wire/version.h"
@@ -28,6 +29,14 @@ static bool runs(const struct session *s, const struct command *cmd,
     return false;
 }
 
+/* The view lacks the feature at first while a standalone node's libraries enter its new cluster, or
+ * while the state with the first library is on its way to this shard. */
+static bool may_have_libraries(const struct front *f)
+{
+    return (f->reach->features >> WIRE_FEATURE_FUNCTIONS & 1) || f->node->libraries.len > 0 ||
+           node_libraries_in_cluster(f->node);
+}
+
 static enum verdict refuse(struct session *s, struct call *c, const char *text)
 {
     if (gather_first(s))
@@ -45,7 +54,7 @@ enum verdict relay_functions_admit(struct session *s, struct call *c)
     struct reach *r = s->front->reach;
     if (likely(!runs(s, c->command, uses_libraries)) || r->view->removed)
         return VERDICT_RUN;
-    if (!(r->features >> WIRE_FEATURE_FUNCTIONS & 1)) /* so there are none */
+    if (!may_have_libraries(s->front))
         return runs(s, c->command, functions_calls) ? refuse(s, c, FUNCTIONS_NOT_FOUND_TEXT)
                                                     : VERDICT_RUN;
     uint64_t now_us = r->looked_us; /* taken after the command was received */

@@ -19,13 +19,13 @@ static bool has_answered(const struct reach *r, uint64_t node)
     return node == r->self || cluster_nodes_has(&r->lease.answered, node);
 }
 
-static bool has_majority(const struct reach *r)
+static bool is_complete(const struct reach *r)
 {
     const struct ring_set *voters = voters_of(r);
     unsigned answers = 0;
     for (unsigned i = 0; i < voters->count; i++)
         answers += has_answered(r, voters->list[i].node);
-    return 2 * answers > voters->count;
+    return 2 * answers > voters->count && cluster_state_epoch(r->view->state) >= r->lease.epoch;
 }
 
 void libraries_lease_answered(struct reach *r, uint64_t node, uint64_t id)
@@ -42,10 +42,11 @@ static void renew(struct reach *r, uint64_t now_us)
 {
     struct libraries_lease *l = &r->lease;
     const struct ring_set *voters = voters_of(r);
-    if (l->begin_us == 0 || now_us > l->begin_us + timing_command_us(r->front->node))
+    if (l->begin_us == 0 ||
+        (!is_complete(r) && now_us > l->begin_us + timing_command_us(r->front->node)))
         *l = (struct libraries_lease){
             .until_us = l->until_us, .begin_us = now_us, .after_id = r->rpc_last};
-    if (has_majority(r) && cluster_state_epoch(r->view->state) >= l->epoch) {
+    if (is_complete(r)) {
         *l = (struct libraries_lease){.until_us = l->begin_us + LIBRARIES_LEASE_US};
     } else if (l->pinged_us == 0 || now_us >= l->pinged_us + PING_US) {
         l->pinged_us = now_us;

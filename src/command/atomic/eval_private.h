@@ -21,6 +21,7 @@ struct eval {
     struct functions *functions; /* NULL until an FCALL needs it */
     struct buffer libraries;     /* as a rehearsal has changed them, if `rehearses_libraries` */
     bool rehearses_libraries;
+    uint64_t libraries_epoch, libraries_since_us; /* see functions_follow() */
     struct overlay *overlay;
     struct reply called; /* the reply of the command that the script called */
     struct buffer contiguous, scratch, keys, reply;

@@ -17,7 +17,6 @@ struct position {
 };
 
 struct functions {
-    uint64_t epoch;
     struct script *script;
     struct map *index; /* folded name -> one of `positions` */
     struct buffer folded;
@@ -63,7 +62,6 @@ static struct functions *functions_create(struct front *f, struct slice set)
     uint64_t count;
     libraries_count(set, &count);
     struct functions *all = mem_zalloc(sizeof(*all) + count * sizeof(all->positions[0]));
-    all->epoch = functions_epoch(f);
     all->script = functions_interpreter(f);
     all->index = map_create(f->node->hash_seed);
     struct position *next = all->positions;
@@ -92,9 +90,18 @@ void functions_forget(struct front *f)
 
 void functions_follow(struct front *f)
 {
-    const struct functions *all = f->eval != NULL ? f->eval->functions : NULL;
-    if (all != NULL && all->epoch != functions_epoch(f))
-        functions_forget(f);
+    uint64_t epoch = functions_epoch(f);
+    if (epoch == 0 || eval_of(f)->libraries_epoch == epoch)
+        return;
+    f->eval->libraries_epoch = epoch;
+    f->eval->libraries_since_us = front_now_us(f);
+    functions_forget(f);
+}
+
+uint64_t functions_age_us(struct front *f)
+{
+    functions_follow(f);
+    return functions_epoch(f) != 0 ? front_now_us(f) - f->eval->libraries_since_us : UINT64_MAX;
 }
 
 uint64_t functions_memory_bytes(const struct eval *e)

@@ -23,12 +23,14 @@ static inline bool functions_changes(const struct command *cmd)
 /* The set of libraries. It is valid until the command ends, waits, or changes it. */
 struct slice functions_libraries(const struct front *f);
 uint64_t functions_epoch(const struct front *f); /* of that set in the cluster log, or 0 */
+/* For how long this shard has had that epoch; UINT64_MAX for 0. */
+uint64_t functions_age_us(struct front *f);
 /* Appends the payload of FUNCTION DUMP. */
 void functions_dump(struct slice set, struct buffer *out);
 
 /* Frees the shard's index and compiled code. Call after a standalone node's libraries change. */
 void functions_forget(struct front *f);
-/* Does so if the view has other libraries. */
+/* Calls functions_forget() if the view has other libraries than at the last call. */
 void functions_follow(struct front *f);
 
 /* --- functions_load.c --- */
