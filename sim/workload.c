@@ -43,6 +43,7 @@ const struct workload *const workloads[] = {
     &workload_reshard,
     &workload_reshard_drills,
     &workload_tracking,
+    &workload_deferred,
     NULL,
 };
 

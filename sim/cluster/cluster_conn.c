@@ -138,6 +138,8 @@ static void read_some(struct cluster_conn *c)
 bool cluster_conns_run(struct cluster_host *h)
 {
     bool more = false;
+    for (unsigned i = 0; i < h->shards; i++)
+        shard_defer_begin(h->parts[i].shard);
     list_foreach (node, &h->conns) {
         struct cluster_conn *c = list_entry(node, struct cluster_conn, link);
         if (!c->runnable)
@@ -152,6 +154,8 @@ bool cluster_conns_run(struct cluster_host *h)
         c->runnable |= c->state == SESSION_MORE || (c->state == SESSION_IDLE && c->in.len > 0);
         more |= c->runnable;
     }
+    for (unsigned i = 0; i < h->shards; i++)
+        shard_defer_end(h->parts[i].shard);
     return more;
 }
 

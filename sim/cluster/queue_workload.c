@@ -4,6 +4,7 @@
  * The workload `etcd` is the same run with the clients of etcd_clients.h instead.
  * So is `limits`, with those of limits_clients.h, and with nodes that use CPU time.
  * So is `home`, with those of home_clients.h, and `atomic`, with those of atomic_clients.h.
+ * The workload `deferred` is `queue` on a standalone node, plus the clients of deferred_client.h.
  *
  * After the faults the clients go through the phases of queue_client.h. Then the stored rows must
  * pass cluster_trees.h, or the run fails as `trees`.
@@ -18,6 +19,7 @@
 #include "sim/cluster/atomic_clients.h"
 #include "sim/cluster/cluster_damage.h"
 #include "sim/cluster/cluster_trees.h"
+#include "sim/cluster/deferred_client.h"
 #include "sim/cluster/etcd_clients.h"
 #include "sim/cluster/feed_clients.h"
 #include "sim/cluster/home_clients.h"
@@ -42,6 +44,8 @@ struct run {
     struct queue_scene scene;
     struct queue_jobs *jobs;
     struct queue_bulk bulks[2];
+    struct deferred_client piped[3];
+    unsigned piped_count;
     struct queue_serial *serial;
     struct etcd_clients *etcd;     /* NULL except in the workload `etcd` */
     struct feed_clients *feed;     /* NULL except in the workload `feed` */
@@ -113,6 +117,13 @@ static void begin_queue(struct run *r)
         queue_bulk_begin(&r->bulks[i], &r->scene);
 }
 
+static void begin_deferred(struct run *r)
+{
+    begin_queue(r);
+    while (r->piped_count < ARRAY_SIZE(r->piped))
+        deferred_client_begin(&r->piped[r->piped_count++], &r->scene);
+}
+
 static void begin_feed(struct run *r)
 {
     struct queue_scene *scene = &r->scene;
@@ -156,6 +167,8 @@ static void end_clients(struct run *r)
     queue_serial_free(r->serial);
     for (size_t i = 0; i < ARRAY_SIZE(r->bulks); i++)
         queue_client_end(&r->bulks[i].client);
+    for (unsigned i = 0; i < r->piped_count; i++)
+        queue_client_end(&r->piped[i].client);
 }
 
 static void *create(void (*begin_clients)(struct run *r), struct world *w, struct net **ret_net,
@@ -170,6 +183,7 @@ static void *create(void (*begin_clients)(struct run *r), struct world *w, struc
         queue_draw(scene, 2) == 0 || begin_clients == begin_etcd || begin_clients == begin_home;
     if (begin_clients == begin_atomic)
         scene->standalone = scene->homed = false;
+    scene->standalone |= begin_clients == begin_deferred;
     scene->serial_only = queue_draw(scene, 6) == 0;
     rates.loss_permille = queue_draw(scene, 3);
     r->nodes = scene->standalone ? 1 : NODES;
@@ -357,6 +371,7 @@ static void end(void *run, struct workload_counts *ret_counts)
 
 WORKLOAD(queue, 500, finished,
          "job queues, blocking pops and large collections, on one node or three");
+WORKLOAD(deferred, 500, finished, "job queues and long pipelines on collections, on one node");
 WORKLOAD(etcd, 300, finished,
          "etcd's API: keys, transactions, leases and watches, on one node or three");
 WORKLOAD(home, 300, finished,

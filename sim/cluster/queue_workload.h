@@ -5,6 +5,7 @@
 #include "sim/world/workload.h"
 
 extern const struct workload workload_queue;
+extern const struct workload workload_deferred;
 extern const struct workload workload_etcd;
 extern const struct workload workload_home;
 extern const struct workload workload_atomic;

@@ -5,13 +5,24 @@
 
 #define BLOCK            256 /* from this length on, memcmp() is faster than a loop */
 #define WORD             sizeof(uint64_t)
+#define STEP             (4 * WORD)
 #define HEADER_BYTES_MAX (sizeof(uint64_t) + VARINT_BYTES_MAX + VARINT_BYTES_MAX)
+
+static inline bool step_equal(const uint8_t *a, const uint8_t *b)
+{
+    uint64_t x[STEP / WORD], y[STEP / WORD];
+    memcpy(x, a, STEP);
+    memcpy(y, b, STEP);
+    return ((x[0] ^ y[0]) | (x[1] ^ y[1]) | (x[2] ^ y[2]) | (x[3] ^ y[3])) == 0;
+}
 
 static size_t common_prefix(const uint8_t *a, const uint8_t *b, size_t max)
 {
     size_t n = 0;
     while (max - n >= BLOCK && memcmp(a + n, b + n, BLOCK) == 0)
         n += BLOCK;
+    while (max - n >= STEP && step_equal(a + n, b + n))
+        n += STEP;
     while (max - n >= WORD && bytes_get_u64(a + n) == bytes_get_u64(b + n))
         n += WORD;
     while (n < max && a[n] == b[n])
@@ -25,6 +36,8 @@ static size_t common_suffix(struct slice a, struct slice b, size_t max)
     while (max - n >= BLOCK &&
            memcmp(a.data + a.len - n - BLOCK, b.data + b.len - n - BLOCK, BLOCK) == 0)
         n += BLOCK;
+    while (max - n >= STEP && step_equal(a.data + a.len - n - STEP, b.data + b.len - n - STEP))
+        n += STEP;
     while (max - n >= WORD &&
            bytes_get_u64(a.data + a.len - n - WORD) == bytes_get_u64(b.data + b.len - n - WORD))
         n += WORD;

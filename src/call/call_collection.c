@@ -9,6 +9,7 @@
 
 #include "base/logger.h"
 #include "base/planted.h"
+#include "call/deferred.h"
 #include "call/limits.h"
 #include "call/place.h"
 #include "node/config.h"
@@ -64,12 +65,12 @@ static void fail(struct run *run, int st)
 
 /* --- rows of tree nodes --- */
 
-static struct key node_row(const struct call *c, const struct key *owner, struct slice bytes)
+struct key call_node_key(const struct node *node, const struct key *owner, struct slice bytes)
 {
     uint32_t keyspace = owner->keyspace + ROW_KEYSPACE_NODES;
     return (struct key){
         .bytes = bytes,
-        .hash = key_hash(c->node->hash_seed, keyspace, bytes),
+        .hash = key_hash(node->hash_seed, keyspace, bytes),
         .keyspace = keyspace,
         .partition = owner->partition,
     };
@@ -93,7 +94,7 @@ static int rows_get(struct tree_rows *rows, const void *owner, struct slice byte
 {
     struct run *run = run_of(rows);
     struct call *c = run->call;
-    struct key key = node_row(c, owner, bytes);
+    struct key key = call_node_key(c->node, owner, bytes);
     struct record record;
     int st;
     /* The fetched nodes of a collection that is larger than the cache evict one another. The system
@@ -126,7 +127,7 @@ static void rows_put(struct tree_rows *rows, const void *owner, struct slice byt
                      struct slice value)
 {
     struct call *c = run_of(rows)->call;
-    const struct key key = node_row(c, owner, bytes);
+    const struct key key = call_node_key(c->node, owner, bytes);
     const struct record record = record_make(value, 0, false);
     if (c->place != NULL)
         c->place->ops->put(c, &key, &record);
@@ -137,7 +138,7 @@ static void rows_put(struct tree_rows *rows, const void *owner, struct slice byt
 static void rows_remove(struct tree_rows *rows, const void *owner, struct slice bytes)
 {
     struct call *c = run_of(rows)->call;
-    const struct key key = node_row(c, owner, bytes);
+    const struct key key = call_node_key(c->node, owner, bytes);
     if (c->place != NULL)
         c->place->ops->delete (c, &key);
     else
@@ -365,12 +366,15 @@ static bool open_empty(struct call *c, const struct key *key, enum head_type typ
 {
     struct run *run = run_of(c->trees);
     CHECK(!run->wrote);
-    if (!run->opened)
+    if (!run->opened) {
+        run->rows.pool = deferred_pool(c->shard);
         run->rows.sizes = call_settings(c)->debug_tiny_nodes ? TREE_SIZES_TINY : TREE_SIZES_DEFAULT;
+    }
     run->opened = true;
     collection_open(&k->collection, &run->rows, key, type, NULL);
     k->key = key;
     k->expire_ms = call_expiry(c);
+    k->deferred = NULL;
     k->found = st == 0;
     k->anew = false;
     if (st == ST_COLD)
@@ -378,10 +382,29 @@ static bool open_empty(struct call *c, const struct key *key, enum head_type typ
     return !run->rows.stopped;
 }
 
+static bool open_deferred(struct call *c, const struct key *key, enum head_type type,
+                          struct deferred_key *deferred, struct open_key *k)
+{
+    if (!open_empty(c, key, type, 0, k))
+        return false;
+    if (deferred->nodes.head.type != type) {
+        reply_wrong_type(c);
+        return false;
+    }
+    k->deferred = deferred;
+    k->expire_ms = deferred->expire_ms;
+    nodes_resume(&k->collection.nodes, &deferred->nodes);
+    k->collection.key = draft_pool_take_buffer(c->trees->pool);
+    return true;
+}
+
 bool call_open(struct call *c, const struct key *key, enum head_type type, struct open_key *ret_key)
 {
     struct record record;
     enum head_type stored;
+    struct deferred_key *deferred = c->shard->deferring ? deferred_read(c, key) : NULL;
+    if (deferred != NULL)
+        return open_deferred(c, key, type, deferred, ret_key);
     int st = call_read(c, key, &record);
     bool going = open_empty(c, key, type, st, ret_key);
     if (!going || st != 0)
@@ -468,6 +491,10 @@ bool call_save(struct call *c, struct open_key *k, enum event event)
     bool goes = !stays && k->found && (n->changed || k->anew);
     if ((!stays && !goes) || !may_write(run_of(c->trees), k))
         return false;
+    if (deferred_save(c, k)) {
+        call_event(c, event, k->key);
+        return true;
+    }
     if (goes) {
         call_event(c, k->anew ? EVENT_NONE : event, k->key);
         call_delete(c, k->key, EVENT_DEL);
@@ -639,6 +666,8 @@ static void run_handler(struct call *c)
     c->trees = &run.rows;
     c->command->wrapped(c);
     c->trees = NULL;
+    if (c->shard->deferring)
+        deferred_trim(c->shard);
 
     if (run.opened && !run.wrote && reply_is_too_long(&run))
         fail(&run, exceed(&run, REFUSAL_REPLY_BYTES));

@@ -24,7 +24,8 @@
 struct open_key {
     struct collection collection; /* empty if the key is absent */
     const struct key *key;
-    uint64_t expire_ms; /* the expiry that call_save() gives the key */
+    uint64_t expire_ms;            /* the expiry that call_save() gives the key */
+    struct deferred_key *deferred; /* call/deferred.h; NULL: it was read from its rows */
     bool found;
     bool anew; /* the collection replaces the key's old value */
 };
@@ -102,6 +103,8 @@ void call_node_put(struct call *c, const struct key *owner, struct slice name, s
  * none of this, so replicas can apply RENAME and similar commands to strings. */
 void call_collection_run(struct call *c);
 
+/* The key of a row of the object of `owner`. It borrows `bytes`. */
+struct key call_node_key(const struct node *node, const struct key *owner, struct slice bytes);
 /* Implements read_node() on an engine. Returns 0, ST_NOTFOUND or ST_COLD. */
 int call_node_look(struct engine *e, const struct key *key, unsigned *tier_reads,
                    struct record *ret_record);

@@ -8,6 +8,7 @@
 #include "acl/user.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "call/deferred.h"
 #include "call/handlers.h"
 #include "call/history_notes.h"
 #include "cluster/cluster_numbers.h"
@@ -453,6 +454,7 @@ static bool execute(struct session *s, struct request *q, bool loading)
     call_begin(s, q, &c);
     if (unlikely(c.argc == 0))
         return true;
+    deferred_before(&c);
     uint64_t output_start = s->reply.written;
     const struct command *cmd = q->command;
     if (cmd == NULL || !command_arity_ok(cmd, c.argc) || cmd->does == DO_none || !s->unrestricted ||

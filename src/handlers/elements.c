@@ -270,8 +270,15 @@ void elements_pop(struct call *c, struct open_key *k, uint64_t count, bool last,
                   enum element_shape shape)
 {
     struct rank_range range = rank_range_at_end(count, last, collection_count(&k->collection));
-    reply_elements(c, &k->collection, range, last, shape);
-    collection_remove(&k->collection, range.first, range.count);
+    struct tree_path path;
+    struct element element;
+    if (range.count != 1) {
+        reply_elements(c, &k->collection, range, last, shape);
+        collection_remove(&k->collection, range.first, range.count);
+    } else if (collection_seek(&k->collection, range.first, &path, &element)) {
+        reply_element(c, &k->collection, &element, shape);
+        collection_remove_at(&k->collection, &path, element.member);
+    }
     if (k->collection.nodes.head.type == TYPE_LIST)
         call_save(c, k, last ? EVENT_RPOP : EVENT_LPOP);
     else

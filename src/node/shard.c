@@ -64,6 +64,8 @@ void shard_free(struct shard *s)
     log_batch_free(&s->batch);
     if (s->notes != NULL)
         s->notes->free(s->notes);
+    if (s->deferred != NULL)
+        s->deferred->free(s);
     free(s->latency);
     buffer_free(&state_of(s)->splice);
     free(s->impl);
@@ -131,6 +133,7 @@ static inline void clock_update(struct shard *s)
 void shard_turn_late(struct shard *s)
 {
     uint64_t begin_us = shard_turn_us(s);
+    shard_write_out(s);
     clock_update(s);
     s->late_us = s->now_us - begin_us;
 }
@@ -171,6 +174,7 @@ static void pending_add(struct shard *s, uint64_t lsn)
 
 void shard_batch_write(struct shard *s)
 {
+    shard_write_out(s);
     CHECK(s->atomic_depth == 0);
     if (log_batch_bytes(&s->batch) == 0)
         return;
@@ -184,6 +188,13 @@ void shard_batch_write(struct shard *s)
     log_batch_clear(&s->batch);
     if (s->node->commit_on_sync && !PLANTED(single_reply_before_sync))
         pending_add(s, lsn);
+}
+
+bool shard_batch_takes(struct shard *s, uint64_t bytes)
+{
+    const struct buffer *open = state_of(s)->atomic_out;
+    return log_batch_bytes(&s->batch) + (open != NULL ? open->len : 0) + bytes <
+           SHARD_BATCH_BYTES_MAX;
 }
 
 uint64_t shard_log_end(struct shard *s)
@@ -441,6 +452,15 @@ void shard_write(struct shard *s, const struct key *key, const struct record *re
 {
     struct record stamped = *record;
     write_record(s, key, &stamped);
+}
+
+void shard_write_unwatched(struct shard *s, const struct key *key, const struct record *record)
+{
+    struct shard *owner = owner_of(s, key->partition);
+    struct shard_watcher *watchers = owner->watchers;
+    owner->watchers = NULL;
+    shard_write(s, key, record);
+    owner->watchers = watchers;
 }
 
 void shard_delete(struct shard *s, const struct key *key)

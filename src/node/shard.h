@@ -55,6 +55,12 @@ struct shard_notes {
     void (*free)(struct shard_notes *notes);
 };
 
+/* Collections whose rows are still to be written: call/deferred.c embeds it. */
+struct shard_deferred {
+    void (*write_out)(struct shard *s);
+    void (*free)(struct shard *s);
+};
+
 struct shard_pending { /* a turn written to the log but not yet committed */
     uint64_t turn, lsn;
     uint64_t at_us; /* when it began; 0: another shard wrote it */
@@ -75,8 +81,9 @@ struct shard {
      * either (route/retire.h). Atomic. */
     uint64_t retired_epoch;
     struct notices *notices; /* events of keys (command/pubsub/notices.h); NULL: nobody wants any */
-    struct shard_watcher *watchers; /* NULL: nobody */
-    struct shard_notes *notes;      /* NULL: there were none yet */
+    struct shard_watcher *watchers;  /* NULL: nobody */
+    struct shard_notes *notes;       /* NULL: there were none yet */
+    struct shard_deferred *deferred; /* NULL: no command on collections has run yet */
 
     uint64_t now_ms;  /* wall time of this turn: never runs backwards; expiry is judged by it */
     uint64_t now_us;  /* monotonic, of this turn */
@@ -94,6 +101,8 @@ struct shard {
     uint64_t loans;        /* shards that it has borrowed (shard_loan.h); a bit each */
     unsigned atomic_depth; /* in shard_atomic_begin() .. end() */
     bool held;             /* by another shard: this thread must run nothing of the shard */
+    bool may_defer;        /* in shard_defer_begin() .. end() */
+    bool deferring;        /* a write-out is due */
     void *impl;            /* the module's: pending turns, hold queue */
 };
 
@@ -151,6 +160,8 @@ int shard_stamps_lack(const struct shard *s);
 void shard_put(struct shard *s, const struct key *key, struct slice value, uint64_t expire_ms);
 /* The same for what record_make() made. */
 void shard_write(struct shard *s, const struct key *key, const struct record *record);
+/* The same for a change that the watchers were already told of. */
+void shard_write_unwatched(struct shard *s, const struct key *key, const struct record *record);
 void shard_delete(struct shard *s, const struct key *key);
 
 /* Puts a record as it is, dot and stamp included, into the history of its partition, which is this
@@ -170,6 +181,26 @@ static inline void shard_tell_watchers(const struct shard *s, const struct key *
  * partitions of held shards belong to it too: pass the shard that runs the command. */
 void shard_atomic_begin(struct shard *s);
 void shard_atomic_end(struct shard *s);
+
+/* Writes the rows of deferred saves (call/deferred.h). The shard does so itself before it writes
+ * its batch, moves its clocks or gives up a latch. */
+static inline void shard_write_out(struct shard *s)
+{
+    if (unlikely(s->deferring))
+        s->deferred->write_out(s);
+}
+/* Between these two the host runs only sessions: no timer, task or upkeep, which read rows. */
+static inline void shard_defer_begin(struct shard *s)
+{
+    s->may_defer = true;
+}
+static inline void shard_defer_end(struct shard *s)
+{
+    s->may_defer = false;
+    shard_write_out(s);
+}
+/* Whether the batch, with its open record and `bytes` more, is below SHARD_BATCH_BYTES_MAX. */
+bool shard_batch_takes(struct shard *s, uint64_t bytes);
 
 /* To be called before anything is logged, applied or installed that a build without collections
  * would damage. The first call in the life of a data directory waits for the disk. Typed rows,

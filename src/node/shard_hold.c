@@ -54,6 +54,7 @@ static void hold_init(struct shard *s, struct shard_hold *hold, uint64_t mask)
 
 void shard_acquire(struct shard *s, struct shard_hold *hold, uint64_t mask)
 {
+    shard_write_out(s);
     hold_init(s, hold, mask);
     hold_visit(&hold->task, s);
 }

@@ -11,6 +11,7 @@ static void loan_begin(struct shard *s, unsigned id)
 {
     struct shard *lender = node_shard(s->node, id);
     CHECK(lender != s);
+    shard_write_out(s);
     s->loans |= UINT64_C(1) << id;
     /* The borrower's writes need an uncommitted turn, and must not delay one that has ended. */
     if (lender->committed_turn == lender->turn || state_of(lender)->ended_turn == lender->turn)
@@ -39,6 +40,8 @@ static bool acts_on_writes(const struct shard *lender)
 
 void shard_return(struct shard *s)
 {
+    if (!PLANTED(deferred_past_loan))
+        shard_write_out(s);
     uint64_t written = state_of(s)->wrote_to & s->loans;
     state_of(s)->wrote_to = 0;
     if (written != 0 && !PLANTED(single_loan_ends_unlogged))

@@ -21,6 +21,7 @@
 #include "acl/user.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "call/deferred.h"
 #include "call/handlers.h"
 #include "command/admit.h"
 #include "command/dispatch.h"
@@ -423,6 +424,7 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
     f->keys_of = NULL;
     dispatch_keys(f, c.command, c.argv, c.argc, c.db, &first, &c.key_count);
     c.keys = f->keys;
+    deferred_before(&c);
     bool wait = false;
     struct reply_mark mark = reply_mark(&part->reply);
     if (part->fetch_error < 0) {
@@ -476,10 +478,12 @@ static void part_run(struct part *part, struct front *f)
     f->settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
     struct item *items = (struct item *)part->items.data;
     enum item_result result = ITEM_DONE;
+    shard_defer_begin(f->shard);
     while (part->ran < item_count(part) && result != ITEM_WAITS && part_has_room(part)) {
         result = item_run(part, &items[part->ran], f);
         part->ran += result == ITEM_DONE;
     }
+    shard_defer_end(f->shard);
     timing_end(f);
     if (result == ITEM_WAITS)
         return;

@@ -300,10 +300,12 @@ void conn_run_all(struct shard_thread *t)
     struct list_node *node;
     list_init(&batch);
     list_splice_back(&batch, &t->conns.runnable);
+    shard_defer_begin(t->shard);
     while ((node = list_pop_front(&batch)) != NULL) {
         conn_run(list_entry(node, struct conn, run_link));
         shard_thread_yield(t); /* the session may have let another shard's hold in */
     }
+    shard_defer_end(t->shard);
 }
 
 /* --- output --- */

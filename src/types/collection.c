@@ -11,7 +11,9 @@ int collection_open(struct collection *c, struct tree_rows *rows, const void *ow
     *c = (struct collection){
         .nodes = {.rows = rows, .owner = owner, .head = {.type = type, .is_inline = true}}};
     if (head == NULL)
-        return 0;
+        return 0; /* it owns no memory yet, so it may be opened again */
+    c->nodes.scratch = draft_pool_take_buffer(rows->pool);
+    c->key = draft_pool_take_buffer(rows->pool);
     int st = head_type(*head, &stored);
     if (st == 0)
         st = stored == type ? head_decode(*head, &c->nodes.head) : ST_INVALID;
@@ -22,8 +24,10 @@ int collection_open(struct collection *c, struct tree_rows *rows, const void *ow
 
 void collection_close(struct collection *c)
 {
+    if (c->nodes.rows == NULL) /* zeroed, and never opened */
+        return;
     nodes_free(&c->nodes);
-    buffer_free(&c->key);
+    draft_pool_give_buffer(c->nodes.rows->pool, &c->key);
 }
 
 bool collection_save(struct collection *c, struct slice *ret_head)
@@ -55,11 +59,17 @@ bool collection_decode(struct collection *c, const struct tree_path *path,
            nodes_corrupt(&c->nodes, path->steps[path->depth - 1].node.number);
 }
 
+bool collection_seek(struct collection *c, uint64_t rank, struct tree_path *path,
+                     struct element *ret_element)
+{
+    return rank < collection_count(c) && tree_seek_rank(&c->nodes, TREE_FIRST, rank, path) &&
+           collection_decode(c, path, ret_element);
+}
+
 bool collection_at(struct collection *c, uint64_t rank, struct element *ret_element)
 {
     struct tree_path path;
-    return rank < collection_count(c) && tree_seek_rank(&c->nodes, TREE_FIRST, rank, &path) &&
-           collection_decode(c, &path, ret_element);
+    return collection_seek(c, rank, &path, ret_element);
 }
 
 static enum head_tree hashed_tree(const struct collection *c)
@@ -94,21 +104,38 @@ bool collection_remove_member(struct collection *c, struct slice member)
     return true;
 }
 
-/* Removes a range of a sorted set from its second tree. */
+/* Removes a member of a sorted set from its second tree. */
+static void unindex_member(struct collection *c, struct slice member)
+{
+    struct tree_path path;
+    if (!collection_seek_member(c, member, &path))
+        return;
+    if (path.found)
+        tree_remove(&path);
+    else
+        nodes_corrupt(&c->nodes, 0);
+}
+
 static void unindex(struct collection *c, uint64_t first, uint64_t count)
 {
     struct collection_walk walk;
     struct element element;
-    struct tree_path path;
     collection_walk(c, first, count, false, &walk);
-    while (collection_next(&walk, &element)) {
-        if (!collection_seek_member(c, element.member, &path))
-            continue;
-        if (path.found)
-            tree_remove(&path);
-        else
-            nodes_corrupt(&c->nodes, 0);
+    while (collection_next(&walk, &element))
+        unindex_member(c, element.member);
+}
+
+void collection_remove_at(struct collection *c, struct tree_path *path, struct slice member)
+{
+    struct nodes *n = &c->nodes;
+    CHECK(n->head.type == TYPE_LIST || n->head.type == TYPE_ZSET);
+    if (collection_count(c) == 1) {
+        nodes_abandon(n);
+        return;
     }
+    if (n->head.type == TYPE_ZSET && !n->head.is_inline)
+        unindex_member(c, member);
+    tree_remove(path);
 }
 
 void collection_remove(struct collection *c, uint64_t first, uint64_t count)

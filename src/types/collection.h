@@ -48,6 +48,11 @@ static inline uint64_t collection_count(const struct collection *c)
 
 /* Returns false if the rank is out of range. */
 bool collection_at(struct collection *c, uint64_t rank, struct element *ret_element);
+/* The same, with the path by which collection_remove_at() removes that element from a list or a
+ * sorted set. */
+bool collection_seek(struct collection *c, uint64_t rank, struct tree_path *path,
+                     struct element *ret_element);
+void collection_remove_at(struct collection *c, struct tree_path *path, struct slice member);
 /* The range is clamped to the existing ranks. Removing all elements reads no node. */
 void collection_remove(struct collection *c, uint64_t first, uint64_t count);
 /* `to` is empty and of the same type. A tree is copied into a new object. */

@@ -16,6 +16,7 @@
 #include "types/leaf.h"
 
 #define HEAD_OBJECT_BYTES 16
+#define HEAD_FIELDS_STEP  32 /* copies of a fixed size are faster than a short one of any size */
 
 /* These values are stored on disk. */
 enum head_type {
@@ -42,8 +43,15 @@ struct head {
     uint64_t nodes;
 
     uint8_t fields_len;
-    uint8_t fields[UINT8_MAX];
+    uint8_t fields[UINT8_MAX + 1];
 };
+
+static inline void head_copy(struct head *to, const struct head *from)
+{
+    memcpy(to, from, offsetof(struct head, fields));
+    for (size_t at = 0; at < from->fields_len; at += HEAD_FIELDS_STEP)
+        memcpy(to->fields + at, from->fields + at, HEAD_FIELDS_STEP);
+}
 
 static inline bool head_may_be_empty(enum head_type type)
 {

@@ -2,10 +2,28 @@
 
 #define ENTRY_BYTES_MIN 2
 
+/* take_varint(), unrolled for the lengths that refs have. */
+static inline bool take_number(struct slice *in, uint64_t *ret_value)
+{
+    uint64_t value = 0;
+#pragma GCC unroll 4
+    for (size_t i = 0; i < 4; i++) {
+        if (i == in->len || in->data[i] == 0)
+            break;
+        value |= (uint64_t)(in->data[i] & 0x7f) << (7 * i);
+        if (in->data[i] < 0x80) {
+            *in = leaf_from(*in, i + 1);
+            *ret_value = value;
+            return true;
+        }
+    }
+    return take_varint(in, ret_value);
+}
+
 bool leaf_take_ref(struct slice *in, struct leaf_ref *ret_ref)
 {
     struct leaf_ref ref;
-    if (!take_varint(in, &ref.node) || !take_varint(in, &ref.count) || !take_varint(in, &ref.bytes))
+    if (!take_number(in, &ref.node) || !take_number(in, &ref.count) || !take_number(in, &ref.bytes))
         return false;
     if (ref.bytes > LEAF_BYTES_MAX || ref.count > ref.bytes / ENTRY_BYTES_MIN)
         return false;
@@ -15,7 +33,7 @@ bool leaf_take_ref(struct slice *in, struct leaf_ref *ret_ref)
     return true;
 }
 
-bool leaf_take_child(struct slice *in, struct leaf_child *ret_child)
+__attribute__((flatten)) bool leaf_take_child(struct slice *in, struct leaf_child *ret_child)
 {
     struct leaf_entry entry;
     struct leaf_ref ref;
@@ -35,7 +53,7 @@ void leaf_append(struct buffer *out, struct leaf_entry entry)
     buffer_append_slice(out, entry.value);
 }
 
-static struct slice ref_encode(uint8_t to[3 * VARINT_BYTES_MAX], struct leaf_ref ref)
+struct slice leaf_ref_encode(uint8_t to[LEAF_REF_BYTES_MAX], struct leaf_ref ref)
 {
     size_t len = varint_put(to, ref.node);
     len += varint_put(to + len, ref.count);
@@ -45,17 +63,17 @@ static struct slice ref_encode(uint8_t to[3 * VARINT_BYTES_MAX], struct leaf_ref
 
 void leaf_append_ref(struct buffer *out, struct leaf_ref ref)
 {
-    uint8_t bytes[3 * VARINT_BYTES_MAX];
-    buffer_append_slice(out, ref_encode(bytes, ref));
+    uint8_t bytes[LEAF_REF_BYTES_MAX];
+    buffer_append_slice(out, leaf_ref_encode(bytes, ref));
 }
 
 void leaf_append_child(struct buffer *out, struct slice separator, struct leaf_ref ref)
 {
-    uint8_t bytes[3 * VARINT_BYTES_MAX];
-    leaf_append(out, (struct leaf_entry){separator, ref_encode(bytes, ref)});
+    uint8_t bytes[LEAF_REF_BYTES_MAX];
+    leaf_append(out, (struct leaf_entry){separator, leaf_ref_encode(bytes, ref)});
 }
 
-bool leaf_measure(struct slice entries, bool inner, struct leaf_ref *ref)
+__attribute__((flatten)) bool leaf_measure(struct slice entries, bool inner, struct leaf_ref *ref)
 {
     uint64_t count = 0, bytes = inner ? 0 : entries.len;
     struct leaf_entry entry;

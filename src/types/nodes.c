@@ -1,20 +1,10 @@
 #include "types/nodes.h"
 
-#include <stdlib.h>
-
 #include "base/check.h"
-#include "base/map.h"
-#include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
 
-#define DRAFT_ROOM_BYTES 128 /* spare capacity for further edits */
-
-struct draft {
-    struct buffer value;
-    bool added; /* a new node, not yet stored as a row */
-    bool dropped;
-};
+#define INDEXED_NODES_MAX 1024 /* that one run copies only to search them */
 
 struct slice nodes_key(uint8_t to[NODES_KEY_BYTES], const uint8_t *object, uint64_t number)
 {
@@ -134,20 +124,24 @@ bool nodes_spend(struct nodes *n, size_t bytes)
 
 /* --- reading --- */
 
-static struct draft *draft_find(const struct nodes *n, uint64_t number)
+static __attribute__((noinline)) int get_row(struct nodes *n, uint64_t number,
+                                             struct slice *ret_value)
 {
-    return n->drafts != NULL ? map64_get(n->drafts, number) : NULL;
+    uint8_t key[NODES_KEY_BYTES];
+    int st =
+        n->rows->ops->get(n->rows, n->owner, nodes_key(key, n->head.object, number), ret_value);
+    if (st == 0)
+        leaf_prefetch(ret_value->data, ret_value->len);
+    return st;
 }
 
 static int get_value(struct nodes *n, uint64_t number, struct slice *ret_value)
 {
-    uint8_t key[NODES_KEY_BYTES];
-    const struct draft *draft = draft_find(n, number);
-    if (number >= n->head.next_node || (draft != NULL && draft->dropped))
+    const struct draft *draft = drafts_find(n->drafts, number);
+    if (number >= n->head.next_node || (draft != NULL && (draft->flags & DRAFT_DROPPED)))
         return ST_NOTFOUND;
     if (draft == NULL)
-        return n->rows->ops->get(n->rows, n->owner, nodes_key(key, n->head.object, number),
-                                 ret_value);
+        return get_row(n, number, ret_value);
     *ret_value = buffer_slice(&draft->value);
     return 0;
 }
@@ -173,7 +167,8 @@ static bool read_node(struct nodes *n, enum head_tree tree, struct leaf_ref ref,
     return true;
 }
 
-bool nodes_read_root(struct nodes *n, enum head_tree tree, struct tree_node *ret_node)
+__attribute__((flatten)) bool nodes_read_root(struct nodes *n, enum head_tree tree,
+                                              struct tree_node *ret_node)
 {
     if (!n->head.is_inline)
         return read_node(n, tree, n->head.roots[tree], ret_node);
@@ -183,16 +178,48 @@ bool nodes_read_root(struct nodes *n, enum head_tree tree, struct tree_node *ret
     return true;
 }
 
-bool nodes_read_child(struct nodes *n, const struct tree_node *parent, struct leaf_ref ref,
-                      struct tree_node *ret_node)
+__attribute__((flatten)) bool nodes_read_child(struct nodes *n, const struct tree_node *parent,
+                                               struct leaf_ref ref, struct tree_node *ret_node)
 {
     struct tree_node node = {0};
+    if (parent->level > 1 && n->drafts != NULL)
+        draft_pool_prefetch(n->rows->pool, n->drafts->object + ref.node);
     if (!read_node(n, parent->tree, ref, &node))
         return false;
     if (node.level + 1 != parent->level) /* this also rules out cycles */
         return nodes_corrupt(n, ref.node);
     *ret_node = node;
     return true;
+}
+
+static struct drafts *drafts_of(struct nodes *n)
+{
+    if (n->drafts == NULL)
+        n->drafts = drafts_create(n->rows->pool, bytes_get_u64(n->head.object));
+    return n->drafts;
+}
+
+static struct slice entries_of(const struct draft *draft)
+{
+    return leaf_from(buffer_slice(&draft->value), NODES_HEADER_BYTES);
+}
+
+const struct child_index *nodes_index(struct nodes *n, struct tree_node *node)
+{
+    if (n->rows->pool == NULL || node->entries.len > nodes_bytes_max(n))
+        return NULL;
+    struct draft *draft = drafts_find(n->drafts, node->number);
+    if (draft == NULL && n->rows->indexed_nodes++ < INDEXED_NODES_MAX) {
+        struct slice row = {node->entries.data - NODES_HEADER_BYTES,
+                            node->entries.len + NODES_HEADER_BYTES};
+        draft = drafts_add_inner(drafts_of(n), node->number, row);
+    }
+    if (draft == NULL)
+        return NULL;
+    node->entries = entries_of(draft);
+    if (draft->index.children == 0)
+        child_index_build(&draft->index, node->entries);
+    return draft->index.children > 0 ? &draft->index : NULL;
 }
 
 /* --- changing --- */
@@ -203,43 +230,58 @@ void nodes_touch(struct nodes *n)
         return;
     n->changed = true;
     /* Copy the inline leaves: the head's record may be freed before this collection is saved. */
-    for (int tree = 0; tree < TREES; tree++) {
+    for (int tree = 0; tree < TREES && n->head.is_inline; tree++) {
+        if (n->head.leaves[tree].len > 0 && n->leaves[tree].cap == 0)
+            n->leaves[tree] = draft_pool_take_buffer(n->rows->pool);
         buffer_append_slice(&n->leaves[tree], n->head.leaves[tree]);
         n->head.leaves[tree] = buffer_slice(&n->leaves[tree]);
     }
 }
 
-static struct draft *draft_add(struct nodes *n, uint64_t number)
+/* A run's limits count only what it adds to the changes that were kept. */
+static inline void count_unsaved(struct nodes *n)
 {
-    struct draft *draft = mem_zalloc(sizeof(*draft));
-    if (n->drafts == NULL)
-        n->drafts = map64_create(0);
-    CHECK(map64_put(n->drafts, number, draft) == NULL);
-    n->rows->unsaved_nodes++;
-    return draft;
+    const struct drafts *all = n->drafts;
+    struct drafts_size added = {0};
+    if (all != NULL) {
+        added.nodes = all->size.nodes - all->kept_size.nodes;
+        added.bytes =
+            all->size.bytes > all->kept_size.bytes ? all->size.bytes - all->kept_size.bytes : 0;
+    }
+    n->rows->unsaved_nodes += added.nodes - n->unsaved.nodes;
+    n->rows->unsaved_bytes += added.bytes - n->unsaved.bytes;
+    n->unsaved = added;
 }
 
-static struct draft *draft_copy(struct nodes *n, const struct tree_node *node)
+static struct draft *draft_copy(struct nodes *n, const struct tree_node *node,
+                                enum draft_flags flag)
 {
-    struct draft *draft = draft_add(n, node->number);
-    buffer_reserve(&draft->value, NODES_HEADER_BYTES + node->entries.len + DRAFT_ROOM_BYTES);
+    struct draft *draft =
+        drafts_add(drafts_of(n), node->number, NODES_HEADER_BYTES + node->entries.len);
     buffer_append_u8(&draft->value, (uint8_t)node->tree);
     buffer_append_u8(&draft->value, (uint8_t)node->level);
     buffer_append_slice(&draft->value, node->entries);
-    n->rows->unsaved_bytes += draft->value.len;
+    drafts_flag(n->drafts, draft, flag);
+    count_unsaved(n);
     return draft;
 }
 
-static void replace(struct buffer *b, size_t offset, size_t end, struct slice with)
+/* Returns the node's index, which the caller must update, or NULL. */
+static inline struct child_index *edit_draft(struct nodes *n, struct tree_node *node, size_t offset,
+                                             size_t end, struct slice with)
 {
-    CHECK(offset <= end);
-    CHECK(end <= b->len);
-    buffer_reserve(b, with.len);
-    if (with.len != end - offset)
-        memmove(b->data + offset + with.len, b->data + end, b->len - end);
-    if (with.len > 0)
-        memcpy(b->data + offset, with.data, with.len);
-    b->len = b->len - (end - offset) + with.len;
+    struct draft *draft = drafts_find(n->drafts, node->number);
+    if (draft == NULL)
+        draft = draft_copy(n, node, DRAFT_EDITED);
+    if (draft->flags & DRAFT_DROPPED) { /* two refs point to this node */
+        nodes_corrupt(n, node->number);
+        n->rows->stopped = true;
+        return NULL;
+    }
+    drafts_edit(n->drafts, draft, NODES_HEADER_BYTES + offset, NODES_HEADER_BYTES + end, with);
+    count_unsaved(n);
+    node->entries = entries_of(draft);
+    return draft->index.children > 0 ? &draft->index : NULL;
 }
 
 void nodes_edit(struct nodes *n, struct tree_node *node, size_t offset, size_t end,
@@ -248,21 +290,23 @@ void nodes_edit(struct nodes *n, struct tree_node *node, size_t offset, size_t e
     nodes_touch(n);
     n->edits[node->tree]++;
     if (n->head.is_inline) {
-        replace(&n->leaves[node->tree], offset, end, with);
+        leaf_replace(&n->leaves[node->tree], offset, end, with);
         node->entries = n->head.leaves[node->tree] = buffer_slice(&n->leaves[node->tree]);
         return;
     }
-    struct draft *draft = draft_find(n, node->number);
-    if (draft == NULL)
-        draft = draft_copy(n, node);
-    if (draft->dropped) { /* two refs point to this node */
-        nodes_corrupt(n, node->number);
-        n->rows->stopped = true;
-        return;
-    }
-    replace(&draft->value, NODES_HEADER_BYTES + offset, NODES_HEADER_BYTES + end, with);
-    n->rows->unsaved_bytes += with.len - (end - offset);
-    node->entries = leaf_from(buffer_slice(&draft->value), NODES_HEADER_BYTES);
+    struct child_index *index = edit_draft(n, node, offset, end, with);
+    if (index != NULL)
+        child_index_edit(index, offset, end, with);
+}
+
+void nodes_patch(struct nodes *n, struct tree_node *node, size_t end, struct slice ref,
+                 uint32_t child, int64_t added)
+{
+    struct child_index *index = edit_draft(n, node, end - ref.len, end, ref);
+    if (index != NULL && child_index_offset(index, child + 1) == end)
+        child_index_count(index, child, added);
+    else if (index != NULL) /* it was built after the caller's seek */
+        index->children = 0;
 }
 
 struct tree_node nodes_add(struct nodes *n, enum head_tree tree, unsigned level,
@@ -274,41 +318,43 @@ struct tree_node nodes_add(struct nodes *n, enum head_tree tree, unsigned level,
     n->edits[tree]++;
     n->head.nodes++;
     struct tree_node node = {tree, level, n->head.next_node++, entries};
-    struct draft *draft = draft_copy(n, &node);
-    draft->added = true;
-    node.entries = leaf_from(buffer_slice(&draft->value), NODES_HEADER_BYTES);
+    node.entries = entries_of(draft_copy(n, &node, DRAFT_ADDED));
     nodes_spend(n, entries.len);
     return node;
 }
 
 void nodes_drop(struct nodes *n, uint64_t number)
 {
-    struct draft *draft = draft_find(n, number);
-    if (number >= n->head.next_node || n->head.nodes == 0 || (draft != NULL && draft->dropped)) {
+    struct draft *draft = drafts_find(n->drafts, number);
+    if (number >= n->head.next_node || n->head.nodes == 0 ||
+        (draft != NULL && (draft->flags & DRAFT_DROPPED))) {
         nodes_corrupt(n, number);
         return;
     }
     nodes_touch(n);
     n->head.nodes--;
-    (draft != NULL ? draft : draft_add(n, number))->dropped = true;
+    if (draft == NULL)
+        draft = drafts_add(drafts_of(n), number, 0);
+    drafts_flag(n->drafts, draft, DRAFT_DROPPED);
+    count_unsaved(n);
     nodes_spend(n, 0);
 }
 
 /* --- objects --- */
 
-static void drafts_free(struct nodes *n)
+static void detach_drafts(struct nodes *n)
 {
-    uint64_t number;
-    void *value;
-    for (size_t at = 0; n->drafts != NULL && map64_next(n->drafts, &at, &number, &value);) {
-        struct draft *draft = value;
-        n->rows->unsaved_bytes -= draft->value.len;
-        n->rows->unsaved_nodes--;
-        buffer_free(&draft->value);
-        free(draft);
-    }
-    map64_free(n->drafts);
     n->drafts = NULL;
+    n->shares_drafts = false;
+    count_unsaved(n);
+}
+
+static void discard_drafts(struct nodes *n)
+{
+    if (n->drafts == NULL)
+        return;
+    (n->shares_drafts ? drafts_undo : drafts_free)(n->drafts);
+    detach_drafts(n);
 }
 
 static void empty_trees(struct nodes *n)
@@ -343,7 +389,7 @@ void nodes_new_object(struct nodes *n)
 void nodes_abandon(struct nodes *n)
 {
     empty_trees(n);
-    drafts_free(n);
+    discard_drafts(n);
     n->head.is_inline = true;
     n->new_object = false;
 }
@@ -362,8 +408,8 @@ static void copy_subtree(struct nodes *to, struct nodes *from, const struct tree
     struct slice rest = node->entries;
     struct leaf_child child;
     struct tree_node below = {0};
-    if (to != NULL && matches_ref(node, ref) && draft_find(to, node->number) == NULL)
-        draft_copy(to, node)->added = true;
+    if (to != NULL && matches_ref(node, ref) && drafts_find(to->drafts, node->number) == NULL)
+        draft_copy(to, node, DRAFT_ADDED);
     else if (to != NULL)
         nodes_corrupt(from, node->number);
     while (node->level > 0 && !from->rows->stopped && leaf_take_child(&rest, &child))
@@ -394,31 +440,73 @@ void nodes_copy(struct nodes *to, struct nodes *from)
     copy_trees(to, from);
 }
 
+/* --- saving --- */
+
+static void save_drafts(const struct drafts *all, const uint8_t *object, struct tree_rows *rows,
+                        const void *owner)
+{
+    uint8_t bytes[NODES_KEY_BYTES];
+    for (const struct draft *draft = all->newest; draft != NULL; draft = draft->older) {
+        if (draft->flags == 0)
+            continue;
+        struct slice key = nodes_key(bytes, object, draft->number);
+        if (!(draft->flags & DRAFT_DROPPED))
+            rows->ops->put(rows, owner, key, buffer_slice(&draft->value));
+        else if (!(draft->flags & DRAFT_ADDED))
+            rows->ops->remove(rows, owner, key);
+    }
+}
+
 void nodes_save(struct nodes *n)
 {
-    struct tree_rows *rows = n->rows;
-    uint8_t key[NODES_KEY_BYTES];
-    uint64_t number;
-    void *value;
-    CHECK(rows->status == 0);
+    CHECK(n->rows->status == 0);
+    CHECK(!n->shares_drafts);
     if (n->new_object)
-        rows->ops->adopt(rows, n->owner, n->head.object);
-    for (size_t at = 0; n->drafts != NULL && map64_next(n->drafts, &at, &number, &value);) {
-        const struct draft *draft = value;
-        if (!draft->dropped)
-            rows->ops->put(rows, n->owner, nodes_key(key, n->head.object, number),
-                           buffer_slice(&draft->value));
-        else if (!draft->added)
-            rows->ops->remove(rows, n->owner, nodes_key(key, n->head.object, number));
-    }
-    drafts_free(n);
+        n->rows->ops->adopt(n->rows, n->owner, n->head.object);
+    if (n->drafts != NULL)
+        save_drafts(n->drafts, n->head.object, n->rows, n->owner);
+    discard_drafts(n);
     n->new_object = false;
 }
 
 void nodes_free(struct nodes *n)
 {
-    drafts_free(n);
+    discard_drafts(n);
     for (int tree = 0; tree < TREES; tree++)
-        buffer_free(&n->leaves[tree]);
-    buffer_free(&n->scratch);
+        draft_pool_give_buffer(n->rows->pool, &n->leaves[tree]);
+    draft_pool_give_buffer(n->rows->pool, &n->scratch);
+}
+
+void nodes_keep(struct nodes *n, struct nodes_kept *kept)
+{
+    CHECK(n->rows->status == 0);
+    CHECK(!n->head.is_inline && !n->new_object);
+    head_copy(&kept->head, &n->head);
+    kept->drafts = drafts_of(n);
+    drafts_keep(kept->drafts);
+    detach_drafts(n);
+}
+
+void nodes_resume(struct nodes *n, const struct nodes_kept *kept)
+{
+    head_copy(&n->head, &kept->head);
+    n->drafts = kept->drafts;
+    n->shares_drafts = true;
+    if (n->scratch.cap == 0)
+        n->scratch = draft_pool_take_buffer(n->rows->pool);
+}
+
+void nodes_take_over(struct nodes *n, struct nodes_kept *kept)
+{
+    if (!n->shares_drafts) /* `n` has abandoned the object, so its rows are garbage */
+        drafts_free(kept->drafts);
+    n->shares_drafts = false;
+    kept->drafts = NULL;
+}
+
+void nodes_kept_save(struct nodes_kept *kept, struct tree_rows *rows, const void *owner)
+{
+    save_drafts(kept->drafts, kept->head.object, rows, owner);
+    drafts_free(kept->drafts);
+    kept->drafts = NULL;
 }

@@ -18,6 +18,7 @@
  * are read and edited as node 0. */
 #pragma once
 
+#include "types/drafts.h"
 #include "types/tree_rows.h"
 
 #define NODES_KEY_BYTES       (1 + HEAD_OBJECT_BYTES + 8)
@@ -56,9 +57,16 @@ struct nodes {
     bool changed;                /* there is something to save */
     bool new_object;             /* converted from inline to tree form in this run */
     uint64_t edits[TREES];       /* lets a walk assert that its tree did not change */
-    struct map64 *drafts;        /* changed and dropped nodes by number; NULL: none */
+    struct drafts *drafts;       /* NULL: none */
+    bool shares_drafts;          /* they belong to a struct nodes_kept */
+    struct drafts_size unsaved;  /* its part of rows->unsaved_bytes and unsaved_nodes */
     struct buffer leaves[TREES]; /* own the bytes of head.leaves once `changed` is set */
     struct buffer scratch;       /* for tree_edit.c */
+};
+
+struct nodes_kept { /* a collection in tree form, with changes that are final but not saved */
+    struct head head;
+    struct drafts *drafts;
 };
 
 struct tree_node {
@@ -92,11 +100,18 @@ bool nodes_spend(struct nodes *n, size_t bytes);
 bool nodes_read_root(struct nodes *n, enum head_tree tree, struct tree_node *ret_node);
 bool nodes_read_child(struct nodes *n, const struct tree_node *parent, struct leaf_ref ref,
                       struct tree_node *ret_node);
+/* The index of an inner node that was just read, or NULL if it gets none. May move node->entries.
+ */
+const struct child_index *nodes_index(struct nodes *n, struct tree_node *node);
 
 /* Replaces bytes [offset, end) of the node's entries, and updates *node. `with` must not point into
  * the node. */
 void nodes_edit(struct nodes *n, struct tree_node *node, size_t offset, size_t end,
                 struct slice with);
+/* Overwrites the ref that ends at byte `end` of an inner node with one of the same length. `child`
+ * is its number, which is a hint, and `added` the change of its count. */
+void nodes_patch(struct nodes *n, struct tree_node *node, size_t end, struct slice ref,
+                 uint32_t child, int64_t added);
 struct tree_node nodes_add(struct nodes *n, enum head_tree tree, unsigned level,
                            struct slice entries);
 void nodes_drop(struct nodes *n, uint64_t number); /* its entries stay readable */
@@ -110,3 +125,13 @@ void nodes_copy(struct nodes *to, struct nodes *from);
 
 void nodes_save(struct nodes *n);
 void nodes_free(struct nodes *n);
+
+/* Instead of nodes_save(): moves the changes to *kept, which is new or was resumed by `n`. The
+ * object must not be new. */
+void nodes_keep(struct nodes *n, struct nodes_kept *kept);
+/* Continues from *kept in an empty collection. nodes_free() undoes what was not kept again. */
+void nodes_resume(struct nodes *n, const struct nodes_kept *kept);
+/* Both end *kept. The first leaves its changes to `n`, which has resumed it. The second writes its
+ * nodes by put() and remove(). */
+void nodes_take_over(struct nodes *n, struct nodes_kept *kept);
+void nodes_kept_save(struct nodes_kept *kept, struct tree_rows *rows, const void *owner);

@@ -22,73 +22,59 @@ static uint64_t min(uint64_t a, uint64_t b)
 
 /* --- seeking --- */
 
-/* Returns the count field of an encoded ref, or 0 if the ref is malformed. */
-static uint64_t ref_count(struct slice ref)
-{
-    size_t at = 0;
-    uint64_t count;
-    while (at < ref.len && ref.data[at++] >= 0x80)
-        continue;
-    ref = slice_make(ref.data + at, ref.len - at);
-    if (ref.len > 0 && ref.data[0] < 0x80)
-        return ref.data[0];
-    return take_varint(&ref, &count) ? count : 0;
-}
-
-/* leaf_take(), with a fast path for one-byte key and value lengths. */
-static bool take_entry(struct slice *in, struct leaf_entry *ret_entry)
-{
-    if (unlikely(in->len < 2 || (in->data[0] | in->data[1]) >= 0x80))
-        return leaf_take(in, ret_entry);
-    size_t key_len = in->data[0], value_len = in->data[1], len = 2 + key_len + value_len;
-    if (len > in->len)
-        return false;
-    *ret_entry = (struct leaf_entry){{in->data + 2, key_len}, {in->data + 2 + key_len, value_len}};
-    *in = slice_make(in->data + len, in->len - len);
-    return true;
-}
-
-/* slice_compare(), with a fast path for keys whose first bytes differ, as hashed keys do. */
-static int compare_keys(struct slice a, struct slice b)
-{
-    for (size_t i = 0; i < 2 && i < a.len && i < b.len; i++)
-        if (a.data[i] != b.data[i])
-            return a.data[i] - b.data[i];
-    return slice_compare(a, b);
-}
-
-/* find_child() and find_entry() return false if the node is malformed. A seek spends most of its
- * time in this loop, so only the matching child is fully parsed. */
-static __attribute__((flatten, noinline)) bool find_child(struct tree_step *step,
-                                                          const struct target *target,
-                                                          struct leaf_ref *ret_ref)
+/* The next functions return false if the node is malformed. Only the matching child is fully
+ * parsed. */
+static __attribute__((flatten, noinline)) bool scan_children(struct tree_step *step,
+                                                             const struct target *target)
 {
     const struct slice entries = step->node.entries;
     struct slice rest = entries;
     struct leaf_entry entry;
-    struct leaf_child child;
     size_t previous = 0, offset = 0;
     uint64_t skipped = 0, count = 0;
     for (size_t at = 0; at < entries.len; at = entries.len - rest.len) {
-        if (!take_entry(&rest, &entry))
+        if (!leaf_take(&rest, &entry))
             return false;
         if (at > 0 && (target->by == BY_RANK ? skipped + count > target->rank
-                                             : compare_keys(entry.key, target->key) > 0))
+                                             : leaf_compare(entry.key, target->key) > 0))
             break;
         previous = offset;
         offset = at;
         skipped += count;
-        count = ref_count(entry.value);
+        count = leaf_ref_count(entry.value);
         if (count == 0 || count > step->ref.count - skipped)
             return false;
     }
-    rest = leaf_from(entries, offset);
-    if (!leaf_take_child(&rest, &child) || (rest.len == 0) != (skipped + count == step->ref.count))
-        return false;
     step->previous = previous;
     step->offset = offset;
-    step->end = entries.len - rest.len;
     step->skipped = skipped;
+    return true;
+}
+
+static bool bisect_children(struct tree_step *step, const struct target *target,
+                            const struct child_index *index)
+{
+    step->child = target->by == BY_RANK
+                      ? child_index_by_rank(index, target->rank)
+                      : child_index_by_key(index, step->node.entries, target->key);
+    step->previous = child_index_offset(index, step->child - (step->child > 0));
+    step->offset = child_index_offset(index, step->child);
+    step->skipped = child_index_before(index, step->child);
+    return child_index_before(index, index->children) == step->ref.count;
+}
+
+static bool find_child(struct nodes *n, struct tree_step *step, const struct target *target,
+                       struct leaf_ref *ret_ref)
+{
+    const struct child_index *index = nodes_index(n, &step->node);
+    struct leaf_child child;
+    if (!(index != NULL ? bisect_children(step, target, index) : scan_children(step, target)))
+        return false;
+    struct slice rest = leaf_from(step->node.entries, step->offset);
+    if (!leaf_take_child(&rest, &child) ||
+        (rest.len == 0) != (step->skipped + child.ref.count == step->ref.count))
+        return false;
+    step->end = step->node.entries.len - rest.len;
     step->separator = child.separator;
     *ret_ref = child.ref;
     return child.ref.bytes <= step->ref.bytes;
@@ -98,27 +84,45 @@ static __attribute__((flatten, noinline)) bool find_child(struct tree_step *step
 static int compare(const struct target *target, struct slice key, uint64_t index)
 {
     if (target->by == BY_KEY)
-        return compare_keys(key, target->key);
+        return leaf_compare(key, target->key);
     return (target->by == BY_RANK ? index == target->rank : slice_equal(key, target->key)) ? 0 : -1;
 }
 
-static __attribute__((flatten)) bool find_entry(struct tree_step *step, const struct target *target,
-                                                struct tree_path *path)
+static inline bool scan_entries(struct tree_step *step, struct target target,
+                                struct tree_path *path)
 {
-    for (struct slice rest = step->node.entries; rest.len > 0; step->skipped++) {
-        if (step->skipped == step->ref.count || !take_entry(&rest, &path->entry))
+    const struct slice entries = step->node.entries;
+    struct slice rest = entries;
+    struct leaf_entry entry = {0};
+    size_t left = rest.len, previous_left = left; /* bytes from an entry to the leaf's end */
+    uint64_t skipped = 0;
+    int order = -1;
+    for (; left > 0; skipped++, previous_left = left, left = rest.len) {
+        if (!leaf_take(&rest, &entry))
             return false;
-        int order = compare(target, path->entry.key, step->skipped);
-        if (order > 0)
-            return true;
-        step->end = step->node.entries.len - rest.len;
-        path->found = order == 0;
-        if (path->found)
-            return true;
-        step->previous = step->offset;
-        step->offset = step->end;
+        order = compare(&target, entry.key, skipped);
+        if (order >= 0)
+            break;
     }
-    return step->skipped == step->ref.count;
+    path->found = order == 0;
+    path->entry = entry;
+    step->previous = entries.len - previous_left;
+    step->offset = entries.len - left;
+    step->end = path->found ? entries.len - rest.len : step->offset;
+    step->skipped = skipped;
+    return left > 0 ? skipped < step->ref.count : skipped == step->ref.count;
+}
+
+/* Each kind of target gets its own copy of the loop. */
+static __attribute__((flatten, noinline)) bool find_entry(struct tree_step *step,
+                                                          const struct target *target,
+                                                          struct tree_path *path)
+{
+    if (target->by == BY_RANK)
+        return scan_entries(step, (struct target){.by = BY_RANK, .rank = target->rank}, path);
+    if (target->by == BY_KEY)
+        return scan_entries(step, (struct target){.by = BY_KEY, .key = target->key}, path);
+    return scan_entries(step, (struct target){.by = BY_KEY_UNSORTED, .key = target->key}, path);
 }
 
 static bool seek(struct nodes *n, enum head_tree tree, struct target target, struct tree_path *path)
@@ -137,8 +141,11 @@ static bool seek(struct nodes *n, enum head_tree tree, struct target target, str
         return false;
     for (;;) {
         struct tree_step *step = &path->steps[path->depth++];
-        *step = (struct tree_step){.node = node, .ref = ref};
-        if (!(node.level == 0 ? find_entry(step, &target, path) : find_child(step, &target, &ref)))
+        step->node = node;
+        step->ref = ref;
+        step->child = 0;
+        if (!(node.level == 0 ? find_entry(step, &target, path)
+                              : find_child(n, step, &target, &ref)))
             return nodes_corrupt(n, node.number);
         path->rank += step->skipped;
         target.rank -= step->skipped;

@@ -8,7 +8,8 @@
  *   below the next one. The separator of a node's first child is not used, and may be anything.
  * - A node is at most nodes_bytes_max() long, unless it is a leaf of one entry or has fewer than
  *   four children.
- * A node that shrinks below a quarter of that size is merged with a neighbour if they fit.
+ * A node that shrinks below a quarter of that size is merged with a neighbour if they fit, unless
+ * it is a leaf that loses the first or last entries of the tree.
  *
  * Failures are recorded in n->rows (tree_rows.h). A corrupt row never causes a crash or an endless
  * loop, but a read validates only the entries it visits, and not the key order. */
@@ -24,6 +25,7 @@ struct tree_step {
     size_t previous, offset, end; /* offsets: previous entry's start, this entry's start and end */
     uint64_t skipped;             /* leaf entries that come before this entry within the node */
     struct slice separator;       /* this entry's key, in an inner node */
+    uint32_t child;               /* this entry's number, in an inner node with an index */
 };
 
 /* A position in a tree. Any change to the tree invalidates it, even an edit through this path. */

@@ -1,6 +1,7 @@
 /* Changing a tree. Every change replaces one run of entries in one node. That node is then split,
  * merged or dropped if need be, which replaces one run of entries in its parent, and so on up to
- * the root: rewrite(). At each level n->scratch holds the entries that go in. */
+ * the root: rewrite(). At each level n->scratch holds the entries that go in. Usually a node
+ * keeps its shape, and only its ref is overwritten: patch(). */
 #include "base/check.h"
 #include "base/planted.h"
 #include "types/tree.h"
@@ -134,7 +135,7 @@ static bool merge(struct nodes *n, const struct tree_step *step, struct tree_ste
 
 /* Splits, merges or drops an edited node as needed, and fills n->scratch with the entries that
  * replace it in its parent. `parent` is NULL at the root. Returns false on failure. */
-static bool settle(struct nodes *n, struct tree_step *step, struct tree_step *parent, bool shrank)
+static bool settle(struct nodes *n, struct tree_step *step, struct tree_step *parent, bool sparse)
 {
     struct slice separator = parent != NULL ? parent->separator : (struct slice){0};
     size_t len = step->node.entries.len;
@@ -143,10 +144,10 @@ static bool settle(struct nodes *n, struct tree_step *step, struct tree_step *pa
         return nodes_corrupt(n, step->node.number);
     if (len > nodes_bytes_max(n))
         return split(n, &step->node, separator, step->ref);
-    bool sparse = parent != NULL && shrank && len < nodes_bytes_max(n) / 4;
     if (len == 0)
         nodes_drop(n, step->node.number);
-    else if (!sparse || !(merge(n, step, parent, true) || merge(n, step, parent, false)))
+    else if (!sparse || parent == NULL ||
+             !(merge(n, step, parent, true) || merge(n, step, parent, false)))
         leaf_append_child(&n->scratch, separator, step->ref);
     return true;
 }
@@ -187,6 +188,36 @@ static void set_root(struct nodes *n, enum head_tree tree, unsigned level)
     }
 }
 
+/* Whether a node that has shrunk should be merged. Pops will soon empty a leaf at the tree's end.
+ */
+static bool is_sparse(const struct tree_path *path, const struct tree_step *step,
+                      struct change change)
+{
+    uint64_t left = tree_count(path->nodes, path->tree) + (uint64_t)change.count;
+    bool popped = step->node.level == 0 && (path->rank == 0 || path->rank == left);
+    return !popped && step->node.entries.len < nodes_bytes_max(path->nodes) / 4;
+}
+
+static void apply(struct leaf_ref *ref, struct change change)
+{
+    ref->count += (uint64_t)change.count;
+    ref->bytes += (uint64_t)change.bytes;
+}
+
+/* Overwrites the parent's ref to the node. Returns false if the new ref has another length. */
+static bool patch(struct nodes *n, const struct tree_step *step, struct tree_step *parent,
+                  struct change change)
+{
+    uint8_t bytes[LEAF_REF_BYTES_MAX];
+    struct slice ref = leaf_ref_encode(bytes, step->ref);
+    if (ref.len != (size_t)(parent->node.entries.data + parent->end - parent->separator.data) -
+                       parent->separator.len)
+        return false;
+    nodes_patch(n, &parent->node, parent->end, ref, parent->child, change.count);
+    apply(&parent->ref, change);
+    return true;
+}
+
 /* Replaces bytes [offset, end) of step `depth - 1` with n->scratch, and updates the ancestors. At
  * depth 0, n->scratch replaces the root. */
 static void rewrite(struct tree_path *path, unsigned depth, struct change change)
@@ -196,14 +227,20 @@ static void rewrite(struct tree_path *path, unsigned depth, struct change change
         struct tree_step *step = &path->steps[depth];
         bool shrank = n->scratch.len < step->end - step->offset;
         nodes_edit(n, &step->node, step->offset, step->end, buffer_slice(&n->scratch));
-        step->ref.count += (uint64_t)change.count;
-        step->ref.bytes += (uint64_t)change.bytes;
-        if (n->head.is_inline) {
+        apply(&step->ref, change);
+        size_t len = step->node.entries.len;
+        bool sparse = shrank && (depth == 0 || is_sparse(path, step, change));
+        bool stays = !sparse && len > 0 && step->ref.count > 0 && len <= nodes_bytes_max(n);
+        if (stays && change.count == 0 && change.bytes == 0)
+            return;
+        for (; stays && depth > 0 && patch(n, step, step - 1, change); depth--)
+            step--;
+        if (n->head.is_inline || (stays && depth == 0)) {
             n->head.roots[path->tree] = step->ref;
             return;
         }
         int st = n->rows->status;
-        if (n->rows->stopped || !settle(n, step, depth > 0 ? step - 1 : NULL, shrank))
+        if (n->rows->stopped || !settle(n, step, depth > 0 ? step - 1 : NULL, sparse))
             return;
         if (unlikely(n->rows->status != st) && depth > 0) /* a merge has missed a sibling */
             tree_ahead_read(path, depth);

@@ -56,6 +56,7 @@ struct tree_rows {
     const struct tree_rows_ops *ops;
     struct tree_sizes sizes;
     struct tree_ahead *ahead; /* tree_ahead.h; NULL: no read-ahead */
+    struct draft_pool *pool;  /* draft_pool.h; NULL: inner nodes are searched linearly */
 
     /* The remaining fields must start as 0. */
     int status;
@@ -64,5 +65,5 @@ struct tree_rows {
     bool stopped;             /* operations return at once */
     uint64_t unsaved_bytes;   /* size of the changed nodes of open collections; for check() */
     uint64_t unsaved_nodes;   /* number of changed or dropped nodes */
-    uint64_t unchecked_nodes;
+    uint64_t unchecked_nodes, indexed_nodes;
 };

@@ -326,7 +326,9 @@ static inline void fake_turn(struct fake_shard *s, struct fake_client *c)
     }
     if (c != NULL && c->runnable) {
         c->runnable = false;
+        shard_defer_begin(s->shard);
         c->state = session_run(c->session);
+        shard_defer_end(s->shard);
         c->runnable |= c->state == SESSION_MORE;
     }
     shard_turn_end(s->shard);

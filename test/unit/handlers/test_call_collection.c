@@ -89,6 +89,17 @@ static void test_time_limit(void **state)
     expect_part("LREM {t}list 0 element-0", ":300\r\n");
 }
 
+static void test_failure_keeps_deferred_changes(void **state)
+{
+    expect_part("CONFIG SET script-time-max 50", "+OK");
+    node->look_us = 20000;
+    expect_part("LPUSH {t}list first\r\nLREM {t}list 0 element-0\r\nLPUSH {t}list second",
+                "ZSCAN\r\n:3002\r\n");
+    node->look_us = 0;
+    expect_part("LPOS {t}list element-0", ":2\r\n");
+    expect_part("LREM {t}list 0 element-0", ":300\r\n");
+}
+
 static void test_full_disk(void **state)
 {
     uint64_t before = writes();
@@ -255,6 +266,7 @@ int main(void)
         TEST(test_time_limit),
         TEST(test_time_limit_holds_after_a_cold_key),
         TEST(test_geo_search_reads_only_its_area),
+        TEST(test_failure_keeps_deferred_changes),
         TEST(test_full_disk),
         TEST(test_refusal_keyspace_ids),
         TEST(test_missing_node),

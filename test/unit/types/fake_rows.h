@@ -11,6 +11,8 @@
 #include "base/status.h"
 #include "types/collection.h"
 
+#define FAKE_POOL_BYTES 32768 /* larger trees overflow it, and are also searched linearly */
+
 struct fake_row {
     struct buffer value;
     bool cold, asked;
@@ -108,10 +110,11 @@ static inline struct fake fake_make(struct tree_sizes sizes, uint64_t seed)
 {
     static const struct tree_rows_ops ops = {fake_get,   fake_put,   fake_remove,
                                              fake_adopt, fake_check, fake_random};
-    return (struct fake){.rows = {.ops = &ops, .sizes = sizes},
-                         .nodes = map_create(0),
-                         .prng = prng_make(seed),
-                         .checks_max = UINT64_MAX};
+    return (struct fake){
+        .rows = {.ops = &ops, .sizes = sizes, .pool = draft_pool_create(FAKE_POOL_BYTES)},
+        .nodes = map_create(0),
+        .prng = prng_make(seed),
+        .checks_max = UINT64_MAX};
 }
 
 /* `size_t at = 0; while ((row = fake_next(f, &at, &key)))` visits the nodes. */
@@ -137,6 +140,7 @@ static inline void fake_free(struct fake *f)
 {
     fake_sweep(f, NULL);
     fake_recall(f);
+    draft_pool_free(f->rows.pool);
     map_free(f->nodes);
     buffer_free(&f->head);
     buffer_free(&f->lent);
@@ -147,7 +151,7 @@ static inline int fake_open(struct fake *f, enum head_type type, struct collecti
 {
     fake_recall(f);
     CHECK(f->rows.unsaved_bytes == 0);
-    f->rows = (struct tree_rows){.ops = f->rows.ops, .sizes = f->rows.sizes};
+    f->rows = (struct tree_rows){.ops = f->rows.ops, .sizes = f->rows.sizes, .pool = f->rows.pool};
     f->gets = f->puts = f->removes = f->adopts = f->checks = 0;
     if (f->head.len == 0)
         return collection_open(c, &f->rows, f, type, NULL);

@@ -37,6 +37,8 @@ struct test {
     enum head_type type;
     uint64_t seed, step;
     struct fake fake;
+    struct nodes_kept kept; /* in use if it has drafts */
+    unsigned undone;        /* failed runs that had changed kept drafts */
     struct collection c;
     struct model model;
     struct prng prng;
@@ -285,6 +287,31 @@ static void operation(struct test *t)
 
 /* --- commands --- */
 
+/* Ends a run like fake_commit(), but usually keeps its changes for the next one. */
+static int commit(struct test *t)
+{
+    struct nodes *n = &t->c.nodes;
+    bool saves = t->fake.rows.status == 0 && n->changed;
+    t->undone += !saves && n->shares_drafts && n->drafts->undo.len > 0;
+    if (saves && !n->head.is_inline && !n->new_object && below(t, 8) > 0) {
+        nodes_keep(n, &t->kept);
+        collection_close(&t->c);
+        return 0;
+    }
+    if (saves && t->kept.drafts != NULL)
+        nodes_take_over(n, &t->kept);
+    return fake_commit(&t->fake, &t->c);
+}
+
+static void write_out(struct test *t)
+{
+    if (t->kept.drafts == NULL)
+        return;
+    nodes_kept_save(&t->kept, &t->fake.rows, &t->fake);
+    buffer_clear(&t->fake.head);
+    head_encode(&t->fake.head, &t->kept.head);
+}
+
 /* Runs a random command. Returns how often it met cold nodes. */
 static unsigned command(struct test *t)
 {
@@ -292,9 +319,11 @@ static unsigned command(struct test *t)
     const struct prng prng = t->prng, random = t->fake.prng;
     for (unsigned round = 0; round < ROUNDS_MAX; round++) {
         assert_int_equal(fake_open(&t->fake, t->type, &t->c), 0);
+        if (t->kept.drafts != NULL)
+            nodes_resume(&t->c.nodes, &t->kept);
         for (uint64_t n = 1 + below(t, t->model.count < 8 ? 2 : 8); n > 0; n--)
             operation(t);
-        if (fake_commit(&t->fake, &t->c) == 0)
+        if (commit(t) == 0)
             return round;
         assert_int_equal(t->fake.rows.status, ST_COLD);
         assert_int_equal(t->fake.puts + t->fake.removes + t->fake.adopts, 0);
@@ -353,7 +382,10 @@ static void run(enum head_type type, struct tree_sizes sizes, unsigned words_use
     unsigned cold_rounds = 0, tree_steps = 0;
     for (unsigned emptied = 0; emptied < 2; t->step++) {
         fake_chill(&t->fake, &t->prng, below(t, 3) == 0 ? 1 + below(t, 100) : 0);
-        cold_rounds += command(t);
+        do
+            cold_rounds += command(t);
+        while (t->kept.drafts != NULL && below(t, 4) > 0);
+        write_out(t);
         sweep(t);
         tree_steps += compare_all(t);
         if (t->growing ? t->model.count >= words_used / 2 : t->model.count == 0) {
@@ -362,6 +394,7 @@ static void run(enum head_type type, struct tree_sizes sizes, unsigned words_use
         }
     }
     assert_true(cold_rounds > 0);
+    assert_true(t->undone > 0 || words_used < 600);
     assert_true(tree_steps > 0);
     fake_free(&t->fake);
 }
