@@ -97,6 +97,14 @@ class writable_file : public rocksdb::FSWritableFileOwnerWrapper
     {
         return wrote(target()->RangeSync(offset, len, options, debug));
     }
+    /* SstFileWriter calls this after each megabyte, to drop the file from the page cache. But the
+     * rows of a flush are likely to be read soon. So this only starts their writeback; the final
+     * sync reports any failure. */
+    rocksdb::IOStatus InvalidateCache(size_t offset, size_t length) override
+    {
+        target()->RangeSync(offset, length, {}, nullptr).PermitUncheckedError();
+        return rocksdb::IOStatus::OK();
+    }
     rocksdb::IOStatus Sync(const rocksdb::IOOptions &options,
                            rocksdb::IODebugContext *debug) override
     {

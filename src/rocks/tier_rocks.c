@@ -28,6 +28,8 @@
 #define SCAN_READAHEAD_BYTES (256u << 10)
 #define FULL_TRY_MS          10000
 #define FULL_REST_MS         60000
+#define READ_MOSTLY_GETS     200000 /* without a flush in between */
+#define PROBE_BYTES          256 /* compacting this much costs about as much as checking one filter */
 
 struct rocks_iter { /* struct tier_iter */
     struct tier_rocks *rocks;
@@ -86,6 +88,7 @@ static int rocks_get(struct tier *t, struct slice row, bool cached_only, struct 
 {
     struct tier_rocks *r = rocks_of(t);
     char *error = NULL;
+    atomic_fetch_add_explicit(&r->gets, 1, memory_order_relaxed);
     rocks_reads_wait(!cached_only);
     rocksdb_pinnableslice_t *value =
         rocksdb_get_pinned(r->db, r->read, (const char *)row.data, row.len, &error);
@@ -341,11 +344,21 @@ bool tier_rocks_compacts(struct tier *t)
     return rocks_room_compacts(rocks_of(t)->db);
 }
 
+/* A get checks the filter of every file at level 0. Without writes those files would stay forever,
+ * so they are compacted once the checks have cost as much as that will. */
+static unsigned level0_files_for_reads(struct tier_rocks *r)
+{
+    uint64_t gets = atomic_load(&r->gets);
+    bool pays = gets >= READ_MOSTLY_GETS &&
+                gets * rocks_level0_files(r) * PROBE_BYTES >= rocks_room_compact_bytes(r->db);
+    return pays ? 2 : LEVEL0_COMPACT_FILES;
+}
+
 int tier_rocks_level0_files(struct tier *t, unsigned files)
 {
     struct tier_rocks *r = rocks_of(t);
     char text[24];
-    files = files != 0 ? files : LEVEL0_COMPACT_FILES;
+    files = files != 0 ? files : level0_files_for_reads(r);
     if (atomic_load(&r->level0_files) == files)
         return 0;
     snprintf(text, sizeof(text), "%u", files);

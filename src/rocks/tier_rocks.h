@@ -45,8 +45,8 @@ void tier_rocks_keep_free(struct tier *t, uint64_t bytes);
 void tier_rocks_cache_bytes(struct tier *t, uint64_t bytes);
 /* Changes options.files_max. May be called repeatedly, from one thread; may write to disk. */
 int tier_rocks_files_max(struct tier *t, unsigned files);
-/* Sets how many level-0 files trigger a compaction; 0 restores the default. Fewer files use less
- * space, but cause more writes. */
+/* Sets how many level-0 files trigger a compaction; with 0 it follows the share of reads, so
+ * call it regularly. Fewer files use less space and speed up reads, but cause more writes. */
 int tier_rocks_level0_files(struct tier *t, unsigned files);
 /* Compacts the files above the last level one level down, in the background. Repeat until none is
  * left to free all deleted or overwritten data. now_ms must be monotonic. Compactions that run out

@@ -135,6 +135,7 @@ static int bulk_ingest(struct rocks_bulk *b)
     level0_wait(r);
     int st = rocks_ingest(r, (const char *const *)b->files, b->files_count);
     atomic_store(&r->changed, true);
+    atomic_store(&r->gets, 0);
     return st;
 }
 

@@ -74,6 +74,7 @@ struct tier_rocks {
     _Atomic uint64_t keep_free_bytes;
     _Atomic uint64_t next_file;
     _Atomic unsigned level0_files;
+    _Atomic uint64_t gets; /* since the last ingest */
     _Atomic bool compact_later;
     _Atomic bool changed;         /* since the last reclaim */
     unsigned files_max;           /* as RocksDB was told; 0: any number */

@@ -471,6 +471,27 @@ static void test_rocks_reclaim(void **state)
     finish(&f);
 }
 
+static void test_rocks_gets_cause_a_compaction(void **state)
+{
+    BUFFER_AUTO struct buffer value = {0};
+    struct fixture f = {0};
+    struct tier_stats stats;
+    start(&f, true);
+    for (int i = 0; i < 4; i++)
+        put_records(&f, 100, 0, 100);
+    f.tier->ops->stats(f.tier, &stats);
+    assert_in_range(stats.level0_files, 2, 7);
+    for (int i = 0; i < 200000; i++)
+        assert_int_equal(f.tier->ops->get(f.tier, slice_str("none"), false, &value), ST_NOTFOUND);
+    assert_int_equal(tier_rocks_level0_files(f.tier, 0), 0);
+    for (int i = 0; i < WAIT_TURNS && stats.level0_files > 1; i++) {
+        sleep_ms(20);
+        f.tier->ops->stats(f.tier, &stats);
+    }
+    assert_in_range(stats.level0_files, 0, 1);
+    finish(&f);
+}
+
 static void test_rocks_rows_after_restart(void **state)
 {
     struct fixture f = {0};
@@ -626,6 +647,7 @@ int main(void)
         cmocka_unit_test(test_rocks_bulk_debris),
         cmocka_unit_test(test_rocks_corruption),
         cmocka_unit_test(test_rocks_checkpoint),
+        cmocka_unit_test(test_rocks_gets_cause_a_compaction),
         cmocka_unit_test(test_rocks_rows_after_restart),
         cmocka_unit_test(test_model_crash_and_fail),
     };
