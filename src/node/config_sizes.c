@@ -2,7 +2,7 @@
  *
  * Without maxmemory, table, cache and block cache take 1/8, 1/4 and 1/16 of the machine. With it,
  * they share in the same proportions what is left after the rest of the process. A part that has a
- * setting of its own gets that. */
+ * setting of its own gets that. run/server_memory.c lets table and cache borrow from each other. */
 #include "base/check.h"
 #include "node/config.h"
 

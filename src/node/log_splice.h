@@ -1,9 +1,9 @@
 /* Splices (base/splice.h) in the commit log of a standalone node. A head or node of a collection is
  * logged as its difference from the row's previous value, with the flag RECORD_SPLICE.
  *
- * The base is always a row that was put since the last freeze, so the log has it too. But a replay
- * flushes at other points, and may itself be interrupted. So it may have to read a base from the
- * cold tier. */
+ * A replay may have to read the base from the cold tier. A tree node's base may be older than the
+ * last flush; engine_peek_active() limits how many are. A head's base is in the log too, but a
+ * replay flushes at other points, and may itself be interrupted. */
 #pragma once
 
 #include "node/shard.h"
@@ -14,7 +14,7 @@ void log_splice_make(struct shard *s, struct engine *e, struct record_op *op,
                      struct buffer *scratch);
 
 /* Puts the row that a logged splice describes; it may wait for the disk. The base may be gone: it
- * has expired, a later record drops its keyspace, or a gap in the log was accepted. That does not
- * stop the start, but leaves an empty typed row, which commands report as damaged. Fails if the
- * splice is malformed or the disk cannot be read. */
+ * has expired, a later record drops its keyspace, its file is damaged, or a gap in the log was
+ * accepted. That does not stop the start, but leaves an empty typed row, which commands report as
+ * damaged. Fails if the splice is malformed or the disk cannot be read. */
 int log_splice_replay(struct engine *e, const struct record_op *op);

@@ -10,6 +10,10 @@
 #include "run/server_private.h"
 
 #define UNUSED_HEAP_PART 32 /* trim the heap once maxmemory / UNUSED_HEAP_PART is unused */
+/* config_sizes() reserves this much for peer links and replication, which a standalone node lacks.
+ * If the node joins a cluster, shard_memory_lend() takes it back. */
+#define CLUSTER_RESERVE_BYTES (UINT64_C(32) << 20)
+#define CLUSTER_RESERVE_PART  4 /* but at most this part of maxmemory */
 #define KEEPS_KEYS_TEXT                                                                           \
     "with persistence no key is evicted: those that do not fit in maxmemory are read from disk. " \
     "For a cache, start with persistence no"
@@ -20,6 +24,20 @@ static struct config_sizes sizes_for(const struct server *server, const struct s
     struct config_sizes sizes = server->sizes;
     config_sizes_memory(s, &machine, &sizes);
     return sizes;
+}
+
+static void resize(const struct server *server, const struct settings *s,
+                   const struct config_sizes *sizes, struct engine *e)
+{
+    engine_resize(e, sizes->table_bytes / sizes->shards, sizes->cache_bytes / sizes->shards,
+                  s->maxmemory != 0);
+    if (s->maxmemory == 0 || s->table_memory != 0 || s->cache_memory != 0)
+        return;
+    engine_pool(e);
+    uint64_t spare = server->shared.node->large.memory_bytes / CLUSTER_RESERVE_PART;
+    spare = spare < CLUSTER_RESERVE_BYTES ? spare : CLUSTER_RESERVE_BYTES;
+    bool has_spare = datadir_cluster(&server->dir) == 0 && sizes->maxmemory_needed == 0;
+    engine_pool_extend(e, has_spare ? spare / sizes->shards : 0);
 }
 
 static void apply(struct server *server, const struct settings *s)
@@ -34,8 +52,7 @@ static void apply(struct server *server, const struct settings *s)
     for (unsigned i = 0; i < sizes.shards; i++) {
         struct shard_thread *t = server->shared.threads[i];
         if (server->durable)
-            engine_resize(t->shard->engine, sizes.table_bytes / sizes.shards,
-                          sizes.cache_bytes / sizes.shards, s->maxmemory != 0);
+            resize(server, s, &sizes, t->shard->engine);
         else
             shard_memory_configure(t, s, sizes.table_bytes + sizes.cache_bytes);
     }

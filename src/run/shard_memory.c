@@ -81,6 +81,7 @@ void shard_memory_lend(struct shard_thread *t)
         shard_memory_note_large(t, longest);
     if (unlikely(t->shard->now_us < atomic_load(&large->until_us)))
         bytes = atomic_load(&large->bytes) * LARGE_COPIES / t->shared->count;
+    engine_pool_extend(t->shard->engine, 0); /* a member needs its whole reserve */
     engine_cache_lend(t->shard->engine, bytes);
 }
 

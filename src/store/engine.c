@@ -170,7 +170,16 @@ uint64_t engine_ahead_bytes_max(const struct engine *e)
 
 int engine_peek_active(struct engine *e, const struct key *key, struct record *ret_record)
 {
-    return table_find_active(e->table, key, ret_record);
+    if (table_find_active(e->table, key, ret_record) == 0)
+        return 0;
+    struct record old;
+    if (!row_keyspace_is_nodes(key->keyspace) ||
+        e->old_bases >= ENGINE_OLD_BASES_MAX / e->options.shards ||
+        table_find(e->table, key, &old) != 0 || old.flags != 0)
+        return ST_NOTFOUND;
+    e->old_bases++;
+    *ret_record = old;
+    return 0;
 }
 
 int engine_load(struct engine *e, const struct key *key, struct record *ret_record)

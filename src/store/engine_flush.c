@@ -130,6 +130,7 @@ bool engine_freeze(struct engine *e)
     e->frozen_bytes += g->bytes;
     e->freeze_lsn = e->lsn;
     e->wrote = false;
+    e->old_bases = 0;
     return true;
 }
 
@@ -162,7 +163,7 @@ static bool can_wait(const struct engine *e, const struct engine_generation *g)
     return g->sequence > e->wanted && e->frozen_count < ENGINE_FROZEN_MAX &&
            e->now_ms - g->frozen_ms < ENGINE_FLUSH_WAIT_MS && /* not when the clock went back */
            e->lsn - g->begin_lsn < e->options.log_bytes &&
-           engine_unflushed_bytes(e) + e->sort_bytes < e->options.table_bytes / 2;
+           engine_unflushed_bytes(e) + e->sort_bytes < e->limit.table_bytes / 2;
 }
 
 void engine_flushes_start(struct engine *e)
@@ -339,7 +340,7 @@ static bool freeze_due(const struct engine *e, bool idle)
      * Not while a replay passes many of those, nor when it would end the wait of a generation. */
     if (idle && table_active_bytes(e->table) == 0)
         return e->frozen_count == 0;
-    return table_active_bytes(e->table) >= e->options.table_bytes / 2 ||
+    return table_active_bytes(e->table) >= e->limit.table_bytes / 2 ||
            e->lsn - e->freeze_lsn >= e->options.log_bytes;
 }
 

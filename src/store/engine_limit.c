@@ -6,6 +6,14 @@
 #define SLACK_PART      32
 #define COLD_KEYS_PART  32 /* the cold-key filter may use up to 1/32 of the cache */
 #define NEVER_LENT_PART 8
+#define ROW_BYTES_MIN   40
+#define ROW_SORT_BYTES  16 /* what a flush needs for each row */
+#define EVICT_LAG_BYTES (UINT64_C(2) * TABLE_CHUNK_BYTES)
+
+static uint64_t min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
 
 static uint64_t less(uint64_t a, uint64_t b)
 {
@@ -31,10 +39,23 @@ void engine_resize(struct engine *e, uint64_t table_bytes, uint64_t cache_bytes,
     e->options.table_bytes = table_bytes;
     e->options.cache_bytes = cache_bytes;
     e->limit.strict = strict;
+    e->limit.pooled = false;
+    e->limit.table_bytes = table_bytes;
     hash_filter_limit(&e->cold_keys, cache_bytes / COLD_KEYS_PART);
     table_cache_resize(e->table, e->tier != NULL ? cache_bytes : 0);
     table_spare_limit(e->table, UINT64_MAX);
     limit_reset(e);
+}
+
+void engine_pool(struct engine *e)
+{
+    CHECK(e->limit.strict);
+    e->limit.pooled = true;
+}
+
+void engine_pool_extend(struct engine *e, uint64_t bytes)
+{
+    e->limit.extra_bytes = bytes;
 }
 
 void engine_saturate(struct engine *e)
@@ -80,17 +101,42 @@ struct table_usage engine_usage(const struct engine *e)
 
 /* --- with a cold tier --- */
 
+/* Sets the table's limit, and returns the pool's memory for rows. */
+static uint64_t pool_divide(struct engine *e, uint64_t records, uint64_t index_bytes)
+{
+    struct engine_limit *l = &e->limit;
+    uint64_t own = e->options.table_bytes;
+    uint64_t extra = e->drops_kept == 0 ? l->extra_bytes : 0; /* a backup keeps drops */
+    uint64_t sort_bytes = min(records, engine_unflushed_bytes(e) / ROW_BYTES_MIN) * ROW_SORT_BYTES;
+    uint64_t pool = own + less(e->options.cache_bytes + extra, index_bytes + sort_bytes);
+    l->table_bytes = own + min(2 * extra, less(pool - pool / NEVER_LENT_PART, own));
+    return pool;
+}
+
 static void cache_yield(struct engine *e)
 {
+    struct engine_limit *l = &e->limit;
     struct table_stats table;
     table_stats(e->table, &table);
     uint64_t indexes = table.index_bytes + table.ordered_bytes + table.ghost_bytes + e->sort_bytes +
                        e->changed_bytes + e->filters_bytes + e->cold_keys.bytes;
+    uint64_t unflushed = engine_unflushed_bytes(e), table_bytes = e->options.table_bytes;
     uint64_t cache_bytes = less(e->options.cache_bytes, indexes);
+    l->table_bytes = table_bytes;
+    if (l->pooled && l->lent_bytes == 0) {
+        table_bytes = unflushed;
+        cache_bytes = less(pool_divide(e, table.records, indexes), unflushed);
+    }
     uint64_t kept_bytes = cache_bytes / NEVER_LENT_PART;
-    cache_bytes = kept_bytes + less(cache_bytes - kept_bytes, e->limit.lent_bytes);
+    cache_bytes = kept_bytes + less(cache_bytes - kept_bytes, l->lent_bytes);
     table_cache_limit(e->table, cache_bytes > 0 ? cache_bytes : 1); /* 0 would disable the cache */
-    table_spare_limit(e->table, e->options.table_bytes + cache_bytes);
+    table_spare_limit(e->table, table_bytes + cache_bytes);
+
+    /* The turn's own step evicts a few rows for each one written: too little if those are longer.
+     */
+    if (table.clean_bytes > cache_bytes + EVICT_LAG_BYTES && unflushed > l->unflushed_bytes)
+        table_step(e->table, (unsigned)((unflushed - l->unflushed_bytes) / ROW_BYTES_MIN));
+    l->unflushed_bytes = unflushed;
 }
 
 /* --- without a tier --- */

@@ -8,6 +8,13 @@
 /* The sizes are as in engine_options. If `strict`, index memory is deducted from the cache, and
  * free memory beyond the two sizes is returned to the OS. */
 void engine_resize(struct engine *e, uint64_t table_bytes, uint64_t cache_bytes, bool strict);
+/* Makes one pool of the two strict sizes, until the next engine_resize(): the cache uses the memory
+ * that the table does not need at the moment. */
+void engine_pool(struct engine *e);
+/* Adds memory to the pool, if there is one; 0 takes it back. The table may then grow by twice that
+ * much, but leaves an eighth of the pool to the cache. During a backup, its buffers get this memory
+ * instead. */
+void engine_pool_extend(struct engine *e, uint64_t bytes);
 /* Discards the cold-key filter as if it were full, so lookups of absent keys read the tier too.
  * Simulations use this to exercise cold reads, because they have too few keys to evict any. */
 void engine_saturate(struct engine *e);

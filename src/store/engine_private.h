@@ -46,6 +46,7 @@
 #define ENGINE_COUNT_PAUSE_TIMES  20
 #define ENGINE_COUNT_NODES_MS     600000 /* added to that pause for tree nodes */
 #define ENGINE_FETCHES_MAX        128    /* reads handed over at once; others wait their turn */
+#define ENGINE_OLD_BASES_MAX      65536  /* of all shards, between two freezes */
 #define ENGINE_FLUSH_WAIT_MS      60000  /* at most, for what was frozen for images only */
 #define ENGINE_RETRY_MS_MIN       100
 #define ENGINE_RETRY_MS_MAX       5000
@@ -171,6 +172,10 @@ struct engine_limit {
     uint64_t bytes, ceiling_bytes;    /* of table_usage(): the limit, and where writers wait */
     uint64_t lent_bytes;              /* engine_cache_lend() */
     uint64_t longest_bytes;           /* engine_take_longest() */
+    bool pooled;                      /* engine_pool() */
+    uint64_t extra_bytes;             /* engine_pool_extend() */
+    uint64_t table_bytes;             /* options.table_bytes, plus what the table may borrow */
+    uint64_t unflushed_bytes;         /* at the last turn */
 };
 
 struct engine {
@@ -196,6 +201,7 @@ struct engine {
     uint64_t frozen_bytes, sequence, flushed_sequence;
     uint64_t sort_bytes; /* of all frozen generations */
     uint64_t freezes;    /* `sequence` as the outside knows it */
+    unsigned old_bases;  /* engine_peek_active(): since the last freeze */
     uint64_t wanted;     /* somebody waits for the flushes up to that sequence */
     uint64_t freeze_lsn, flushed_lsn, turn_lsn;
     bool wrote, flush_wanted;
@@ -223,7 +229,8 @@ struct engine {
     struct list_head fetches_waiting;
     unsigned fetches_running;
     size_t fetches_open;
-    uint64_t cold_hash; /* of the key whose read was answered by ST_COLD last; 0: none */
+    uint64_t ahead_from_ms; /* nothing is read ahead before this time */
+    uint64_t cold_hash;     /* of the key whose read was answered by ST_COLD last; 0: none */
 
     /* keyspaces */
     struct engine_half halves[ENGINE_HALVES];

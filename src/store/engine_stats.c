@@ -31,7 +31,7 @@ unsigned engine_pressure(const struct engine *e)
     uint64_t bytes = engine_unflushed_bytes(e);
     if (e->tier == NULL)
         return bytes >= e->limit.full_bytes ? 1000 : 0;
-    uint64_t hard = e->options.table_bytes;
+    uint64_t hard = e->limit.table_bytes;
     return per_mille(bytes, hard / ENGINE_SOFT_DENOMINATOR * ENGINE_SOFT_NUMERATOR, hard);
 }
 

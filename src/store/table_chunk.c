@@ -93,6 +93,9 @@ void *table_memory_coming(struct table *t, size_t *ret_bytes)
         return NULL; /* small ones stay small */
     if (t->slab_shown >= t->slab_used + AHEAD_BYTES)
         return NULL;
+    if ((uint64_t)(t->slab_count - 1) * SLAB_BYTES + t->slab_used + AHEAD_BYTES >
+        t->spare_limit_bytes)
+        return NULL;                  /* it would stay resident and unused */
     if (t->slab_shown < t->slab_used) /* the owner was there first */
         t->slab_shown = (t->slab_used + PAGES_HUGE_BYTES - 1) & ~(PAGES_HUGE_BYTES - 1);
     uint64_t at = t->slab_shown;

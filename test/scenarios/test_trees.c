@@ -145,6 +145,25 @@ static const char *model_standalone(uint64_t seed)
     return end();
 }
 
+/* Crashes come during and after flushes, and no replay flushes. So a base that a replay reads from
+ * disk is older than the log. */
+static const char *model_flushed_bases(uint64_t seed)
+{
+    begin_empty(seed, 4);
+    for (unsigned round = 0; round < 8 && t.fault[0] == '\0'; round++) {
+        write_some(15);
+        for (unsigned i = 0; i < host(1)->shards; i++)
+            shard_flush(host(1)->parts[i].shard);
+        write_some(1 + below(8));
+        process_die(rig.sim.p[1], below(2) == 0 ? PROCESS_KILL : PROCESS_POWERCUT);
+        rig_run(&rig, 2000);
+        start(1);
+        check_trees(false);
+        check_model();
+    }
+    return end();
+}
+
 /* The first node's log has splices when that node bootstraps the cluster. */
 static const char *model_cluster(uint64_t seed)
 {
@@ -268,6 +287,8 @@ static void run_seeds(uint64_t first, uint64_t last)
     for (uint64_t seed = first; seed <= last; seed++) {
         if (model_standalone(seed)[0] != '\0')
             fail_msg("standalone, seed %" PRIu64 ": %s", seed, t.fault);
+        if (model_flushed_bases(seed)[0] != '\0')
+            fail_msg("flushed bases, seed %" PRIu64 ": %s", seed, t.fault);
         if (model_cluster(seed)[0] != '\0')
             fail_msg("cluster, seed %" PRIu64 ": %s", seed, t.fault);
         if (model_restored(seed)[0] != '\0')
@@ -293,6 +314,7 @@ static void test_planted(void **state)
     expect_found(PLANTED_nodes_unseen_at_install, model_cluster);
     expect_found(PLANTED_nodes_restored_by_name, model_restored);
     expect_found(PLANTED_splice_base_not_loaded, model_standalone);
+    expect_found(PLANTED_splice_base_not_loaded, model_flushed_bases);
     expect_found(PLANTED_sweep_takes_live, model_standalone);
 }
 

@@ -82,6 +82,25 @@ static void test_other_base_with_the_same_stamp(void **state)
     }
 }
 
+/* Each such base costs a replay one read from disk. */
+static void test_flushed_bases_are_limited(void **state)
+{
+    const struct key node = key_in(SPACE + ROW_KEYSPACE_NODES, "n"), head = key_in(SPACE, "k");
+    struct record base;
+    struct fixture f;
+    start(&f, false);
+    engine_put(f.e, &node, &(struct record){.value = slice_str(BASE)});
+    for (unsigned round = 0; round < 2; round++) {
+        put(&f, "k", BASE);
+        flush(&f);
+        assert_int_equal(engine_peek_active(f.e, &head, &base), ST_NOTFOUND);
+        for (unsigned i = 0; i < ENGINE_OLD_BASES_MAX; i++)
+            assert_int_equal(engine_peek_active(f.e, &node, &base), 0);
+        assert_int_equal(engine_peek_active(f.e, &node, &base), ST_NOTFOUND);
+    }
+    finish(&f);
+}
+
 static void test_only_the_log_has_splices(void **state)
 {
     BUFFER_AUTO struct buffer bytes = {0};
@@ -98,6 +117,7 @@ int main(void)
         cmocka_unit_test(test_base_on_disk),
         cmocka_unit_test(test_wrong_base),
         cmocka_unit_test(test_other_base_with_the_same_stamp),
+        cmocka_unit_test(test_flushed_bases_are_limited),
         cmocka_unit_test(test_only_the_log_has_splices),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
