@@ -11,6 +11,7 @@
 #include "call/deferred.h"
 #include "call/handlers.h"
 #include "call/history_notes.h"
+#include "call/read_ahead.h"
 #include "cluster/cluster_numbers.h"
 #include "cluster/cluster_view.h"
 #include "command/admit.h"
@@ -299,6 +300,26 @@ static void on_fetched(void *owner, int error)
     session_wake(s);
 }
 
+static __attribute__((noinline)) void fetch_ahead(struct session *s)
+{
+    if (s->fetch == NULL || !batch_keys_valid(s))
+        return;
+    struct read_ahead ahead = {.shard = s->shard, .rows = fetch_rows(s->fetch)};
+    for (unsigned i = s->batch_at + 1; i < s->batch_len; i++) {
+        const struct request *q = &s->batch[i];
+        if (q->key_count == 0 || !q->keys_fit)
+            continue;
+        const struct call next = {.command = q->command,
+                                  .argv = resp_args(&s->resp, &q->args),
+                                  .argc = (int)q->args.argc,
+                                  .db = s->db,
+                                  .keys = s->front->keys + q->key_first,
+                                  .key_count = q->key_count};
+        if (!read_ahead(&ahead, &next))
+            return;
+    }
+}
+
 /* The error is replied. An EXEC that stayed open would run with the client's next one. */
 static void fetch_failed(struct session *s, struct call *c, uint64_t output_start)
 {
@@ -353,6 +374,7 @@ static inline __attribute__((always_inline)) bool run(struct session *s, struct 
         metrics_add(&metrics_of(s)->cold_waits, 1);
         session_park(s, WAIT_FETCH);
         fetch_begin(c, on_fetched, s, &s->fetch);
+        fetch_ahead(s);
         return false;
     }
     if (unlikely(c->status == ST_AGAIN)) {

@@ -150,12 +150,17 @@ void fetch_begin(struct call *c, void (*done)(void *owner, int error), void *own
     on_list(f);
 }
 
+struct cold_rows *fetch_rows(struct fetch *f)
+{
+    return &f->parts[f->home->id].rows;
+}
+
 void fetch_cancel(struct fetch *f)
 {
     if (f == NULL)
         return;
     f->done = NULL;
-    struct cold_rows *own = &f->parts[f->home->id].rows;
+    struct cold_rows *own = fetch_rows(f);
     if (f->parts_left > 1 || own->left == 0)
         return; /* part_back() frees it */
     cold_rows_cancel(own, f->home->engine);

@@ -15,4 +15,6 @@ struct fetch;
  * until `done` runs, which may be before this returns. */
 void fetch_begin(struct call *c, void (*done)(void *owner, int error), void *owner,
                  struct fetch **ret_fetch);
+/* The rows of the calling shard that the fetch waits for. More may be added while some are left. */
+struct cold_rows *fetch_rows(struct fetch *f);
 void fetch_cancel(struct fetch *f); /* NULL is allowed */

@@ -23,6 +23,7 @@
 #include "base/planted.h"
 #include "call/deferred.h"
 #include "call/handlers.h"
+#include "call/read_ahead.h"
 #include "command/admit.h"
 #include "command/dispatch.h"
 #include "command/dispatch_shards.h"
@@ -349,6 +350,23 @@ static bool messages_wait(struct part *part, const struct call *c)
 
 enum item_result { ITEM_DONE, ITEM_AGAIN, ITEM_WAITS };
 
+static void fetch_ahead(struct part *part, struct front *f)
+{
+    struct read_ahead ahead = {.shard = f->shard, .rows = fetch_rows(part->fetch)};
+    for (unsigned i = part->ran + 1; i < item_count(part); i++) {
+        const struct item *item = item_at(part, i);
+        struct call next = {.command = item->command,
+                            .argv = (const struct slice *)part->args.data + item->arg_first,
+                            .argc = item->argc,
+                            .db = part->of->db};
+        int first;
+        dispatch_keys(f, next.command, next.argv, next.argc, next.db, &first, &next.key_count);
+        next.keys = f->keys + first;
+        if (!read_ahead(&ahead, &next))
+            return;
+    }
+}
+
 /* Has what the command misses read from disk. */
 static enum item_result item_fetch(struct part *part, struct call *c)
 {
@@ -356,7 +374,10 @@ static enum item_result item_fetch(struct part *part, struct call *c)
     part->fetching = true;
     fetch_begin(c, part_fetched, part, &part->fetch);
     part->fetching = false;
-    return part->fetch == NULL ? ITEM_AGAIN : ITEM_WAITS;
+    if (part->fetch == NULL)
+        return ITEM_AGAIN;
+    fetch_ahead(part, c->front);
+    return ITEM_WAITS;
 }
 
 static void part_run(struct part *part, struct front *f);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/planted.h"
+#include "call/read_ahead.h"
 #include "command/admit.h"
 #include "command/atomic/eval.h"
 #include "command/fetch.h"
@@ -13,6 +14,7 @@
 #include "machine/machine_reshard.h"
 #include "route/excuse.h"
 #include "route/lane_keys.h"
+#include "route/lane_request.h"
 #include "route/long_replies.h"
 #include "route/reshard.h"
 #include "route/serve_backup.h"
@@ -470,6 +472,30 @@ void serve_close_older(struct serve_item *i, struct group *g)
     item_propose(i, g, buffer_slice(&close), ITEM_TICKS);
 }
 
+/* The batch's later requests for the same partition wait for this one. The others have begun. */
+static void fetch_ahead(struct serve_item *i)
+{
+    const struct serve_batch *b = i->batch;
+    const struct buffer *keys = &b->front->reach->machine->keys;
+    struct read_ahead ahead = {.shard = b->front->shard, .rows = &i->rows};
+    struct lane_request q;
+    for (const struct serve_item *later = i + 1; later < b->items + b->count && !b->apart;
+         later++) {
+        if (later->request.partition != i->request.partition ||
+            !lane_request_open(b->front, later->request.command, &q) || q.opened.op != MACHINE_RUN)
+            continue;
+        const struct call next = {.command = q.item.command,
+                                  .argv = q.item.argv,
+                                  .argc = q.item.argc,
+                                  .db = q.db,
+                                  .keys = (struct call_key *)keys->data,
+                                  .key_count = (int)(keys->len / sizeof(struct call_key))};
+        if (next.key_count > 0 && next.keys[0].key.partition == i->request.partition &&
+            !read_ahead(&ahead, &next))
+            return;
+    }
+}
+
 void serve_fetch_keys(struct serve_item *i, const struct cold_keys *keys)
 {
     struct front *f = i->batch->front;
@@ -481,6 +507,8 @@ void serve_fetch_keys(struct serve_item *i, const struct cold_keys *keys)
         ask_row(i, &key);
     if (i->rows.left == 0)
         serve_block(i, &nobody); /* they are here now: the next tick tries again */
+    else
+        fetch_ahead(i);
 }
 
 void serve_fetch(struct serve_item *i, struct group *g)
@@ -496,6 +524,8 @@ void serve_fetch(struct serve_item *i, struct group *g)
     machine_each_row(f->reach->machine, g, i->request.command, ask_row, i);
     if (i->rows.left == 0)
         serve_end(i, SERVE_BUSY); /* they are here now: they come and go */
+    else
+        fetch_ahead(i);
 }
 
 /* After long runs the shard serves other work, else a pipeline of them would cost it its

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "store/engine_ahead.h"
 
 struct cold_row {
     struct engine_wait wait;
@@ -37,20 +38,37 @@ static void on_row(struct engine_wait *wait, int st)
     rows->done(rows, st);
 }
 
-bool cold_rows_ask(struct cold_rows *rows, struct engine *e, const struct key *key)
+static void on_row_ahead(struct engine_wait *wait, int st)
 {
-    struct record record;
-    if (engine_look(e, key, &record) != ST_COLD)
-        return false;
+    on_row(wait, 0);
+}
+
+static struct engine_wait *wait_add(struct cold_rows *rows,
+                                    void (*done)(struct engine_wait *wait, int st))
+{
     struct cold_row *row = mem_zalloc(sizeof(*row));
-    row->wait.done = on_row;
+    row->wait.done = done;
     list_node_init(&row->wait.link);
     row->of = rows;
     row->next = rows->first;
     rows->first = row;
     rows->left++;
-    engine_fetch(e, key, &row->wait);
+    return &row->wait;
+}
+
+bool cold_rows_ask(struct cold_rows *rows, struct engine *e, const struct key *key)
+{
+    struct record record;
+    if (engine_look(e, key, &record) != ST_COLD)
+        return false;
+    engine_fetch(e, key, wait_add(rows, on_row));
     return true;
+}
+
+void cold_rows_ask_ahead(struct cold_rows *rows, struct engine *e, const struct key *key)
+{
+    if (engine_reads_ahead(e))
+        engine_fetch_ahead(e, key, wait_add(rows, on_row_ahead));
 }
 
 void cold_rows_cancel(struct cold_rows *rows, struct engine *e)

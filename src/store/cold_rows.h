@@ -20,5 +20,8 @@ struct cold_rows {
 /* Starts reading the row. Returns false if no disk read is needed. Never calls done()
  * synchronously. */
 bool cold_rows_ask(struct cold_rows *rows, struct engine *e, const struct key *key);
+/* Also waits for a cold row that may be needed later, if engine_reads_ahead(). A failure to read it
+ * is not reported. */
+void cold_rows_ask_ahead(struct cold_rows *rows, struct engine *e, const struct key *key);
 /* Cancels all reads without calling done(). */
 void cold_rows_cancel(struct cold_rows *rows, struct engine *e);

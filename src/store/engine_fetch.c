@@ -6,7 +6,11 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "store/engine_ahead.h"
 #include "store/engine_private.h"
+
+#define LONG_ROW_BYTES (64u << 10)
+#define AHEAD_PAUSE_MS 1000
 
 struct fetch {
     struct work work;
@@ -17,6 +21,8 @@ struct fetch {
     struct buffer value; /* what was found */
     struct key key;      /* bytes are in `row` */
     bool cancelled;      /* not in e->fetches any more: must not fill */
+    bool ahead;          /* begun by engine_fetch_ahead() */
+    bool is_long;
     int st;
 };
 
@@ -61,6 +67,9 @@ static void fetch_run(struct work *work)
     struct fetch *f = container_of(work, struct fetch, work);
     struct tier *tier = f->engine->tier;
     f->st = tier->ops->get(tier, buffer_slice(&f->row), false, &f->value);
+    f->is_long = f->value.len > LONG_ROW_BYTES;
+    if (f->is_long && f->ahead)
+        buffer_free(&f->value);
 }
 
 static void fetch_fill(struct fetch *f)
@@ -114,7 +123,10 @@ static void fetch_finished(struct work *work)
     e->works--;
     e->fetches_running--;
     e->counted.tier_reads_background++;
-    fetch_fill(f);
+    if (f->is_long)
+        e->ahead_from_ms = e->now_ms + AHEAD_PAUSE_MS;
+    if (!f->is_long || !f->ahead)
+        fetch_fill(f);
     int st = f->st;
     list_init(&waits);
     if (!fetch_again(f))
@@ -127,7 +139,7 @@ static void fetch_finished(struct work *work)
     }
 }
 
-void engine_fetch(struct engine *e, const struct key *key, struct engine_wait *wait)
+static void fetch(struct engine *e, const struct key *key, struct engine_wait *wait, bool ahead)
 {
     CHECK(e->tier != NULL);
     e->cold_hash = 0; /* who reads the key next has not looked yet */
@@ -136,6 +148,7 @@ void engine_fetch(struct engine *e, const struct key *key, struct engine_wait *w
         f = mem_zalloc(sizeof(*f));
         f->work = (struct work){.run = fetch_run, .done = fetch_finished, .klass = WORK_READ};
         f->engine = e;
+        f->ahead = ahead;
         list_init(&f->waits);
         list_node_init(&f->link);
         row_key_encode(&f->row, key->partition, engine_part(e, key->partition)->pub.generation,
@@ -148,6 +161,21 @@ void engine_fetch(struct engine *e, const struct key *key, struct engine_wait *w
     }
     list_push_back(&f->waits, &wait->link);
     hand_over(e);
+}
+
+void engine_fetch(struct engine *e, const struct key *key, struct engine_wait *wait)
+{
+    fetch(e, key, wait, false);
+}
+
+void engine_fetch_ahead(struct engine *e, const struct key *key, struct engine_wait *wait)
+{
+    fetch(e, key, wait, true);
+}
+
+bool engine_reads_ahead(const struct engine *e)
+{
+    return e->fetches_open < ENGINE_FETCHES_MAX && e->now_ms >= e->ahead_from_ms;
 }
 
 void engine_fetch_cancel(struct engine *e, struct engine_wait *wait)

@@ -565,6 +565,28 @@ static void test_watch(void **state)
 
 /* --- obstacles --- */
 
+/* A pipeline waits for the head, the root, and then all its leaves. */
+static void test_cold_pipelines(void **state)
+{
+    rig.often_flush = true;
+    rig.small_cache = 1;
+    struct client *c = start_typed(16);
+    client_expect(c, FILL("{a}1", 4000) "\r\n" FILL("{a}2", 4000), "$-1\r\n$-1\r\n");
+    push_out(c);
+    for (int writes = 0; writes < 2; writes++) {
+        BUFFER_AUTO struct buffer lines = {0}, replies = {0};
+        for (unsigned i = 0; i < 4000; i += 250) {
+            buffer_printf(&lines, writes ? "LSET {a}2 %u new\r\n" : "LINDEX {a}1 %u\r\n", i);
+            buffer_printf(&replies, writes ? "+OK\r\n" : "$7\r\n%u\r\n", 1000001 + i);
+        }
+        uint64_t waits = cold_waits();
+        say(c, text_of(&lines));
+        expect_said(c, text_of(&replies));
+        assert_in_range(cold_waits() - waits, 1, 3);
+    }
+    end(c);
+}
+
 static void test_cold_nodes(void **state)
 {
     rig.often_flush = true;
@@ -688,6 +710,7 @@ int main(void)
         cmocka_unit_test(test_exec),
         cmocka_unit_test(test_exec_leaves),
         cmocka_unit_test(test_watch),
+        cmocka_unit_test(test_cold_pipelines),
         cmocka_unit_test(test_cold_nodes),
         cmocka_unit_test(test_reads_rest),
         cmocka_unit_test(test_locked_key),

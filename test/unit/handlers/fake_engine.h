@@ -9,6 +9,7 @@
 #include "base/status.h"
 #include "ring/slot.h"
 #include "store/engine.h"
+#include "store/engine_ahead.h"
 #include "store/engine_keyspaces.h"
 
 #ifndef FAKE_PARTITIONS_MAX
@@ -160,6 +161,16 @@ void engine_fetch(struct engine *e, const struct key *key, struct engine_wait *w
     fetch->row = fake_row(e, key);
     fake_name(&fetch->name, key->keyspace, key->bytes);
     list_push_back(&e->fetches, &fetch->link);
+}
+
+bool engine_reads_ahead(const struct engine *e)
+{
+    return true;
+}
+
+void engine_fetch_ahead(struct engine *e, const struct key *key, struct engine_wait *wait)
+{
+    engine_fetch(e, key, wait);
 }
 
 void engine_fetch_cancel(struct engine *e, struct engine_wait *wait)

@@ -385,7 +385,53 @@ static void test_each(void **state)
         compare(&samples[i], 1, false);
         compare(&samples[i], 1, true);
         compare((const char *const[]){"PING", samples[i]}, 2, true); /* forces a dry run */
+        compare((const char *const[]){"GET d", "HGET h 1", samples[i]}, 3, false); /* read-ahead */
     }
+}
+
+static struct shard_metrics totals(void)
+{
+    struct shard_metrics sum = {0};
+    for (unsigned i = 0; i < node->count; i++) {
+        sum.cold_waits += node->node->metrics[i].cold_waits;
+        sum.keyspace_hits += node->node->metrics[i].keyspace_hits;
+    }
+    return sum;
+}
+
+/* Sends `count` commands at once, each with its own number between `before` and `after`. */
+static void pipeline(const char *before, const char *after, unsigned count)
+{
+    BUFFER_AUTO struct buffer sent = {0};
+    for (unsigned i = 0; i < count; i++)
+        buffer_printf(&sent, "%s%u %s\r\n", before, i, after);
+    assert_int_not_equal(reply_to(&sent).data[0], '-');
+}
+
+static void expect_waits(const char *before, const char *after, unsigned waits_max, unsigned hits)
+{
+    for (unsigned i = 0; i < node->count; i++) {
+        map_free(node->shards[i].engine->touched);
+        node->shards[i].engine->touched = NULL;
+        fake_engine_all_cold(node->shards[i].engine, node->node->keyspaces.next_id - 1);
+    }
+    const struct shard_metrics first = totals();
+    pipeline(before, after, 30);
+    assert_in_range(totals().cold_waits - first.cold_waits, 1, waits_max);
+    assert_int_equal(totals().keyspace_hits - first.keyspace_hits, hits);
+}
+
+/* The trees have two levels below their heads. */
+static void test_pipeline_waits_together(void **state)
+{
+    pipeline("SET k", "v", 30);
+    pipeline("HSET h f", "1000000000000000", 3000);
+    pipeline("ZADD z 1 m", "", 1000);
+    expect_waits("GET k", "", 2 * node->count - 1, 30);
+    expect_waits("HGET h f", "", 3, 30);
+    expect_waits("HINCRBY h f", "1", 3, 0);
+    expect_waits("ZSCORE z m", "", 3, 30);
+    assert_true(slice_equal(reply_to_line("HINCRBY h f29 0"), slice_str(":1000000000000001\r\n")));
 }
 
 static void test_all_in_one(void **state)
@@ -443,6 +489,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         BOTH(test_each),
+        BOTH(test_pipeline_waits_together),
         BOTH(test_all_in_one),
         BOTH(test_keyspaces_change),
         cmocka_unit_test(test_samples_are_complete),

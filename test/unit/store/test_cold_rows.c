@@ -1,5 +1,6 @@
 /* Waiting for cold rows: one callback for all of them, with the error if a read failed. */
 #include "store/cold_rows.h"
+#include "store/engine_ahead.h"
 #include "store/engine_fixture.h"
 
 struct wait {
@@ -129,6 +130,53 @@ static void test_errors(void **state)
     }
 }
 
+static void ask_ahead(struct fixture *f, struct wait *w, const char *name)
+{
+    struct key key = key_in(SPACE, name);
+    cold_rows_ask_ahead(&w->rows, f->e, &key);
+}
+
+static void test_error_ahead_is_ignored(void **state)
+{
+    struct fixture f;
+    struct wait early = {.rows.done = on_rows}, needs = early;
+    begin(&f);
+    tier_model_fail(f.model, TIER_MODEL_GET, ST_IO, 100);
+    ask_ahead(&f, &early, "a");
+    ask(&f, &needs, "a");
+    work_later_all(&f.later);
+    assert_int_equal(early.calls, 1);
+    assert_int_equal(early.st, 0);
+    assert_int_equal(needs.st, ST_IO);
+    finish(&f);
+}
+
+static void test_long_row_pauses_read_ahead(void **state)
+{
+    static const uint8_t value[100000];
+    struct fixture f;
+    struct record r;
+    struct wait w = {.rows.done = on_rows};
+    begin(&f);
+    put_value(&f, "long", slice_make(value, sizeof(value)), 0);
+    flush(&f);
+    restart(&f);
+    ask_ahead(&f, &w, "a");
+    ask_ahead(&f, &w, "long");
+    work_later_all(&f.later);
+    assert_int_equal(get(&f, "a", &r), 0);
+    assert_int_equal(get(&f, "long", &r), ST_COLD);
+    ask_ahead(&f, &w, "e");
+    assert_int_equal(w.rows.left, 0);
+    ask(&f, &w, "long");
+    work_later_all(&f.later);
+    assert_int_equal(get(&f, "long", &r), 0);
+    f.now_ms += 1000;
+    turn(&f);
+    assert_true(engine_reads_ahead(f.e));
+    finish(&f);
+}
+
 static void test_cancel(void **state)
 {
     struct fixture f;
@@ -153,6 +201,8 @@ int main(void)
         cmocka_unit_test(test_each_read_counts_once),
         cmocka_unit_test(test_looks_once_without_the_disk),
         cmocka_unit_test(test_errors),
+        cmocka_unit_test(test_error_ahead_is_ignored),
+        cmocka_unit_test(test_long_row_pauses_read_ahead),
         cmocka_unit_test(test_cancel),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
