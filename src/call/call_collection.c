@@ -369,6 +369,7 @@ static bool open_empty(struct call *c, const struct key *key, enum head_type typ
     if (!run->opened) {
         run->rows.pool = deferred_pool(c->shard);
         run->rows.sizes = call_settings(c)->debug_tiny_nodes ? TREE_SIZES_TINY : TREE_SIZES_DEFAULT;
+        run->rows.sizes.large_bytes = engine_table_bytes(c->shard->engine);
     }
     run->opened = true;
     collection_open(&k->collection, &run->rows, key, type, NULL);

@@ -68,6 +68,7 @@ static void run_dry(struct read_ahead *a, struct call c)
     c.shard = a->shard;
     c.reply = &reply;
     c.place = &run.place;
+    shard_write_out(a->shard); /* or the run would take over deferred saves, and drop them */
     struct call_counts counts = call_counts(&c);
     c.command->handler(&c);
     call_counts_undo(&c, counts);

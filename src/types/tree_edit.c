@@ -11,6 +11,19 @@ struct change { /* the difference in number and size of leaf entries */
     int64_t count, bytes;
 };
 
+/* A node at this level splits above this size. If a collection is larger than the table, each
+ * scattered write makes a flush and later compactions rewrite a whole leaf. So its leaves are
+ * smaller. */
+static size_t split_bytes(const struct nodes *n, unsigned level)
+{
+    const struct head *h = &n->head;
+    bool scattered = h->type == TYPE_HASH || h->type == TYPE_SET || h->type == TYPE_ZSET;
+    uint64_t large = n->rows->sizes.large_bytes;
+    if (level == 0 && scattered && large != 0 && head_node_bytes(h) > large)
+        return n->rows->sizes.node_bytes / 4;
+    return nodes_bytes_max(n);
+}
+
 /* --- splitting --- */
 
 /* Finds the split point nearest the middle. Each side keeps at least one entry, or two in an inner
@@ -44,7 +57,8 @@ static size_t split_entries(struct nodes *n, const struct tree_node *node, struc
     struct leaf_ref ref = {.node = node->number};
     struct slice between = {0};
     size_t cut = 0;
-    if (entries.len > nodes_bytes_max(n) && find_cut(entries, node->level > 0, &cut, &between)) {
+    if (entries.len > split_bytes(n, node->level) &&
+        find_cut(entries, node->level > 0, &cut, &between)) {
         size_t first_len = split_entries(n, node, separator, slice_make(entries.data, cut));
         split_entries(n, node, between, leaf_from(entries, cut));
         return first_len;
@@ -76,9 +90,9 @@ struct sibling {
 };
 
 /* A merged node keeps some free space, so that it does not split again at once. */
-static size_t merged_bytes_max(const struct nodes *n)
+static size_t merged_bytes_max(const struct nodes *n, unsigned level)
 {
-    return nodes_bytes_max(n) / 4 * 3;
+    return split_bytes(n, level) / 4 * 3;
 }
 
 /* Moves the entries of `right` to `left` if they fit. n->scratch then holds the parent's entry for
@@ -94,7 +108,7 @@ static bool join(struct nodes *n, struct sibling *left, const struct sibling *ri
     leaf_append(&n->scratch, first);
     buffer_append_slice(&n->scratch, rest);
     size_t end = left->node.entries.len;
-    if (end + n->scratch.len > merged_bytes_max(n)) {
+    if (end + n->scratch.len > merged_bytes_max(n, left->node.level)) {
         buffer_clear(&n->scratch);
         return false;
     }
@@ -118,7 +132,7 @@ static bool merge(struct nodes *n, const struct tree_step *step, struct tree_ste
         return false;
     if (!leaf_take_child(&rest, &other.child))
         return nodes_corrupt(n, parent->node.number);
-    if (step->node.level == 0 && step->ref.bytes + other.child.ref.bytes > merged_bytes_max(n))
+    if (step->node.level == 0 && step->ref.bytes + other.child.ref.bytes > merged_bytes_max(n, 0))
         return false; /* too large to merge; no need to read the sibling */
     if (!nodes_read_child(n, &parent->node, other.child.ref, &other.node))
         return false;
@@ -142,7 +156,7 @@ static bool settle(struct nodes *n, struct tree_step *step, struct tree_step *pa
     buffer_clear(&n->scratch);
     if ((len == 0) != (step->ref.count == 0) || (len == 0 && step->ref.bytes != 0))
         return nodes_corrupt(n, step->node.number);
-    if (len > nodes_bytes_max(n))
+    if (len > split_bytes(n, step->node.level))
         return split(n, &step->node, separator, step->ref);
     if (len == 0)
         nodes_drop(n, step->node.number);
@@ -195,7 +209,7 @@ static bool is_sparse(const struct tree_path *path, const struct tree_step *step
 {
     uint64_t left = tree_count(path->nodes, path->tree) + (uint64_t)change.count;
     bool popped = step->node.level == 0 && (path->rank == 0 || path->rank == left);
-    return !popped && step->node.entries.len < nodes_bytes_max(path->nodes) / 4;
+    return !popped && step->node.entries.len < split_bytes(path->nodes, step->node.level) / 4;
 }
 
 static void apply(struct leaf_ref *ref, struct change change)
@@ -230,7 +244,8 @@ static void rewrite(struct tree_path *path, unsigned depth, struct change change
         apply(&step->ref, change);
         size_t len = step->node.entries.len;
         bool sparse = shrank && (depth == 0 || is_sparse(path, step, change));
-        bool stays = !sparse && len > 0 && step->ref.count > 0 && len <= nodes_bytes_max(n);
+        bool stays =
+            !sparse && len > 0 && step->ref.count > 0 && len <= split_bytes(n, step->node.level);
         if (stays && change.count == 0 && change.bytes == 0)
             return;
         for (; stays && depth > 0 && patch(n, step, step - 1, change); depth--)
@@ -255,7 +270,7 @@ static void rewrite(struct tree_path *path, unsigned depth, struct change change
 static bool goes_beside(const struct tree_path *path, const struct tree_step *leaf)
 {
     const struct nodes *n = path->nodes;
-    size_t len = leaf->node.entries.len, max = nodes_bytes_max(n);
+    size_t len = leaf->node.entries.len, max = split_bytes(n, 0);
     if (n->head.is_inline || len + n->scratch.len <= max ||
         (leaf->offset > 0 && leaf->offset < len))
         return false;

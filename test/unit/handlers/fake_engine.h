@@ -143,6 +143,11 @@ int engine_look(struct engine *e, const struct key *key, struct record *ret_reco
     return engine_get(e, key, ret_record);
 }
 
+uint64_t engine_table_bytes(const struct engine *e)
+{
+    return 8u << 20;
+}
+
 uint64_t engine_ahead_bytes_max(const struct engine *e)
 {
     return 1u << 20;

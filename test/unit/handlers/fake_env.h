@@ -99,6 +99,8 @@ static bool fake_log_room(struct env *env, uint64_t bytes)
     if (bytes > 0 && (n->full || (n->room_bytes > 0 && bytes > n->room_bytes)))
         return false;
     s->promised = log_batch_bytes(&s->shard->batch) + bytes;
+    if (s->shard->deferring) /* those rows rely on the room for a whole batch (node/env.h) */
+        s->promised = SHARD_BATCH_BYTES_MAX + bytes;
     return true;
 }
 

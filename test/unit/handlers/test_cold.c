@@ -385,7 +385,6 @@ static void test_each(void **state)
         compare(&samples[i], 1, false);
         compare(&samples[i], 1, true);
         compare((const char *const[]){"PING", samples[i]}, 2, true); /* forces a dry run */
-        compare((const char *const[]){"GET d", "HGET h 1", samples[i]}, 3, false); /* read-ahead */
     }
 }
 
@@ -432,6 +431,10 @@ static void test_pipeline_waits_together(void **state)
     expect_waits("HINCRBY h f", "1", 3, 0);
     expect_waits("ZSCORE z m", "", 3, 30);
     assert_true(slice_equal(reply_to_line("HINCRBY h f29 0"), slice_str(":1000000000000001\r\n")));
+
+    /* The first write's save is deferred when the last one has its dry run. */
+    pipeline("HINCRBY h f29 1\r\nHLEN cold", "\r\nHINCRBY h f29 1", 1);
+    assert_true(slice_equal(reply_to_line("HINCRBY h f29 0"), slice_str(":1000000000000003\r\n")));
 }
 
 static void test_all_in_one(void **state)

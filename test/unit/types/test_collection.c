@@ -196,6 +196,24 @@ static void test_sparse_nodes_merge(void **state)
     assert_true(fullness() >= 25);
 }
 
+static uint64_t mean_node_bytes(enum head_type type, uint64_t count)
+{
+    struct tree_sizes sizes = TREE_SIZES_DEFAULT;
+    sizes.large_bytes = 100000;
+    fill(type, sizes, count);
+    struct head head;
+    assert_int_equal(head_decode(buffer_slice(&fake.head), &head), 0);
+    fake_free(&fake);
+    return head_node_bytes(&head) / head.nodes;
+}
+
+static void test_large_sets_get_small_leaves(void **state)
+{
+    assert_in_range(mean_node_bytes(TYPE_SET, 5000), 1024, 2048);
+    assert_in_range(mean_node_bytes(TYPE_SET, 30000), 256, 512);
+    assert_in_range(mean_node_bytes(TYPE_LIST, 30000), 1024, 2048);
+}
+
 static void test_an_inline_change_is_a_short_splice(void **state)
 {
     BUFFER_AUTO struct buffer old = {0};
@@ -417,6 +435,7 @@ int main(void)
         cmocka_unit_test_teardown(test_a_large_range_of_a_cold_sorted_set, end),
         cmocka_unit_test_teardown(test_pushes_fill_leaves, end),
         cmocka_unit_test_teardown(test_sparse_nodes_merge, end),
+        cmocka_unit_test(test_large_sets_get_small_leaves),
         cmocka_unit_test_teardown(test_an_inline_change_is_a_short_splice, end),
         cmocka_unit_test_teardown(test_long_elements, end),
         cmocka_unit_test_teardown(test_check_stops_a_run, end),

@@ -371,6 +371,8 @@ static void sweep(struct test *t)
 /* Grows a collection until it is a large tree, and shrinks it until it is empty, twice. */
 static void run(enum head_type type, struct tree_sizes sizes, unsigned words_used, uint64_t seed)
 {
+    if (seed % 2 == 1) /* the size of leaves changes as the collection grows and shrinks */
+        sizes.large_bytes = UINT64_C(8) * sizes.node_bytes;
     MEM_AUTO struct test *t = mem_alloc(sizeof(*t));
     *t = (struct test){.type = type,
                        .seed = seed,
