@@ -8,6 +8,7 @@
 
 /* During replay, the number of records between two engine turns. */
 #define REPLAY_TURN_RECORDS 256
+#define REPLAY_TURN_BYTES   65536 /* or this much log, since a record may have many rows */
 
 int node_load_meta(struct node *node, struct slice stored)
 {
@@ -160,7 +161,8 @@ int node_replay(struct node *node, uint64_t lsn, const struct log_record *record
         if (st < 0 || PLANTED(single_replay_first_write))
             return st;
     }
-    if (__atomic_add_fetch(&node->replayed, 1, __ATOMIC_RELAXED) % REPLAY_TURN_RECORDS == 0)
+    if (__atomic_add_fetch(&node->replayed, 1, __ATOMIC_RELAXED) % REPLAY_TURN_RECORDS == 0 ||
+        lsn % REPLAY_TURN_BYTES + record->payload.len >= REPLAY_TURN_BYTES)
         for (unsigned i = 0; i < node->shards; i++)
             engine_turn(node->shard[i]->engine, lsn, node->shard[i]->now_ms);
     return 0;

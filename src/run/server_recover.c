@@ -13,6 +13,7 @@
 #define RECYCLED_MAX         32
 #define PROGRESS_EVERY_MS    1000
 #define FINISH_EVERY_RECORDS 256
+#define FINISH_EVERY_BYTES   65536
 #define PRESSURE_WAIT        900 /* per mille: replay waits for flushes from here on */
 #define META_KEYSPACES       "keyspaces"
 #define TRUNCATE_AGAIN_MS    1000
@@ -53,7 +54,9 @@ static int on_replay(void *ctx, const struct log_record *record)
 {
     struct recovery *r = ctx;
     int st = node_replay(r->server->shared.node, record->lsn, record);
-    if (st < 0 || ++r->records % FINISH_EVERY_RECORDS != 0)
+    bool due = ++r->records % FINISH_EVERY_RECORDS == 0 ||
+               record->lsn % FINISH_EVERY_BYTES + record->payload.len >= FINISH_EVERY_BYTES;
+    if (st < 0 || !due)
         return st;
     finish_some(r->server);
     return relieve(r->server, record->lsn);
