@@ -18,7 +18,7 @@ void log_splice_make(struct shard *s, struct engine *e, struct record_op *op,
     struct record *record = &op->record, base;
     struct splice splice;
     bool is_node = row_keyspace_is_nodes(op->key.keyspace) && node_has_trees(s->node);
-    if ((!is_node && !record_typed(record)) || engine_peek_active(e, &op->key, &base) != 0)
+    if ((!is_node && !record_typed(record)) || engine_peek_base(e, &op->key, &base) != 0)
         return;
     /* Require the same expiry: if a replay finds the base expired, the new row has expired, too. */
     bool alike = base.flags == record->flags && record_expiry(&base) == record_expiry(record);

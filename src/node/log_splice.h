@@ -2,7 +2,7 @@
  * logged as its difference from the row's previous value, with the flag RECORD_SPLICE.
  *
  * A replay may have to read the base from the cold tier. A tree node's base may be older than the
- * last flush; engine_peek_active() limits how many are. A head's base is in the log too, but a
+ * last flush; engine_peek_base() limits how many are. A head's base is in the log too, but a
  * replay flushes at other points, and may itself be interrupted. */
 #pragma once
 

@@ -33,8 +33,9 @@ void shard_memory_configure(struct shard_thread *t, const struct settings *s,
 void shard_memory_limit(struct shard_thread *t);
 void shard_memory_publish(struct shard_thread *t);
 
-/* In a cluster, shrinks the cache to make room for the copies of large writes, until a minute after
- * the node's last one. Call before the engine's turn. */
+/* In a cluster, takes back the extra memory of a standalone node. It also shrinks the cache to make
+ * room for the copies of large writes, until a minute after the node's last one. Call before the
+ * engine's turn. */
 void shard_memory_lend(struct shard_thread *t);
 void shard_memory_note_large(const struct shard_thread *t, uint64_t bytes);
 

@@ -168,7 +168,7 @@ uint64_t engine_ahead_bytes_max(const struct engine *e)
     return e->options.cache_bytes / 4;
 }
 
-int engine_peek_active(struct engine *e, const struct key *key, struct record *ret_record)
+int engine_peek_base(struct engine *e, const struct key *key, struct record *ret_record)
 {
     if (table_find_active(e->table, key, ret_record) == 0)
         return 0;

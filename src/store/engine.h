@@ -104,8 +104,10 @@ int engine_look_bounded(struct engine *e, const struct key *key, unsigned *tier_
 /* How much one request may fetch in case it needs it: a share of the cache. */
 uint64_t engine_ahead_bytes_max(const struct engine *e);
 
-/* The key's record if it was put since the table was last frozen; else ST_NOTFOUND. */
-int engine_peek_active(struct engine *e, const struct key *key, struct record *ret_record);
+/* The key's record if a splice in the log may build on it; else ST_NOTFOUND. It may if it was put
+ * since the last freeze. So may a limited number of older tree nodes: a replay reads each from
+ * disk. */
+int engine_peek_base(struct engine *e, const struct key *key, struct record *ret_record);
 /* As table_value_block(). */
 struct shared_bytes *engine_value_block(struct engine *e, const struct key *key,
                                         struct slice value);

@@ -201,7 +201,7 @@ struct engine {
     uint64_t frozen_bytes, sequence, flushed_sequence;
     uint64_t sort_bytes; /* of all frozen generations */
     uint64_t freezes;    /* `sequence` as the outside knows it */
-    unsigned old_bases;  /* engine_peek_active(): since the last freeze */
+    unsigned old_bases;  /* engine_peek_base(): since the last freeze */
     uint64_t wanted;     /* somebody waits for the flushes up to that sequence */
     uint64_t freeze_lsn, flushed_lsn, turn_lsn;
     bool wrote, flush_wanted;

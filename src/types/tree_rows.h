@@ -48,10 +48,11 @@ struct tree_rows_ops {
 struct tree_sizes {
     uint32_t node_bytes, zset_node_bytes; /* a node with more bytes of entries splits */
     uint32_t inline_bytes, hash_inline_bytes, hash_inline_fields;
-    uint64_t large_bytes; /* a larger hash, set or sorted set gets leaves of node_bytes / 4 */
+    /* A larger hash, set or sorted set gets leaves of node_bytes / 4. 0: none does. */
+    uint64_t large_bytes;
 };
-#define TREE_SIZES_DEFAULT ((struct tree_sizes){2048, 1024, 4096, 65536, 128, UINT64_MAX})
-#define TREE_SIZES_TINY    ((struct tree_sizes){64, 64, 64, 128, 4, UINT64_MAX}) /* for tests */
+#define TREE_SIZES_DEFAULT ((struct tree_sizes){2048, 1024, 4096, 65536, 128, 0})
+#define TREE_SIZES_TINY    ((struct tree_sizes){64, 64, 64, 128, 4, 0}) /* for tests */
 
 struct tree_rows {
     const struct tree_rows_ops *ops;

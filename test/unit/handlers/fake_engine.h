@@ -334,7 +334,7 @@ struct shared_bytes *engine_value_block(struct engine *e, const struct key *key,
     return NULL;
 }
 
-int engine_peek_active(struct engine *e, const struct key *key, struct record *ret_record)
+int engine_peek_base(struct engine *e, const struct key *key, struct record *ret_record)
 {
     return ST_NOTFOUND;
 }

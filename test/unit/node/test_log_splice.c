@@ -93,10 +93,10 @@ static void test_flushed_bases_are_limited(void **state)
     for (unsigned round = 0; round < 2; round++) {
         put(&f, "k", BASE);
         flush(&f);
-        assert_int_equal(engine_peek_active(f.e, &head, &base), ST_NOTFOUND);
+        assert_int_equal(engine_peek_base(f.e, &head, &base), ST_NOTFOUND);
         for (unsigned i = 0; i < ENGINE_OLD_BASES_MAX; i++)
-            assert_int_equal(engine_peek_active(f.e, &node, &base), 0);
-        assert_int_equal(engine_peek_active(f.e, &node, &base), ST_NOTFOUND);
+            assert_int_equal(engine_peek_base(f.e, &node, &base), 0);
+        assert_int_equal(engine_peek_base(f.e, &node, &base), ST_NOTFOUND);
     }
     finish(&f);
 }
