@@ -41,7 +41,7 @@ struct client {
     unsigned id;
     struct cluster_conn conn;
     struct world_event event;
-    struct step steps[4];
+    struct step steps[12];
     unsigned sent, answered;
     uint64_t sent_us, sent_before_us; /* of this pipeline, and of the one before */
     bool tracks, in_multi;
@@ -126,6 +126,8 @@ static void think(struct client *a)
 static void take_invalidation(struct client *a, const struct resp_reply *keys)
 {
     world_mark(a->of->sim->world, keys->count == 0 ? "cache_emptied" : "key_invalidated");
+    world_note(a->of->sim->world, process_id(a->conn.host->p), "client %u drops %s", a->id,
+               keys->count == 0 ? "all" : (const char *)keys->items[0].data);
     if (keys->type == RESP_REPLY_NIL)
         memset(a->cache, 0, sizeof(a->cache));
     for (size_t i = 0; i < keys->count; i++)

@@ -12,7 +12,7 @@
 #define LIVELY_US   (UINT64_C(60) * 1000000) /* liveness deadline after healing */
 #define BURST_US    1000000
 #define PERIOD_US   7000000 /* of bursts */
-#define HALF_CUT_US 200000
+#define HALF_CUT_US 100000
 
 struct run {
     struct cluster_sim sim;
@@ -26,21 +26,30 @@ struct run {
     unsigned cut_step, cut_node;
 };
 
-/* A node commits writes that one other node does not hear of. Then the link is back. Or the node is
- * cut off from all, and replaced so soon that its silence is not noticed. */
+/* A node commits writes that one other node does not hear of. Then the link is back, which shows a
+ * gap. Or the node hands over its leaderships, so soon that its silence is not noticed. */
 static void on_cut(struct world_event *event)
 {
-    static const uint64_t lasts_us[] = {HALF_CUT_US, 4500000, 5000000};
+    static const uint64_t lasts_us[] = {HALF_CUT_US, 3500000, 5000000};
     struct run *r = container_of(event, struct run, cut);
     unsigned step = r->cut_step++ % ARRAY_SIZE(lasts_us);
-    if (step == 0) {
+    if (step == 0)
         r->cut_node = 1 + (unsigned)prng_below(&r->random, NODES);
-        net_block(r->sim.net, r->cut_node, r->cut_node % NODES + 1);
-        tracking_clients_burst(r->clients, HALF_CUT_US, r->cut_node % NODES + 1);
+    unsigned from = r->cut_node, to = from % NODES + 1;
+    struct cluster_host *h = cluster_sim_host(&r->sim, from);
+    if (step == 0) {
+        net_block(r->sim.net, from, to);
+        tracking_clients_burst(r->clients, HALF_CUT_US, to);
+    } else if (step == 1 && h != NULL && prng_below(&r->random, 2) > 0) {
+        h->draining = true;
+    } else {
+        net_unblock(r->sim.net, from, to);
     }
-    bool isolates = step == 1 && prng_below(&r->random, 3) > 0;
-    for (unsigned to = 1; step > 0 && to <= NODES; to++)
-        (isolates ? net_block : net_unblock)(r->sim.net, r->cut_node, to);
+    if (step == 2 && h != NULL && h->draining) { /* it leads again only after a restart */
+        process_die(r->sim.p[from], PROCESS_KILL);
+        CHECK(process_start(r->sim.p[from]) == 0);
+    }
+    world_trace(r->sim.world, from, "cut", {"step", step});
     world_after(r->sim.world, event, lasts_us[step]);
 }
 
