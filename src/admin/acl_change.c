@@ -280,15 +280,23 @@ static bool all_can_read(struct call *c, const struct cluster_view *view, struct
     return true;
 }
 
-/* Older builds can't parse rules that name these commands. Returns false if it has proposed their
- * feature; the command then runs again. */
+/* Builds without WIRE_FEATURE_REDIS_74 can't parse a rule that names one of these commands. */
+static bool rules_name_recent(struct slice rules)
+{
+    static const char *const recent[] = {"delifeq", "msetex", "cluster|myshardid", "cluster|show"};
+    for (size_t i = 0; i < ARRAY_SIZE(recent); i++)
+        if (rules_name(rules, recent[i]))
+            return true;
+    return false;
+}
+
+/* Returns false if it has proposed a feature that the rules need; the command then runs again. */
 static bool is_prepared_for(struct call *c, const struct cluster_view *view, struct slice rules)
 {
     const struct cluster_command command = {.code = CLUSTER_FEATURE,
                                             .feature = {.feature = WIRE_FEATURE_REDIS_74}};
     if ((cluster_state_features(view->state) >> WIRE_FEATURE_REDIS_74 & 1) ||
-        !(rules_name(rules, "delifeq") || rules_name(rules, "msetex") ||
-          rules_name(rules, "cluster|myshardid")))
+        !rules_name_recent(rules))
         return true;
     cluster_change_judged(c, &command, on_prepared);
     return false;

@@ -144,6 +144,9 @@ void cmd_waitaof(struct call *c)
                     "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.");
     else if (!c->node->durable)
         reply_synced(c, false, 0);
+    else if (k == NULL && cluster_look_clustered(c))
+        reply_error(c, "ERR WAITAOF covers the selected keyspace, which this node does not know: "
+                       "select the one that you wrote to");
     else if (k != NULL && syncs_before_reply(view, k))
         reply_synced(c, true, other_replicas(c, view, k));
     else if (k != NULL && has_other_members(view))
