@@ -19,6 +19,7 @@
 
 struct digest {
     bool exists, is_unreadable;
+    uint64_t held_fields;
     enum head_type type;
     uint64_t sum;
     int64_t expires_at_ms; /* 0: never */
@@ -69,7 +70,8 @@ static void digest_row(const struct page *page, struct digest *d, enum part_kind
 {
     if (kind == PART_HASH) {
         uint64_t pair = digest_words(kind, &row, 2);
-        int64_t at_ms = held_true_time(part_take_number(&row));
+        int64_t stored_ms = part_take_number(&row), at_ms = held_true_time(stored_ms);
+        d->held_fields += held_is(stored_ms);
         if (at_ms != 0 && at_ms < page->began_ms + FIELD_TTL_MS_MIN)
             return;
         d->sum += hash_bytes(pair, &at_ms, sizeof(at_ms));
@@ -175,7 +177,7 @@ static int compare_keys(void *ctx, struct resp_reply *keys, struct failure *fail
         st = scan_keys(&c->target, keys, on_entry, &target, failure);
     for (size_t i = 0; st == 0 && i < keys->count; i++) {
         const char *why = difference(c, &source.digests[i], &target.digests[i]);
-        c->held += held_is(target.digests[i].expires_at_ms);
+        c->held += held_is(target.digests[i].expires_at_ms) + target.digests[i].held_fields;
         if (why != NULL)
             tell(c, c->key_title, resp_reply_text(&keys->items[i]), why);
     }
@@ -254,9 +256,9 @@ static int compare_libraries(struct comparison *c, struct failure *failure)
     REPLY_AUTO struct resp_reply source = {0}, target = {0};
     const char *list[] = {"FUNCTION", "LIST", "WITHCODE"};
     int st = client_call_words(c->source.client, failure, &source, ARRAY_SIZE(list), list);
-    if (client_error_is(&source, "NOPERM"))
-        fputs("torc: libraries are not compared: the source's user lacks +function|list.\n",
-              stderr);
+    if (source.type == RESP_REPLY_ERROR && !client_error_is(&source, "ERR unknown"))
+        fprintf(stderr, "torc: the source's libraries are not compared: %s\n",
+                (const char *)source.data);
     if (st == 0 && source.count > 0)
         st = client_call_words(c->target.client, failure, &target, ARRAY_SIZE(list), list);
     for (size_t i = 0; st == 0 && i < source.count; i++) {
@@ -279,12 +281,14 @@ static void print_summary(const struct comparison *c)
                 "--release-ttls.\n",
                 COUNTED(c->held, "TTL is", "TTLs are"));
     if (c->args->output == OUTPUT_JSON)
-        printf("{\"equal\":%s,\"compared\":%" PRIu64 ",\"different\":%" PRIu64 "}\n",
-               c->different == 0 ? "true" : "false", c->keys, c->different);
+        printf("{\"equal\":%s,\"compared\":%" PRIu64 ",\"different\":%" PRIu64 ",\"held\":%" PRIu64
+               "}\n",
+               c->different == 0 ? "true" : "false", c->keys, c->different, c->held);
     else
-        printf("%s: compared %" PRIu64 " %s, %" PRIu64 " %s\n",
+        printf("%s: compared %" PRIu64 " %s, %" PRIu64 " %s%s\n",
                c->different == 0 ? "equal" : "different", COUNTED(c->keys, "key", "keys"),
-               COUNTED(c->different, "difference", "differences"));
+               COUNTED(c->different, "difference", "differences"),
+               c->held > 0 ? "; TTLs are held, so keys don't expire yet" : "");
 }
 
 int compare_run(const struct args *args, struct redis_source *source, struct client *target,

@@ -18,6 +18,7 @@
 #include "client/progress.h"
 #include "client/quote.h"
 #include "transfer/csv.h"
+#include "transfer/follow/held.h"
 #include "transfer/jsonl.h"
 #include "transfer/rdb_writer.h"
 #include "transfer/scan.h"
@@ -39,7 +40,7 @@ struct export
     struct csv_style style;
     struct rdb_writer rdb;
     bool lacks_number; /* the current keyspace can't be a database of that file */
-    bool has_records;
+    bool has_records, has_held_ttls;
     uint64_t failed;                /* keys that are missing, or lack their last part */
     uint64_t formulas;              /* rows with a cell that a spreadsheet would run */
     struct sink_mark first_formula; /* has the key of the first */
@@ -146,6 +147,7 @@ static int on_item(void *ctx, const struct entry_view *item, struct failure *fai
     struct export *ex = ctx;
     struct entry_view entry = *item;
     entry.keyspace = ex->keyspace;
+    ex->has_held_ttls |= held_is(entry.expires_at_ms);
     if (entry.part.kind == PART_REFUSED) {
         struct sink_mark mark;
         sink_mark_key(&mark, entry.key);
@@ -347,6 +349,10 @@ static void print_summary(const struct export *ex)
         buffer_printf(&text, " record%s in %.1f s\n", exported(ex) == 1 ? "" : "s", seconds);
     }
     append_left(ex, &text);
+    if (ex->has_held_ttls)
+        buffer_append_str(&text,
+                          "torc: keys expire after the year 3084, as during import --follow. End "
+                          "that, or use import --release-ttls, and export again.\n");
     if (ex->rdb.has_two_forms)
         buffer_append_str(&text, "torc: a stream has a value of a length whose encoding changed in "
                                  "Redis 8.8 and Valkey 9.1. For these and later versions export "

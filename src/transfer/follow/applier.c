@@ -108,6 +108,8 @@ static int enter_database(struct applier *a, int database, struct failure *failu
     char name[NUMBER_TEXT_MAX];
     bool created = false;
     snprintf(name, sizeof(name), "%d", database);
+    if (a->client->connection != NULL && connection_is_closed(a->client->connection))
+        client_disconnect(a->client);
     int st = client_connect(a->client, failure);
     if (st == 0 && database != APPLIER_OWN_KEYSPACE && database != a->client->keyspace)
         st = keyspaces_use(a->client, name, true, failure, &created);
@@ -182,8 +184,11 @@ static int attempt_transaction(struct applier *a, struct request *r, struct fail
 
 static int attempt_command(struct applier *a, struct request *r, struct failure *failure)
 {
-    if (r->is_uncertain && slice_is_word(r->argv[0], "swapdb"))
-        return failure_set(failure, ST_DENIED, "SWAPDB got no reply, and can't be repeated.");
+    if (r->is_uncertain &&
+        (slice_is_word(r->argv[0], "swapdb") || slice_is_word(r->argv[0], "flushdb")))
+        return failure_set(
+            failure, ST_DENIED,
+            "a flush or SWAPDB got no reply, and could still take effect after later writes.");
     int st = client_call(a->client, r->argc, r->argv, failure, &r->reply);
     r->is_uncertain |= st < 0 || client_error_is(&r->reply, "UNCERTAIN");
     if (st < 0 || client_error_is(&r->reply, "ERR Library not found")) /* a repeated DELETE */

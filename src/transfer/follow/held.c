@@ -42,15 +42,17 @@ void held_note_key(struct held *h, struct slice key, int64_t ttl_ms)
     h->has_keys = true;
     if (ttl_ms > URGENT_TTL_MS_MAX || key.len > URGENT_KEY_BYTES_MAX)
         return;
-    struct buffer *slot = &h->urgent[hash_bytes(0, key.data, key.len) % HELD_URGENT_KEYS];
-    buffer_clear(slot);
-    buffer_append_slice(slot, key);
+    struct held_key *slot =
+        &h->urgent[hash_bytes((uint64_t)h->database, key.data, key.len) % HELD_URGENT_KEYS];
+    slot->database = h->database;
+    buffer_clear(&slot->name);
+    buffer_append_slice(&slot->name, key);
 }
 
 void held_done(struct held *h)
 {
     for (size_t i = 0; i < HELD_URGENT_KEYS; i++)
-        buffer_free(&h->urgent[i]);
+        buffer_free(&h->urgent[i].name);
 }
 
 /* Runs the script once for each item. Leaves those in the list that have further pages. */
@@ -120,15 +122,16 @@ static int release_urgent(struct release *r, struct failure *failure)
     MEM_AUTO struct resp_reply *items = mem_alloc(HELD_URGENT_KEYS * sizeof(*items));
     struct resp_reply keys = {.items = items};
     for (size_t i = 0; i < HELD_URGENT_KEYS; i++) {
-        const struct buffer *key = &r->held->urgent[i];
-        if (key->len > 0)
+        const struct buffer *key = &r->held->urgent[i].name;
+        if (key->len > 0 && r->held->urgent[i].database == r->held->database)
             items[keys.count++] = (struct resp_reply){.data = key->data, .len = key->len};
     }
     return release_keys(r, &keys, failure);
 }
 
 /* A scan misses a key that is renamed meanwhile, so scans are repeated until one finds nothing. */
-int held_release(struct held *h, struct client *client, struct failure *failure)
+int held_release(struct held *h, enum held_scope scope, struct client *client,
+                 struct failure *failure)
 {
     struct release r = {
         .held = h,
@@ -136,10 +139,10 @@ int held_release(struct held *h, struct client *client, struct failure *failure)
         .retry.timeout_ms = client->timeout_ms};
     for (;;) {
         int st = client_connect(client, failure);
-        if (st == 0)
+        if (st == 0 && scope == HELD_URGENT)
             st = release_urgent(&r, failure);
         uint64_t before = h->released;
-        if (st == 0)
+        if (st == 0 && scope == HELD_ALL)
             st = scan_names(&r.from, NULL, release_keys, &r, failure);
         if (st == 0 && h->released == before)
             return 0;

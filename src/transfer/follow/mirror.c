@@ -66,8 +66,13 @@ int mirror_begin(struct mirror *m, struct failure *failure)
     int st = m->args->all ? 0 : admit(m, m->only_database, failure);
     for (int database = 0; st == 0 && m->args->all && database < KEYSPACES_NUMBERED; database++)
         st = check_keyspace(m, database, failure);
+    REPLY_AUTO struct resp_reply libraries = {0};
+    if (st == 0)
+        st = client_call_words(m->applier.client, failure, &libraries, 2,
+                               (const char *[]){"FUNCTION", "LIST"});
     if (st < 0)
         return st;
+    m->has_own_libraries = libraries.count > 0;
     /* The release of TTLs needs scripts. A missing right must not show only then. */
     REPLY_AUTO struct resp_reply reply = {0};
     const struct slice eval[] = {slice_str("EVAL"), slice_str("return 1"), slice_str("0")};
@@ -97,6 +102,7 @@ static int add_write(struct mirror *m, struct failure *failure)
     int st = admit(m, m->database, failure);
     if (st < 0 || !mirror_follows(m, m->database))
         return st;
+    m->held.database = m->database;
     if (commands_adapt(w, (int64_t)wall_ms(), &m->held) < 0) {
         struct sink_mark mark;
         sink_mark_key(&mark, w->argv[1]);
@@ -152,9 +158,14 @@ static int on_function(struct mirror *m, struct failure *failure)
 {
     struct command_words *w = &m->words;
     const struct slice last = w->argv[w->argc - 1], replace = slice_str("REPLACE");
+    bool flushes = slice_is_word(slice_is_word(w->argv[1], "restore") ? last : w->argv[1], "flush");
+    if (flushes && m->has_own_libraries)
+        return failure_set(failure, ST_EXISTS,
+                           "the source flushes its functions, which would delete the libraries "
+                           "that Torc had before the move.");
     if (slice_is_word(w->argv[1], "load"))
         commands_set(w, 4, (struct slice[]){w->argv[0], w->argv[1], replace, last});
-    else if (slice_is_word(w->argv[1], "restore") && w->argc > 2 && !slice_is_word(last, "flush"))
+    else if (slice_is_word(w->argv[1], "restore") && w->argc > 2 && !flushes)
         commands_set(w, 4, (struct slice[]){w->argv[0], w->argv[1], w->argv[2], replace});
     applier_add(&m->applier, APPLIER_OWN_KEYSPACE, w->argc, w->argv);
     m->writes++;
@@ -249,17 +260,20 @@ int mirror_add_unit(struct mirror *m, struct slice unit, struct failure *failure
 
 /* --- the end --- */
 
-int mirror_release(struct mirror *m, struct failure *failure)
+int mirror_release(struct mirror *m, enum held_scope scope, struct failure *failure)
 {
     const struct slice ping = slice_str("PING"); /* selects the database, with retries */
+    if (!m->held.has_keys && !m->held.has_fields)
+        return 0;
     int st = 0;
     for (int database = 0; st == 0 && database < MIRROR_DATABASES; database++) {
         if (!m->is_known[database] || !mirror_follows(m, database))
             continue;
         REPLY_AUTO struct resp_reply pong = {0};
+        m->held.database = database;
         st = applier_call(&m->applier, target_of(m, database), 1, &ping, failure, &pong);
         if (st == 0)
-            st = held_release(&m->held, m->applier.client, failure);
+            st = held_release(&m->held, scope, m->applier.client, failure);
     }
     return st;
 }

@@ -21,7 +21,8 @@ struct mirror { /* all zero at first, but for the first three */
     uint64_t messages; /* of PUBLISH, which are left out */
 
     /* Private: */
-    int database; /* that the source has selected */
+    int database;           /* that the source has selected */
+    bool has_own_libraries; /* Torc had some before the move */
     bool is_known[MIRROR_DATABASES];
     struct command_words words;
 };
@@ -33,7 +34,7 @@ int mirror_load(struct mirror *m, const struct temp_file *snapshot, struct failu
 /* Adds a result of commands_take_unit() to the applier, which the caller flushes. */
 int mirror_add_unit(struct mirror *m, struct slice unit, struct failure *failure);
 /* Releases the held TTLs of all keyspaces that were written. */
-int mirror_release(struct mirror *m, struct failure *failure);
+int mirror_release(struct mirror *m, enum held_scope scope, struct failure *failure);
 void mirror_done(struct mirror *m);
 
 /* --- between mirror.c and mirror_load.c --- */

@@ -35,6 +35,7 @@ struct move {
     uint64_t complete_ms;   /* all that the source had at this time is applied */
     uint64_t reported_ms;
     bool reported_equal;
+    bool lacks_info; /* the source forbids INFO */
 };
 
 static volatile sig_atomic_t is_following;
@@ -72,9 +73,9 @@ __attribute__((format(printf, 4, 5))) static void report(struct move *m, const c
     m->reported_ms = now_ms();
     if (m->args->output == OUTPUT_JSON) {
         printf("{\"state\":\"%s\",\"keys\":%" PRIu64 ",\"writes\":%" PRIu64 ",\"offset\":%" PRIu64
-               ",\"lag_bytes\":%" PRIu64 ",\"lag_ms\":%" PRIu64 "}\n",
+               ",\"lag_bytes\":%" PRIu64 ",\"lag_ms\":%" PRIu64 ",\"lost_replies\":%" PRIu64 "}\n",
                state, m->mirror.keys, m->mirror.writes, (uint64_t)m->receiver.applied, lag_bytes,
-               lag_bytes > 0 ? m->reported_ms - m->complete_ms : 0);
+               lag_bytes > 0 ? m->reported_ms - m->complete_ms : 0, m->mirror.applier.lost_replies);
     } else {
         va_list args;
         va_start(args, format);
@@ -109,8 +110,18 @@ static int ask_offset(struct move *m, struct failure *failure, uint64_t *ret_off
         st = client_call_words(client, failure, &info, 2, (const char *[]){"INFO", "replication"});
     if (st < 0)
         return st;
-    const char *at = info.data != NULL ? strstr((const char *)info.data, field) : NULL;
-    *ret_offset = at != NULL ? strtoull(at + strlen(field), NULL, 10) : received(m);
+    const char *text = info.data != NULL ? (const char *)info.data : "", *at = strstr(text, field);
+    m->lacks_info = client_error_is(&info, "NOPERM") || client_error_is(&info, "ERR unknown");
+    if (at == NULL && !m->lacks_info)
+        return failure_set(
+            failure, ST_PROTOCOL,
+            "the source does not tell its offset, so Torc may lack its last writes: %.200s", text);
+    uint64_t offset = at != NULL ? strtoull(at + strlen(field), NULL, 10) : received(m);
+    if (offset < m->receiver.applied || strstr(text, "master_link_status:down") != NULL)
+        return failure_set(
+            failure, ST_CLOSED,
+            "the source has restarted or lost its primary, so Torc may lack writes.");
+    *ret_offset = offset;
     return 0;
 }
 
@@ -248,8 +259,13 @@ static int copy_snapshot(struct move *m, struct failure *failure)
     return st;
 }
 
-static void print_notes(const struct mirror *mirror)
+static void print_notes(const struct move *m)
 {
+    const struct mirror *mirror = &m->mirror;
+    if (m->lacks_info)
+        fputs("torc: the source forbids INFO, so nothing confirms that all its writes have "
+              "arrived. Use --verify.\n",
+              stderr);
     if (mirror->messages > 0)
         fprintf(stderr, "torc: published at the source, and not passed on: %" PRIu64 " %s.\n",
                 COUNTED(mirror->messages, "message", "messages"));
@@ -262,9 +278,8 @@ static void print_notes(const struct mirror *mirror)
 
 static int release(struct move *m, struct failure *failure)
 {
-    const struct held *held = &m->mirror.held;
     interrupt_clear();
-    int st = held->has_keys || held->has_fields ? mirror_release(&m->mirror, failure) : 0;
+    int st = mirror_release(&m->mirror, HELD_ALL, failure);
     if (st < 0)
         return failure_set(failure, st,
                            "%.400s%s Some keys don't expire until you run the same command with "
@@ -285,11 +300,13 @@ static int run_move(struct move *m, struct failure *failure)
         st = follow(m, failure);
     if (st == 0)
         st = finish(m, failure);
+    print_notes(m);
+    if (st == 0 && mirror_release(&m->mirror, HELD_URGENT, &why) < 0)
+        failure_print(&why); /* release() covers these keys too */
     if (st == 0)
         report(m, "ready", 0, "Torc has all writes of the source. %s",
                m->args->verify ? "Keep the writers stopped for --verify"
                                : "Start the writers on Torc");
-    print_notes(&m->mirror);
     if (st < 0 && m->mirror.applier.request > 0) {
         failure_print(failure); /* now, since the release may take long */
         failure_set(failure, st, "the move is incomplete. To repeat it, flush what was copied.");
@@ -314,11 +331,11 @@ static int run_release(struct move *m, struct client *target, struct failure *fa
     held->has_fields = !client_error_is(&probe, "ERR unknown command");
     if (st == 0)
         st = m->args->all ? keyspaces_list(target, true, failure, &list)
-                          : held_release(held, target, failure);
+                          : held_release(held, HELD_ALL, target, failure);
     for (size_t i = 0; st == 0 && i < list.count; i++) {
         st = keyspaces_use(target, list.rows[i].name, false, failure, &created);
         if (st == 0)
-            st = held_release(held, target, failure);
+            st = held_release(held, HELD_ALL, target, failure);
     }
     keyspaces_free(&list);
     if (st == 0)
