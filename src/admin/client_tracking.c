@@ -1,5 +1,6 @@
 /* CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO, with the errors of Redis.
  * command/tracking/README.md describes what they switch on. */
+#include "acl/user.h"
 #include "base/mem.h"
 #include "call/handlers.h"
 #include "cluster/cluster_view.h"
@@ -120,6 +121,9 @@ static bool find_receiver(struct call *c, uint64_t id, struct session **ret_rece
             if (call_clustered(c) && id < c->front->group->member_client_id)
                 return refuse(c, "ERR that client ID is from before this node joined its cluster, "
                                  "so it may mean another node's client: reconnect the client");
+            if (!c->session->user->unrestricted &&
+                strcmp(s->user->name, c->session->user->name) != 0)
+                return refuse(c, "NOPERM this user may redirect only to its own connections");
             *ret_receiver = s;
             return true;
         }

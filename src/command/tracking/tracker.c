@@ -267,7 +267,8 @@ void tracker_script_read(uint64_t reader, const struct call *c, bool missed)
     struct tracker *t = map64_get(c->front->tracking->trackers, reader);
     if (t == NULL || !t->options.on)
         return;
+    bool untrackable = command_asks_for_keys(c->command, c->argv, c->argc);
     command_foreach_key (k, c->command, c->argv, c->argc)
-        if (track(t, c->argv[k.at]) && c->front->clustered && !missed)
+        if (untrackable || (track(t, c->argv[k.at]) && c->front->clustered && !missed))
             tracker_invalidate(t, c->argv[k.at]);
 }

@@ -10,6 +10,7 @@
 #include "base/codec.h"
 #include "base/planted.h"
 #include "command/pending.h"
+#include "command/pubsub/pubsub.h"
 #include "command/tracking/tracking_private.h"
 
 #define STAGE_BYTES_MAX  (512u << 10)
@@ -19,8 +20,9 @@
 #define HELD_US_MAX  500000
 #define SENDING_US   10000 /* so long, a redirect polls for its client's output to be sent */
 
+#define CHANNEL      "__redis__:invalidate"
 #define PUSH_HEAD    ">2\r\n$10\r\ninvalidate\r\n"
-#define MESSAGE_HEAD "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n"
+#define MESSAGE_HEAD "*3\r\n$7\r\nmessage\r\n$20\r\n" CHANNEL "\r\n"
 #define BROKEN_HEAD  ">2\r\n$21\r\ntracking-redir-broken\r\n"
 #define ALL_KEYS     slice_make("\0\0\0\0", 4) /* a message without keys */
 
@@ -33,6 +35,16 @@ static void set_busy(struct tracker *t)
 static bool may_read(const struct session *s, struct slice key)
 {
     return !session_needs_auth(s) && (s->user->unrestricted || rights_reads_key(s->user, key));
+}
+
+static bool listens(const struct session *s)
+{
+    if (s->closing || s->reply.version == 3)
+        return !s->closing;
+    const struct channels *all = &s->front->pubsub->channels;
+    const struct slice name = slice_str(CHANNEL);
+    const struct topic *t = channels_find(all, TOPIC_CHANNEL, channels_hash(all->seed, name), name);
+    return s->subscribed && channels_subscription(all, &s->pubsub->subscriber, t) != NULL;
 }
 
 /* --- queued --- */
@@ -60,7 +72,7 @@ void tracker_take_mail(struct tracking *g, const struct mail *mail)
             t->redirect_broken = t->queued_broken = true;
             set_busy(t);
         }
-    } else if (t != NULL && !t->session->closing) {
+    } else if (t != NULL && listens(t->session)) {
         queue(t, mail->bytes);
     } else {
         tracking_mail(g->front, mail->from_shard,
@@ -98,7 +110,7 @@ static void write_queued(struct tracker *t)
 {
     struct session *s = t->session;
     bool muted = s->reply.muted, pushes = s->reply.version == 3;
-    s->reply.muted = s->closing || (!pushes && !s->subscribed);
+    s->reply.muted = !listens(s);
     for (struct slice rest = buffer_slice(&t->queued), keys; take_sized(&rest, &keys);)
         write_message(s, keys);
     if (t->queued_broken && pushes) {
