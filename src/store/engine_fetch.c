@@ -66,8 +66,13 @@ static void fetch_run(struct work *work)
 {
     struct fetch *f = container_of(work, struct fetch, work);
     struct tier *tier = f->engine->tier;
+    f->is_long = f->ahead && __atomic_load_n(&f->engine->met_long_row, __ATOMIC_RELAXED);
+    if (f->is_long) /* presumably; reading it would only delay the pipeline */
+        return;
     f->st = tier->ops->get(tier, buffer_slice(&f->row), false, &f->value);
     f->is_long = f->value.len > LONG_ROW_BYTES;
+    if (f->is_long)
+        __atomic_store_n(&f->engine->met_long_row, true, __ATOMIC_RELAXED);
     if (f->is_long && f->ahead)
         buffer_free(&f->value);
 }
@@ -170,6 +175,7 @@ void engine_fetch(struct engine *e, const struct key *key, struct engine_wait *w
 
 void engine_fetch_ahead(struct engine *e, const struct key *key, struct engine_wait *wait)
 {
+    __atomic_store_n(&e->met_long_row, false, __ATOMIC_RELAXED);
     fetch(e, key, wait, true);
 }
 

@@ -230,6 +230,7 @@ struct engine {
     unsigned fetches_running;
     size_t fetches_open;
     uint64_t ahead_from_ms; /* nothing is read ahead before this time */
+    bool met_long_row;      /* atomic: read threads skip the fetches ahead that are queued */
     uint64_t cold_hash;     /* of the key whose read was answered by ST_COLD last; 0: none */
 
     /* keyspaces */

@@ -1,6 +1,5 @@
 /* Waiting for cold rows: one callback for all of them, with the error if a read failed. */
 #include "store/cold_rows.h"
-#include "store/engine_ahead.h"
 #include "store/engine_fixture.h"
 
 struct wait {
@@ -163,9 +162,11 @@ static void test_long_row_pauses_read_ahead(void **state)
     restart(&f);
     ask_ahead(&f, &w, "a");
     ask_ahead(&f, &w, "long");
+    ask_ahead(&f, &w, "e");
     work_later_all(&f.later);
     assert_int_equal(get(&f, "a", &r), 0);
     assert_int_equal(get(&f, "long", &r), ST_COLD);
+    assert_int_equal(get(&f, "e", &r), ST_COLD);
     ask_ahead(&f, &w, "e");
     assert_int_equal(w.rows.left, 0);
     ask(&f, &w, "long");
@@ -173,7 +174,9 @@ static void test_long_row_pauses_read_ahead(void **state)
     assert_int_equal(get(&f, "long", &r), 0);
     f.now_ms += 1000;
     turn(&f);
-    assert_true(engine_reads_ahead(f.e));
+    ask_ahead(&f, &w, "e");
+    work_later_all(&f.later);
+    assert_int_equal(get(&f, "e", &r), ST_NOTFOUND);
     finish(&f);
 }
 
