@@ -1,5 +1,6 @@
 #include "node/log_splice.h"
 
+#include "base/logger.h"
 #include "base/planted.h"
 #include "base/splice.h"
 #include "base/status.h"
@@ -34,7 +35,7 @@ void log_splice_make(struct shard *s, struct engine *e, struct record_op *op,
     metrics_add(&s->node->metrics[s->id].log_splices, 1);
 }
 
-int log_splice_replay(struct engine *e, const struct record_op *op)
+int log_splice_replay(struct engine *e, const struct record_op *op, bool accepts_loss)
 {
     BUFFER_AUTO struct buffer value = {0};
     struct record record = op->record, base;
@@ -45,7 +46,15 @@ int log_splice_replay(struct engine *e, const struct record_op *op)
     st = engine_load(e, &op->key, &base);
     if (PLANTED(splice_base_not_loaded) && engine_peek(e, &op->key, &base) != 0)
         st = ST_NOTFOUND;
-    if (st != 0 && st != ST_NOTFOUND && st != ST_CORRUPT)
+    if (st == ST_CORRUPT)
+        log_event(
+            LOG_ERROR, "replay_base_damaged",
+            "partition=%u text=a logged write changes a collection in a damaged file of rocks/: %s",
+            op->key.partition,
+            accepts_loss ? "that part of the collection is lost"
+                         : "restore the file, or start once with accept-corrupt-log to lose that "
+                           "part of the collection");
+    if (st != 0 && st != ST_NOTFOUND && !(st == ST_CORRUPT && accepts_loss))
         return st;
     bool fits = st == 0 && id_of(&base) == splice.base_id && base.value.len > 0 &&
                 splice_apply(&value, base.value, &splice) == 0;

@@ -14,7 +14,8 @@ void log_splice_make(struct shard *s, struct engine *e, struct record_op *op,
                      struct buffer *scratch);
 
 /* Puts the row that a logged splice describes; it may wait for the disk. The base may be gone: it
- * has expired, a later record drops its keyspace, its file is damaged, or a gap in the log was
- * accepted. That does not stop the start, but leaves an empty typed row, which commands report as
- * damaged. Fails if the splice is malformed or the disk cannot be read. */
-int log_splice_replay(struct engine *e, const struct record_op *op);
+ * has expired, a later record drops its keyspace, or a gap in the log was accepted. That does not
+ * stop the start, but leaves an empty typed row, which commands report as damaged. Fails if the
+ * splice is malformed or the disk cannot be read. With `accepts_loss`, a base in a damaged file
+ * counts as gone. */
+int log_splice_replay(struct engine *e, const struct record_op *op, bool accepts_loss);

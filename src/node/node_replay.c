@@ -2,6 +2,7 @@
 #include "base/check.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "node/config.h"
 #include "node/log_splice.h"
 #include "node/node_libraries.h"
 #include "node/node_private.h"
@@ -117,7 +118,8 @@ static int replay_operation(struct node *node, struct record_op *op)
     op->key = key_make(op->key.bytes, op->key.keyspace, node->partitions, node->hash_seed);
     op->key.partition = place;
     if (unlikely(op->record.flags & RECORD_SPLICE))
-        return log_splice_replay(s->engine, op);
+        return log_splice_replay(
+            s->engine, op, __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE)->accept_corrupt_log);
     engine_put(s->engine, &op->key, &op->record);
     return 0;
 }

@@ -6,6 +6,8 @@
 
 #define BASE "a value that is long enough to be worth a splice"
 
+static bool accepts_loss;
+
 /* Replays a splice that puts "x" before the value. */
 static int replay(struct fixture *f, uint64_t base_id, uint64_t stamp)
 {
@@ -14,7 +16,7 @@ static int replay(struct fixture *f, uint64_t base_id, uint64_t stamp)
     const struct record_op op = {
         .key = key_in(SPACE, "k"),
         .record = {.value = buffer_slice(&bytes), .stamp = stamp, .flags = RECORD_SPLICE}};
-    return log_splice_replay(f->e, &op);
+    return log_splice_replay(f->e, &op, accepts_loss);
 }
 
 static void expect_row(struct fixture *f, const char *value, unsigned flags)
@@ -34,9 +36,18 @@ static void test_base_on_disk(void **state)
     restart(&f);
     tier_model_fail(f.model, TIER_MODEL_GET, ST_IO, 1);
     assert_int_equal(replay(&f, splice_base_id(1, 1, 0), 1), ST_IO);
+    tier_model_fail(f.model, TIER_MODEL_GET, ST_CORRUPT, 1);
+    assert_int_equal(replay(&f, splice_base_id(1, 1, 0), 1), ST_CORRUPT);
     assert_int_equal(replay(&f, splice_base_id(1, 1, 0), 1), 0);
     assert_int_equal(replay(&f, splice_base_id(0, 0, 1), 2), 0);
     expect_row(&f, "xx" BASE, 0);
+
+    restart(&f);
+    tier_model_fail(f.model, TIER_MODEL_GET, ST_CORRUPT, 1);
+    accepts_loss = true;
+    assert_int_equal(replay(&f, splice_base_id(1, 1, 0), 1), 0);
+    accepts_loss = false;
+    expect_row(&f, "", RECORD_TYPED);
     finish(&f);
 }
 
@@ -76,7 +87,7 @@ static void test_other_base_with_the_same_stamp(void **state)
         assert_true(op.record.flags & RECORD_SPLICE);
         if (lost)
             engine_put(f.e, &op.key, &first);
-        assert_int_equal(log_splice_replay(f.e, &op), 0);
+        assert_int_equal(log_splice_replay(f.e, &op, false), 0);
         expect_row(&f, lost ? "" : "2" BASE "!", RECORD_TYPED);
         finish(&f);
     }
