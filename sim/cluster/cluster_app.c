@@ -15,6 +15,7 @@
 #include "node/busy.h"
 #include "relay/relay.h"
 #include "relay/shards.h"
+#include "route/field_expiry.h"
 #include "sim/cluster/cluster_conn.h"
 #include "sim/cluster/cluster_parts.h"
 #include "sim/cluster/cluster_watch.h"
@@ -302,6 +303,7 @@ static int host_start(struct process *p)
         .commit_on_sync = h->sim->sync_always,
         .actor = process_identity(p)->actor,
         .upgraded = process_identity(p)->upgraded,
+        .field_ttls = process_identity(p)->field_ttls,
         .hash_seed = 5,
         .hlc_floor = process_identity(p)->clock_max == 0 ? 1 : process_identity(p)->clock_max,
         .now_ms = process_wall_ms(p),
@@ -356,6 +358,7 @@ static int host_recovered(struct process *p, const struct log_recovery *report)
         shards_install(h->fronts);
         relay_install(h->fronts);
         sweep_install(h->fronts);
+        field_expiry_install(h->fronts);
         for (unsigned i = 0; i < h->shards; i++)
             h->parts[i].front = front_create(h->fronts, h->parts[i].shard);
         if (h->sim->etcd_keyspace != NULL)

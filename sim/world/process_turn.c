@@ -335,11 +335,12 @@ void process_finish_work(struct process *p)
 }
 
 /* As datadir_upgrade(). After a failure the dying process writes nothing more to its log. */
-static void env_upgrade(struct env *env)
+static void env_upgrade(struct env *env, bool field_ttls)
 {
     struct process *p = process_of_env(env);
     struct identity next = p->identity;
     next.upgraded = true;
+    next.field_ttls |= field_ttls;
     int st = identity_save(sim_disk_disk(p->home), &next);
     if (st == 0)
         p->identity = next;

@@ -264,6 +264,8 @@ static bool all_can_read(struct call *c, const struct cluster_view *view, struct
         const char *command, *instead;
         unsigned feature;
     } newer[] = {{"RESTOREROWS", "@dangerous", WIRE_FEATURE_TYPES},
+                 {"HGETDEL", "@hash or @write", WIRE_FEATURE_FIELD_TTL},
+                 {"HPURGE", "@hash or @write", WIRE_FEATURE_FIELD_TTL},
                  {"VGET", "@read", WIRE_FEATURE_SIBLINGS},
                  {"VSET", "@write", WIRE_FEATURE_SIBLINGS},
                  {"VDEL", "@write", WIRE_FEATURE_SIBLINGS},

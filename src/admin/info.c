@@ -253,6 +253,7 @@ static void info_stats(struct call *c, struct buffer *out, const struct figures 
     line(out, "rejected_connections", f->metrics.connections_rejected);
     lines_zero(out, "sync_full sync_partial_ok sync_partial_err");
     line(out, "expired_keys", f->engine.expired);
+    line(out, "expired_fields", f->metrics.expired_subkeys); /* Valkey's name */
     buffer_append_str(out, "expired_stale_perc:0.00\r\n");
     lines_zero(out, "expired_time_cap_reached_count expire_cycle_cpu_milliseconds");
     line(out, "evicted_keys", f->metrics.evicted_keys);
@@ -489,6 +490,7 @@ static void info_torc(struct call *c, struct buffer *out, const struct figures *
     lines_quorum(c, out);
     lines_backup(c, out);
     line(out, "log_lines_dropped", f->process.log_lines_dropped);
+    line(out, "field_ttls_used", node_has_field_ttls(c->node));
     line(out, "disk_hung", node_disk_hung(c->node));
 }
 

@@ -14,6 +14,7 @@
 #define FORMAT_PARTIAL     2
 #define FORMAT_COLLECTIONS 3
 #define FORMAT_SIBLINGS    4
+#define FORMAT_FIELD_TTLS  5
 #define FORMAT_LIBRARIES   6
 #define PARTIAL            "-partial" /* suffix of a partial backup's name */
 #define LEVEL              3
@@ -87,6 +88,9 @@ static unsigned format_of(const struct backup_manifest *m)
     if (m->libraries_hash != 0)
         return FORMAT_LIBRARIES;
     for (size_t i = 0; i < m->keyspace_count; i++)
+        if (m->keyspaces[i].field_ttls)
+            return FORMAT_FIELD_TTLS;
+    for (size_t i = 0; i < m->keyspace_count; i++)
         if (m->keyspaces[i].siblings)
             return FORMAT_SIBLINGS;
     if (backup_manifest_has_collections(m))
@@ -156,6 +160,8 @@ static json_t *keyspace_json(const struct backup_keyspace *k)
         json_object_set_new(o, "atomic", number(1));
     if (k->history_s != 0)
         json_object_set_new(o, "history", number(k->history_s));
+    if (k->field_ttls)
+        json_object_set_new(o, "field_ttls", number(1));
     if (k->collections)
         json_object_set_new(o, "collections", number(1));
     json_object_set_new(o, "rows", number(k->sum.rows));
@@ -324,6 +330,7 @@ static bool read_keyspace(const json_t *o, unsigned partitions, struct backup_ke
     k->atomic = get_number(o, "atomic") == 1;
     k->history_s = get_number(o, "history");
     k->collections = get_number(o, "collections") == 1;
+    k->field_ttls = get_number(o, "field_ttls") == 1;
     k->sum = (struct backup_sum){
         .rows = get_number(o, "rows"),
         .bytes = get_number(o, "bytes"),

@@ -12,7 +12,8 @@
  * fifth field. Restoring a point in time reads all manifests in its chain, so a single one with
  * format 3 stops an older build.
  *
- * A backup with a SIBLINGS keyspace has format 4, and that keyspace has "siblings": 1.
+ * A backup with a SIBLINGS keyspace has format 4, and that keyspace has "siblings": 1. One with
+ * field TTLs has format 5, and "field_ttls": 1.
  *
  * A backup with function libraries has format 6. A point in time has only their hash if the
  * previous point has the same ones. */
@@ -40,6 +41,7 @@ struct backup_keyspace {
     bool siblings;        /* SIBLINGS */
     bool atomic;          /* ATOMIC */
     bool collections;     /* its pages have heads or nodes */
+    bool field_ttls;      /* some of those heads have field TTLs */
     struct backup_sum sum;
     struct backup_page *pages;
     size_t page_count;

@@ -48,7 +48,7 @@ void backup_sum_add(struct backup_sum *sum, const struct backup_item *item)
     if (item->form == BACKUP_NODE)
         return;
     uint64_t hash = item_hash(item);
-    if (item->expire_ms != 0) {
+    if (item->expire_ms != 0 || (item->form == BACKUP_HEAD && head_due_ms(item->value) != 0)) {
         sum->expiring_rows++;
         sum->expiring_hash += hash;
         return;

@@ -364,10 +364,12 @@ static uint64_t changed_rows(const struct replay *r, uint32_t space)
     return rows;
 }
 
-static bool has_collections(const struct backup_manifest *m, uint32_t space)
+/* Adds the kinds of rows that `m` has for the keyspace. */
+static void note_kinds(struct backup_keyspace *k, const struct backup_manifest *m)
 {
-    size_t k = find_keyspace(m, space);
-    return k < m->keyspace_count && m->keyspaces[k].collections;
+    size_t i = find_keyspace(m, k->space);
+    k->collections |= i < m->keyspace_count && m->keyspaces[i].collections;
+    k->field_ttls |= i < m->keyspace_count && m->keyspaces[i].field_ttls;
 }
 
 /* The keyspaces as they were at the point, with pages of the backup that are not outdated. Their
@@ -392,9 +394,9 @@ static void build(const struct replay *r, const struct backup_manifest *base,
         k->pages = NULL;
         k->page_count = 0;
         k->sum = (struct backup_sum){.rows = changed_rows(r, k->space)};
-        k->collections = has_collections(base, k->space);
+        note_kinds(k, base);
         for (size_t i = 0; i < r->count; i++)
-            k->collections |= has_collections(&r->steps[i].m, k->space);
+            note_kinds(k, &r->steps[i].m);
         size_t old = find_keyspace(base, k->space);
         for (size_t n = 0; old < base->keyspace_count && n < base->keyspaces[old].page_count; n++) {
             const struct backup_page *page = &base->keyspaces[old].pages[n];

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "client/fields.h"
 #include "client/interrupt.h"
+#include "types/head.h"
 #include "wire/backup_row.h"
 
 #define KEEP_S           300   /* keepalive interval; nodes drop idle images after 30 min */
@@ -558,6 +559,7 @@ static int give(struct backup_source *s, const struct reading *r, unsigned place
         if (k->space != space)
             continue;
         k->collections |= row->form == BACKUP_HEAD || row->form == BACKUP_NODE;
+        k->field_ttls |= row->form == BACKUP_HEAD && head_due_ms(row->value) != 0;
         return r->visit->row(r->visit->ctx, partition_of(s, place), k, row, failure);
     }
     return 0; /* the row's keyspace was dropped or flushed, or the row is a spreading home's copy */

@@ -37,7 +37,7 @@ void backup_target_compare(const struct backup_target *t, const struct backup_ke
                            const struct backup_target_keyspace *there);
 
 /* ST_UNSUPPORTED: the server is too old for collections, or the keyspace has MODE quorum. */
-int backup_target_check_collections(struct client *client, const char *name,
+int backup_target_check_collections(struct client *client, const char *name, bool field_ttls,
                                     const struct backup_target_keyspace *there,
                                     struct failure *failure);
 

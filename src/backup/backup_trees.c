@@ -95,7 +95,7 @@ static bool add_tree(struct backup_trees *t, const struct backup_item *item,
         return false;
     struct tree *tree = mem_zalloc(sizeof(*tree) + item->key.len);
     tree->wanted = nodes_totals_of(head);
-    tree->expires = item->expire_ms != 0;
+    tree->expires = item->expire_ms != 0 || head_due_ms(item->value) != 0;
     tree->key_len = item->key.len;
     memcpy(tree->key, item->key.data, item->key.len);
     map_put(t->trees, object, tree);

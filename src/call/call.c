@@ -155,6 +155,10 @@ static inline __attribute__((always_inline)) int read_counted(struct call *c, co
         return cold(c, key);
     if (likely(!placed)) /* else what is applied is committed: no reply waits for it */
         gate_read(c, key);
+    if (st == 0 && unlikely(record_typed(ret_record)) &&
+        unlikely(head_due_ms(ret_record->value) != 0) &&
+        head_has_expired(ret_record->value, c->now_ms))
+        st = ST_NOTFOUND; /* the key goes with its last field, before the upkeep deletes it */
     if (c->command->flags & CMD_READONLY) {
         if (unlikely(c->notices != NULL) && st != 0)
             call_event(c, EVENT_KEYMISS, key);

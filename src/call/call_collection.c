@@ -10,6 +10,7 @@
 #include "base/logger.h"
 #include "base/planted.h"
 #include "call/deferred.h"
+#include "call/field_due.h"
 #include "call/limits.h"
 #include "call/place.h"
 #include "node/config.h"
@@ -152,6 +153,19 @@ static void rows_adopt(struct tree_rows *rows, const void *owner, const uint8_t 
     BUFFER_AUTO struct buffer value = {0};
     nodes_owner_encode(&value, &(struct nodes_owner){.state = NODES_OWNED, .key = key->bytes});
     rows_put(rows, owner, nodes_owner_key(name, object), buffer_slice(&value));
+}
+
+void call_move_due(struct call *c, const struct key *key, uint64_t old_ms, uint64_t new_ms)
+{
+    uint8_t name[FIELD_DUE_NAME_BYTES];
+    if (old_ms != 0 && old_ms != new_ms)
+        rows_remove(c->trees, key, field_due_name(name, key->bytes, old_ms));
+    /* Putting an unchanged row that is due makes the upkeep go on at once. */
+    if (new_ms == 0 || (new_ms == old_ms && new_ms > c->now_ms))
+        return;
+    if (c->place == NULL)
+        shard_upgrade_for_field_ttls(c->shard);
+    rows_put(c->trees, key, field_due_name(name, key->bytes, new_ms), key->bytes);
 }
 
 static uint64_t rows_random(struct tree_rows *rows)
@@ -372,12 +386,14 @@ static bool open_empty(struct call *c, const struct key *key, enum head_type typ
         run->rows.sizes.large_bytes = engine_table_bytes(c->shard->engine);
     }
     run->opened = true;
+    run->rows.now_ms = c->now_ms;
     collection_open(&k->collection, &run->rows, key, type, NULL);
     k->key = key;
     k->expire_ms = call_expiry(c);
     k->deferred = NULL;
     k->found = st == 0;
     k->anew = false;
+    k->due_ms = 0;
     if (st == ST_COLD)
         fail(run, ST_COLD);
     return !run->rows.stopped;
@@ -415,6 +431,7 @@ bool call_open(struct call *c, const struct key *key, enum head_type type, struc
         return false;
     }
     ret_key->expire_ms = record_expiry(&record);
+    ret_key->due_ms = head_due_ms(record.value);
     return collection_open(&ret_key->collection, c->trees, key, type, &record.value) == 0;
 }
 
@@ -424,6 +441,7 @@ bool call_open_seen(struct call *c, const struct key *key, enum head_type type,
     if (!open_empty(c, key, type, 0, ret_key))
         return false;
     ret_key->expire_ms = record_expiry(record);
+    ret_key->due_ms = head_due_ms(record->value);
     return collection_open(&ret_key->collection, c->trees, key, type, &record->value) == 0;
 }
 
@@ -492,17 +510,20 @@ bool call_save(struct call *c, struct open_key *k, enum event event)
     bool goes = !stays && k->found && (n->changed || k->anew);
     if ((!stays && !goes) || !may_write(run_of(c->trees), k))
         return false;
-    if (deferred_save(c, k)) {
+    if (k->due_ms == 0 && deferred_save(c, k)) {
         call_event(c, event, k->key);
         return true;
     }
     if (goes) {
         call_event(c, k->anew ? EVENT_NONE : event, k->key);
         call_delete(c, k->key, EVENT_DEL);
+        call_move_due(c, k->key, k->due_ms, 0); /* a crash before this leaves only an orphan */
         return true;
     }
     struct slice head;
     shard_atomic_begin(c->shard); /* a multi-key command is one log record already */
+    if (unlikely(k->due_ms != 0) || head_has_ttls(&n->head))
+        call_move_due(c, k->key, k->due_ms, head_has_ttls(&n->head) ? head_first_ms(&n->head) : 0);
     CHECK(collection_save(&k->collection, &head));
     const struct record record = record_make(head, k->expire_ms, true);
     call_write(c, k->key, &record, event);
@@ -525,6 +546,7 @@ bool call_copy(struct call *c, const struct key *from, const struct record *sour
         const struct record record = record_make(source->value, record_expiry(source), true);
         if (!head.is_inline)
             rows_adopt(c->trees, to, head.object);
+        call_move_due(c, to, 0, old.due_ms);
         call_write(c, to, &record, EVENT_NONE);
         return true;
     }

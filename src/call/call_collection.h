@@ -26,6 +26,7 @@ struct open_key {
     const struct key *key;
     uint64_t expire_ms;            /* the expiry that call_save() gives the key */
     struct deferred_key *deferred; /* call/deferred.h; NULL: it was read from its rows */
+    uint64_t due_ms;               /* the time of its stored due row (field_due.h); 0: none */
     bool found;
     bool anew; /* the collection replaces the key's old value */
 };
@@ -85,6 +86,15 @@ int call_node_get(struct call *c, const struct key *owner, struct slice name,
                   struct slice *ret_value);
 bool call_may_write(struct call *c, uint64_t bytes);
 void call_node_put(struct call *c, const struct key *owner, struct slice name, struct slice value);
+
+/* The earliest expiry of a hash's fields; 0 if it has none, and for other records. */
+static inline uint64_t record_fields_due_ms(const struct record *record)
+{
+    return record_typed(record) ? head_due_ms(record->value) : 0;
+}
+/* Deletes the key's due row of old_ms, and puts that of new_ms; 0: none. Whoever writes a head
+ * without call_save() calls this first, in the same log record. */
+void call_move_due(struct call *c, const struct key *key, uint64_t old_ms, uint64_t new_ms);
 
 /* --- for the places where handlers run (struct call_place) --- */
 

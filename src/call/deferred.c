@@ -152,7 +152,8 @@ bool deferred_allows(const struct call *c)
         return true;
     /* A history gets one event for each key of a log record. Without a disk, maxmemory is checked
      * against the rows before each write. */
-    return opens_one_key(c->command) && !(c->node->keyspaces.histories >> c->db & 1) &&
+    return opens_one_key(c->command) && c->command->does != DO_hpurge &&
+           !(c->node->keyspaces.histories >> c->db & 1) &&
            (c->node->durable || call_settings(c)->maxmemory == 0);
 }
 

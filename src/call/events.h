@@ -33,6 +33,9 @@ struct key;
     X(HINCRBY, "hincrby", HASH)                               \
     X(HINCRBYFLOAT, "hincrbyfloat", HASH)                     \
     X(HDEL, "hdel", HASH)                                     \
+    X(HEXPIRE, "hexpire", HASH)                               \
+    X(HPERSIST, "hpersist", HASH)                             \
+    X(HEXPIRED, "hexpired", HASH)                             \
     X(LPUSH, "lpush", LIST)                                   \
     X(RPUSH, "rpush", LIST)                                   \
     X(LPOP, "lpop", LIST)                                     \

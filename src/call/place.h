@@ -48,6 +48,7 @@ struct call_place {
     struct tree_ahead *ahead; /* types/tree_ahead.h; NULL: no read-ahead */
     unsigned tier_reads;      /* for engine_look_bounded() */
     uint64_t spent_ns;        /* time used by scripts and long commands, which share one limit */
+    uint64_t asked_ms;        /* of a read: when it first found the log's time behind; 0: never */
     bool counts_errors;       /* count errors in INFO, since replies go straight to a client */
     bool local;
     bool late; /* a row has expired by the clock but not by the log: MACHINE_LATE */

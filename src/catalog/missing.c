@@ -14,10 +14,7 @@
     "Torc has no primary to follow: JOIN adds a node to a cluster, and torc import copies the " \
     "keys of a Redis"
 #define NO_HYPERLOGLOG_DEBUG "Torc has no commands to debug HyperLogLogs: GET shows their bytes"
-#define NO_FIELD_TTL                                                                               \
-    "Torc has no TTLs for the fields of a hash: EXPIRE the whole hash, or give the field its own " \
-    "key"
-#define NO_BLOOM NO_MODULES ": use a set (SADD, SISMEMBER), or bits (SETBIT, GETBIT)"
+#define NO_BLOOM             NO_MODULES ": use a set (SADD, SISMEMBER), or bits (SETBIT, GETBIT)"
 
 /* A name that ends in a dot stands for all commands of a module. */
 static const struct missing table[] = {
@@ -25,17 +22,6 @@ static const struct missing table[] = {
     {"cf.", false, NO_BLOOM},
     {"failover", true, "Torc elects leaders by itself: CLUSTER TRANSFER moves them off a node"},
     {"ft.", false, NO_MODULES ": keep an index in a set or a sorted set, or find keys by RANGE"},
-    {"hexpire", false, NO_FIELD_TTL},
-    {"hexpireat", false, NO_FIELD_TTL},
-    {"hexpiretime", false, NO_FIELD_TTL},
-    {"hgetex", false, NO_FIELD_TTL},
-    {"hpersist", false, NO_FIELD_TTL},
-    {"hpexpire", false, NO_FIELD_TTL},
-    {"hpexpireat", false, NO_FIELD_TTL},
-    {"hpexpiretime", false, NO_FIELD_TTL},
-    {"hpttl", false, NO_FIELD_TTL},
-    {"hsetex", false, NO_FIELD_TTL},
-    {"httl", false, NO_FIELD_TTL},
     {"json.", false, NO_MODULES ": store JSON as a string, and change it in a script with cjson"},
     {"migrate", false,
      "Torc moves keys within a cluster by itself: copy them to another server with DUMP and "

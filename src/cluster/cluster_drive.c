@@ -337,6 +337,8 @@ static bool founds_with_trees(const struct cluster *c, struct buffer *out)
     unsigned members;
     cluster_state_members(s, &members);
     uint8_t feature = cluster_state_has_trees(s) ? WIRE_FEATURE_ETCD : WIRE_FEATURE_TYPES;
+    if ((cluster_state_features(s) >> feature & 1) && node_has_field_ttls(c->shard->node))
+        feature = WIRE_FEATURE_FIELD_TTL;
     if (!node_has_trees(c->shard->node) || (cluster_state_features(s) >> feature & 1) ||
         members > 0 || cluster_feature_check(s, feature, &result) != 0)
         return false;

@@ -58,6 +58,8 @@ static void upgrade_for(struct cluster *c, const struct cluster_state *s)
                            UINT64_C(1) << WIRE_FEATURE_HISTORY;
     if (cluster_state_features(s) & newer)
         shard_upgrade_directory(c->shard);
+    if (cluster_state_features(s) >> WIRE_FEATURE_FIELD_TTL & 1)
+        shard_upgrade_for_field_ttls(c->shard);
 }
 
 /* --- the machine --- */

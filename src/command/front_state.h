@@ -50,12 +50,13 @@ struct front_group {
     uint64_t monitored;                    /* atomic: bitmask of the shards with monitors */
     struct monitor_inbox *monitor_inboxes; /* one per shard; owned by monitor.c */
     struct front *fronts[NODE_SHARDS_MAX];
-    const struct gather_ops *shards;    /* forwards commands to other shards; NULL: none */
-    const struct scatter_ops *scatter;  /* scans and counts over the shards */
-    const struct wait_transport *waits; /* for blocked clients on a standalone node */
-    const struct relay_ops *relay;      /* NULL: the node can never be in a cluster */
-    const struct sweep_ops *sweep;      /* NULL: nothing is swept */
-    uint64_t next_slowlog_id;           /* this and the next three are relaxed atomics */
+    const struct gather_ops *shards;             /* forwards commands to other shards; NULL: none */
+    const struct scatter_ops *scatter;           /* scans and counts over the shards */
+    const struct wait_transport *waits;          /* for blocked clients on a standalone node */
+    const struct relay_ops *relay;               /* NULL: the node can never be in a cluster */
+    const struct sweep_ops *sweep;               /* NULL: nothing is swept */
+    const struct field_expiry_ops *field_expiry; /* set if `sweep` is */
+    uint64_t next_slowlog_id;                    /* this and the next three are relaxed atomics */
     uint64_t next_client_id;
     uint64_t watches;                  /* total over all sessions */
     uint64_t pubsub_serial;            /* serial number of the last published message */

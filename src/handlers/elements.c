@@ -8,6 +8,7 @@
 #include "base/number.h"
 #include "call/args.h"
 #include "call/refusal.h"
+#include "types/hash_ttl.h"
 #include "types/sample.h"
 
 #define MATCH_STEPS          (1 << 23) /* base budget for matching a scan's pattern */
@@ -104,8 +105,11 @@ void reply_elements(struct call *c, struct collection *from, struct rank_range r
     struct collection_walk walk;
     struct element element;
     collection_walk(from, range.first, range.count, reverse, &walk);
-    while (collection_next(&walk, &element))
+    uint64_t replied = 0;
+    for (; collection_next(&walk, &element); replied++)
         reply_element(c, from, &element, shape);
+    if (hash_ttl_is_due(&from->nodes) && replied != hash_ttl_live_count(from))
+        nodes_corrupt(&from->nodes, 0); /* a hash is replied whole, after that count */
 }
 
 void reply_element_array(struct call *c, struct collection *from, struct rank_range range,
@@ -127,7 +131,7 @@ void elements_count(struct call *c, enum head_type type)
 {
     OPEN_KEY_AUTO struct open_key k = {0};
     if (call_open(c, call_key(c, 1), type, &k))
-        reply_int(c, (int64_t)collection_count(&k.collection));
+        reply_int(c, (int64_t)hash_ttl_live_count(&k.collection));
 }
 
 void elements_remove(struct call *c, enum head_type type,
@@ -251,8 +255,10 @@ void elements_sample(struct call *c, enum head_type type, const char *with)
     int64_t count = -1;
     if ((c->argc > 2 && !parse_sample(c, with, &count)) || !call_open(c, call_key(c, 1), type, &k))
         return;
-    if (count >= (int64_t)collection_count(&k.collection)) {
-        reply_element_array(c, &k.collection, all_ranks(&k.collection), false, shape);
+    uint64_t live = hash_ttl_live_count(&k.collection);
+    if (count >= (int64_t)live) {
+        reply_array_of(c, live, shape);
+        reply_elements(c, &k.collection, all_ranks(&k.collection), false, shape);
         return;
     }
     uint64_t size = sample_begin(&sample, &k.collection, (uint64_t)llabs(count), count > 0);

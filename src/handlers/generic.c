@@ -390,6 +390,8 @@ static const char *collection_encoding_name(const struct head *head, bool redis_
 {
     switch (head->type) {
     case TYPE_HASH:
+        if (head->is_inline && head_has_ttls(head))
+            return "listpackex";
         return head->is_inline ? "listpack" : "hashtable";
     case TYPE_SET:
         if (head->is_inline && all_integers(head->leaves[TREE_FIRST]))

@@ -4,6 +4,7 @@
 #include "base/number.h"
 #include "call/handlers.h"
 #include "handlers/elements.h"
+#include "types/hash_ttl.h"
 #include "types/type_hash.h"
 
 static bool open_hash(struct call *c, struct open_key *ret_hash)
@@ -76,8 +77,8 @@ void cmd_hincrby(struct call *c)
         reply_error(c, "ERR increment or decrement would overflow");
         return;
     }
-    type_hash_set(&hash.collection, call_arg(c, 2),
-                  slice_make(text, number_format_i64(text, value)));
+    type_hash_put(&hash.collection, call_arg(c, 2),
+                  slice_make(text, number_format_i64(text, value)), HASH_KEEP_TTL);
     call_save(c, &hash, EVENT_HINCRBY);
     reply_int(c, value);
 }
@@ -108,7 +109,7 @@ void cmd_hincrbyfloat(struct call *c)
         return;
     }
     struct slice sum = slice_make(text, number_format_float(text, value + increment));
-    type_hash_set(&hash.collection, call_arg(c, 2), sum);
+    type_hash_put(&hash.collection, call_arg(c, 2), sum, HASH_KEEP_TTL);
     call_save(c, &hash, EVENT_HINCRBYFLOAT);
     reply_bulk(c, sum);
 }
@@ -164,7 +165,7 @@ static void reply_whole(struct call *c, enum element_shape shape)
     if (!open_hash(c, &hash))
         return;
     uint64_t count = collection_count(&hash.collection);
-    (shape == SHAPE_FLAT ? reply_map : reply_array)(c, count);
+    (shape == SHAPE_FLAT ? reply_map : reply_array)(c, hash_ttl_live_count(&hash.collection));
     reply_elements(c, &hash.collection, (struct rank_range){0, count}, false, shape);
 }
 

@@ -118,6 +118,7 @@ void cmd_pfmerge(struct call *c)
     if (!merge_keys(c, &h))
         return;
     int st = call_look(c, call_key(c, 1), &old);
-    if (!call_ends(st) && store(c, &h, call_expiry_kept(c, st == 0, &old)))
+    bool found = st == 0 && !record_typed(&old); /* else a hash whose fields have all expired */
+    if (!call_ends(st) && store(c, &h, call_expiry_kept(c, found, &old)))
         reply_ok(c);
 }

@@ -181,6 +181,7 @@ static void restore_head(struct call *c)
     shard_atomic_begin(c->shard);
     if (!head.is_inline)
         object_put(c, &o, NODES_OWNED);
+    call_move_due(c, key, 0, record_fields_due_ms(&record));
     if (record_live(&record, c->now_ms))
         call_write(c, key, &record, EVENT_RESTORE);
     else if (st == 0)

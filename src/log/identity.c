@@ -8,10 +8,11 @@
 #include "base/mem.h"
 #include "base/status.h"
 
-#define MAGIC            "torc-identity "
-#define VERSION_FIRST    1
-#define VERSION_UPGRADED 2
-#define CLOCK_STEP_MS    1000 /* 65 million stamps */
+#define MAGIC              "torc-identity "
+#define VERSION_FIRST      1
+#define VERSION_UPGRADED   2
+#define VERSION_FIELD_TTLS 3
+#define CLOCK_STEP_MS      1000 /* 65 million stamps */
 
 enum identity_log identity_log(const struct identity *id, const struct identity_past *past)
 {
@@ -48,7 +49,10 @@ uint64_t identity_clock_next(const struct identity *id, uint64_t now_ms, uint64_
 void identity_encode(struct buffer *out, const struct identity *id)
 {
     size_t from = out->len;
-    buffer_printf(out, MAGIC "%d\ncluster=", id->upgraded ? VERSION_UPGRADED : VERSION_FIRST);
+    buffer_printf(out, MAGIC "%d\ncluster=",
+                  id->field_ttls ? VERSION_FIELD_TTLS
+                  : id->upgraded ? VERSION_UPGRADED
+                                 : VERSION_FIRST);
     for (size_t i = 0; i < sizeof(id->cluster_id); i++)
         buffer_printf(out, "%02x", id->cluster_id[i]);
     buffer_printf(out, "\nnode=%016llx\nlog=%016llx\nlog-ready=%d\nactor=%016llx\n",
@@ -142,7 +146,7 @@ static int identity_cluster_line(struct slice *text, uint8_t *cluster_id)
 }
 
 /* The first line, whatever the rest looks like: so that a newer format is called that. */
-static int identity_version(struct slice *text, bool *ret_upgraded)
+static int identity_version(struct slice *text, struct identity *id)
 {
     struct slice value;
     if (identity_line(text, MAGIC, &value) != 0 || value.len == 0 || value.len > 6 ||
@@ -154,9 +158,10 @@ static int identity_version(struct slice *text, bool *ret_upgraded)
             return ST_CORRUPT;
         version = version * 10 + (value.data[i] - '0');
     }
-    if (version > VERSION_UPGRADED)
+    if (version > VERSION_FIELD_TTLS)
         return ST_VERSION;
-    *ret_upgraded = version == VERSION_UPGRADED;
+    id->upgraded = version >= VERSION_UPGRADED;
+    id->field_ttls = version >= VERSION_FIELD_TTLS;
     return 0;
 }
 
@@ -186,7 +191,7 @@ int identity_decode(struct slice text, struct identity *ret_id)
 {
     struct slice rest = text, value;
     struct identity id = {0};
-    int st = identity_version(&rest, &id.upgraded);
+    int st = identity_version(&rest, &id);
     if (st == 0)
         st = identity_fields(&rest, &id);
     if (st != 0)

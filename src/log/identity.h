@@ -1,6 +1,6 @@
 /* Who a data directory is: the small text file `torc.identity`, replaced atomically.
  *
- *     torc-identity <1 or 2>
+ *     torc-identity <1, 2 or 3>
  *     cluster=<32 hex digits>
  *     node=<16 hex digits>
  *     log=<16 hex digits>
@@ -15,6 +15,7 @@
  * The first line ends in the format version; a newer one is refused before anything else is read.
  * Version 2 has the same lines. It says that the directory is *upgraded*: it may hold collections
  * or keyspaces of one partition, which a build that knows only version 1 would damage.
+ * Version 3 says that it may also hold hashes with field TTLs.
  *
  * Every line is there, once, in this order. It is saved when the process starts (clean=0) and when
  * it ends (clean=1), and whenever the clock's reservation is used up.
@@ -37,7 +38,8 @@
 #define IDENTITY_CLOCK_AHEAD_MS 20000
 
 struct identity {
-    bool upgraded; /* version 2; it never goes back */
+    bool upgraded;   /* version 2; it never goes back */
+    bool field_ttls; /* version 3, which is upgraded too */
     uint8_t cluster_id[16];
     uint64_t node_id;
     uint64_t log_id;

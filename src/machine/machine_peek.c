@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "machine/machine_step.h"
+#include "types/head.h"
 
 #define SLOTS 16384
 
@@ -104,6 +105,9 @@ enum machine_outcome machine_peek(struct machine *m, struct group *g,
         bool wanted = (k.flags & MACHINE_KEY_WANTED) != 0;
         int st = wanted ? group_look_read(g, &key, &record) : group_look(g, &key, &record);
         if (st == ST_AGAIN || (st == 0 && !record_live(&record, group_now_ms(g))))
+            return MACHINE_LATE;
+        if (st == 0 && record_typed(&record) && head_has_expired(record.value, group_now_ms(g)) &&
+            !head_has_expired(record.value, hlc_wall_ms(status.applied_stamp)))
             return MACHINE_LATE;
         if (st == ST_COLD)
             cold_keys_add(&m->cold, &key);

@@ -43,6 +43,7 @@ static enum machine_outcome read_command(struct machine *m, struct group *g,
         .spaces = &o->spaces,
         .scratch = &m->scratch,
         .notices = m->shard->notices,
+        .asked_ms = m->asked_ms,
         .local = local,
     };
     size_t noted = notices_mark(place.notices);

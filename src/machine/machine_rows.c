@@ -1,8 +1,26 @@
 /* How a command's handler reads and writes the rows of a group: machine_place_ops, which call.c
  * calls. */
+#include "base/planted.h"
 #include "call/call_collection.h"
 #include "call/history_notes.h"
 #include "machine/machine_private.h"
+
+/* A read shows a field as expired only once the log's time has passed it, so that no later leader
+ * revives it. Fields may expire every millisecond, so a read that has waited for the log is judged
+ * by the log's time, and does not chase the clock. Returns false if the read must wait. */
+static bool judge_fields(struct call *c, uint64_t due_ms)
+{
+    const struct call_place *p = c->place;
+    if (due_ms > c->now_ms || p->local || PLANTED(field_read_by_clock))
+        return true;
+    const struct engine_partition *log =
+        engine_partition(c->shard->engine, (uint16_t)group_id(p->group));
+    uint64_t log_ms = hlc_wall_ms(log->stamp);
+    if (log_ms < c->now_ms && (p->asked_ms == 0 || log_ms < p->asked_ms))
+        return false;
+    c->now_ms = log_ms;
+    return true;
+}
 
 static int place_read(struct call *c, const struct key *key, struct record *ret_record)
 {
@@ -17,6 +35,9 @@ static int place_read(struct call *c, const struct key *key, struct record *ret_
     if (st == 0 && unlikely(ret_record->flags & RECORD_EXPIRES) &&
         ret_record->expire_ms <= group_now_ms(p->group))
         st = ST_AGAIN; /* expired by the clock, but not yet by the time in the group's log */
+    if (st == 0 && unlikely(record_fields_due_ms(ret_record) != 0) &&
+        !judge_fields(c, record_fields_due_ms(ret_record)))
+        st = ST_AGAIN;
     if (unlikely(st == ST_AGAIN) && p->local)
         return ST_NOTFOUND;
     if (unlikely(st == ST_AGAIN)) {

@@ -1,6 +1,7 @@
 #include "machine/machine_step.h"
 
 #include "base/planted.h"
+#include "types/head.h"
 
 static struct machine_txn take_txn(struct reader *r)
 {
@@ -113,12 +114,24 @@ void step_skip_conditions(const struct machine_opened *o, struct reader *r)
         CHECK(machine_next_condition(r, &c)); /* validated by step_sound() */
 }
 
+/* A record without its value must still show that a hash goes with its last field. */
+static uint64_t bare_expiry(const struct record *record)
+{
+    uint64_t own_ms = record_expiry(record);
+    struct head head;
+    bool fields_go_first =
+        record_typed(record) && head_has_expired(record->value, own_ms != 0 ? own_ms : UINT64_MAX);
+    return fields_go_first && head_decode(record->value, &head) == 0 ? head_last_ms(&head) : own_ms;
+}
+
 void step_write_record(struct buffer *out, const struct lock_key *k, const struct record *record)
 {
     bool whole = record != NULL && !(k->flags & MACHINE_KEY_BARE);
     bool typed = whole && record_typed(record);
     buffer_append_u8(out, typed ? MACHINE_FOUND_TYPED : record != NULL);
-    buffer_append_u64(out, record != NULL ? record_expiry(record) : 0);
+    buffer_append_u64(out, whole            ? record_expiry(record)
+                           : record != NULL ? bare_expiry(record)
+                                            : 0);
     buffer_append_u32(out, whole ? (uint32_t)record->value.len : 0);
     if (whole)
         buffer_append_slice(out, record->value);

@@ -59,7 +59,7 @@ struct env_ops {
     int (*persist)(struct env *env, struct log_batch *batch, uint64_t *ret_lsn);
     /* Saves the identity as upgraded (log/identity.h), and waits for the disk. On failure the env
      * ends the process. NULL: no identity is kept. */
-    void (*upgrade)(struct env *env);
+    void (*upgrade)(struct env *env, bool field_ttls);
     /* Position the log is synced to. When it moves, shard_synced() is called. */
     uint64_t (*synced_lsn)(struct env *env);
     /* Asks for a sync of all that was persisted so far, soon and whatever the policy. */

@@ -381,8 +381,18 @@ void shard_upgrade_directory(struct shard *s)
     if (likely(node_upgraded(s->node)))
         return;
     if (s->node->durable && s->env->ops->upgrade != NULL)
-        s->env->ops->upgrade(s->env);
+        s->env->ops->upgrade(s->env, false);
     __atomic_store_n(&s->node->upgraded, true, __ATOMIC_RELEASE);
+}
+
+void shard_upgrade_for_field_ttls(struct shard *s)
+{
+    if (likely(node_has_field_ttls(s->node)))
+        return;
+    shard_upgrade_directory(s);
+    if (s->node->durable && s->env->ops->upgrade != NULL)
+        s->env->ops->upgrade(s->env, true);
+    __atomic_store_n(&s->node->field_ttls, true, __ATOMIC_RELEASE);
 }
 
 /* The next record of the partition's history. */

@@ -46,6 +46,7 @@ struct shard_written {
 struct shard_watcher {
     struct shard_watcher *next;
     void (*put)(struct shard_watcher *w, const struct key *key);
+    bool polls; /* its shard need not be woken after a put by a borrower */
 };
 
 /* Keys whose events are still to be written: call/history_notes.c embeds it. */
@@ -206,6 +207,8 @@ bool shard_batch_takes(struct shard *s, uint64_t bytes);
  * would damage. The first call in the life of a data directory waits for the disk. Typed rows,
  * entries of a later format than the first, and snapshots of upgraded nodes call it themselves. */
 void shard_upgrade_directory(struct shard *s);
+/* The same before the first field TTL is written, or its feature is stored as switched on. */
+void shard_upgrade_for_field_ttls(struct shard *s);
 
 /* A LOG_META record of the node in this turn's batch. */
 void shard_log_meta(struct shard *s, struct slice payload);

@@ -33,8 +33,10 @@ bool shard_borrow_new(struct shard *s, unsigned lender)
 static bool acts_on_writes(const struct shard *lender)
 {
     const struct settings *settings = __atomic_load_n(&lender->node->settings, __ATOMIC_ACQUIRE);
-    return lender->watchers != NULL || lender->notices != NULL ||
-           (!lender->node->durable && settings->maxmemory != 0) ||
+    for (const struct shard_watcher *w = lender->watchers; w != NULL; w = w->next)
+        if (!w->polls)
+            return true;
+    return lender->notices != NULL || (!lender->node->durable && settings->maxmemory != 0) ||
            engine_pressure(lender->engine) > 0;
 }
 

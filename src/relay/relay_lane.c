@@ -44,6 +44,16 @@ bool relay_exec_needs_lane(const struct session *s)
            !PLANTED(limits_strings_skip_lane);
 }
 
+static bool has_field_command(const struct session *s, const struct call *c)
+{
+    const struct slice *argv;
+    const struct command *cmd = c->command;
+    for (int i = 0; cmd != NULL; cmd = multi_queued(s, i++, &argv))
+        if (cmd->does >= DO_hexpire && cmd->does <= DO_hpurge)
+            return true;
+    return false;
+}
+
 static bool has_new_command(const struct session *s, const struct call *c)
 {
     const struct slice *argv;
@@ -70,10 +80,13 @@ bool relay_members_know(struct session *s, struct call *c)
 {
     char error[TYPES_ERROR_BYTES];
     const struct reach *r = s->front->reach;
-    bool etcd = c->command->group == GROUP_ETCD && !types_etcd_on(r);
     if (recent_refused(s, c))
         return false;
-    if (likely(types_known(r) && !etcd) || !has_new_command(s, c) || !types_refused(r, etcd, error))
+    uint64_t features = c->command->group == GROUP_ETCD ? UINT64_C(1) << WIRE_FEATURE_ETCD : 0;
+    if (unlikely(!(r->features >> WIRE_FEATURE_FIELD_TTL & 1)) && has_field_command(s, c))
+        features |= UINT64_C(1) << WIRE_FEATURE_FIELD_TTL;
+    if (likely(types_known(r) && features == 0) || !has_new_command(s, c) ||
+        !types_refused(r, features, error))
         return true;
     reply_error(c, "%s", error);
     return false;

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "call/field_due.h"
 #include "call/history.h"
 #include "machine/machine_txn.h"
 #include "replica/siblings.h"
@@ -48,9 +49,10 @@ static enum backup_form form_of(bool node, bool typed)
     return node ? BACKUP_NODE : typed ? BACKUP_HEAD : BACKUP_STRING;
 }
 
+/* Owner rows and due rows, which a restore writes by itself. */
 static bool names_owner(bool node, struct slice key)
 {
-    return node && key.len == NODES_OWNER_KEY_BYTES;
+    return node && (key.len == NODES_OWNER_KEY_BYTES || field_due_ms(key) != 0);
 }
 
 struct txn_rows {
@@ -73,6 +75,7 @@ static void put_write(void *ctx, const struct machine_row_write *w)
         .expire_ms = w->expire_ms,
         .key = buffer_slice(t->key),
         .value = w->value,
+        .field_ttls = w->typed && head_due_ms(w->value) != 0,
     };
     backup_row_put(t->out, &row);
 }
@@ -131,6 +134,7 @@ int backup_rows_put(void *rows, struct buffer *out, const struct record_op *op)
         .expire_ms = live ? record_expiry(&op->record) : 0,
         .key = op->key.bytes,
         .value = live ? op->record.value : slice_make(NULL, 0),
+        .field_ttls = live && record_typed(&op->record) && head_due_ms(op->record.value) != 0,
     };
     if (live && siblings_record(&op->record))
         return put_siblings(r, out, row);

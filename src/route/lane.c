@@ -172,10 +172,10 @@ static void fetch(struct lane *l, struct serve_item *i)
     serve_fetch_keys(i, &l->batch.cold);
 }
 
-static void await_types(struct lane *l, struct serve_item *i, bool etcd)
+static void await_types(struct lane *l, struct serve_item *i, uint64_t features)
 {
     char error[TYPES_ERROR_BYTES];
-    if (types_switch_on(l->front->reach, etcd, error) == ST_VERSION)
+    if (types_switch_on(l->front->reach, features, error) == ST_VERSION)
         serve_refuse(i, error);
     else
         serve_block(i, &nobody); /* the next tick checks again */
@@ -218,8 +218,7 @@ static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
         serve_failed(i, ST_NOSPACE);
         break;
     case LANE_NO_TYPES:
-    case LANE_NO_ETCD:
-        await_types(l, i, outcome == LANE_NO_ETCD);
+        await_types(l, i, b->needed);
         break;
     case LANE_NO_LARGE:
         i->lane.large = types_large_propose(l->front->reach);

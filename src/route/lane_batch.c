@@ -66,6 +66,9 @@ static int row_look(struct run *run, const struct key *key, bool reads, struct r
         stop_cold(run, key);
     else if (st == ST_AGAIN || (st == 0 && !record_live(ret_record, b->now_ms)))
         stop(run, LANE_LATE); /* rows expire by the log's time, which is behind the clock */
+    uint64_t due_ms = st == 0 ? record_fields_due_ms(ret_record) : 0;
+    if (unlikely(due_ms != 0) && due_ms <= b->now_ms && !PLANTED(field_lane_unlogged))
+        b->logged = true; /* the entry's time keeps the fields expired at later leaders */
     return st == 0 ? 0 : ST_NOTFOUND;
 }
 
@@ -450,8 +453,9 @@ static void run_request(struct run *run, struct buffer *result)
     check_size(run, overlay_put_bytes(b->writes) - put_bytes);
     run->remembers = run->request->opened.request.number > 0 &&
                      (!run->request->opened.first_try || overlay_puts(b->writes) != puts);
-    if (run->rows.etcd && !b->etcd)
-        stop(run, LANE_NO_ETCD);
+    b->needed = run->rows.features;
+    if (unlikely(b->needed != 0) && !(b->types && types_all_on(b->front->reach, b->needed)))
+        stop(run, LANE_NO_TYPES);
     else if (run->remembers && !b->types && may_be_entry(run))
         stop(run, LANE_AS_ENTRY); /* do not switch TYPES on just for a numbered request */
     else if ((run->rows.typed || run->remembers || b->history) && !b->types)
@@ -548,7 +552,6 @@ void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g,
         .begin_us = front_now_us(f),
         .allowed = allowed,
         .types = types_on(f->reach),
-        .etcd = types_on(f->reach) && types_etcd_on(f->reach),
         .writes = b->writes != NULL ? b->writes : overlay_create(),
         .stamps = b->stamps != NULL ? b->stamps : overlay_create(),
         .sessions = b->sessions != NULL ? b->sessions : overlay_create(),

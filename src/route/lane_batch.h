@@ -28,8 +28,7 @@ enum lane_outcome {
     LANE_STALE,    /* the incarnation is closed */
     LANE_LISTS,    /* a script lists keys, and has to wait for that (lane_keys.h) */
     LANE_NO_ROOM,  /* the request adds data, and the disk is full */
-    LANE_NO_TYPES, /* the request needs WIRE_FEATURE_TYPES, which is off */
-    LANE_NO_ETCD,  /* the request needs WIRE_FEATURE_ETCD, which is off */
+    LANE_NO_TYPES, /* the request needs WIRE_FEATURE_TYPES and `needed`, and one is off */
     LANE_NO_LARGE, /* the request needs WIRE_FEATURE_LARGE, which is off */
     LANE_REFUSED,  /* internal: the request is undone, and `refusal` is its result */
     LANE_AS_ENTRY, /* the writes are large, and replicas can run the commands themselves */
@@ -41,7 +40,8 @@ struct lane_batch {
     struct group *group; /* valid only in the turn of lane_batch_begin() */
     uint64_t now_ms, begin_us;
     enum reserve_need allowed; /* the kind of writes that free disk space permits */
-    bool types, etcd;          /* these features are on */
+    bool types;                /* this feature is on */
+    uint64_t needed;           /* the further features that the last request needs */
     bool drained;              /* set by the lane: no other write of the keyspace is in flight */
     struct serve_item *item;   /* set by the lane: of the request that runs */
     unsigned db;

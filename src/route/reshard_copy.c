@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "call/field_due.h"
 #include "command/front_state.h"
 #include "store/cold_rows.h"
 #include "types/nodes.h"
@@ -53,6 +54,12 @@ static void add(struct reshard_copy *c, struct slice key, const struct fill_row 
 {
     c->noted->copied_bytes += row->value.len;
     reshard_pages_add(c->pages, key, row);
+    uint64_t due_ms = row->kind == FILL_HEAD ? head_due_ms(row->value) : 0;
+    uint8_t name[FIELD_DUE_NAME_BYTES];
+    if (due_ms != 0)
+        reshard_pages_add(
+            c->pages, key,
+            &(struct fill_row){FILL_NODE, .key = field_due_name(name, key, due_ms), .value = key});
 }
 
 struct object {
@@ -307,7 +314,7 @@ static enum reshard_visit copy_noted(void *ctx, const struct key *key)
     if (!may_copy(c) || c->object.pending || c->rows_left == 0)
         return VISIT_STOP;
     c->rows_left--;
-    if (is_ahead(c, key))
+    if ((node && field_due_ms(key->bytes) != 0) || is_ahead(c, key))
         return VISIT_COPIED;
     if (is_owner_row(key))
         return copy_object_again(c, key->bytes.data + 1);

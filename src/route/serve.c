@@ -558,6 +558,7 @@ enum machine_outcome serve_run_read(struct serve_item *i, struct group *g, bool 
         i->seed = prng_u64(&f->shard->prng);
     struct machine *m = f->reach->machine;
     m->read_ns = 0;
+    m->asked_ms = i->scan_ms;
     enum machine_outcome outcome =
         machine_read(m, g, i->request.command, local, i->seed, &i->batch->results);
     if (unlikely(m->read_ns != 0))
@@ -584,6 +585,7 @@ static void item_look(struct serve_item *i, struct group *g)
         return;
     }
     if (outcome == MACHINE_LATE) {
+        i->scan_ms = i->scan_ms != 0 ? i->scan_ms : group_now_ms(g);
         b->results.len = at;
         serve_move_time(i, g);
         return;

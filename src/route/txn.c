@@ -394,7 +394,7 @@ static bool may_write(struct txn *t)
 {
     char error[TYPES_ERROR_BYTES];
     int st = t->overlay.typed && !PLANTED(txn_types_unasked)
-                 ? types_switch_on(t->front->reach, t->overlay.etcd, error)
+                 ? types_switch_on(t->front->reach, t->overlay.features, error)
                  : 0;
     if (st == ST_VERSION) {
         refuse(t, error);

@@ -132,7 +132,8 @@ void txn_overlay_forget(struct txn_overlay *o)
     o->rows.len = kept * sizeof(*rows);
     buffer_clear(&o->arrived);
     o->node_bytes = o->reruns.ahead_bytes = 0;
-    o->typed = o->etcd = false;
+    o->typed = false;
+    o->features = 0;
     overlay_clear(o->writes);
 }
 
@@ -552,7 +553,8 @@ static void writes_note(struct txn_overlay *o)
         if (row_find(o, &key) == NULL)
             node_add(o, &key);
         o->typed |= record_typed(&record) || row_find(o, &key)->node;
-        o->etcd |= record_typed(&record) && head_is_etcd(record.value);
+        if (record_typed(&record) || row_find(o, &key)->node)
+            o->features |= overlay_rows_features(&key, &record);
     }
 }
 
@@ -562,7 +564,8 @@ static void run_begin(struct txn_overlay *o, uint64_t now_ms, struct run *ret_ru
     struct machine_condition condition;
     if (!PLANTED(txn_writes_not_rewound))
         overlay_clear(o->writes);
-    o->typed = o->etcd = false;
+    o->typed = false;
+    o->features = 0;
     o->refusal[0] = '\0';
     notices_clear(&o->notices);
     o->notices.classes = m->shard->notices != NULL ? m->shard->notices->classes : 0;

@@ -70,7 +70,7 @@ struct txn_overlay {
     struct notices notices;           /* to be sent when the transaction has committed */
     unsigned complete;                /* requests before the first one that missed a row */
     bool typed;                       /* it writes a head or a node */
-    bool etcd;                        /* it writes a head of etcd's store */
+    uint64_t features;                /* overlay_rows_features() of what it writes */
     char refusal[REFUSAL_EXEC_BYTES]; /* empty, or why it was stopped: an error's text */
 };
 

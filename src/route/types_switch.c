@@ -23,19 +23,30 @@ bool types_on(const struct reach *r)
     return (cluster_state_features(r->view->state) >> WIRE_FEATURE_TYPES & 1) != 0;
 }
 
-bool types_etcd_on(const struct reach *r)
+/* Those of TYPES and `features` that are off. TYPES has the lowest bit. */
+static uint64_t lacking(const struct reach *r, uint64_t features)
 {
-    return (cluster_state_features(r->view->state) >> WIRE_FEATURE_ETCD & 1) != 0;
+    return (features | UINT64_C(1) << WIRE_FEATURE_TYPES) & ~cluster_state_features(r->view->state);
 }
 
-bool types_refused(const struct reach *r, bool etcd, char error[TYPES_ERROR_BYTES])
+bool types_all_on(const struct reach *r, uint64_t features)
+{
+    return lacking(r, features) == 0;
+}
+
+bool types_refused(const struct reach *r, uint64_t features, char error[TYPES_ERROR_BYTES])
 {
     struct cluster_result result;
-    if (cluster_feature_check(r->view->state, WIRE_FEATURE_TYPES, &result) == 0 &&
-        (!etcd || cluster_feature_check(r->view->state, WIRE_FEATURE_ETCD, &result) == 0))
+    uint64_t left = lacking(r, features);
+    while (left != 0 &&
+           cluster_feature_check(r->view->state, (uint8_t)__builtin_ctzll(left), &result) == 0)
+        left &= left - 1;
+    if (left == 0)
         return false;
-    snprintf(error, TYPES_ERROR_BYTES, "ERR this cluster can't have %s: %.200s",
-             etcd ? "an etcd store" : "collections", result.why);
+    const char *what = features >> WIRE_FEATURE_ETCD & 1 ? "an etcd store"
+                       : features != 0                   ? "TTLs of hash fields"
+                                                         : "collections";
+    snprintf(error, TYPES_ERROR_BYTES, "ERR this cluster can't have %s: %.200s", what, result.why);
     return true;
 }
 
@@ -61,14 +72,14 @@ static void propose(struct reach *r, uint8_t feature)
     cluster_propose(r->front->shard, &t->proposal, buffer_slice(&bytes));
 }
 
-int types_switch_on(struct reach *r, bool etcd, char error[TYPES_ERROR_BYTES])
+int types_switch_on(struct reach *r, uint64_t features, char error[TYPES_ERROR_BYTES])
 {
-    if (types_on(r) && (!etcd || types_etcd_on(r)))
+    if (types_all_on(r, features))
         return 0;
-    if (types_refused(r, etcd, error))
+    if (types_refused(r, features, error))
         return ST_VERSION;
     if (!r->types_asked)
-        propose(r, types_on(r) ? WIRE_FEATURE_ETCD : WIRE_FEATURE_TYPES);
+        propose(r, (uint8_t)__builtin_ctzll(lacking(r, features)));
     return ST_AGAIN;
 }
 

@@ -30,6 +30,7 @@
 #include "node/node.h"
 #include "relay/shards.h"
 #include "rocks/tier_rocks.h"
+#include "route/field_expiry.h"
 #include "run/audit_log.h"
 #include "run/figures_board.h"
 #include "run/server_advertise.h"
@@ -135,10 +136,10 @@ static int64_t clock_own_ms(void)
 }
 
 /* The write that needs it cannot be refused any more, so a failure is that of the log. */
-static void directory_upgrade(void *ctx)
+static void directory_upgrade(void *ctx, bool field_ttls)
 {
     struct server *server = ctx;
-    int st = datadir_upgrade(&server->dir);
+    int st = datadir_upgrade(&server->dir, field_ttls);
     if (st == 0)
         return;
     log_event(LOG_ERROR, "log_broken", "while=saving %s error=%s", IDENTITY_FILE, status_text(st));
@@ -156,6 +157,7 @@ static int node_make(struct server *server, char error[CONFIG_ERROR_BYTES])
         .partitions = server->durable ? server->dir.partitions : (unsigned)s->partitions,
         .durable = server->durable,
         .upgraded = server->dir.identity.upgraded,
+        .field_ttls = server->dir.identity.field_ttls,
         .commit_on_sync = server->durable && s->fsync == FSYNC_ALWAYS,
         .hlc_floor = !server->durable ? 0
                      : floor == 0     ? 1
@@ -246,6 +248,7 @@ static int shards_make(struct server *server, char error[CONFIG_ERROR_BYTES])
         server->fronts->next_client_id = client_id_first(server->dir.identity.node_id, os_random());
     shards_install(server->fronts);
     sweep_install(server->fronts);
+    field_expiry_install(server->fronts);
     if (st == 0 && ((st = server_users_load(server, error)) < 0 ||
                     (server->durable && (st = server_backups_load(server, error)) < 0)))
         return st;

@@ -47,10 +47,10 @@ static int real_persist(struct env *env, struct log_batch *batch, uint64_t *ret_
     return committer_append(t->shared->committer, t->shard->id, batch, ret_lsn);
 }
 
-static void real_upgrade(struct env *env)
+static void real_upgrade(struct env *env, bool field_ttls)
 {
     const struct shard_thread_shared *shared = of_env(env)->shared;
-    shared->upgrade(shared->ctx);
+    shared->upgrade(shared->ctx, field_ttls);
 }
 
 static uint64_t real_synced_lsn(struct env *env)

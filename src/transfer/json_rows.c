@@ -39,6 +39,14 @@ static bool add_word(struct buffer *row, struct slice item, struct buffer *scrat
     return true;
 }
 
+/* A smaller number is more likely a TTL or a time in seconds, which would drop the field. */
+static bool is_expiry(struct slice word)
+{
+    const uint64_t year_2001_ms = UINT64_C(1000000000000);
+    uint64_t ms;
+    return number_parse_u64(word, &ms) == 0 && ms >= year_2001_ms;
+}
+
 bool json_rows_take(struct slice json, enum part_kind kind, struct buffer *out)
 {
     unsigned words = part_forms[kind].words;
@@ -50,6 +58,8 @@ bool json_rows_take(struct slice json, enum part_kind kind, struct buffer *out)
         for (; words != 1 && json_take_item(&item, &word); count++)
             if (!add_word(&row, word, &scratch))
                 return false;
+        if (kind == PART_HASH && count == words + 1 && is_expiry(buffer_slice(&scratch)))
+            count--;
         if (words != 0 ? count != words : count < 3 || count % 2 == 0)
             return false;
         leaf_append_word(out, buffer_slice(&row));

@@ -182,6 +182,13 @@ static void send_pattern(struct store *s, const char *pattern, struct slice row)
     send_added(s);
 }
 
+static bool has_expiry(enum part_kind kind, struct slice row)
+{
+    struct slice field, value;
+    return kind == PART_HASH && leaf_take_word(&row, &field) && leaf_take_word(&row, &value) &&
+           row.len > 0;
+}
+
 /* Whether the first row of `rest` fits into a command that has `count` rows of `bytes` in all. */
 static bool takes_next(const struct store *s, struct entry_part part, size_t count, size_t bytes,
                        struct slice rest)
@@ -189,7 +196,8 @@ static bool takes_next(const struct store *s, struct entry_part part, size_t cou
     struct slice next;
     bool scatters = part.kind != PART_LIST && (part.number > 1 || s->row_commands > 0);
     return count < (scatters ? SCATTERED_ROWS_MAX : PART_ROWS_MAX) &&
-           leaf_take_word(&rest, &next) && bytes + next.len <= COMMAND_BYTES_MAX;
+           leaf_take_word(&rest, &next) && bytes + next.len <= COMMAND_BYTES_MAX &&
+           !has_expiry(part.kind, next);
 }
 
 static void send_rows(struct store *s, const struct entry_view *entry)
@@ -216,6 +224,11 @@ static void send_rows(struct store *s, const struct entry_view *entry)
         send_pattern(s, "XGROUP DESTROY K import", row);
     }
     for (size_t count = 0, bytes = 0; leaf_take_word(&rows, &row);) {
+        if (has_expiry(kind, row)) {
+            send_pattern(s, "HSETEX K PXAT $2 FIELDS 1 $0 $1", row);
+            s->row_commands++;
+            continue;
+        }
         bytes += row.len;
         if (count++ == 0 && commands[kind].head != NULL)
             add_pattern(s, commands[kind].head, row);

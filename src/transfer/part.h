@@ -1,11 +1,13 @@
 /* A collection is transferred in parts, to bound memory and command size. A part is an entry
  * (client/entry.h) whose value holds rows of one kind. A row is a list of words (byte strings):
  *
- *   hash        field, value            entries     id, field, value, ...
+ *   hash        field, value[, expiry]  entries     id, field, value, ...
  *   set, list   member                  counters    last id, entries added, highest deleted id
  *   zset        member, score           groups      name, last delivered id, entries read or -1
  *                                       consumers   group, name
  *                                       pending     group, id, consumer, delivered at, deliveries
+ *
+ * A field's expiry is a Unix time in milliseconds, and may have passed.
  *
  * The right column lists a stream's kinds, in their order. Rows and words are length-prefixed
  * (leaf_take_word()). All sources make parts; jsonl.h and part_store() consume them. */

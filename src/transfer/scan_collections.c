@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "client/interrupt.h"
 #include "client/now.h"
+#include "types/hash_ttl.h"
 #include "types/rdb_bytes.h"
 
 #define WINDOW_KEYS      32 /* keys whose first pages are requested in one pipeline */
@@ -79,36 +80,43 @@ static bool counts_any(const struct resp_reply *info, const char *name)
     return false;
 }
 
-static int look_for_field_ttls(struct scan_collections *s, struct pages *p,
-                               const struct resp_reply *pairs)
+/* Redis, Valkey and Torc each have their own field of INFO. */
+static int learn_field_ttls(struct scan_collections *s)
 {
-    REPLY_AUTO struct resp_reply ttls = {0}, info = {0};
+    REPLY_AUTO struct resp_reply info = {0};
+    const struct slice argv[] = {slice_str("INFO"), slice_str("keyspace"), slice_str("torc")};
+    int st = call(s, ARRAY_SIZE(argv), argv, &info);
+    bool some = info.type == RESP_REPLY_ERROR || info.data == NULL ||
+                counts_any(&info, "subexpiry=") || counts_any(&info, "keys_with_volatile_items=") ||
+                counts_any(&info, "field_ttls_used:");
+    s->field_ttls = some ? FIELD_TTLS_SOME : FIELD_TTLS_NONE;
+    return st;
+}
+
+/* Gets the expiry of each field of a page. *times stays empty if the server has no field TTLs. */
+static int read_expiries(struct scan_collections *s, const struct pages *p,
+                         const struct resp_reply *pairs, struct resp_reply *times)
+{
+    bool first = s->field_ttls == FIELD_TTLS_UNKNOWN;
+    int st = first ? learn_field_ttls(s) : 0;
+    if (st < 0 || s->field_ttls == FIELD_TTLS_NONE)
+        return st;
     size_t count = pairs->count / 2;
     char number[NUMBER_TEXT_MAX];
     MEM_AUTO struct slice *argv = mem_alloc((4 + count) * sizeof(*argv));
-    argv[0] = slice_str("HPTTL");
+    argv[0] = slice_str("HPEXPIRETIME");
     argv[1] = p->key;
     argv[2] = slice_str("FIELDS");
     argv[3] = slice_make(number, number_format_u64(number, count));
     for (size_t i = 0; i < count; i++)
         argv[4 + i] = resp_reply_text(&pairs->items[2 * i]);
-    int st = call(s, 4 + count, argv, &ttls);
-    if (st < 0 || is_gone(&ttls))
+    st = call(s, 4 + count, argv, times);
+    if (st < 0 || is_gone(times) || times->count == count)
         return st;
-    if (ttls.type == RESP_REPLY_ERROR && !client_error_is(&ttls, "ERR"))
-        return scan_unexpected(s->from, "HPTTL", &ttls, s->maker.failure);
-    for (size_t i = 0; i < ttls.count; i++)
-        if (ttls.items[i].integer >= 0)
-            p->refusal = "Torc can't store a hash with field TTLs";
-    if (ttls.type == RESP_REPLY_ERROR) /* the server lacks the command */
-        s->field_ttls = FIELD_TTLS_NONE;
-    if (s->field_ttls != FIELD_TTLS_UNKNOWN)
-        return 0;
-    st = call(s, 2, (struct slice[]){slice_str("INFO"), slice_str("keyspace")}, &info);
-    bool some = info.type == RESP_REPLY_ERROR || info.data == NULL ||
-                counts_any(&info, "subexpiry=") || counts_any(&info, "keys_with_volatile_items=");
-    s->field_ttls = some ? FIELD_TTLS_SOME : FIELD_TTLS_NONE;
-    return st;
+    if (!first || !client_error_is(times, "ERR"))
+        return scan_unexpected(s->from, "HPEXPIRETIME", times, s->maker.failure);
+    s->field_ttls = FIELD_TTLS_NONE; /* the server lacks the command */
+    return 0;
 }
 
 /* --- the overlap of a list's pages --- */
@@ -217,14 +225,18 @@ static int take_page(struct scan_collections *s, struct pages *p, const struct r
     p->done = scans ? strcmp(p->cursor, "0") == 0 : rows->count < overlap_of(p) + p->count;
     if (p->kind == PART_LIST)
         check_overlap(p, rows);
-    int st = p->kind == PART_HASH && rows->count > 0 && s->field_ttls != FIELD_TTLS_NONE
-                 ? look_for_field_ttls(s, p, rows)
-                 : 0;
+    REPLY_AUTO struct resp_reply times = {0};
+    int st = p->kind == PART_HASH && rows->count > 0 ? read_expiries(s, p, rows, &times) : 0;
     for (size_t i = overlap_of(p); st == 0 && i < rows->count; i += width, p->rows++) {
+        int64_t ms = times.count > 0 ? times.items[i / width].integer : -1;
+        if (ms == -2 || is_gone(&times)) /* the field has expired or was deleted meanwhile */
+            continue;
         if (of_stream && !add_stream_row(m, p, &rows->items[i]))
             return scan_unexpected(s->from, page_commands[p->kind], reply, m->failure);
         for (size_t k = 0; !of_stream && k < width; k++)
             part_add_word(m, resp_reply_text(&rows->items[i + k]));
+        if (ms >= 0)
+            part_add_number(m, ms < (int64_t)HASH_TTL_MS_MAX ? ms : (int64_t)HASH_TTL_MS_MAX);
         st = part_end_row(m, p->kind);
     }
     uint64_t fit = 1 + p->count * PAGE_BYTES / (bytes_of(rows) + 1);

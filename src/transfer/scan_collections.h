@@ -23,6 +23,6 @@ struct scan_collections {
     enum field_ttls field_ttls; /* whether any hash on the server has field TTLs */
 };
 
-/* The connection has no pending replies before or after the call. A hash with field TTLs, or a list
- * that has shifted, ends with PART_REFUSED. */
+/* The connection has no pending replies before or after the call. A list that has shifted
+ * ends with PART_REFUSED. */
 int scan_collections_read(struct scan_collections *s, const struct scan_key *keys, size_t count);

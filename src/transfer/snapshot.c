@@ -31,6 +31,8 @@ static int add_element(struct part_maker *m, enum head_type type, const struct e
     part_add_word(m, element->member);
     if (type == TYPE_HASH)
         part_add_word(m, element->value);
+    if (type == TYPE_HASH && element->expire_ms != 0)
+        part_add_number(m, (int64_t)element->expire_ms);
     if (type == TYPE_ZSET) {
         snprintf(score, sizeof(score), "%.17g", element->score);
         part_add_word(m, slice_str(score));

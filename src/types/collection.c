@@ -1,6 +1,7 @@
 #include "base/check.h"
 #include "base/status.h"
 #include "types/collection_private.h"
+#include "types/hash_ttl.h"
 
 /* --- opening and saving --- */
 
@@ -161,9 +162,10 @@ void collection_remove(struct collection *c, uint64_t first, uint64_t count)
 bool collection_outgrows_inline(const struct head *head, const struct tree_sizes *sizes)
 {
     const struct leaf_ref *leaf = &head->roots[TREE_FIRST];
+    uint64_t bytes = leaf->bytes + head->roots[TREE_SECOND].bytes;
     if (head->type == TYPE_HASH)
-        return leaf->count > sizes->hash_inline_fields || leaf->bytes > sizes->hash_inline_bytes;
-    return leaf->bytes + head->roots[TREE_SECOND].bytes > sizes->inline_bytes;
+        return leaf->count > sizes->hash_inline_fields || bytes > sizes->hash_inline_bytes;
+    return bytes > sizes->inline_bytes;
 }
 
 void collection_grow(struct collection *c, collection_add_fn *add)
@@ -171,15 +173,17 @@ void collection_grow(struct collection *c, collection_add_fn *add)
     struct nodes *n = &c->nodes;
     if (!n->head.is_inline || !collection_outgrows_inline(&n->head, &n->rows->sizes))
         return;
-    BUFFER_AUTO struct buffer leaf = {0};
+    BUFFER_AUTO struct buffer leaf = {0}, ttls = {0};
     const struct head old = n->head;
     struct leaf_entry entry;
     struct element element;
     buffer_append_slice(&leaf, old.leaves[TREE_FIRST]);
+    buffer_append_slice(&ttls, old.leaves[TREE_SECOND]);
     nodes_new_object(n);
     for (struct slice rest = buffer_slice(&leaf); leaf_take(&rest, &entry);)
         if (element_decode(&old, TREE_FIRST, entry, &element))
             add(c, &element);
+    hash_ttl_reindex(n, buffer_slice(&ttls));
     if (collection_count(c) != old.roots[TREE_FIRST].count) /* a bad or duplicate entry */
         nodes_corrupt(n, 0);
 }
@@ -273,7 +277,11 @@ bool collection_next(struct collection_walk *walk, struct element *ret_element)
 {
     struct nodes *n = walk->entries.nodes;
     struct leaf_entry entry;
-    return tree_walk_next(&walk->entries, &entry) &&
-           (element_decode(&n->head, walk->entries.tree, entry, ret_element) ||
-            nodes_corrupt(n, 0));
+    while (tree_walk_next(&walk->entries, &entry)) {
+        if (!element_decode(&n->head, walk->entries.tree, entry, ret_element))
+            return nodes_corrupt(n, 0);
+        if (!head_has_ttls(&n->head) || !hash_ttl_has_expired(n, ret_element->member))
+            return true;
+    }
+    return false;
 }

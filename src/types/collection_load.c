@@ -14,7 +14,7 @@ static void add_directly(struct collection_load *load, struct element e)
     double old;
     switch (c->nodes.head.type) {
     case TYPE_HASH:
-        load->repeated |= !type_hash_set(c, e.member, e.value);
+        load->repeated |= !type_hash_put(c, e.member, e.value, e.expire_ms);
         break;
     case TYPE_SET:
         load->repeated |= !type_set_add(c, e.member);
@@ -54,6 +54,8 @@ static void begin_holding(struct collection_load *load)
 void collection_load_add(struct collection_load *load, const struct element *element)
 {
     const struct nodes *n = &load->to->nodes;
+    if (n->head.type == TYPE_HASH && element->expire_ms != 0)
+        collection_load_flush(load); /* held elements have no TTLs */
     if (n->rows->status != 0)
         return;
     if (load->held.count > 0)

@@ -4,18 +4,25 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "types/collection_load.h"
+#include "types/hash_ttl.h"
 #include "types/rdb_stream.h"
 
 #define FOOTER_BYTES             10
 #define VERSION_MAX_BEFORE_TYPES 12
+#define VERSION_FIELD_TTLS       12                   /* Redis 7.4 */
 #define UNPACKED_BYTES_MAX       ((uint64_t)64 << 20) /* total decompressed size of a collection */
 
 /* --- DUMP --- */
 
+static void seal(struct buffer *out, size_t start, uint16_t version)
+{
+    buffer_append_u16(out, version);
+    buffer_append_u64(out, rdb_crc(0, slice_make(out->data + start, out->len - start)));
+}
+
 void dump_seal(struct buffer *out, size_t start)
 {
-    buffer_append_u16(out, RDB_VERSION_WRITTEN);
-    buffer_append_u64(out, rdb_crc(0, slice_make(out->data + start, out->len - start)));
+    seal(out, start, RDB_VERSION_WRITTEN);
 }
 
 void dump_encode(struct buffer *out, struct slice value)
@@ -31,9 +38,16 @@ static void append_elements(struct buffer *out, struct collection *c, size_t byt
     struct collection_walk walk;
     struct element element;
     uint64_t bits;
-    rdb_append_length(out, collection_count(c));
+    const struct head *head = &c->nodes.head;
+    if (head_has_ttls(head))
+        buffer_append_u64(out, head_first_ms(head));
+    rdb_append_length(out, hash_ttl_live_count(c));
     collection_walk(c, 0, UINT64_MAX, false, &walk);
     while (out->len <= bytes_max && collection_next(&walk, &element)) {
+        if (head_has_ttls(head)) {
+            uint64_t ms = hash_ttl_get(&c->nodes, element.member);
+            rdb_append_length(out, ms != 0 ? ms - head_first_ms(head) + 1 : 0);
+        }
         rdb_append_string(out, element.member);
         if (c->nodes.head.type == TYPE_HASH)
             rdb_append_string(out, element.value);
@@ -52,11 +66,12 @@ bool dump_encode_collection(struct buffer *out, struct collection *c, size_t byt
                                         [TYPE_ZSET] = RDB_ZSET,
                                         [TYPE_STREAM] = RDB_STREAM_2};
     size_t start = out->len;
-    buffer_append_u8(out, rdb_types[c->nodes.head.type]);
+    bool ttls = head_has_ttls(&c->nodes.head);
+    buffer_append_u8(out, ttls ? RDB_HASH_TTLS : rdb_types[c->nodes.head.type]);
     (c->nodes.head.type == TYPE_STREAM ? rdb_stream_append : append_elements)(out, c, bytes_max);
     if (out->len + FOOTER_BYTES > bytes_max)
         return false;
-    dump_seal(out, start);
+    seal(out, start, ttls ? VERSION_FIELD_TTLS : RDB_VERSION_WRITTEN);
     return true;
 }
 

@@ -2,7 +2,7 @@
  *
  *   u8 type | value (rdb_value.h) | u16 RDB version | u64 CRC-64/Jones of all before
  *
- * Torc writes version 10, without compression. */
+ * Torc writes version 10, without compression; a hash with field TTLs has Redis' version 12. */
 #pragma once
 
 #include "types/rdb_value.h"

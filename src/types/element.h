@@ -23,7 +23,10 @@
 struct element {
     struct slice member; /* in a hash: the field name */
     struct slice value;  /* hashes only */
-    double score;        /* sorted sets only */
+    union {
+        double score;       /* sorted sets only */
+        uint64_t expire_ms; /* hashes read from RDB only (rdb_value.h); 0: no TTL */
+    };
 };
 
 uint32_t element_hash(const struct head *head, struct slice member);

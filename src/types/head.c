@@ -3,8 +3,6 @@
 #include "base/check.h"
 #include "base/status.h"
 
-enum { FORMAT_INLINE = 1, FORMAT_TREE = 2 };
-
 int head_type(struct slice bytes, enum head_type *ret_type)
 {
     if (bytes.len == 0 || bytes.data[0] == 0)
@@ -18,7 +16,8 @@ int head_type(struct slice bytes, enum head_type *ret_type)
 const uint8_t *head_object(struct slice bytes)
 {
     const size_t offset = 3;
-    bool is_tree = bytes.len >= offset + HEAD_OBJECT_BYTES && bytes.data[1] == FORMAT_TREE;
+    bool is_tree = bytes.len >= offset + HEAD_OBJECT_BYTES &&
+                   (bytes.data[1] == HEAD_TREE || bytes.data[1] == HEAD_TREE_TTLS);
     return is_tree ? bytes.data + offset : NULL;
 }
 
@@ -45,6 +44,14 @@ static bool decode_tree(struct slice in, struct head *head)
     return in.len == 0 && head->nodes < head->next_node && head->next_node <= INT64_MAX;
 }
 
+static bool fits_ttls(const struct head *head)
+{
+    uint64_t entries = head->roots[TREE_SECOND].count;
+    return head->fields_len == HEAD_TTLS_BYTES && entries > 0 && entries % 2 == 0 &&
+           entries / 2 <= head->roots[TREE_FIRST].count && head_first_ms(head) > 0 &&
+           head_first_ms(head) <= head_last_ms(head);
+}
+
 static bool fits_type(const struct head *head)
 {
     if (head_may_be_empty(head->type))
@@ -66,14 +73,15 @@ int head_decode(struct slice bytes, struct head *ret_head)
     bytes = leaf_from(bytes, 1);
     if (!take_u8(&bytes, &format) || format == 0)
         return ST_CORRUPT;
-    if (format > FORMAT_TREE)
+    if (format > HEAD_TREE && (head.type != TYPE_HASH || format > HEAD_TREE_TTLS))
         return ST_VERSION;
     if (!take_u8(&bytes, &head.fields_len) || head.fields_len > bytes.len ||
         !take_bytes(&bytes, bytes.len - head.fields_len, &body))
         return ST_CORRUPT;
     memcpy(head.fields, bytes.data, head.fields_len);
-    head.is_inline = format == FORMAT_INLINE;
-    if (!(head.is_inline ? decode_inline : decode_tree)(body, &head) || !fits_type(&head))
+    head.is_inline = format == HEAD_INLINE || format == HEAD_INLINE_TTLS;
+    if (!(head.is_inline ? decode_inline : decode_tree)(body, &head) ||
+        !(format > HEAD_TREE ? fits_ttls(&head) : fits_type(&head)))
         return ST_CORRUPT;
     *ret_head = head;
     return 0;
@@ -82,7 +90,10 @@ int head_decode(struct slice bytes, struct head *ret_head)
 void head_encode(struct buffer *out, const struct head *head)
 {
     buffer_append_u8(out, (uint8_t)head->type);
-    buffer_append_u8(out, head->is_inline ? FORMAT_INLINE : FORMAT_TREE);
+    if (head_has_ttls(head))
+        buffer_append_u8(out, head->is_inline ? HEAD_INLINE_TTLS : HEAD_TREE_TTLS);
+    else
+        buffer_append_u8(out, head->is_inline ? HEAD_INLINE : HEAD_TREE);
     buffer_append_u8(out, head->fields_len);
     if (head->is_inline) {
         buffer_append_varint(out, head->leaves[TREE_SECOND].len);
@@ -97,6 +108,21 @@ void head_encode(struct buffer *out, const struct head *head)
         leaf_append_ref(out, head->roots[TREE_SECOND]);
     }
     buffer_append(out, head->fields, head->fields_len);
+}
+
+void head_set_ttls(struct head *head, uint64_t first_ms, uint64_t last_ms)
+{
+    head->fields_len = HEAD_TTLS_BYTES;
+    bytes_put_u64(head->fields, first_ms);
+    bytes_put_u64(head->fields + sizeof(uint64_t), last_ms);
+}
+
+bool head_has_expired(struct slice bytes, uint64_t now_ms)
+{
+    struct head head;
+    return head_due_ms(bytes) != 0 && head_due_ms(bytes) <= now_ms &&
+           head_decode(bytes, &head) == 0 && head_last_ms(&head) <= now_ms &&
+           head.roots[TREE_SECOND].count == 2 * head.roots[TREE_FIRST].count;
 }
 
 const char *head_type_name(enum head_type type)

@@ -9,14 +9,21 @@
  * Leaves and roots (refs) are drawn in leaf.h. The root of an empty tree is 0 0 0. The inline form
  * stores neither count nor length of the first leaf, so a change to it is one run of bytes.
  *
- * `fields` is type-specific data. Only streams and etcd's store use it, and only these two types
- * may have no elements. */
+ * `fields` is type-specific data. Streams and etcd's store use it, and only these two types may
+ * have no elements.
+ *
+ * A hash has the formats 3 and 4 in place of 1 and 2 exactly while a field has a TTL (hash_ttl.h).
+ * Its `fields` are then: u64 the earliest expiry | u64 the latest one. */
 #pragma once
 
+#include "base/check.h"
 #include "types/leaf.h"
 
 #define HEAD_OBJECT_BYTES 16
 #define HEAD_FIELDS_STEP  32 /* copies of a fixed size are faster than a short one of any size */
+#define HEAD_TTLS_BYTES   16
+
+enum head_format { HEAD_INLINE = 1, HEAD_TREE, HEAD_INLINE_TTLS, HEAD_TREE_TTLS };
 
 /* These values are stored on disk. */
 enum head_type {
@@ -63,6 +70,36 @@ static inline bool head_is_etcd(struct slice bytes)
 {
     return bytes.len > 0 && bytes.data[0] == TYPE_ETCD;
 }
+
+static inline bool head_has_ttls(const struct head *head)
+{
+    return unlikely(head->fields_len != 0) && head->type == TYPE_HASH;
+}
+
+/* These two require head_has_ttls(). */
+static inline uint64_t head_first_ms(const struct head *head)
+{
+    return bytes_get_u64(head->fields);
+}
+
+static inline uint64_t head_last_ms(const struct head *head)
+{
+    return bytes_get_u64(head->fields + sizeof(uint64_t));
+}
+
+void head_set_ttls(struct head *head, uint64_t first_ms, uint64_t last_ms);
+
+/* head_first_ms() of an encoded head, or 0 if it has no TTLs. */
+static inline uint64_t head_due_ms(struct slice bytes)
+{
+    if (likely(bytes.len <= HEAD_TTLS_BYTES ||
+               (bytes.data[1] != HEAD_INLINE_TTLS && bytes.data[1] != HEAD_TREE_TTLS)))
+        return 0;
+    return bytes_get_u64(bytes.data + bytes.len - HEAD_TTLS_BYTES);
+}
+
+/* Whether it is a hash whose fields have all expired. */
+bool head_has_expired(struct slice bytes, uint64_t now_ms);
 
 /* Reads only the first byte. Fails with ST_CORRUPT, or ST_VERSION for an unknown type. */
 int head_type(struct slice bytes, enum head_type *ret_type);

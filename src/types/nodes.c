@@ -367,6 +367,8 @@ static void empty_trees(struct nodes *n)
         n->edits[tree]++;
     }
     n->head.nodes = 0;
+    if (head_has_ttls(&n->head))
+        n->head.fields_len = 0;
 }
 
 static void draw_object_id(struct nodes *n)

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/status.h"
+#include "types/hash_ttl.h"
 #include "types/rdb_pack.h"
 #include "types/rdb_stream.h"
 
@@ -16,8 +17,6 @@ enum { NODE_PLAIN = 1, NODE_PACKED };                              /* in RDB_LIS
 enum { SCORE_NAN = 253, SCORE_INFINITE, SCORE_NEGATIVE_INFINITE }; /* special length bytes */
 enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
 enum { ARRAY_STRING, ARRAY_INTEGER, ARRAY_DOUBLE, ARRAY_SHORT_STRING };
-
-static const char field_ttls[] = "a hash with field TTLs";
 
 static const struct encoding {
     enum head_type type;
@@ -37,6 +36,9 @@ static const struct encoding {
     [RDB_HASH] = {.type = TYPE_HASH},
     [RDB_HASH_ZIPLIST] = {.type = TYPE_HASH, .pack = PACK_ZIPLIST},
     [RDB_HASH_LISTPACK] = {.type = TYPE_HASH, .pack = PACK_LISTPACK},
+    [RDB_HASH_TTLS_EARLY] = {.type = TYPE_HASH, .expiries = true},
+    [RDB_HASH_TTLS] = {.type = TYPE_HASH, .expiries = true},
+    [RDB_HASH_TTLS_LISTPACK_EARLY] = {.type = TYPE_HASH, .pack = PACK_LISTPACK, .expiries = true},
     [RDB_HASH_TTLS_LISTPACK] = {.type = TYPE_HASH, .pack = PACK_LISTPACK, .expiries = true},
     [RDB_ZSET] = {.type = TYPE_ZSET},
     [RDB_ZSET_TEXT] = {.type = TYPE_ZSET},
@@ -99,7 +101,35 @@ static void emit_element(struct rdb_value *v, struct element element)
     rdb_value_emit(v, (struct piece){PIECE_ELEMENT, .element = element});
 }
 
-/* These two return the number of elements. */
+/* Valkey allows later times than Redis and Torc. */
+static uint64_t field_expiry(struct rdb_in *in, uint64_t ms)
+{
+    rdb_require(in, ms <= INT64_MAX, "a field's expiry is negative");
+    return ms < HASH_TTL_MS_MAX ? ms : HASH_TTL_MS_MAX;
+}
+
+/* These three return the number of elements.
+ *
+ * Redis has a length before each field: 0 for no TTL, else 1 + the time since `first_ms`. Valkey
+ * has an i64 after each value: the time, or -1. */
+static uint64_t read_expiring_fields(struct rdb_value *v, uint64_t first_ms)
+{
+    BUFFER_AUTO struct buffer member = {0}, value = {0};
+    struct rdb_in *in = v->in;
+    bool valkey = in->version == RDB_VERSION_VALKEY;
+    uint64_t count = rdb_read_length(in);
+    for (uint64_t i = 0; i < count && in->status == 0; i++) {
+        uint64_t since = valkey ? 0 : rdb_read_length(in);
+        struct element element = {.member = rdb_read_string(in, &member)};
+        element.value = rdb_read_string(in, &value);
+        uint64_t ms = valkey ? rdb_read_fixed(in, 8) : first_ms + since - 1;
+        if (valkey ? ms != UINT64_MAX : since != 0)
+            element.expire_ms = field_expiry(in, ms > 0 ? ms : 1);
+        emit_element(v, element);
+    }
+    return count;
+}
+
 static uint64_t read_elements(struct rdb_value *v, uint8_t rdb_type, uint64_t count)
 {
     BUFFER_AUTO struct buffer member = {0}, value = {0};
@@ -126,8 +156,8 @@ static uint64_t read_pack(struct rdb_value *v, const struct encoding *encoding)
             element.value = pack_word(&pack, digits[1]);
         if (encoding->type == TYPE_ZSET)
             element.score = parse_score(pack_word(&pack, digits[1]));
-        if (encoding->expiries && pack_integer(&pack) != 0)
-            rdb_value_refuse(v, field_ttls);
+        if (encoding->expiries)
+            element.expire_ms = field_expiry(v->in, (uint64_t)pack_integer(&pack));
         emit_element(v, element);
     }
     return count;
@@ -136,10 +166,13 @@ static uint64_t read_pack(struct rdb_value *v, const struct encoding *encoding)
 static void read_collection(struct rdb_value *v, uint8_t rdb_type)
 {
     const struct encoding *encoding = &encodings[rdb_type];
-    if (encoding->expiries)
-        rdb_read_fixed(v->in, 8); /* skip the earliest expiry */
+    bool has_first = rdb_type == RDB_HASH_TTLS || rdb_type == RDB_HASH_TTLS_LISTPACK;
+    uint64_t first_ms = has_first ? rdb_read_fixed(v->in, 8) : 1; /* the earliest expiry */
     uint64_t packs = encoding->several ? rdb_read_length(v->in) : encoding->pack != 0;
-    uint64_t count = encoding->pack == 0 ? read_elements(v, rdb_type, rdb_read_length(v->in)) : 0;
+    uint64_t count = 0;
+    if (encoding->pack == 0)
+        count = encoding->expiries ? read_expiring_fields(v, first_ms)
+                                   : read_elements(v, rdb_type, rdb_read_length(v->in));
     for (uint64_t i = 0; i < packs && v->in->status == 0; i++) {
         uint64_t node = rdb_type == RDB_LIST_LISTPACKS ? rdb_read_length(v->in) : NODE_PACKED;
         rdb_require(v->in, node == NODE_PLAIN || node == NODE_PACKED, "a list is malformed");
@@ -150,28 +183,6 @@ static void read_collection(struct rdb_value *v, uint8_t rdb_type)
 }
 
 /* --- what Torc can't store --- */
-
-static void skip_hash_with_ttls(struct rdb_value *v, uint8_t rdb_type)
-{
-    BUFFER_AUTO struct buffer ignored = {0};
-    struct rdb_in *in = v->in;
-    bool valkey = in->version == RDB_VERSION_VALKEY;
-    rdb_value_refuse(v, field_ttls);
-    if (rdb_type == RDB_HASH_TTLS)
-        rdb_read_fixed(in, 8); /* the earliest expiry */
-    if (rdb_type == RDB_HASH_TTLS_LISTPACK_EARLY) {
-        rdb_read_string(in, &ignored);
-        return;
-    }
-    for (uint64_t left = rdb_read_length(in); left > 0 && in->status == 0; left--) {
-        if (!valkey)
-            rdb_read_length(in);
-        rdb_read_string(in, &ignored);
-        rdb_read_string(in, &ignored);
-        if (valkey)
-            rdb_read_fixed(in, 8);
-    }
-}
 
 static void skip_array(struct rdb_value *v)
 {
@@ -231,8 +242,6 @@ void rdb_value_read(struct rdb_value *v, uint8_t rdb_type)
         read_collection(v, rdb_type);
     else if (rdb_type == RDB_MODULE)
         skip_module(v);
-    else if (known && rdb_type >= RDB_HASH_TTLS_EARLY && rdb_type <= RDB_HASH_TTLS)
-        skip_hash_with_ttls(v, rdb_type);
     else if (known && rdb_type == RDB_ARRAY)
         skip_array(v);
     else

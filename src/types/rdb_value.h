@@ -70,7 +70,7 @@ struct rdb_value {
     struct rdb_in *in;
     int (*visit)(void *ctx, const struct piece *piece); /* a nonzero result aborts the read */
     void *ctx;
-    /* Describes a value that Torc can't store, such as "a hash with field TTLs"; otherwise "". Such
+    /* Describes a value that Torc can't store, such as "an array"; otherwise "". Such
      * a value is still read to its end, and the caller must discard the pieces it received. */
     char refusal[RDB_REFUSAL_BYTES];
 };

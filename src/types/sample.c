@@ -4,10 +4,11 @@
 
 #include "base/check.h"
 #include "base/map.h"
+#include "types/hash_ttl.h"
 
 uint64_t sample_begin(struct sample *s, struct collection *c, uint64_t count, bool distinct)
 {
-    uint64_t all = collection_count(c);
+    uint64_t all = hash_ttl_live_count(c);
     if (all == 0 || (distinct && count > all))
         count = all;
     *s = (struct sample){.collection = c, .left = count, .distinct = distinct};
@@ -35,7 +36,7 @@ static uint64_t draw(struct sample *s)
     if (!s->distinct)
         return rank;
     buffer_append(&s->ranks, &rank, sizeof(rank));
-    if (s->left > 0) {
+    if (s->left > 0 || hash_ttl_is_due(&s->collection->nodes)) {
         if (s->moved == NULL)
             s->moved = map64_create(0);
         map64_put(s->moved, position, (void *)(uintptr_t)(rank_at(s, undrawn - 1) + 1));
@@ -45,9 +46,16 @@ static uint64_t draw(struct sample *s)
 
 bool sample_next(struct sample *s, struct element *ret_element)
 {
-    while (s->left > 0 && !s->collection->nodes.rows->stopped)
-        if (collection_at(s->collection, draw(s), ret_element))
+    struct nodes *n = &s->collection->nodes;
+    while (s->left > 0 && !n->rows->stopped) {
+        if (!collection_at(s->collection, draw(s), ret_element))
+            continue;
+        if (!head_has_ttls(&n->head) || !hash_ttl_has_expired(n, ret_element->member))
             return true;
+        if (++s->left + s->ranks.len / sizeof(uint64_t) > collection_count(s->collection) &&
+            s->distinct)
+            return nodes_corrupt(n, 0); /* more fields have expired than were counted */
+    }
     return false;
 }
 

@@ -1,6 +1,7 @@
 /* Uniform random sampling of a collection, for HRANDFIELD, SRANDMEMBER, SPOP and ZRANDMEMBER. Time
  * and memory grow with the sample, not with the collection. The ranks depend only on the random
- * numbers and the count, so a single run requests all the cold leaves it needs. */
+ * numbers and the count, so a single run requests all the cold leaves it needs. An expired
+ * field of a hash is drawn again. */
 #pragma once
 
 #include "types/collection.h"

@@ -59,6 +59,7 @@ struct tree_rows {
     struct tree_sizes sizes;
     struct tree_ahead *ahead; /* tree_ahead.h; NULL: no read-ahead */
     struct draft_pool *pool;  /* draft_pool.h; NULL: inner nodes are searched linearly */
+    uint64_t now_ms;          /* fields of hashes expire by this time (hash_ttl.h) */
 
     /* The remaining fields must start as 0. */
     int status;

@@ -2,6 +2,7 @@
 
 #include "base/map.h"
 #include "types/collection_private.h"
+#include "types/hash_ttl.h"
 #include "types/type_stream_groups.h"
 
 /* No build writes larger heads or nodes. These limits bound the verification time. */
@@ -39,7 +40,8 @@ static const char *verify_element(struct collection *c, enum head_tree tree,
 static const char *verify_leaf(struct verify *v, const struct tree_node *leaf)
 {
     const struct head *head = &v->collection->nodes.head;
-    bool sorted = head->is_inline ? head->type == TYPE_ZSET || head->type == TYPE_STREAM
+    bool of_ttls = head->type == TYPE_HASH && leaf->tree == TREE_SECOND;
+    bool sorted = head->is_inline ? of_ttls || head->type == TYPE_ZSET || head->type == TYPE_STREAM
                                   : head->type != TYPE_LIST;
     struct leaf_entry entry;
     const char *fault = NULL;
@@ -50,7 +52,7 @@ static const char *verify_leaf(struct verify *v, const struct tree_node *leaf)
             return "a key is below its separator";
         v->last = entry.key;
         v->has_last = true;
-        if (head->type != TYPE_STREAM && head->type != TYPE_ETCD)
+        if (head->type != TYPE_STREAM && head->type != TYPE_ETCD && !of_ttls)
             fault = verify_element(v->collection, leaf->tree, entry);
     }
     return fault;
@@ -168,6 +170,8 @@ const char *verify_collection(struct collection *c, uint64_t node_rows)
         return "a row belongs to no tree";
     if (n->head.type == TYPE_STREAM)
         return verify_stream(c);
+    if (head_has_ttls(&n->head) && !hash_ttl_verify(c))
+        return "the TTLs of a hash disagree";
     bool unique = n->head.type != TYPE_LIST;
     return n->head.is_inline && unique && has_duplicates(c) ? "a member is there twice" : NULL;
 }

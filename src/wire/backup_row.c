@@ -3,11 +3,13 @@
 #include "base/codec.h"
 #include "base/status.h"
 
-#define FORM_FACTOR 16
+#define FORM_FACTOR     16
+#define FORM_FIELD_TTLS 15
 
 void backup_row_put(struct buffer *out, const struct backup_row *row)
 {
-    buffer_append_u8(out, (uint8_t)(row->kind + FORM_FACTOR * row->form));
+    unsigned form = row->field_ttls ? FORM_FIELD_TTLS : row->form;
+    buffer_append_u8(out, (uint8_t)(row->kind + FORM_FACTOR * form));
     buffer_append_u32(out, row->space);
     buffer_append_u64(out, row->expire_ms);
     buffer_append_u32(out, (uint32_t)row->key.len);
@@ -29,6 +31,8 @@ int backup_row_take(struct slice *in, struct backup_row *ret_row)
                  take_bytes(&left, key_len, &row.key) && take_u32(&left, &value_len) &&
                  take_bytes(&left, value_len, &row.value);
     unsigned kind = first % FORM_FACTOR, form = first / FORM_FACTOR;
+    row.field_ttls = form == FORM_FIELD_TTLS;
+    form = row.field_ttls ? BACKUP_HEAD : form;
     if (!whole || kind == 0 || kind >= BACKUP_KINDS_END || form >= BACKUP_FORMS_END ||
         (kind != BACKUP_ROW && kind != BACKUP_GONE && row.key.len < BACKUP_TXN_BYTES))
         return ST_PROTOCOL;

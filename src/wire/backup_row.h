@@ -4,6 +4,8 @@
  *   | value
  *
  * Builds without collections know only form 0, and fail on any other.
+ * A head with field TTLs travels as form 15, so that older tools fail instead of writing a backup
+ * of too low a format.
  *
  * A multi-partition transaction may be in progress at the time of the backup. Each of its
  * partitions then has its pending writes, and one has the decision if it was committed. The
@@ -43,6 +45,7 @@ struct backup_row {
     uint32_t space; /* the incarnation of a keyspace, as BACKUP BEGIN names it */
     uint64_t expire_ms;
     struct slice key, value;
+    bool field_ttls; /* of BACKUP_HEAD */
 };
 
 void backup_row_put(struct buffer *out, const struct backup_row *row);

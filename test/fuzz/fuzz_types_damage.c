@@ -4,6 +4,7 @@
 #include "base/number.h"
 #include "base/splice.h"
 #include "types/fake_rows.h"
+#include "types/hash_ttl.h"
 #include "types/sample.h"
 #include "types/type_hash.h"
 #include "types/type_list.h"
@@ -15,6 +16,8 @@
 #define STEPS_MAX 64
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static bool with_ttls; /* the input is for a hash whose fields expire */
 
 static void change_stream(struct collection *c, struct slice word, uint8_t number, bool adds)
 {
@@ -77,7 +80,7 @@ static void change(struct collection *c, uint8_t number, uint8_t other, bool add
     if (type == TYPE_STREAM)
         change_stream(c, member, number, adds);
     else if (type == TYPE_HASH && adds)
-        type_hash_set(c, member, slice_make(bytes, other % 40));
+        type_hash_put(c, member, slice_make(bytes, other % 40), with_ttls ? other : 0);
     else if (type == TYPE_HASH)
         type_hash_remove(c, member);
     else if (type == TYPE_SET)
@@ -111,6 +114,7 @@ static void operate(struct collection *c, uint8_t kind, uint8_t a, uint8_t b)
     struct tree_rows *rows = c->nodes.rows;
     struct collection_walk walk;
     struct element element;
+    rows->now_ms = with_ttls ? b : 0;
     if (kind < 2) {
         for (unsigned i = 0; i <= b % 16; i++)
             change(c, (uint8_t)(a + i), b, kind == 0);
@@ -118,11 +122,13 @@ static void operate(struct collection *c, uint8_t kind, uint8_t a, uint8_t b)
         type_stream_trim(c, a, b % 2);
     } else if (kind < 6 && c->nodes.head.type == TYPE_STREAM) {
         read_stream(c, (struct stream_range){{a, 0}, {b, 0}}, kind == 3);
+    } else if (kind == 2 && with_ttls) {
+        hash_ttl_purge(c);
     } else if (kind == 2) {
         collection_remove(c, a, b);
     } else if (kind == 3) {
         collection_walk(c, 0, UINT64_MAX, a % 2, &walk);
-        CHECK(drain(&walk) == collection_count(c) || rows->status != 0);
+        CHECK(drain(&walk) == collection_count(c) || with_ttls || rows->status != 0);
     } else if (kind == 4 && c->nodes.head.type != TYPE_LIST) {
         uint64_t cursor = (uint64_t)a << 24, next = collection_scan(c, cursor, 1u + b, &walk);
         CHECK(next == 0 || next > cursor);
@@ -132,7 +138,8 @@ static void operate(struct collection *c, uint8_t kind, uint8_t a, uint8_t b)
         sample_begin(&sample, c, a, true);
         while (sample_next(&sample, &element))
             continue;
-        sample_remove(&sample);
+        if (!with_ttls)
+            sample_remove(&sample);
     } else {
         COLLECTION_AUTO struct collection copy;
         collection_open(&copy, rows, NULL, c->nodes.head.type, NULL);
@@ -189,6 +196,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct fake f = fake_make(TREE_SIZES_TINY, 1);
     struct collection c;
     bool damaged = false;
+    with_ttls = data[0] == 'T';
     fake_open(&f, type, &c);
     for (unsigned i = 0; i < data[1]; i++)
         change(&c, (uint8_t)i, (uint8_t)(i * 8), true);

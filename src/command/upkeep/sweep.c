@@ -77,6 +77,7 @@ struct sweep {
     struct front *front;
     struct shard *shard;
     struct engine_heads heads;
+    struct field_expiry *fields; /* NULL until the node may have field TTLs */
     struct env_timer timer;
     uint64_t rest_until_us;
     struct queued *queue; /* a ring buffer; NULL until first used */
@@ -110,6 +111,22 @@ static bool sweeps_place(const struct sweep *x, unsigned place)
         return g == NULL && place < s->node->partitions && node_has_trees(s->node);
     return g != NULL && place != s->node->partitions && group_leads(g) &&
            cluster_state_has_trees(s->view->state);
+}
+
+bool sweep_leads(const struct front *f, unsigned place)
+{
+    return sweeps_place(f->sweep, place);
+}
+
+/* Starts the expiry of fields on first use. Returns NULL if it is not needed. */
+static const struct field_expiry_ops *fields_ops(struct sweep *x)
+{
+    const struct field_expiry_ops *ops = x->front->group->field_expiry;
+    if (likely(!node_has_field_ttls(x->shard->node)))
+        return NULL;
+    if (x->fields == NULL)
+        x->fields = ops->create(x->front);
+    return ops;
 }
 
 /* While a home spreads, the next incarnation has trees whose head is yet to come, and the current
@@ -185,6 +202,9 @@ static void on_replaced(struct engine_heads *h, const struct key *key, struct sl
     struct sweep *x = container_of(h, struct sweep, heads);
     const uint8_t *id = head_object(head);
     const uint8_t *kept = next != NULL && record_typed(next) ? head_object(next->value) : NULL;
+    const struct field_expiry_ops *fields = head_due_ms(head) != 0 ? fields_ops(x) : NULL;
+    if (unlikely(fields != NULL))
+        fields->replaced(x->fields, key, head, next);
     if (id == NULL || (kept != NULL && memcmp(id, kept, HEAD_OBJECT_BYTES) == 0))
         return;
     if (key->keyspace < ROW_KEYSPACE_IDS && sweeps_place(x, key->partition))
@@ -545,6 +565,9 @@ static void turn_end(struct front *f)
     if (likely(!node_upgraded(f->node)) || f->draining)
         return;
     history_upkeep_turn_end(f);
+    const struct field_expiry_ops *fields = fields_ops(x);
+    if (unlikely(fields != NULL))
+        fields->turn_end(x->fields);
     uint64_t due_us = pass_due_us(x);
     for (unsigned i = 0; i < JOBS && x->count + x->jobs_used > 0; i++) {
         uint64_t job_us = job_due_us(&x->jobs[i]);
@@ -569,6 +592,8 @@ static void sweep_free(struct front *f)
     if (x == NULL)
         return;
     history_upkeep_free(f);
+    if (x->fields != NULL)
+        f->group->field_expiry->free(x->fields);
     engine_heads_watch(f->shard->engine, NULL);
     if (x->timer.armed)
         f->shard->env->ops->timer_cancel(f->shard->env, &x->timer);

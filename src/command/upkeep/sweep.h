@@ -16,6 +16,11 @@
  * while a node without persistence waits for the memory. */
 #pragma once
 
+#include <stdbool.h>
+
+#include "store/record.h"
+
+struct field_expiry;
 struct front;
 struct front_group;
 
@@ -26,5 +31,18 @@ struct sweep_ops {
     void (*pass_soon)(struct front *f);
     void (*free)(struct front *f);
 };
+
+/* The sweep drives route/field_expiry.h, once the node may have field TTLs. */
+struct field_expiry_ops {
+    struct field_expiry *(*create)(struct front *f);
+    void (*turn_end)(struct field_expiry *x);
+    /* As in struct engine_heads, for a head with TTLs. */
+    void (*replaced)(struct field_expiry *x, const struct key *key, struct slice head,
+                     const struct record *next);
+    void (*free)(struct field_expiry *x);
+};
+
+/* Whether the front's shard sweeps the place, which is one of its own. */
+bool sweep_leads(const struct front *f, unsigned place);
 
 void sweep_install(struct front_group *group); /* call before creating the first front */

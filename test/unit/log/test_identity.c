@@ -91,7 +91,7 @@ static void test_every_damage_is_noticed(void **state)
 static void test_newer_and_foreign(void **state)
 {
     struct identity id;
-    assert_int_equal(identity_decode(slice_str("torc-identity 3\nanything\n"), &id), ST_VERSION);
+    assert_int_equal(identity_decode(slice_str("torc-identity 4\nanything\n"), &id), ST_VERSION);
     assert_int_equal(identity_decode(slice_str("torc-identity 0\n"), &id), ST_CORRUPT);
     assert_int_equal(identity_decode(slice_str("torc-identity 01\n"), &id), ST_CORRUPT);
     assert_int_equal(identity_decode(slice_str("# a configuration\nport=7400\n"), &id), ST_CORRUPT);

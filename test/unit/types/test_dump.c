@@ -176,8 +176,6 @@ static void test_bad_collections(void **state)
 static void test_refusals_have_names(void **state)
 {
     expect(BYTES("\2\0"), ST_UNSUPPORTED, BYTES("an empty collection"));
-    expect(BYTES("\x18\0\0\0\0\0\0\0\0\1\1\1z\1y"), ST_UNSUPPORTED,
-           BYTES("a hash with field TTLs"));
     expect(BYTES("\7\x81\x45\xe2\x52\x38\xdf\x91\x2c\3\5\2{}\2\7\0"), ST_UNSUPPORTED,
            BYTES("data of the module type ReJSON-RL"));
 }
