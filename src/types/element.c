@@ -30,9 +30,10 @@ bool element_parse_score(struct slice text, double *ret_score)
     BUFFER_AUTO struct buffer copy = {0};
     int64_t integer;
     char *end;
-    while (text.len > 1 && text.data[0] == '0' && isdigit(text.data[1]))
-        text = leaf_from(text, 1); /* a padded integer needs no strtod() either */
-    if (number_parse_i64(text, &integer) == 0) {
+    struct slice digits = text; /* a padded integer needs no strtod() either */
+    while (digits.len > 1 && digits.data[0] == '0' && isdigit(digits.data[1]))
+        digits = leaf_from(digits, 1);
+    if (number_parse_i64(digits, &integer) == 0) {
         *ret_score = (double)integer;
         return true;
     }
