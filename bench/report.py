@@ -207,7 +207,7 @@ def beyond_memory(part: Result) -> Blocks:
                  random order. The hash's values have {part['value_bytes']} bytes. Each fill is measured once, until the server is idle
                  again; bytes are `write_bytes` of `/proc/PID/io`."""),
             table(["Filling a", "Figure", "Torc", "Kvrocks", "Torc÷Kvrocks"], rows, labels=2),
-            text(f"""Strings are read uniformly. For the rows "disk", the files are dropped from the page cache before each round.
+            text(f"""Strings are read uniformly, after a warm-up. For the rows "disk", the files are dropped from the page cache before each round.
                  Largest resident sets: {peaks}."""),
             *comparison(part)]
 
