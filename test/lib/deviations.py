@@ -21,7 +21,7 @@ HEAD = """# Differences from Redis
 Torc's [commands](commands.md) reply as in Redis 7.0, or [as in 7.4](redis-versions.md), byte for byte, except as listed here. These
 differences are the most likely to break a program:
 
-- **Missing features.** Functions, modules, and Redis' replication (`REPLICAOF`, `SYNC`, `MIGRATE`) get an error.
+- **Missing features.** Modules, Redis' replication (`REPLICAOF`, `SYNC`, `MIGRATE`) and its debugging (`SCRIPT DEBUG`, `PFDEBUG`) get an error.
 - **[Limits](limits.md).** By default a script or a command on a collection is aborted without effect after 5 s. A key may have 64 KiB,
   a value 64 MiB, and the writes of a request in a cluster up to 64 MiB.
 - **Commands on all keys.** `KEYS` and `SCAN` are refused inside `MULTI`, and in a cluster's scripts without `PARTITIONS 1`. No script may call `DBSIZE` or `FLUSHDB`.
