@@ -438,7 +438,9 @@ static bool is_gone(const struct field_expiry *x, const struct space *s, struct 
 static void job_begin(struct job *j)
 {
     struct field_expiry *x = j->of;
-    struct space *s = j->space = list_entry(list_pop_front(&x->ready), struct space, link);
+    struct list_node *first = list_pop_front(&x->ready);
+    CHECK(first != NULL);
+    struct space *s = j->space = list_entry(first, struct space, link);
     BUFFER_AUTO struct buffer orphans = s->orphans;
     struct due due;
     s->orphans = (struct buffer){0};

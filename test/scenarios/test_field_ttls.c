@@ -56,10 +56,10 @@ static void test_no_field_returns(void **state)
 static void test_expired_fields_are_absent(void **state)
 {
     struct client *c = start();
-    client_expect(c, "HSET a kept 1\r\nHSETEX a PX 100 FIELDS 3 f 7 g 7 h 7", ":1\r\n:1\r\n");
-    client_expect(c, "HSETEX b PX 100 FIELDS 1 f 7\r\nEXPIRE b 1000", ":1\r\n:1\r\n");
+    client_expect(c, "HSET a kept 1\r\nHSETEX a EX 10 FIELDS 3 f 7 g 7 h 7", ":1\r\n:1\r\n");
+    client_expect(c, "HSETEX b EX 10 FIELDS 1 f 7\r\nEXPIRE b 1000", ":1\r\n:1\r\n");
     client_expect(c, "COPY b d", ":1\r\n");
-    rig_run(&rig, 200000);
+    rig_run(&rig, 11000000);
     client_expect(c, "HLEN a\r\nHKEYS a", ":1\r\n*1\r\n$4\r\nkept\r\n");
     client_expect(c, "HRANDFIELD a 2\r\nHRANDFIELD a", "*1\r\n$4\r\nkept\r\n$4\r\nkept\r\n");
     client_expect(c, "HSCAN a 0 NOVALUES", "*2\r\n$1\r\n0\r\n*1\r\n$4\r\nkept\r\n");

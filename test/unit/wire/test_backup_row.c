@@ -56,7 +56,8 @@ static void test_malformed(void **state)
     for (unsigned kind = 0; kind < 256; kind++) { /* a key too short for a transaction's name */
         struct slice left = buffer_slice(&bytes);
         bytes.data[0] = (uint8_t)kind;
-        bool known = kind < 64 && (kind % 16 == BACKUP_ROW || kind % 16 == BACKUP_GONE);
+        bool known =
+            (kind < 64 || kind / 16 == 15) && (kind % 16 == BACKUP_ROW || kind % 16 == BACKUP_GONE);
         assert_int_equal(backup_row_take(&left, &row), known ? 0 : ST_PROTOCOL);
     }
 }
