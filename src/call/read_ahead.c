@@ -55,11 +55,13 @@ static void run_dry(struct read_ahead *a, struct call c)
 {
     BUFFER_AUTO struct buffer scratch = {0};
     struct reply reply = {.version = 2, .muted = true};
+    struct prng random = a->shard->prng; /* a copy: a dry run must not change later samples */
     struct dry_run run = {
         .place = {.ops = &dry_ops,
                   .value_bytes_max = VALUE_BYTES_MAX,
                   .bulk_bytes_max = VALUE_BYTES_MAX,
                   .scratch = &scratch,
+                  .random = &random,
                   .spent_ns = INT64_MAX}, /* so a long run ends at its first check of the time */
         .ahead = a,
     };

@@ -107,6 +107,8 @@ static const char *const samples[] = {
     "EVAL E 2 none b",
     "EVAL_RO R 1 b",
     "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 b",
+    "FCALL none 1 b",
+    "FCALL_RO none 1 b",
     "EVALSHA_RO e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 b",
     "HSET h f9 9 f1 x",
     "HMSET h f2 y",
