@@ -9,6 +9,8 @@
 #include "cluster/cluster_numbers.h"
 #include "command/cluster_call.h"
 #include "command/pending.h"
+#include "command/session_state.h"
+#include "ring/slot.h"
 
 #define SYNC_POLL_US 500
 
@@ -120,6 +122,37 @@ static bool syncs_before_reply(const struct cluster_view *view, const struct clu
            cluster_look_owners(view, k->layer) > 1;
 }
 
+static bool has_used_layer(const struct call *c, unsigned layer)
+{
+    const uint64_t *touched = c->session != NULL ? c->session->touched : NULL;
+    for (unsigned i = 0; touched != NULL && i < c->node->partitions; i++) {
+        unsigned place = slot_place(layer, i, c->node->partitions);
+        if (touched[place / 64] >> place % 64 & 1)
+            return true;
+    }
+    return false;
+}
+
+/* The least durable of the selected keyspace and those that the connection has used. */
+static const struct cluster_keyspace *weakest_keyspace(struct call *c)
+{
+    const struct cluster_view *view = c->shard->view;
+    const struct cluster_keyspace *weakest = selected_keyspace(c);
+    if (weakest == NULL || !syncs_before_reply(view, weakest))
+        return weakest;
+    unsigned count;
+    const struct cluster_keyspace *all = cluster_state_keyspaces(view->state, &count);
+    for (const struct cluster_keyspace *k = all; k < all + count; k++) {
+        if (k->layer == weakest->layer || !has_used_layer(c, k->layer))
+            continue;
+        if (!syncs_before_reply(view, k))
+            return k;
+        if (other_replicas(c, view, k) < other_replicas(c, view, weakest))
+            weakest = k;
+    }
+    return weakest;
+}
+
 static bool has_other_members(const struct cluster_view *view)
 {
     unsigned count;
@@ -136,7 +169,7 @@ void cmd_waitaof(struct call *c)
                         &replicas) ||
         !parse_timeout(c, &timeout_ms))
         return;
-    const struct cluster_keyspace *k = selected_keyspace(c);
+    const struct cluster_keyspace *k = weakest_keyspace(c);
     const struct cluster_view *view = c->shard->view;
     bool always = call_settings(c)->fsync == FSYNC_ALWAYS;
     if (!c->node->durable && local)
@@ -150,8 +183,8 @@ void cmd_waitaof(struct call *c)
     else if (k != NULL && syncs_before_reply(view, k))
         reply_synced(c, true, other_replicas(c, view, k));
     else if (k != NULL && has_other_members(view))
-        reply_error(c, "ERR WAITAOF needs a strong keyspace with several replicas: for this one, "
-                       "set fsync to always on all nodes instead");
+        reply_error(c, "ERR WAITAOF needs a connection that uses only strong keyspaces with "
+                       "several replicas: for others, set fsync to always on all nodes instead");
     else if (always || c->in_exec)
         reply_synced(c, always, 0);
     else if (!local)
