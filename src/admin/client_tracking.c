@@ -7,7 +7,7 @@
 #include "command/admin.h"
 #include "command/admit.h"
 #include "command/tracking/tracker.h"
-#include "route/tracking_nodes.h"
+#include "wire/version.h"
 
 #define SWITCH_TEXT \
     " before disabling tracking for this client, and then re-enabling it with a different mode."
@@ -77,6 +77,17 @@ static bool options_agree(struct call *c, const struct arguments *a)
     return true;
 }
 
+/* The name of a member whose build lacks tracking, or NULL. */
+static const char *older_member(const struct cluster_view *view)
+{
+    unsigned count;
+    const struct cluster_member *members = cluster_state_members(view->state, &count);
+    for (unsigned i = 0; i < count; i++)
+        if (!(members[i].features >> WIRE_FEATURE_TRACKING & 1))
+            return members[i].name;
+    return NULL;
+}
+
 static bool is_available(struct call *c, bool bcast)
 {
     if (node_loading(c->node))
@@ -86,7 +97,7 @@ static bool is_available(struct call *c, bool bcast)
                          "MULTI");
     if (!call_clustered(c))
         return true;
-    const char *older = tracking_nodes_older(c->front);
+    const char *older = older_member(c->shard->view);
     if (older != NULL) {
         reply_error(c, "ERR node %s runs an older version without CLIENT TRACKING: upgrade it",
                     older);

@@ -343,13 +343,3 @@ void tracking_nodes_free(struct reach *r)
     streams_free(r->tracking_streams);
     listener_free(r);
 }
-
-const char *tracking_nodes_older(const struct front *f)
-{
-    unsigned count;
-    const struct cluster_member *members = cluster_state_members(f->reach->view->state, &count);
-    for (unsigned i = 0; i < count; i++)
-        if (!(members[i].features >> WIRE_FEATURE_TRACKING & 1))
-            return members[i].name;
-    return NULL;
-}

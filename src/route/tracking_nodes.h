@@ -21,5 +21,3 @@ extern const struct tracking_nodes_ops tracking_nodes_ops;
 
 void tracking_nodes_message(struct front *f, uint64_t from, const struct raft_message *m);
 void tracking_nodes_free(struct reach *r);
-/* Returns the name of a member whose build lacks these messages, or NULL. */
-const char *tracking_nodes_older(const struct front *f);
