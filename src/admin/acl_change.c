@@ -264,8 +264,6 @@ static bool all_can_read(struct call *c, const struct cluster_view *view, struct
         const char *command, *instead;
         unsigned feature;
     } newer[] = {{"RESTOREROWS", "@dangerous", WIRE_FEATURE_TYPES},
-                 {"HGETDEL", "@hash or @write", WIRE_FEATURE_FIELD_TTL},
-                 {"HPURGE", "@hash or @write", WIRE_FEATURE_FIELD_TTL},
                  {"VGET", "@read", WIRE_FEATURE_SIBLINGS},
                  {"VSET", "@write", WIRE_FEATURE_SIBLINGS},
                  {"VDEL", "@write", WIRE_FEATURE_SIBLINGS},
@@ -285,7 +283,8 @@ static bool all_can_read(struct call *c, const struct cluster_view *view, struct
 /* Builds without WIRE_FEATURE_REDIS_74 can't parse a rule that names one of these commands. */
 static bool rules_name_recent(struct slice rules)
 {
-    static const char *const recent[] = {"delifeq", "msetex", "cluster|myshardid", "cluster|show"};
+    static const char *const recent[] = {"delifeq",           "msetex",      "hgetdel", "hpurge",
+                                         "cluster|myshardid", "cluster|show"};
     for (size_t i = 0; i < ARRAY_SIZE(recent); i++)
         if (rules_name(rules, recent[i]))
             return true;

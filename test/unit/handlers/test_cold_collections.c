@@ -31,6 +31,19 @@ static const char *const samples[] = {
     "HGETALL h",
     "?HRANDFIELD h -100 WITHVALUES",
     "HSCAN h 0 MATCH m1* COUNT 300",
+    "HEXPIRE h 9000 FIELDS 86 *",
+    "HPEXPIRE h 0 FIELDS 86 *",
+    "HEXPIREAT h 9000000000 GT FIELDS 86 *",
+    "HPEXPIREAT h 9000000000000 NX FIELDS 86 *",
+    "HPERSIST h FIELDS 86 *",
+    "?HTTL h FIELDS 86 *",
+    "?HPTTL h FIELDS 86 *",
+    "HEXPIRETIME h FIELDS 86 *",
+    "HPEXPIRETIME h FIELDS 86 *",
+    "HGETEX h EX 9000 FIELDS 86 *",
+    "HSETEX h EX 9000 FIELDS 43 *",
+    "HGETDEL h FIELDS 86 *",
+    "HPURGE h 1",
     "LPUSH l *",
     "RPUSH l *",
     "LPUSHX l a",
@@ -190,6 +203,8 @@ static void fill_for(const char *sample)
     (sample[0] == 'X' ? fill_stream : fill_all)();
     if (strstr(sample, " BY ") != NULL)
         fill_weights();
+    if (strstr(sample, " FIELDS ") != NULL)
+        fill("HSETEX h EXAT 8000000000 FIELDS 150", 2, " m%u %u");
 }
 
 /* Returns how often the command waited for the disk. */

@@ -42,8 +42,8 @@ static int fill(struct result *r, struct input in, unsigned loaded)
         snprintf(value, sizeof(value), "%05u", i);
         if (i == loaded)
             collection_load_flush(&load);
-        collection_load_add(&load,
-                            &(struct element){slice_str(name), slice_str(value), .score = i % 5});
+        collection_load_add(&load, &(struct element){slice_str(name), slice_str(value),
+                                                     .score = in.type == TYPE_ZSET ? i % 5 : 0});
     }
     collection_load_flush(&load);
     r->repeated = load.repeated;
