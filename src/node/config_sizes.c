@@ -20,7 +20,9 @@
 #define SHARDS_MAX            64
 #define IO_THREADS_MAX        64
 
-/* The rest of the process: code, stacks, and buffers for flushes, compactions and peer links. */
+/* The rest of the process: code, stacks, and buffers for flushes, compactions and peer links.
+ * REST_PART also covers the draft pools of call/deferred.c. They take a 16th of the cache, and so
+ * less than half of that part. */
 #define REST_BYTES       (56 * MIB)
 #define REST_SHARD_BYTES (8 * MIB)
 #define REST_PART        8 /* plus maxmemory / REST_PART */

@@ -2,6 +2,12 @@
 #include "base/status.h"
 #include "types/collection_private.h"
 #include "types/hash_ttl.h"
+#include "types/type_zset.h"
+
+#define REBUILD_REMOVED_MIN 1024 /* members */
+#define REBUILD_KEPT_PART   4    /* at most this part of the members, and of their bytes, stays */
+#define BULKY_FIELDS_MIN    17
+#define BULKY_ENTRY_BYTES   132 /* above an entry whose field and value have 64 bytes each */
 
 /* --- opening and saving --- */
 
@@ -126,6 +132,43 @@ static void unindex(struct collection *c, uint64_t first, uint64_t count)
         unindex_member(c, element.member);
 }
 
+/* Appends entries of the first tree. Returns false once `kept` is too long for a rebuild. */
+static bool keep_entries(struct nodes *n, uint64_t first, uint64_t count, struct buffer *kept)
+{
+    const uint64_t bytes_max = n->head.roots[TREE_FIRST].bytes / REBUILD_KEPT_PART;
+    struct tree_walk walk;
+    struct leaf_entry entry;
+    tree_walk(n, TREE_FIRST, first, count, false, &walk);
+    while (kept->len <= bytes_max && tree_walk_next(&walk, &entry))
+        leaf_append(kept, entry);
+    return kept->len <= bytes_max;
+}
+
+/* Removes most of a sorted set by moving the rest to a new object, since unindex() would read both
+ * trees and copy the second. Returns false, with no change, if too much stays. */
+static bool rebuild_without(struct collection *c, uint64_t first, uint64_t count)
+{
+    struct nodes *n = &c->nodes;
+    const uint64_t all = collection_count(c), seed = n->head.seed;
+    BUFFER_AUTO struct buffer kept = {0};
+    struct leaf_entry entry;
+    struct element element;
+    if (all - count > all / REBUILD_KEPT_PART || !keep_entries(n, 0, first, &kept) ||
+        !keep_entries(n, first + count, all - first - count, &kept))
+        return false;
+    if (n->rows->status != 0)
+        return true;
+    nodes_abandon(n);
+    nodes_new_object(n);
+    n->head.seed = seed; /* the cursors of ZSCAN stay valid */
+    for (struct slice rest = buffer_slice(&kept); !n->rows->stopped && leaf_take(&rest, &entry);)
+        if (element_decode(&n->head, TREE_FIRST, entry, &element))
+            type_zset_set(c, element.member, element.score);
+    if (collection_count(c) != all - count) /* a bad or duplicate entry */
+        nodes_corrupt(n, 0);
+    return true;
+}
+
 void collection_remove_at(struct collection *c, struct tree_path *path, struct slice member)
 {
     struct nodes *n = &c->nodes;
@@ -152,8 +195,11 @@ void collection_remove(struct collection *c, uint64_t first, uint64_t count)
         nodes_abandon(n);
         return;
     }
-    if (n->head.type == TYPE_ZSET && !n->head.is_inline)
+    if (n->head.type == TYPE_ZSET && !n->head.is_inline) {
+        if (count >= REBUILD_REMOVED_MIN && rebuild_without(c, first, count))
+            return;
         unindex(c, first, count);
+    }
     tree_remove_range(n, TREE_FIRST, first, count);
 }
 
@@ -168,10 +214,20 @@ bool collection_outgrows_inline(const struct head *head, const struct tree_sizes
     return bytes > sizes->inline_bytes;
 }
 
+/* An inline hash keeps the order of its fields, but each write copies and flushes all of them.
+ * Redis keeps no order once a field or value exceeds 64 bytes, so many long ones make a tree. */
+static bool is_bulky_hash(const struct nodes *n)
+{
+    const struct leaf_ref *leaf = &n->head.roots[TREE_FIRST];
+    return leaf->bytes > UINT64_C(2) * n->rows->sizes.inline_bytes && n->head.type == TYPE_HASH &&
+           leaf->count >= BULKY_FIELDS_MIN && leaf->bytes > leaf->count * BULKY_ENTRY_BYTES;
+}
+
 void collection_grow(struct collection *c, collection_add_fn *add)
 {
     struct nodes *n = &c->nodes;
-    if (!n->head.is_inline || !collection_outgrows_inline(&n->head, &n->rows->sizes))
+    if (!n->head.is_inline ||
+        !(collection_outgrows_inline(&n->head, &n->rows->sizes) || is_bulky_hash(n)))
         return;
     BUFFER_AUTO struct buffer leaf = {0}, ttls = {0};
     const struct head old = n->head;

@@ -121,6 +121,8 @@ static void build_trees(struct collection_load *load)
     n->head.roots[tree.tree] = tree_load_end(&tree);
     if (n->head.type != TYPE_ZSET)
         return;
+    if (by_score.entries.len > n->rows->sizes.inline_bytes)
+        entry_list_free(&load->held); /* redo_if_small() will not need it */
     tree = tree_load_for(n, TREE_FIRST);
     entry_list_sort(&by_score, n);
     for (size_t i = 0; i < by_score.count && !n->rows->stopped; i++)

@@ -5,6 +5,7 @@
 #include "base/status.h"
 
 #define INDEXED_NODES_MAX 1024 /* that one run copies only to search them */
+#define LARGE_SAVE_NODES  2048 /* a larger save frees each draft as soon as its row is put */
 
 struct slice nodes_key(uint8_t to[NODES_KEY_BYTES], const uint8_t *object, uint64_t number)
 {
@@ -444,11 +445,11 @@ void nodes_copy(struct nodes *to, struct nodes *from)
 
 /* --- saving --- */
 
-static void save_drafts(const struct drafts *all, const uint8_t *object, struct tree_rows *rows,
+static void save_drafts(struct drafts *all, const uint8_t *object, struct tree_rows *rows,
                         const void *owner)
 {
     uint8_t bytes[NODES_KEY_BYTES];
-    for (const struct draft *draft = all->newest; draft != NULL; draft = draft->older) {
+    for (struct draft *draft = all->newest; draft != NULL; draft = draft->older) {
         if (draft->flags == 0)
             continue;
         struct slice key = nodes_key(bytes, object, draft->number);
@@ -456,6 +457,8 @@ static void save_drafts(const struct drafts *all, const uint8_t *object, struct 
             rows->ops->put(rows, owner, key, buffer_slice(&draft->value));
         else if (!(draft->flags & DRAFT_ADDED))
             rows->ops->remove(rows, owner, key);
+        if (all->count > LARGE_SAVE_NODES && draft->index.children == 0)
+            buffer_free(&draft->value);
     }
 }
 

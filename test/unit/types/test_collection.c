@@ -160,7 +160,7 @@ static void test_a_cold_list_is_not_loaded_whole(void **state)
 static void test_a_large_range_of_a_cold_sorted_set(void **state)
 {
     uint64_t fetched;
-    fill(TYPE_ZSET, TREE_SIZES_DEFAULT, 10000);
+    fill(TYPE_ZSET, TREE_SIZES_DEFAULT, 7000);
     uint64_t height = levels(TYPE_ZSET);
     assert_in_range(run_cold(TYPE_ZSET, remove_middle, &fetched), height, 2 * height + 2);
     assert_null(verify(TYPE_ZSET));
@@ -169,6 +169,67 @@ static void test_a_large_range_of_a_cold_sorted_set(void **state)
     collection_remove(&c, 0, UINT64_MAX);
     assert_int_equal(fake_commit(&fake, &c), 0);
     assert_int_equal(fake.gets + fake.removes + fake.head.len, 0);
+}
+
+static struct head saved_head(void)
+{
+    struct head head;
+    assert_int_equal(head_decode(buffer_slice(&fake.head), &head), 0);
+    return head;
+}
+
+static void test_removing_most_of_a_sorted_set_reads_only_the_rest(void **state)
+{
+    uint64_t fetched;
+    fill(TYPE_ZSET, TREE_SIZES_DEFAULT, 20000);
+    const struct head old = saved_head();
+    run_cold(TYPE_ZSET, remove_middle, &fetched);
+    assert_true(fetched < old.nodes / 10);
+    const struct head head = saved_head();
+    assert_int_equal(head.seed, old.seed);
+    fake_sweep(&fake, head.object);
+    assert_null(verify(TYPE_ZSET));
+    fake_open(&fake, TYPE_ZSET, &c);
+    assert_int_equal(collection_count(&c), 2000);
+    for (uint64_t rank = 0; collection_at(&c, rank, &element); rank++) {
+        assert_int_equal(number_of(element.member), rank < 1000 ? rank : rank + 18000);
+        assert_true(element.score == (double)number_of(element.member));
+    }
+    collection_close(&c);
+}
+
+static void test_long_members_that_stay_are_not_rewritten(void **state)
+{
+    static const uint8_t member[100000];
+    fill(TYPE_ZSET, TREE_SIZES_DEFAULT, 2000);
+    fake_open(&fake, TYPE_ZSET, &c);
+    type_zset_set(&c, slice_make(member, sizeof(member)), -1);
+    assert_int_equal(fake_commit(&fake, &c), 0);
+    fake_open(&fake, TYPE_ZSET, &c);
+    collection_remove(&c, 1, UINT64_MAX);
+    assert_int_equal(fake_commit(&fake, &c), 0);
+    assert_int_equal(fake.adopts, 0);
+    assert_null(verify(TYPE_ZSET));
+}
+
+static bool hash_stays_inline(unsigned fields, size_t value_bytes)
+{
+    uint8_t bytes[2000] = {0};
+    fill(TYPE_HASH, TREE_SIZES_DEFAULT, 0);
+    fake_open(&fake, TYPE_HASH, &c);
+    for (; bytes[0] < fields; bytes[0]++)
+        assert_true(type_hash_set(&c, slice_make(bytes, 64), slice_make(bytes, value_bytes)));
+    assert_int_equal(fake_commit(&fake, &c), 0);
+    bool is_inline = saved_head().is_inline;
+    fake_free(&fake);
+    return is_inline;
+}
+
+static void test_many_long_values_make_a_hash_a_tree(void **state)
+{
+    assert_true(hash_stays_inline(128, 64));
+    assert_true(hash_stays_inline(16, 2000));
+    assert_false(hash_stays_inline(17, 600));
 }
 
 /* Returns the bytes of leaf entries as a percentage of all nodes' capacity. */
@@ -433,6 +494,9 @@ int main(void)
         cmocka_unit_test_teardown(test_one_fetch_for_each_level, end),
         cmocka_unit_test_teardown(test_a_cold_list_is_not_loaded_whole, end),
         cmocka_unit_test_teardown(test_a_large_range_of_a_cold_sorted_set, end),
+        cmocka_unit_test_teardown(test_removing_most_of_a_sorted_set_reads_only_the_rest, end),
+        cmocka_unit_test_teardown(test_long_members_that_stay_are_not_rewritten, end),
+        cmocka_unit_test(test_many_long_values_make_a_hash_a_tree),
         cmocka_unit_test_teardown(test_pushes_fill_leaves, end),
         cmocka_unit_test_teardown(test_sparse_nodes_merge, end),
         cmocka_unit_test(test_large_sets_get_small_leaves),
