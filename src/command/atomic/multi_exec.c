@@ -7,7 +7,8 @@
  * Some commands learn only while they run which rows they need, or that they are refused
  * (refusal.h). With one of these, all commands run once on a write buffer, and each row is put
  * once. Commands without keys, such as FLUSHDB, can't run there. Then the others are rehearsed on a
- * write buffer, and all run on the rows afterwards.
+ * write buffer, and all run on the rows afterwards. The same is done to measure the writes, if
+ * their estimate is far above the size of the commands.
  *
  * Inside a transaction SELECT, SWAPDB and FLUSHDB change what later keys mean, so the keys are
  * worked out with a copy of the keyspace map that follows them. A keyspace emptied by the
@@ -30,7 +31,8 @@
 #include "command/stats/monitor.h"
 #include "store/engine.h"
 
-#define COUNT_ROUNDS_MAX 16 /* attempts to count keys for DBSIZE in one EXEC */
+#define COUNT_ROUNDS_MAX     16 /* attempts to count keys for DBSIZE in one EXEC */
+#define ESTIMATE_SLACK_BYTES (UINT64_C(4) << 20)
 
 static void multi_key_add(struct multi *m, const struct call *c, const struct spaces *at,
                           unsigned db, struct slice bytes)
@@ -239,7 +241,13 @@ static uint64_t written_bytes_bound(const struct call *c, const struct multi *m,
         if (is_counter(q)) /* writes only an integer, whatever the old value */
             continue;
         uint64_t made = refusal_extended_bytes(q->command, q->argv, q->argc);
-        longest = (made > longest ? made : longest) + arguments;
+        if (q->command->does == DO_append)
+            made = longest + arguments;
+        else if (q->command->does == DO_incrbyfloat)
+            made = NUMBER_FLOAT_TEXT_MAX;
+        else if (made < arguments)
+            made = arguments;
+        longest = made > longest ? made : longest;
         if (longest > values_max)
             longest = values_max;
         if (q->command->does == DO_incrbyfloat)
@@ -248,6 +256,12 @@ static uint64_t written_bytes_bound(const struct call *c, const struct multi *m,
             total += longest;
     }
     return total;
+}
+
+/* Whether a bound may be too high to refuse a transaction by it, or to reserve log space. */
+static bool is_loose(const struct multi *m, uint64_t bound)
+{
+    return bound > ATOMIC_BYTES_MAX || bound > 2 * m->bytes + ESTIMATE_SLACK_BYTES;
 }
 
 /* The call of a queued command. It is valid until the next one is made. */
@@ -448,15 +462,14 @@ void cmd_exec(struct call *c)
         return;
     }
     bool refusable = multi_refusable(s, call_value_bytes_max(c));
-    if (refusable && !m->unkeyed && !m->all) {
+    uint64_t written_max = refusable ? 0 : written_bytes_bound(c, m, longest);
+    bool buffers = refusable || is_loose(m, written_max);
+    if (buffers && !m->unkeyed && !m->all) {
         exec_buffered(c, m);
         return;
     }
-    uint64_t written_max = 0;
     struct reserve_weight weight = {.most = m->grows ? RESERVE_ADDS : RESERVE_DELETES};
-    if (!refusable)
-        written_max = written_bytes_bound(c, m, longest);
-    else if (!rehearse(c, m, &written_max, &weight))
+    if (buffers && !rehearse(c, m, &written_max, &weight))
         return;
     char error[REFUSAL_EXEC_BYTES];
     if (!has_room(c, written_max, &weight, error)) {
@@ -468,7 +481,7 @@ void cmd_exec(struct call *c)
     s->multi = NULL; /* the commands must not see an open MULTI */
     reply_array(c, (uint64_t)m->count);
     shard_atomic_begin(c->shard);
-    c->script->rehearsed = refusable;
+    c->script->rehearsed = buffers;
     for (int i = 0; i < m->count; i++)
         exec_one(c, &m->queue[i]);
     c->script->rehearsed = false;
