@@ -208,17 +208,21 @@ static bool has_line(const struct resp_reply *text, const char *line)
 }
 
 /* Whether the server has its data, and its cluster is served as far as it sees. */
-static bool serves(struct client *client)
+static bool serves(struct client *client, uint64_t timeout_ms)
 {
     struct failure ignored;
     struct resp_reply reply;
     struct slice info[] = {slice_str("CLUSTER"), slice_str("INFO")};
+    connection_set_timeout(client->connection, timeout_ms);
     if (exchange_unhidden(client, 2, info, &ignored, &reply) < 0)
         return false;
     bool down = client_error_is(&reply, "LOADING") ||
                 (has_line(&reply, "cluster_state:fail") && !has_line(&reply, "cluster_enabled:0"));
     resp_reply_free(&reply);
-    return !down && client->connection != NULL;
+    if (down || client->connection == NULL)
+        return false;
+    connection_set_timeout(client->connection, client->timeout_ms);
+    return true;
 }
 
 /* Also sets client->address to the one that was chosen. */
@@ -234,7 +238,7 @@ static int open_first(struct client *client, struct failure *failure)
         unsigned which = (at + i) % all->count;
         client->address = all->items[which];
         st = open_one(client, share_ms, failure);
-        if (st == ST_AGAIN || st == ST_DENIED || (st == 0 && serves(client)))
+        if (st == ST_AGAIN || st == ST_DENIED || (st == 0 && serves(client, share_ms)))
             return st;
         answers = st == 0 && answers == all->count ? which : answers;
         client_disconnect(client);
