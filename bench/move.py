@@ -75,7 +75,7 @@ def move(plan: Plan, redis: Server, torc: Server) -> Result:
         while not plan.quick and not importer.has_caught_up() and time.monotonic() < began + CATCH_UP_S_MAX * plan.scale:
             write(plan, redis, queue, plan.round_s())
         wait_until("the end of the snapshot", lambda: importer.reports("following", "equal"))
-        before = importer.reports("following", "equal")
+        before = importer.reports("following", "stalled", "equal")
         steady, early_bytes, cpu_s = time.monotonic(), importer.peak_bytes(), (torc.cpu_s(), importer.cpu_s())
         sets_per_s = write(plan, redis, queue, STEADY_ROUNDS * plan.round_s())
         stopped = time.monotonic()
@@ -85,7 +85,7 @@ def move(plan: Plan, redis: Server, torc: Server) -> Result:
         ready = importer.time_of("ready")
         torc_s = torc.cpu_s() - cpu_s[0]
         done = importer.time_of("done")
-        lags = [line["lag_ms"] for line in importer.reports("following", "equal")[len(before) - 1:]]
+        lags = [line["lag_ms"] for line in importer.reports("following", "stalled", "equal")[len(before) - 1:]]
         writes = importer.reports("done")[0]["writes"] - before[-1]["writes"]
     verdict = json.loads(output(*command, "--verify"))  # which fails if they differ
     return {"catch_up_s": steady - began, "sets_per_s": sets_per_s, "writes_per_s": writes / (stopped - steady),

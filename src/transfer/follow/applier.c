@@ -13,6 +13,7 @@
 #define BATCH_BYTES_MAX       ((size_t)2 << 20)
 #define SESSION_MS_MAX        600000 /* a session lasts an hour; the rest is left for retries */
 #define FAILURES_BEFORE_SPLIT 3      /* the batch may be too slow for cluster-timeout */
+#define PROBE_TIMEOUT_PART    5
 
 struct step {
     size_t offset, argc; /* in `words` */
@@ -76,17 +77,30 @@ static const struct slice *argv_of(struct applier *a, const struct step *step)
 
 /* --- one attempt. ST_DENIED is a refusal; any other failure may pass --- */
 
+static bool may_pass(const struct resp_reply *error)
+{
+    static const char aborted[] = "EXECABORT Transaction discarded because of:";
+    static const char *const passing[] = {"UNCERTAIN", "CLUSTERDOWN", "TRYAGAIN",     "LOADING",
+                                          "CLOCKSKEW", "DISKFULL",    "SESSIONLIMIT", "MOVED"};
+    struct resp_reply cause = *error;
+    if (client_error_is(error, aborted) && error->len > sizeof(aborted)) {
+        cause.data += sizeof(aborted); /* and the space */
+        cause.len -= sizeof(aborted);
+    }
+    for (size_t i = 0; i < ARRAY_SIZE(passing); i++)
+        if (client_error_is(&cause, passing[i]))
+            return true;
+    return false;
+}
+
 static int check_reply(const struct resp_reply *reply, size_t argc, const struct slice *argv,
                        struct failure *failure)
 {
-    static const char *const passing[] = {"UNCERTAIN", "CLUSTERDOWN", "TRYAGAIN",     "LOADING",
-                                          "CLOCKSKEW", "DISKFULL",    "SESSIONLIMIT", "MOVED"};
     struct sink_mark name, key = {0};
     if (reply->type != RESP_REPLY_ERROR)
         return 0;
-    for (size_t i = 0; i < ARRAY_SIZE(passing); i++)
-        if (client_error_is(reply, passing[i]))
-            return failure_set(failure, ST_CLOSED, "Torc answers: %s", (const char *)reply->data);
+    if (may_pass(reply))
+        return failure_set(failure, ST_CLOSED, "Torc answers: %s", (const char *)reply->data);
     sink_mark_key(&name, argv[0]);
     if (argc > 1)
         sink_mark_key(&key, argv[1]);
@@ -108,14 +122,12 @@ static int enter_database(struct applier *a, int database, struct failure *failu
     char name[NUMBER_TEXT_MAX];
     bool created = false;
     snprintf(name, sizeof(name), "%d", database);
-    if (a->client->connection != NULL && connection_is_closed(a->client->connection))
-        client_disconnect(a->client);
     int st = client_connect(a->client, failure);
     if (st == 0 && database != APPLIER_OWN_KEYSPACE && database != a->client->keyspace)
         st = keyspaces_use(a->client, name, true, failure, &created);
     if (created)
         keyspaces_tell_created(a->client);
-    return st < 0 ? ST_CLOSED : 0; /* a node that is starting refuses SELECT */
+    return st < 0 && st != ST_TIMEOUT ? ST_CLOSED : st; /* a node that is starting refuses SELECT */
 }
 
 /* Waits for MULTI's reply: if that failed, pipelined writes would run without their number. */
@@ -198,12 +210,41 @@ static int attempt_command(struct applier *a, struct request *r, struct failure 
 
 /* --- retries --- */
 
+/* Checks that an open connection still works. A node that hangs is noticed here after a part of the
+ * timeout. A write gets all of it, since giving up on one leaves its outcome unknown. */
+static int probe(struct client *client, struct failure *failure)
+{
+    REPLY_AUTO struct resp_reply pong = {0};
+    if (client->connection != NULL && connection_is_closed(client->connection))
+        client_disconnect(client);
+    if (client->connection == NULL || client->servers == NULL || client->servers->count < 2)
+        return 0;
+    connection_set_timeout(client->connection, client->timeout_ms / PROBE_TIMEOUT_PART);
+    int st = client_call_words(client, failure, &pong, 1, (const char *[]){"PING"});
+    if (st == 0)
+        connection_set_timeout(client->connection, client->timeout_ms);
+    return st;
+}
+
+static void prefer_next_server(struct client *client)
+{
+    const struct address_list *all = client->servers;
+    for (unsigned i = 0; all != NULL && i < all->count; i++) {
+        if (memcmp(&all->items[i], &client->address, sizeof(client->address)) == 0) {
+            client->address = all->items[(i + 1) % all->count];
+            return;
+        }
+    }
+}
+
 /* Returns ST_RANGE if nothing was applied, and its halves should be tried. */
 static int send_request(struct applier *a, struct request *r, struct failure *failure)
 {
     struct retry retry = {.timeout_ms = a->client->timeout_ms};
     for (;;) {
-        int st = enter_database(a, r->database, failure);
+        int st = probe(a->client, failure);
+        if (st == 0)
+            st = enter_database(a, r->database, failure);
         if (st == 0)
             st = (r->argv != NULL ? attempt_command : attempt_transaction)(a, r, failure);
         if (st == 0)
@@ -211,6 +252,8 @@ static int send_request(struct applier *a, struct request *r, struct failure *fa
         bool may_split = r->half > 0 && !r->is_uncertain && r->reply.type == RESP_REPLY_ERROR;
         resp_reply_free(&r->reply);
         client_disconnect(a->client);
+        if (st == ST_TIMEOUT)
+            prefer_next_server(a->client);
         if (may_split && (st == ST_DENIED || retry.failures >= FAILURES_BEFORE_SPLIT))
             return ST_RANGE;
         if (st == ST_DENIED || retry_wait(&retry, failure) < 0)

@@ -194,6 +194,18 @@ static struct time_place adapt(struct command_words *w)
     return (struct time_place){0};
 }
 
+bool commands_may_differ(const struct command_words *w)
+{
+    bool sorts = is(w, 0, "sort");
+    if (!sorts && !is(w, 0, "geosearchstore") && !is(w, 0, "georadius") &&
+        !is(w, 0, "georadiusbymember"))
+        return false;
+    for (size_t at = 2; at < w->argc; at++)
+        if (sorts ? is(w, at, "by") || is(w, at, "alpha") : is(w, at, "count"))
+            return true;
+    return false;
+}
+
 int commands_adapt(struct command_words *w, int64_t now_ms, struct held *held)
 {
     struct time_place place = w->argc > 2 ? adapt(w) : (struct time_place){0};

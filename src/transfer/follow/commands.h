@@ -24,6 +24,9 @@ int commands_take_unit(struct slice *in, struct command_words *scratch, struct s
 /* Copies the array, but not the bytes. */
 void commands_set(struct command_words *words, size_t argc, const struct slice *argv);
 
+/* Whether the result depends on the server: on how it orders ties, or on its locale. */
+bool commands_may_differ(const struct command_words *words);
+
 /* Holds the expiry time that a write sets, and notes that in *held. A relative one, from Redis 6,
  * counts from now_ms. Also removes options that have no effect on a replica, and that Torc may
  * refuse. Returns ST_RANGE for a time that could not be told from a held one. */

@@ -111,6 +111,11 @@ static int add_write(struct mirror *m, struct failure *failure)
                            "which --follow reserves. Give it another one.",
                            mark.key);
     }
+    if (commands_may_differ(w) && m->inexact++ == 0)
+        fprintf(stderr,
+                "torc: the source ran %.*s, and Torc may order or choose its elements differently. "
+                "Check the move with --verify.\n",
+                (int)w->argv[0].len, (const char *)w->argv[0].data);
     applier_add(&m->applier, target_of(m, m->database), w->argc, w->argv);
     m->writes++;
     m->deletes += slice_is_word(w->argv[0], "del") || slice_is_word(w->argv[0], "unlink") ||

@@ -18,6 +18,7 @@ struct mirror { /* all zero at first, but for the first three */
     uint64_t keys;     /* of the snapshot */
     uint64_t writes;   /* of the stream, of which: */
     uint64_t deletes;  /* could be expiries, which go on when all writers have stopped */
+    uint64_t inexact;  /* commands_may_differ() */
     uint64_t messages; /* of PUBLISH, which are left out */
 
     /* Private: */

@@ -31,11 +31,18 @@ struct move {
     struct buffer unparsed; /* the stream from the applied offset on */
     struct command_words scratch;
 
+    /* The main thread blocks while a server hangs, so the watchdog reports the lag then. */
+    pthread_t watchdog;
+    _Atomic bool is_watched;
+    _Atomic bool asks_source;
+    bool lacks_info; /* the source forbids INFO */
+
+    pthread_mutex_t lock;                             /* guards the rest while the watchdog runs */
+    uint64_t keys, writes, lost_replies, progress_ms; /* note_progress() */
     uint64_t mark, mark_ms; /* an offset of the source that is not applied yet, and its time */
     uint64_t complete_ms;   /* all that the source had at this time is applied */
     uint64_t reported_ms;
     bool reported_equal;
-    bool lacks_info; /* the source forbids INFO */
 };
 
 static volatile sig_atomic_t is_following;
@@ -65,6 +72,17 @@ static int pause_until(uint64_t until_ms, struct failure *failure)
     return interrupt_pending() ? failure_set(failure, ST_AGAIN, "interrupted.") : 0;
 }
 
+/* Copies the mirror's counts for reports. */
+static void note_progress(struct move *m)
+{
+    pthread_mutex_lock(&m->lock);
+    m->keys = m->mirror.keys;
+    m->writes = m->mirror.writes;
+    m->lost_replies = m->mirror.applier.lost_replies;
+    m->progress_ms = now_ms();
+    pthread_mutex_unlock(&m->lock);
+}
+
 /* Prints "state: text", or a line of JSON. */
 __attribute__((format(printf, 4, 5))) static void report(struct move *m, const char *state,
                                                          uint64_t lag_bytes, const char *format,
@@ -74,8 +92,8 @@ __attribute__((format(printf, 4, 5))) static void report(struct move *m, const c
     if (m->args->output == OUTPUT_JSON) {
         printf("{\"state\":\"%s\",\"keys\":%" PRIu64 ",\"writes\":%" PRIu64 ",\"offset\":%" PRIu64
                ",\"lag_bytes\":%" PRIu64 ",\"lag_ms\":%" PRIu64 ",\"lost_replies\":%" PRIu64 "}\n",
-               state, m->mirror.keys, m->mirror.writes, (uint64_t)m->receiver.applied, lag_bytes,
-               lag_bytes > 0 ? m->reported_ms - m->complete_ms : 0, m->mirror.applier.lost_replies);
+               state, m->keys, m->writes, (uint64_t)m->receiver.applied, lag_bytes,
+               lag_bytes > 0 ? m->reported_ms - m->complete_ms : 0, m->lost_replies);
     } else {
         va_list args;
         va_start(args, format);
@@ -105,9 +123,11 @@ static int ask_offset(struct move *m, struct failure *failure, uint64_t *ret_off
                            "the source is not connected, so Torc may lack its last writes.");
     if (client->connection != NULL && connection_is_closed(client->connection))
         client_disconnect(client);
+    m->asks_source = true;
     int st = redis_source_use(m->source, 0, "0", failure);
     if (st == 0)
         st = client_call_words(client, failure, &info, 2, (const char *[]){"INFO", "replication"});
+    m->asks_source = false;
     if (st < 0)
         return st;
     const char *text = info.data != NULL ? (const char *)info.data : "", *at = strstr(text, field);
@@ -151,6 +171,7 @@ static int apply_received(struct move *m, struct failure *failure, bool *ret_mor
         return (*failure = why).status;
     if (st < 0)
         return st;
+    note_progress(m);
     if (at > 0) {
         m->unparsed.len -= at;
         memmove(m->unparsed.data, m->unparsed.data + at, m->unparsed.len);
@@ -175,22 +196,40 @@ static void report_lag(struct move *m, bool is_quiet)
     uint64_t applied = m->receiver.applied, offset = received(m), asked_ms = now_ms();
     bool is_known = ask_offset(m, &ignored, &offset) == 0;
     uint64_t lag_bytes = offset > applied ? offset - applied : 0;
+    pthread_mutex_lock(&m->lock);
     if (is_known && applied >= m->mark) {
         m->complete_ms = lag_bytes == 0 ? asked_ms : m->mark_ms;
         m->mark = offset;
         m->mark_ms = asked_ms;
     }
-    m->reported_equal &= is_quiet && is_known;
-    if (m->reported_equal)
-        return;
-    m->reported_equal = is_quiet && is_known && lag_bytes == 0;
-    if (m->reported_equal)
+    bool was_equal = m->reported_equal;
+    m->reported_equal = is_quiet && is_known && (was_equal || lag_bytes == 0);
+    if (m->reported_equal && !was_equal)
         report(m, "equal", 0, "lag 0 after %" PRIu64 " %s. Ctrl-C ends the move",
                COUNTED(m->mirror.writes, "write", "writes"));
-    else if (now_ms() - m->reported_ms >= REPORT_EVERY_MS)
+    else if (!m->reported_equal && now_ms() - m->reported_ms >= REPORT_EVERY_MS)
         report(m, is_known ? "following" : "disconnected", lag_bytes,
                "lag %.1f s (%s) after %" PRIu64 " %s", (double)(now_ms() - m->complete_ms) / 1000,
                number_format_size(size, lag_bytes), COUNTED(m->mirror.writes, "write", "writes"));
+    pthread_mutex_unlock(&m->lock);
+}
+
+static void *report_stalls(void *ctx)
+{
+    struct move *m = ctx;
+    char size[NUMBER_SIZE_TEXT_BYTES];
+    for (; m->is_watched; poll(NULL, 0, POLL_MS)) {
+        pthread_mutex_lock(&m->lock);
+        uint64_t now = now_ms(), applied = m->receiver.applied, lag_bytes = received(m) - applied;
+        if (now - m->progress_ms >= REPORT_EVERY_MS && now - m->reported_ms >= REPORT_EVERY_MS) {
+            m->reported_equal = false;
+            report(m, "stalled", lag_bytes, "lag %.1f s (%s), waiting for %s",
+                   (double)(now - m->complete_ms) / 1000, number_format_size(size, lag_bytes),
+                   m->asks_source ? "the source" : "Torc");
+        }
+        pthread_mutex_unlock(&m->lock);
+    }
+    return NULL;
 }
 
 static int follow(struct move *m, struct failure *failure)
@@ -238,6 +277,25 @@ static int finish(struct move *m, struct failure *failure)
     return st;
 }
 
+static int copy_stream(struct move *m, struct failure *failure)
+{
+    sigset_t all, before;
+    note_progress(m);
+    m->is_watched = true;
+    sigfillset(&all);
+    pthread_sigmask(SIG_BLOCK, &all, &before); /* signals must wake this thread */
+    int err = pthread_create(&m->watchdog, NULL, report_stalls, m);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (err != 0)
+        return failure_errno(failure, err, "can't start", "a thread");
+    int st = follow(m, failure);
+    if (st == 0)
+        st = finish(m, failure);
+    m->is_watched = false;
+    pthread_join(m->watchdog, NULL);
+    return st;
+}
+
 /* --- a move --- */
 
 static int copy_snapshot(struct move *m, struct failure *failure)
@@ -266,6 +324,11 @@ static void print_notes(const struct move *m)
         fputs("torc: the source forbids INFO, so nothing confirms that all its writes have "
               "arrived. Use --verify.\n",
               stderr);
+    if (mirror->inexact > 0 && !m->args->verify)
+        fprintf(stderr,
+                "torc: %" PRIu64 " %s may have stored another result in Torc. Use --verify before "
+                                 "you start the writers.\n",
+                COUNTED(mirror->inexact, "sort or search", "sorts or searches"));
     if (mirror->messages > 0)
         fprintf(stderr, "torc: published at the source, and not passed on: %" PRIu64 " %s.\n",
                 COUNTED(mirror->messages, "message", "messages"));
@@ -297,9 +360,7 @@ static int run_move(struct move *m, struct failure *failure)
     catch_signals();
     st = copy_snapshot(m, failure);
     if (st == 0)
-        st = follow(m, failure);
-    if (st == 0)
-        st = finish(m, failure);
+        st = copy_stream(m, failure);
     print_notes(m);
     if (st == 0 && mirror_release(&m->mirror, HELD_URGENT, &why) < 0)
         failure_print(&why); /* release() covers these keys too */
@@ -393,7 +454,9 @@ int move_run(const struct args *args, struct client *target)
     m->args = m->receiver.args = m->mirror.args = args;
     m->receiver.url = &m->url;
     m->mirror.applier.client = target;
+    pthread_mutex_init(&m->lock, NULL);
     int st = run(m, target, &failure, &is_equal);
+    pthread_mutex_destroy(&m->lock);
     if (st < 0)
         failure_print(&failure);
     redis_source_close(m->source);
