@@ -36,6 +36,8 @@ static void resize(const struct server *server, const struct settings *s,
     engine_pool(e);
     uint64_t spare = server->shared.node->large.memory_bytes / CLUSTER_RESERVE_PART;
     spare = spare < CLUSTER_RESERVE_BYTES ? spare : CLUSTER_RESERVE_BYTES;
+    if (sizes->shards > 1) /* their buffers and heaps use some of it */
+        spare = spare * 2 / 3;
     bool has_spare = datadir_cluster(&server->dir) == 0 && sizes->maxmemory_needed == 0;
     engine_pool_extend(e, has_spare ? spare / sizes->shards : 0);
 }
