@@ -6,8 +6,6 @@
 
 #define REBUILD_REMOVED_MIN 1024 /* members */
 #define REBUILD_KEPT_PART   4    /* at most this part of the members, and of their bytes, stays */
-#define BULKY_FIELDS_MIN    17
-#define BULKY_ENTRY_BYTES   132 /* above an entry whose field and value have 64 bytes each */
 
 /* --- opening and saving --- */
 
@@ -214,20 +212,10 @@ bool collection_outgrows_inline(const struct head *head, const struct tree_sizes
     return bytes > sizes->inline_bytes;
 }
 
-/* An inline hash keeps the order of its fields, but each write copies and flushes all of them.
- * Redis keeps no order once a field or value exceeds 64 bytes, so many long ones make a tree. */
-static bool is_bulky_hash(const struct nodes *n)
-{
-    const struct leaf_ref *leaf = &n->head.roots[TREE_FIRST];
-    return leaf->bytes > UINT64_C(2) * n->rows->sizes.inline_bytes && n->head.type == TYPE_HASH &&
-           leaf->count >= BULKY_FIELDS_MIN && leaf->bytes > leaf->count * BULKY_ENTRY_BYTES;
-}
-
 void collection_grow(struct collection *c, collection_add_fn *add)
 {
     struct nodes *n = &c->nodes;
-    if (!n->head.is_inline ||
-        !(collection_outgrows_inline(&n->head, &n->rows->sizes) || is_bulky_hash(n)))
+    if (!n->head.is_inline || !collection_outgrows_inline(&n->head, &n->rows->sizes))
         return;
     BUFFER_AUTO struct buffer leaf = {0}, ttls = {0};
     const struct head old = n->head;

@@ -212,26 +212,6 @@ static void test_long_members_that_stay_are_not_rewritten(void **state)
     assert_null(verify(TYPE_ZSET));
 }
 
-static bool hash_stays_inline(unsigned fields, size_t value_bytes)
-{
-    uint8_t bytes[2000] = {0};
-    fill(TYPE_HASH, TREE_SIZES_DEFAULT, 0);
-    fake_open(&fake, TYPE_HASH, &c);
-    for (; bytes[0] < fields; bytes[0]++)
-        assert_true(type_hash_set(&c, slice_make(bytes, 64), slice_make(bytes, value_bytes)));
-    assert_int_equal(fake_commit(&fake, &c), 0);
-    bool is_inline = saved_head().is_inline;
-    fake_free(&fake);
-    return is_inline;
-}
-
-static void test_many_long_values_make_a_hash_a_tree(void **state)
-{
-    assert_true(hash_stays_inline(128, 64));
-    assert_true(hash_stays_inline(16, 2000));
-    assert_false(hash_stays_inline(17, 600));
-}
-
 /* Returns the bytes of leaf entries as a percentage of all nodes' capacity. */
 static uint64_t fullness(void)
 {
@@ -496,7 +476,6 @@ int main(void)
         cmocka_unit_test_teardown(test_a_large_range_of_a_cold_sorted_set, end),
         cmocka_unit_test_teardown(test_removing_most_of_a_sorted_set_reads_only_the_rest, end),
         cmocka_unit_test_teardown(test_long_members_that_stay_are_not_rewritten, end),
-        cmocka_unit_test(test_many_long_values_make_a_hash_a_tree),
         cmocka_unit_test_teardown(test_pushes_fill_leaves, end),
         cmocka_unit_test_teardown(test_sparse_nodes_merge, end),
         cmocka_unit_test(test_large_sets_get_small_leaves),
