@@ -253,6 +253,7 @@ static void info_stats(struct call *c, struct buffer *out, const struct figures 
     line(out, "rejected_connections", f->metrics.connections_rejected);
     lines_zero(out, "sync_full sync_partial_ok sync_partial_err");
     line(out, "expired_keys", f->engine.expired);
+    line(out, "expired_subkeys", f->metrics.expired_subkeys);
     line(out, "expired_fields", f->metrics.expired_subkeys); /* Valkey's name */
     buffer_append_str(out, "expired_stale_perc:0.00\r\n");
     lines_zero(out, "expired_time_cap_reached_count expire_cycle_cpu_milliseconds");
