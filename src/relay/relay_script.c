@@ -3,13 +3,17 @@
  * (route/txn.h) or in the keyspace's lane (relay_spread.c).
  *
  * A script may use any key. So other requests are sent with it only if they are for its partition,
- * where the lane keeps their order. It never overlaps with the connection's other requests. */
+ * where the lane keeps their order. It never overlaps with the connection's other requests.
+ *
+ * A lane can't track reads for CLIENT TRACKING, so a tracked script starts as a transaction here.
+ * If that yields to the lane, the client's whole cache is invalidated after the reply. */
 #include "acl/user.h"
 #include "base/mem.h"
 #include "command/access/audit.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/functions.h"
 #include "command/dispatch.h"
+#include "command/tracking/tracker.h"
 #include "relay/relay_private.h"
 #include "route/lane_request.h"
 #include "route/script_nodes.h"
@@ -56,27 +60,32 @@ const struct caller *relay_limited_caller(const struct caller *caller)
     return caller != NULL && !caller->user->unrestricted ? caller : NULL;
 }
 
+static bool is_tracked(const struct caller *caller)
+{
+    return caller != NULL && caller->reader != 0;
+}
+
 /* Whether a lane may run the script, provided that its keys are in one partition. */
 static bool fits_lane(const struct session *s, const struct call *c)
 {
     const struct front *f = s->front;
     bool limited = relay_limited_caller(c->caller) != NULL;
     if ((s->request_number != 0 && !types_on(f->reach)) ||
-        (c->caller != NULL && (audit_has_data(f) || c->caller->reader != 0)) ||
+        (c->caller != NULL && audit_has_data(f)) ||
         (limited && (f->users_epoch == 0 || (f->audits & AUDIT_DENIED))))
-        return false; /* it needs MACHINE_ROWS, or this node's audit log, users or tracked keys */
+        return false; /* it needs MACHINE_ROWS, or this node's audit log or users */
     return has_feature(s, WIRE_FEATURE_LANE) || (has_feature(s, WIRE_FEATURE_SCRIPTS) && !limited &&
                                                  c->key_count > 0 && c->db < NODE_DBS);
 }
 
 bool relay_lane_may_run(const struct session *s, const struct call *c)
 {
-    return has_feature(s, WIRE_FEATURE_LANE) && fits_lane(s, c);
+    return has_feature(s, WIRE_FEATURE_LANE) && fits_lane(s, c) && !is_tracked(c->caller);
 }
 
 bool relay_scripts_fit_lane(const struct session *s, const struct call *c, struct buffer *caller)
 {
-    if (!relay_lane_may_run(s, c))
+    if (!has_feature(s, WIRE_FEATURE_LANE) || !fits_lane(s, c))
         return false;
     lane_request_write_caller(caller, s->front, relay_limited_caller(c->caller));
     return true;
@@ -133,8 +142,8 @@ static enum verdict gather_script(struct session *s, struct call *c, uint16_t pa
     return relay_gathered(y, c);
 }
 
-/* The transaction's first run shows which keys the script asks for. */
-static enum verdict gather_keyless(struct session *s, struct call *c)
+/* For a script that declares no keys, or is tracked: a transaction that may yield to a lane. */
+static enum verdict gather_yielding(struct session *s, struct call *c)
 {
     enum verdict verdict = relay_txn(s, c);
     if (verdict != VERDICT_GATHERED)
@@ -149,12 +158,14 @@ void relay_script_to_lane(struct relay *y)
 {
     uint16_t partition = txn_partition(y->txn);
     CHECK(route_count(y->route) == 1);
+    if (is_tracked(txn_caller(y->txn)))
+        tracker_invalidate_all(y->gather.session->tracker);
     txn_free(y->txn);
     y->txn = NULL;
     route_last(y->route)->partition = partition;
     session_touch(y->gather.session, partition);
-    buffer_clear(&y->answers);
-    *relay_answer_add(y, RELAY_PLAIN) = (struct relay_answer){.merge = RELAY_PLAIN, .items = 1};
+    struct relay_answer *answer = (struct relay_answer *)(void *)y->answers.data;
+    *answer = (struct relay_answer){.merge = answer->exec ? RELAY_EXEC : RELAY_PLAIN, .items = 1};
 }
 
 void relay_scripts_took(struct relay *y, uint64_t took_us)
@@ -173,9 +184,9 @@ enum verdict relay_script(struct session *s, struct call *c)
     bool fits = fits_lane(s, c), one = c->key_count > 0 && relay_one_entry(s, c);
     bool spread = !one && relay_may_spread(s, c) && relay_is_contended(s, c);
     uint16_t partition = one ? c->keys[0].key.partition : spread ? relay_spread_partition(s) : 0;
-    bool joins = fits && (one || spread) && has_feature(s, WIRE_FEATURE_LANE) &&
-                 eval_text(c).data != NULL && s->gather != NULL &&
-                 route_only(relay_get(s)->route, partition);
+    bool joins = fits && !is_tracked(c->caller) && (one || spread) &&
+                 has_feature(s, WIRE_FEATURE_LANE) && eval_text(c).data != NULL &&
+                 s->gather != NULL && route_only(relay_get(s)->route, partition);
     if (!joins) {
         if (gather_first(s))
             return VERDICT_PARKED;
@@ -190,7 +201,7 @@ enum verdict relay_script(struct session *s, struct call *c)
     if (!relay_may_ask(s, c) || !relay_quorum_admits(s, c, UINT64_C(1) << c->db) ||
         !relay_fits(s, c))
         return VERDICT_DONE;
-    if (fits && c->key_count == 0)
-        return gather_keyless(s, c);
+    if (fits && (c->key_count == 0 || (one && is_tracked(c->caller))))
+        return gather_yielding(s, c);
     return fits && (one || spread) ? gather_script(s, c, partition, spread) : relay_txn(s, c);
 }

@@ -62,8 +62,7 @@ static enum verdict watch(struct session *s, struct call *c)
 }
 
 /* caller: see struct machine_head. */
-static enum verdict exec_gather(struct session *s, struct call *c, uint16_t partition,
-                                struct slice caller)
+static void exec_request_add(struct session *s, uint16_t partition, struct slice caller)
 {
     struct relay *y = relay_get(s);
     struct machine_head head;
@@ -71,8 +70,6 @@ static enum verdict exec_gather(struct session *s, struct call *c, uint16_t part
     multi_head(s, &s->front->reach->spaces, &head);
     head.lane = relay_exec_needs_lane(s);
     head.caller = caller;
-    relay_answer_add(y, RELAY_EXEC)->items = 1;
-    y->gather.full = true;
     if (multi_has_scripts(s)) {
         relay_touch_spreading(s, (unsigned)__builtin_ctzll(head.dbs));
         route_queues(y->route);
@@ -81,6 +78,15 @@ static enum verdict exec_gather(struct session *s, struct call *c, uint16_t part
     multi_write(s, &head, out);
     route_added(y->route);
     route_last(y->route)->numbered = s->request_number > 0;
+}
+
+static enum verdict exec_gather(struct session *s, struct call *c, uint16_t partition,
+                                struct slice caller)
+{
+    struct relay *y = relay_get(s);
+    relay_answer_add(y, RELAY_EXEC)->items = 1;
+    y->gather.full = true;
+    exec_request_add(s, partition, caller);
     session_touch(s, partition);
     return relay_gathered(y, c);
 }
@@ -95,6 +101,19 @@ static enum verdict exec_txn(struct session *s, struct call *c)
     multi_write(s, &head, &bytes);
     session_touch_all(s, UINT64_MAX);
     return relay_txn_gathered(s, c, relay_get(s), &bytes);
+}
+
+/* With tracked scripts: a transaction that may yield to the lane (relay_script.c). */
+static enum verdict exec_yielding(struct session *s, struct call *c, uint16_t partition,
+                                  struct slice caller)
+{
+    enum verdict verdict = exec_txn(s, c);
+    if (verdict != VERDICT_GATHERED)
+        return verdict;
+    uint64_t dbs = multi_dbs(s, &s->front->reach->spaces);
+    txn_set_yields(relay_get(s)->txn, (unsigned)__builtin_ctzll(dbs));
+    exec_request_add(s, partition, caller);
+    return verdict;
 }
 
 /* SCRIPT LOAD runs after the commit, but an EVALSHA behind it needs its text before. */
@@ -143,6 +162,8 @@ enum verdict relay_exec(struct session *s, struct call *c)
     keep_loaded_texts(s);
     if (place == MULTI_GROUPS || (multi_has_scripts(s) && !relay_scripts_fit_lane(s, c, &caller)))
         return exec_txn(s, c);
+    if (multi_has_scripts(s) && !relay_lane_may_run(s, c))
+        return exec_yielding(s, c, partition, buffer_slice(&caller));
     return exec_gather(s, c, partition, buffer_slice(&caller));
 }
 

@@ -13,6 +13,7 @@
 #include "command/front_state.h"
 #include "group/groups.h"
 #include "machine/machine_item.h"
+#include "node/timing.h"
 #include "route/reach.h"
 #include "route/reroute.h"
 #include "route/route.h"
@@ -29,6 +30,7 @@
     16 /* runs that miss rows; then the requests that still do are left out \
         */
 #define SHARED_CONFLICTS_MAX 3       /* tries that meet locks; then it locks in order, too */
+#define TRACKED_MISSES_MAX   32      /* runs that miss rows; then a tracked script yields */
 #define LATE_SPREAD_MASK     0xfffff /* 16 ms */
 #define NO_STAMPS_TEXT       "TRYAGAIN the node's clock reservation is not renewed yet"
 #define LATE_TEXT                                                                            \
@@ -184,6 +186,44 @@ void txn_fail_or_again(struct txn *t, const struct txn_part *part)
     else
         again(t);
     release(t);
+}
+
+/* --- yielding to a lane: txn_set_yields() --- */
+
+static bool fits_lane(const struct txn *t)
+{
+    uint64_t dbs = 0;
+    for (unsigned i = 0; t->yields != 0 && i < txn_overlay_count(&t->overlay); i++)
+        if (!txn_overlay_row(&t->overlay, i)->node)
+            dbs |= UINT64_C(1) << txn_overlay_row(&t->overlay, i)->db;
+    return t->yields != 0 && dbs == t->yields && txn_part_count(t) == 1;
+}
+
+static bool yields_at_start(struct txn *t)
+{
+    if (t->caller != NULL && t->caller->reader != 0)
+        return false;
+    bool fits = fits_lane(t);
+    t->yields = 0;
+    return fits;
+}
+
+/* Whether a tracked script should stop fetching rows, while the lane still has time to run it. */
+static bool fetches_too_long(const struct txn *t)
+{
+    uint64_t reserve_us = timing_command_us(t->front->node) / 2;
+    return t->misses >= TRACKED_MISSES_MAX ||
+           front_now_us(t->front) + reserve_us >= t->yield_due_us;
+}
+
+/* Ends a tracked script's transaction before it commits, if the lane can take over. */
+static bool try_yield(struct txn *t)
+{
+    if (!fits_lane(t) || t->rehomed || front_now_us(t->front) >= t->yield_due_us)
+        return false;
+    settle(t, TXN_YIELDED);
+    release(t);
+    return true;
 }
 
 /* --- the decision --- */
@@ -370,11 +410,14 @@ static void more_rows(struct txn *t)
     struct txn_overlay *o = &t->overlay;
     struct shard *s = t->front->shard;
     metrics_add(&s->node->metrics[s->id].transaction_reruns, 1);
-    if (o->shared != NULL && ++t->misses >= SHARED_MISSES_MAX)
+    if (++t->misses >= SHARED_MISSES_MAX && o->shared != NULL)
         o->requests = o->complete > 0 ? o->complete : 1;
     bool locked_before = txn_parts_extend(t);
     t->in_order = false; /* the new keys are out of order, so waiting could deadlock */
-    if (reruns_exhausted(&o->reruns, t->front)) {
+    bool exhausted = reruns_exhausted(&o->reruns, t->front);
+    if (t->yields != 0 && (exhausted || fetches_too_long(t)) && try_yield(t))
+        return;
+    if (exhausted) {
         refuse_limit(t, RERUNS_TEXT);
     } else if (over_due(t)) {
         refuse(t, "TRYAGAIN the transaction's keys could not all be locked and read in time: "
@@ -436,8 +479,11 @@ static void locked_all(struct txn *t)
 {
     if (puts_off(t, locked_all))
         return;
+    bool complete = t->blind || run_locked(t);
+    if (unlikely(t->overlay.lists) && try_yield(t))
+        return;
     if (!t->blind) {
-        if (!run_locked(t)) {
+        if (!complete) {
             if (t->overlay.refusal[0] != '\0')
                 refuse_limit(t, t->overlay.refusal);
             else
@@ -536,6 +582,8 @@ static void lock(struct txn *t, const struct txn_part *only)
 static void read_nodes(struct txn *t)
 {
     if (t->overlay.node_bytes > (uint64_t)TXN_NODE_MEBIBYTES_MAX << 20) {
+        if (try_yield(t))
+            return;
         char text[256];
         snprintf(text, sizeof(text),
                  "ERR the transaction reads more than %u MiB of collections: give its keys one "
@@ -643,15 +691,6 @@ static uint64_t stamp_make(struct txn *t)
     return r->late_stamp;
 }
 
-static bool yields(struct txn *t)
-{
-    uint64_t dbs = 0, wanted = t->yields;
-    t->yields = 0;
-    for (unsigned i = 0; wanted != 0 && i < txn_overlay_count(&t->overlay); i++)
-        dbs |= UINT64_C(1) << txn_overlay_row(&t->overlay, i)->db;
-    return wanted != 0 && dbs == wanted && txn_part_count(t) == 1;
-}
-
 /* Whether the commands read nothing. If they do, the run has found keys that scripts will ask for.
  * Shared scripts on keys of several partitions would mostly find wrong ones. */
 static bool runs_blind(struct txn *t, const struct groups *gs)
@@ -754,10 +793,12 @@ void txn_start(struct txn *t)
         t->clock = (struct txn_clock){0};
     }
     txn_parts_make(t); /* scripts may have added some */
-    if (!refused && yields(t)) {
+    if (!refused && yields_at_start(t)) {
         settle(t, TXN_YIELDED);
         return;
     }
+    if (unlikely(t->overlay.lists) && try_yield(t))
+        return;
     t->id = (struct machine_txn){
         .node = t->front->reach->self,
         .stamp = stamp_make(t),

@@ -73,8 +73,8 @@ void txn_set_last_us(struct txn *t, uint64_t last_us);
 void txn_limit_commit(struct txn *t, uint64_t due_us);
 /* When it meets a lock of another transaction, it ends with TXN_CONTENDED. */
 void txn_set_contends(struct txn *t);
-/* Its command is a script without keys. If the first run asks only for keys of that database and
- * of one partition, it ends with TXN_YIELDED, and txn_partition() names the partition. */
+/* If its scripts use only that database and one partition, txn_partition(), it ends in TXN_YIELDED:
+ * after the first run, or if their reads are tracked, once they list keys or fetch too much. */
 void txn_set_yields(struct txn *t, unsigned db);
 uint16_t txn_partition(const struct txn *t);
 /* Of its scripts, as in struct call; it is copied. */

@@ -149,6 +149,7 @@ void txn_set_contends(struct txn *t)
 void txn_set_yields(struct txn *t, unsigned db)
 {
     t->yields = UINT64_C(1) << db;
+    t->yield_due_us = front_now_us(t->front) + timing_command_us(t->front->node);
 }
 
 uint16_t txn_partition(const struct txn *t)

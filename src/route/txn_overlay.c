@@ -384,8 +384,21 @@ static const char *below_key(struct overlay_rows *rows, unsigned db, struct slic
            "is not";
 }
 
+/* A transaction can't lock absent names. After a miss, the script may have come here by a guess. */
+static int below_list(struct overlay_rows *rows, const struct key_query *query,
+                      struct key_page *ret_page)
+{
+    overlay_of(rows)->lists |= !rows->missed;
+    return ST_DENIED;
+}
+
 static const struct overlay_below known_rows = {
-    .read = below_read, .read_node = below_read_node, .reach = below_reach, .key = below_key};
+    .read = below_read,
+    .read_node = below_read_node,
+    .reach = below_reach,
+    .key = below_key,
+    .list = below_list,
+};
 
 /* --- a run --- */
 

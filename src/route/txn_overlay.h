@@ -64,6 +64,7 @@ struct txn_overlay {
     unsigned requests;                /* that run; a run may lower it, and so may the owner */
 
     bool moves_only; /* a disk is full: a request that adds data is refused (reserve.h) */
+    bool lists;      /* a script was refused KEYS or SCAN */
 
     /* Of the last run. */
     struct overlay *writes;

@@ -51,7 +51,8 @@ struct txn {
     bool uncertain; /* a COMMIT may have been applied */
     bool recalled;  /* its number was looked up where earlier layouts kept it (recall.h) */
     bool apart, contends, rehomed;
-    uint64_t yields; /* txn_set_yields(): the database's bit, until the first run is over */
+    uint64_t yields;       /* txn_set_yields(): the database's bit, while it may yield */
+    uint64_t yield_due_us; /* the deadline of the request that would replace it */
     struct route *route;
     unsigned rests; /* that it has waited for: eval_wake_us() */
     struct env_timer timer;

@@ -25,7 +25,7 @@ struct overlay_below {
     /* Builds a key. Returns NULL, or the error text if the database can't be used. */
     const char *(*key)(struct overlay_rows *rows, unsigned db, struct slice bytes,
                        struct key *ret_key);
-    /* key_lists_get() for a home; ST_AGAIN sets `missed`. Only a lane has it. */
+    /* key_lists_get() for a home; ST_AGAIN sets `missed`. ST_DENIED outside a lane. */
     int (*list)(struct overlay_rows *rows, const struct key_query *query,
                 struct key_page *ret_page);
     /* Like read(), for a key of a list. The record may have expired. */

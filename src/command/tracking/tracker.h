@@ -71,3 +71,5 @@ void tracker_admit_inner(struct session *s, const struct call *inner, bool local
 void tracker_write_uncertain(struct session *s);
 /* A script of the client `reader` has read the keys of `c`. `missed`: it will run again. */
 void tracker_script_read(uint64_t reader, const struct call *c, bool missed);
+/* Invalidates all keys, after the replies to the client's commands that are under way. */
+void tracker_invalidate_all(struct tracker *t);

@@ -75,8 +75,7 @@ static inline uint64_t tracker_writer(const struct tracker *t)
 /* --- tracker_output.c --- */
 
 void tracker_invalidate(struct tracker *t, struct slice key);
-void tracker_invalidate_all(struct tracker *t);
-void tracker_queue_all(struct tracker *t); /* the same for a receiver, without holding it */
+void tracker_queue_all(struct tracker *t); /* tells a receiver to drop all keys, at once */
 void tracker_take_mail(struct tracking *g, const struct mail *mail);
 void tracker_release(struct tracker *t); /* passes on what is held, due or not */
 /* Passes on and writes what is due. Returns true if it should be called again very soon. */
