@@ -34,10 +34,9 @@ static void resize(const struct server *server, const struct settings *s,
     if (s->maxmemory == 0 || s->table_memory != 0 || s->cache_memory != 0)
         return;
     engine_pool(e);
-    uint64_t spare = server->shared.node->large.memory_bytes / CLUSTER_RESERVE_PART;
+    unsigned part = CLUSTER_RESERVE_PART + (sizes->shards > 1); /* their heaps need some of it */
+    uint64_t spare = server->shared.node->large.memory_bytes / part;
     spare = spare < CLUSTER_RESERVE_BYTES ? spare : CLUSTER_RESERVE_BYTES;
-    if (sizes->shards > 1) /* their buffers and heaps use some of it */
-        spare = spare * 2 / 3;
     bool has_spare = datadir_cluster(&server->dir) == 0 && sizes->maxmemory_needed == 0;
     engine_pool_extend(e, has_spare ? spare / sizes->shards : 0);
 }
