@@ -327,7 +327,7 @@ static void print_notes(const struct move *m)
     if (mirror->inexact > 0 && !m->args->verify)
         fprintf(stderr,
                 "torc: %" PRIu64 " %s may have stored another result in Torc. Use --verify before "
-                                 "you start the writers.\n",
+                "you start the writers.\n",
                 COUNTED(mirror->inexact, "sort or search", "sorts or searches"));
     if (mirror->messages > 0)
         fprintf(stderr, "torc: published at the source, and not passed on: %" PRIu64 " %s.\n",
