@@ -17,7 +17,7 @@ int node_load_meta(struct node *node, struct slice stored)
     int st = node_libraries_load(node, &stored);
     if (st == 0)
         st = node_keyspaces_decode(node, stored, &k);
-    if (st < 0)
+    if (st != 0)
         return st;
     node_keyspaces_install(&node->keyspaces, &k);
     node_keyspaces_install(&node->keyspaces_durable, &k);
