@@ -190,7 +190,8 @@ def types(part: Result) -> Blocks:
 
 def trees(part: Result) -> Blocks:
     return [text(f"""The writes of the previous section run at depth 16, on one shard. Each load but the last has one key. Keys start
-                 empty, fields and members are drawn from {part['names']:,} names, and pops take what earlier rows have added."""),
+                 empty, fields and members are drawn from {part['names']:,} names, and a pop takes what the row above has added.
+                 The other rows each start new servers, whose data may fit in Torc's table without a flush: the next section includes flushes."""),
             *costs(part, first_to_others(part), "trees")]
 
 

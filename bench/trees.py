@@ -21,18 +21,17 @@ KVROCKS_FLAGS = "--rocksdb.block_cache_size", "64", "--rocksdb.write_buffer_size
 
 def writes(plan: Plan) -> Result:
     names, cases = plan.size(NAMES), list[Result]()
-    with running(Torc(plan.programs, "--shards", "1"), plan.others(*NO_REWRITE)) as servers:
-        def case(title: str, command: str, requests: int = names // 4, among: int = names) -> None:
-            whole = max(1, requests // (DEPTH * CLIENTS)) * DEPTH * CLIENTS
-            cases.append(datatypes.compare(plan, servers, title, command, DEPTH, whole, among))
-
-        for title, command in datatypes.WRITES.items():
-            case(title, command)
-        datatypes.check_length(servers, "list", 0)
-        case("ZPOPMIN", "ZPOPMIN zset", requests=names // 8)
-        if any(ask(server.ports[0], "ZCARD zset") == ["0"] for server in servers):
-            raise Failed("ZPOPMIN ran out of members")
-        case(f"LPUSH over {LISTS} lists", "LPUSH list:N VALUE", among=LISTS)
+    lists = f"LPUSH over {LISTS} lists"
+    commands = datatypes.WRITES | {"ZPOPMIN": "ZPOPMIN zset", lists: "LPUSH list:N VALUE"}
+    # Each group has its own servers, so that no load pays for flushing the keys of another.
+    for group in ["LPUSH", "RPOP"], ["XADD"], ["SADD"], ["HSET"], ["ZADD", "ZPOPMIN"], [lists]:
+        with running(Torc(plan.programs, "--shards", "1"), plan.others(*NO_REWRITE)) as servers:
+            for title in group:
+                requests = max(1, names // (8 if title == "ZPOPMIN" else 4) // (DEPTH * CLIENTS)) * DEPTH * CLIENTS
+                cases.append(datatypes.compare(plan, servers, title, commands[title], DEPTH, requests, LISTS if title == lists else names))
+            datatypes.check_length(servers, "list", 0)
+            if "ZPOPMIN" in group and any(ask(server.ports[0], "ZCARD zset") == ["0"] for server in servers):
+                raise Failed("ZPOPMIN ran out of members")
     return {"names": names, "cases": cases}
 
 
@@ -87,7 +86,7 @@ def beyond_memory(plan: Plan) -> Result:
             fill(plan, server, keys, f"--value-bytes {VALUE_BYTES}")
             ask(server.ports[0], flush)
             server.settle(limit_s=30, window_s=0.5)
-            bench(plan, server, f"get -P {DEPTH} --for {plan.time('8s')} {common}", may_stall=True)  # reads can start a compaction
+            bench(plan, server, f"get -P {DEPTH} --for {plan.time('15s')} {common}", may_stall=True)  # reads can start a compaction
             server.settle(limit_s=30, window_s=0.5)
             into_page_cache(tables(server))
         cases = [compare(plan, servers, "GET, page cache", f"get -P {DEPTH} --for {plan.time('3s')} {common}", plan.rounds())]
