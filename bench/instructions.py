@@ -9,6 +9,7 @@ import argparse
 import contextlib
 import glob
 import os
+import subprocess
 import sys
 
 from servers import Failed, Programs, Torc, output
@@ -54,12 +55,17 @@ def main() -> None:
     parser.add_argument("other_torcd", nargs="?")
     parser.add_argument("--requests", type=int, default=10_000, help="in each case (default: %(default)s)")
     parser.add_argument("--shards", type=int, default=1, help="of the first build; the other one has one")
+    parser.add_argument("--top", action="store_true", help="send TOP to the first build each second, as `torc top` does")
     args = parser.parse_args()
     with contextlib.ExitStack() as stack:
         nodes = [Counted(os.path.abspath(torcd), shards) for torcd, shards in ((args.torcd, args.shards), (args.other_torcd, 1)) if torcd]
         for node in nodes:
             stack.enter_context(node)
             node.load("set", 1, 16, 20_000)  # writes all keys
+        if args.top:
+            viewer = subprocess.Popen(["redis-cli", "-p", str(nodes[0].ports[0]), "-r", "-1", "-i", "1", "top"], stdout=subprocess.DEVNULL)
+            stack.enter_context(viewer)
+            stack.callback(viewer.terminate)
         for command in "set", "get", "incr", "mset":
             for clients, depth in CASES:
                 first, *other = (node.count(command, clients, depth, args.requests) for node in nodes)

@@ -328,6 +328,20 @@ bool rights_shows_key(const struct user *u, const struct command *cmd, struct sl
     return false;
 }
 
+bool rights_shows_prefix(const struct user *u, const struct command *cmd, struct slice prefix)
+{
+    for (const struct user_part *part = u->parts; part < u->parts + u->part_count; part++) {
+        bool reads = part->all_keys;
+        for (unsigned i = 0; i < part->keys.count; i++) {
+            const struct user_item *item = &part->keys.at[i];
+            reads |= item->begins && (item->access & COMMAND_READS) && item_takes(item, prefix);
+        }
+        if (reads && part_command(part, cmd))
+            return true;
+    }
+    return false;
+}
+
 bool rights_channel(const struct user *u, struct slice name, bool pattern)
 {
     for (unsigned i = 0; i < u->part_count; i++)

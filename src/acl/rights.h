@@ -34,6 +34,8 @@ bool rights_by_name(const struct user *u, const struct command *cmd, const struc
 
 /* For a command that filters its reply: whether one rule set allows it and may read the key. */
 bool rights_shows_key(const struct user *u, const struct command *cmd, struct slice key);
+/* The same for all keys that begin with `prefix`. */
+bool rights_shows_prefix(const struct user *u, const struct command *cmd, struct slice prefix);
 /* Whether a rule set allows reading the key, and some command that reads or subscribes. */
 bool rights_reads_key(const struct user *u, struct slice key);
 /* Whether the user may subscribe to a channel or pattern. A pattern must equal one of the

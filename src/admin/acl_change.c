@@ -280,27 +280,29 @@ static bool all_can_read(struct call *c, const struct cluster_view *view, struct
     return true;
 }
 
-/* Builds without WIRE_FEATURE_REDIS_74 can't parse a rule that names one of these commands. */
-static bool rules_name_recent(struct slice rules)
-{
-    static const char *const recent[] = {"delifeq",           "msetex",      "hgetdel", "hpurge",
-                                         "cluster|myshardid", "cluster|show"};
-    for (size_t i = 0; i < ARRAY_SIZE(recent); i++)
-        if (rules_name(rules, recent[i]))
-            return true;
-    return false;
-}
-
 /* Returns false if it has proposed a feature that the rules need; the command then runs again. */
 static bool is_prepared_for(struct call *c, const struct cluster_view *view, struct slice rules)
 {
-    const struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                            .feature = {.feature = WIRE_FEATURE_REDIS_74}};
-    if ((cluster_state_features(view->state) >> WIRE_FEATURE_REDIS_74 & 1) ||
-        !rules_name_recent(rules))
-        return true;
-    cluster_change_judged(c, &command, on_prepared);
-    return false;
+    static const struct { /* builds without the feature can't parse a rule that names the command */
+        const char *command;
+        uint8_t feature;
+    } recent[] = {{"delifeq", WIRE_FEATURE_REDIS_74},
+                  {"msetex", WIRE_FEATURE_REDIS_74},
+                  {"hgetdel", WIRE_FEATURE_REDIS_74},
+                  {"hpurge", WIRE_FEATURE_REDIS_74},
+                  {"cluster|myshardid", WIRE_FEATURE_REDIS_74},
+                  {"cluster|show", WIRE_FEATURE_REDIS_74},
+                  {"top", WIRE_FEATURE_TOP}};
+    for (size_t i = 0; i < ARRAY_SIZE(recent); i++) {
+        if ((cluster_state_features(view->state) >> recent[i].feature & 1) ||
+            !rules_name(rules, recent[i].command))
+            continue;
+        const struct cluster_command command = {.code = CLUSTER_FEATURE,
+                                                .feature = {.feature = recent[i].feature}};
+        cluster_change_judged(c, &command, on_prepared);
+        return false;
+    }
+    return true;
 }
 
 static void set_in_cluster(struct call *c, const struct user *u, cluster_then_fn *then)

@@ -1,4 +1,5 @@
-/* For commands on clients and subscribers that cover all nodes with `redis-mode standalone`.
+/* For commands on clients and subscribers that cover all nodes with `redis-mode standalone`, and
+ * for TOP, which always does.
  *
  * The handler runs on each node, on the others without a session (route/census.h). Each run ends
  * with an error or a "part": bytes that stay readable when parts are concatenated. The client's
@@ -12,7 +13,7 @@
 static inline bool all_nodes_asks(const struct call *c)
 {
     return c->session != NULL && c->front->clustered && !c->in_exec && !c->in_script &&
-           settings_one_redis(call_settings(c));
+           (settings_one_redis(call_settings(c)) || c->command->does == DO_top);
 }
 
 /* Whether the handler runs for another node's client. */

@@ -96,6 +96,7 @@ struct command {
     uint8_t name_len;
     bool is_sub;
     bool disabled; /* by command_disable() */
+    bool screened; /* admit_command() may refuse it, even to a user with all rights */
     uint16_t id;
     const char *access; /* of keys, as key specs say it: "RO ACCESS"; one a spec, | between */
     const char *since, *complexity, *summary, *syntax;

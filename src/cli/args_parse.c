@@ -593,7 +593,7 @@ void args_print_help(FILE *to)
     options_print(to, OPTIONS_FILES);
     fputs("\nOptions of watch, in a keyspace with a HISTORY:\n", to);
     options_print(to, OPTIONS_WATCH);
-    fputs("\nOptions of status, ring, cluster and etcd init:\n", to);
+    fputs("\nOptions of status, top, ring, cluster and etcd init:\n", to);
     options_print(to, OPTIONS_CLUSTER);
     fputs("\nOptions of bench:\n", to);
     options_print(to, OPTIONS_BENCH);

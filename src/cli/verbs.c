@@ -10,6 +10,7 @@
 #include "bench/bench.h"
 #include "cli/cluster_run.h"
 #include "cli/etcd_init.h"
+#include "cli/top.h"
 #include "cli/watch.h"
 #include "transfer/export.h"
 #include "transfer/import.h"
@@ -98,6 +99,8 @@ int verbs_run(const struct args *args, struct client *client)
         return cluster_run(args, client);
     case ARGS_ETCD:
         return etcd_init_run(args, client);
+    case ARGS_TOP:
+        return top_run(args, client);
     default:
         CHECK(false);
         return CLI_ERROR;

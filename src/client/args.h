@@ -27,6 +27,7 @@ enum args_action {
     ARGS_BACKUP,  /* backup/backup.h */
     ARGS_CLUSTER, /* status, ring, and some of cluster: cli/cluster_run.h */
     ARGS_ETCD,    /* cli/etcd_init.h */
+    ARGS_TOP,     /* cli/top.h */
     ARGS_HELP,
     ARGS_VERSION,
 };

@@ -17,6 +17,7 @@
 #include "command/gather.h"
 #include "command/sentinel.h"
 #include "command/stats/monitor.h"
+#include "command/stats/top_sampler.h"
 #include "command/tracking/tracker.h"
 #include "command/unconfirmed.h"
 #include "types/dump.h"
@@ -150,6 +151,14 @@ static bool selects_by_name(const struct session *s, const struct call *c)
            db_by_argument(s->shard, c->argv[1]) < 0 && db_by_name(s->shard, c->argv[1]) >= 0;
 }
 
+/* `redis-cli --hotkeys` sends OBJECT FREQ right after SCAN, and prints the error. Only that one
+ * gets a hint, since programs may compare the text with that of Redis. */
+static bool seeks_hot_keys(const struct session *s, const struct command *cmd)
+{
+    return cmd->does == DO_object_freq && s->gather == NULL && s->multi == NULL &&
+           s->last_command != NULL && s->last_command->does == DO_scan;
+}
+
 enum verdict admit_command(struct session *s, struct request *q, struct call *c)
 {
     const struct command *cmd = q->command;
@@ -227,6 +236,12 @@ enum verdict admit_command(struct session *s, struct request *q, struct call *c)
         return VERDICT_PARKED;
     if (monitor_is_on(s->front))
         monitor_request(s, q, c);
+    if (unlikely(q->weight != 0))
+        top_count(s, q, c);
+    if (unlikely(seeks_hot_keys(s, cmd))) {
+        reply_error(c, "%s (`torc top` shows the hottest keys)", call_frequency_error(c));
+        return VERDICT_DONE;
+    }
     return VERDICT_RUN;
 }
 

@@ -27,6 +27,7 @@
 #include "command/relay_ops.h"
 #include "command/stats/limit_errors.h"
 #include "command/stats/monitor.h"
+#include "command/stats/top_sampler.h"
 #include "node/shard_loan.h"
 
 #define KEYS_KEEP 4096 /* front->keys grown beyond this is given back */
@@ -331,7 +332,7 @@ static void fetch_failed(struct session *s, struct call *c, uint64_t output_star
 static bool may_ask_nodes(const struct command *cmd)
 {
     return cmd->group == GROUP_SCRIPTING || cmd->does == DO_client_list ||
-           cmd->does == DO_client_kill || cmd->does == DO_client_unblock;
+           cmd->does == DO_client_kill || cmd->does == DO_client_unblock || cmd->does == DO_top;
 }
 
 /* Runs the handler with the shards at hand. false: parked. */
@@ -479,7 +480,7 @@ static bool execute(struct session *s, struct request *q, bool loading)
     deferred_before(&c);
     uint64_t output_start = s->reply.written;
     const struct command *cmd = q->command;
-    if (cmd == NULL || !command_arity_ok(cmd, c.argc) || cmd->does == DO_none || !s->unrestricted ||
+    if (q->screened || !command_arity_ok(cmd, c.argc) || cmd->screened || !s->unrestricted ||
         s->multi != NULL || s->subscribed || s->abandoned || s->front->pause_until_us != 0 ||
         loading || monitor_is_on(s->front) || s->front->trust == CLUSTER_STARTING) {
         if (!may_run(s, &c, output_start, admit_command(s, q, &c), &over)) {
@@ -559,6 +560,7 @@ static void take_level(struct session *s, struct request *q)
     q->args.first += 2;
     q->args.argc -= 2;
     q->command = resolve(s, argv + 2, (int)q->args.argc);
+    q->screened = q->command == NULL;
 }
 
 static void take_batch(struct session *s, int64_t commands_max)
@@ -578,8 +580,11 @@ static void take_batch(struct session *s, int64_t commands_max)
         q->command = q->args.argc > 0 ? resolve(s, argv, (int)q->args.argc) : NULL;
         q->key_first = q->key_count = 0;
         q->level = CLUSTER_LEVEL_DEFAULT;
-        q->noted = q->inner_noted = q->shown = q->begun = false;
-        if (unlikely(q->command != NULL && q->command->does == DO_at))
+        q->noted = q->inner_noted = q->shown = q->begun = q->screened = q->keys_fit = false;
+        q->weight = 0;
+        if (unlikely(q->command == NULL))
+            q->screened = true;
+        else if (unlikely(q->command->does == DO_at))
             take_level(s, q);
         s->batch_len++;
     }
@@ -651,6 +656,8 @@ static enum session_state run_commands(struct session *s)
             take_batch(s, budget);
             if (s->batch_len == 0)
                 return input_needed(s);
+            if (unlikely(f->top != NULL))
+                top_pick(s);
         }
         while (s->batch_at < s->batch_len && budget > 0) {
             if (unlikely(output_exceeded(s, &look_bytes)))

@@ -18,6 +18,7 @@
 #include "command/stats/limit_errors.h"
 #include "command/stats/monitor.h"
 #include "command/stats/slowlog.h"
+#include "command/stats/top_sampler.h"
 #include "command/tracking/tracking.h"
 #include "command/upkeep/sweep.h"
 
@@ -195,6 +196,7 @@ void front_free(struct front *f)
         f->shard->env->ops->timer_cancel(f->shard->env, &f->timer);
     watch_front_free(f);
     slowlog_destroy(f->slowlog);
+    top_stop(f);
     scan_cursors_destroy(f->scans);
     auth_front_free(f);
     permit_front_free(f);

@@ -123,6 +123,7 @@ struct front {
     struct error_counts errors;
     struct timing timing;
     struct slowlog *slowlog;        /* owned by slowlog.c */
+    struct top_sampler *top;        /* NULL unless TOP was sent lately */
     struct scan_cursors *scans;     /* owned by scan.c */
     struct pubsub *pubsub;          /* pubsub.h */
     struct tracking *tracking;      /* tracking.h */

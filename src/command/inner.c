@@ -12,6 +12,7 @@
 #include "command/atomic/multi.h"
 #include "command/blocking/blocking.h"
 #include "command/dispatch.h"
+#include "command/stats/top_sampler.h"
 #include "command/tracking/tracker.h"
 #include "machine/machine.h"
 
@@ -29,6 +30,7 @@ bool inner_command(struct session *s, struct call *c, int from, uint32_t flags,
                    struct call *ret_inner)
 {
     struct front *f = s->front;
+    struct request *q = &s->batch[s->batch_at];
     struct call inner = *c;
     int first;
     inner.argv = c->argv + from;
@@ -60,7 +62,6 @@ bool inner_command(struct session *s, struct call *c, int from, uint32_t flags,
             reply_error(c, "%s", error);
             return false;
         }
-        struct request *q = &s->batch[s->batch_at];
         if (!q->inner_noted && !audit_command(s, inner.command, inner.argv, inner.argc)) {
             reply_error(c, AUDIT_REFUSED_TEXT);
             return false;
@@ -83,6 +84,8 @@ bool inner_command(struct session *s, struct call *c, int from, uint32_t flags,
     }
     if (unlikely(s->tracker != NULL))
         tracker_admit_inner(s, &inner, c->command->does == DO_at);
+    if (unlikely(q->weight != 0))
+        top_count(s, q, &inner);
     *ret_inner = inner;
     return true;
 }

@@ -44,8 +44,10 @@ struct request { /* a command taken from the parser */
     /* The command, or the one it wraps, is already in the audit log. A rerun must not log it
      * again. */
     bool noted, inner_noted;
-    bool shown; /* already sent to monitors */
-    bool begun; /* tracker_begin() has seen it */
+    bool shown;     /* already sent to monitors */
+    bool begun;     /* tracker_begin() has seen it */
+    bool screened;  /* it needs admit_command(): it is unknown, or has a weight */
+    uint8_t weight; /* how many requests it stands for as a sample (top_sampler.h); 0: none */
 };
 
 struct session_gate {

@@ -449,13 +449,6 @@ void cmd_object_idletime(struct call *c)
 void cmd_object_freq(struct call *c)
 {
     struct record r;
-    if (!object_read(c, &r))
-        return;
-    int policy = call_settings(c)->maxmemory_policy;
-    if (policy == POLICY_ALLKEYS_LFU || policy == POLICY_VOLATILE_LFU)
-        reply_error(c, "ERR Torc's LFU policies keep no access frequency that could be shown");
-    else
-        reply_error(c, "ERR An LFU maxmemory policy is not selected, access frequency not tracked. "
-                       "Please note that when switching between policies at runtime LRU and LFU "
-                       "data will take some time to adjust.");
+    if (object_read(c, &r))
+        reply_error(c, "%s", call_frequency_error(c));
 }

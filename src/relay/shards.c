@@ -81,6 +81,7 @@ struct shards {
     uint32_t space;        /* as the session's */
     uint64_t keys_version; /* of the keyspace map that chose the parts' shards */
     uint64_t client_id;
+    char peer[SESSION_ADDRESS_BYTES];
     struct caller *caller; /* a copy of the session's, for scripts */
     unsigned left;         /* parts under way */
     struct part *parts[NODE_SHARDS_MAX];
@@ -127,6 +128,7 @@ static struct shards *shards_of(struct session *s, const struct call *c)
     w->space = s->space;
     w->keys_version = s->front->keys_version;
     w->client_id = s->id;
+    memcpy(w->peer, s->peer, sizeof(w->peer));
     w->caller = caller_copy(c->caller);
     gather_begin(&w->gather, &shards_ops, s);
     return w;
@@ -499,6 +501,7 @@ static void part_run(struct part *part, struct front *f)
     f->settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
     struct item *items = (struct item *)part->items.data;
     enum item_result result = ITEM_DONE;
+    f->timing.peer = part->of->peer;
     shard_defer_begin(f->shard);
     while (part->ran < item_count(part) && result != ITEM_WAITS && part_has_room(part)) {
         result = item_run(part, &items[part->ran], f);
@@ -506,6 +509,7 @@ static void part_run(struct part *part, struct front *f)
     }
     shard_defer_end(f->shard);
     timing_end(f);
+    f->timing.peer = NULL;
     if (result == ITEM_WAITS)
         return;
     part->task.run = part_back;

@@ -141,6 +141,11 @@ void census_command(struct call *c, struct slice part, uint64_t client, census_t
 {
     static const struct survey_ops ops = {
         .feature = WIRE_FEATURE_CENSUS, .take = take_part, .done = finish};
+    static const struct survey_ops top_ops = {.feature = WIRE_FEATURE_TOP,
+                                              .mute = SURVEY_MUTE_TELL,
+                                              .impatient = true,
+                                              .take = take_part,
+                                              .done = finish};
     BUFFER_AUTO struct buffer items = {0};
     for (int i = 0; i < c->argc; i++) {
         if (items.len + 4 + call_arg(c, i).len > CENSUS_COMMAND_BYTES_MAX) {
@@ -150,7 +155,7 @@ void census_command(struct call *c, struct slice part, uint64_t client, census_t
         }
         buffer_append_sized(&items, call_arg(c, i));
     }
-    struct census *x = census_create(c, &ops, 0, then);
+    struct census *x = census_create(c, c->command->does == DO_top ? &top_ops : &ops, 0, then);
     x->survey.client = client;
     buffer_append_slice(&x->parts, part);
     begin(x, CENSUS_COMMAND, buffer_slice(&items));

@@ -1,8 +1,8 @@
 /* Questions about the clients and subscribers of the other nodes, each a survey (route/survey.h).
  *
  * PUBSUB NUMSUB always sums all nodes, because programs use it to count their peers. The other
- * questions serve `redis-mode standalone`, and need WIRE_FEATURE_CENSUS. Rights are checked at the
- * client's node only. census.c asks, and census_serve.c answers.
+ * questions serve `redis-mode standalone`, and need WIRE_FEATURE_CENSUS; TOP needs its own feature.
+ * Rights are checked at the client's node only. census.c asks, and census_serve.c answers.
  *
  * Question and answer are bodies of the message `publish`, with their own format numbers:
  *

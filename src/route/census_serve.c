@@ -90,7 +90,7 @@ static bool has_parts(enum command_does does)
 {
     return does == DO_client_list || does == DO_client_kill || does == DO_client_unblock ||
            does == DO_pubsub_channels || does == DO_pubsub_shardchannels ||
-           does == DO_pubsub_numpat;
+           does == DO_pubsub_numpat || does == DO_top;
 }
 
 static void serve_command(const struct asker *asker, struct slice items)

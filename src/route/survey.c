@@ -121,7 +121,8 @@ bool survey_wait(struct survey *v)
         return false;
     }
     uint64_t now_us = front_now_us(f);
-    v->due_us = now_us + timing_wait_us(f->node, SURVEY_WAIT_US);
+    v->due_us =
+        now_us + (v->ops->impatient ? SURVEY_WAIT_US : timing_wait_us(f->node, SURVEY_WAIT_US));
     map64_put(f->reach->surveys, v->id, v);
     f->shard->env->ops->timer(f->shard->env, &v->timer, now_us + CHECK_US);
     return true;

@@ -32,6 +32,7 @@ struct survey;
 struct survey_ops {
     enum wire_feature feature; /* members that lack it are not asked */
     enum survey_mute mute;
+    bool impatient; /* the wait does not grow with election-timeout */
     /* Gets each member's answer at most once. Returns true if no more answers are needed. */
     bool (*take)(struct survey *v, struct slice answer);
     void (*done)(struct survey *v); /* the survey is stopped, and may be freed */

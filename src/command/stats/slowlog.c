@@ -122,7 +122,7 @@ void slowlog_add(struct front *f, const struct timing_item *what, const struct s
         .took_us = took_us,
         .argv = redacted ? argv : what->argv,
         .argc = what->argc,
-        .peer = s == NULL ? NULL : s->peer,
+        .peer = s == NULL ? f->timing.peer : s->peer,
         .name = s == NULL ? NULL : s->name,
     };
     slowlog_push(f->slowlog, &entry, (unsigned)f->settings->slowlog_max_len);

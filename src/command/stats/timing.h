@@ -41,6 +41,7 @@ struct timing { /* a front's run at hand */
     uint64_t start_us;
     unsigned count;
     const struct session *session;
+    const char *peer; /* while commands of another shard's client run: its address; else NULL */
     struct timing_item items[TIMING_RUN_MAX];
 };
 
