@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "client/interrupt.h"
 #include "client/keyspaces.h"
+#include "client/quote.h"
 
 #define NUMBER_BYTES 24
 #define WORDS_MAX    16
@@ -202,10 +203,11 @@ int backup_keyspace_set_number(struct client *client, const char *name, unsigned
     if (st < 0)
         return st;
     if (client_error_is(&reply, "ERR"))
-        fprintf(stderr,
-                "torc: WARNING: keyspace %s has DB %u in the backup, but gets no number here, so "
-                "clients of database %u don't reach it: %.*s\n",
-                name, number, number, (int)reply.len, (const char *)reply.data);
+        quote_fprintf(
+            stderr,
+            "torc: WARNING: keyspace %s has DB %u in the backup, but gets no number here, so "
+            "clients of database %u don't reach it: %.*s\n",
+            name, number, number, (int)reply.len, (const char *)reply.data);
     else if (reply.type == RESP_REPLY_ERROR)
         st = failure_set(failure, ST_DENIED,
                          "no key was restored: keyspace %s can't get DB %u: %.*s%s", name, number,

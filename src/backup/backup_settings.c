@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "base/number.h"
+#include "client/quote.h"
 #include "wire/version.h"
 
 #define ELECTION_DEFAULT_MS 300 /* TIMING_ELECTION_MS of the server */
@@ -31,8 +32,8 @@ static int tell_one(struct client *client, const struct backup_target *t,
     bool known = now.type != RESP_REPLY_ERROR && now.data != NULL;
     bool same = known && slice_equal(resp_reply_text(&now), slice_str(s->value));
     if (!same)
-        fprintf(out, "setting %s: \"%s\" from the backup, in place of \"%s\"\n", s->name, s->value,
-                known ? (const char *)now.data : "?");
+        quote_fprintf(out, "setting %s: \"%s\" from the backup, in place of \"%s\"\n", s->name,
+                      s->value, known ? (const char *)now.data : "?");
     resp_reply_free(&now);
     int feature = feature_of(s);
     if (!same && feature >= 0 && !(t->features >> feature & 1))
@@ -52,8 +53,8 @@ int backup_settings_tell(struct client *client, const struct backup_target *t,
         if (t->clustered)
             st = tell_one(client, t, s, out, failure);
         else
-            fprintf(out, "setting %s: \"%s\" is left out, as the server is in no cluster\n",
-                    s->name, s->value);
+            quote_fprintf(out, "setting %s: \"%s\" is left out, as the server is in no cluster\n",
+                          s->name, s->value);
     }
     fflush(out);
     return st;
@@ -69,8 +70,8 @@ int backup_settings_put(struct client *client, const struct backup_target *t,
         st = client_call_words(client, failure, &reply, 4,
                                (const char *[]){"CLUSTER", "SET", s->name, s->value});
         if (client_error_is(&reply, "ERR") || client_error_is(&reply, "NOPERM"))
-            fprintf(stderr, "torc: WARNING: setting %s \"%s\" was not restored: %.*s\n", s->name,
-                    s->value, (int)reply.len, (const char *)reply.data);
+            quote_fprintf(stderr, "torc: WARNING: setting %s \"%s\" was not restored: %.*s\n",
+                          s->name, s->value, (int)reply.len, (const char *)reply.data);
         else if (reply.type == RESP_REPLY_ERROR)
             st = failure_set(failure, ST_DENIED, "CLUSTER SET %s: %.*s", s->name, (int)reply.len,
                              (const char *)reply.data);

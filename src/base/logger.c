@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/utf8.h"
 
 #define LOG_ELLIPSIS "...\n"
 
@@ -42,9 +43,11 @@ static void line_put_str(struct log_line *line, const char *text)
 
 static bool value_needs_quotes(const char *value, size_t len)
 {
-    for (size_t i = 0; i < len; i++)
-        if ((unsigned char)value[i] <= ' ' || value[i] == 0x7f || strchr("\"\\=", value[i]) != NULL)
+    for (size_t i = 0, n; i < len; i += n) {
+        n = utf8_printable_bytes(slice_make(value + i, len - i));
+        if (n == 0 || strchr(" \"\\=", value[i]) != NULL)
             return true;
+    }
     return len == 0;
 }
 
@@ -56,15 +59,16 @@ static void line_put_value(struct log_line *line, const char *value, size_t len)
         return;
     }
     line_put(line, '"');
-    for (size_t i = 0; i < len; i++) {
+    for (size_t i = 0, n; i<len; i += n> 0 ? n : 1) {
+        n = utf8_printable_bytes(slice_make(value + i, len - i));
         unsigned char c = (unsigned char)value[i];
         char escaped[8];
         if (c == '"' || c == '\\')
             snprintf(escaped, sizeof(escaped), "\\%c", c);
-        else if (c < ' ' || c == 0x7f)
+        else if (n == 0)
             snprintf(escaped, sizeof(escaped), "\\x%02x", c);
         else
-            snprintf(escaped, sizeof(escaped), "%c", c);
+            snprintf(escaped, sizeof(escaped), "%.*s", (int)n, value + i);
         line_put_str(line, escaped);
     }
     line_put(line, '"');
@@ -207,6 +211,8 @@ static size_t line_make(struct log_line *line, enum log_level level, const char 
     if (*format != '\0')
         line_put(line, ' ');
     line_put_fields(line, format, args);
+    if (line->truncated) /* not inside a character */
+        line->len = utf8_valid_bytes(slice_make(line->text, line->len));
     const char *tail = line->truncated ? LOG_ELLIPSIS : "\n";
     memcpy(line->text + line->len, tail, strlen(tail));
     return line->len + strlen(tail);

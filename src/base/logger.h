@@ -5,9 +5,9 @@
  *   log_event(LOG_NOTICE, "log_recovered", "segments=%d records=%" PRIu64 " path=%s", ...);
  *
  * A field starts in the format, as `key=`; what follows is its value, up to the next field or the
- * end. It is quoted when it is empty or holds a space, a quote, a backslash, = or a control byte
- * (as \xNN): no value can forge a field or a line. Conversions: d i u x c s p f g with - 0 width
- * .precision .* and the lengths hh h l ll z j; others abort.
+ * end. It is quoted when it is empty or holds a space, a quote, a backslash, = or a byte that is
+ * unsafe to display (base/utf8.h; as \xNN): no value can forge a field or a line. Conversions: d i
+ * u x c s p f g with - 0 width .precision .* and the lengths hh h l ll z j; others abort.
  *
  * A line goes in one piece to one sink, which the program sets at its start and tests replace.
  * Without a sink nothing is written: libraries do not print. log_event() may be called by any

@@ -47,3 +47,33 @@ bool utf8_may_go_on(struct slice rest)
 {
     return rest.len > 0 && announced(rest.data[0]) > rest.len && fits(rest.data, rest.len);
 }
+
+size_t utf8_decode(struct slice text, uint32_t *ret_code)
+{
+    size_t n = announced(text.data[0]);
+    if (n == 0 || n > text.len || !fits(text.data, n))
+        return 0;
+    *ret_code = text.data[0] & (0xffu >> n);
+    for (size_t i = 1; i < n; i++)
+        *ret_code = *ret_code << 6 | (text.data[i] & 0x3f);
+    return n;
+}
+
+size_t utf8_printable_bytes(struct slice text)
+{
+    uint32_t c = 0;
+    size_t n = utf8_decode(text, &c);
+    bool unsafe = c < 0x20 || (c >= 0x7f && c <= 0x9f) || (c >= 0x2028 && c <= 0x202e) ||
+                  (c >= 0x2066 && c <= 0x2069);
+    return unsafe ? 0 : n;
+}
+
+void utf8_append_printable(struct buffer *out, struct slice text)
+{
+    for (size_t at = 0, n; at < text.len; at += n) {
+        n = utf8_printable_bytes(slice_make(text.data + at, text.len - at));
+        buffer_append(out, text.data + at, n);
+        if (n == 0)
+            buffer_printf(out, "\\x%02x", text.data[at++]);
+    }
+}

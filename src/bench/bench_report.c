@@ -223,7 +223,7 @@ void bench_append_json(struct buffer *out, const struct bench_result *r)
         any_text(r->tally.error[0] != '\0' ? r->tally.error : r->failure), "all", operation(all),
         "operations", operations, "each_second", each);
     CHECK(page != NULL);
-    char *text = json_dumps(page, JSON_INDENT(2) | JSON_REAL_PRECISION(6));
+    char *text = json_dumps(page, JSON_INDENT(2) | JSON_ENSURE_ASCII | JSON_REAL_PRECISION(6));
     buffer_append_str(out, text);
     buffer_append_u8(out, '\n');
     free(text);

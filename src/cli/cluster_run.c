@@ -17,6 +17,7 @@
 #include "client/format.h"
 #include "client/interrupt.h"
 #include "client/layout.h"
+#include "client/quote.h"
 
 #define WATCH_EVERY_MS  1000
 #define JOIN_EVERY_MS   200
@@ -44,8 +45,8 @@ static bool ask(struct client *client, size_t argc, const char *const *words,
     if (ret_reply->type != RESP_REPLY_ERROR)
         return true;
     fflush(stdout);
-    fprintf(stderr, "torc: %.*s%s\n", (int)ret_reply->len, (char *)ret_reply->data,
-            client_advice(ret_reply));
+    quote_fprintf(stderr, "torc: %.*s%s\n", (int)ret_reply->len, (char *)ret_reply->data,
+                  client_advice(ret_reply));
     resp_reply_free(ret_reply);
     return false;
 }
@@ -465,8 +466,8 @@ static bool is_member(struct client *client, const char *address)
         const struct resp_reply *m = fields_item(&status, "members", i);
         found = is_same(address, fields_text(m, "peer_address"));
         if (found)
-            fprintf(stderr, "torc: %s is node %s, which is a member already\n", address,
-                    fields_text(m, "name"));
+            quote_fprintf(stderr, "torc: %s is node %s, which is a member already\n", address,
+                          fields_text(m, "name"));
     }
     resp_reply_free(&status);
     return found;

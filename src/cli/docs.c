@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "client/quote.h"
 
 #define TEXT_BYTES_MAX  400
@@ -40,8 +41,12 @@ static char *clean_text(const struct resp_reply *reply)
     size_t len = reply == NULL || reply->data == NULL ? 0 : reply->len;
     len = len > TEXT_BYTES_MAX ? TEXT_BYTES_MAX : len;
     char *text = mem_alloc(len + 1);
-    for (size_t i = 0; i < len; i++)
-        text[i] = reply->data[i] < 0x20 || reply->data[i] == 0x7f ? ' ' : (char)reply->data[i];
+    for (size_t i = 0, n; i < len; i += n) {
+        n = utf8_printable_bytes(slice_make(reply->data + i, len - i));
+        memcpy(text + i, reply->data + i, n);
+        if (n == 0)
+            text[i++] = ' ';
+    }
     text[len] = '\0';
     return text;
 }

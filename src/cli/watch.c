@@ -126,7 +126,7 @@ static int cursor_save(struct watch *w)
 static void warn(struct watch *w, const char *text)
 {
     if (!w->warned)
-        fprintf(stderr, "torc: trying again: %s\n", text);
+        quote_fprintf(stderr, "torc: trying again: %s\n", text);
     w->warned = true;
     client_disconnect(w->client); /* so that the retry can pick a healthy server */
     poll(NULL, 0, RETRY_MS);

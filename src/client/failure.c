@@ -13,7 +13,10 @@ int failure_set(struct failure *failure, int status, const char *format, ...)
     va_start(args, format);
     vsnprintf(text, sizeof(text), format, args);
     va_end(args);
-    memcpy(failure->text, text, sizeof(text));
+    BUFFER_AUTO struct buffer shown = {0};
+    quote_append_lines(&shown, slice_str(text));
+    buffer_append_u8(&shown, '\0');
+    snprintf(failure->text, sizeof(failure->text), "%s", (const char *)shown.data);
     failure->status = status;
     return status;
 }
@@ -31,10 +34,6 @@ const char *failure_full_stop(const struct failure *failure)
 
 void failure_print(const struct failure *failure)
 {
-    BUFFER_AUTO struct buffer text = {0};
-    buffer_append_str(&text, "torc: ");
-    quote_append_lines(&text, slice_str(failure->text));
-    buffer_append_u8(&text, '\n');
     fflush(stdout);
-    fwrite(text.data, 1, text.len, stderr);
+    quote_fprintf(stderr, "torc: %s\n", failure->text);
 }

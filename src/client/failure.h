@@ -14,7 +14,7 @@ enum cli_exit { /* documented in --help; scripts rely on them */
 
 struct failure {
     int status;
-    char text[640];
+    char text[640]; /* escaped for a terminal */
 };
 
 /* Both return `status`, so that `return failure_set(...)` reads well. */

@@ -1,5 +1,6 @@
 #include "client/quote.h"
 
+#include <stdarg.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -54,28 +55,38 @@ void quote_append_utf8(struct buffer *out, struct slice text)
     }
 }
 
-static void append_visible(struct buffer *out, struct slice text, bool lines)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        uint8_t c = text.data[i], next = i + 1 < text.len ? text.data[i + 1] : 0;
-        bool layout = c == '\t' || c == '\n' || (c == '\r' && next == '\n');
-        if (c == 0xc2 && next >= 0x80 && next <= 0x9f) { /* U+0080 to U+009F */
-            buffer_printf(out, "\\x%02x\\x%02x", c, next);
-            i++;
-        } else if ((c < 0x20 || c == 0x7f) && !(lines && layout)) {
-            buffer_printf(out, "\\x%02x", c);
-        } else {
-            buffer_append_u8(out, c);
-        }
-    }
-}
-
 void quote_append_line(struct buffer *out, struct slice text)
 {
-    append_visible(out, text, false);
+    utf8_append_printable(out, text);
 }
 
 void quote_append_lines(struct buffer *out, struct slice text)
 {
-    append_visible(out, text, true);
+    size_t from = 0;
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t c = text.data[i], next = i + 1 < text.len ? text.data[i + 1] : 0;
+        if (c == '\t' || c == '\n' || (c == '\r' && next == '\n')) {
+            utf8_append_printable(out, slice_make(text.data + from, i - from));
+            buffer_append_u8(out, c);
+            from = i + 1;
+        }
+    }
+    if (from < text.len)
+        utf8_append_printable(out, slice_make(text.data + from, text.len - from));
+}
+
+void quote_fprintf(FILE *to, const char *format, ...)
+{
+    BUFFER_AUTO struct buffer shown = {0};
+    char *text;
+    va_list args;
+    va_start(args, format);
+    int len = vasprintf(&text, format, args);
+    va_end(args);
+    if (len < 0)
+        return;
+    quote_append_lines(&shown, slice_make(text, (size_t)len));
+    free(text);
+    if (shown.len > 0)
+        fwrite(shown.data, 1, shown.len, to);
 }

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdio.h>
 
 #include "base/buffer.h"
 #include "base/slice.h"
@@ -30,7 +31,9 @@ void quote_append(struct buffer *out, struct slice bytes);
 /* Appends the text as valid UTF-8, which jansson asks for: each other byte as \xNN. */
 void quote_append_utf8(struct buffer *out, struct slice text);
 
-/* Append users' text for a terminal: control characters, which it would obey, become \xNN. The
+/* Append users' text for a terminal: what is unsafe to display (base/utf8.h) becomes \xNN. The
  * second keeps tabs and line ends. */
 void quote_append_line(struct buffer *out, struct slice text);
 void quote_append_lines(struct buffer *out, struct slice text);
+/* fprintf() through quote_append_lines(), for a message with text from a server or a file. */
+void quote_fprintf(FILE *to, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -11,6 +11,7 @@
 #include "client/fields.h"
 #include "client/now.h"
 #include "client/progress.h"
+#include "client/quote.h"
 #include "transfer/follow/held.h"
 #include "types/hyperloglog.h"
 
@@ -257,8 +258,8 @@ static int compare_libraries(struct comparison *c, struct failure *failure)
     const char *list[] = {"FUNCTION", "LIST", "WITHCODE"};
     int st = client_call_words(c->source.client, failure, &source, ARRAY_SIZE(list), list);
     if (source.type == RESP_REPLY_ERROR && !client_error_is(&source, "ERR unknown"))
-        fprintf(stderr, "torc: the source's libraries are not compared: %s\n",
-                (const char *)source.data);
+        quote_fprintf(stderr, "torc: the source's libraries are not compared: %s\n",
+                      (const char *)source.data);
     if (st == 0 && source.count > 0)
         st = client_call_words(c->target.client, failure, &target, ARRAY_SIZE(list), list);
     for (size_t i = 0; st == 0 && i < source.count; i++) {

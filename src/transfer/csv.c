@@ -322,9 +322,9 @@ static void append_object(const struct csv_columns *columns, const struct csv_ro
         if (name.len == 0 && text.len == 0)
             continue; /* a spreadsheet's line may end with separators */
         buffer_append_u8(out, any ? ',' : '{');
-        json_text_append_bytes(out, name);
+        json_text_append_data(out, name);
         buffer_append_u8(out, ':');
-        json_text_append_bytes(out, text);
+        json_text_append_data(out, text);
         any = true;
     }
     buffer_append_u8(out, '}');

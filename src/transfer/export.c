@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/json_text.h"
 #include "base/plural.h"
 #include "client/fields.h"
 #include "client/interrupt.h"
@@ -54,10 +55,12 @@ struct export
 
 static int write_out(struct export *ex, struct failure *failure)
 {
-    if (args_format_is_table(ex->format) && isatty(ex->fd)) { /* JSON has its own escapes */
+    if (args_format_is_table(ex->format) && isatty(ex->fd)) {
         BUFFER_AUTO struct buffer raw = ex->out;
         ex->out = (struct buffer){0};
         quote_append_lines(&ex->out, buffer_slice(&raw));
+    } else if (isatty(ex->fd)) {
+        json_text_make_printable(&ex->out, 0);
     }
     for (size_t at = 0; at < ex->out.len;) {
         ssize_t n = write(ex->fd, ex->out.data + at, ex->out.len - at);
@@ -106,7 +109,8 @@ static int begin_rdb(struct export *ex, struct client *client, struct failure *f
         return failure_set(failure, ST_INVALID, "RDB is binary: name a file, or pipe the output.");
     int st = client_call_words(client, failure, &dump, 2, (const char *[]){"FUNCTION", "DUMP"});
     if (dump.type == RESP_REPLY_ERROR && !client_error_is(&dump, "ERR unknown"))
-        fprintf(stderr, "torc: function libraries are left out: %s\n", (const char *)dump.data);
+        quote_fprintf(stderr, "torc: function libraries are left out: %s\n",
+                      (const char *)dump.data);
     bool has_any = dump.type == RESP_REPLY_STRING && dump.len > FUNCTION_DUMP_TAIL_BYTES;
     rdb_writer_begin(&ex->rdb,
                      slice_make(dump.data, has_any ? dump.len - FUNCTION_DUMP_TAIL_BYTES : 0));

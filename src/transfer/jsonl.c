@@ -24,7 +24,7 @@ static void append_field(struct buffer *out, const char *name, struct slice byte
     buffer_append_str(out, name);
     buffer_append_str(out, text ? "\":" : "_b64\":");
     if (text) {
-        json_text_append(out, bytes);
+        json_text_append_data(out, bytes);
     } else {
         buffer_append_u8(out, '"');
         base64_append(out, bytes);
@@ -40,7 +40,7 @@ static void append_part(struct buffer *out, const struct entry_view *entry)
     while (leaf_take_word(&rows, &row)) {
         buffer_append_str(out, form->words == 1 ? "" : "[");
         while (leaf_take_word(&row, &word)) {
-            json_text_append_bytes(out, word);
+            json_text_append_data(out, word);
             buffer_append_str(out, row.len > 0 ? "," : form->words == 1 ? "" : "]");
         }
         buffer_append_str(out, rows.len > 0 ? "," : "]");

@@ -8,6 +8,7 @@
 #include "client/interrupt.h"
 #include "client/options.h"
 #include "client/progress.h"
+#include "client/quote.h"
 #include "client/sink.h"
 #include "transfer/bulk.h"
 #include "transfer/dry_run.h"
@@ -43,9 +44,11 @@ static void on_stored(void *ctx, const struct sink_mark *mark)
 static void on_refused(void *ctx, const struct sink_mark *mark, struct slice error)
 {
     struct migration *m = ctx;
-    if (m->failed++ < SHOWN_ERRORS_MAX)
-        fprintf(stderr, "%skey %s: %.*s\n", m->progress.drawn_ms ? "\r\x1b[K" : "", mark->key,
-                (int)error.len, (const char *)error.data);
+    if (m->failed++ < SHOWN_ERRORS_MAX) {
+        fputs(m->progress.drawn_ms ? "\r\x1b[K" : "", stderr);
+        quote_fprintf(stderr, "key %s: %.*s\n", mark->key, (int)error.len,
+                      (const char *)error.data);
+    }
     if (m->failed == SHOWN_ERRORS_MAX + 1)
         fputs("... further errors are only counted.\n", stderr);
 }
@@ -56,8 +59,10 @@ static void on_skipped(void *ctx, struct slice key, const char *type)
     const char *erase = m->progress.drawn_ms ? "\r\x1b[K" : "";
     struct sink_mark mark;
     sink_mark_key(&mark, key);
-    if (m->skipped++ < SHOWN_SKIPPED_MAX)
-        fprintf(stderr, "%skey %s: skipped, because Torc has no type %s\n", erase, mark.key, type);
+    if (m->skipped++ < SHOWN_SKIPPED_MAX) {
+        fputs(erase, stderr);
+        quote_fprintf(stderr, "key %s: skipped, because Torc has no type %s\n", mark.key, type);
+    }
     if (m->skipped == SHOWN_SKIPPED_MAX + 1)
         fprintf(stderr, "%s... further skipped keys are only counted: SCAN with TYPE lists them.\n",
                 erase);

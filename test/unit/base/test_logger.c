@@ -93,6 +93,10 @@ static void test_values_are_quoted(void **state)
         {"back\\slash", "\"back\\\\slash\""},
         {"line\nbreak", "\"line\\x0abreak\""},
         {"\x1b[31m", "\"\\x1b[31m\""},
+        {"\xc2\x9bJ", "\"\\xc2\\x9bJ\""},
+        {"\x9bJ", "\"\\x9bJ\""},
+        {"\xc3\x9b\xe2\x80\xa8\xf0\x9f\x98\x80\xe2\x80",
+         "\"\xc3\x9b\\xe2\\x80\\xa8\xf0\x9f\x98\x80\\xe2\\x80\""},
         {"gr\xc3\xbc\xc3\x9f", "gr\xc3\xbc\xc3\x9f"},
     };
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
