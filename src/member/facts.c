@@ -162,6 +162,15 @@ bool member_runs_otherwise(const struct member_core *c, const struct peer *p, ui
            c->runs(c->ctx, p->m.id, p->m.nonce);
 }
 
+bool member_rival_is_copy(const struct member_core *c, struct peer *p, uint64_t nonce)
+{
+    if (p->rival_nonce != nonce) {
+        p->rival_nonce = nonce;
+        p->rival_us = member_now_us(c);
+    }
+    return member_now_us(c) - p->rival_us >= MEMBER_RUNS_LAG_US;
+}
+
 int member_fact_alive(struct member_core *c, const struct member_message_alive *a)
 {
     struct peer *p = member_peer_find(c, a->node);
@@ -172,7 +181,8 @@ int member_fact_alive(struct member_core *c, const struct member_message_alive *
     if ((a->boot == p->m.boot && a->nonce != p->m.nonce) ||
         (a->boot > p->m.boot && member_runs_otherwise(c, p, a->nonce))) {
         struct datagram_head head = {.from = a->node, .cluster = c->cluster};
-        member_refuse(c, MEMBER_REFUSED_DUPLICATE, false, &head, a->address);
+        if (a->boot == p->m.boot || member_rival_is_copy(c, p, a->nonce))
+            member_refuse(c, MEMBER_REFUSED_DUPLICATE, false, &head, a->address);
         return ST_EXISTS;
     }
     bool newer = a->boot > p->m.boot ||

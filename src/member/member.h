@@ -35,7 +35,8 @@
 #include "wire/datagram.h"
 #include "wire/member_message.h"
 
-#define MEMBER_SEEDS_MAX 16
+#define MEMBER_SEEDS_MAX   16
+#define MEMBER_RUNS_LAG_US 4000000 /* see member_start.runs */
 
 struct member_core;
 
@@ -88,8 +89,9 @@ struct member_start {
     const struct datagram_mac *mac; /* outlives the core */
     /* Whether the cluster removed this node for good; NULL: none was. */
     bool (*removed)(void *ctx, uint64_t node);
-    /* Whether that process of the node surely runs; NULL: nobody knows. While it does no later life
-     * of the node is believed: that is a copy. */
+    /* Whether that process of the node runs; NULL: nobody knows. While it does no later life of the
+     * node is believed. It may stay true for MEMBER_RUNS_LAG_US after the process has ended, so the
+     * later one is reported as a copy only after that time. */
     bool (*runs)(void *ctx, uint64_t node, uint64_t nonce);
     void *ctx;
 };

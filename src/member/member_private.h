@@ -37,16 +37,17 @@ struct member_timer { /* zeroed but for fire: unarmed */
 
 struct peer {
     struct member m;
-    uint64_t described;            /* incarnation that address, zone, metadata are of: below
-                                      m.incarnation when a suspicion came before them */
-    uint8_t *text;                 /* owned; m's slices point into it */
-    struct datagram_window window; /* of m.boot */
-    uint64_t life_stamp, life_us;  /* our clocks when we learned of m.boot */
-    bool knows_me;                 /* addressed us by our boot */
-    int64_t clock_ms;              /* its wall clock less our monotonic one */
-    uint64_t clock_us;             /* when that was measured */
-    uint64_t warned_us;            /* when we last told it that we hold it for suspect or dead */
-    struct member_timer timer;     /* SUSPECT: then dead; DEAD, LEFT: then forgotten */
+    uint64_t described;             /* incarnation that address, zone, metadata are of: below
+                                       m.incarnation when a suspicion came before them */
+    uint8_t *text;                  /* owned; m's slices point into it */
+    struct datagram_window window;  /* of m.boot */
+    uint64_t life_stamp, life_us;   /* our clocks when we learned of m.boot */
+    uint64_t rival_nonce, rival_us; /* a later process that is not believed yet, and since when */
+    bool knows_me;                  /* addressed us by our boot */
+    int64_t clock_ms;               /* its wall clock less our monotonic one */
+    uint64_t clock_us;              /* when that was measured */
+    uint64_t warned_us;             /* when we last told it that we hold it for suspect or dead */
+    struct member_timer timer;      /* SUSPECT: then dead; DEAD, LEFT: then forgotten */
 
     uint64_t suspected_us; /* SUSPECT: since when, and by whom */
     uint8_t confirmations, confirmations_wanted;
@@ -156,6 +157,8 @@ struct peer *member_peers_next(struct member_core *c); /* to probe; NULL: nobody
 int member_fact_alive(struct member_core *c, const struct member_message_alive *a);
 /* Another process of that member than the one with this nonce surely runs. */
 bool member_runs_otherwise(const struct member_core *c, const struct peer *p, uint64_t nonce);
+/* After member_runs_otherwise(): whether that has lasted too long for a restart. */
+bool member_rival_is_copy(const struct member_core *c, struct peer *p, uint64_t nonce);
 void member_fact_suspect(struct member_core *c, const struct member_message_suspect *s);
 /* synced: it came in a full sync, where the dead are only suspect. */
 void member_fact_dead(struct member_core *c, const struct member_message_dead *d,

@@ -185,7 +185,8 @@ static struct peer *introduce(struct member_core *c, const struct datagram *d)
     const struct datagram_head *head = &d->head;
     struct peer *p = member_peer_find(c, head->from);
     if (p != NULL && p->m.boot < head->boot && member_runs_otherwise(c, p, head->nonce)) {
-        member_refuse_sender(c, MEMBER_REFUSED_DUPLICATE, head, NULL);
+        if (member_rival_is_copy(c, p, head->nonce))
+            member_refuse_sender(c, MEMBER_REFUSED_DUPLICATE, head, NULL);
         return NULL;
     }
     if (p == NULL || p->m.boot < head->boot) {

@@ -344,6 +344,8 @@ static void *snapshot_body(void *argument)
         __atomic_store_n(&node->last_save_ms, os_wall_ms(), __ATOMIC_RELAXED);
         log_event(LOG_NOTICE, "snapshot", "path=%s ms=%" PRIu64, snapshot->path,
                   os_wall_ms() - begin_ms);
+    } else if (st == ST_CLOSED && atomic_load(&server->stop)) {
+        log_event(LOG_NOTICE, "snapshot_cancelled", "text=the server is stopping");
     } else {
         log_event(LOG_ERROR, "snapshot_failed", "error=%s", status_text(st));
     }

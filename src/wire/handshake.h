@@ -38,7 +38,7 @@
     X(VERSION, "version", "the versions of Torc are too far apart")                            \
     X(CLUSTER, "cluster", "belongs to another cluster")                                        \
     X(ITSELF, "itself", "the address leads back to the node itself")                           \
-    X(CLONE, "clone", "two nodes run under one node id: one is a copy of the other")           \
+    X(CLONE, "clone", "two processes connected under one node id: a restart, or a copy")       \
     X(DESTINATION, "destination", "another node than expected is at this address")             \
     X(SECRET, "secret", "the cluster secrets differ")                                          \
     X(BOOT, "boot", "a later incarnation of the node, or a copy of it, has connected already") \

@@ -475,7 +475,10 @@ static void test_clone_while_it_runs(void **state)
     copy.address = slice_str(rig.addresses[3]);
     assert_int_equal(member_create(&copy, &rig.cores[3]), 0);
     assert_int_equal(rig_join(&rig, 3, rig.addresses[1]), 0);
-    rig_run(&rig, 8000);
+    rig_run(&rig, 3000); /* so far it may be a restart, whose earlier links have not timed out */
+    assert_int_equal(rig.refused[1], 0);
+    assert_int_equal(rig.refused[3], 0);
+    rig_run(&rig, 5000);
     expect_refused(1, MEMBER_REFUSED_DUPLICATE, false);
     expect_refused(3, MEMBER_REFUSED_DUPLICATE, true);
     assert_int_equal(boot_of(1, 2), 1);
