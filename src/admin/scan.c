@@ -7,6 +7,9 @@
  * meanwhile, perhaps. In a cluster, SCAN walks a keyspace with a home in the order of keys, too.
  * For scripts see eval_keys.c.
  *
+ * KEYS and LIST first try to do with a small part of the node's memory. If that is too little, they
+ * measure the reply without keeping it, and gather it again only if it is within the limit.
+ *
  * SCAN ... VALUES bytes spares an export a disk read for each key: a string may come as an array of
  * key, value and expiry time. It is a hint, and the client reads what came as a bare key. */
 #include <stdlib.h>
@@ -31,6 +34,8 @@
 
 #define KEYS_BATCH_ROWS      4096
 #define KEYS_REPLY_BYTES_MAX (UINT64_C(256) << 20)
+#define KEYS_MEMORY_PART     16 /* of the node's memory, for a reply that was not measured */
+#define MEASURE_BATCH_BYTES  (UINT64_C(4) << 20)
 #define SCAN_ROWS_DEFAULT    10
 #define SCAN_ROWS_MAX        65536 /* of one call, whatever COUNT says */
 #define VALUES_SPAN_MAX      4 /* partitions at once: each gives its first value, however large */
@@ -38,6 +43,8 @@
 #define BULK_HEADER_MAX      32 /* $, a length and two line ends */
 #define ANY_TYPE             (-1)
 #define UNKNOWN_TYPE         256 /* no key has it */
+
+enum pass { PASS_GATHER, PASS_TRY, PASS_MEASURE };
 
 /* What a call has gathered so far: its c->state, one block that grows. `bytes` holds the keys as
  * they are replied, and behind them the key where the next batch goes on. */
@@ -47,6 +54,10 @@ struct gather {
     bool match;   /* against the pattern */
     bool driving; /* drive() is at it: it goes on, not the callback */
     bool arrived, finished;
+
+    enum pass pass;
+    uint64_t try_bytes, measured_bytes;
+    bool unmerged; /* PASS_MEASURE walks partition by partition */
 
     bool scan;          /* SCAN's, else all partitions merged */
     uint64_t rows_left; /* to look at */
@@ -157,14 +168,19 @@ static void gather_reply(struct call *c)
 static void on_rows(struct call *c, int st, const struct call_rows *rows);
 static void scan_reply(struct call *c);
 
-static bool has_home_cursors(const struct call *c)
+static bool has_home(const struct call *c)
 {
-    return c->front->clustered && c->front->homes[c->db] != SLOT_NO_HOME &&
-           (c->front->reach->features >> WIRE_FEATURE_HOME_SCANS & 1);
+    return c->front->clustered && c->front->homes[c->db] != SLOT_NO_HOME;
 }
 
-static struct call_scan next_batch(const struct gather *g, unsigned partitions)
+static bool has_home_cursors(const struct call *c)
 {
+    return has_home(c) && (c->front->reach->features >> WIRE_FEATURE_HOME_SCANS & 1);
+}
+
+static struct call_scan next_batch(const struct call *c, const struct gather *g)
+{
+    unsigned partitions = c->node->partitions;
     uint64_t rows = g->seek == 0     ? g->rows_left
                     : g->cursor != 0 ? g->rows_left + 1
                                      : KEYS_BATCH_ROWS;
@@ -183,6 +199,12 @@ static struct call_scan next_batch(const struct gather *g, unsigned partitions)
         scan.partition = (int)g->partition;
         scan.partitions = g->span < partitions - g->partition ? g->span : partitions - g->partition;
         scan.limit_bytes /= scan.partitions;
+    } else if (g->pass == PASS_TRY) {
+        scan.limit_bytes = g->try_bytes / c->node->shards;
+        scan.part_bytes = has_home(c) ? 0 : g->try_bytes / partitions;
+    } else if (g->pass == PASS_MEASURE) {
+        scan.partition = g->unmerged ? (int)g->partition : -1;
+        scan.limit_bytes = MEASURE_BATCH_BYTES;
     }
     return scan;
 }
@@ -197,15 +219,30 @@ static void drive(struct call *c)
         g->arrived = false;
         if (c->front->clustered) /* rows that other nodes send lack the expiry time */
             g->values_bytes = 0;
-        struct call_scan scan = next_batch(g, c->node->partitions);
+        struct call_scan scan = next_batch(c, g);
         call_scan(c, &scan, on_rows);
     } while (gather_of(c)->arrived && !gather_of(c)->finished);
     gather_of(c)->driving = false;
 }
 
+/* KEYS starts again at the first key. */
+static void begin_pass(struct call *c, enum pass pass)
+{
+    struct gather *g = gather_of(c);
+    g->pass = pass;
+    g->unmerged = pass == PASS_MEASURE && !has_home(c);
+    g->has_key = false;
+    g->measured_bytes = g->count = g->len = g->partition = g->span = 0;
+    g->batch_rows = KEYS_BATCH_ROWS;
+}
+
 /* Everything was gathered, or enough. */
 static void finish(struct call *c)
 {
+    if (gather_of(c)->pass == PASS_MEASURE) {
+        begin_pass(c, PASS_GATHER);
+        return;
+    }
     gather_of(c)->finished = true;
     gather_of(c)->scan ? scan_reply(c) : gather_reply(c);
 }
@@ -235,8 +272,8 @@ static bool advance(struct call *c, const struct call_rows *rows)
         return true;
     }
     g->partition = g->home ? c->node->partitions : rows->partition + 1;
-    g->span = rest ? 1 : next_span(g, rows->count);
-    return g->scan && g->partition < c->node->partitions;
+    g->span = rest || !g->scan ? 1 : next_span(g, rows->count);
+    return (g->scan || g->unmerged) && g->partition < c->node->partitions;
 }
 
 /* How many of the rows, from the first on, an earlier call has seen. */
@@ -281,6 +318,8 @@ static void on_rows(struct call *c, int st, const struct call_rows *rows)
         g->home = !g->home;
         g->has_key = false;
         g->seek = g->cursor = g->partition = 0;
+    } else if (st == ST_LIMIT && g->pass == PASS_TRY) {
+        begin_pass(c, PASS_MEASURE);
     } else if (st == ST_LIMIT && g->span > 1) {
         g->span = 1;
     } else if (st == ST_LIMIT && g->values_bytes != 0) {
@@ -293,9 +332,16 @@ static void on_rows(struct call *c, int st, const struct call_rows *rows)
     } else {
         struct call_rows taken = *rows;
         take_rows(c, &taken);
-        if (!gather_of(c)->scan && gather_of(c)->len > KEYS_REPLY_BYTES_MAX) {
-            gather_of(c)->finished = true;
+        g = gather_of(c);
+        if (g->pass == PASS_MEASURE) {
+            g->measured_bytes += g->len;
+            g->len = 0;
+        }
+        if (!g->scan && g->measured_bytes + g->len > KEYS_REPLY_BYTES_MAX) {
+            g->finished = true;
             reply_scan_error(c, ST_LIMIT);
+        } else if (g->pass == PASS_TRY && g->len > g->try_bytes && taken.more) {
+            begin_pass(c, PASS_MEASURE);
         } else if (!advance(c, &taken) || gather_of(c)->rows_left == 0) {
             finish(c);
         }
@@ -311,6 +357,10 @@ static void keys_by_pattern(struct call *c, struct slice pattern)
     struct gather *g = gather_begin(c);
     g->pattern = pattern;
     g->match = !glob_is_all(pattern);
+    uint64_t bytes =
+        __atomic_load_n(&c->node->large.memory_bytes, __ATOMIC_RELAXED) / KEYS_MEMORY_PART;
+    g->try_bytes = bytes < KEYS_REPLY_BYTES_MAX ? bytes : KEYS_REPLY_BYTES_MAX;
+    g->pass = bytes != 0 ? PASS_TRY : PASS_GATHER;
     drive(c);
 }
 
