@@ -311,7 +311,7 @@ static int may_grow(const struct call *c, enum reserve_need need, uint64_t bytes
 {
     if (likely(need == RESERVE_ADDS))
         return shard_may_grow(c->shard, bytes);
-    reserve_ask(c->node);
+    node_ask_reserve(c->node);
     return need == RESERVE_DELETES || node_has_reserve(c->node) ? 0
                                                                 : shard_may_grow(c->shard, bytes);
 }

@@ -62,13 +62,6 @@ enum reserve_need reserve_need(const struct reserve_weight *w)
     return moves ? RESERVE_MOVES : RESERVE_ADDS;
 }
 
-void reserve_ask(struct node *node)
-{
-    /* read first, to keep the cache line shared */
-    if (!__atomic_load_n(&node->freed, __ATOMIC_RELAXED))
-        __atomic_store_n(&node->freed, true, __ATOMIC_RELAXED);
-}
-
 void reserve_charge(struct node *node, const struct reserve_weight *w)
 {
     if (w->measures && reserve_need(w) != RESERVE_ADDS && node_has_reserve(node))

@@ -53,9 +53,6 @@ static inline enum reserve_need reserve_most(enum reserve_need a, enum reserve_n
 void reserve_weigh(struct reserve_weight *w, const struct command *cmd, const struct key *key,
                    const struct record *before, const struct record *after);
 enum reserve_need reserve_need(const struct reserve_weight *w);
-/* Signals that a delete or move was requested, so that server_room_tick() may release reserved
- * space. */
-void reserve_ask(struct node *node);
 /* Subtracts a move's growth from the disk's reserve, until server_room_tick() measures it again. */
 void reserve_charge(struct node *node, const struct reserve_weight *w);
 

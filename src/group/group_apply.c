@@ -292,6 +292,8 @@ void group_write(struct group_apply *apply, const struct key *key, const struct 
     CHECK(key->partition == g->partition);
     if (unlikely(record->flags & RECORD_TYPED))
         shard_upgrade_directory(g->shard);
+    if (record->flags & RECORD_TOMBSTONE)
+        node_ask_reserve(g->shard->node);
     struct record put = *record;
     put.actor = NODE_ACTOR_GROUP;
     put.counter = apply->index;

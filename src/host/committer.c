@@ -69,17 +69,24 @@ static bool shares_fit(const struct committer *c)
 }
 
 /* While a segment is lent to deletes, a new spare would take that space back from the flush that
- * frees the previous segment. So the log waits for that one until its own room runs low. */
+ * frees the previous segment. So the log waits for that one until its own room runs low,
+ * and even then while the flush is pending. */
 bool committer_spare_wanted(const struct committer *c)
 {
     if (c->oversize_bytes != 0)
         return true;
-    if (!log_needs_spare(c->log))
+    if (!log_needs_spare(c->log) || c->flush_first)
         return false;
     if (c->lean != LOG_LEAN_LAST || c->waiting > 0)
         return true;
     uint64_t record_bytes, need = room_needed(c, UINT_MAX, 0, &record_bytes);
     return log_room(c->log, record_bytes) < need + log_segment_bytes(c->log) / SEGMENT_PART;
+}
+
+void committer_lend(struct committer *c)
+{
+    uint64_t record_bytes, need = room_needed(c, UINT_MAX, 0, &record_bytes);
+    log_lend_spare(c->log, record_bytes, need);
 }
 
 /* --- what other threads may look at without the lock; called with it --- */
@@ -187,6 +194,7 @@ static bool append_wait(struct committer *c, uint64_t bytes)
 {
     struct timespec until = committer_after_ms(ROOM_WAIT_MS);
     while (log_status(c->log) == 0 && log_room(c->log, bytes) < bytes) {
+        c->flush_first = false; /* this append must not fail */
         oversize_ask(c, bytes, bytes);
         pthread_cond_signal(&c->keep_due);
         if (!spare_comes(c) || pthread_cond_timedwait(&c->room_made, &c->lock, &until) != 0)

@@ -88,6 +88,8 @@ int committer_read(struct committer *c, uint64_t lsn, struct buffer *scratch,
 void committer_truncate(struct committer *c, uint64_t lsn);
 /* While room is short: log_lean(). */
 void committer_lean(struct committer *c, enum log_lean lean);
+/* While set, the log makes no regular spare, because a flush needs the free space. */
+void committer_flush_first(struct committer *c, bool first);
 void committer_hold(struct committer *c);
 void committer_unhold(struct committer *c);
 

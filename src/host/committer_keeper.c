@@ -100,6 +100,8 @@ void *committer_keeper_body(void *argument)
         if ((c->truncate_lsn > log_start_lsn(c->log) || leaner) && c->holds == 0) {
             log_truncate(c->log, c->truncate_lsn);
             log_lean(c->log, c->lean);
+            if (leaner && c->lean == LOG_LEAN_LAST)
+                committer_lend(c);
             c->lean_told = c->lean;
             c->truncate_lsn = 0;
             committer_publish(c);
@@ -140,6 +142,15 @@ void committer_lean(struct committer *c, enum log_lean lean)
     if (lean > c->lean_told || lean < c->lean)
         pthread_cond_signal(&c->keep_due);
     c->lean = lean;
+    pthread_mutex_unlock(&c->lock);
+}
+
+void committer_flush_first(struct committer *c, bool first)
+{
+    pthread_mutex_lock(&c->lock);
+    if (c->flush_first && !first)
+        pthread_cond_signal(&c->keep_due);
+    c->flush_first = first;
     pthread_mutex_unlock(&c->lock);
 }
 

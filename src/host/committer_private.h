@@ -42,6 +42,7 @@ struct committer {
     unsigned reads[2], reads_now;
     unsigned holds;
     enum log_lean lean, lean_told; /* requested; last passed to log_lean() */
+    bool flush_first;              /* committer_flush_first() */
     uint64_t truncate_lsn;         /* a requested truncation that is still pending */
     uint64_t oversize_bytes;       /* size of a record that needs its own segment */
     struct committer_stats stats;
@@ -64,6 +65,9 @@ void *committer_keeper_body(void *argument);
 
 void committer_publish(struct committer *c); /* updates the atomic fields */
 bool committer_spare_wanted(const struct committer *c);
+/* Frees a spare for LOG_LEAN_LAST, also if the log has just used up the one that was kept for it.
+ */
+void committer_lend(struct committer *c);
 /* After an append: wakes the sync thread if it has to do the next sync. */
 void committer_sync_appended(struct committer *c);
 /* Syncs the whole log, after the threads have ended. */

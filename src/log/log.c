@@ -398,14 +398,28 @@ void log_lean(struct log *log, enum log_lean lean)
         dead_push(log, log->spares[--log->spares_count]);
 }
 
+void log_lend_spare(struct log *log, uint64_t record_bytes_max, uint64_t need_bytes)
+{
+    if (log->dead_count > 0 || log->spares_count == 0 || log->segments_count < 2)
+        return;
+    log->spares_count--;
+    if (log_room(log, record_bytes_max) < need_bytes) {
+        log->spares_count++;
+        return;
+    }
+    dead_push(log, log->spares[log->spares_count]);
+    log->lends = true;
+}
+
 struct log_spare *log_take_dead(struct log *log, bool *ret_recycle)
 {
     if (log->dead_count == 0 || log->status != 0)
         return NULL;
     struct log_spare *spare = log->dead[0];
     memmove(log->dead, log->dead + 1, --log->dead_count * sizeof(*log->dead));
-    *ret_recycle =
-        spare->bytes == log->options.segment_bytes && log->spares_count < spares_max(log);
+    *ret_recycle = !log->lends && spare->bytes == log->options.segment_bytes &&
+                   log->spares_count < spares_max(log);
+    log->lends = false;
     return spare;
 }
 

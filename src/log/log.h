@@ -120,6 +120,9 @@ enum log_lean {
     LOG_LEAN_LAST,  /* one less, but one */
 };
 void log_lean(struct log *log, enum log_lean lean);
+/* After log_lean(). If no file has died, a spare does, even the last one. That needs an older
+ * segment which can replace it later, and a log_room() of need_bytes without it. */
+void log_lend_spare(struct log *log, uint64_t record_bytes_max, uint64_t need_bytes);
 
 /* Reads the record at lsn back into a buffer that *ret_record's payload points into: begin, and run
  * without any lock, as long as no segment that is dead by then is taken. ST_RANGE: there is none.

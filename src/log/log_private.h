@@ -43,6 +43,7 @@ struct log {
     size_t dead_count, dead_cap;
     uint64_t synced;
     uint64_t claimed;  /* highest synced position that a mark or header in the file tells of */
+    bool lends;        /* dead[0] is from log_lend_spare(), and is not recycled */
     uint64_t data_end; /* position after the last record that is not a mark */
     uint64_t epoch_key;
     uint32_t epoch;

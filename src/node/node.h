@@ -322,6 +322,14 @@ static inline bool node_disk_short(const struct node *node)
     return __atomic_load_n(&node->grow_bytes, __ATOMIC_RELAXED) == 0;
 }
 
+/* Signals a delete or a move, so that server_room_tick() may release reserved space. */
+static inline void node_ask_reserve(struct node *node)
+{
+    /* read first, to keep the cache line shared */
+    if (!__atomic_load_n(&node->freed, __ATOMIC_RELAXED))
+        __atomic_store_n(&node->freed, true, __ATOMIC_RELAXED);
+}
+
 static inline bool node_has_reserve(const struct node *node)
 {
     return __atomic_load_n(&node->reserve_bytes, __ATOMIC_RELAXED) > 0;

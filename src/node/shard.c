@@ -439,6 +439,8 @@ void shard_unwatch(struct shard *s, struct shard_watcher *w)
 
 void shard_put_record(struct shard *s, const struct key *key, const struct record *record)
 {
+    if (record->flags & RECORD_TOMBSTONE)
+        node_ask_reserve(s->node);
     put_record(s, s, engine_partition(s->engine, key->partition), key, record);
 }
 

@@ -27,6 +27,8 @@ int tier_rocks_rewrite(struct tier *t, uint64_t older_than_s);
  * more. Skips files shared with a checkpoint. Call often, from one thread, with the current
  * threshold; does not block. now_ms must be monotonic. */
 void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms);
+/* The largest such share of a file that the last pass found. */
+unsigned tier_rocks_purgeable_percent(struct tier *t);
 
 /* Starts the compactions that compact_later deferred. Idempotent and thread-safe; may write to
  * disk. */

@@ -24,6 +24,7 @@
 static const uint8_t ROCKS_META_PREFIX[2] = {0xff, 0xff};
 
 struct rocks_purge {
+    atomic_uint best_percent; /* tier_rocks_purgeable_percent() */
     _Atomic unsigned percent; /* as tier_rocks_purge() was told last */
     _Atomic bool ended;       /* the thread is to be joined */
     bool runs;

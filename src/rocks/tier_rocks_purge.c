@@ -188,6 +188,7 @@ static void *pass_run(void *argument)
         purge_last_level(&p, &error);
         purge_upper_levels(&p);
     }
+    atomic_store(&r->purge.best_percent, p.count > 0 ? p.files[0].percent : 0);
     /* Each round removes a file. Files that become due meanwhile must not keep the pass going. */
     struct rocks_victims first = rocks_victims_pick(r);
     free(first.files);
@@ -220,6 +221,8 @@ void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms)
         rocks_purge_wait(r);
         purge->next_ms = now_ms + PAUSE_MS + purge->files * PAUSE_FILE_MS;
     }
+    if (percent >= TIER_ROCKS_PURGE_NONE) /* no pass keeps it current */
+        atomic_store(&purge->best_percent, 0);
     if (purge->runs || now_ms < purge->next_ms || percent == TIER_ROCKS_PURGE_STOP)
         return;
     uint64_t every_ms = atomic_load(&r->blobs.rewrite_after_s) * 1000 / AGE_PASSES;
@@ -230,4 +233,9 @@ void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms)
     if (percent != TIER_ROCKS_PURGE_NONE ||
         (purge->ages && rocks_property(r, "rocksdb.live-blob-file-garbage-size") > 0))
         purge->runs = pthread_create(&purge->thread, NULL, pass_run, r) == 0;
+}
+
+unsigned tier_rocks_purgeable_percent(struct tier *t)
+{
+    return atomic_load(&rocks_of(t)->purge.best_percent);
 }

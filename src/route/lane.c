@@ -415,7 +415,7 @@ static void batch_propose(struct lane *l, struct group *g, struct slice command)
     if (st == 0 && !serve_may_grow(l->front, g, l->batch.need, command.len))
         st = ST_NOSPACE;
     if (st == ST_NOSPACE && l->batch.need != RESERVE_ADDS)
-        reserve_ask(l->front->node);
+        node_ask_reserve(l->front->node);
     l->proposal.done = on_applied;
     l->proposal.writer = is_only_writer(l, last->batch->writer) ? last->batch->writer : 0;
     if (st == 0)

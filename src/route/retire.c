@@ -218,6 +218,7 @@ void retire_incarnation(struct reach *r, uint32_t incarnation)
 {
     if (PLANTED(machine_flushed_dropped))
         engine_drop_keyspace(r->front->shard->engine, incarnation);
+    node_ask_reserve(r->front->node);
     buffer_append_u32(&retire_of(r)->gone, incarnation);
     r->retire->gone_more = true;
 }

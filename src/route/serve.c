@@ -338,7 +338,7 @@ static int item_room(struct serve_item *i, struct group *g, enum machine_op op, 
     bool frees = machine_op_locks(op) ? (flags & MACHINE_TXN_FREES) != 0
                                       : machine_frees(f->reach->machine, g, i->request.command);
     if (frees || need == RESERVE_MOVES)
-        reserve_ask(f->node);
+        node_ask_reserve(f->node);
     return frees ? st : ST_NOSPACE;
 }
 

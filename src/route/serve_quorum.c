@@ -365,6 +365,8 @@ static void begin_write(struct item_quorum *q)
         return;
     }
     int st = quorum_may_write(q->quorum, bytes);
+    if (st == ST_NOSPACE && (q->command->command->flags & CMD_FREES))
+        node_ask_reserve(i->batch->front->node);
     if (st == 0 && !(q->command->command->flags & CMD_FREES)) {
         st = shard_may_grow(i->batch->front->shard, bytes);
         if (!others_grow(q, st == ST_NOSPACE))

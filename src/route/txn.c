@@ -713,7 +713,7 @@ static void fail_without_stamps(struct txn *t)
         return;
     }
     if (t->overlay.asks || t->overlay.frees)
-        reserve_ask(f->node);
+        node_ask_reserve(f->node);
     fail_text(t, DISKFULL_TEXT);
 }
 

@@ -77,7 +77,7 @@ static struct room look(struct server *server)
 
 /* Whether a delete was asked for since the disk is short, or a key may have expired. What is logged
  * before writes are refused does not count: another program could take the ballast before the first
- * delete. In a cluster it does count, as deletes of other nodes are seen in the log only. */
+ * delete. In a cluster it does count, as a replica may need the ballast to apply a delete. */
 static bool deleted_since_short(struct server *server, const struct room *r)
 {
     struct node *node = server->shared.node;
@@ -100,6 +100,12 @@ static void lend_segment(struct server *server, const struct room *r, bool delet
         server->room.segment_lent = true;
     else if (r->free_bytes >= r->kept_bytes + GROW_BYTES_MIN + segment_bytes)
         server->room.segment_lent = false;
+    atomic_store(&server->shared.segment_lent, server->room.segment_lent && r->is_short);
+    /* A flush that is larger than the loan needs more deletes first, and those need the log. */
+    uint64_t bytes = server->room.segment_lent && r->is_short ? unflushed_sum(server) : 0;
+    committer_flush_first(server->shared.committer,
+                          bytes > 0 && bytes + BALLAST_BYTES <= segment_bytes &&
+                              r->free_bytes < segment_bytes + bytes + BALLAST_BYTES);
 }
 
 /* Others have taken what was kept, too. What was deleted since then is on its way to give some
@@ -109,7 +115,11 @@ static void lend(struct server *server, const struct room *r)
 {
     struct ballast *ballast = &server->dir.ballast;
     bool deleted = deleted_since_short(server, r);
-    lend_segment(server, r, deleted);
+    /* Elections are logged too, so in a cluster the log alone is no reason to give up the segment.
+     */
+    bool freed = __atomic_load_n(&server->shared.node->freed, __ATOMIC_RELAXED) ||
+                 (deleted && tier_rocks_purgeable_percent(server->dir.tier) >= PURGE_PERCENT);
+    lend_segment(server, r, datadir_cluster(&server->dir) != 0 ? freed : deleted);
     if (deleted && r->free_bytes < BALLAST_BYTES)
         ballast_lend(ballast);
     if (disk_posix_free_bytes(server->dir.path) < BALLAST_BYTES &&

@@ -28,7 +28,8 @@
  * Where others than Torc take the room that is kept, deletes still go on. The first one frees a
  * spare segment of the log, and most of the ballast if that is needed, too. So the space of deleted
  * rows returns if what is unflushed, what a compaction keeps of its input, and BALLAST_BYTES fit
- * into one segment. If they don't, more has to be deleted. Not guaranteed: that the log has made
+ * into one segment. If they don't, more has to be deleted. In a cluster, a delete counts when
+ * the replica applies it. Not guaranteed: that the log has made
  * its spares before the disk is full, and that the others leave the freed segment alone. */
 #pragma once
 

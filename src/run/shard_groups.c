@@ -1,6 +1,7 @@
 #include "run/shard_groups.h"
 
 #include "base/hlc.h"
+#include "base/status.h"
 #include "group/quorums.h"
 #include "host/committer.h"
 #include "run/shard_thread.h"
@@ -10,6 +11,7 @@
 /* A command that is not flushed keeps expired rows on disk: it is flushed at this age. */
 #define UNFLUSHED_MS   3600000
 #define FLUSH_AGAIN_US 60000000 /* a replica that catches up applies old commands all the time */
+#define RELEASE_PART   8 /* of a segment: the log that is kept for followers on a full disk */
 
 /* When it has grown long: what is flushed soon is flushed, what stays is written anew. */
 static void rewrite(struct shard_thread *t, uint64_t end_lsn, uint64_t cut_lsn)
@@ -20,6 +22,19 @@ static void rewrite(struct shard_thread *t, uint64_t end_lsn, uint64_t cut_lsn)
     g->rewrite_next_lsn = end_lsn + g->log_segment_bytes;
     shard_flush(t->shard);
     groups_rewrite(g->groups, end_lsn - g->log_bytes_max / 2);
+}
+
+/* A log that has lent its spare needs its old segments back, long before log_bytes_max. Only what
+ * is flushed is released: to write the rest anew would use up the log. */
+static void release_log(struct shard_thread *t)
+{
+    struct shard_groups *g = &t->groups;
+    uint64_t flushed_lsn = engine_flushed_lsn(t->shard->engine);
+    uint64_t kept_bytes = g->log_segment_bytes / RELEASE_PART;
+    if (!atomic_load(&t->shared->segment_lent) || flushed_lsn < g->released_lsn + 2 * kept_bytes)
+        return;
+    g->released_lsn = flushed_lsn - kept_bytes;
+    groups_rewrite(g->groups, g->released_lsn);
 }
 
 /* In a turn of its own, not long before its end: both positions are of one moment, and what comes
@@ -97,6 +112,9 @@ static void look(struct shard_thread *t)
         unfit += status.state != GROUP_RUNNING;
     }
     flush_old(t, oldest_ms, now_ms);
+    release_log(t);
+    if (shard_pressure_status(t->shard) == ST_NOSPACE) /* no delete can be applied before a flush */
+        node_ask_reserve(node);
     earliest_ms = oldest_ms < earliest_ms ? oldest_ms : earliest_ms;
     atomic_store_explicit(&g->purge_ms, earliest_ms, memory_order_relaxed);
     atomic_store_explicit(&g->unfit, unfit, memory_order_relaxed);

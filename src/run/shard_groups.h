@@ -23,7 +23,7 @@ struct shard_groups {
     bool any;            /* groups_any() */
     uint64_t synced_lsn; /* as the groups saw it last */
     uint64_t asked_lsn;  /* the log's end at the last sync that they asked for */
-    uint64_t cut_us, look_us, flush_us, rewrite_next_lsn;
+    uint64_t cut_us, look_us, flush_us, rewrite_next_lsn, released_lsn;
     uint64_t *leaders;               /* by partition, as seen at the last look */
     _Atomic uint64_t cut_lsn;        /* this shard needs nothing of the log below */
     _Atomic uint64_t purge_ms;       /* rows that expired before: no replica's time is earlier */

@@ -46,6 +46,7 @@ struct shard_thread_shared {
     void (*frame)(struct shard_thread *t, struct slice frame);
     struct shard_thread *threads[NODE_SHARDS_MAX];
     unsigned count;
+    atomic_bool segment_lent;              /* to deletes on a full disk: server_room.h */
     _Atomic uint64_t log_bytes;            /* engine_log_bytes() of all */
     atomic_uint clients;                   /* connected, all threads */
     atomic_uint clients_max;               /* what descriptors allow, beside max-clients */

@@ -564,6 +564,25 @@ static void test_lent_segment_is_not_taken_back(void **state)
     assert_int_equal(committer_close(rig.committer), 0);
 }
 
+/* The first deletes cross into the spare that was kept for them. */
+static void test_last_spare_is_lent(void **state)
+{
+    unsigned index = 0;
+    rig_open(FSYNC_NEVER, true);
+    assert_true(comes_true(has_two_spares));
+    committer_flush_first(rig.committer, true);
+    while (index < SEGMENT_BYTES / 1000 + 2)
+        append(0, index++, 1000);
+    committer_lean(rig.committer, LOG_LEAN_LAST);
+    assert_true(comes_true(has_one_spare)); /* two files, which are both segments now */
+    while (committer_room(rig.committer, 0, 1000) && index < SEGMENT_BYTES / 100)
+        append(0, index++, 1000);
+    assert_int_equal(file_count(), 2);
+    committer_flush_first(rig.committer, false);
+    assert_true(comes_true(has_room));
+    assert_int_equal(committer_close(rig.committer), 0);
+}
+
 static bool lacks_descriptors(void)
 {
     return !committer_room(rig.committer, 0, 4 << 20) &&
@@ -707,6 +726,7 @@ int main(void)
         TEST(test_failed_sync_is_never_synced),
         TEST(test_full_disk_and_room_again),
         TEST(test_one_spare_will_do),
+        TEST(test_last_spare_is_lent),
         TEST(test_truncation_waits_for_holds),
         TEST(test_lean),
         TEST(test_lent_segment_is_not_taken_back),
