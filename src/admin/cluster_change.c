@@ -18,6 +18,7 @@
 #include "cluster/cluster_next.h"
 #include "cluster/cluster_setting.h"
 #include "cluster/cluster_spread.h"
+#include "command/access/flush_log.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "command/session_state.h"
@@ -43,6 +44,7 @@ struct change {
     bool judged;        /* refusals are for `then` */
     struct cluster_result result;
     uint64_t until_us;
+    struct flush_request drop; /* only for KEYSPACE DROP */
 };
 
 /* --- answers --- */
@@ -180,6 +182,7 @@ static void on_answer(struct cluster_proposal *p, int st, const struct cluster_r
 {
     struct change *change = container_of(p, struct change, proposal);
     struct env *env = change->home->env;
+    flush_log_decided(change->home->node, &change->drop, st, result);
     if (st < 0) {
         struct call *c = change->c;
         free(change);
@@ -220,6 +223,8 @@ static void begin(struct call *c, const struct cluster_command *command, cluster
     change->then = then;
     change->judged = judged;
     change->status = status;
+    if (command->code == CLUSTER_KEYSPACE_DROP)
+        change->drop = flush_log_request(c, call_arg(c, 2));
     struct change **state = mem_alloc(sizeof(*state));
     *state = change;
     free(c->state);

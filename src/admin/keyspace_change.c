@@ -5,6 +5,7 @@
 #include "base/number.h"
 #include "call/db_number.h"
 #include "call/handlers.h"
+#include "command/access/flush_log.h"
 #include "command/admit.h"
 #include "command/atomic/watch.h"
 #include "machine/machine_history.h"
@@ -154,6 +155,7 @@ static void rehome_alone(struct call *c, unsigned db, const struct keyspace_opti
     if (!ids_left(c))
         return;
     watch_before_rehome(c, db);
+    flush_log_standalone(c, db);
     node_space_rehome(c->node, c->shard, db,
                       keyspace_home_after(o, node_home(c->node, db), node_home_choose(c->node)));
     c->gate = c->shard->turn;
@@ -210,6 +212,7 @@ void cmd_keyspace_drop(struct call *c)
     if (db < 0 || !keyspace_may_drop(c, (unsigned)db))
         return;
     watch_before_change(c, (unsigned)db, (unsigned)db);
+    flush_log_standalone(c, (unsigned)db);
     node_space_drop(c->node, c->shard, (unsigned)db);
     c->gate = c->shard->turn;
     reply_ok(c);

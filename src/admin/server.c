@@ -5,6 +5,7 @@
 #include "base/number.h"
 #include "call/db_number.h"
 #include "call/handlers.h"
+#include "command/access/flush_log.h"
 #include "command/atomic/watch.h"
 #include "command/cluster_call.h"
 #include "command/pending.h"
@@ -35,6 +36,7 @@ void cmd_flushdb(struct call *c)
     if (!parse_flush(c) || !ids_left(c, 1))
         return;
     watch_before_change(c, c->db, c->db);
+    flush_log_standalone(c, c->db);
     node_flush_db(c->node, c->shard, c->db);
     c->gate = c->shard->turn;
     reply_ok(c);
@@ -46,6 +48,7 @@ void cmd_flushall(struct call *c)
         return;
     for (unsigned db = 0; db < NODE_SPACES; db++)
         watch_before_change(c, db, db);
+    flush_log_standalone(c, c->db);
     node_flush_all(c->node, c->shard);
     c->gate = c->shard->turn;
     reply_ok(c);

@@ -2,7 +2,7 @@
  *
  *   u8 n | n x i64, the values in their order | the hostname (cluster/cluster_hostnames.h)
  *   | the sizes of the node's keyspaces (cluster/cluster_usage.h)
- *   | its refused requests (node/refused.h)
+ *   | its refused requests (node/refused.h) | recent flushes (node/flush_events.h)
  *
  * Newer builds may send more values. Older builds send fewer, or nothing. */
 #include "base/bytes.h"
@@ -11,6 +11,7 @@
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_usage.h"
+#include "node/flush_events.h"
 #include "node/metrics.h"
 #include "node/refused.h"
 #include "wire/version.h"
@@ -37,8 +38,10 @@ unsigned cluster_loads_put(struct cluster *c, struct buffer *out)
     buffer_append_str(out, name);
     size_t usage = out->len;
     cluster_usage_encode(own, out);
-    if (out->len > usage)
+    if (out->len > usage) {
         refused_encode(c->shard->node->refused, now_us, out);
+        flush_events_encode(c->shard->node->flush_events, c->shard->now_ms, out);
+    }
     return 1;
 }
 
@@ -104,6 +107,7 @@ void cluster_loads_heard(struct cluster *c, uint64_t from, struct slice body)
     body = cluster_usage_decode(slice_make(body.data + usage, body.len - usage), load);
     if (from != c->options.self)
         refused_decode(c->shard->node->refused, from, c->shard->now_us, body);
+    flush_events_decode(c->shard->node->flush_events, c->shard->now_ms, body);
     set(&load->node, from);
     set(&load->told_us, c->shard->now_us);
 }

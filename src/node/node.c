@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "node/busy.h"
+#include "node/flush_events.h"
 #include "node/refused.h"
 #include "ring/map.h"
 
@@ -20,6 +21,7 @@ int node_create(const struct node_options *options, struct node **ret_node)
     node->places =
         slot_place(slot_layers(options->partitions, RING_LAYERS_MAX), 0, options->partitions);
     node->refused = refused_create();
+    node->flush_events = flush_events_create();
     node->leader_hints = mem_zalloc(node->places * sizeof(*node->leader_hints));
     node->parts = mem_zalloc(node->places * sizeof(*node->parts));
     node->busy = busy_create();
@@ -55,6 +57,7 @@ void node_free(struct node *node)
     buffer_free(&node->plain_row); /* where the replay has failed */
     buffer_free(&node->libraries);
     free(node->refused);
+    free(node->flush_events);
     free(node->leader_hints);
     free(node->parts);
     busy_free(node->busy);

@@ -271,6 +271,7 @@ struct node {
     struct node_part *parts; /* as many */
     struct node_load loads[NODE_LOADS];
     struct refused *refused; /* node/refused.h */
+    struct flush_events *flush_events;
     struct large large;
     struct reshard_status reshard;
     struct pace moves;  /* of the rows that are sent to replicas, as the cluster's setting says */

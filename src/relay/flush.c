@@ -61,6 +61,7 @@
 #include "cluster/cluster_flushes.h"
 #include "cluster/cluster_setting.h"
 #include "cluster/cluster_spread.h"
+#include "command/access/flush_log.h"
 #include "command/pending.h"
 #include "group/quorums.h"
 #include "machine/machine_history.h"
@@ -102,6 +103,7 @@ struct flush {
     uint64_t due_us;
     uint64_t dbs;        /* bitmask of databases */
     struct route *route; /* to the groups */
+    struct flush_request request;
 };
 
 static void flush_free(struct flush *x)
@@ -268,6 +270,8 @@ static void on_decided(struct cluster_proposal *p, int st, const struct cluster_
 {
     struct flush *x = container_of(p, struct flush, proposal);
     x->proposed = false;
+    if (x->then.code == 0)
+        flush_log_decided(x->front->node, &x->request, st, result);
     bool on = st == 0 && (result->st == 0 || result->st == ST_EXISTS); /* for a feature proposal */
     if (x->then.code != 0 && st == 0 && (on || !(x->rehomes || x->history))) {
         begin_now(x, on); /* even if the client is gone */
@@ -346,8 +350,10 @@ static void flush(struct call *c, bool all)
         command = (struct cluster_command){
             .code = CLUSTER_QUORUM_FLUSH,
             .quorum_flush = {.keyspace = keyspace, .epoch = epoch, .stamp = stamp}};
+    const struct flush_request request = flush_log_request(c, slice_str(all ? "*" : k->name));
     struct flush *x = begin_behind(c, WIRE_FEATURE_FLUSHES, stamp != 0, &command);
     x->dbs = dbs;
+    x->request = request;
 }
 
 void route_flush_rehome(struct call *c, const struct cluster_keyspace *k, uint16_t home)
@@ -360,9 +366,11 @@ void route_flush_rehome(struct call *c, const struct cluster_keyspace *k, uint16
             (struct cluster_command){.code = CLUSTER_KEYSPACE_FLUSH,
                                      .keyspace_flush = {.keyspace = k->id, .epoch = k->epoch}};
     session_touch_all(c->session, UINT64_C(1) << k->place);
+    const struct flush_request request = flush_log_request(c, slice_str(k->name));
     struct flush *x = begin_behind(c, WIRE_FEATURE_HOMES, home != k->home, &command);
     x->dbs = UINT64_C(1) << k->place;
     x->rehomes = true;
+    x->request = request;
 }
 
 void route_flush_history(struct call *c, const struct cluster_keyspace *k, uint32_t seconds)

@@ -6,6 +6,7 @@
 #include "base/build.h"
 #include "base/json_text.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "cluster/cluster_events.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_numbers.h"
@@ -13,6 +14,7 @@
 #include "cluster/cluster_setting.h"
 #include "cluster/cluster_usage.h"
 #include "net/os.h"
+#include "node/flush_events.h"
 #include "run/figures_board.h"
 #include "run/figures_recent.h"
 #include "run/server_look.h"
@@ -288,15 +290,30 @@ static void append_keyspaces(const struct server_look *look, const struct server
     buffer_append_str(out, "]");
 }
 
-static void append_events(const struct cluster_events *events, struct buffer *out)
+static void append_event(uint64_t at_ms, const char *kind, const char *text, bool first,
+                         struct buffer *out)
 {
-    const struct cluster_event *e;
+    BUFFER_AUTO struct buffer shown = {0};
+    utf8_append_printable(&shown, slice_str(text)); /* a user's name may have any bytes */
+    buffer_append_u8(&shown, 0);
+    buffer_printf(out, "%s{\"at_ms\":%" PRIu64 ",\"kind\":\"%s\",", first ? "" : ",", at_ms, kind);
+    append_text(out, "text", (const char *)shown.data);
+    buffer_append_str(out, "}");
+}
+
+/* Merges two lists by time. Flushes have their own, so that frequent ones displace no failure. */
+static void append_events(struct server *server, bool keyspaces, struct buffer *out)
+{
+    struct flush_event flushes[FLUSH_EVENTS_MAX];
+    unsigned count = keyspaces ? flush_events_list(server->shared.node->flush_events, flushes) : 0;
     buffer_append_str(out, ",\"events\":[");
-    for (unsigned i = 0; (e = cluster_events_at(events, i)) != NULL; i++) {
-        buffer_printf(out, "%s{\"at_ms\":%" PRIu64 ",\"kind\":\"%s\",", i == 0 ? "" : ",", e->at_ms,
-                      e->kind);
-        append_text(out, "text", e->text);
-        buffer_append_str(out, "}");
+    for (unsigned i = 0, n = 0;; i++) {
+        const struct cluster_event *e = cluster_events_at(figures_board_events(server->figures), i);
+        for (; n < count && (e == NULL || flushes[n].at_ms >= e->at_ms); n++)
+            append_event(flushes[n].at_ms, "flush", flushes[n].text, i + n == 0, out);
+        if (e == NULL)
+            break;
+        append_event(e->at_ms, e->kind, e->text, i + n == 0, out);
     }
     buffer_append_str(out, "]");
 }
@@ -337,7 +354,7 @@ void status_page(struct server *server, bool keyspaces, struct buffer *out)
         append_keyspaces(&look, f, out);
     else
         buffer_append_str(out, ",\"keyspaces\":null");
-    append_events(figures_board_events(server->figures), out);
+    append_events(server, keyspaces, out);
     append_unreachable(&look, figures_board_events(server->figures), out);
     figures_board_done(server->figures);
     append_cluster(&look, out);

@@ -9,5 +9,5 @@
 
 struct server;
 
-/* Runs on the HTTP thread. If `keyspaces` is false, that field is null. */
+/* Runs on the HTTP thread. If `keyspaces` is false, that field is null and no flush is listed. */
 void status_page(struct server *server, bool keyspaces, struct buffer *out);
