@@ -437,6 +437,8 @@ static void print_restored(const struct backup_restore_options *o, const struct 
         buffer_printf(&text, ", %" PRIu64 " %s", COUNTED(done->libraries, "library", "libraries"));
     if (done->users > 0)
         buffer_printf(&text, ", %u user%s", done->users, done->users == 1 ? "" : "s");
+    if (o->only.missing)
+        buffer_printf(&text, "; %" PRIu64 " existing %s kept", COUNTED(done->kept, "key", "keys"));
     if (done->expired > 0 && !at)
         buffer_printf(&text, "; %" PRIu64 " %s expired since",
                       COUNTED(done->expired, "has", "have"));
@@ -459,10 +461,13 @@ static void print_restored_json(const struct backup_restore_options *o,
     json_text_append_bytes(&text, slice_str(point->backup));
     buffer_printf(&text,
                   ",\"moment_ms\":%" PRIu64 ",\"keys\":%" PRIu64 ",\"missing\":%" PRIu64
-                  ",\"users\":%u,\"dry_run\":%s}\n",
+                  ",\"users\":%u,\"dry_run\":%s",
                   point->moment_ms, done->rows,
                   done->missing.rows + done->damaged + done->siblings_left, done->users,
                   o->dry_run ? "true" : "false");
+    if (o->only.missing)
+        buffer_printf(&text, ",\"kept\":%" PRIu64, done->kept);
+    buffer_append_str(&text, "}\n");
     print(&text);
 }
 
@@ -500,6 +505,9 @@ static int restore_with(struct asked *a, const struct backup_restore_options *op
         return failure_set(
             failure, ST_INVALID,
             "a backup and --at are two ways to say what to restore: give one of them.");
+    if (options->merge && options->only.missing)
+        return failure_set(failure, ST_INVALID,
+                           "--merge overwrites existing keys, and --missing keeps them: give one.");
     int st = backup_selection_check(&options->only, options->with_users, failure);
     if (st == 0)
         st = at != NULL
@@ -513,13 +521,18 @@ static int restore_with(struct asked *a, const struct backup_restore_options *op
         print_restored_json(options, &point, &done);
     else
         print_restored(options, &point, at != NULL, &done);
-    if (options->only.match != NULL && done.rows + done.expired == 0 && !a->incomplete) {
+    if (options->only.match != NULL && done.rows + done.kept + done.expired == 0 &&
+        !a->incomplete) {
         fflush(stdout);
         fprintf(stderr, "torc: no key of the backup matches %s%s%s.\n", options->only.match,
                 options->only.keyspace != NULL ? " in keyspace " : "",
                 options->only.keyspace != NULL ? options->only.keyspace : "");
         a->incomplete = true;
     }
+    if (options->only.missing && done.rows == 0 && at == NULL && a->name == NULL)
+        fputs("torc: if the last backup is from after the keys were deleted, add --at with an "
+              "earlier time.\n",
+              stderr);
     if (backup_selection_is_all(&options->only) && !options->dry_run)
         go_on(a, point.backup);
     return 0;
@@ -534,7 +547,8 @@ static int restore(struct asked *a, struct failure *failure)
     const struct backup_restore_options options = {
         .only = {.keyspace = args->keyspace_given ? keyspaces_current(a->client, keyspace) : NULL,
                  .into = args->into,
-                 .match = args->match},
+                 .match = args->match,
+                 .missing = args->missing},
         .merge = args->merge,
         .dry_run = args->dry_run,
         .json = args->output == OUTPUT_JSON,

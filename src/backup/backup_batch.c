@@ -70,9 +70,10 @@ int backup_batch_head(struct backup_batch *b, const struct backup_item *head,
 {
     char expiry[NUMBER_TEXT_MAX];
     struct slice argv[] = {[WORDS] = head->value,
-                           slice_make(expiry, number_format_u64(expiry, head->expire_ms))};
+                           slice_make(expiry, number_format_u64(expiry, head->expire_ms)),
+                           slice_str("NX")};
     CHECK(b->count == 0);
-    return send_rows(b, head->key, true, ARRAY_SIZE(argv), argv, failure);
+    return send_rows(b, head->key, true, ARRAY_SIZE(argv) - !b->only_missing, argv, failure);
 }
 
 void backup_batch_done(struct backup_batch *b)

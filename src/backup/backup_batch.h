@@ -14,6 +14,7 @@
 struct backup_batch {
     struct sink *sink;
     const uint8_t *token; /* BACKUP_TOKEN_BYTES */
+    bool only_missing;    /* a head replaces no existing key */
     /* The nodes that are not sent yet; all zero at first. */
     struct buffer key, bytes;
     struct {

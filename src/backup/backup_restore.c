@@ -41,7 +41,7 @@ struct lane {
     struct sink *sink;
     struct backup_batch batch;
     struct backup_probe probe; /* for a dry run */
-    uint64_t planned, expired, siblings_left;
+    uint64_t planned, expired, kept, siblings_left;
     bool has_named;         /* `named` is set for this keyspace */
     struct sink_mark named; /* the last key reported as losing siblings */
     char refused[500];      /* the first refused write's error; "": none */
@@ -52,12 +52,12 @@ struct plan {
     const char *name;
     struct backup_target_keyspace kind; /* its current or planned settings */
     bool exists;
-    bool gets_home;             /* it exists, and is altered to PARTITIONS 1 */
-    bool gets_number;           /* it gets the backup's DB number */
-    bool gets_history;          /* it gets the backup's HISTORY setting, without events */
-    bool gets_atomic;           /* it gets ATOMIC yes */
-    bool unused;                /* no key of it matches, so it is left alone */
-    uint64_t rows, overwritten; /* set only by count_rows() */
+    bool gets_home;                   /* it exists, and is altered to PARTITIONS 1 */
+    bool gets_number;                 /* it gets the backup's DB number */
+    bool gets_history;                /* it gets the backup's HISTORY setting, without events */
+    bool gets_atomic;                 /* it gets ATOMIC yes */
+    bool unused;                      /* no key of it matches, so it is left alone */
+    uint64_t rows, overwritten, kept; /* set only by count_rows() */
     struct backup_trees *trees;
 };
 
@@ -88,6 +88,13 @@ static void on_stored(void *ctx, const struct sink_mark *mark)
         progress_update(&r->progress, rows, r->total, rows);
 }
 
+static void on_skipped(void *ctx, const struct sink_mark *mark)
+{
+    struct lane *lane = ctx;
+    lane->kept++;
+    on_stored(ctx, mark); /* for the progress; lanes_end() subtracts it */
+}
+
 /* Counts a value that does not fit into its key, and names the key once. */
 static void leave_sibling(struct lane *lane, const struct sink_mark *mark)
 {
@@ -112,6 +119,8 @@ static void on_refused(void *ctx, const struct sink_mark *mark, struct slice err
     if (lane->refused[0] != '\0')
         return;
     quote_append(&key, slice_str(mark->key));
+    if (lane->batch.only_missing && slice_equal(error, slice_str("ERR syntax error")))
+        error = slice_str("a node is too old to restore collections with --missing. Upgrade it");
     struct slice words = error;
     if (!slice_is_word(slice_word(&words), "SIBLINGS"))
         snprintf(lane->refused, sizeof(lane->refused), "%.*s: %.*s", (int)key.len,
@@ -122,14 +131,16 @@ static void on_refused(void *ctx, const struct sink_mark *mark, struct slice err
 
 static void lanes_begin(struct restore *r)
 {
-    static const struct sink_ops ops = {.stored = on_stored, .refused = on_refused};
+    static const struct sink_ops ops = {
+        .stored = on_stored, .refused = on_refused, .skipped = on_skipped};
     CHECK(getrandom(r->token, sizeof(r->token), 0) == sizeof(r->token));
     for (unsigned i = 0; i < BACKUP_LANES; i++) {
         struct lane *lane = &r->lanes[i];
         lane->of = r;
         lane->client = i == 0 ? r->client : &lane->own;
         lane->sink = sink_create(lane->client, &ops, lane);
-        lane->batch = (struct backup_batch){.sink = lane->sink, .token = r->token};
+        lane->batch = (struct backup_batch){
+            .sink = lane->sink, .token = r->token, .only_missing = r->options->only.missing};
     }
 }
 
@@ -166,6 +177,8 @@ static void lanes_end(struct restore *r, struct backup_restored *ret_counts)
 {
     *ret_counts = (struct backup_restored){.rows = r->stored};
     for (unsigned i = 0; i < BACKUP_LANES; i++) {
+        ret_counts->rows -= r->lanes[i].kept;
+        ret_counts->kept += r->lanes[i].kept;
         ret_counts->expired += r->lanes[i].expired;
         ret_counts->siblings_left += r->lanes[i].siblings_left;
         sink_free(r->lanes[i].sink);
@@ -207,6 +220,8 @@ static int put_string(struct lane *lane, const struct backup_item *item, struct 
         .for_good = r->plan->kind.ttl_s > 0 && item->expire_ms == 0,
     };
     const struct sink_mark mark = backup_batch_mark(item->key);
+    if (r->options->only.missing)
+        return sink_put_missing(lane->sink, &write, &mark, failure);
     uint64_t part_bytes = backup_target_part_bytes(&r->target, item->key);
     return item->value.len <= part_bytes
                ? sink_put(lane->sink, &write, &mark, failure)
@@ -332,10 +347,12 @@ static int count_rows(struct restore *r, size_t i, struct failure *failure)
         st = put_rows(r, i, false, failure);
     r->plans_only = false;
     for (struct lane *lane = r->lanes; lane < r->lanes + BACKUP_LANES && st == 0; lane++) {
-        st = backup_probe_finish(&lane->probe, lane->client, failure, &p->overwritten);
+        st = backup_probe_finish(&lane->probe, lane->client, failure,
+                                 r->options->only.missing ? &p->kept : &p->overwritten);
         p->rows += lane->planned;
         lane->planned = 0;
     }
+    p->rows -= p->kept;
     return st;
 }
 
@@ -413,7 +430,7 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
     /* Setting PARTITIONS 1 flushes the keyspace. So it must be empty, with no concurrent writers
      * expected. */
     p->gets_home = p->exists && k->one_partition && !p->kind.one_partition && p->kind.write == 0 &&
-                   p->kind.keys == 0 && !o->merge && o->only.match == NULL;
+                   p->kind.keys == 0 && !o->merge && o->only.match == NULL && !o->only.missing;
     p->kind.one_partition |= p->gets_home;
     /* A copy under another name must not take the original's clients. */
     p->gets_number = k->number != 0 && p->kind.number == 0 && strcmp(p->name, k->name) == 0;
@@ -430,16 +447,22 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
         o->dry_run || o->only.match != NULL || !backup_target_takes(&r->target, &r->m->longest);
     st = counts ? count_rows(r, i, failure) : 0;
     r->total += counts ? p->rows : rows;
-    p->unused = o->only.match != NULL && p->rows == 0;
+    p->unused = o->only.match != NULL && p->rows + p->kept == 0;
     if (st < 0 || p->unused || o->rows_only)
         return st;
+    if (o->only.missing && p->kind.write > 0 && rows > 0)
+        return failure_set(failure, ST_UNSUPPORTED,
+                           "nothing was restored: keyspace %s has MODE quorum, where --missing "
+                           "could overwrite a concurrent write. Choose a strong keyspace with -n, "
+                           "or see \"Undo a flush\" in the manual.",
+                           p->name);
     /* Databases 0 to 15 share mode and replicas, so comparing the first covers the empty ones. */
     if (!p->exists)
         backup_keyspace_tell_fit(&r->target, k, p->name);
     else if (i == 0 || rows > 0 || p->kind.ttl_s > 0 || k->one_partition ||
              !keyspaces_is_numbered(p->name))
         backup_target_compare(&r->target, k, p->name, r->whole, &p->kind);
-    if (o->dry_run && (p->rows > 0 || !p->exists))
+    if (o->dry_run && (p->rows + p->kept > 0 || !p->exists))
         print_plan(r, p);
     return 0;
 }
@@ -455,9 +478,8 @@ static int check_allowed(struct restore *r, struct failure *failure)
     if (st < 0)
         return st;
     if (other.id == backup_selection_id(&o->only, r->m->moment_ms)) {
-        fputs("torc: this restore was begun before and has not finished: all its keys are written "
-              "again.\n",
-              stderr);
+        fprintf(stderr, "torc: this restore was begun before and has not finished: %s.\n",
+                o->only.missing ? "it continues" : "all its keys are written again");
         return 0;
     }
     utc_text(other.moment_ms, moment);
@@ -474,7 +496,8 @@ static int check_allowed(struct restore *r, struct failure *failure)
             "nothing was restored: another restore, of keys of %s, has not finished. "
             "Wait for it, run it again, or give it up: `torc BACKUP REPORT DISMISSED`.",
             moment);
-    st = o->merge ? 0 : backup_keyspaces_check_empty(r->client, &o->only, failure);
+    st = o->merge || o->only.missing ? 0
+                                     : backup_keyspaces_check_empty(r->client, &o->only, failure);
     if (st == 0 && other.id != 0)
         fprintf(
             stderr,
@@ -492,6 +515,7 @@ static int plan(struct restore *r, struct failure *failure)
     if (allowed == 0 || (allowed == ST_EXISTS && r->options->dry_run)) {
         r->ahead_ms = find_ahead_ms(r->client);
         r->target = backup_target_learn(r->client);
+        r->target.conditional = r->options->only.missing;
         for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
             st = plan_keyspace(r, i, failure);
         if (st == 0 && r->whole && !r->options->rows_only)
@@ -624,7 +648,7 @@ static int write_all(struct restore *r, struct failure *failure)
     if (st < 0 && !r->options->rows_only)
         fprintf(stderr,
                 "torc: the restore has not finished. To finish it, run the same command again%s.\n",
-                recorded ? "" : ", with --merge");
+                recorded || only->missing ? "" : ", with --merge");
     return st;
 }
 
@@ -661,6 +685,7 @@ int backup_restore(struct client *client, struct store *store, const struct back
     counts.libraries = r.whole ? dump_libraries_count(buffer_slice(&m->libraries)) : 0;
     for (size_t i = 0; i < m->keyspace_count && options->dry_run; i++) {
         counts.rows += plans[i].rows;
+        counts.kept += plans[i].kept;
         counts.overwritten += plans[i].overwritten;
     }
     for (size_t i = 0; i < m->keyspace_count && plans[i].trees != NULL; i++) {

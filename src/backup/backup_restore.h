@@ -14,6 +14,9 @@
  * A restore of selected keys leaves sessions, settings, libraries, users and existing keyspaces as
  * they are.
  *
+ * With --missing every write is conditional, so the target decides atomically for each key. Quorum
+ * keyspaces have no such writes, and are refused.
+ *
  * Each of a key's siblings is added by its own VSET. Siblings beyond the key's limits are reported
  * and skipped, and the restore continues.
  *
@@ -38,6 +41,7 @@ struct backup_restore_options {
 struct backup_restored {
     uint64_t rows, expired; /* expired: rows skipped as their TTL has run out */
     uint64_t overwritten;   /* rows whose key exists; counted only by a dry run */
+    uint64_t kept;          /* keys that --missing left alone; not among `rows` */
     uint64_t damaged;       /* collections that were left out */
     uint64_t siblings_left; /* values that were left out, as their key had too many */
     uint64_t trees_hash;    /* sum of all keyspaces' backup_trees_summary() hashes */

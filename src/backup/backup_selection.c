@@ -11,7 +11,7 @@
 
 bool backup_selection_is_all(const struct backup_selection *s)
 {
-    return s->keyspace == NULL && s->match == NULL;
+    return s->keyspace == NULL && s->match == NULL && !s->missing;
 }
 
 /* Mirrors the server's rule for keyspace names, so that --dry-run refuses the same names. */
@@ -39,8 +39,8 @@ int backup_selection_check(const struct backup_selection *s, bool with_users,
                            KEYSPACES_NUMBERED - 1, CLIENT_KEYSPACE_BYTES_MAX, s->into);
     if (with_users && !backup_selection_is_all(s))
         return failure_set(failure, ST_INVALID,
-                           "--with-users is for a whole restore: with -n or --match only keys are "
-                           "restored.");
+                           "--with-users is for a whole restore: with %s only keys are restored.",
+                           s->missing ? "--missing" : "-n or --match");
     return 0;
 }
 
@@ -99,5 +99,7 @@ uint64_t backup_selection_id(const struct backup_selection *s, uint64_t moment_m
         if (parts[i] != NULL)
             buffer_append(&text, parts[i], strlen(parts[i]) + 1);
     }
+    if (s->missing) /* or a run without it would count as a rerun, and overwrite keys */
+        buffer_append_u8(&text, 1);
     return hash_murmur3(0, text.data, text.len) >> 1 | 1;
 }

@@ -1,5 +1,5 @@
-/* Which keys of a backup a restore writes, and where: -n, --match and --into. A restore of selected
- * keys changes nothing else in its target. */
+/* Which keys of a backup a restore writes, and where: -n, --match, --missing and --into. A restore
+ * of selected keys changes nothing else in its target. */
 #pragma once
 
 #include "backup/backup_manifest.h"
@@ -8,6 +8,7 @@ struct backup_selection { /* the strings are borrowed */
     const char *keyspace; /* NULL: all */
     const char *into;     /* that keyspace's name in the target; NULL: unchanged */
     const char *match;    /* a glob pattern; NULL: all keys */
+    bool missing;         /* only keys that the target lacks when they arrive */
 };
 
 bool backup_selection_is_all(const struct backup_selection *s);

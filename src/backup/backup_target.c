@@ -190,9 +190,10 @@ int backup_target_check_collections(struct client *client, const char *name, boo
 
 bool backup_target_takes(const struct backup_target *t, const struct backup_longest *longest)
 {
+    uint64_t words_bytes = t->conditional ? BACKUP_COMMAND_BYTES : WORDS_BYTES;
     return longest->key_bytes <= t->limits.key_bytes_max &&
            longest->value_bytes <= t->limits.value_bytes_max &&
-           longest->key_bytes + longest->value_bytes + WORDS_BYTES <= t->command_bytes_max;
+           longest->key_bytes + longest->value_bytes + words_bytes <= t->command_bytes_max;
 }
 
 uint64_t backup_target_part_bytes(const struct backup_target *t, struct slice key)
@@ -207,7 +208,7 @@ int backup_target_check(const struct backup_target *t, const char *keyspace, boo
     BUFFER_AUTO struct buffer key = {0};
     const char *setting = "cluster-command-bytes-max";
     uint64_t limit = t->command_bytes_max, needed = item->value.len;
-    if (item->form != BACKUP_STRING) /* only strings can be written in parts */
+    if (item->form != BACKUP_STRING || t->conditional) /* these can't be written in parts */
         needed += item->key.len + BACKUP_COMMAND_BYTES;
     else if (quorum) /* quorum keyspaces have no SETRANGE */
         needed += item->key.len + WORDS_BYTES;

@@ -12,6 +12,7 @@ struct backup_target {
     unsigned members;           /* nodes that can hold replicas; 0: unknown */
     uint64_t features;          /* enabled features, one bit each */
     uint64_t command_bytes_max; /* UINT64_MAX: standalone, or unknown */
+    bool conditional;           /* set by the caller: strings are written by sink_put_missing() */
 };
 
 struct backup_target_keyspace {

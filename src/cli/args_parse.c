@@ -304,6 +304,9 @@ static int apply(struct args *args, enum option_id id, const char *value, struct
     case OPTION_MERGE:
         args->merge = true;
         return 0;
+    case OPTION_MISSING:
+        args->missing = true;
+        return 0;
     case OPTION_RESTORE:
         args->restore = true;
         return 0;

@@ -86,7 +86,7 @@ struct args {
     bool initial;                   /* of the verb watch, as are: */
     const char *from, *cursor_file; /* NULL: not said */
     struct bench_options bench;
-    bool merge, restore, skip_damaged, with_users, new_cluster, partial; /* of backup */
+    bool merge, missing, restore, skip_damaged, with_users, new_cluster, partial; /* of backup */
     const char *key_file, *endpoint_url;
     const char *into;  /* of backup restore: a keyspace; NULL: not said */
     const char *at;    /* a point in time; NULL: not said */

@@ -134,6 +134,8 @@ static int take(struct sink *s, struct resp_reply *reply, struct failure *failur
             answer_steps(s, &request->mark);
     } else if (reply->type == RESP_REPLY_ERROR) {
         s->ops->refused(s->ctx, &request->mark, resp_reply_text(reply));
+    } else if (reply->type == RESP_REPLY_NIL && s->ops->skipped != NULL) {
+        s->ops->skipped(s->ctx, &request->mark);
     } else if (!request->follows) {
         s->ops->stored(s->ctx, &request->mark);
     }
@@ -284,6 +286,23 @@ int sink_put(struct sink *s, const struct sink_write *write, const struct sink_m
                                  expiry ? set[3] : persist[0],
                                  set[4]};
     return queue(s, expiry ? 6 : write->for_good ? 5 : 4, vset, request, failure);
+}
+
+int sink_put_missing(struct sink *s, const struct sink_write *write, const struct sink_mark *mark,
+                     struct failure *failure)
+{
+    /* A separate PERSIST could remove the TTL of another client's write. */
+    static const char script[] =
+        "return redis.call('SET', KEYS[1], ARGV[1], 'NX') and redis.call('PERSIST', KEYS[1])";
+    char number[24];
+    snprintf(number, sizeof(number), "%" PRId64, write->expires_at_ms);
+    const struct slice set[] = {slice_str("SET"), write->key,        write->value,
+                                slice_str("NX"),  slice_str("PXAT"), slice_str(number)};
+    const struct slice eval[] = {slice_str("EVAL"), slice_str(script), slice_str("1"), write->key,
+                                 write->value};
+    if (write->for_good)
+        return sink_command(s, ARRAY_SIZE(eval), eval, true, mark, failure);
+    return sink_command(s, write->expires_at_ms ? 6 : 4, set, true, mark, failure);
 }
 
 /* One more command for the write before it, once that is answered. */

@@ -28,6 +28,8 @@ void sink_mark_key(struct sink_mark *mark, struct slice key);
 struct sink_ops {
     void (*stored)(void *ctx, const struct sink_mark *mark);
     void (*refused)(void *ctx, const struct sink_mark *mark, struct slice error);
+    /* Optional. Replaces stored() if the reply is null: the write's condition did not hold. */
+    void (*skipped)(void *ctx, const struct sink_mark *mark);
 };
 
 struct sink;
@@ -59,6 +61,10 @@ bool sink_adds_siblings(const struct sink *sink);
  * for ttl_ms. */
 int sink_put_parts(struct sink *sink, const struct sink_write *write, size_t part_bytes,
                    const struct sink_mark *mark, struct failure *failure);
+/* As sink_put(), but atomically leaves an existing key and its TTL alone. Only for strong
+ * keyspaces, and not for ttl_ms. */
+int sink_put_missing(struct sink *sink, const struct sink_write *write,
+                     const struct sink_mark *mark, struct failure *failure);
 /* Queues any other command. counts: stored() hears of it; refused() always does. */
 int sink_command(struct sink *sink, size_t argc, const struct slice *argv, bool counts,
                  const struct sink_mark *mark, struct failure *failure);

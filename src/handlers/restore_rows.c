@@ -2,11 +2,13 @@
  * raw rows.
  *
  *   RESTOREROWS key token NODES number node [number node ...]    any number of times; then
- *   RESTOREROWS key token HEAD head unix-time-milliseconds       0: it never expires
+ *   RESTOREROWS key token HEAD head unix-time-milliseconds [NX]  0: it never expires
  *
  * Tree nodes go into an open object (types/nodes.h), whose owner row keeps their totals. The head
  * is stored only if its totals match, which closes the object. Until then the key keeps its old
  * value. So no flush, sweep or repeated request leaves a key with an incomplete tree.
+ *
+ * With NX an existing key stays, and the reply is null. The object is closed, and so is garbage.
  *
  * The input is untrusted. The object's id is a digest of token and key, so no request can name
  * another key's tree, and a closed object accepts no more writes. Each node is validated in
@@ -155,7 +157,7 @@ static bool raise_revision(struct head *head, const struct record *old, uint64_t
     return true;
 }
 
-static void restore_head(struct call *c)
+static void restore_head(struct call *c, bool nx)
 {
     const struct key *key = call_key(c, ARG_KEY);
     BUFFER_AUTO struct buffer value = {0};
@@ -176,6 +178,12 @@ static void restore_head(struct call *c)
     }
     if ((!head.is_inline && !claim_object(c, &head, &o)) || !call_may_write(c, write_bytes(c)))
         return;
+    if (nx && st == 0) {
+        if (!head.is_inline)
+            object_put(c, &o, NODES_OWNED);
+        reply_null(c);
+        return;
+    }
     head_encode(&value, &head);
     const struct record record = record_make(buffer_slice(&value), (uint64_t)expire_ms, true);
     shard_atomic_begin(c->shard);
@@ -192,14 +200,15 @@ static void restore_head(struct call *c)
 
 void cmd_restorerows(struct call *c)
 {
+    bool nx = c->argc == ARG_FIRST + 3 && call_arg_is(c, ARG_FIRST + 2, "NX");
     if (c->argv[ARG_TOKEN].len > TOKEN_BYTES_MAX)
         reply_error(c, "ERR A token has at most %d bytes", TOKEN_BYTES_MAX);
     else if (c->argc > ARG_FIRST + 2 * NODES_MAX)
         reply_error(c, "ERR One command takes at most %d nodes", NODES_MAX);
     else if (call_arg_is(c, ARG_WORD, "NODES") && (c->argc - ARG_FIRST) % 2 == 0)
         restore_nodes(c);
-    else if (call_arg_is(c, ARG_WORD, "HEAD") && c->argc == ARG_FIRST + 2)
-        restore_head(c);
+    else if (call_arg_is(c, ARG_WORD, "HEAD") && (c->argc == ARG_FIRST + 2 || nx))
+        restore_head(c, nx);
     else
         reply_error(c, "ERR syntax error");
 }
