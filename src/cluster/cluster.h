@@ -103,6 +103,7 @@ struct cluster_options {
     uint16_t etcd_port; /* 0: it serves none */
     bool clients_here;  /* it listens to clients of its own machine only */
     struct cluster_token_key token_key;
+    char etcd_host[CLUSTER_ETCD_HOST_BYTES]; /* as in struct cluster_peer */
     uint16_t version_min, version_max;
     uint64_t features;
     unsigned expect;    /* found with so many; 0: don't */

@@ -6,9 +6,10 @@
  *   | u64 birth | u16 client port | u16 weight | u16 partitions | u8 length | name
  *   | cluster 0: what it founds (cluster/cluster_founding.h); else u8 more flags | u16 etcd port
  *   | with more flag 2: the key of its tokens (struct cluster_token_key)
+ *   | with more flag 8: u8 length | the IP address of the etcd port, as text
  *
  * More flags and port are left out while both are 0, and the port while it is. Older builds ignore
- * the port and the key.
+ * the port, the key and the address. The address is left out if a long name leaves no room for it.
  *
  * flags: 1 asks to be let in, 2 has data of its own, 4 takes no leaderships: it is about to stop,
  * or has just started and applies its log, 8 has looked for data, 16 has no room on its disk but
@@ -43,6 +44,7 @@
 #define MORE_UNWRITABLE   1
 #define MORE_TOKEN_KEY    2
 #define MORE_RESERVE      4
+#define MORE_ETCD_HOST    8
 #define MORE_BYTES        3 /* flags and port */
 
 _Static_assert(META_HEAD_BYTES + CLUSTER_NAME_BYTES_MAX + CLUSTER_FOUNDING_TIMED_BYTES <=
@@ -122,6 +124,7 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
     buffer_append_u16(out, (uint16_t)c->shard->node->partitions);
     buffer_append_u8(out, (uint8_t)name);
     buffer_append(out, o->name, name);
+    size_t more_at = out->len, host = strlen(o->etcd_host);
     if (c->id == 0)
         cluster_founding_put(out, c->founding);
     else if (more != 0 || o->etcd_port != 0)
@@ -130,6 +133,11 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
         buffer_append_u16(out, o->etcd_port);
     if (c->id != 0 && o->token_key.present)
         buffer_append(out, o->token_key.bytes, CLUSTER_TOKEN_KEY_BYTES);
+    if (c->id != 0 && host > 0 && out->len + 1 + host <= MEMBER_META_BYTES_MAX) {
+        out->data[more_at] |= MORE_ETCD_HOST;
+        buffer_append_u8(out, (uint8_t)host);
+        buffer_append(out, o->etcd_host, host);
+    }
 }
 
 void cluster_meta_set_hung(uint8_t *meta, size_t len, bool hung)
@@ -176,6 +184,10 @@ static bool meta_decode(struct slice bytes, struct cluster_meta *ret_meta)
                           rest >= MORE_BYTES + CLUSTER_TOKEN_KEY_BYTES;
     if (m.token_key.present)
         memcpy(m.token_key.bytes, at + MORE_BYTES, CLUSTER_TOKEN_KEY_BYTES);
+    size_t host = MORE_BYTES + (m.token_key.present ? CLUSTER_TOKEN_KEY_BYTES : 0);
+    if (m.etcd_port != 0 && (at[0] & MORE_ETCD_HOST) != 0 && rest > host &&
+        at[host] < rest - host && at[host] < sizeof(m.etcd_host))
+        memcpy(m.etcd_host, at + host + 1, at[host]);
     *ret_meta = m;
     return true;
 }
@@ -243,6 +255,7 @@ static struct cluster_known known_make(const struct cluster_gossip *g)
         k.peer.disk_short = k.meta.disk_short;
         k.peer.has_reserve = k.meta.has_reserve;
         k.peer.etcd_port = k.meta.etcd_port;
+        memcpy(k.peer.etcd_host, k.meta.etcd_host, sizeof(k.peer.etcd_host));
         k.peer.token_key = k.meta.token_key;
         k.peer.clients_here = k.meta.clients_here;
         k.peer.disk_hung = k.meta.disk_hung;

@@ -53,6 +53,7 @@ struct cluster_meta {
     uint64_t features, birth;
     uint16_t client_port, etcd_port, weight, partitions;
     struct cluster_token_key token_key;
+    char etcd_host[CLUSTER_ETCD_HOST_BYTES];
     struct cluster_founding founding;
     char name[CLUSTER_NAME_BYTES_MAX + 1];
 };

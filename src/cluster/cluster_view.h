@@ -44,6 +44,7 @@ static inline uint64_t cluster_sought_id(struct slice address)
 }
 
 #define CLUSTER_TOKEN_KEY_BYTES 12 /* all that gossip has left beside the longest name */
+#define CLUSTER_ETCD_HOST_BYTES 46 /* an IP address as text, with its terminator */
 
 /* What a node without a cluster secret signs the etcd port's tokens with. No client may see it. */
 struct cluster_token_key {
@@ -72,6 +73,7 @@ struct cluster_peer {
     uint8_t bar;       /* enum cluster_bar */
     uint64_t sought;   /* the JOIN that named its address; 0: none, or several */
     struct cluster_token_key token_key;
+    char etcd_host[CLUSTER_ETCD_HOST_BYTES]; /* where etcd_port is bound; "": all, or unknown */
 };
 
 /* Whether the state has what the cluster log decided without this node: cluster_trust.c. */

@@ -209,6 +209,7 @@ bool grpc_call_defer(struct grpc_call *call, const struct resp_reply *error)
 {
     const struct slice text = resp_reply_text(error);
     bool passes = reply_begins(text, "LOADING ") || reply_begins(text, "TRYAGAIN ") ||
+                  reply_begins(text, "NOREPLICA ") || reply_begins(text, "BEHIND ") ||
                   (reply_begins(text, "CLUSTERDOWN ") && !call->needs_leader);
     if (!passes || call->port->draining || (call->watch == NULL && call->age_s >= DEFER_S))
         return false;

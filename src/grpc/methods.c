@@ -9,7 +9,7 @@
 #define ALWAYS_BYTES       (64u << 10) /* responses up to this size bypass client-output-memory */
 #define RESPONSE_BYTES_MAX (512u << 20)
 
-enum { RANGE_STALE_OK = 7 };                       /* field number in Range */
+enum { RANGE_STALE_OK = 7, TXN_CONDITIONS = 1 };   /* field numbers */
 enum { REPLY_REVISION, REPLY_BODY, REPLY_CURSOR }; /* indexes in an ETCD reply */
 
 static struct grpc_call *call_of(struct pool_asker *asker)
@@ -31,7 +31,7 @@ static void ask(struct grpc_call *call, struct slice request, struct slice curso
                                  request,
                                  cursor};
     int argc = (int)ARRAY_SIZE(argv) - (cursor.len == 0);
-    if (call->pool != POOL_LOCAL_READS || !grpc_login_may(call, argv, argc))
+    if (call->pool != POOL_LOCAL_READS || !grpc_login_may(call, argv + 2, argc - 2))
         call->pool = subcommand == ETCD_READ ? POOL_READS : POOL_WRITES;
     int first = call->pool == POOL_LOCAL_READS ? 0 : 2;
     pool_ask(&call->client->pools[call->pool], &call->asker, call->user, argv + first,
@@ -43,12 +43,38 @@ static void take_request(struct grpc_call *call, struct slice message)
     ask(call, message, slice_str(""));
 }
 
-static void take_range(struct grpc_call *call, struct slice message)
+static bool range_is_serializable(struct slice range)
 {
     struct proto_field field;
-    for (struct slice rest = message; proto_next(&rest, &field);)
+    bool serializable = false;
+    while (proto_next(&range, &field))
         if (field.number == RANGE_STALE_OK)
-            call->pool = field.value != 0 ? POOL_LOCAL_READS : POOL_READS;
+            serializable = field.value != 0;
+    return serializable;
+}
+
+/* Whether the Txn has operations, and all of them are serializable Ranges. */
+static bool txn_is_serializable(struct slice txn)
+{
+    struct proto_field list, op;
+    bool some = false;
+    while (proto_next(&txn, &list)) {
+        while (list.number != TXN_CONDITIONS && proto_next(&list.bytes, &op)) {
+            if (op.number != ETCD__OP__KIND_RANGE || !range_is_serializable(op.bytes))
+                return false;
+            some = true;
+        }
+    }
+    return some;
+}
+
+/* For calls that this node's replica may answer, with or without a quorum. */
+static void take_maybe_local(struct grpc_call *call, struct slice message)
+{
+    enum etcd_call kind = call->method->call;
+    if (kind == ETCD_CALL_STATUS ||
+        (kind == ETCD_CALL_TXN ? txn_is_serializable(message) : range_is_serializable(message)))
+        call->pool = POOL_LOCAL_READS;
     take_request(call, message);
 }
 
@@ -186,16 +212,16 @@ static void take_members(struct grpc_call *call, struct slice message)
     }
 
 static const struct grpc_method methods[] = {
-    STORE("KV/Range", take_range, ETCD_REQUEST_BYTES_MAX, RANGE),
+    STORE("KV/Range", take_maybe_local, ETCD_REQUEST_BYTES_MAX, RANGE),
     STORE("KV/Put", take_request, ETCD_REQUEST_BYTES_MAX, PUT),
-    STORE("KV/Txn", take_request, ETCD_REQUEST_BYTES_MAX, TXN),
+    STORE("KV/Txn", take_maybe_local, ETCD_REQUEST_BYTES_MAX, TXN),
     STORE("KV/DeleteRange", take_request, ETCD_REQUEST_BYTES_MAX, DELETE),
     STORE("KV/Compact", take_request, SHORT_BYTES_MAX, COMPACT),
     STORE("Lease/LeaseGrant", take_request, SHORT_BYTES_MAX, GRANT),
     STORE("Lease/LeaseRevoke", take_request, SHORT_BYTES_MAX, REVOKE),
     STORE("Lease/LeaseTimeToLive", take_request, SHORT_BYTES_MAX, TIMETOLIVE),
     STORE("Lease/LeaseLeases", take_request, SHORT_BYTES_MAX, LEASES),
-    STORE("Maintenance/Status", take_request, SHORT_BYTES_MAX, STATUS),
+    STORE("Maintenance/Status", take_maybe_local, SHORT_BYTES_MAX, STATUS),
     {PACKAGE "Lease/LeaseKeepAlive", take_request, renewal_done, SHORT_BYTES_MAX, RENEWALS_MAX,
      ETCD_CALL_KEEPALIVE, false},
     {PACKAGE "Watch/Watch", watch_take, watch_done, WATCH_BYTES_MAX, .streams = 1},

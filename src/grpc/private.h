@@ -162,6 +162,7 @@ const char *grpc_method_instead(struct slice path);
 /* --- members.c --- */
 
 void grpc_put_header(const struct grpc_port *port, struct buffer *out, int64_t revision);
+uint64_t grpc_store_leader(const struct grpc_port *port); /* 0: this node knows none */
 void grpc_put_members(const struct grpc_client *client, struct buffer *out);
 void grpc_put_status(const struct grpc_port *port, struct buffer *out, int64_t revision);
 

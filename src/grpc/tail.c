@@ -42,25 +42,26 @@ static void drop_beyond(struct tail *t, size_t bytes)
     t->taken = count_of(t);
 }
 
-void tail_ask(struct pool *pool, struct pool_asker *asker, const struct user *user,
+void tail_ask(struct pool *pool, struct pool_asker *asker, const struct user *user, bool local,
               int64_t revision, int64_t position, const struct slice *options, unsigned count)
 {
     char first[NUMBER_TEXT_MAX], second[NUMBER_TEXT_MAX];
-    struct slice argv[5 + OPTIONS_MAX] = {slice_str("ETCD"), slice_str("EVENTS"),
+    struct slice argv[7 + OPTIONS_MAX] = {slice_str("AT"), slice_str("LOCAL"), slice_str("ETCD"), slice_str("EVENTS"),
                                           slice_str(ETCD_STORE_KEY),
                                           slice_make(first, number_format_i64(first, revision)),
                                           slice_make(second, number_format_i64(second, position))};
     CHECK(count <= OPTIONS_MAX);
     for (unsigned i = 0; i < count; i++)
-        argv[5 + i] = options[i];
-    pool_ask(pool, asker, user, argv, 5 + count);
+        argv[7 + i] = options[i];
+    unsigned skipped = local ? 0 : 2;
+    pool_ask(pool, asker, user, argv + skipped, 7 + count - skipped);
 }
 
 /* Only a non-blocking read returns the newest revision of an idle store. */
 static void read_on(struct tail *t, bool blocks)
 {
     const struct slice options[] = {slice_str("BLOCK"), slice_str(BLOCK_MS)};
-    tail_ask(&t->pool, &t->asker, NULL, t->revision, t->position, options, blocks ? 2 : 0);
+    tail_ask(&t->pool, &t->asker, NULL, false, t->revision, t->position, options, blocks ? 2 : 0);
 }
 
 static void add_events(struct tail *t, struct resp_reply *events)

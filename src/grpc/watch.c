@@ -231,7 +231,7 @@ static void read_from(struct watch_stream *s, int64_t revision, int64_t position
     const struct slice options[] = {slice_str("RANGE"), range->key, range->end};
     s->unfinished = position > 0 ? revision : 0;
     metrics_add(&s->call->port->metrics->etcd_watch_reads, 1);
-    tail_ask(&s->all->reads, &s->read, NULL, revision, position, options, ARRAY_SIZE(options));
+    tail_ask(&s->all->reads, &s->read, NULL, grpc_store_leader(s->call->port) == 0, revision, position, options, ARRAY_SIZE(options));
 }
 
 static void take_page(struct watch_stream *s, const struct resp_reply *items)
@@ -265,7 +265,10 @@ static void on_read(struct pool_asker *asker, struct resp_reply *reply)
     struct watcher *w = s->reader;
     const struct resp_reply *items = reply->items;
     bool has_room = grpc_client_has_room(s->call->client);
-    if (reply->type == RESP_REPLY_ERROR || (!has_room && s->unfinished == 0)) {
+    /* A local replica may not have the revision yet. */
+    bool failed = reply->type == RESP_REPLY_ERROR ||
+                  items[TAIL_NEWEST].integer < (s->unfinished != 0 ? s->unfinished : w->next);
+    if (failed || (!has_room && s->unfinished == 0)) {
         stop_reading(s);
         stream_move(s, &s->all->waiting);
     } else if (!has_room) { /* the revision is too long for the memory that is left */
@@ -444,10 +447,13 @@ void watch_stream_free(struct watch_stream *s)
     free(s);
 }
 
-/* The read is linearizable, and runs with the user's permissions. */
+/* The read runs with the user's permissions. It must be linearizable, except for a watcher that
+ * names its first revision. */
 void watch_ask_revision(struct grpc_call *call)
 {
-    tail_ask(&call->client->pools[POOL_READS], &call->asker, call->user, INT64_MAX, 0, NULL, 0);
+    const struct watcher *w = call->watch->creating;
+    bool local = w != NULL && w->next != 0 && !call->needs_leader && grpc_store_leader(call->port) == 0;
+    tail_ask(&call->client->pools[local ? POOL_LOCAL_READS : POOL_READS], &call->asker, call->user, local, INT64_MAX, 0, NULL, 0);
 }
 
 static void take_create(struct watch_stream *s, const Etcd__WatchCreate *create)

@@ -5,7 +5,8 @@
  *       ▲───── served from the ring ──┘ ▲────── served by a read of its own ────┘
  *
  * An idle watcher has received all events that the tail has announced. A stream whose client does
- * not read is not served, so its watchers fall behind.
+ * not read is not served, so its watchers fall behind. While the store has no leader, past events
+ * are read from this node's replica.
  *
  * Guarantees
  * - A watcher gets each event of its range once, in order, and a revision in one response or in

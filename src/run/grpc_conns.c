@@ -11,6 +11,7 @@
 #include "net/http2.h"
 #include "net/listener.h"
 #include "net/os.h"
+#include "net/peer_address.h"
 #include "net/peers.h"
 #include "run/shard_thread.h"
 #include "tls/tls.h"
@@ -339,6 +340,30 @@ int grpc_conns_open(struct shard_thread *t, const struct settings *s, struct dis
 unsigned grpc_conns_port(const struct grpc_conns *all)
 {
     return all != NULL ? all->sockets.port : 0;
+}
+
+void grpc_conns_host(const struct grpc_conns *all, const char *own,
+                     char ret_host[CLUSTER_ETCD_HOST_BYTES])
+{
+    struct peer_address a;
+    bool nat = all != NULL && peer_address_parse_host(slice_str(own), all->sockets.port, &a) == 0 &&
+               !peer_address_here(&a);
+    int best = 0;
+    ret_host[0] = '\0';
+    for (unsigned i = 0; all != NULL && i < all->sockets.count; i++) {
+        char host[PEER_ADDRESS_TEXT_BYTES] = "";
+        a.len = sizeof(a.at);
+        if (getsockname(all->sockets.fds[i], (struct sockaddr *)&a.at, &a.len) < 0)
+            continue;
+        bool loopback = peer_address_loopback(&a);
+        if (loopback || !(nat || peer_address_wildcard(&a)))
+            peer_address_host(&a, host);
+        int rank = (loopback ? 1 : 3) + (strcmp(host, own) == 0);
+        if (rank > best) {
+            best = rank;
+            snprintf(ret_host, CLUSTER_ETCD_HOST_BYTES, "%.*s", CLUSTER_ETCD_HOST_BYTES - 1, host);
+        }
+    }
 }
 
 struct cluster_token_key grpc_conns_token_key(const struct grpc_conns *all)

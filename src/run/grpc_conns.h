@@ -17,6 +17,11 @@ struct shard_thread;
 int grpc_conns_open(struct shard_thread *t, const struct settings *s, struct disk *disk,
                     struct grpc_conns **ret_conns, char error[CONFIG_ERROR_BYTES]);
 unsigned grpc_conns_port(const struct grpc_conns *all); /* 0 if `all` is NULL */
+/* Chooses the bound address that MemberList names: `own`, the node's address in the cluster, else
+ * one that other machines reach, else a loopback one. It is "" if the port is bound to a wildcard,
+ * if NAT maps `own` to the port, or if `all` is NULL. */
+void grpc_conns_host(const struct grpc_conns *all, const char *own,
+                     char ret_host[CLUSTER_ETCD_HOST_BYTES]);
 /* Returns the token key to share by gossip, which is not encrypted. The key is absent if there is a
  * cluster secret, or if `all` is NULL. */
 struct cluster_token_key grpc_conns_token_key(const struct grpc_conns *all);

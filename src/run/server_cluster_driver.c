@@ -215,6 +215,7 @@ int server_cluster_driver_open(struct server_cluster *sc, char error[CONFIG_ERRO
         .anew_node = server->dir.anew_node,
         .promise = sc->promise,
     };
+    grpc_conns_host(server->shared.threads[0]->grpc, options.host, options.etcd_host);
     int st = cluster_create(&options, &sc->cluster);
     if (st < 0) {
         snprintf(error, CONFIG_ERROR_BYTES, "can't take part in a cluster: %s", status_text(st));

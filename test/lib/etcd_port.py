@@ -41,14 +41,15 @@ def standalone(*extra, init=True, fsync="always", address="127.0.0.1"):
 class EtcdCluster(Cluster):
     """Each node has an `etcd_port`."""
 
-    def __init__(self, extra=(), init=True, **options):
+    def __init__(self, extra=(), init=True, address="127.0.0.1", **options):
+        self.etcd_address = address
         super().__init__(3, extra=["--partitions", str(FEW), *extra], **options)
         if init:
             self.until("the store", lambda: init_store(self.nodes[0]).code == 0)
 
     def make(self, extra=()):
         port = free_port()
-        node = super().make([*port_flags(port), *extra])
+        node = super().make([*port_flags(port, self.etcd_address), *extra])
         node.etcd_port = port
         return node
 

@@ -114,6 +114,8 @@ bool permit_command(struct session *s, const struct command *cmd, const struct s
         return true;
     if (unlikely(s->front->rights_since_us != 0) && is_stale(s->front, cmd, argv, argc, error))
         return false;
+    if (unlikely(s->of_etcd_port) && cmd->does == DO_at)
+        return true; /* the port adds AT LOCAL itself; inner_command() checks what follows */
     enum rights rights = rights_check(s->user, cmd, argv, argc, &arg);
     if (unlikely(s->of_etcd_port) && rights == RIGHTS_YES &&
         !permit_etcd_port(s->front, s->user, cmd, argv, argc))
