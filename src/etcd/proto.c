@@ -78,6 +78,13 @@ void proto_put_bytes(struct buffer *out, unsigned field, struct slice bytes)
     buffer_append_slice(out, bytes);
 }
 
+void proto_put_message(struct buffer *out, unsigned field, const ProtobufCMessage *message)
+{
+    size_t begun = proto_begin(out, field);
+    proto_pack(out, message);
+    proto_end(out, begun);
+}
+
 size_t proto_begin(struct buffer *out, unsigned field)
 {
     buffer_append_varint(out, field << 3 | WIRE_LENGTH);
@@ -112,4 +119,13 @@ bool proto_next(struct slice *rest, struct proto_field *ret_field)
                                       .bytes = slice_make(in.data, len)};
     *rest = slice_make(in.data + len, in.len - len);
     return true;
+}
+
+struct proto_field proto_find(struct slice message, unsigned number)
+{
+    struct proto_field field, found = {.bytes = slice_str("")};
+    while (proto_next(&message, &field))
+        if (field.number == number)
+            found = field;
+    return found;
 }

@@ -37,6 +37,7 @@ static inline ProtobufCBinaryData proto_binary(struct slice bytes)
 /* Each appends one field. A number that is 0 is left out, as proto3 does; empty bytes are not. */
 void proto_put_number(struct buffer *out, unsigned field, int64_t value);
 void proto_put_bytes(struct buffer *out, unsigned field, struct slice bytes);
+void proto_put_message(struct buffer *out, unsigned field, const ProtobufCMessage *message);
 /* What is appended between these two becomes one field. They nest. */
 size_t proto_begin(struct buffer *out, unsigned field);
 void proto_end(struct buffer *out, size_t begun);
@@ -50,3 +51,5 @@ struct proto_field {
 /* Consumes the next field, which must be a varint or length-delimited. Returns false at the end, or
  * at malformed bytes, which stay in *rest. */
 bool proto_next(struct slice *rest, struct proto_field *ret_field);
+/* Returns the last field with that number. Without one, the value is 0 and the bytes are empty. */
+struct proto_field proto_find(struct slice message, unsigned number);

@@ -7,6 +7,7 @@
 
 #include "acl/user.h"
 #include "base/mem.h"
+#include "grpc/lock.h"
 #include "grpc/private.h"
 #include "grpc/watch.h"
 
@@ -221,7 +222,7 @@ bool grpc_call_defer(struct grpc_call *call, const struct resp_reply *error)
 
 void grpc_call_resume(struct grpc_call *call)
 {
-    if (call->watch != NULL)
+    if (call->method->take == watch_take)
         watch_ask_revision(call);
     else
         call->method->take(call, call->request);
@@ -318,6 +319,8 @@ static void release(struct grpc_call *call)
     pool_cancel(&call->asker);
     watch_stream_free(call->watch);
     call->watch = NULL;
+    lock_waiter_leave(call->waiter);
+    call->waiter = NULL;
     buffer_free(&call->in);
     buffer_free(&call->body);
     call->in_taken = 0;
@@ -374,6 +377,14 @@ void grpc_call_fail(struct grpc_call *call, const struct resp_reply *error)
     buffer_printf(&own, "torc: %.*s%c", (int)reply.len, (const char *)reply.data, 0);
     grpc_call_finish(call, known ? errors[i].code : GRPC_UNKNOWN,
                      known && errors[i].text != NULL ? errors[i].text : (const char *)own.data);
+}
+
+bool grpc_error_is_transient(const struct resp_reply *error)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(errors); i++)
+        if (reply_begins(resp_reply_text(error), errors[i].begin))
+            return errors[i].code == GRPC_UNAVAILABLE;
+    return false;
 }
 
 bool grpc_call_status(const struct grpc_call *call, int *ret_code, const char **ret_text)

@@ -48,7 +48,7 @@ void grpc_port_run(struct grpc_port *port);  /* call in each turn, when sessions
 /* Call after each front_turn_end(). Collects the committed replies, and serves watchers. */
 void grpc_port_collect(struct grpc_port *port);
 bool grpc_port_busy(const struct grpc_port *port); /* the next turn has work */
-/* For shutdown: streaming calls end with Unavailable, and unary ones are still answered. */
+/* For shutdown: streams and waiters for locks end with Unavailable. Other calls are answered. */
 void grpc_port_drain(struct grpc_port *port);
 
 struct grpc_host_ops {

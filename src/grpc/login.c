@@ -275,8 +275,12 @@ bool grpc_login_may(const struct grpc_call *call, const struct slice *argv, int 
 static bool may_go_on(const struct grpc_call *call)
 {
     bool renews = call->method->call == ETCD_CALL_KEEPALIVE;
-    const struct slice argv[] = {slice_str("ETCD"), slice_str(renews ? "FREE" : "EVENTS"),
-                                 slice_str(ETCD_STORE_KEY), slice_str("1"), slice_str("0")};
+    const char *needed = call->waiter != NULL        ? "WRITE"
+                         : renews                    ? "FREE"
+                         : call->method->streams > 0 ? "EVENTS"
+                                                     : "READ";
+    const struct slice argv[] = {slice_str("ETCD"), slice_str(needed), slice_str(ETCD_STORE_KEY),
+                                 slice_str("1"), slice_str("0")};
     return grpc_login_may(call, argv, ARRAY_SIZE(argv));
 }
 
@@ -318,7 +322,7 @@ void grpc_login_follow(struct grpc_port *port)
     list_foreach (node, &port->clients) {
         list_foreach (of_call, &list_entry(node, struct grpc_client, link)->calls) {
             struct grpc_call *call = list_entry(of_call, struct grpc_call, link);
-            if (!call->finished && call->method->streams > 0 && !may_go_on(call))
+            if (grpc_call_is_lasting(call) && !may_go_on(call))
                 grpc_call_finish(call, GRPC_PERMISSION_DENIED, DENIED_TEXT);
         }
     }

@@ -1,16 +1,17 @@
 /* The table of gRPC methods, and the handlers that turn calls into ETCD commands. */
+#include "grpc/lock.h"
 #include "grpc/private.h"
 #include "grpc/watch.h"
 
 #define SHORT_BYTES_MAX    1024 /* limit for messages that hold only a few numbers */
 #define LOGIN_BYTES_MAX    8192
 #define WATCH_BYTES_MAX    (4 * ETCD_KEY_BYTES_MAX)
-#define RENEWALS_MAX       64          /* lease renewals in flight per stream */
+#define NAME_BYTES_MAX     (4 * ETCD_KEY_BYTES_MAX) /* for messages with a lock's name and key */
+#define RENEWALS_MAX       64                       /* lease renewals in flight per stream */
 #define ALWAYS_BYTES       (64u << 10) /* responses up to this size bypass client-output-memory */
 #define RESPONSE_BYTES_MAX (512u << 20)
 
-enum { RANGE_STALE_OK = 7, TXN_CONDITIONS = 1 };   /* field numbers */
-enum { REPLY_REVISION, REPLY_BODY, REPLY_CURSOR }; /* indexes in an ETCD reply */
+enum { RANGE_STALE_OK = 7 }; /* field number in Range */
 
 static struct grpc_call *call_of(struct pool_asker *asker)
 {
@@ -45,12 +46,7 @@ static void take_request(struct grpc_call *call, struct slice message)
 
 static bool range_is_serializable(struct slice range)
 {
-    struct proto_field field;
-    bool serializable = false;
-    while (proto_next(&range, &field))
-        if (field.number == RANGE_STALE_OK)
-            serializable = field.value != 0;
-    return serializable;
+    return proto_find(range, RANGE_STALE_OK).value != 0;
 }
 
 /* Whether the Txn has operations, and all of them are serializable Ranges. */
@@ -205,7 +201,9 @@ static void take_members(struct grpc_call *call, struct slice message)
 
 /* --- the table --- */
 
-#define PACKAGE "/etcdserverpb."
+#define PACKAGE  "/etcdserverpb."
+#define LOCK     "/v3lockpb.Lock/"
+#define ELECTION "/v3electionpb.Election/"
 #define STORE(path, take, bytes_max, name)                                    \
     {                                                                         \
         PACKAGE path, take, unary_done, bytes_max, 0, ETCD_CALL_##name, false \
@@ -225,6 +223,13 @@ static const struct grpc_method methods[] = {
     {PACKAGE "Lease/LeaseKeepAlive", take_request, renewal_done, SHORT_BYTES_MAX, RENEWALS_MAX,
      ETCD_CALL_KEEPALIVE, false},
     {PACKAGE "Watch/Watch", watch_take, watch_done, WATCH_BYTES_MAX, .streams = 1},
+    {LOCK "Lock", lock_take_lock, .bytes_max = NAME_BYTES_MAX},
+    {LOCK "Unlock", lock_take_unlock, lock_write_done, .bytes_max = NAME_BYTES_MAX},
+    {ELECTION "Campaign", lock_take_campaign, .bytes_max = ETCD_REQUEST_BYTES_MAX},
+    {ELECTION "Proclaim", lock_take_proclaim, lock_write_done, .bytes_max = ETCD_REQUEST_BYTES_MAX},
+    {ELECTION "Resign", lock_take_resign, lock_write_done, .bytes_max = NAME_BYTES_MAX},
+    {ELECTION "Leader", lock_take_leader, lock_leader_done, .bytes_max = NAME_BYTES_MAX},
+    {ELECTION "Observe", lock_take_leader, lock_observe_done, .bytes_max = NAME_BYTES_MAX},
     {PACKAGE "Auth/Authenticate", grpc_login_take, grpc_login_done, .bytes_max = LOGIN_BYTES_MAX},
     {PACKAGE "Cluster/MemberList", take_members, .bytes_max = SHORT_BYTES_MAX},
     {PACKAGE "Maintenance/Alarm", take_alarm, .bytes_max = SHORT_BYTES_MAX},
@@ -242,8 +247,6 @@ static const struct {
     {PACKAGE "Maintenance/MoveLeader",
      "torc: Torc places its leaders; a node that stops hands over"},
     {PACKAGE "KV/RangeStream", "torc: use Range with a limit"},
-    {"/v3lockpb.", "torc: use a client's own locks, which are built on KV and Watch"},
-    {"/v3electionpb.", "torc: use a client's own elections, which are built on KV and Watch"},
 };
 
 const struct grpc_method *grpc_method_find(struct slice path)

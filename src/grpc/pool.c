@@ -127,6 +127,12 @@ void pool_cancel(struct pool_asker *asker)
     asker->count = 0;
 }
 
+bool pool_is_running(const struct pool_asker *asker)
+{
+    struct list_node *node = list_first(&asker->commands);
+    return node != NULL && list_entry(node, struct pool_command, asker_link)->bytes.len == 0;
+}
+
 /* --- a session --- */
 
 static void on_wake(void *host)

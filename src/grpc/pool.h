@@ -67,3 +67,4 @@ void pool_asker_init(struct pool_asker *asker,
 void pool_ask(struct pool *pool, struct pool_asker *asker, const struct user *user,
               const struct slice *argv, unsigned argc);
 void pool_cancel(struct pool_asker *asker); /* commands already fed to a session still run */
+bool pool_is_running(const struct pool_asker *asker); /* its oldest command has been fed */

@@ -9,6 +9,7 @@
 #include "base/number.h"
 #include "call/db_number.h"
 #include "cluster/cluster_view.h"
+#include "grpc/lock.h"
 #include "grpc/private.h"
 #include "grpc/watch.h"
 
@@ -109,6 +110,7 @@ struct grpc_client *grpc_client_create(struct grpc_port *port,
     snprintf(client->local, sizeof(client->local), "%s", options->local);
     list_init(&client->calls);
     list_init(&client->large);
+    list_init(&client->waiters);
     for (unsigned i = 0; i < POOL_COUNT; i++) {
         struct pool_options pool = kinds[i];
         pool.peer = client->peer;
@@ -128,6 +130,9 @@ void grpc_client_free(struct grpc_client *client)
     if (client == NULL)
         return;
     CHECK(list_empty(&client->calls));
+    client->closed = client->lingers = true;
+    if (!list_empty(&client->waiters))
+        return; /* each_second() tries again */
     CHECK(client->bytes == 0);
     CHECK(client->output_bytes == 0);
     for (unsigned i = 0; i < POOL_COUNT; i++)
@@ -193,12 +198,15 @@ static void timer_arm(struct grpc_port *port)
 static void each_second(struct grpc_port *port)
 {
     pool_tick(&port->upkeep_pool);
-    list_foreach (node, &port->clients) {
+    list_foreach_safe (node, spare, &port->clients) {
         struct grpc_client *client = list_entry(node, struct grpc_client, link);
         for (unsigned i = 0; i < POOL_COUNT; i++)
             pool_tick(&client->pools[i]);
         list_foreach (of_call, &client->calls)
             grpc_call_tick(list_entry(of_call, struct grpc_call, link));
+        lock_waiters_tick(client);
+        if (client->lingers)
+            grpc_client_free(client);
     }
     if (!grpc_port_has_room(port))
         close_unread(port);
@@ -241,7 +249,12 @@ void grpc_port_free(struct grpc_port *port)
     if (port == NULL)
         return;
     struct env *env = port->front->shard->env;
-    CHECK(list_empty(&port->clients));
+    list_foreach_safe (node, spare, &port->clients) {
+        struct grpc_client *client = list_entry(node, struct grpc_client, link);
+        CHECK(client->lingers);
+        lock_waiters_free(client);
+        grpc_client_free(client);
+    }
     if (port->timer.armed)
         env->ops->timer_cancel(env, &port->timer);
     watches_free(port->watches);
@@ -277,7 +290,7 @@ void grpc_port_drain(struct grpc_port *port)
     list_foreach (node, &port->clients) {
         list_foreach (of_call, &list_entry(node, struct grpc_client, link)->calls) {
             struct grpc_call *call = list_entry(of_call, struct grpc_call, link);
-            if (!call->finished && call->method->streams > 0)
+            if (grpc_call_is_lasting(call))
                 grpc_call_finish(call, GRPC_UNAVAILABLE, STOPPED_TEXT);
         }
     }

@@ -31,6 +31,9 @@ enum grpc_code {
 #define DENIED_TEXT    "etcdserver: permission denied"
 #define STOPPED_TEXT   "etcdserver: server stopped"
 
+enum { REPLY_REVISION, REPLY_BODY, REPLY_CURSOR };    /* indexes in an ETCD reply */
+enum { TXN_CONDITIONS = 1, TXN_THEN, TXN_OTHERWISE }; /* field numbers in Txn */
+
 struct grpc_port {
     struct front *front;
     struct shard_metrics *metrics;
@@ -61,13 +64,15 @@ struct grpc_client {
     void *host;
     struct list_node link;
     struct list_head calls;
-    struct list_head large; /* calls that wait for the window of a large request */
+    struct list_head large;   /* calls that wait for the window of a large request */
+    struct list_head waiters; /* for locks; see lock_waiter_leave() */
     struct pool pools[POOL_COUNT];
     uint64_t bytes;        /* memory used by requests and watchers */
     uint64_t large_bytes;  /* part of `bytes`: large requests that were granted a window */
     uint64_t output_bytes; /* size of unsent responses */
     char *certified;       /* name of the user that its certificate logs in; NULL: none */
     bool peer_local, tls, closed, admitted;
+    bool lingers;     /* the host has freed it, but `waiters` still use its sessions */
     bool provisional; /* its certificate was refused, based on a user table that may be stale */
     char peer[SESSION_ADDRESS_BYTES], local[SESSION_ADDRESS_BYTES];
 };
@@ -93,6 +98,8 @@ struct grpc_call {
     struct user *user;
     struct pool_asker asker;
     struct watch_stream *watch;
+    struct lock_waiter *waiter;
+    int64_t woken_at; /* see watch_await() */
 
     struct buffer in;
     size_t in_taken;
@@ -114,6 +121,12 @@ struct grpc_call {
 static inline const struct settings *grpc_settings(const struct grpc_port *port)
 {
     return __atomic_load_n(&port->front->node->settings, __ATOMIC_ACQUIRE);
+}
+
+/* Whether the call may stay open for as long as its client likes. */
+static inline bool grpc_call_is_lasting(const struct grpc_call *call)
+{
+    return !call->finished && (call->method->streams > 0 || call->watch != NULL);
 }
 
 /* --- port.c --- */
@@ -146,6 +159,7 @@ void grpc_call_refuse(struct grpc_call *call, enum etcd_error error);
 /* Records a limit that the port enforces itself, outside any command. */
 void grpc_call_exceeded(const struct grpc_call *call, enum refused_limit limit);
 void grpc_call_fail(struct grpc_call *call, const struct resp_reply *error);
+bool grpc_error_is_transient(const struct resp_reply *error); /* its status is Unavailable */
 /* Schedules a retry after a transient error. As in etcd, a call waits for the node to start and,
  * unless needs_leader is set, for a leader. A unary call waits some seconds, a watch without limit.
  * Returns false if the call must fail with `error`. */

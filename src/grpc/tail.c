@@ -46,7 +46,10 @@ void tail_ask(struct pool *pool, struct pool_asker *asker, const struct user *us
               int64_t revision, int64_t position, const struct slice *options, unsigned count)
 {
     char first[NUMBER_TEXT_MAX], second[NUMBER_TEXT_MAX];
-    struct slice argv[7 + OPTIONS_MAX] = {slice_str("AT"), slice_str("LOCAL"), slice_str("ETCD"), slice_str("EVENTS"),
+    struct slice argv[7 + OPTIONS_MAX] = {slice_str("AT"),
+                                          slice_str("LOCAL"),
+                                          slice_str("ETCD"),
+                                          slice_str("EVENTS"),
                                           slice_str(ETCD_STORE_KEY),
                                           slice_make(first, number_format_i64(first, revision)),
                                           slice_make(second, number_format_i64(second, position))};

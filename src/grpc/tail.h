@@ -61,6 +61,7 @@ static inline bool tail_is_settled(const struct tail *t)
 /* Returns the ring's events from `revision` on. Requires revision >= t->first. */
 const struct tail_event *tail_from(const struct tail *t, int64_t revision, size_t *ret_count);
 
-/* Sends ETCD EVENTS with these options; if `local`, to this node's replica. Also used by watch.c. */
+/* Sends ETCD EVENTS with these options; if `local`, to this node's replica. Also used by watch.c.
+ */
 void tail_ask(struct pool *pool, struct pool_asker *asker, const struct user *user, bool local,
               int64_t revision, int64_t position, const struct slice *options, unsigned count);

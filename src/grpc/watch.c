@@ -57,6 +57,8 @@ struct watch_stream {
     struct watcher *creating; /* waits for watch_ask_revision(); NULL for a progress request */
     int64_t progress;         /* the revision that a progress request waits for; 0: none */
     uint64_t born_tick;
+    bool silent,
+        awaited; /* watch_await() made it, so it sends nothing; its call is still suspended */
 
     struct pool_asker read; /* the catch-up read for `reader`; events collect in call->body */
     struct watcher *reader;
@@ -174,8 +176,22 @@ static void reply_refused(struct watch_stream *s, const char *reason)
     grpc_reply_end(s->call, begun);
 }
 
+static void end_await(struct watch_stream *s, int64_t revision)
+{
+    if (!s->awaited)
+        return;
+    s->awaited = false;
+    s->call->woken_at = revision;
+    grpc_call_resume(s->call);
+}
+
 static void cancel_compacted(struct watcher *w, int64_t newest, int64_t compacted)
 {
+    if (w->stream->silent) {
+        end_await(w->stream, 0);
+        watcher_free(w);
+        return;
+    }
     size_t begun = reply_begin(w->stream, newest, w->id, REPLY_CANCELED);
     proto_put_number(&w->stream->call->out, REPLY_COMPACTED, compacted);
     grpc_reply_end(w->stream->call, begun);
@@ -208,6 +224,12 @@ static void reply_events(struct watcher *w, struct slice events, int64_t revisio
     struct grpc_call *call = w->stream->call;
     CHECK(revision >= w->next - 1);
     w->next = revision + 1;
+    if (w->stream->silent) {
+        struct etcd_event first;
+        if (etcd_event_next(&events, &first))
+            end_await(w->stream, first.revision);
+        return;
+    }
     if (events.len > 0) {
         w->floor = revision;
         w->stream->all->responses++;
@@ -231,7 +253,8 @@ static void read_from(struct watch_stream *s, int64_t revision, int64_t position
     const struct slice options[] = {slice_str("RANGE"), range->key, range->end};
     s->unfinished = position > 0 ? revision : 0;
     metrics_add(&s->call->port->metrics->etcd_watch_reads, 1);
-    tail_ask(&s->all->reads, &s->read, NULL, grpc_store_leader(s->call->port) == 0, revision, position, options, ARRAY_SIZE(options));
+    tail_ask(&s->all->reads, &s->read, NULL, grpc_store_leader(s->call->port) == 0, revision,
+             position, options, ARRAY_SIZE(options));
 }
 
 static void take_page(struct watch_stream *s, const struct resp_reply *items)
@@ -452,8 +475,30 @@ void watch_stream_free(struct watch_stream *s)
 void watch_ask_revision(struct grpc_call *call)
 {
     const struct watcher *w = call->watch->creating;
-    bool local = w != NULL && w->next != 0 && !call->needs_leader && grpc_store_leader(call->port) == 0;
-    tail_ask(&call->client->pools[local ? POOL_LOCAL_READS : POOL_READS], &call->asker, call->user, local, INT64_MAX, 0, NULL, 0);
+    bool local =
+        w != NULL && w->next != 0 && !call->needs_leader && grpc_store_leader(call->port) == 0;
+    tail_ask(&call->client->pools[local ? POOL_LOCAL_READS : POOL_READS], &call->asker, call->user,
+             local, INT64_MAX, 0, NULL, 0);
+}
+
+static void begin_create(struct watch_stream *s, const Etcd__WatchCreate *create, struct slice key,
+                         struct slice end)
+{
+    struct watcher *w = s->creating = mem_alloc(sizeof(*w));
+    *w = (struct watcher){.stream = s,
+                          .range = ranges_ref(&s->all->ranges, key, end),
+                          .id = create->id,
+                          .next = create->start < 0 ? 1 : create->start,
+                          .wants_previous = create->want_previous,
+                          .may_fragment = create->may_fragment,
+                          .wants_progress = create->want_progress};
+    for (size_t i = 0; i < create->n_skips; i++)
+        if ((unsigned)create->skips[i] <= ETCD__WATCH_CREATE__SKIP__DELETES)
+            w->skips[create->skips[i] == ETCD__WATCH_CREATE__SKIP__DELETES] = true;
+    list_node_init(&w->link);
+    grpc_client_count(s->call->client, (int64_t)watcher_bytes(key, end));
+    s->all->watchers++;
+    metrics_add(&s->call->port->metrics->etcd_watchers, 1);
 }
 
 static void take_create(struct watch_stream *s, const Etcd__WatchCreate *create)
@@ -470,21 +515,7 @@ static void take_create(struct watch_stream *s, const Etcd__WatchCreate *create)
         reply_refused(s, refusal);
         return;
     }
-    struct watcher *w = s->creating = mem_alloc(sizeof(*w));
-    *w = (struct watcher){.stream = s,
-                          .range = ranges_ref(&s->all->ranges, key, end),
-                          .id = create->id,
-                          .next = create->start < 0 ? 1 : create->start,
-                          .wants_previous = create->want_previous,
-                          .may_fragment = create->may_fragment,
-                          .wants_progress = create->want_progress};
-    for (size_t i = 0; i < create->n_skips; i++)
-        if ((unsigned)create->skips[i] <= ETCD__WATCH_CREATE__SKIP__DELETES)
-            w->skips[create->skips[i] == ETCD__WATCH_CREATE__SKIP__DELETES] = true;
-    list_node_init(&w->link);
-    grpc_client_count(s->call->client, (int64_t)watcher_bytes(key, end));
-    s->all->watchers++;
-    metrics_add(&s->call->port->metrics->etcd_watchers, 1);
+    begin_create(s, create, key, end);
     watch_ask_revision(s->call);
 }
 
@@ -523,7 +554,8 @@ static void finish_create(struct watch_stream *s, int64_t newest, int64_t compac
     map64_put(s->watchers, (uint64_t)w->id, w);
     w->floor = w->next != 0 ? w->next : newest;
     w->next = w->next != 0 ? w->next : newest + 1;
-    reply_bare(s, newest, w->id, REPLY_CREATED);
+    if (!s->silent)
+        reply_bare(s, newest, w->id, REPLY_CREATED);
     if (w->next < compacted) {
         cancel_compacted(w, newest, compacted);
         return;
@@ -553,6 +585,24 @@ void watch_done(struct pool_asker *asker, struct resp_reply *reply)
         watch_stream_wake(s);
     }
     grpc_call_pump(call);
+}
+
+void watch_await(struct grpc_call *call, int64_t revision, const Etcd__WatchCreate *ranges,
+                 unsigned count)
+{
+    watch_stream_free(call->watch);
+    struct watch_stream *s = call->watch = stream_create(call);
+    s->silent = s->awaited = true;
+    if (!s->all->tail.running)
+        tail_start(&s->all->tail, revision + 1);
+    for (unsigned i = 0; i < count; i++) {
+        begin_create(s, &ranges[i], proto_slice(ranges[i].key), proto_slice(ranges[i].end));
+        finish_create(s, revision, 0);
+    }
+    if (call->port->draining)
+        grpc_call_finish(call, GRPC_UNAVAILABLE, STOPPED_TEXT);
+    else if (!grpc_client_fits(call->client, 0))
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
 }
 
 /* --- all streams --- */

@@ -32,5 +32,11 @@ void watch_done(struct pool_asker *asker, struct resp_reply *reply);
 /* Reads the newest revision for a create or progress request. Also used to retry. */
 void watch_ask_revision(struct grpc_call *call);
 
+/* Suspends a call with one request until one of the ranges changes after `revision`, and the call
+ * can take output. Its take() then runs again, and must not finish it. call->woken_at is the
+ * revision of the change, or 0 if that was compacted. Finishes the call if it can't wait. */
+void watch_await(struct grpc_call *call, int64_t revision, const Etcd__WatchCreate *ranges,
+                 unsigned count);
+
 void watch_stream_wake(struct watch_stream *s); /* call when the stream can take output again */
 void watch_stream_free(struct watch_stream *s); /* NULL is allowed */

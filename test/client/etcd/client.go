@@ -1,5 +1,6 @@
 // etcd's Go client against the endpoints in the arguments. Workers count under a lock, and candidates take turns in an election,
 // while a watcher follows the counter. It prints "working", goes on until its input ends, and checks what it saw.
+// Some workers use the client's own recipes, and the others the server's Lock and Election services.
 package main
 
 import (
@@ -14,6 +15,8 @@ import (
 
 	"go.etcd.io/etcd/clientv3"
 	"go.etcd.io/etcd/clientv3/concurrency"
+	"go.etcd.io/etcd/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/etcdserver/api/v3lock/v3lockpb"
 )
 
 const roundsAfter = 10 // of each worker, once the input has ended
@@ -63,7 +66,7 @@ func count(client *clientv3.Client) {
 	})
 }
 
-func work(elects bool, counted *int64) {
+func work(elects, byService bool, counted *int64) {
 	client := connect()
 	var session *concurrency.Session
 	until(func() (err error) { session, err = concurrency.NewSession(client, concurrency.WithTTL(120)); return })
@@ -73,6 +76,24 @@ func work(elects bool, counted *int64) {
 		take, held = func(ctx context.Context) error { return election.Campaign(ctx, "me") }, &holders[1]
 		give = func(ctx context.Context) error { // Resign() forgets its key even when it fails
 			_, err := client.Delete(ctx, fmt.Sprintf("leader/%x", session.Lease()))
+			return err
+		}
+	}
+	if lease := int64(session.Lease()); byService && elects {
+		service := v3electionpb.NewElectionClient(client.ActiveConnection())
+		take = func(ctx context.Context) error {
+			_, err := service.Campaign(ctx, &v3electionpb.CampaignRequest{Name: []byte("leader"), Lease: lease})
+			return err
+		}
+	} else if byService {
+		service := v3lockpb.NewLockClient(client.ActiveConnection())
+		var locked *v3lockpb.LockResponse
+		take = func(ctx context.Context) (err error) {
+			locked, err = service.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("lock"), Lease: lease})
+			return
+		}
+		give = func(ctx context.Context) error {
+			_, err := service.Unlock(ctx, &v3lockpb.UnlockRequest{Key: locked.Key})
 			return err
 		}
 	}
@@ -97,9 +118,9 @@ func main() {
 	responses := client.Watch(background, "counter", clientv3.WithRev(first.Header.Revision))
 	var counted int64
 	var workers sync.WaitGroup
-	for i := 0; i < 5; i++ {
+	for i := 0; i < 8; i++ {
 		workers.Add(1)
-		go func(elects bool) { defer workers.Done(); work(elects, &counted) }(i >= 3)
+		go func(i int) { defer workers.Done(); work(i >= 5, i%2 == 0, &counted) }(i)
 	}
 	for atomic.LoadInt64(&counted) < roundsAfter {
 		time.Sleep(10 * time.Millisecond)
