@@ -4,11 +4,12 @@
  * its full size at once, while the client's grants total less than LARGE_BYTES_MAX. So interleaved
  * requests can't fill the memory with partial messages that never complete. */
 #include <stdlib.h>
+#include <zlib.h>
 
 #include "acl/user.h"
 #include "base/mem.h"
+#include "grpc/gateway.h"
 #include "grpc/lock.h"
-#include "grpc/private.h"
 #include "grpc/watch.h"
 
 #define CALL_BYTES       1024        /* approximate memory per stream, including HTTP/2 */
@@ -17,7 +18,8 @@
 #define OUTPUT_BYTES_MAX (256u << 10) /* with more unsent output, a stream starts no response */
 #define TINY_BYTES       64           /* replaces OUTPUT_BYTES_MAX with debug-tiny-nodes */
 #define BUFFER_KEEP      1024
-#define INCOMPLETE_S     10
+#define GZIP_EXTRA_BYTES 1024 /* what gzip may add to a message that does not compress */
+#define GZIP_STEP_BYTES  4096
 #define DEFER_S          5
 #define HEAD_BYTES_MAX   64 /* a response's gRPC prefix plus its Header */
 
@@ -57,7 +59,8 @@ static struct slice input_of(const struct grpc_call *call)
 
 void grpc_call_count(struct grpc_call *call)
 {
-    uint64_t bytes = CALL_BYTES + (call->large > call->in.len ? call->large : call->in.len);
+    uint64_t bytes =
+        CALL_BYTES + call->unzipped.len + (call->large > call->in.len ? call->large : call->in.len);
     grpc_client_count(call->client, (int64_t)(bytes - call->counted));
     grpc_client_count_output(call->client, (int64_t)(call->out.len - call->counted_out),
                              (int64_t)(call->body.len - call->counted_body));
@@ -85,7 +88,7 @@ static void buffer_drop(struct buffer *b, size_t *inout_used)
 static void allow(struct grpc_call *call)
 {
     size_t most = call->large > 0 ? call->large + 2 * GRPC_WINDOW_STEP : GRPC_WINDOW_BYTES;
-    size_t has = input_of(call).len;
+    size_t has = call->route != NULL ? 0 : input_of(call).len; /* JSON waits for its end */
     if (most > has && call->client->ops->allow != NULL)
         call->client->ops->allow(call->stream, most - has);
 }
@@ -112,17 +115,62 @@ static void end_large(struct grpc_call *call)
 
 /* --- requests --- */
 
+static void refuse_oversized(struct grpc_call *call)
+{
+    grpc_call_exceeded(call, REFUSED_ARGUMENTS);
+    if (call->route != NULL && call->oversized) /* etcd's code for what it does not even decode */
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, etcd_error_text(ETCD_ERROR_TOO_LARGE));
+    else
+        grpc_call_refuse(call, ETCD_ERROR_TOO_LARGE);
+}
+
+/* Some clients lose a status that arrives while they are still sending. */
+static void discard_oversized(struct grpc_call *call)
+{
+    call->oversized = true;
+    buffer_free(&call->in);
+    grpc_call_count(call);
+    allow(call);
+}
+
+/* Replaces the message with its uncompressed bytes. Returns false if the call is refused. */
+static bool unzip(struct grpc_call *call, struct slice *inout_message)
+{
+    struct buffer *out = &call->unzipped;
+    z_stream z = {.next_in = (uint8_t *)inout_message->data, .avail_in = (uInt)inout_message->len};
+    int st = inflateInit2(&z, MAX_WBITS + 16); /* 16: with gzip's header */
+    while (st == Z_OK && out->len <= call->method->bytes_max) {
+        z.next_out = buffer_reserve(out, GZIP_STEP_BYTES);
+        z.avail_out = GZIP_STEP_BYTES;
+        st = inflate(&z, Z_NO_FLUSH);
+        out->len = z.total_out;
+    }
+    inflateEnd(&z);
+    if (out->len > call->method->bytes_max)
+        refuse_oversized(call);
+    else if (st != Z_STREAM_END || z.avail_in > 0)
+        grpc_call_finish(call, GRPC_INTERNAL, "torc: the message is not well-formed gzip");
+    else if (!grpc_client_fits(call->client, out->len))
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
+    *inout_message = buffer_slice(out);
+    return !call->finished;
+}
+
 /* Validates the prefix of the next message. Returns false if the call is refused. */
 static bool check_prefix(struct grpc_call *call, struct slice input)
 {
     size_t len = bytes_get_be32(input.data + 1), bytes = GRPC_PREFIX_BYTES + len;
     bool begins_large = len > SMALL_BYTES_MAX && input.len < bytes && call->large == 0 &&
                         !list_linked(&call->large_link);
-    if (input.data[0] != 0) {
+    bool zipped = call->gzip && input.data[0] == 1;
+    if (input.data[0] != 0 && !zipped) {
         grpc_call_finish(call, GRPC_UNIMPLEMENTED, "torc: compressed messages are not supported");
-    } else if (len > call->method->bytes_max) {
-        grpc_call_exceeded(call, REFUSED_ARGUMENTS);
-        grpc_call_refuse(call, ETCD_ERROR_TOO_LARGE);
+    } else if (len > call->method->bytes_max + (zipped ? GZIP_EXTRA_BYTES : 0)) {
+        if (call->method->streams == 0 && input.len < bytes)
+            discard_oversized(call);
+        else
+            refuse_oversized(call);
+        return false;
     } else if (begins_large && !grpc_client_fits(call->client, bytes - input.len)) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
     } else if (begins_large) {
@@ -139,15 +187,19 @@ static bool take_message(struct grpc_call *call)
     if (rest.len < GRPC_PREFIX_BYTES || !check_prefix(call, rest) ||
         !grpc_message_take(&rest, &message))
         return false;
+    if (input_of(call).data[0] != 0 && !unzip(call, &message))
+        return false;
     call->incomplete_s = 0;
     list_remove(&call->large_link);
     if (call->method->streams == 0) {
         call->request = message;
     } else {
-        call->in_taken += GRPC_PREFIX_BYTES + message.len;
+        call->in_taken = call->in.len - rest.len;
         end_large(call);
     }
     call->method->take(call, message);
+    if (call->method->streams > 0)
+        buffer_free(&call->unzipped);
     return true;
 }
 
@@ -190,18 +242,32 @@ void grpc_call_receive(struct grpc_call *call, struct slice bytes)
 {
     if (call->finished || call->request.data != NULL)
         return;
+    if (call->oversized ||
+        (call->route != NULL && call->in.len + bytes.len > GATEWAY_BODY_BYTES_MAX)) {
+        discard_oversized(call);
+        return;
+    }
     if (call->in.len + bytes.len > call->large && !grpc_client_fits(call->client, bytes.len)) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
         return;
     }
     buffer_append_slice(&call->in, bytes);
     grpc_call_count(call);
-    grpc_call_pump(call);
+    if (call->route != NULL)
+        allow(call);
+    else
+        grpc_call_pump(call);
 }
 
 void grpc_call_end(struct grpc_call *call)
 {
     call->ended = true;
+    if (call->finished)
+        return;
+    if (call->oversized)
+        refuse_oversized(call);
+    else if (call->route != NULL)
+        gateway_convert_request(call, input_of(call));
     grpc_call_pump(call);
 }
 
@@ -233,9 +299,14 @@ void grpc_call_tick(struct grpc_call *call)
     call->age_s++;
     call->unread_s += call->out.len > 0;
     if (!wants_message(call) || list_linked(&call->large_link) ||
-        (call->method->streams > 0 && input_of(call).len == 0))
+        (call->method->streams > 0 && input_of(call).len == 0 &&
+         (call->route == NULL || call->ended)))
         return;
-    if (++call->incomplete_s > INCOMPLETE_S)
+    if (++call->incomplete_s <= GRPC_INCOMPLETE_S)
+        return;
+    if (call->oversized)
+        refuse_oversized(call);
+    else
         grpc_call_finish(call, GRPC_DEADLINE_EXCEEDED,
                          "torc: the request was still incomplete after 10 s");
 }
@@ -259,6 +330,8 @@ void grpc_reply_end(struct grpc_call *call, size_t begun)
 {
     bytes_put_be32(call->out.data + begun + 1,
                    (uint32_t)(call->out.len - begun - GRPC_PREFIX_BYTES));
+    if (call->route != NULL)
+        gateway_convert_response(call, begun);
     grpc_call_count(call);
     call->client->ops->ready(call->stream);
 }
@@ -323,6 +396,7 @@ static void release(struct grpc_call *call)
     call->waiter = NULL;
     buffer_free(&call->in);
     buffer_free(&call->body);
+    buffer_free(&call->unzipped);
     call->in_taken = 0;
     end_large(call);
 }
@@ -334,6 +408,8 @@ void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *t
     call->code = code;
     call->text = text[0] != '\0' ? mem_strdup(text) : NULL;
     metrics_add(&call->port->metrics->etcd_calls_failed, code != GRPC_OK);
+    if (call->route != NULL)
+        gateway_put_status(call);
     release(call);
     grpc_call_count(call);
     call->client->ops->ready(call->stream);
@@ -405,7 +481,7 @@ static void admit(struct grpc_call *call, const struct grpc_headers *headers)
     else if (!grpc_client_fits(call->client, 0))
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
     else if (!call->method->is_public)
-        grpc_login_call(call, headers->token);
+        grpc_login_call(call, headers->token, headers->authorization);
     if (grpc_port_is_unsafe(call->port))
         grpc_call_finish(call, GRPC_FAILED_PRECONDITION,
                          "torc: a standalone node serves etcd's API only with `fsync always`, "
@@ -418,16 +494,22 @@ struct grpc_call *grpc_call_create(struct grpc_client *client, const struct grpc
     struct grpc_call *call = mem_alloc(sizeof(*call));
     *call = (struct grpc_call){.client = client,
                                .port = client->port,
-                               .method = grpc_method_find(headers->path),
+                               .gzip = headers->gzip,
                                .stream = stream,
                                .needs_leader = headers->needs_leader};
     list_node_init(&call->large_link);
     list_node_init(&call->deferred_link);
     list_push_back(&client->calls, &call->link);
-    pool_asker_init(&call->asker, call->method != NULL ? call->method->done : NULL);
+    pool_asker_init(&call->asker, NULL);
     metrics_add(&call->port->metrics->etcd_calls, 1);
     grpc_call_count(call);
-    admit(call, headers);
+    if (headers->verb.len > 0)
+        gateway_route(call, headers);
+    else
+        call->method = grpc_method_find(headers->path);
+    call->asker.done = call->method != NULL ? call->method->done : NULL;
+    if (!call->finished)
+        admit(call, headers);
     return call;
 }
 

@@ -4,10 +4,11 @@
  *   port     one for each node, on one shard. It has the watchers, and sends the store's upkeep
  *   client   a connection
  *   call     an HTTP/2 stream. Each direction carries messages: u8 0 | be32 length | protobuf
+ *            Or a request of the gateway (grpc/gateway.h), with JSON in both directions
  *
- * The host is net/http2.c, or the simulator. It creates and frees all three, and frees a client's
- * calls before the client. Everything runs on the shard's thread. A host callback must not call
- * back into the port.
+ * The host is net/http2.c, net/http1.c or the simulator. It creates and frees all three, and frees
+ * a client's calls before the client. Everything runs on the shard's thread. A host callback must
+ * not call back into the port.
  *
  * Limits. Requests and watchers may use GRPC_CLIENT_BYTES_MAX per client and GRPC_PORT_BYTES_MAX in
  * total; more is refused. Each client may always use GRPC_CLIENT_BYTES_MIN, and gets no more until
@@ -23,6 +24,7 @@
 #define GRPC_CLIENT_BYTES_MIN (64u << 10)
 #define GRPC_CLIENT_BYTES_MAX (64u << 20)
 #define GRPC_PORT_BYTES_MAX   (256u << 20)
+#define GRPC_INCOMPLETE_S     10 /* time to send a request */
 
 struct front;
 struct grpc_call;
@@ -75,9 +77,13 @@ void grpc_client_free(struct grpc_client *client);
 bool grpc_client_is_admitted(const struct grpc_client *client);
 
 struct grpc_headers {
-    struct slice path;  /* "/etcdserverpb.KV/Put" */
-    struct slice token; /* the token from Authenticate; empty: none */
-    bool needs_leader;  /* the metadata `hasleader` */
+    struct slice path;          /* "/etcdserverpb.KV/Put" */
+    struct slice token;         /* the token from Authenticate; empty: none */
+    bool needs_leader;          /* the metadata `hasleader` */
+    bool gzip;                  /* messages that begin with 1 are compressed by gzip */
+    struct slice authorization; /* another place for the token */
+    /* For the gateway. `verb` is the HTTP method; empty: the call is gRPC. */
+    struct slice verb, host, origin;
 };
 
 struct grpc_call *grpc_call_create(struct grpc_client *client, const struct grpc_headers *headers,
@@ -93,6 +99,10 @@ void grpc_call_sent(struct grpc_call *call, size_t bytes);
 /* Returns true if the call has finished; its remaining output must still be sent. *ret_code is the
  * gRPC status, 0 for success. */
 bool grpc_call_status(const struct grpc_call *call, int *ret_code, const char **ret_text);
+/* For calls of the gateway: the status is 0 until there is output or the call has finished. Unless
+ * the response is streamed, that first output is all of it. */
+unsigned grpc_call_http_status(const struct grpc_call *call);
+bool grpc_call_is_streamed(const struct grpc_call *call);
 
 static inline void grpc_message_put(struct buffer *out, struct slice message)
 {

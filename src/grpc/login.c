@@ -227,11 +227,24 @@ static void refuse(struct grpc_call *call, enum grpc_code code, const char *text
         grpc_call_finish(call, code, text);
 }
 
-void grpc_login_call(struct grpc_call *call, struct slice token)
+/* The header `authorization` may be meant for a proxy. So a client that needs no token is not
+ * refused for what it has there. */
+static struct slice token_in(const struct grpc_client *client, struct slice value)
+{
+    static const char bearer[] = "Bearer ";
+    bool optional = client->certified != NULL || permit_is_open(client->port->front);
+    if (reply_begins(value, bearer))
+        value = slice_make(value.data + strlen(bearer), value.len - strlen(bearer));
+    return optional && user_of_token(client->port, value) == NULL ? slice_str("") : value;
+}
+
+void grpc_login_call(struct grpc_call *call, struct slice token, struct slice authorization)
 {
     struct grpc_client *client = call->client;
     const struct front *f = call->port->front;
     const struct user *u = NULL;
+    if (token.len == 0 && authorization.len > 0)
+        token = token_in(client, authorization);
     if (client->closed) {
         grpc_call_finish(call, GRPC_UNAVAILABLE, "torc: the connection is being closed");
     } else if (!client->peer_local && grpc_settings(call->port)->protected_mode &&

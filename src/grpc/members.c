@@ -7,10 +7,8 @@
 #include "cluster/cluster_look.h"
 #include "grpc/private.h"
 
-/* The first etcd 3.5 release whose progress requests kube-apiserver trusts. */
-#define ETCD_VERSION "3.5.13"
-#define TERM         1 /* no client depends on it, and a revision is not tied to a term */
-#define ID_DIGITS    16
+#define TERM      1 /* no client depends on it, and a revision is not tied to a term */
+#define ID_DIGITS 16
 
 static const struct cluster_view *view_of(const struct grpc_port *port)
 {

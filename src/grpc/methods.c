@@ -10,6 +10,7 @@
 #define RENEWALS_MAX       64                       /* lease renewals in flight per stream */
 #define ALWAYS_BYTES       (64u << 10) /* responses up to this size bypass client-output-memory */
 #define RESPONSE_BYTES_MAX (512u << 20)
+#define JSON_BYTES_MAX     (64u << 20) /* of protobuf; it is converted in one step */
 
 enum { RANGE_STALE_OK = 7 }; /* field number in Range */
 
@@ -102,10 +103,13 @@ static bool response_fits(struct grpc_call *call, size_t bytes)
         return write_response_fits(call, bytes);
     if (bytes <= ALWAYS_BYTES)
         return true;
-    if (bytes > RESPONSE_BYTES_MAX) {
+    if (bytes > (call->route != NULL ? JSON_BYTES_MAX : RESPONSE_BYTES_MAX)) {
         grpc_call_exceeded(call, REFUSED_READS);
-        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED,
-                         "torc: the response would exceed 512 MiB: read it in pages, with a limit");
+        grpc_call_finish(
+            call, GRPC_RESOURCE_EXHAUSTED,
+            call->route != NULL
+                ? "torc: the response would exceed 64 MiB: read it in pages, with a limit"
+                : "torc: the response would exceed 512 MiB: read it in pages, with a limit");
         return false;
     }
     if (!grpc_port_has_room(call->port))

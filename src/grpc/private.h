@@ -10,12 +10,15 @@
 #define GRPC_TICK_MS      ETCD_UPKEEP_MS
 #define GRPC_TICKS_PER_S  (1000 / GRPC_TICK_MS)
 #define GRPC_SECRET_BYTES 32
+/* The first etcd 3.5 release whose progress requests kube-apiserver trusts. */
+#define ETCD_VERSION "3.5.13"
 
 enum grpc_code {
     GRPC_OK = 0,
     GRPC_UNKNOWN = 2,
     GRPC_INVALID_ARGUMENT = 3,
     GRPC_DEADLINE_EXCEEDED = 4,
+    GRPC_NOT_FOUND = 5,
     GRPC_PERMISSION_DENIED = 7,
     GRPC_RESOURCE_EXHAUSTED = 8,
     GRPC_FAILED_PRECONDITION = 9,
@@ -86,13 +89,15 @@ struct grpc_method {
     uint32_t bytes_max; /* size limit for a request message */
     unsigned streams;   /* limit on a streaming call's commands in flight; 0: unary */
     enum etcd_call call;
-    bool is_public; /* needs no login, and runs no command */
+    bool is_public; /* needs no login, so call->user is NULL */
 };
 
 struct grpc_call {
     struct grpc_client *client;
     struct grpc_port *port;
-    const struct grpc_method *method; /* NULL: unknown, and the call is finished */
+    const struct grpc_method *method;  /* NULL: unknown, and the call is finished */
+    const struct gateway_route *route; /* NULL: the call is gRPC */
+    unsigned http_status;
     void *stream;
     struct list_node link, large_link, deferred_link;
     struct user *user;
@@ -103,8 +108,11 @@ struct grpc_call {
 
     struct buffer in;
     size_t in_taken;
-    size_t large; /* size of the large message that was granted a window, with prefix; or 0 */
-    struct slice request; /* a unary call's message, in `in`; data is NULL until it arrives */
+    struct buffer unzipped; /* the current message, if it was compressed */
+    bool gzip;
+    bool oversized; /* the rest of the request is discarded, and then it is refused */
+    size_t large;   /* size of the large message that was granted a window, with prefix; or 0 */
+    struct slice request; /* a unary call's message; data is NULL until it arrives */
     struct buffer out;
     size_t out_sent;
     struct buffer body; /* a response being assembled from pages */
@@ -185,7 +193,7 @@ void grpc_put_status(const struct grpc_port *port, struct buffer *out, int64_t r
 void grpc_login_secret(struct grpc_port *port, struct slice secret, bool is_own);
 void grpc_login_certificate(struct grpc_client *client, const char *name);
 /* Authenticates the call: sets call->user, or finishes the call with an error. */
-void grpc_login_call(struct grpc_call *call, struct slice token);
+void grpc_login_call(struct grpc_call *call, struct slice token, struct slice authorization);
 void grpc_login_take(struct grpc_call *call, struct slice message);
 void grpc_login_done(struct pool_asker *asker, struct resp_reply *reply);
 /* After users have changed: ends the streaming calls that their users may no longer make. */

@@ -70,30 +70,6 @@ static void finish(struct reader *r)
     loop_socket_close(loop, &r->socket);
 }
 
-static const char *reason(unsigned status)
-{
-    switch (status) {
-    case 200:
-        return "OK";
-    case 400:
-        return "Bad Request";
-    case 401:
-        return "Unauthorized";
-    case 403:
-        return "Forbidden";
-    case 404:
-        return "Not Found";
-    case 405:
-        return "Method Not Allowed";
-    case 431:
-        return "Request Header Fields Too Large";
-    case 505:
-        return "HTTP Version Not Supported";
-    default:
-        return "Service Unavailable";
-    }
-}
-
 /* Other sites can't read, frame or load what is sent, and a page loads nothing from others. */
 #define GUARDS                                                                         \
     "X-Content-Type-Options: nosniff\r\nCross-Origin-Resource-Policy: same-origin\r\n" \
@@ -110,7 +86,7 @@ static void send_answer(struct reader *r, bool head_only)
         r->lines, sizeof(r->lines),
         "HTTP/1.1 %u %s\r\nContent-Type: %s; charset=utf-8\r\nContent-Length: %zu\r\n"
         "Connection: close\r\nCache-Control: no-store\r\n%s" GUARDS "\r\n",
-        a->status, reason(a->status), a->type, content.len,
+        a->status, http_status_text(a->status), a->type, content.len,
         a->status == 405   ? "Allow: GET, HEAD\r\n"
         : a->status == 401 ? "WWW-Authenticate: Basic realm=\"torc\", charset=\"UTF-8\"\r\n"
                            : "");

@@ -19,18 +19,16 @@
 #define RESETS_BURST 100000
 #define RESETS_PER_S 20000
 
-#define HTTP1_ANSWER(status, text) \
-    "HTTP/1.1 " status "\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" text "\n"
-#define GRPC_ONLY_TEXT                                                                          \
-    "This port serves etcd's API by gRPC over HTTP/2 only, without a JSON gateway. Probes and " \
-    "metrics are on http-port."
+const char http2_tls_only[] = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\n"
+                              "Connection: close\r\n\r\nThis port takes TLS only.\n";
 
-const char http2_tls_only[] = HTTP1_ANSWER("400 Bad Request", "This port takes TLS only.");
-static const char http1_answer[] = HTTP1_ANSWER("505 HTTP Version Not Supported", GRPC_ONLY_TEXT);
+enum { PATH, METHOD, AUTHORITY, TOKEN, AUTHORIZATION, ORIGIN, KEPT_COUNT };
+static const char *const kept_names[KEPT_COUNT] = {":path", ":method",       ":authority",
+                                                   "token", "authorization", "origin"};
 
 struct stream {
     struct http2 *h;
-    struct grpc_call *call; /* NULL: the headers are incomplete, or the request is not gRPC */
+    struct grpc_call *call;
     struct list_node link, ready_link;
     int32_t id;
     bool responded; /* the response headers were submitted */
@@ -43,11 +41,11 @@ struct http2 {
     void *owner;
     struct list_head streams, ready;
     size_t preface_bytes; /* bytes of the client preface received */
-    bool not_http2, told, broken, aborted;
+    bool begun, broken, aborted;
 
     /* The headers of the request being read. Header blocks never interleave. */
-    struct buffer path, token;
-    bool is_post, is_grpc, needs_leader;
+    struct buffer kept[KEPT_COUNT];
+    bool is_grpc, gzip, needs_leader;
 };
 
 static nghttp2_nv header(const char *name, struct slice value)
@@ -123,26 +121,34 @@ static ssize_t on_read(nghttp2_session *session, int32_t id, uint8_t *to, size_t
     grpc_call_sent(s->call, len);
     if (grpc_call_output(s->call).len > 0 || !grpc_call_status(s->call, &code, &text))
         return len > 0 ? (ssize_t)len : NGHTTP2_ERR_DEFERRED;
-    *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
+    *flags |= NGHTTP2_DATA_FLAG_EOF;
+    if (grpc_call_http_status(s->call) != 0)
+        return (ssize_t)len;
+    *flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
     int st =
         nghttp2_submit_trailer(session, id, trailers, put_status(trailers, &fields, code, text));
     buffer_free(&fields.text);
     return st < 0 ? NGHTTP2_ERR_CALLBACK_FAILURE : (ssize_t)len;
 }
 
-/* A call without output sends its status in the headers. A non-gRPC request gets an HTTP error,
- * since its client would treat 200 as success. */
+/* A call without output sends its status in the headers. */
 static void respond(struct stream *s)
 {
     const nghttp2_data_provider body = {.source.ptr = s, .read_callback = on_read};
-    nghttp2_nv headers[4] = {header(":status", slice_str(s->call != NULL ? "200" : "415")),
+    nghttp2_nv headers[4] = {header(":status", slice_str("200")),
                              header("content-type", slice_str("application/grpc"))};
     struct status_fields fields = {0};
-    const char *text = GRPC_ONLY_TEXT;
-    int code = 3; /* InvalidArgument */
-    bool ends = s->call == NULL ||
-                (grpc_call_output(s->call).len == 0 && grpc_call_status(s->call, &code, &text));
-    size_t count = 2 + (ends ? put_status(headers + 2, &fields, code, text) : 0);
+    const char *text;
+    int code;
+    bool ends = grpc_call_output(s->call).len == 0 && grpc_call_status(s->call, &code, &text);
+    size_t count = 2;
+    if (grpc_call_http_status(s->call) != 0) {
+        snprintf(fields.code, sizeof(fields.code), "%u", grpc_call_http_status(s->call));
+        headers[0] = header(":status", slice_str(fields.code));
+        headers[1] = header("content-type", slice_str("application/json"));
+    } else if (ends) {
+        count += put_status(headers + 2, &fields, code, text);
+    }
     s->responded = true;
     s->h->broken |=
         nghttp2_submit_response(s->h->session, s->id, headers, count, ends ? NULL : &body) < 0;
@@ -153,7 +159,8 @@ static void respond(struct stream *s)
 static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *user)
 {
     int32_t id = frame->hd.stream_id;
-    if (frame->hd.type == NGHTTP2_HEADERS && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) &&
+    if ((frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) &&
+        (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) &&
         nghttp2_session_get_stream_remote_close(session, id) == 0)
         return nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
     return 0;
@@ -169,9 +176,9 @@ static bool is_request(const nghttp2_frame *frame)
 static int on_headers_begin(nghttp2_session *session, const nghttp2_frame *frame, void *user)
 {
     struct http2 *h = user;
-    buffer_clear(&h->path);
-    buffer_clear(&h->token);
-    h->is_post = h->is_grpc = h->needs_leader = false;
+    for (unsigned i = 0; i < KEPT_COUNT; i++)
+        buffer_clear(&h->kept[i]);
+    h->gzip = h->is_grpc = h->needs_leader = false;
     return 0;
 }
 
@@ -188,25 +195,32 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     struct http2 *h = user;
     const struct slice name = slice_make(name_data, name_len),
                        value = slice_make(value_data, value_len);
-    if (slice_equal(name, slice_str(":path")))
-        keep(&h->path, value);
-    else if (slice_equal(name, slice_str(":method")))
-        h->is_post = slice_equal(value, slice_str("POST"));
-    else if (slice_equal(name, slice_str("content-type")))
+    for (unsigned i = 0; i < KEPT_COUNT; i++)
+        if (slice_equal(name, slice_str(kept_names[i])))
+            keep(&h->kept[i], value);
+    if (slice_equal(name, slice_str("content-type")))
         h->is_grpc = slice_equal(value, slice_str("application/grpc")) ||
                      slice_equal(value, slice_str("application/grpc+proto")) ||
                      reply_begins(value, "application/grpc;");
-    else if (slice_equal(name, slice_str("token")))
-        keep(&h->token, value);
-    else if (slice_equal(name, slice_str("hasleader")))
+    else if (slice_equal(name, slice_str("grpc-encoding")))
+        h->gzip = slice_equal(value, slice_str("gzip"));
+    else if (slice_equal(name, slice_str("hasleader")) ||
+             slice_equal(name, slice_str("grpc-metadata-hasleader")))
         h->needs_leader = slice_equal(value, slice_str("true"));
     return 0;
 }
 
 static void stream_open(struct http2 *h, int32_t id)
 {
-    const struct grpc_headers headers = {.path = buffer_slice(&h->path),
-                                         .token = buffer_slice(&h->token),
+    const struct slice verb = buffer_slice(&h->kept[METHOD]);
+    bool is_grpc = h->is_grpc && slice_equal(verb, slice_str("POST"));
+    const struct grpc_headers headers = {.path = buffer_slice(&h->kept[PATH]),
+                                         .token = buffer_slice(&h->kept[TOKEN]),
+                                         .authorization = buffer_slice(&h->kept[AUTHORIZATION]),
+                                         .verb = is_grpc ? slice_str("") : verb,
+                                         .host = buffer_slice(&h->kept[AUTHORITY]),
+                                         .origin = buffer_slice(&h->kept[ORIGIN]),
+                                         .gzip = h->gzip,
                                          .needs_leader = h->needs_leader};
     /* Round-robin. By default, nghttp2 starves later streams while an earlier one has output. */
     const nghttp2_extpri in_turns = {.urgency = NGHTTP2_EXTPRI_DEFAULT_URGENCY, .inc = 1};
@@ -216,10 +230,7 @@ static void stream_open(struct http2 *h, int32_t id)
     list_push_back(&h->streams, &s->link);
     CHECK(nghttp2_session_set_stream_user_data(h->session, id, s) == 0);
     h->broken |= nghttp2_session_change_extpri_stream_priority(h->session, id, &in_turns, 1) < 0;
-    if (h->is_post && h->is_grpc)
-        s->call = grpc_call_create(h->client, &headers, s);
-    else
-        on_ready(s);
+    s->call = grpc_call_create(h->client, &headers, s);
 }
 
 static void stream_free(struct stream *s)
@@ -239,10 +250,12 @@ static struct grpc_call *call_of(nghttp2_session *session, int32_t id)
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *user)
 {
     bool may_end = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
+    struct http2 *h = user;
     struct grpc_call *call;
+    h->begun = true;
     if (is_request(frame) &&
         nghttp2_session_get_stream_local_close(session, frame->hd.stream_id) == 0)
-        stream_open(user, frame->hd.stream_id);
+        stream_open(h, frame->hd.stream_id);
     if (may_end && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) &&
         (call = call_of(session, frame->hd.stream_id)) != NULL)
         grpc_call_end(call);
@@ -286,6 +299,9 @@ static nghttp2_session *session_create(struct http2 *h)
     nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_closed);
     nghttp2_option_set_no_auto_window_update(option, 1);
+    /* The library's checks would refuse "#initially=[...]", the :authority of etcd's client 3.5.0.
+     */
+    nghttp2_option_set_no_http_messaging(option, 1);
     nghttp2_option_set_no_closed_streams(option, 1);
     nghttp2_option_set_stream_reset_rate_limit(option, RESETS_BURST, RESETS_PER_S);
     CHECK(nghttp2_session_server_new2(&session, callbacks, h, option) == 0);
@@ -320,19 +336,18 @@ void http2_free(struct http2 *h)
         stream_free(list_entry(node, struct stream, link));
     nghttp2_session_del(h->session);
     grpc_client_free(h->client);
-    buffer_free(&h->path);
-    buffer_free(&h->token);
+    for (unsigned i = 0; i < KEPT_COUNT; i++)
+        buffer_free(&h->kept[i]);
     free(h);
 }
 
 void http2_receive(struct http2 *h, struct slice bytes)
 {
-    if (h->not_http2 || h->broken)
+    if (h->broken)
         return;
     ssize_t st = nghttp2_session_mem_recv(h->session, bytes.data, bytes.len);
     if (h->preface_bytes < NGHTTP2_CLIENT_MAGIC_LEN)
         h->preface_bytes += bytes.len;
-    h->not_http2 = st == NGHTTP2_ERR_BAD_CLIENT_MAGIC;
     h->broken |= st < 0;
 }
 
@@ -362,9 +377,6 @@ static void submit_ready(struct http2 *h)
 
 void http2_output(struct http2 *h, struct buffer *out, size_t bytes_max)
 {
-    if (h->not_http2 && !h->told)
-        buffer_append_str(out, http1_answer);
-    h->told = h->not_http2;
     while (h->preface_bytes >= NGHTTP2_CLIENT_MAGIC_LEN && out->len < bytes_max && !h->broken) {
         const uint8_t *data;
         submit_ready(h);
@@ -388,6 +400,11 @@ void http2_drain(struct http2 *h)
                  nghttp2_submit_goaway(h->session, NGHTTP2_FLAG_NONE,
                                        nghttp2_session_get_last_proc_stream_id(h->session),
                                        NGHTTP2_NO_ERROR, NULL, 0) < 0;
+}
+
+bool http2_has_begun(const struct http2 *h)
+{
+    return h->begun;
 }
 
 bool http2_is_idle(const struct http2 *h)

@@ -2,8 +2,8 @@
  * HTTP/2, and each stream is a call of grpc/grpc.h.
  *
  * The connection's window is always replenished, and each call controls its stream's window. So a
- * waiting stream blocks no other. Responses are sent round-robin. An HTTP/1 client gets an HTTP/1
- * error, and a protocol violation gets a GOAWAY. */
+ * waiting stream blocks no other. Responses are sent round-robin. A protocol violation gets a
+ * GOAWAY. Requests that are not gRPC go to the gateway: with TLS, curl and Go choose HTTP/2. */
 #pragma once
 
 #include "grpc/grpc.h"
@@ -33,6 +33,7 @@ void http2_output(struct http2 *h, struct buffer *out, size_t bytes_max);
 bool http2_may_wait(struct slice output);
 
 void http2_drain(struct http2 *h);            /* sends GOAWAY; running calls still finish */
+bool http2_has_begun(const struct http2 *h);  /* the preface is complete, with its SETTINGS */
 bool http2_is_idle(const struct http2 *h);    /* no stream is open */
 bool http2_is_over(const struct http2 *h);    /* the caller should close after sending */
 bool http2_is_aborted(const struct http2 *h); /* the caller should close now */

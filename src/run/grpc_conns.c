@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "log/disk.h"
+#include "net/http1.h"
 #include "net/http2.h"
 #include "net/listener.h"
 #include "net/os.h"
@@ -21,6 +22,8 @@
 #define OUTPUT_KEEP_BYTES 4096
 #define WAIT_US           50000 /* longest delay of output that http2_may_wait() allows */
 #define TICK_US           1000000
+#define PREFACE_S         10
+#define PREFACE_START     "PRI " /* of HTTP/2; anything else is taken for HTTP/1 */
 #define TOKEN_KEY_FILE    "token-key"
 /* A refusal by protected mode can be explained only in the reply to a call. So a few denied
  * connections stay open briefly. */
@@ -30,7 +33,11 @@
 struct grpc_conn {
     struct loop_socket socket;
     struct grpc_conns *all;
-    struct http2 *http2; /* NULL: no input yet, and a TLS handshake may be running */
+    /* The first bytes choose one of these. Until then, a TLS handshake may be running. */
+    struct http1 *http1;
+    struct http2 *http2;
+    size_t matched; /* bytes of PREFACE_START received before that choice */
+    unsigned preface_s;
     struct list_node link, output_link;
     struct buffer out;
     struct iovec iov; /* the unsent part of `out`; empty while `out` is delayed */
@@ -73,17 +80,21 @@ static void conn_close(struct grpc_conn *c)
 
 static void conn_drain(struct grpc_conn *c)
 {
-    if (c->http2 == NULL) {
+    if (c->http1 != NULL) {
+        http1_drain(c->http1);
+    } else if (c->http2 != NULL) {
+        http2_drain(c->http2);
+    } else {
         conn_close(c);
         return;
     }
-    http2_drain(c->http2);
     want_flush(c);
 }
 
 static void on_closed(struct loop_socket *socket)
 {
     struct grpc_conn *c = conn_of(socket);
+    http1_free(c->http1);
     http2_free(c->http2);
     loop_timer_cancel(c->all->thread->loop, &c->wait);
     list_remove(&c->link);
@@ -104,13 +115,30 @@ static void on_hung_up(struct loop_socket *socket)
 static void on_space(struct loop_socket *socket, void **ret_data, size_t *ret_len)
 {
     const struct grpc_conn *c = conn_of(socket);
-    size_t most = http2_input_max(c->http2);
+    size_t most = c->http1 != NULL ? INPUT_BYTES : http2_input_max(c->http2);
     *ret_data = c->all->input;
     *ret_len = most < INPUT_BYTES ? most : INPUT_BYTES;
 }
 
-static void begin_http2(struct grpc_conn *c)
+static void conn_receive(struct grpc_conn *c, struct slice bytes)
 {
+    if (c->http1 != NULL)
+        http1_receive(c->http1, bytes);
+    else
+        http2_receive(c->http2, bytes);
+    want_flush(c);
+}
+
+/* Returns false if more bytes are needed to tell the protocol. */
+static bool choose_protocol(struct grpc_conn *c, struct slice bytes)
+{
+    size_t missing = strlen(PREFACE_START) - c->matched;
+    bool matches = memcmp(bytes.data, &PREFACE_START[c->matched],
+                          bytes.len < missing ? bytes.len : missing) == 0;
+    if (matches && bytes.len < missing) {
+        c->matched += bytes.len;
+        return false;
+    }
     const struct node *node = c->all->thread->shared->node;
     const struct settings *s = __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE);
     char name[TLS_NAME_BYTES];
@@ -120,7 +148,12 @@ static void begin_http2(struct grpc_conn *c)
                                                 .peer_local = c->ends.is_local,
                                                 .tls = c->socket.layer != NULL,
                                                 .certificate = named ? name : NULL};
-    c->http2 = http2_create(c->all->port, &options, want_flush, c);
+    if (matches)
+        c->http2 = http2_create(c->all->port, &options, want_flush, c);
+    else
+        c->http1 = http1_create(c->all->port, &options, want_flush, c);
+    conn_receive(c, slice_make(PREFACE_START, c->matched));
+    return true;
 }
 
 static void on_received(struct loop_socket *socket, ssize_t result)
@@ -135,10 +168,11 @@ static void on_received(struct loop_socket *socket, ssize_t result)
     metrics_add(&metrics->socket_reads, 1);
     if (!c->denied)
         c->idle_s = 0;
-    if (c->http2 == NULL)
-        begin_http2(c);
-    http2_receive(c->http2, slice_make(c->all->input, (size_t)result));
-    want_flush(c);
+    const struct slice bytes = slice_make(c->all->input, (size_t)result);
+    if (c->http1 != NULL || c->http2 != NULL || choose_protocol(c, bytes))
+        conn_receive(c, bytes);
+    else
+        loop_receive(c->all->thread->loop, socket);
 }
 
 /* --- output --- */
@@ -155,8 +189,11 @@ static void take_output(struct grpc_conn *c)
     struct loop *loop = c->all->thread->loop;
     if (!c->wait.armed)
         buffer_clear(&c->out);
-    http2_output(c->http2, &c->out, OUTPUT_BYTES);
-    if (!http2_may_wait(buffer_slice(&c->out))) {
+    if (c->http1 != NULL)
+        http1_output(c->http1, &c->out, OUTPUT_BYTES);
+    else
+        http2_output(c->http2, &c->out, OUTPUT_BYTES);
+    if (c->http1 != NULL || !http2_may_wait(buffer_slice(&c->out))) {
         loop_timer_cancel(loop, &c->wait);
         c->iov = (struct iovec){c->out.data, c->out.len};
     } else if (!c->wait.armed) {
@@ -167,13 +204,15 @@ static void take_output(struct grpc_conn *c)
 static void conn_flush(struct grpc_conn *c)
 {
     struct loop *loop = c->all->thread->loop;
-    if (!c->socket.closing && http2_is_aborted(c->http2))
+    if (!c->socket.closing &&
+        (c->http1 != NULL ? http1_is_aborted(c->http1) : http2_is_aborted(c->http2)))
         conn_close(c);
     if (c->socket.closing)
         return;
     if (!c->socket.sending && c->iov.iov_len == 0)
         take_output(c);
-    if (c->iov.iov_len == 0 && http2_is_over(c->http2)) {
+    if (c->iov.iov_len == 0 &&
+        (c->http1 != NULL ? http1_is_over(c->http1) : http2_is_over(c->http2))) {
         conn_close(c);
         return;
     }
@@ -181,7 +220,8 @@ static void conn_flush(struct grpc_conn *c)
         buffer_free(&c->out);
     if (c->iov.iov_len > 0 && !c->socket.sending)
         loop_send(loop, &c->socket, &c->iov, 1);
-    if (!c->socket.receiving && http2_wants_input(c->http2, c->socket.sending))
+    if (!c->socket.receiving &&
+        (c->http1 != NULL || http2_wants_input(c->http2, c->socket.sending)))
         loop_receive(loop, &c->socket);
 }
 
@@ -262,9 +302,15 @@ static void stop_listening(struct grpc_conns *all)
 static void conn_tick(struct grpc_conn *c, uint64_t timeout_s)
 {
     uint64_t most_s = c->denied ? DENIED_S : timeout_s;
-    bool counts = c->denied || (most_s > 0 && (c->http2 == NULL || http2_is_idle(c->http2)));
+    bool idle =
+        c->http1 != NULL ? http1_is_idle(c->http1) : c->http2 == NULL || http2_is_idle(c->http2);
+    bool counts = c->denied || (most_s > 0 && idle);
+    if (c->http1 != NULL)
+        http1_tick(c->http1);
+    else if (c->http2 == NULL || !http2_has_begun(c->http2))
+        c->preface_s++;
     c->idle_s = counts ? c->idle_s + 1 : 0;
-    if (c->idle_s > most_s + 1)
+    if (c->idle_s > most_s + 1 || c->preface_s > PREFACE_S)
         conn_close(c);
     else if (c->idle_s > most_s)
         conn_drain(c);
@@ -450,6 +496,8 @@ void grpc_conns_close(struct grpc_conns *all)
         conn_close(c);
         http2_free(c->http2);
         c->http2 = NULL;
+        http1_free(c->http1);
+        c->http1 = NULL;
     }
     grpc_port_free(all->port); /* the port has sessions of its own */
     all->port = NULL;

@@ -1,6 +1,7 @@
-/* The connections of the etcd port. Each moves bytes between a socket and net/http2.h. They all run
- * on one shard's thread, so the node tails watch events only once and needs no lock. They count as
- * clients and use the clients' TLS settings. None is accepted while the node loads. */
+/* The connections of the etcd port. Each moves bytes between a socket and net/http2.h or
+ * net/http1.h. They all run on one shard's thread, so the node tails watch events only once and
+ * needs no lock. They count as clients and use the clients' TLS settings. None is accepted while
+ * the node loads. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,5 +1,6 @@
 #include "wire/http_request.h"
 
+#include "base/number.h"
 #include "base/status.h"
 
 static bool is_alnum(uint8_t c)
@@ -71,13 +72,14 @@ static int parse_target(struct slice target, struct http_request *r)
         r->host = slice_make(target.data, len);
         target = path == NULL ? slice_str("/") : slice_make(path, target.len - len);
     }
+    r->target = target;
     const uint8_t *query = target.len == 0 ? NULL : memchr(target.data, '?', target.len);
     r->path = slice_make(target.data, query == NULL ? target.len : (size_t)(query - target.data));
     return r->path.len > 0 && r->path.data[0] == '/' ? 0 : ST_PROTOCOL;
 }
 
-/* Parses the request line. *ret_old is true for HTTP/1.0, which needs no Host. */
-static int parse_first(struct slice line, struct http_request *r, bool *ret_old)
+/* Parses the request line. */
+static int parse_first(struct slice line, struct http_request *r, bool any_method)
 {
     struct slice method, target;
     if (has_control(line) || !take_until(&line, ' ', &method) || !is_token(method) ||
@@ -85,9 +87,10 @@ static int parse_first(struct slice line, struct http_request *r, bool *ret_old)
         return ST_PROTOCOL;
     if (memcmp(line.data + 5, "1.", 2) != 0 || line.data[7] < '0' || line.data[7] > '9')
         return ST_VERSION;
-    *ret_old = line.data[7] == '0';
+    r->method = method;
+    r->old = line.data[7] == '0';
     r->head_only = slice_equal(method, slice_str("HEAD"));
-    if (!r->head_only && !slice_equal(method, slice_str("GET")))
+    if (!any_method && !r->head_only && !slice_equal(method, slice_str("GET")))
         return ST_UNSUPPORTED;
     return parse_target(target, r);
 }
@@ -102,19 +105,19 @@ static struct slice parse_login(struct slice value)
     return trim(slice_make(value.data + skip, value.len - skip));
 }
 
-int http_request_parse(struct slice bytes, struct http_request *ret_request)
+static int parse_head(struct slice bytes, bool any_method, struct http_request *ret_request)
 {
     struct http_request r = {0};
     struct slice rest = bytes, line, name, host = {0};
-    bool old = false;
     if (rest.len > HTTP_HEAD_BYTES_MAX)
         rest.len = HTTP_HEAD_BYTES_MAX;
     int unfinished = rest.len == HTTP_HEAD_BYTES_MAX ? ST_LIMIT : ST_AGAIN;
     if (!take_line(&rest, &line))
         return unfinished;
-    int st = parse_first(line, &r, &old);
+    int st = parse_first(line, &r, any_method);
     if (st < 0)
         return st;
+    r.fields = rest;
     for (;;) {
         if (!take_line(&rest, &line))
             return unfinished;
@@ -130,12 +133,113 @@ int http_request_parse(struct slice bytes, struct http_request *ret_request)
             return ST_PROTOCOL;
         host = trim(line);
     }
-    if (host.data == NULL && !old)
+    if (host.data == NULL && !r.old)
         return ST_PROTOCOL;
     if (r.host.data == NULL)
         r.host = host;
+    r.fields.len -= rest.len;
     *ret_request = r;
     return 0;
+}
+
+int http_request_parse(struct slice bytes, struct http_request *ret_request)
+{
+    return parse_head(bytes, false, ret_request);
+}
+
+struct slice http_request_field(const struct http_request *request, const char *name)
+{
+    for (struct slice rest = request->fields, line, found; take_line(&rest, &line);)
+        if (take_until(&line, ':', &found) && slice_is_word(found, name))
+            return trim(line);
+    return slice_str("");
+}
+
+int http_request_take(struct slice *rest, struct http_request *ret_request,
+                      struct http_body *ret_body)
+{
+    struct http_request r;
+    struct http_body body = {0};
+    unsigned lengths = 0;
+    int st = parse_head(*rest, true, &r);
+    if (st < 0)
+        return st;
+    for (struct slice fields = r.fields, line, name;
+         take_line(&fields, &line) && take_until(&line, ':', &name);) {
+        bool coded = slice_is_word(name, "Transfer-Encoding");
+        if (!coded && !slice_is_word(name, "Content-Length"))
+            continue;
+        if (++lengths > 1 || (coded ? !slice_is_word(trim(line), "chunked")
+                                    : number_parse_u64(trim(line), &body.left) < 0))
+            return ST_PROTOCOL;
+        body.next = coded ? HTTP_CHUNK_SIZE : HTTP_BODY_END;
+    }
+    const uint8_t *end = r.fields.data + r.fields.len;
+    *rest = slice_make(end, rest->len - (size_t)(end - rest->data));
+    *ret_request = r;
+    *ret_body = body;
+    return 0;
+}
+
+/* Takes a line between chunks. Extensions and trailers are ignored. */
+static bool take_chunk_line(struct http_body *body, struct slice line)
+{
+    size_t i = 0;
+    if (body->next == HTTP_TRAILER) {
+        body->next = line.len == 0 ? HTTP_BODY_END : HTTP_TRAILER;
+        return true;
+    }
+    if (body->next == HTTP_CHUNK_END) {
+        body->next = HTTP_CHUNK_SIZE;
+        return line.len == 0;
+    }
+    for (; i < line.len && i < 16 && isxdigit(line.data[i]); i++)
+        body->left = body->left * 16 + (isdigit(line.data[i]) ? line.data[i] - '0'
+                                                              : tolower(line.data[i]) - 'a' + 10);
+    body->next = body->left > 0 ? HTTP_CHUNK_END : HTTP_TRAILER;
+    return i > 0 && (i == line.len || line.data[i] == ';');
+}
+
+int http_body_take(struct http_body *body, struct slice *rest, struct slice *ret_part)
+{
+    for (struct slice line; body->left == 0 && body->next != HTTP_BODY_END;) {
+        if (!take_line(rest, &line))
+            return rest->len < HTTP_HEAD_BYTES_MAX ? ST_AGAIN : ST_PROTOCOL;
+        if (line.data[line.len] != '\r' || has_control(line) || !take_chunk_line(body, line))
+            return ST_PROTOCOL;
+    }
+    if (body->left > 0 && rest->len == 0)
+        return ST_AGAIN;
+    *ret_part = slice_make(rest->data, body->left < rest->len ? body->left : rest->len);
+    *rest = slice_make(rest->data + ret_part->len, rest->len - ret_part->len);
+    body->left -= ret_part->len;
+    return 0;
+}
+
+const char *http_status_text(unsigned status)
+{
+    static const struct {
+        unsigned status;
+        const char *text;
+    } texts[] = {{200, "OK"},
+                 {400, "Bad Request"},
+                 {401, "Unauthorized"},
+                 {403, "Forbidden"},
+                 {404, "Not Found"},
+                 {405, "Method Not Allowed"},
+                 {408, "Request Timeout"},
+                 {409, "Conflict"},
+                 {412, "Precondition Failed"},
+                 {429, "Too Many Requests"},
+                 {431, "Request Header Fields Too Large"},
+                 {500, "Internal Server Error"},
+                 {501, "Not Implemented"},
+                 {504, "Gateway Timeout"},
+                 {505, "HTTP Version Not Supported"}};
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
+        if (texts[i].status == status)
+            return texts[i].text;
+    return "Service Unavailable";
 }
 
 /* "127.0.0.1": four numbers, of which the first is 127. */

@@ -5,12 +5,17 @@
  *   bit 1  use two shards
  *   bit 2  send the steps as HTTP/2 frames, since mutated bytes seldom get past the library
  *   bit 3  set debug-tiny-nodes, so that watchers fall behind
- * A step is: u8 call and action | u8 length | message. */
+ *   bit 4  use HTTP/1: raw with bit 0; otherwise each line is a path below /v3/, a space, and a
+ * body bit 5  compress the steps' messages with gzip A step is: u8 call and action | u8 length |
+ * message. */
 #define FAKE_PARTITIONS_MAX 4096 /* each input makes a node */
 #include "handlers/fake_env.h"
 
+#include <jansson.h>
 #include <nghttp2/nghttp2.h>
+#include <zlib.h>
 
+#include "net/http1.h"
 #include "net/http2.h"
 
 #define CALLS     4
@@ -92,7 +97,74 @@ static void run_http2(struct fuzzed *f, struct slice input)
     http2_free(h);
 }
 
+/* --- the gateway --- */
+
+/* Each line of output that begins like JSON must be JSON. */
+static void exchange_http1(struct fuzzed *f, struct http1 *h, struct slice input)
+{
+    BUFFER_AUTO struct buffer out = {0};
+    http1_receive(h, input);
+    settle(f, 1000);
+    http1_output(h, &out, SIZE_MAX);
+    for (size_t at = 0; at < out.len; at++) {
+        if (out.data[at] != '{' || (at > 0 && out.data[at - 1] != '\n'))
+            continue;
+        json_auto_t *json = json_loadb((const char *)out.data + at, out.len - at,
+                                       JSON_DISABLE_EOF_CHECK | JSON_REJECT_DUPLICATES, NULL);
+        CHECK(json != NULL);
+    }
+}
+
+static void run_http1(struct fuzzed *f, struct slice input)
+{
+    struct http1 *h = http1_create(f->port, &client_options, ignore, NULL);
+    for (size_t at = 0; at < input.len && !http1_is_over(h); at += PIECE) {
+        exchange_http1(
+            f, h, slice_make(input.data + at, input.len - at < PIECE ? input.len - at : PIECE));
+        http1_tick(h);
+    }
+    http1_free(h);
+}
+
+/* Each request has its own connection, and the last few stay open. */
+static void run_json(struct fuzzed *f, struct slice input)
+{
+    struct http1 *open[CALLS] = {0};
+    for (unsigned i = 0; input.len > 0; i = (i + 1) % CALLS) {
+        BUFFER_AUTO struct buffer request = {0};
+        const struct slice path = slice_word(&input);
+        const uint8_t *end = memchr(input.data, '\n', input.len);
+        size_t len = end != NULL ? (size_t)(end - input.data) : input.len;
+        buffer_append_str(&request, "POST /v3/");
+        buffer_append_slice(&request, path);
+        buffer_printf(&request, " HTTP/1.1\nHost: localhost\nContent-Length: %zu\n\n", len);
+        buffer_append(&request, input.data, len);
+        input = slice_make(input.data + len, input.len - len);
+        if (open[i] != NULL)
+            exchange_http1(f, open[i], slice_str(""));
+        http1_free(open[i]);
+        open[i] = http1_create(f->port, &client_options, ignore, NULL);
+        exchange_http1(f, open[i], buffer_slice(&request));
+    }
+    for (unsigned i = 0; i < CALLS; i++)
+        http1_free(open[i]);
+}
+
 /* --- steps above HTTP/2 --- */
+
+static void put_zipped(struct buffer *empty, struct slice message)
+{
+    uint8_t zipped[512];
+    z_stream z = {.next_in = (uint8_t *)message.data,
+                  .avail_in = (uInt)message.len,
+                  .next_out = zipped,
+                  .avail_out = sizeof(zipped)};
+    CHECK(deflateInit2(&z, 1, Z_DEFLATED, 9 + 16, 1, Z_DEFAULT_STRATEGY) == Z_OK);
+    CHECK(deflate(&z, Z_FINISH) == Z_STREAM_END);
+    grpc_message_put(empty, slice_make(zipped, z.total_out));
+    empty->data[0] = 1;
+    deflateEnd(&z);
+}
 
 static void read_all(struct grpc_call *call)
 {
@@ -112,7 +184,7 @@ static void step_call(struct grpc_client *client, struct grpc_call **call, unsig
         *call = NULL;
     }
     if (kind < STEP_CANCEL)
-        *call = grpc_call_create(client, &(struct grpc_headers){.path = path}, NULL);
+        *call = grpc_call_create(client, &(struct grpc_headers){.path = path, .gzip = true}, NULL);
     if (*call != NULL && (kind <= STEP_SEND || kind == STEP_RAW))
         grpc_call_receive(*call, bytes);
     else if (*call != NULL && kind == STEP_END)
@@ -136,9 +208,9 @@ static void send_frame(struct http2 *h, uint8_t type, uint8_t flags, uint32_t id
 
 static void send_headers(struct http2 *h, uint32_t id, struct slice path)
 {
-    /* HPACK: POST, http, an authority and content-type; 4 is the name :path. */
+    /* HPACK: POST, http, an authority, content-type and grpc-encoding; 4 is the name :path. */
     static const char fixed[] = "\x83\x86\x01\x01h\x0f\x10\x10"
-                                "application/grpc";
+                                "application/grpc\x10\x0dgrpc-encoding\x04gzip";
     BUFFER_AUTO struct buffer block = {0};
     buffer_append_u8(&block, 4);
     buffer_append_u8(&block, (uint8_t)path.len);
@@ -170,7 +242,7 @@ static void step_frames(struct http2 *h, uint32_t *id, uint32_t fresh_id, unsign
         http2_output(h, &out, 4096);
 }
 
-static void run_steps(struct fuzzed *f, struct slice input, bool as_frames)
+static void run_steps(struct fuzzed *f, struct slice input, bool as_frames, bool zips)
 {
     struct http2 *h = as_frames ? http2_create(f->port, &client_options, ignore, NULL) : NULL;
     struct grpc_client *client = as_frames ? NULL : grpc_client_create(f->port, &client_options);
@@ -186,7 +258,10 @@ static void run_steps(struct fuzzed *f, struct slice input, bool as_frames)
         unsigned what = input.data[at], kind = (what >> 3) % STEP_KINDS;
         const struct slice message = slice_make(input.data + at + 2, input.data[at + 1]);
         const char *command = admin_commands[message.len % ARRAY_SIZE(admin_commands)];
-        grpc_message_put(&framed, message);
+        if (zips)
+            put_zipped(&framed, message);
+        else
+            grpc_message_put(&framed, message);
         buffer_printf(&path, "/etcdserverpb.%s", kind < STEP_CANCEL ? paths[kind] : "");
         const struct slice bytes = kind == STEP_RAW ? message : buffer_slice(&framed);
         if (kind == STEP_ADMIN)
@@ -221,11 +296,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(slice_equal(buffer_slice(&f.admin->out), slice_str("+OK\r\n+OK\r\n:1\r\n")));
     n->node->durable = false; /* else the port would demand syncs */
     f.port = grpc_port_create(f.admin->home->front, &(struct grpc_port_options){0});
-    if (data[0] & 1)
+    if (data[0] & 16)
+        (data[0] & 1 ? run_http1 : run_json)(&f, slice_make(data + 1, size - 1));
+    else if (data[0] & 1)
         run_http2(&f, slice_make(data + 1, size - 1));
     else
-        run_steps(&f, slice_make(data + 1, size - 1), data[0] & 4);
-    settle(&f, 1000000);
+        run_steps(&f, slice_make(data + 1, size - 1), data[0] & 4, data[0] & 32);
+    for (unsigned i = 0; i < 3; i++) /* the delete of a waiter for a lock outlives its client */
+        settle(&f, 1000000);
     const struct shard_metrics *m = &n->node->metrics[0];
     CHECK(m->etcd_request_bytes == 0 && m->etcd_watchers == 0 && m->client_output_bytes == 0);
     grpc_port_free(f.port);
