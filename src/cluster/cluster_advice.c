@@ -16,6 +16,7 @@
 #include "cluster/cluster_reshard_report.h"
 #include "cluster/cluster_tls.h"
 #include "ring/slot.h"
+#include "store/tier_damage.h"
 
 /* Appends a step with this text. Returns NULL if the list is full. */
 static struct cluster_advice *add_step(struct cluster_health *h, uint64_t node, const char *format,
@@ -228,6 +229,8 @@ static void steps_restore(const struct cluster_facts *f, struct cluster_health *
 
 static void step_damage(const struct cluster_facts *f, struct cluster_health *h)
 {
+    if (f->node->damage != NULL && DAMAGE_GET(f->node->damage->failing))
+        add_step(h, f->view->self, "replace this node's disk: see \"Damaged files\" in the manual");
     if (__atomic_load_n(&f->node->damaged_files, __ATOMIC_RELAXED) == 0)
         return;
     if (cluster_view_clustered(f->view))

@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "cluster/cluster_heal.h"
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_libraries.h"
 #include "node/timing.h"
@@ -410,6 +411,7 @@ void cluster_message(struct cluster *c, uint64_t from, const struct raft_message
         break;
     case MESSAGE_CLUSTER_SIZES:
         cluster_sizes_heard(c, from, message->cluster_sizes.body);
+        cluster_heal_heard(c, from, message->cluster_sizes.body);
         break;
     default:
         break;

@@ -20,6 +20,7 @@
 #include "group/quorums.h"
 #include "node/cold_file.h"
 #include "ring/slot.h"
+#include "store/tier_damage.h"
 
 #define CLOCK_FAR_MS    10000
 #define NAMES_BYTES_MAX 100 /* limit for the keyspace names in one reason */
@@ -594,6 +595,10 @@ static void judge_damage(const struct cluster_facts *f, struct cluster_health *h
     char name[COLD_FILE_PATH_BYTES] = "in rocks/", others[40] = "";
     unsigned long long count = __atomic_load_n(&f->node->damaged_files, __ATOMIC_RELAXED);
     unsigned long long number = __atomic_load_n(&f->node->damaged_file, __ATOMIC_RELAXED);
+    if (f->node->damage != NULL && DAMAGE_GET(f->node->damage->failing)) {
+        h->stands |= h->reason_count == 0;
+        add_reason(h, "degraded", "the disk of this node is failing: damage keeps coming");
+    }
     if (count == 0)
         return;
     if (number != 0)

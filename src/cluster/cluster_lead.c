@@ -16,6 +16,7 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
+#include "cluster/cluster_heal.h"
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_leader_zone.h"
 #include "ring/leaders.h"
@@ -219,6 +220,8 @@ bool cluster_lead_on(struct cluster_shard *cs, unsigned place, const struct ring
     const struct ring_replica *to = &row->owners.list[first];
     if (unable)
         return cluster_lead_away(cs, g, &row->owners, first);
+    if (cluster_heal_asked(cs->shard, place))
+        return false; /* the planned leader may be the damaged one */
     return !kept && to->node != cs->shard->view->self && cluster_is_well(cs, g, to->node, to->id) &&
            group_transfer(g, to->id) == 0;
 }

@@ -18,7 +18,7 @@
  *   cleanup  those who are out go; the next
  * and hands its leadership to the owner that is to lead (cluster_lead.c) when that is well.
  *
- * A replica that is damaged, or is of a former life of the directory, is replaced by a new one on
+ * A replica that has stopped, or is of a former life of the directory, is replaced by a new one on
  * the same node: a move with `anew`. */
 #include <stdlib.h>
 
@@ -27,6 +27,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "cluster/cluster_heal.h"
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_numbers.h"
 #include "cluster/cluster_setting.h"
@@ -477,6 +478,7 @@ static void look_at_all(struct cluster_shard *cs)
             look_at(cs, p, &handed);
     }
     cs->coming = cs->seen;
+    cluster_heal_look(cs);
     cluster_sizes_measure(cs);
     cluster_lags_look(cs);
     if (handed > 0)

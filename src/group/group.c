@@ -7,8 +7,10 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "group/group_heal.h"
 #include "group/group_private.h"
 #include "raft/bond.h"
+#include "store/tier_damage.h"
 
 void group_log_loaded(struct group_log *log, int st)
 {
@@ -313,6 +315,15 @@ int group_transfer(struct group *g, uint64_t to)
 int group_transfer_pinned(struct group *g, uint64_t to)
 {
     return transfer(g, to, true);
+}
+
+bool group_heals(struct group *g, int st)
+{
+    struct node *node = g->shard->node;
+    if (st != ST_CORRUPT || !tier_damage_heals(node->damage))
+        return false;
+    tier_damage_mark(node->damage, g->partition, group_engine_partition(g)->generation);
+    return true;
 }
 
 void group_damaged(struct group *g, int st)

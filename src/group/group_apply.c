@@ -27,6 +27,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "group/group_barrier.h"
+#include "group/group_heal.h"
 #include "group/group_private.h"
 #include "node/node.h"
 
@@ -229,9 +230,10 @@ void group_flush_entry(struct group *g)
 static void on_rows(struct cold_rows *rows, int st)
 {
     struct group *g = container_of(rows, struct group_work, rows)->group;
-    if (st != 0 && !g->resting)
+    bool heals = group_heals(g, st);
+    if (st != 0 && !heals && !g->resting)
         g->row_failures++;
-    if (st == ST_CORRUPT || g->row_failures >= GROUP_READ_FAILURES_MAX)
+    if ((st == ST_CORRUPT && !heals) || g->row_failures >= GROUP_READ_FAILURES_MAX)
         group_stop(g, st, "a row can't be read");
     else if (st != 0)
         group_rest(g, st, "rows"); /* fetched again behind it */

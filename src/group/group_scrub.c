@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "group/group_heal.h"
 
 /* Keyspace, key, and what ends a range behind it. */
 #define NAME_BYTES_MAX (4 + KEY_BYTES_MAX + 1)
@@ -158,7 +159,7 @@ void group_scrub_pass(struct group *g)
     int st = x != NULL && x->image != NULL ? engine_image_status(x->image) : ST_AGAIN;
     if (x == NULL)
         return;
-    if (st == ST_CORRUPT) {
+    if (st == ST_CORRUPT && !group_heals(g, st)) {
         group_damaged(g, st);
         return;
     }

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "group/group_heal.h"
 #include "group/group_private.h"
 #include "node/node.h"
 
@@ -69,7 +70,7 @@ static void export_read(struct engine_export *rows, int st, struct slice data, b
     x->st = st;
     if (st == 0 && !x->begun)
         export_begun(x);
-    if (st == ST_CORRUPT)
+    if (st == ST_CORRUPT && !group_heals(x->group, st))
         group_stop(x->group, st, "a row can't be read for a snapshot");
     if (x->st == 0) {
         x->offset = engine_export_offset(rows) - data.len;

@@ -12,19 +12,31 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "group/group_heal.h"
 #include "group/group_private.h"
 #include "group/quorums.h"
 #include "store/engine_install.h"
+#include "store/tier_damage.h"
 
 static int compare(const void *a, const void *b)
 {
     return *(const uint16_t *)a - *(const uint16_t *)b;
 }
 
+/* Such a place needs a new generation and watermark even if it is empty. It keeps its index, as it
+ * may have been a quorum keyspace's; a Raft group then clears it once more. */
+static bool is_damaged(const struct groups *gs, uint16_t partition)
+{
+    const struct tier_damage *d = gs->shard->node->damage;
+    uint32_t below = d != NULL ? DAMAGE_GET(d->parts[partition].below) : 0;
+    return engine_partition(gs->shard->engine, partition)->generation < below;
+}
+
 static uint64_t index_after(void *ctx, uint16_t partition)
 {
     struct groups *gs = ctx;
-    return quorums_find(gs, partition) != NULL && !PLANTED(quorum_index_restarts)
+    return (quorums_find(gs, partition) != NULL || is_damaged(gs, partition)) &&
+                   !PLANTED(quorum_index_restarts)
                ? engine_partition(gs->shard->engine, partition)->index
                : 0;
 }
@@ -50,8 +62,8 @@ int groups_clear(struct groups *gs, uint16_t partition)
     struct groups_clears *c = &gs->clears;
     if (c->install != NULL && bsearch(&partition, c->list, c->count, sizeof(*c->list), compare))
         return ST_AGAIN; /* its rows in memory may still be going */
-    if (engine_partition(gs->shard->engine, partition)->index == 0 ||
-        quorums_is_clear(gs, partition))
+    if (!is_damaged(gs, partition) && (engine_partition(gs->shard->engine, partition)->index == 0 ||
+                                       quorums_is_clear(gs, partition)))
         return 0;
     if (c->install != NULL)
         return ST_AGAIN;
@@ -63,6 +75,13 @@ int groups_clear(struct groups *gs, uint16_t partition)
     if (!gs->in_turn)
         groups_timer(gs, gs->shard->now_us);
     return ST_AGAIN;
+}
+
+void groups_clear_vacant(struct groups *gs, uint32_t place)
+{
+    if (groups_find(gs, place) == NULL && quorums_find(gs, place) == NULL &&
+        groups_doomed(gs, place) == NULL && !groups_ending(gs, place))
+        groups_clear(gs, (uint16_t)place);
 }
 
 void groups_clears_turn(struct groups *gs)

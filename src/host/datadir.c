@@ -406,7 +406,7 @@ int datadir_anew_done(struct datadir *dir)
 }
 
 static int tier_open(struct datadir *dir, const struct config_sizes *sizes,
-                     struct tier_policy policy, unsigned cold_files, bool room_short,
+                     struct tier_policy policy, unsigned cold_files, bool room_short, bool heals,
                      char error[DATADIR_ERROR_BYTES])
 {
     char path[1200], reason[512] = "";
@@ -419,6 +419,8 @@ static int tier_open(struct datadir *dir, const struct config_sizes *sizes,
         .create = !dir->identity.log_ready,
         .keep_free_bytes = BALLAST_BYTES,
         .compact_later = room_short,
+        .heals = heals,
+        .member = datadir_cluster(dir) != 0,
         .policy = policy,
     };
     int st = cold_tier_open(&options, reason, sizeof(reason), &dir->tier);
@@ -493,7 +495,7 @@ int datadir_open(const struct settings *s, const struct config_sizes *sizes,
             dir.log_synced = synced_file_open(dir.log_disk, dir.identity.log_id);
     }
     if (st == 0)
-        st = tier_open(&dir, sizes, policy, cold_files, room_short, error);
+        st = tier_open(&dir, sizes, policy, cold_files, room_short, s->heal_damage, error);
     if (st == 0)
         st = log_check(&dir, error);
     if (st == 0)

@@ -5,8 +5,8 @@
  * is for the person who has to mend it. Damaged files are remembered until they are gone or the
  * process ends, for the node's health.
  *
- * When a compaction meets damage, RocksDB refuses all writes until it is opened again, and then the
- * same compaction meets the same damage. The node can't repair that; the alarm detects it. */
+ * When a compaction meets damage that does not heal (rocks/rocks_heal.h), RocksDB refuses all
+ * writes until it is opened again, and then meets the same damage. The alarm detects that. */
 #pragma once
 
 #include <pthread.h>

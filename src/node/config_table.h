@@ -284,6 +284,9 @@
       "surviving node; works once for a directory")                                                \
     X(BOOL, accept_corrupt_log, "accept-corrupt-log", NULL, "no", 0, 0, NULL, START,               \
       "start although the commit log is damaged: everything after the damage is LOST")             \
+    X(BOOL, heal_damage, "heal-damage", NULL, "yes", 0, 0, NULL, START,                            \
+      "in a cluster, rebuild what a damaged table or blob file held from the other replicas, "     \
+      "and remove the file")                                                                       \
     X(SECONDS, shutdown_timeout, "shutdown-timeout", NULL, "10", 0, 3600, NULL, LIVE,              \
       "how long a shutdown waits for clients to read their replies")                               \
     X(TEXT, save, "save", NULL, "", 0, 0, NULL, LIVE,                                              \

@@ -105,6 +105,11 @@ struct node_part {
     /* Of its shard alone (command/upkeep/history_upkeep.c): no `expired` event is due before that
      * time, as found in that term of the group. */
     uint64_t due_ms, due_term;
+    struct node_heal {                                        /* cluster/cluster_heal.c */
+        uint64_t asked_us, sound_us, sound_node, sound_epoch; /* the other owners' last messages */
+        uint64_t step_us, lead_us, leave_us;                  /* of its shard alone, as is: */
+        bool damaged;
+    } heal;
 };
 
 enum node_scrub_here { NODE_SCRUB_ELSEWHERE, NODE_SCRUB_UNTOLD, NODE_SCRUB_TOLD };
@@ -228,6 +233,7 @@ struct node {
     /* Files of the cold tier that are known to be damaged, and the number in the name of one
      * of them (0: not known). Relaxed atomics. */
     uint64_t damaged_files, damaged_file;
+    struct tier_damage *damage; /* the cold tier's; may be NULL */
     /* The keyspace whose transactions wait for one another in a lane here, and until when that is
      * told to the other members (route/lane_advice.h). Relaxed atomics. */
     uint64_t spread_keyspace, spread_until_us;

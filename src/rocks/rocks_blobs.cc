@@ -13,6 +13,8 @@
 #include <rocksdb/compaction_filter.h>
 #include <rocksdb/db.h>
 
+#include "rocks/rocks_heal.h"
+
 extern "C" {
 #include "base/mem.h"
 #include "store/pace.h"
@@ -64,7 +66,8 @@ thread_local const filter *running; /* the filter of this thread's compaction */
 class filter : public rocksdb::CompactionFilter
 {
   public:
-    explicit filter(const rocks_blobs_rules &rules) : rules_(rules)
+    explicit filter(const rocks_blobs_rules &rules)
+        : rules_(rules), victims_(rocks_heal_compaction_begin())
     {
         size_t count;
         rocks_blob_file *files = rules.victims(rules.ctx, &count);
@@ -76,6 +79,7 @@ class filter : public rocksdb::CompactionFilter
     ~filter() override
     {
         running = nullptr;
+        rocks_heal_compaction_end();
     }
     filter(const filter &) = delete;
     filter &operator=(const filter &) = delete;
@@ -94,6 +98,12 @@ class filter : public rocksdb::CompactionFilter
         if (blob_ != ASKED)
             return false;
         blob_ = victims_.count(file) > 0 ? MOVES : STAYS;
+        return blob_ == STAYS;
+    }
+    /* The blob can't be read. Returns whether it was only to be moved; then it stays. */
+    bool gives_up_move() const
+    {
+        blob_ = blob_ == MOVES ? STAYS : blob_;
         return blob_ == STAYS;
     }
     Decision FilterV2(int, const Slice &key, ValueType, const Slice &value, std::string *changed,
@@ -174,7 +184,10 @@ Status wrap_get_blob(void *source, const void *options, const Slice &key, uint64
         return st;
     char name[32];
     snprintf(name, sizeof(name), "%06" PRIu64 ".blob", file);
-    return Status::Corruption(name, st.getState() != nullptr ? st.getState() : "");
+    st = Status::Corruption(name, st.getState() != nullptr ? st.getState() : "");
+    if (rocks_heal_blob(file, key, st) && running != nullptr && running->gives_up_move())
+        return Status::OK();
+    return st;
 }
 
 void rocks_blobs_options(rocksdb_options_t *options, const struct rocks_blobs_rules *rules)

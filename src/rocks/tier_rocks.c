@@ -18,6 +18,7 @@
 #include "base/status.h"
 #include "rocks/rocks_errors.h"
 #include "rocks/rocks_files.h"
+#include "rocks/rocks_heal.h"
 #include "rocks/rocks_options.h"
 #include "rocks/rocks_reads.h"
 #include "rocks/rocks_room.h"
@@ -28,6 +29,7 @@
 #define SCAN_READAHEAD_BYTES (256u << 10)
 #define FULL_TRY_MS          10000
 #define FULL_REST_MS         60000
+#define PAUSED_FILES_MAX     2000   /* at level 0; beyond, compactions no longer wait for healing */
 #define READ_MOSTLY_GETS     200000 /* without a flush in between */
 #define PROBE_BYTES          256 /* compacting this much costs about as much as checking one filter */
 
@@ -296,11 +298,13 @@ int tier_rocks_rewrite(struct tier *t, uint64_t older_than_s)
 int tier_rocks_compact(struct tier *t)
 {
     struct tier_rocks *r = rocks_of(t);
-    if (!atomic_load(&r->compact_later))
+    bool pause =
+        t->damage != NULL && rocks_heal_tick(r->db) && rocks_level0_files(r) < PAUSED_FILES_MAX;
+    if (atomic_load(&r->compact_later) == pause)
         return 0;
-    int st = rocks_set_option(r, "disable_auto_compactions", "false");
+    int st = rocks_set_option(r, "disable_auto_compactions", pause ? "true" : "false");
     if (st == 0)
-        atomic_store(&r->compact_later, false);
+        atomic_store(&r->compact_later, pause);
     return st;
 }
 

@@ -11,6 +11,7 @@ struct tier_rocks_options {
     bool create;
     uint64_t keep_free_bytes; /* a bulk load that would leave less free fails: ST_NOSPACE */
     bool compact_later;       /* no compaction until tier_rocks_compact() */
+    bool heals, member;       /* rocks/rocks_heal.h; the first value of tier_damage.member */
     struct tier_policy policy;
 };
 
@@ -30,8 +31,8 @@ void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms);
 /* The largest such share of a file that the last pass found. */
 unsigned tier_rocks_purgeable_percent(struct tier *t);
 
-/* Starts the compactions that compact_later deferred. Idempotent and thread-safe; may write to
- * disk. */
+/* Starts the compactions that compact_later deferred, and drives healing, which may pause them.
+ * Call often, from one thread; may write to disk. */
 int tier_rocks_compact(struct tier *t);
 
 /* Disk usage; thread-safe. compact_bytes is the most space that a compaction needs before it frees

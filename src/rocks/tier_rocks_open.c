@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "rocks/rocks_files.h"
+#include "rocks/rocks_heal.h"
 #include "rocks/rocks_logger.h"
 #include "rocks/rocks_options.h"
 #include "rocks/rocks_purge.h"
@@ -164,6 +165,8 @@ static int find_first_row(struct tier_rocks *r)
     r->base.ops->iter(&r->base, NULL, slice_make(NULL, 0), slice_make(NULL, 0), 0, &it);
     int st = r->base.ops->iter_next(it, &row, &value);
     r->base.ops->iter_close(it);
+    if (st == ST_CORRUPT && tier_damage_heals(r->base.damage))
+        st = 0;
     if (st != 0 && st != ST_NOTFOUND)
         return st;
     atomic_store(&r->filled, st == 0);
@@ -235,6 +238,10 @@ int tier_rocks_open(const struct tier_rocks_options *options, char *error, size_
     options_compaction(r, r->options,
                        options->background_threads > 1 ? options->background_threads : 1);
     rocksdb_options_set_disable_auto_compactions(r->options, options->compact_later);
+    if (options->heals) {
+        r->base.damage = rocks_heal_begin(r->options, r->path, r->policy.failed, r->policy.ctx);
+        r->base.damage->member = options->member;
+    }
     r->sst_options = options_make(r, options);
     r->env_options = rocksdb_envoptions_create();
     r->read = rocksdb_readoptions_create();
@@ -266,6 +273,8 @@ void rocks_close(struct tier *t)
     struct tier_rocks *r = rocks_of(t);
     if (r->db != NULL)
         rocks_close_db(r);
+    if (t->damage != NULL)
+        rocks_heal_end();
     if (r->ingest != NULL)
         rocksdb_ingestexternalfileoptions_destroy(r->ingest);
     if (r->write_synced != NULL)

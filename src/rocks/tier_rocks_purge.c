@@ -223,6 +223,8 @@ void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms)
     }
     if (percent >= TIER_ROCKS_PURGE_NONE) /* no pass keeps it current */
         atomic_store(&purge->best_percent, 0);
+    if (t->damage != NULL && atomic_load(&r->compact_later))
+        return; /* compactions wait for a damaged file to heal */
     if (purge->runs || now_ms < purge->next_ms || percent == TIER_ROCKS_PURGE_STOP)
         return;
     uint64_t every_ms = atomic_load(&r->blobs.rewrite_after_s) * 1000 / AGE_PASSES;

@@ -20,6 +20,7 @@
 #include "base/status.h"
 #include "rocks/rocks_errors.h"
 #include "rocks/rocks_files.h"
+#include "rocks/rocks_heal.h"
 #include "rocks/rocks_options.h"
 #include "rocks/tier_rocks.h"
 #include "rocks/tier_rocks_private.h"
@@ -147,6 +148,8 @@ void rocks_close_db(struct tier_rocks *r)
     atomic_store(&r->purge.percent, TIER_ROCKS_PURGE_STOP);
     rocksdb_cancel_all_background_work(r->db, 1);
     rocks_purge_wait(r);
+    if (r->base.damage != NULL)
+        rocks_heal_stop();
     rocks_files_freeze(rocks_recovers(r->db));
     while (rocks_recovers(r->db))
         nanosleep(&step, NULL);

@@ -7,6 +7,7 @@
 #include "command/admit.h"
 #include "command/atomic/eval.h"
 #include "command/fetch.h"
+#include "group/group_heal.h"
 #include "group/group_large.h"
 #include "group/groups.h"
 #include "machine/machine_bytes.h"
@@ -437,14 +438,21 @@ static void item_write(struct serve_item *i, struct group *g)
 
 /* --- reads --- */
 
+#define DAMAGED_ROUNDS 4 /* until then the damaged row may be one that was only read ahead */
+
 static void on_rows(struct cold_rows *rows, int st)
 {
     struct serve_item *i = container_of(rows, struct serve_item, rows);
     struct group *g = serve_group(i);
-    if (st == ST_CORRUPT && g != NULL)
+    bool heals = g != NULL && group_heals(g, st);
+    if (st == ST_CORRUPT && g != NULL && !heals)
         group_damaged(g, st);
     i->rounds += st < 0;
     i->state = ITEM_WAITS; /* tried anew, or elsewhere */
+    if (heals && i->rounds > DAMAGED_ROUNDS && raft_config_voters(group_config(g)) > 1)
+        serve_end(i, SERVE_BUSY); /* another replica is about to take over */
+    else if (heals && i->rounds > DAMAGED_ROUNDS)
+        serve_refuse(i, "ERR the key's only replica is in a damaged file: see torc status");
     serve_advance(i->batch);
 }
 

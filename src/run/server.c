@@ -178,6 +178,7 @@ static int node_make(struct server *server, char error[CONFIG_ERROR_BYTES])
                  options.shards, options.partitions);
         return st;
     }
+    node->damage = server->durable ? server->dir.tier->damage : NULL;
     node->loading = true; /* before any other thread knows the node */
     if (!server->durable && settings_one_redis(s))
         node_begin_with_homes(node);

@@ -390,6 +390,11 @@ bool engine_install_busy(const struct engine_install *x)
     return x->busy;
 }
 
+bool engine_installing(const struct engine *e)
+{
+    return e->installing;
+}
+
 void *engine_install_ctx(const struct engine_install *x)
 {
     return x->options.ctx;

@@ -46,6 +46,7 @@ struct engine_install *engine_install_clear(struct engine *e, const uint16_t *pa
                                             size_t count,
                                             const struct engine_install_options *options);
 bool engine_install_busy(const struct engine_install *x);
+bool engine_installing(const struct engine *e); /* some installation is finishing its bulk */
 void *engine_install_ctx(const struct engine_install *x);
 /* What is not finished is gone. Not while busy, but for the end of the engine: then not while work
  * is under way. */

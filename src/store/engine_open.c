@@ -7,6 +7,15 @@
 #include "base/status.h"
 #include "store/engine_limit.h"
 #include "store/engine_private.h"
+#include "store/tier_damage.h"
+
+#define KEYSPACE_UNKNOWN UINT32_MAX
+
+/* A start goes on after damage that will heal, and assumes that any row may be there. */
+static bool heals(const struct engine *e, int st)
+{
+    return st == ST_CORRUPT && tier_damage_heals(e->tier->damage);
+}
 
 /* Finds the partition and keyspace of the first row in the range, or of the last with
  * TIER_ITER_REVERSE. Returns ST_NOTFOUND if the range is empty. */
@@ -38,9 +47,9 @@ static int find_used(struct engine *e)
     row_key_encode(&end, e->options.partitions, 0, 0, none);
     int st = first_row(e, buffer_slice(&start), buffer_slice(&end), TIER_ITER_REVERSE, &partition,
                        &keyspace);
-    if (st == 0)
-        e->used = partition + 1u;
-    return st == ST_NOTFOUND ? 0 : st;
+    if (st == 0 || heals(e, st))
+        e->used = st == 0 ? partition + 1u : e->options.partitions;
+    return st == ST_NOTFOUND || heals(e, st) ? 0 : st;
 }
 
 static int load_watermarks(struct engine *e)
@@ -76,9 +85,9 @@ static int first_keyspace(struct engine *e, uint16_t partition, uint32_t first, 
     row_key_encode(&start, partition, generation, first, none);
     row_key_encode(&end, partition, generation, behind, none);
     int st = first_row(e, buffer_slice(&start), buffer_slice(&end), flags, &partition, &keyspace);
-    if (st != 0 && st != ST_NOTFOUND)
+    if (st != 0 && st != ST_NOTFOUND && !heals(e, st))
         return st;
-    *ret_id = st == 0 ? (int64_t)keyspace : -1;
+    *ret_id = st == ST_NOTFOUND ? -1 : (int64_t)(st == 0 ? keyspace : KEYSPACE_UNKNOWN);
     return 0;
 }
 
@@ -168,5 +177,5 @@ void engine_free(struct engine *e)
 int64_t engine_keyspace_highest(const struct engine *e, unsigned half)
 {
     CHECK(half < ENGINE_HALVES);
-    return e->halves[half].highest;
+    return e->halves[half].highest != KEYSPACE_UNKNOWN ? e->halves[half].highest : -1;
 }

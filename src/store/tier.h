@@ -102,4 +102,5 @@ struct tier_ops {
 struct tier {
     const struct tier_ops *ops;
     struct tier_keep keep;
+    struct tier_damage *damage; /* store/tier_damage.h; NULL: damage does not heal */
 };

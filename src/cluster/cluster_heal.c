@@ -1,0 +1,195 @@
+#include "cluster/cluster_heal.h"
+
+#include "base/bytes.h"
+#include "base/logger.h"
+#include "cluster/cluster_look.h"
+#include "cluster/cluster_private.h"
+#include "group/group_heal.h"
+#include "group/quorums.h"
+#include "node/timing.h"
+#include "store/engine_install.h"
+#include "store/tier_damage.h"
+
+enum { DAMAGED = 2, SOUND = 3 };
+#define BODY_BYTES 11
+#define STEP_US    500000   /* between two messages, handovers or proposals for a partition */
+#define VALID_US   3000000  /* of a message */
+#define LEAD_US    30000000 /* between handovers, while all replicas may be damaged */
+#define LEAVE_US   10000000 /* until a move that has not begun is taken back */
+
+static bool is_recent(const struct shard *s, uint64_t us)
+{
+    return us != 0 && s->now_us < us + VALID_US;
+}
+
+bool cluster_heal_asked(const struct shard *s, unsigned place)
+{
+    return is_recent(s, DAMAGE_GET(s->node->parts[place].heal.asked_us));
+}
+
+/* The cluster log's voters count as its owners. A place that is not in use has none. */
+static struct ring_row row_of(const struct shard *s, unsigned place)
+{
+    struct ring_row row = {0};
+    if (place == s->node->partitions)
+        row.owners = *cluster_state_voters(s->view->state, &row.epoch);
+    else if (place < cluster_view_places(s->view) && cluster_view_row(s->view, place) != NULL)
+        row = *cluster_view_row(s->view, place);
+    return row;
+}
+
+void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
+{
+    const struct shard *s = c->shard;
+    if (body.len != BODY_BYTES || s->node->damage == NULL || !cluster_view_clustered(s->view) ||
+        bytes_get_u16(body.data + 1) >= s->node->places)
+        return;
+    struct node_heal *heal = &s->node->parts[bytes_get_u16(body.data + 1)].heal;
+    if (body.data[0] == DAMAGED) {
+        DAMAGE_SET(heal->asked_us, s->now_us);
+        DAMAGE_SET(s->node->damage->used, true);
+    } else if (body.data[0] == SOUND) {
+        DAMAGE_SET(heal->sound_node, from);
+        DAMAGE_SET(heal->sound_epoch, bytes_get_u64(body.data + 3));
+        DAMAGE_SET(heal->sound_us, s->now_us);
+    }
+}
+
+static void tell(const struct shard *s, uint8_t what, unsigned place, const struct ring_row *row)
+{
+    uint8_t body[BODY_BYTES] = {what};
+    struct raft_message m = {.code = MESSAGE_CLUSTER_SIZES, .group = s->node->partitions};
+    bytes_put_u16(body + 1, (uint16_t)place);
+    bytes_put_u64(body + 3, row->epoch);
+    m.cluster_sizes.body = slice_make(body, sizeof(body));
+    for (unsigned i = 0; i < row->owners.count; i++)
+        if (row->owners.list[i].node != s->view->self)
+            groups_tell(s->node->groups[s->id], row->owners.list[i].node, &m);
+}
+
+/* Whether the replica here is the one that the row names, and has received the partition's rows. */
+static bool takes_part(const struct shard *s, unsigned place, const struct ring_row *row)
+{
+    uint64_t own = ring_set_replica(&row->owners, s->view->self);
+    struct quorum *q = quorums_find(s->node->groups[s->id], place);
+    const struct group *g = groups_find(s->node->groups[s->id], place);
+    if (q != NULL)
+        return quorum_id(q) == own && quorum_replica(q) != NULL &&
+               !replica_lacks(quorum_replica(q));
+    return g != NULL && group_leader_node(g) != 0 && raft_config_votes(group_config(g), own);
+}
+
+static void propose_leave(struct cluster_shard *cs, unsigned place, const struct ring_row *row)
+{
+    const struct cluster_view *view = cs->shard->view;
+    unsigned partitions = cs->shard->node->partitions;
+    struct cluster_nodes others = {0};
+    for (unsigned i = 0; i < row->owners.count; i++) {
+        uint64_t node = row->owners.list[i].node;
+        if (node != view->self && cluster_look_live(view, node))
+            others.list[others.count++] = node;
+    }
+    struct cluster_command c = {.code = CLUSTER_VOTERS,
+                                .voters = {.epoch = row->epoch, .voters = others}};
+    unsigned wanted = 3; /* the fewest voters that survive a failure */
+    if (place != partitions) {
+        c = (struct cluster_command){
+            .code = CLUSTER_MOVE,
+            .move = {.layer = (uint8_t)slot_place_layer(place, partitions),
+                     .partition = (uint16_t)slot_place_partition(place, partitions),
+                     .epoch = row->epoch,
+                     .to = others}};
+        wanted = ring_map_layer(cluster_state_map(view->state), c.move.layer)->replicas;
+    }
+    if (others.count + 1 == row->owners.count &&
+        (row->owners.count >= wanted || row->owners.count >= cluster_eligible(view->state, 0)))
+        cluster_shard_propose(cs, place, &c);
+}
+
+static void step_damaged(struct cluster_shard *cs, unsigned place, const struct ring_row *row)
+{
+    const struct shard *s = cs->shard;
+    struct groups *gs = s->node->groups[s->id];
+    struct group *g = groups_find(gs, place);
+    struct node_heal *heal = &s->node->parts[place].heal;
+    bool stays = ring_set_has_node(&row->other, s->view->self);
+    if (!stays && !ring_set_has_node(&row->owners, s->view->self)) {
+        bool awaits_adoption = row->owners.count == 0 && place <= s->node->partitions;
+        if (!awaits_adoption && s->view->trust == CLUSTER_CONFIRMED)
+            groups_clear_vacant(gs, place);
+        return;
+    }
+    tell(s, DAMAGED, place, row);
+    unsigned sound = 0;
+    while (sound < row->owners.count &&
+           row->owners.list[sound].node != DAMAGE_GET(heal->sound_node))
+        sound++;
+    if (row->stage != RING_LEARN || stays || row->other.count >= row->owners.count)
+        heal->leave_us = s->now_us;
+    bool has_sound = sound < row->owners.count && is_recent(s, DAMAGE_GET(heal->sound_us));
+    if (g != NULL && group_leads(g) && row->stage != RING_JOINT &&
+        (has_sound || s->now_us >= heal->lead_us) &&
+        cluster_lead_away(cs, g, &row->owners, sound)) {
+        heal->lead_us = s->now_us + LEAD_US;
+        return;
+    }
+    if (s->now_us > heal->leave_us + timing_wait_us(s->node, LEAVE_US))
+        cluster_shard_step(cs, place, row,
+                           RING_SETTLED); /* another replica may need a move first */
+    else if (row->stage == RING_SETTLED && has_sound && DAMAGE_GET(heal->sound_epoch) == row->epoch)
+        propose_leave(cs, place, row);
+}
+
+/* Updates the partition's mark, and returns whether its current rows are damaged. */
+static bool is_damaged(struct cluster_shard *cs, unsigned place, struct tier_damage_part *part)
+{
+    struct engine *e = cs->shard->engine;
+    uint32_t below = DAMAGE_GET(part->below);
+    if (below == 0 || engine_installing(e)) /* the tier may be a generation ahead */
+        return below != 0;
+    const struct engine_partition *p = engine_partition(e, (uint16_t)place);
+    if (p->generation < below && (p->generation > 0 || p->index > 0)) {
+        __sync_bool_compare_and_swap(&part->below, TIER_DAMAGE_CURRENT, p->generation + 1);
+        return true;
+    }
+    if (place == cs->shard->node->partitions)
+        cs->of->stored_epoch = 0; /* a node without a vote stores the state again */
+    return !__sync_bool_compare_and_swap(&part->below, below, 0);
+}
+
+static void look_at(struct cluster_shard *cs, unsigned place)
+{
+    const struct shard *s = cs->shard;
+    struct tier_damage_part *part = &s->node->damage->parts[place];
+    struct node_heal *heal = &s->node->parts[place].heal;
+    bool damaged = is_damaged(cs, place, part), asked = cluster_heal_asked(s, place);
+    if (damaged != heal->damaged)
+        log_event(LOG_NOTICE, damaged ? "damaged_rows_found" : "damaged_rows_dropped",
+                  "partition=%u", place);
+    heal->damaged = damaged;
+    uint32_t check =
+        asked && !damaged ? engine_partition(s->engine, (uint16_t)place)->generation + 1 : 0;
+    DAMAGE_SET(part->check, check);
+    if ((!damaged && !asked) || s->now_us < heal->step_us || engine_installing(s->engine))
+        return;
+    const struct ring_row row = row_of(s, place);
+    heal->step_us = s->now_us + STEP_US;
+    cs->active_us = s->now_us;
+    if (damaged)
+        step_damaged(cs, place, &row);
+    else if (DAMAGE_GET(part->sound) == check && takes_part(s, place, &row))
+        tell(s, SOUND, place, &row);
+}
+
+void cluster_heal_look(struct cluster_shard *cs)
+{
+    const struct shard *s = cs->shard;
+    if (s->node->damage == NULL)
+        return;
+    DAMAGE_SET(s->node->damage->member, true);
+    if (!DAMAGE_GET(s->node->damage->used) || s->view->removed || node_disk_failed(s->node))
+        return;
+    for (unsigned place = 0; place < s->node->places; place++)
+        if (node_shard_index(s->node, (uint16_t)place) == s->id)
+            look_at(cs, place);
+}
