@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "call/handlers.h"
 #include "cluster/cluster_backups.h"
+#include "cluster/cluster_look.h"
 #include "command/front_state.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
@@ -47,12 +48,46 @@ static void reply_id(struct call *c, uint64_t id)
     reply_text(c, text);
 }
 
+/* Lists the other members, the live ones first. Each node starts with its successor, so a client
+ * that always moves to the first one visits them all. */
+static void reply_others(struct call *c, const struct cluster_view *view)
+{
+    unsigned count = 0, self = 0;
+    const struct ring_map *map = cluster_look_clustered(c) ? cluster_state_map(view->state) : NULL;
+    const struct ring_member *all = map != NULL ? ring_map_members(map, &count) : NULL;
+    while (self < count && all[self].id != view->self)
+        self++;
+    reply_array(c, count - (self < count));
+    for (unsigned n = 0; n < 2 * count; n++) {
+        const struct ring_member *m = &all[(self + n) % count];
+        const struct cluster_peer *peer = cluster_view_peer(view, m->id);
+        bool live = peer != NULL && peer->reach == CLUSTER_ALIVE, first_pass = n < count;
+        if (m->id == view->self || live != first_pass)
+            continue;
+        const char *host = cluster_look_endpoint(
+            view, m, (enum config_endpoint)call_settings(c)->advertise_endpoint);
+        reply_map(c, 2);
+        reply_text(c, "host");
+        reply_text(c, host != NULL ? host : cluster_look_host(view, m));
+        reply_text(c, "port");
+        reply_int(c, m->client_port);
+    }
+}
+
 /* Replies with the ids of the cluster and its nodes. The node ids let a cluster continue the
  * backups of a formerly standalone node. */
 void cmd_backup_cluster(struct call *c)
 {
     const struct cluster_view *view = c->shard->view;
     unsigned count = 0;
+    if (c->argc == 3 && call_arg_is(c, 2, "nodes")) {
+        reply_others(c, view);
+        return;
+    }
+    if (c->argc != 2) {
+        reply_arity_error(c);
+        return;
+    }
     if (view == NULL) { /* this node can never be in a cluster */
         reply_array(c, 0);
         return;

@@ -29,8 +29,7 @@
 #define VIEW_WAIT_US 2000
 #define CHANGED      "TRYAGAIN keyspaces were changed or flushed at that moment"
 #define TOO_SLOW                                                                                  \
-    "TRYAGAIN the nodes needed more than %u ms to pause writes, the limit for a backup: it is a " \
-    "third of election-timeout"
+    "TRYAGAIN the nodes needed more than %u ms to pause writes, the limit for a backup: %s"
 #define BAD_ID "ERR the id of a backup is the number that BACKUP BEGIN said"
 #define RESTORING                                                                            \
     "TRYAGAIN a restore has begun here and has not finished, so keys may be missing: `torc " \
@@ -48,7 +47,7 @@ struct begin {
     uint64_t epoch; /* the cluster log's epoch at the final check; 0 before */
     struct backup_places places;
     uint64_t id, due_us, held_us, still_us, moment_ms;
-    bool partial;
+    bool partial, once;
     bool final; /* do not retry */
     char why[BACKUP_WHY_BYTES];
 };
@@ -99,14 +98,19 @@ static void attempt_over(struct begin *x)
 {
     struct env *env = x->front->shard->env;
     uint64_t now_us = front_now_us(x->front);
-    if (!x->final && now_us < x->due_us) {
+    if (!x->final && !x->once && now_us < x->due_us) {
         x->timer.fire = attempt;
         env->ops->timer(env, &x->timer, now_us + TRY_AGAIN_US);
         return;
     }
     struct call *c = x->call;
-    if (c != NULL)
+    if (c != NULL && x->once && !x->final) {
+        reply_map(c, 1);
+        reply_text(c, "retry");
+        reply_text(c, x->why);
+    } else if (c != NULL) {
         reply_error(c, "%s", x->why);
+    }
     begin_free(x);
     if (c != NULL)
         call_resume(c);
@@ -337,7 +341,7 @@ static void note_failure(struct begin *x, unsigned item)
              "TRYAGAIN partition %u of keyspace %s has no reachable leader, or its writes did not "
              "pause within %u ms. " BACKUP_PARTIAL_ADVICE,
              slot_place_partition(place, partitions), keyspace,
-             (unsigned)(serve_backup_hold_us(x->front->node) / 1000));
+             (unsigned)(serve_backup_hold_us(x->front->reach) / 1000));
 }
 
 static bool keyspaces_same(const struct cluster_state *a, const struct cluster_state *b)
@@ -389,6 +393,8 @@ static void on_looked(struct cluster_proposal *p, int st, const struct cluster_r
         return;
     }
     x->epoch = st == 0 ? result->epoch : 0;
+    if (x->once)
+        x->due_us = reach_due_us(x->front);
     look_view(&x->timer);
 }
 
@@ -415,32 +421,24 @@ static void keep_view(struct begin *x)
 /* Updates still_us. Returns false if holds may have expired, so the attempt must be dropped. */
 static bool in_time(struct begin *x)
 {
-    uint64_t most_us = serve_backup_hold_us(x->front->node);
+    uint64_t most_us = serve_backup_hold_us(x->front->reach);
     if (PLANTED(backup_released_unseen))
         return true;
     x->still_us = front_now_us(x->front) - x->held_us;
     if (x->still_us <= most_us || PLANTED(backup_holds_long))
         return true;
-    snprintf(x->why, sizeof(x->why), TOO_SLOW, (unsigned)(most_us / 1000));
+    bool raised = most_us > timing_scaled(x->front->node, BACKUP_HOLD_US);
+    snprintf(x->why, sizeof(x->why), TOO_SLOW, (unsigned)(most_us / 1000),
+             raised || x->once ? "CLUSTER SET backup-pause raises it"
+                               : "it is a third of election-timeout");
     return false;
 }
 
-static void on_step(void *owner)
+/* Continues after a step that all needed replicas have answered. */
+static void next_step(struct begin *x)
 {
-    struct begin *x = owner;
     struct front *f = x->front;
-    if (x->step == BACKUP_DROP) {
-        attempt_over(x);
-        return;
-    }
-    int failed = backup_places_answered(&x->places, x->route);
-    if (failed >= 0 || x->call == NULL) {
-        if (failed >= 0)
-            note_failure(x, (unsigned)failed);
-        ask(x, BACKUP_DROP);
-        return;
-    }
-    if (x->step != BACKUP_LOOK && !in_time(x)) {
+    if (x->call == NULL || (x->step != BACKUP_LOOK && !in_time(x))) {
         ask(x, BACKUP_DROP);
         return;
     }
@@ -476,6 +474,37 @@ static void on_step(void *owner)
     }
 }
 
+static void on_step(void *owner)
+{
+    struct begin *x = owner;
+    struct env *env = x->front->shard->env;
+    if (x->timer.armed)
+        env->ops->timer_cancel(env, &x->timer);
+    if (x->step == BACKUP_DROP) {
+        attempt_over(x);
+        return;
+    }
+    int failed = backup_places_answered(&x->places, x->route);
+    if (failed < 0) {
+        next_step(x);
+        return;
+    }
+    note_failure(x, (unsigned)failed);
+    ask(x, BACKUP_DROP);
+}
+
+/* HOLD or IMAGE has used half of the time that was left. From now on, owners that the backup does
+ * not need are not waited for. */
+static void on_slow(struct env_timer *timer)
+{
+    struct begin *x = container_of(timer, struct begin, timer);
+    struct env *env = x->front->shard->env;
+    if (backup_places_answered(&x->places, x->route) < 0)
+        next_step(x);
+    else
+        env->ops->timer(env, timer, front_now_us(x->front) + REACH_TICK_US);
+}
+
 /* Changes whenever a keyspace of the place's layer has spread. It comes from the view that names
  * the backup's incarnations: a leader's own view may be older or newer. */
 static uint64_t layout_of(const struct begin *x, unsigned place)
@@ -504,13 +533,15 @@ static void ask(struct begin *x, enum backup_step step)
                            layout_of(x, p->place));
         route_added(x->route);
         route_last(x->route)->index = p->quorum ? p->node : 0;
+        route_last(x->route)->outcome = ROUTE_UNREACHED; /* until it ends: for on_slow() */
     }
-    /* HOLD and IMAGE time out after half the hold, which leaves time to continue without an
-     * unresponsive owner. */
-    bool still = step == BACKUP_HOLD || step == BACKUP_IMAGE;
-    uint64_t most_us = still && !PLANTED(backup_released_unseen) ? serve_backup_hold_us(f->node) / 2
-                                                                 : timing_wait_us(f->node, DROP_US);
-    route_passes(x->route, front_now_us(f) + most_us);
+    uint64_t now_us = front_now_us(f), due_us = now_us + timing_wait_us(f->node, DROP_US);
+    if ((step == BACKUP_HOLD || step == BACKUP_IMAGE) && !PLANTED(backup_released_unseen)) {
+        due_us = x->held_us + serve_backup_hold_us(f->reach);
+        x->timer.fire = on_slow;
+        f->shard->env->ops->timer(f->shard->env, &x->timer, (now_us + due_us) / 2);
+    }
+    route_passes(x->route, due_us);
     if (route_go(x->route, on_step, x))
         on_step(x);
 }
@@ -569,13 +600,16 @@ static void attempt(struct env_timer *timer)
 static void command_begin(struct call *c)
 {
     struct env *env = c->shard->env;
-    if (c->argc > 3 || (c->argc == 3 && !call_arg_is(c, 2, "partial"))) {
+    bool partial = c->argc > 2 && call_arg_is(c, 2, "partial");
+    bool once = call_arg_is(c, c->argc - 1, "once");
+    if (c->argc != 2 + partial + once) {
         reply_syntax_error(c);
         return;
     }
     struct begin *x = mem_zalloc(sizeof(*x));
     x->call = c;
-    x->partial = c->argc == 3;
+    x->partial = partial;
+    x->once = once;
     x->front = c->front;
     x->due_us = front_now_us(c->front) + TRIES_US;
     x->timer.fire = attempt;

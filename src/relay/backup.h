@@ -12,9 +12,10 @@
  * If all steps succeed, nothing was written anywhere between the last answer of 1 and the first
  * request of 3. The images show that moment. A final check of the cluster log confirms that the
  * keyspaces are unchanged. A failed attempt is dropped, and retried every second for a minute.
+ * BEGIN ONCE leaves that to the client: it replies {retry: why} if another attempt may succeed.
  *
- * - Each partition holds writes for at most a third of the election timeout, by its own node's
- *   clock (serve_backup.h). The coordinator drops an attempt whose steps 1 and 2 took longer.
+ * - Each partition holds writes for at most serve_backup_hold_us(), by its own node's clock.
+ *   The coordinator drops an attempt whose steps 1 and 2 took longer.
  * - A partition without a leader fails the backup. BEGIN PARTIAL skips partitions that are down
  *   (backup_places.h); its reply names no node for them. If it has skipped some and the cluster log
  *   has no leader, the keyspaces come from this node's view.

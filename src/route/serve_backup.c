@@ -5,6 +5,7 @@
 #include "base/codec.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "cluster/cluster_setting.h"
 #include "group/quorums.h"
 #include "machine/machine_bytes.h"
 #include "node/timing.h"
@@ -26,9 +27,12 @@ struct still {             /* a replica whose writes are paused for a backup */
     bool quorum; /* the replica is an owner in a quorum keyspace, not a leader */
 };
 
-uint64_t serve_backup_hold_us(const struct node *node)
+uint64_t serve_backup_hold_us(const struct reach *r)
 {
-    return timing_scaled(node, PLANTED(backup_holds_long) ? 2 * BACKUP_HOLD_US : BACKUP_HOLD_US);
+    uint64_t set_us = cluster_setting(r->view->state, CLUSTER_SETTING_BACKUP_PAUSE) * 1000;
+    uint64_t least_us = timing_scaled(r->front->node,
+                                      PLANTED(backup_holds_long) ? 2 * BACKUP_HOLD_US : BACKUP_HOLD_US);
+    return set_us > least_us ? set_us : least_us;
 }
 
 void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id,
@@ -198,7 +202,7 @@ static void hold(struct serve_item *i, struct group *g, uint64_t id)
         s->quorum = serve_is_quorum(i);
         s->lapse.fire = on_lapse;
         env->ops->timer(env, &s->lapse,
-                        front_now_us(r->front) + serve_backup_hold_us(r->front->node));
+                        front_now_us(r->front) + serve_backup_hold_us(r));
         list_push_back(&r->stills, &s->link);
     }
     wait_still(i, g, s);

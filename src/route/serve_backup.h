@@ -28,14 +28,13 @@
 #define BACKUP_DOT_MORE ((struct dot){.actor = UINT64_MAX, .counter = 1})
 
 struct buffer;
-struct node;
 struct reach;
 struct serve_item;
 
 enum backup_step { BACKUP_HOLD = 1, BACKUP_IMAGE, BACKUP_LOOK, BACKUP_DROP };
 
-/* The longest hold: a third of the election timeout. */
-uint64_t serve_backup_hold_us(const struct node *node);
+/* The longest hold: backup-pause, or a third of the election timeout if that is longer. */
+uint64_t serve_backup_hold_us(const struct reach *r);
 void serve_backup_write(struct buffer *out, enum backup_step step, uint64_t id,
                         uint32_t incarnation, uint64_t layout);
 /* Starts the item and returns true if it is a backup step. */

@@ -91,6 +91,18 @@ static void test_a_hold_ends_by_itself(void **state)
     expect_held_for(1000000);
 }
 
+static void test_the_setting_raises_the_limit(void **state)
+{
+    const struct cluster_command set = {
+        .code = CLUSTER_SET,
+        .set = {.name = slice_str("backup-pause"), .present = true, .value = slice_str("400ms")}};
+    rig_obey(&rig, &set);
+    rig_views(&rig);
+    rig_run(&rig, 20000);
+    hold_and_write(1);
+    expect_held_for(400000);
+}
+
 /* One backup releases the partition and the next one holds it, in the same turn. */
 static void test_a_write_waits_for_one_hold_only(void **state)
 {
@@ -113,6 +125,10 @@ static void test_the_refusal_names_partial_backups(void **state)
         }
     rig_views(&rig);
     client_expect(client, "BACKUP BEGIN SOME", "-ERR syntax error\r\n");
+    client_expect(client, "BACKUP BEGIN ONCE ONCE", "-ERR syntax error\r\n");
+    client_ask(client, "BACKUP BEGIN ONCE", 0);
+    rig_run(&rig, 3000000);
+    assert_non_null(memmem(client->out.data, client->out.len, "*2\r\n$5\r\nretry", 13));
     client_ask(client, "BACKUP BEGIN", 0);
     rig_run(&rig, 65000000);
     assert_non_null(memmem(client->out.data, client->out.len, "create --partial", 16));
@@ -124,6 +140,7 @@ static void test_the_refusal_names_partial_backups(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_the_setting_raises_the_limit, setup_strong, teardown),
         cmocka_unit_test_setup_teardown(test_a_hold_ends_by_itself, setup_strong, teardown),
         cmocka_unit_test_setup_teardown(test_a_hold_ends_by_itself, setup_quorum, teardown),
         cmocka_unit_test_setup_teardown(test_a_write_waits_for_one_hold_only, setup_strong,
