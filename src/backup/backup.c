@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/resource.h>
 #include <time.h>
 
 #include "backup/backup_choice.h"
@@ -42,13 +43,25 @@ static void print(const struct buffer *text)
 
 /* --- create --- */
 
+#define CLUSTER_NICE 5 /* a third of a normal process's share */
+
 /* Lowers this process's priority, so that nodes on this machine get the CPU first, and with most
- * I/O schedulers the disk. Later threads inherit that. A failure is ignored. A scheduling policy
- * that the user has chosen is kept. */
-static void give_way(void)
+ * I/O schedulers the disk. Later threads inherit that. A scheduling policy that the user has chosen
+ * is kept. The backup of a cluster must not starve: it starts over whenever a node is lost. */
+static int give_way(struct client *client, struct failure *failure)
 {
-    if (sched_getscheduler(0) == SCHED_OTHER)
+    struct backup_origin origin;
+    if (sched_getscheduler(0) != SCHED_OTHER)
+        return 0;
+    int st = backup_origin_get(client, failure, &origin);
+    if (st < 0)
+        return st;
+    if (!backup_origin_is_cluster(&origin))
         sched_setscheduler(0, SCHED_IDLE, &(struct sched_param){0});
+    else if (getpriority(PRIO_PROCESS, 0) == 0)
+        setpriority(PRIO_PROCESS, 0, CLUSTER_NICE);
+    backup_origin_free(&origin);
+    return 0; /* also if the priority could not be changed */
 }
 
 static int follow(struct asked *a, struct failure *failure, bool *ret_new)
@@ -62,7 +75,7 @@ static int follow(struct asked *a, struct failure *failure, bool *ret_new)
     return st;
 }
 
-/* Suggests --partial at once if partitions are down. The server suggests it only after it has
+/* Suggests --partial at once if partitions are down. An older server suggests it only after it has
  * waited a minute for them. */
 static void advise_partial(struct client *client)
 {
@@ -92,8 +105,9 @@ static int create(struct asked *a, struct failure *failure)
     struct backup_made made;
     BUFFER_AUTO struct buffer text = {0};
     bool other;
-    give_way();
-    int st = a->args->new_cluster ? follow(a, failure, &other) : 0;
+    int st = give_way(a->client, failure);
+    if (st == 0 && a->args->new_cluster)
+        st = follow(a, failure, &other);
     if (st < 0)
         return st;
     if (!a->args->partial)

@@ -12,8 +12,8 @@
  * On SIGINT, SIGTERM and SIGHUP a command first removes its lock and its temporary files, and lets
  * the nodes drop their images. That takes some seconds if a node or the store does not answer.
  *
- * `create` runs as SCHED_IDLE. With kernel.sched_autogroup_enabled, Linux compares priorities only
- * within a session, so it then yields only to processes of its own session. */
+ * `create` runs at a lower priority. With kernel.sched_autogroup_enabled, Linux compares priorities
+ * only within a session, so it then yields only to processes of its own session. */
 #pragma once
 
 #include "client/args.h"

@@ -347,7 +347,9 @@ static int make_backup(struct client *client, struct store *store, struct failur
 {
     struct backup_manifest m;
     struct backup_made made;
+    const struct address given = client->address;
     int st = backup_create(client, store, false, failure, &m, &made);
+    client->address = given; /* an archive may outlive the node that the backup has moved to */
     if (st < 0)
         return st;
     backup_report_made(client, &m);

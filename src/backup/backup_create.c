@@ -2,22 +2,29 @@
 
 #include <stdio.h>
 
+#include "backup/backup_nodes.h"
 #include "backup/backup_origin.h"
 #include "backup/backup_packer.h"
 #include "backup/backup_source.h"
 #include "backup/backup_turns.h"
 #include "backup/backup_users.h"
 #include "client/interrupt.h"
+#include "client/now.h"
 #include "client/progress.h"
 
 #define TRIES_MAX 5
-#define AGAIN_MS  1000
+#define AGAIN_MS  1000  /* between attempts: each may pause writes */
+#define WAIT_MS   60000 /* for the cluster to start the backup */
+#define QUIET_MS  3000  /* a shorter wait is not mentioned */
+#define SAY_MS    10000
 
 struct create {
     struct store *store;
     struct store_list there; /* pages that were stored before */
     struct store_list notes; /* notes of damaged pages, which `there` omits */
     struct backup_origin origin;
+    struct backup_nodes nodes;
+    bool once; /* the node knows BEGIN ONCE */
     struct turn *turn;
     struct backup_packer *packer;     /* while rows are read */
     struct backup_keyspace *keyspace; /* of the current page; NULL: no page is open */
@@ -122,15 +129,44 @@ static int look_origin(struct create *c, struct client *client, struct failure *
 {
     backup_origin_free(&c->origin);
     int st = backup_origin_get(client, failure, &c->origin);
+    if (st == 0)
+        st = backup_nodes_learn(&c->nodes, client, &c->origin, failure, &c->once);
     return st == 0 ? backup_origin_check(c->store, &c->origin, failure) : st;
 }
 
-/* *ret_again: reading had started, and a retry may succeed. */
+/* Asks the nodes in turn, since one may be cut off from the others. A partial backup stays at its
+ * node while that answers: one that is cut off would leave out nearly everything. */
+static int begin(struct create *c, struct client *client, struct failure *failure,
+                 struct backup_manifest *m, struct backup_source **ret_source)
+{
+    uint64_t due_ms = now_ms() + WAIT_MS, say_ms = now_ms() + QUIET_MS;
+    for (;;) {
+        const struct backup_begin how = {.partial = c->partial, .once = c->once};
+        int st = backup_source_begin_with(client, how, failure, m, ret_source);
+        if (st != ST_LOCKED)
+            return st;
+        if (now_ms() >= due_ms)
+            return failure_set(failure, ST_AGAIN, "no backup can begin: %.600s", failure->text);
+        if (now_ms() >= say_ms) {
+            fprintf(stderr, "torc: the backup is waiting: %s\n", failure->text);
+            say_ms = now_ms() + SAY_MS;
+        }
+        interrupt_poll(NULL, 0, AGAIN_MS);
+        if (interrupt_pending())
+            return failure_set(failure, ST_AGAIN, "interrupted.");
+        if (!c->partial)
+            backup_nodes_move(&c->nodes, client);
+        st = backup_nodes_learn(&c->nodes, client, &c->origin, failure, &c->once);
+        if (st < 0)
+            return st;
+    }
+}
+
+/* *ret_again: reading had started or there is another node to ask, and a retry may succeed. */
 static int read_once(struct create *c, struct client *client, struct failure *failure,
                      struct backup_manifest *m, bool *ret_again)
 {
     struct backup_source *source = NULL;
-    *ret_again = false;
     store_list_free(&c->there);
     store_list_free(&c->notes);
     int st = look_origin(c, client, failure);
@@ -138,12 +174,10 @@ static int read_once(struct create *c, struct client *client, struct failure *fa
         st = backup_page_list(c->store, failure, &c->there);
     if (st == 0)
         st = backup_page_distrust(c->store, &c->there, failure, &c->notes);
-    if (st < 0)
-        return st;
-    st = c->partial ? backup_source_begin_partial(client, failure, m, &source)
-                    : backup_source_begin(client, failure, m, &source);
+    if (st == 0)
+        st = begin(c, client, failure, m, &source);
     backup_origin_name(&c->origin, m->cluster);
-    *ret_again = st == 0;
+    *ret_again = st == 0 || (client->connection == NULL && c->nodes.others.count > 0);
     if (st == 0)
         st = take_users(c, client, failure, m);
     if (st == 0)
@@ -161,6 +195,9 @@ static int read_all(struct create *c, struct client *client, struct failure *fai
     for (unsigned tries = 1;; tries++) {
         bool again;
         int st = read_once(c, client, failure, m, &again);
+        bool lost = client->connection == NULL;
+        if (st == 0 && lost)
+            backup_nodes_move(&c->nodes, client); /* for the report */
         if (st == 0 || !again || tries == TRIES_MAX)
             return st;
         progress_end(&c->progress);
@@ -171,6 +208,8 @@ static int read_all(struct create *c, struct client *client, struct failure *fai
         c->page.rows = c->rows_done = 0;
         client_disconnect(client);
         interrupt_poll(NULL, 0, AGAIN_MS);
+        if (lost)
+            backup_nodes_move(&c->nodes, client);
     }
 }
 

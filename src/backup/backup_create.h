@@ -1,6 +1,8 @@
 /* torc backup create: reads a consistent snapshot of a server or its cluster, and stores the new
  * pages. The manifest is written last, so a backup exists completely or not at all. If a node is
- * lost during the read, the backup restarts with a later snapshot and reuses the stored pages. */
+ * lost during the read, the backup restarts with a later snapshot and reuses the stored pages.
+ *
+ * The client may end up connected to another node of its cluster (backup/backup_nodes.h). */
 #pragma once
 
 #include "backup/backup_manifest.h"

@@ -33,6 +33,11 @@ void backup_origin_free(struct backup_origin *o)
     buffer_free(&o->ids);
 }
 
+bool backup_origin_is_cluster(const struct backup_origin *o)
+{
+    return o->ids.len > BACKUP_ID_CHARS;
+}
+
 bool backup_origin_may_be(const struct backup_origin *o, const char *id)
 {
     for (size_t at = 0; at < o->ids.len; at += BACKUP_ID_CHARS)

@@ -17,6 +17,7 @@ struct backup_origin { /* all zero: unknown, as older builds don't report ids */
 int backup_origin_get(struct client *client, struct failure *failure,
                       struct backup_origin *ret_origin);
 void backup_origin_free(struct backup_origin *o);
+bool backup_origin_is_cluster(const struct backup_origin *o); /* false if unknown */
 /* Whether a backup with cluster id `id` may come from `o`. True if either is unknown. */
 bool backup_origin_may_be(const struct backup_origin *o, const char *id);
 /* The id for a new backup; "": not known. */

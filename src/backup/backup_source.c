@@ -15,7 +15,8 @@
 
 #define KEEP_S           300   /* keepalive interval; nodes drop idle images after 30 min */
 #define BEGIN_TIMEOUT_MS 90000 /* the server tries for a minute */
-#define END_TIMEOUT_MS   3000  /* after an interrupt */
+#define ONCE_TIMEOUT_MS  15000 /* for one attempt */
+#define END_TIMEOUT_MS   3000  /* after an interrupt or a failure */
 #define ASKED_MAX        8     /* page requests in flight, to hide latency */
 
 struct node { /* a node that holds images */
@@ -43,6 +44,7 @@ struct backup_source {
     struct backup_manifest *manifest;
     int64_t id;
     bool partial; /* partitions may be missing */
+    bool failed;  /* reading has failed: a node may be silent */
     unsigned partitions;
     struct node *nodes;
     size_t node_count;
@@ -228,25 +230,30 @@ int backup_source_refused(const struct resp_reply *reply, struct failure *failur
                        (int)reply->len, (const char *)reply->data, client_advice(reply));
 }
 
-static int begin(struct client *client, bool partial, struct failure *failure,
-                 struct backup_manifest *ret_manifest, struct backup_source **ret_source)
+int backup_source_begin_with(struct client *client, struct backup_begin how,
+                             struct failure *failure, struct backup_manifest *ret_manifest,
+                             struct backup_source **ret_source)
 {
     struct backup_source *s = mem_zalloc(sizeof(*s));
     struct resp_reply reply = {0};
     uint64_t timeout_ms = client->timeout_ms;
+    uint64_t least_ms = how.once ? ONCE_TIMEOUT_MS : BEGIN_TIMEOUT_MS;
+    const char *words[] = {"BACKUP", "BEGIN", how.partial ? "PARTIAL" : "ONCE", "ONCE"};
     s->manifest = ret_manifest;
-    s->partial = partial;
+    s->partial = how.partial;
     int st = client_connect(client, failure);
-    if (st == 0 && timeout_ms != 0 && timeout_ms < BEGIN_TIMEOUT_MS)
-        connection_set_timeout(client->connection, BEGIN_TIMEOUT_MS);
+    if (st == 0 && timeout_ms != 0 && timeout_ms < least_ms)
+        connection_set_timeout(client->connection, least_ms);
     if (st == 0)
-        st = client_call_words(client, failure, &reply, partial ? 3 : 2,
-                               (const char *[]){"BACKUP", "BEGIN", "PARTIAL"});
+        st = client_call_words(client, failure, &reply, 2u + how.partial + how.once, words);
     if (client->connection != NULL)
         connection_set_timeout(client->connection, timeout_ms);
     if (st == 0 && reply.type == RESP_REPLY_ERROR)
         st = backup_source_refused(&reply, failure);
-    if (st == ST_DENIED && partial && strstr(failure->text, "wrong number of arguments") != NULL)
+    if (st == 0 && fields_get(&reply, "retry") != NULL)
+        st = failure_set(failure, ST_LOCKED, "%s", fields_text(&reply, "retry"));
+    if (st == ST_DENIED && how.partial &&
+        strstr(failure->text, "wrong number of arguments") != NULL)
         failure_set(failure, st,
                     "this node's build makes no partial backups: upgrade it, or name an upgraded "
                     "one with -h.");
@@ -263,18 +270,12 @@ static int begin(struct client *client, bool partial, struct failure *failure,
 int backup_source_begin(struct client *client, struct failure *failure,
                         struct backup_manifest *ret_manifest, struct backup_source **ret_source)
 {
-    return begin(client, false, failure, ret_manifest, ret_source);
-}
-
-int backup_source_begin_partial(struct client *client, struct failure *failure,
-                                struct backup_manifest *ret_manifest,
-                                struct backup_source **ret_source)
-{
-    return begin(client, true, failure, ret_manifest, ret_source);
+    return backup_source_begin_with(client, (struct backup_begin){0}, failure, ret_manifest,
+                                    ret_source);
 }
 
 /* Also called after an interrupt, or the nodes would keep the images for half an hour. */
-static void drop_images(struct backup_source *s, bool interrupted)
+static void drop_images(struct backup_source *s, bool hurried)
 {
     char id[24];
     snprintf(id, sizeof(id), "%" PRId64, s->id);
@@ -283,7 +284,7 @@ static void drop_images(struct backup_source *s, bool interrupted)
         struct failure ignored; /* the images time out anyway */
         struct client *client = s->nodes[i].used;
         uint64_t timeout_ms = client->timeout_ms;
-        client->timeout_ms = interrupted ? END_TIMEOUT_MS : timeout_ms;
+        client->timeout_ms = hurried ? END_TIMEOUT_MS : timeout_ms;
         if (client->connection != NULL)
             connection_set_timeout(client->connection, client->timeout_ms);
         if (client_call_words(client, &ignored, &reply, 3, (const char *[]){"BACKUP", "END", id}) ==
@@ -300,7 +301,7 @@ void backup_source_end(struct backup_source *s)
     if (s == NULL)
         return;
     if (s->id != 0 && !interrupt_pending())
-        drop_images(s, false);
+        drop_images(s, s->failed);
     if (s->id != 0 && interrupt_pending()) { /* it may have cut the call above short */
         interrupt_clear();
         drop_images(s, true);
@@ -647,5 +648,6 @@ int backup_source_read(struct backup_source *s, const struct backup_visit *visit
         if (st == 0)
             st = give_writes(s, &r, s->images[i].place, NULL, &ignored, failure);
     }
+    s->failed = st < 0;
     return st;
 }

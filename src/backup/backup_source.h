@@ -11,10 +11,16 @@ struct backup_source;
 /* Also fills keyspaces, partitions and the moment of *ret_manifest, which has no pages yet. */
 int backup_source_begin(struct client *client, struct failure *failure,
                         struct backup_manifest *ret_manifest, struct backup_source **ret_source);
-/* Like backup_source_begin(), but omits partitions that are down. The manifest lists them. */
-int backup_source_begin_partial(struct client *client, struct failure *failure,
-                                struct backup_manifest *ret_manifest,
-                                struct backup_source **ret_source);
+
+struct backup_begin {
+    bool partial; /* omit partitions that are down; the manifest lists them */
+    bool once;    /* one attempt, instead of a minute of them; older builds refuse this */
+};
+/* Like backup_source_begin(). ST_LOCKED: the one attempt has failed, and another may succeed. The
+ * failure's text is then the server's reason. */
+int backup_source_begin_with(struct client *client, struct backup_begin how,
+                             struct failure *failure, struct backup_manifest *ret_manifest,
+                             struct backup_source **ret_source);
 /* Converts an error reply to a failure: ST_DENIED if waiting won't help, else ST_AGAIN. */
 int backup_source_refused(const struct resp_reply *reply, struct failure *failure);
 /* Releases the nodes' images. NULL is allowed. */

@@ -43,7 +43,7 @@
     X(LABEL, "name", TEXT, 0, 0, 64, "what the status page calls the cluster")                     \
     X(LEADER_ZONE, "leader-zone", TEXT, 0, 0, 31,                                                  \
       "the zone whose nodes lead all partitions that have a replica there; empty: all nodes lead") \
-    X(BACKUP_PAUSE, "backup-pause", TIMEOUT, 100, 100, 10000, \
+    X(BACKUP_PAUSE, "backup-pause", TIMEOUT, 100, 100, 4000,                                       \
       "how long a backup may pause writes; a third of election-timeout applies if that is longer")
 
 enum cluster_setting_id {

@@ -28,7 +28,7 @@
 #define DROP_US      1000000
 #define VIEW_WAIT_US 2000
 #define CHANGED      "TRYAGAIN keyspaces were changed or flushed at that moment"
-#define TOO_SLOW                                                                                  \
+#define TOO_SLOW \
     "TRYAGAIN the nodes needed more than %u ms to pause writes, the limit for a backup: %s"
 #define BAD_ID "ERR the id of a backup is the number that BACKUP BEGIN said"
 #define RESTORING                                                                            \

@@ -30,8 +30,8 @@ struct still {             /* a replica whose writes are paused for a backup */
 uint64_t serve_backup_hold_us(const struct reach *r)
 {
     uint64_t set_us = cluster_setting(r->view->state, CLUSTER_SETTING_BACKUP_PAUSE) * 1000;
-    uint64_t least_us = timing_scaled(r->front->node,
-                                      PLANTED(backup_holds_long) ? 2 * BACKUP_HOLD_US : BACKUP_HOLD_US);
+    uint64_t least_us = timing_scaled(
+        r->front->node, PLANTED(backup_holds_long) ? 2 * BACKUP_HOLD_US : BACKUP_HOLD_US);
     return set_us > least_us ? set_us : least_us;
 }
 
@@ -201,8 +201,7 @@ static void hold(struct serve_item *i, struct group *g, uint64_t id)
         s->place = i->request.partition;
         s->quorum = serve_is_quorum(i);
         s->lapse.fire = on_lapse;
-        env->ops->timer(env, &s->lapse,
-                        front_now_us(r->front) + serve_backup_hold_us(r));
+        env->ops->timer(env, &s->lapse, front_now_us(r->front) + serve_backup_hold_us(r));
         list_push_back(&r->stills, &s->link);
     }
     wait_still(i, g, s);

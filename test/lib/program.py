@@ -11,7 +11,7 @@ from server import temp_dir
 TIMEOUT_S = 300
 # torc's default timeout of 10 s is shorter than that of a Cluster() node. A later --timeout overrides this one.
 LONG_TIMEOUT = ["--timeout", "%ds" % DEFAULT_TIMEOUT_S]
-# Unless it is given a scheduling policy, `torc backup create` uses only idle CPU time, and a busy machine has none.
+# Unless it is given a scheduling policy, `torc backup create` of a standalone server uses only idle CPU time, and a busy machine has none.
 EQUAL_SHARE = ["chrt", "--batch", "0"]
 
 
