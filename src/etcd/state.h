@@ -34,6 +34,7 @@ struct etcd_head {
 struct etcd {
     struct nodes *nodes;
     struct etcd_head head;
+    struct lease_notes *notes; /* lease_notes.h; NULL: this run has none */
     int64_t now_ms;
     int64_t grace_ms;          /* how long compacted versions stay for Ranges in progress */
     uint64_t page_entries;     /* ETCD_PAGE_ENTRIES; tests lower this and grace_ms */

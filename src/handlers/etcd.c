@@ -1,6 +1,7 @@
 /* The ETCD commands. etcd/commands.h has their arguments and replies. */
 #include "base/planted.h"
 #include "call/call_collection.h"
+#include "call/etcd_notes.h"
 #include "call/etcd_read.h"
 #include "call/handlers.h"
 #include "etcd/history.h"
@@ -45,6 +46,7 @@ static bool store_open(struct call *c, bool creates, struct open_store *s)
     if (!s->key.found)
         s->key.expire_ms = 0; /* the store ignores the keyspace's TTL */
     etcd_open(&s->store, &s->key.collection, c->now_ms);
+    s->store.notes = s->key.found ? etcd_notes_of(c, &s->key) : NULL;
     /* Steps stay short: they follow the setting, but not its default for large members. */
     s->store.step_bytes = (uint64_t)call_settings(c)->cluster_command_bytes_max / 2;
     if (call_settings(c)->debug_tiny_nodes) {

@@ -66,6 +66,8 @@ void shard_free(struct shard *s)
         s->notes->free(s->notes);
     if (s->deferred != NULL)
         s->deferred->free(s);
+    if (s->leases != NULL)
+        s->leases->free(s->leases);
     free(s->latency);
     buffer_free(&state_of(s)->splice);
     free(s->impl);

@@ -62,6 +62,11 @@ struct shard_deferred {
     void (*free)(struct shard *s);
 };
 
+/* Renewals of etcd's leases that are only in memory: call/etcd_notes.c embeds it. */
+struct shard_leases {
+    void (*free)(struct shard_leases *leases);
+};
+
 struct shard_pending { /* a turn written to the log but not yet committed */
     uint64_t turn, lsn;
     uint64_t at_us; /* when it began; 0: another shard wrote it */
@@ -85,6 +90,7 @@ struct shard {
     struct shard_watcher *watchers;  /* NULL: nobody */
     struct shard_notes *notes;       /* NULL: there were none yet */
     struct shard_deferred *deferred; /* NULL: no command on collections has run yet */
+    struct shard_leases *leases;     /* NULL: it has led no etcd store yet */
 
     uint64_t now_ms;  /* wall time of this turn: never runs backwards; expiry is judged by it */
     uint64_t now_us;  /* monotonic, of this turn */
@@ -92,6 +98,7 @@ struct shard {
     uint64_t slew_base_us;
     uint64_t late_us; /* how far shard_turn_late() has moved now_us in this turn */
     bool runs_long;   /* all members know WIRE_FEATURE_BUSY, so a long turn causes no election */
+    bool pads_leases; /* all members know WIRE_FEATURE_LEASE_NOTES */
     uint64_t turn;    /* number of the current turn, from 1 */
     uint64_t committed_turn; /* replies that depend on turns <= this may leave */
     uint64_t lsn;            /* end of what this shard wrote to the log */

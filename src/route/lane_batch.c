@@ -494,6 +494,7 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
     struct machine *m = b->front->reach->machine;
     struct run run = {
         .rows = {.place = {.ops = &overlay_place_ops,
+                           .group = b->group,
                            .value_bytes_max = q->opened.value_bytes_max,
                            .bulk_bytes_max = q->opened.bulk_bytes_max,
                            .spaces = &q->opened.spaces,

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "etcd/history.h"
+#include "etcd/lease_notes.h"
 #include "etcd/leases.h"
 #include "etcd/request.h"
 #include "sim/check/etcd_model.h"
@@ -28,6 +29,10 @@ struct rig {
     struct etcd_head head; /* after the last run */
     struct collection collection;
     struct etcd store;
+    struct lease_notes notes;
+    bool without_notes; /* runs behave as those of an older build */
+    bool drops_writes;
+    unsigned writes; /* runs that changed the store */
     unsigned reruns;
     int status;
 
@@ -44,13 +49,15 @@ static void run_begin(struct rig *r)
     etcd_open(&r->store, &r->collection, r->now_ms);
     r->store.page_entries = r->page_entries;
     r->store.step_bytes = r->step_bytes;
+    r->store.notes = r->without_notes ? NULL : &r->notes;
 }
 
 /* Returns false if the run needed cold nodes. They are fetched, and the caller must repeat it. */
 static bool run_end(struct rig *r, bool saves)
 {
     r->status = r->fake.rows.status;
-    if (r->status == 0 && saves) {
+    if (r->status == 0 && saves && !r->drops_writes) {
+        r->writes += r->store.nodes->changed;
         r->head = r->store.head;
         if (r->fake.rows.unsaved_bytes > r->written_max)
             r->written_max = r->fake.rows.unsaved_bytes;
@@ -74,6 +81,7 @@ static void rig_begin(struct rig *r, struct tree_sizes sizes, uint64_t seed)
                       .random = prng_make(seed),
                       .now_ms = UINT64_C(1700000000000),
                       .page_entries = ETCD_PAGE_ENTRIES,
+                      .notes.pads = true,
                       .step_bytes = UINT64_MAX};
     run_begin(r);
     etcd_commit(&r->store);
@@ -85,6 +93,7 @@ static void rig_end(struct rig *r)
     for (size_t at = 0; at < r->events.len; at += sizeof(struct buffer))
         buffer_free((struct buffer *)(r->events.data + at));
     buffer_free(&r->events);
+    buffer_free(&r->notes.sorted);
     buffer_free(&r->model.states);
     fake_free(&r->fake);
 }
@@ -477,6 +486,109 @@ static void test_jumps_of_the_clock_end_no_lease_early_or_late(void **state)
     }
 }
 
+static void test_few_renewals_write(void **state)
+{
+    struct rig r;
+    unsigned writes = 0;
+    rig_begin(&r, TREE_SIZES_TINY, 1);
+    grant(&r, 7, 3);
+    for (int second = 0; second < 160; second++) {
+        for (int i = 0; i < 5; i++)
+            pass_time(&r, ETCD_UPKEEP_MS);
+        r.writes = 0;
+        assert_int_equal(keep_alive(&r, 7), 3);
+        writes += r.writes;
+    }
+    assert_int_equal(writes, 10);
+    rig_end(&r);
+}
+
+/* ETCD DUE reads the committed rows while the write of a renewal is in flight. */
+static void test_upkeep_keeps_the_note_of_an_uncommitted_renewal(void **state)
+{
+    struct rig r;
+    rig_begin(&r, TREE_SIZES_TINY, 1);
+    grant(&r, 7, 2);
+    for (int ms = 0; ms < 2000 * LEASE_PAD_TTLS + 1000; ms += ETCD_UPKEEP_MS) {
+        r.drops_writes = false;
+        pass_time(&r, ETCD_UPKEEP_MS);
+        r.drops_writes = true;
+        assert_int_equal(keep_alive(&r, 7), 2);
+        int64_t end_ms = lease_notes_find(&r.notes, 7)->end_ms;
+        upkeep(&r, 0);
+        assert_int_equal(lease_notes_find(&r.notes, 7)->end_ms, end_ms);
+    }
+    rig_end(&r);
+}
+
+static void test_a_new_leader_ends_all_leases_after_one_ttl(void **state)
+{
+    struct rig r;
+    rig_begin(&r, TREE_SIZES_DEFAULT, 1);
+    for (int i = 0; i < 2500; i++)
+        grant(&r, 0, 5);
+    grant(&r, -1, 5); /* the last that the search finds */
+    put(&r, "a", -1);
+    buffer_free(&r.notes.sorted);
+    assert_in_range(ms_until_empty(&r), 5000, 5000 + LEASE_STEP_MS_MAX + 4 * ETCD_UPKEEP_MS);
+    pass_time(&r, 0);
+    assert_int_equal(count_entries(&r, TREE_FIRST), 1);
+    assert_int_equal(lease_notes_count(&r.notes), 0);
+    rig_end(&r);
+}
+
+static void test_deadlines_are_trimmed_for_an_older_member(void **state)
+{
+    struct rig r;
+    rig_begin(&r, TREE_SIZES_TINY, 1);
+    grant(&r, 7, 5);
+    put(&r, "a", 7);
+    r.notes.pads = false;
+    pass_time(&r, 0);
+    r.without_notes = true;
+    assert_in_range(ms_until_empty(&r), 5000, 5000 + LEASE_STEP_MS_MAX + ETCD_UPKEEP_MS);
+    rig_end(&r);
+}
+
+/* Leaders change, older builds lead, nodes are cold, and the writes of some runs are dropped. */
+static void test_no_lease_ends_early_or_outlives_its_padding(void **state)
+{
+    struct rig r;
+    uint64_t from_ms[LEASES + 1] = {0}, to_ms[LEASES + 1] = {0}; /* when each lease may end */
+    unsigned grants = 0;
+    rig_begin(&r, TREE_SIZES_TINY, 1);
+    r.cold_percent = 20;
+    for (int step = 0; step < 20000; step++) {
+        int64_t id = 1 + (int64_t)prng_below(&r.random, LEASES), ttl_s = 0;
+        uint64_t dice = prng_below(&r.random, 100);
+        r.drops_writes = prng_below(&r.random, 10) == 0;
+        if (dice < 20) {
+            ttl_s = keep_alive(&r, id);
+        } else if (dice < 30 && grant(&r, id, 2 + step % 4) == ETCD_OK) {
+            ttl_s = 2 + step % 4;
+            grants++;
+        } else if (dice >= 97) {
+            buffer_free(&r.notes.sorted);
+        } else if (dice >= 94) {
+            r.without_notes = step % 3 == 0;
+            r.notes.pads = step % 5 != 0;
+        }
+        if (ttl_s > 0)
+            to_ms[id] =
+                r.now_ms + (uint64_t)ttl_s * 1000 * (1 + LEASE_PAD_TTLS) + LEASE_STEP_MS_MAX;
+        if (ttl_s > 0 && !r.drops_writes)
+            from_ms[id] = r.now_ms + (uint64_t)ttl_s * 1000;
+        r.now_ms += ETCD_UPKEEP_MS;
+        upkeep(&r, 0);
+        r.drops_writes = false;
+        pass_time(&r, 0);
+        for (id = 1; id <= LEASES; id++)
+            assert_true(time_to_live(&r, id) < 0 ? r.now_ms >= from_ms[id] : r.now_ms <= to_ms[id]);
+    }
+    assert_true(grants > 500);
+    rig_end(&r);
+}
+
 static void test_a_large_lease_ends_in_steps(void **state)
 {
     ETCD_REPLY_AUTO struct etcd_reply reply = {0};
@@ -632,6 +744,11 @@ int main(void)
         cmocka_unit_test(test_compaction_by_age_reads_few_events),
         cmocka_unit_test(test_a_lease_ends_soon_after_its_last_renewal),
         cmocka_unit_test(test_jumps_of_the_clock_end_no_lease_early_or_late),
+        cmocka_unit_test(test_few_renewals_write),
+        cmocka_unit_test(test_upkeep_keeps_the_note_of_an_uncommitted_renewal),
+        cmocka_unit_test(test_a_new_leader_ends_all_leases_after_one_ttl),
+        cmocka_unit_test(test_deadlines_are_trimmed_for_an_older_member),
+        cmocka_unit_test(test_no_lease_ends_early_or_outlives_its_padding),
         cmocka_unit_test(test_a_large_lease_ends_in_steps),
         cmocka_unit_test(test_steps_stay_within_the_bytes_of_a_command),
         cmocka_unit_test(test_requests_beyond_the_limits_are_refused),
