@@ -622,6 +622,15 @@ static void judge_restore(const struct cluster_facts *f, struct cluster_health *
                some ? "selected" : "all", moment, some ? "" : ", and no backups are made");
 }
 
+static void judge_etcd(const struct cluster_facts *f, struct cluster_health *h)
+{
+    if (!__atomic_load_n(&f->node->etcd_deleted, __ATOMIC_RELAXED))
+        return;
+    h->stands |= h->reason_count == 0;
+    add_reason(h, "degraded",
+               "the etcd store was deleted: restore a backup, or run torc etcd init");
+}
+
 /* Returns false if this node is not a member or is being removed. Its view of the other nodes is
  * then meaningless. */
 static bool judge_membership(const struct cluster_view *view, struct cluster_health *h)
@@ -658,6 +667,7 @@ void cluster_health(const struct cluster_facts *f, struct env *links,
     judge_node(f, alone, ret_health);
     judge_damage(f, ret_health);
     judge_restore(f, ret_health);
+    judge_etcd(f, ret_health);
     cluster_advise(f, links, ret_health);
 }
 

@@ -79,6 +79,7 @@ static void reply_whole(struct grpc_call *call, const struct resp_reply *reply)
 {
     int64_t revision = reply->items[REPLY_REVISION].integer;
     size_t begun = grpc_reply_begin(call, revision);
+    call->port->store_seen = true;
     buffer_append_slice(&call->out, resp_reply_text(&reply->items[REPLY_BODY]));
     if (call->method->call == ETCD_CALL_STATUS)
         grpc_put_status(call->port, &call->out, revision);
@@ -170,14 +171,14 @@ static void take_nothing(struct grpc_call *call, struct slice message)
 }
 
 /* The standard gRPC health check, used by Kubernetes probes. Reports only whether the node has
- * started. */
+ * started, and has not lost its store. */
 static void take_health(struct grpc_call *call, struct slice message)
 {
     enum { STATUS = 1, SERVING = 1, NOT_SERVING = 2 };
     size_t begun = call->out.len;
     buffer_append(&call->out, "\0\0\0\0", GRPC_PREFIX_BYTES);
-    proto_put_number(&call->out, STATUS,
-                     node_loading(call->port->front->node) ? NOT_SERVING : SERVING);
+    bool serves = !node_loading(call->port->front->node) && !grpc_port_lost_store(call->port);
+    proto_put_number(&call->out, STATUS, serves ? SERVING : NOT_SERVING);
     grpc_reply_end(call, begun);
     grpc_call_finish(call, GRPC_OK, "");
 }

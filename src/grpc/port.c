@@ -11,6 +11,7 @@
 #include "cluster/cluster_view.h"
 #include "grpc/lock.h"
 #include "grpc/private.h"
+#include "grpc/tail.h"
 #include "grpc/watch.h"
 
 #define CLIENT_OUTPUT_BYTES_MAX (64u << 20) /* beyond it the client's reads and watchers wait */
@@ -159,6 +160,25 @@ bool grpc_port_is_unsafe(const struct grpc_port *port)
            !cluster_view_clustered(port->front->shard->view);
 }
 
+bool grpc_port_lost_store(const struct grpc_port *port)
+{
+    return __atomic_load_n(&port->front->node->etcd_deleted, __ATOMIC_RELAXED);
+}
+
+static void report_store(struct grpc_port *port, bool deleted)
+{
+    port->store_seen = true;
+    if (deleted == grpc_port_lost_store(port))
+        return;
+    __atomic_store_n(&port->front->node->etcd_deleted, deleted, __ATOMIC_RELAXED);
+    if (deleted)
+        log_event(LOG_ERROR, "etcd_store_deleted", "keyspace=%s",
+                  grpc_settings(port)->etcd_keyspace);
+    else
+        log_event(LOG_NOTICE, "etcd_store_found", "keyspace=%s",
+                  grpc_settings(port)->etcd_keyspace);
+}
+
 static void upkeep_send(struct grpc_port *port, bool writes)
 {
     char seconds[NUMBER_TEXT_MAX];
@@ -166,12 +186,17 @@ static void upkeep_send(struct grpc_port *port, bool writes)
         slice_str("ETCD"), slice_str(writes ? "UPKEEP" : "DUE"), slice_str(ETCD_STORE_KEY),
         slice_make(seconds, number_format_i64(seconds, grpc_settings(port)->etcd_history))};
     port->upkeep_writes = writes;
+    port->upkeep_expects = port->store_seen;
     pool_ask(&port->upkeep_pool, &port->upkeep, NULL, argv, ARRAY_SIZE(argv));
 }
 
 static void upkeep_done(struct pool_asker *asker, struct resp_reply *reply)
 {
     struct grpc_port *port = container_of(asker, struct grpc_port, upkeep);
+    if (reply->type == RESP_REPLY_INTEGER)
+        report_store(port, false);
+    else if (port->upkeep_expects && tail_says_gone(resp_reply_text(reply)))
+        report_store(port, true);
     if (reply->type != RESP_REPLY_INTEGER)
         port->upkeep_pause = GRPC_TICKS_PER_S;
     else if (reply->integer != 0 && !port->draining)
@@ -183,7 +208,8 @@ static void upkeep_tick(struct grpc_port *port)
     if (port->upkeep_pause > 0)
         port->upkeep_pause--;
     else if (port->upkeep.count == 0 && !port->draining && !grpc_port_is_unsafe(port) &&
-             db_by_name(port->front->shard, slice_str(grpc_settings(port)->etcd_keyspace)) >= 0)
+             (port->store_seen ||
+              db_by_name(port->front->shard, slice_str(grpc_settings(port)->etcd_keyspace)) >= 0))
         upkeep_send(port, false);
 }
 

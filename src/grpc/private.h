@@ -45,6 +45,8 @@ struct grpc_port {
     struct pool_asker upkeep;
     bool upkeep_writes;    /* the command under way is UPKEEP, not DUE */
     unsigned upkeep_pause; /* ticks until upkeep resumes after an error */
+    bool store_seen;       /* the store has existed since this node started */
+    bool upkeep_expects;   /* store_seen, as of when the command under way was sent */
     struct watches *watches;
     struct list_head clients;
     struct list_head deferred; /* calls whose command is sent again at the next tick */
@@ -149,6 +151,7 @@ bool grpc_client_is_full(const struct grpc_client *client);  /* too much unsent 
 bool grpc_client_has_room(const struct grpc_client *client); /* neither limit is reached */
 /* Whether a power cut could lose acknowledged writes, whose revisions would then be reused. */
 bool grpc_port_is_unsafe(const struct grpc_port *port);
+bool grpc_port_lost_store(const struct grpc_port *port); /* it was seen, and is gone now */
 
 /* --- call.c --- */
 

@@ -81,10 +81,10 @@ static void add_events(struct tail *t, struct resp_reply *events)
     }
 }
 
-static bool says_gone(struct slice error)
+bool tail_says_gone(struct slice error)
 {
     return reply_begins(error, "ETCD ") || reply_begins(error, "NOKEYSPACE ") ||
-           reply_begins(error, "WRONGTYPE ");
+           reply_begins(error, "ERR there is no keyspace ") || reply_begins(error, "WRONGTYPE ");
 }
 
 static void on_read(struct pool_asker *asker, struct resp_reply *reply)
@@ -95,7 +95,7 @@ static void on_read(struct pool_asker *asker, struct resp_reply *reply)
     bool failed = reply->type == RESP_REPLY_ERROR;
     if (reply->type == RESP_REPLY_NIL) {
         read_on(t, false);
-    } else if (failed ? says_gone(resp_reply_text(reply))
+    } else if (failed ? tail_says_gone(resp_reply_text(reply))
                       : items[TAIL_NEWEST].integer < asked - 1) {
         tail_stop(t);
         t->ops->lost(t, failed ? reply : NULL);

@@ -65,3 +65,5 @@ const struct tail_event *tail_from(const struct tail *t, int64_t revision, size_
  */
 void tail_ask(struct pool *pool, struct pool_asker *asker, const struct user *user, bool local,
               int64_t revision, int64_t position, const struct slice *options, unsigned count);
+/* Whether this error of ETCD EVENTS, DUE or UPKEEP means that there is no store. */
+bool tail_says_gone(struct slice error);

@@ -227,6 +227,7 @@ struct node {
     bool freed;            /* a delete was asked for since the disk last had room; relaxed atomic */
     bool disk_hung;        /* atomic: node_disk_hung() */
     bool unwritable;       /* atomic: node_unwritable() */
+    bool etcd_deleted;     /* the store that the etcd port served is gone; relaxed atomic */
     uint8_t audit;         /* enum node_audit; relaxed atomic */
     uint8_t door;          /* not 0: rules say whom `default` is; relaxed atomic, as is: */
     bool users_told; /* there are rules for users: who may log in is known to the shards alone */
