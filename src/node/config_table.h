@@ -72,7 +72,7 @@
     X(INT, etcd_port, "etcd-port", NULL, "2379", 0, 65535, NULL, START,                            \
       "port for clients of etcd's API, where etcd-address is set; 0 lets the system choose one")   \
     X(TEXT, etcd_address, "etcd-address", NULL, "", 0, 1024, NULL, START,                          \
-      "addresses to serve etcd's API on (experimental), as in address; empty: none")               \
+      "addresses to serve etcd's API on, as in address; empty: none")                              \
     X(TEXT, etcd_keyspace, "etcd-keyspace", NULL, "etcd", 1, 64, NULL, START,                      \
       "keyspace of the store that etcd's API serves; torc etcd init makes both")                   \
     X(SECONDS, etcd_history, "etcd-history", NULL, "0", 0, INT32_MAX, NULL, LIVE,                  \

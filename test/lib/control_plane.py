@@ -18,6 +18,13 @@ TIMEOUT_S = 180
 CONTROLLERS = "serviceaccount,statefulset,deployment,replicaset,job,cronjob,endpointslice,disruption"
 
 
+def etcd_server(clients):
+    """Returns a Daemon for an etcd of one member, which serves the URL `clients`."""
+    peers = "http://127.0.0.1:%d" % free_port()
+    return Daemon("etcd", "--listen-client-urls", clients, "--advertise-client-urls", clients, "--listen-peer-urls", peers,
+                  "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers)
+
+
 def api_server(etcd_servers, port, certs, token, *more):
     """Returns a Daemon for kube-apiserver, in which `token` authenticates an administrator."""
     certificate, key = certs.sign("apiserver")
@@ -38,9 +45,8 @@ class ControlPlane:
         self.env = {"PATH": os.environ["PATH"], "HOME": self.folder, "KUBECONFIG": self.config}
         self.certs, self.port, self.token = Certs(), free_port(), os.urandom(16).hex()
         self._write_config("default")
-        clients, peers = ("http://127.0.0.1:%d" % free_port() for _ in range(2))
-        self.etcd = Daemon("etcd", "--listen-client-urls", clients, "--advertise-client-urls", clients, "--listen-peer-urls", peers,
-                           "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers)
+        clients = "http://127.0.0.1:%d" % free_port()
+        self.etcd = etcd_server(clients)
         self.api = api_server(clients, self.port, self.certs, self.token)
         self.controllers = Daemon("kube-controller-manager", "--kubeconfig", self.config, "--secure-port=0", "--leader-elect=false",
                                   "--controllers", CONTROLLERS)
