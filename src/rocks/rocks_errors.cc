@@ -22,7 +22,7 @@ void *wrap_open_failed(const rocksdb::Status &st, void *arena) __asm__("__wrap_"
 namespace
 {
 
-thread_local bool watching;
+thread_local bool watching, fetching;
 thread_local rocksdb::Status *first; /* a pointer, which needs no constructor in each thread */
 
 void record(const rocksdb::Status &st)
@@ -35,7 +35,9 @@ void record(const rocksdb::Status &st)
 
 rocksdb::IOStatus wrap_read_block(void *fetcher)
 {
+    fetching = true;
     rocksdb::IOStatus st = real_read_block(fetcher);
+    fetching = false;
     record(st);
     return st;
 }
@@ -44,6 +46,11 @@ void *wrap_open_failed(const rocksdb::Status &st, void *arena)
 {
     record(st);
     return real_open_failed(st, arena);
+}
+
+bool rocks_errors_fetching()
+{
+    return fetching;
 }
 
 void rocks_errors_begin(void)

@@ -14,6 +14,9 @@
 /* The first failure since rocks_errors_begin(). OK if there was none, or outside a begin/end
  * pair. */
 rocksdb::IOStatus rocks_errors_first();
+/* Whether this thread is reading a block. A checksum that fails elsewhere need not mean damage:
+ * that of an ingested table's properties fits only at RocksDB's second try. */
+bool rocks_errors_fetching();
 
 extern "C" {
 #endif

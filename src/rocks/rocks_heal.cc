@@ -315,7 +315,7 @@ Status wrap_verify(rocksdb::ChecksumType type, char *block, size_t bytes, const 
                    uint64_t offset)
 {
     Status st = real_verify(type, block, bytes, path, offset);
-    if (st.ok() || !heals() || number_in(path) == 0)
+    if (st.ok() || !heals() || !rocks_errors_fetching() || number_in(path) == 0)
         return st;
     std::lock_guard<std::mutex> held(h->lock);
     const auto &holes = note(number_in(path), st).holes;
