@@ -124,7 +124,7 @@ static void refuse_oversized(struct grpc_call *call)
         grpc_call_refuse(call, ETCD_ERROR_TOO_LARGE);
 }
 
-/* Some clients lose a status that arrives while they are still sending. */
+/* An early status is followed by a reset, which a client that still sends may report instead. */
 static void discard_oversized(struct grpc_call *call)
 {
     call->oversized = true;
