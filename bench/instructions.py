@@ -4,6 +4,8 @@
 callgrind counts the shards' threads, which run all of a request; other threads and the kernel are left out. The node is so slow
 under callgrind that the clients' requests are always ready for its next event loop iteration.
 Runs with one shard therefore differ by less than 1 %, even on a busy machine.
+
+--top needs a quiet machine and --requests 500000. Part of its cost is per second, which callgrind spreads over far fewer requests.
 """
 import argparse
 import contextlib
@@ -55,7 +57,7 @@ def main() -> None:
     parser.add_argument("other_torcd", nargs="?")
     parser.add_argument("--requests", type=int, default=10_000, help="in each case (default: %(default)s)")
     parser.add_argument("--shards", type=int, default=1, help="of the first build; the other one has one")
-    parser.add_argument("--top", action="store_true", help="send TOP to the first build each second, as `torc top` does")
+    parser.add_argument("--top", action="store_true", help="keep the first build sampling for `torc top`")
     args = parser.parse_args()
     with contextlib.ExitStack() as stack:
         nodes = [Counted(os.path.abspath(torcd), shards) for torcd, shards in ((args.torcd, args.shards), (args.other_torcd, 1)) if torcd]
@@ -63,7 +65,7 @@ def main() -> None:
             stack.enter_context(node)
             node.load("set", 1, 16, 20_000)  # writes all keys
         if args.top:
-            viewer = subprocess.Popen(["redis-cli", "-p", str(nodes[0].ports[0]), "-r", "-1", "-i", "1", "top"], stdout=subprocess.DEVNULL)
+            viewer = subprocess.Popen(["redis-cli", "-p", str(nodes[0].ports[0]), "-r", "-1", "-i", "4", "top"], stdout=subprocess.DEVNULL)
             stack.enter_context(viewer)
             stack.callback(viewer.terminate)
         for command in "set", "get", "incr", "mset":

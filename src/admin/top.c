@@ -74,7 +74,7 @@ static bool shows_key(const struct call *c, const struct top_row *row)
 static struct top_row client_of(const struct top_row *key)
 {
     for (const struct top_row *row = key; row->kind <= TOP_PAIRS; row++)
-        if (row->kind == TOP_PAIRS && top_example_read(row->example).key_id == key->id)
+        if (row->kind == TOP_PAIRS && top_example_key_id(row->example) == key->id)
             return *row;
     return (struct top_row){.node = key->node, .example = key->example};
 }

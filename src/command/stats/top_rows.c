@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 
-#include "base/codec.h"
 #include "base/hash.h"
 #include "base/map.h"
 #include "base/mem.h"

@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-#include "base/buffer.h"
+#include "base/codec.h"
 
 #define TOP_RATE_UNIT 1000 /* one request a second */
 
@@ -44,6 +44,12 @@ struct top_row {
 void top_example_append(struct buffer *out, const struct top_example *e);
 struct top_example top_example_read(struct slice bytes); /* what is missing reads as empty */
 void top_row_append(struct buffer *out, const struct top_row *row);
+
+static inline uint64_t top_example_key_id(struct slice bytes)
+{
+    uint64_t id;
+    return take_u64(&bytes, &id) ? id : 0;
+}
 
 /* Adds up the rows with the same kind and id, and sorts them by kind, then by falling amount. Skips
  * unknown kinds, and stops at a malformed row. The result ends with a row of kind TOP_KINDS, and
