@@ -133,6 +133,17 @@ static void discard_oversized(struct grpc_call *call)
     allow(call);
 }
 
+/* For the same reason, the refusal of a JSON request waits for the end of its body, which is
+ * discarded. The usual limits on a request's time and a client's memory bound the wait. */
+static void announce_status(struct grpc_call *call)
+{
+    if (call->route != NULL && !call->ended && call->incomplete_s <= GRPC_INCOMPLETE_S &&
+        !call->port->draining && grpc_client_fits(call->client, 0))
+        allow(call);
+    else
+        call->client->ops->ready(call->stream);
+}
+
 /* Replaces the message with its uncompressed bytes. Returns false if the call is refused. */
 static bool unzip(struct grpc_call *call, struct slice *inout_message)
 {
@@ -240,6 +251,8 @@ void grpc_call_pump(struct grpc_call *call)
 
 void grpc_call_receive(struct grpc_call *call, struct slice bytes)
 {
+    if (call->finished && call->route != NULL)
+        announce_status(call);
     if (call->finished || call->request.data != NULL)
         return;
     if (call->oversized ||
@@ -263,8 +276,8 @@ void grpc_call_end(struct grpc_call *call)
 {
     call->ended = true;
     if (call->finished)
-        return;
-    if (call->oversized)
+        announce_status(call);
+    else if (call->oversized)
         refuse_oversized(call);
     else if (call->route != NULL)
         gateway_convert_request(call, input_of(call));
@@ -298,6 +311,10 @@ void grpc_call_tick(struct grpc_call *call)
 {
     call->age_s++;
     call->unread_s += call->out.len > 0;
+    if (call->finished && call->route != NULL && !call->ended) {
+        call->incomplete_s++;
+        announce_status(call);
+    }
     if (!wants_message(call) || list_linked(&call->large_link) ||
         (call->method->streams > 0 && input_of(call).len == 0 &&
          (call->route == NULL || call->ended)))
@@ -412,7 +429,7 @@ void grpc_call_finish(struct grpc_call *call, enum grpc_code code, const char *t
         gateway_put_status(call);
     release(call);
     grpc_call_count(call);
-    call->client->ops->ready(call->stream);
+    announce_status(call);
 }
 
 void grpc_call_exceeded(const struct grpc_call *call, enum refused_limit limit)
