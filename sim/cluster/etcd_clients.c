@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "grpc/grpc.h"
+#include "ring/slot.h"
 #include "sim/check/etcd_history.h"
 
 #define CALLERS       4
@@ -49,9 +50,10 @@ struct etcd_clients {
     struct etcd_model_dice dice;
     int64_t ttls[ETCD_HISTORY_LEASES];
     uint64_t next_grant_us;
-    uint64_t last_granted_us; /* when LAST_LEASE was granted */
-    int64_t last_put;         /* revision of the put with LAST_LEASE */
-    bool drained;             /* all leases before LAST_LEASE have ended */
+    uint64_t last_granted_us; /* when LAST_LEASE was granted, or a new leader took it over */
+    const struct cluster_host *leader; /* of the store; only compared */
+    int64_t last_put;                  /* revision of the put with LAST_LEASE */
+    bool drained;                      /* all leases before LAST_LEASE have ended */
     struct client clients[CALLERS + WATCHERS];
 };
 
@@ -486,11 +488,25 @@ void etcd_clients_free(struct etcd_clients *all)
     free(all);
 }
 
+/* Leaders are still balanced after the faults, and a new leader starts each TTL again. */
+static void follow_leader(struct etcd_clients *all)
+{
+    struct cluster_sim *sim = all->scene->sim;
+    const struct cluster_keyspace *k =
+        cluster_state_keyspace(cluster_sim_newest(sim), slice_str(sim->etcd_keyspace));
+    const struct cluster_host *leader = cluster_sim_leader(sim, slot_home_partition(k->home));
+    if (leader != all->leader && all->last_granted_us != 0)
+        all->last_granted_us = queue_now_us(all->scene);
+    all->leader = leader;
+}
+
 static bool last_lease_has_ended(struct etcd_clients *all)
 {
     const struct etcd_model *model = &all->history.model;
     if (all->last_put != 0 && etcd_model_revision(model) > all->last_put)
         return true;
+    if (!all->scene->standalone)
+        follow_leader(all);
     if (all->last_granted_us != 0 &&
         queue_now_us(all->scene) > all->last_granted_us + LAST_TTL_S * SECOND_US + LEASE_LATE_US)
         world_fail(world_of(all), "lease_late", "a key outlives its lease by 2 s");
