@@ -42,6 +42,7 @@ namespace
 constexpr std::chrono::seconds PASS_EVERY(1), SOUND_LASTS(600);
 constexpr unsigned BACKOFF_MAX = 12;  /* the wait between two rewrites of a file doubles so often */
 constexpr unsigned FAILURES_MAX = 16; /* of compactions, until a file is taken as beyond repair */
+constexpr unsigned FAILURES_WIDE = 3; /* until a hole that no survey finds spans the whole table */
 constexpr unsigned META = UINT16_MAX; /* what meta rows have in place of a partition */
 constexpr char ROWS_END[] = "\xff\xfe";
 /* An incident covers the files that exist at its start. The disk is failing after three in a row.
@@ -58,6 +59,7 @@ struct hole {
 struct file {
     std::map<uint64_t, hole> holes; /* by offset; in a blob file, by partition and generation */
     bool counted = false, surveyed = false, met = false; /* met: by a compaction */
+    uint64_t met_offset = 0; /* of the last damaged block that a compaction has read */
     unsigned failures = 0, rewrites = 0;
     steady::time_point rewrite_at;
 };
@@ -235,6 +237,8 @@ bool heal(uint64_t number)
         return false;
     }
     bool surveyed = std::exchange(f.surveyed, true), met = f.met;
+    if (!blob && f.failures >= FAILURES_WIDE) /* the index is damaged too, but still cached */
+        add_hole(f, f.met_offset, prefix_of(t->smallestkey), prefix_of(t->largestkey));
     held.unlock();
     if (!blob && !surveyed)
         survey(f, *t);
@@ -318,10 +322,13 @@ Status wrap_verify(rocksdb::ChecksumType type, char *block, size_t bytes, const 
     if (st.ok() || !heals() || !rocks_errors_fetching() || number_in(path) == 0)
         return st;
     std::lock_guard<std::mutex> held(h->lock);
-    const auto &holes = note(number_in(path), st).holes;
+    file &f = note(number_in(path), st);
+    const bool dead = f.holes.count(offset) > 0 && f.holes.at(offset).dead;
+    if (compacting && !dead)
+        f.met_offset = offset;
     if (surveying != nullptr)
         surveying->push_back(offset);
-    else if (!compacting || holes.count(offset) == 0 || !holes.at(offset).dead)
+    else if (!compacting || !dead)
         return st;
     memset(block, 0, bytes + 1);
     st = Status::OK();

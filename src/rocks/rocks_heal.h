@@ -8,7 +8,7 @@
  *   4. The file is compacted away.
  *
  * Meanwhile the tier takes writes. If a compaction meets a hole that is not dead, compactions
- * pause. If they fail on damage that can't heal, such as in meta rows or a footer, RocksDB refuses
+ * pause. If they fail on damage that can't heal, such as in meta rows, RocksDB refuses
  * all writes (host/tier_alarm.h).
  *
  * Blobs that a hole referred to never count as garbage, so their file stays until all older ones
