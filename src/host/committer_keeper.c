@@ -1,4 +1,6 @@
 /* The keeper thread makes spare segments, and removes truncated ones once nothing reads them. */
+#include "host/committer_keeper.h"
+
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -15,11 +17,21 @@ static void disk_full_set(struct committer *c, bool full)
         atomic_store(&c->no_room, false);
     if (atomic_exchange(&c->disk_full, full) == full)
         return;
-    if (full)
+    if (full && !c->full_logged) {
+        c->full_logged = true;
         log_event(LOG_ERROR, "disk_full", "writes=refused");
-    else
-        log_event(LOG_NOTICE, "disk_room_again", "writes=accepted");
+    }
     pthread_cond_broadcast(&c->room_made);
+}
+
+void committer_report_room(struct committer *c)
+{
+    pthread_mutex_lock(&c->lock);
+    if (c->full_logged && !atomic_load(&c->disk_full)) {
+        c->full_logged = false;
+        log_event(LOG_NOTICE, "disk_room_again", "writes=accepted");
+    }
+    pthread_mutex_unlock(&c->lock);
 }
 
 /* Creates one spare segment, releasing the lock meanwhile. Returns false on a disk error. */

@@ -43,6 +43,7 @@ struct committer {
     unsigned holds;
     enum log_lean lean, lean_told; /* requested; last passed to log_lean() */
     bool flush_first;              /* committer_flush_first() */
+    bool full_logged;              /* `disk_full`, and no `disk_room_again` since */
     uint64_t truncate_lsn;         /* a requested truncation that is still pending */
     uint64_t oversize_bytes;       /* size of a record that needs its own segment */
     struct committer_stats stats;

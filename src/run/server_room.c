@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/logger.h"
+#include "host/committer_keeper.h"
 #include "host/disk_posix.h"
 #include "net/os.h"
 #include "rocks/tier_rocks.h"
@@ -286,8 +287,10 @@ void server_room_tick(struct server *server)
     if (!waits)
         tell(server, &r);
     server->room.waits = waits ? server->room.waits + !images : 0;
-    if (!r.is_short)
+    if (!r.is_short) {
+        committer_report_room(server->shared.committer);
         tier_rocks_reclaimed(server->dir.tier);
+    }
     if (!r.is_short && !r.was_short)
         return;
     if (r.is_short)
