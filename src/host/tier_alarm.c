@@ -12,6 +12,7 @@
 #include "base/status.h"
 #include "net/os.h"
 #include "node/cold_file.h"
+#include "store/tier_damage.h"
 
 #define ALARM_EVERY_MS  1000
 #define REMIND_EVERY_MS 60000 /* once the tier is unwritable, all its writes fail alike */
@@ -106,6 +107,11 @@ bool tier_alarm_look(struct tier_alarm *a, struct tier *tier, bool flush_damaged
         return a->unwritable;
     a->looked_ms = now_ms;
     probe(a, tier);
+    bool failing = tier->damage != NULL && DAMAGE_GET(tier->damage->failing);
+    if (failing && !a->failing)
+        log_event(LOG_ERROR, "disk_failing", "why=%s do=%s", "damage keeps coming",
+                  "have this node leave the cluster, and replace its disk");
+    a->failing = failing;
     bool unwritable = a->read_only || flush_damaged;
     if (unwritable && (!a->unwritable || now_ms - a->advised_ms >= REMIND_EVERY_MS)) {
         a->advised_ms = now_ms;
@@ -130,11 +136,15 @@ static bool is_gone(const char *data_dir, uint64_t number)
 /* The lock is not held while the disk is asked. Other threads only append, so `i` stays valid. */
 void tier_alarm_publish(struct tier_alarm *a, const char *data_dir, struct node *node)
 {
+    uint64_t unused = node->damage != NULL
+                          ? __atomic_exchange_n(&node->damage->unused_blob, 0, __ATOMIC_SEQ_CST)
+                          : 0;
     pthread_mutex_lock(&a->lock);
     for (unsigned i = a->damaged_count; i-- > 0;) {
         uint64_t number = a->damaged[i];
         pthread_mutex_unlock(&a->lock);
-        bool gone = is_gone(data_dir, number);
+        bool gone =
+            (unused != 0 && number == (unused | COLD_FILE_BLOB)) || is_gone(data_dir, number);
         pthread_mutex_lock(&a->lock);
         if (gone)
             a->damaged[i] = a->damaged[--a->damaged_count];

@@ -30,7 +30,7 @@ struct tier_alarm {
     uint64_t background_errors, looked_ms, advised_ms;
     bool damage_met; /* since the last look */
     bool read_only;  /* the tier has refused a write for damage; that lasts until it is closed */
-    bool unwritable; /* as the last look found */
+    bool unwritable, failing; /* as the last look found */
 };
 
 void tier_alarm_init(struct tier_alarm *a);

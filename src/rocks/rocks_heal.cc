@@ -43,6 +43,7 @@ constexpr std::chrono::seconds PASS_EVERY(1), SOUND_LASTS(600);
 constexpr unsigned BACKOFF_MAX = 12;  /* the wait between two rewrites of a file doubles so often */
 constexpr unsigned FAILURES_MAX = 16; /* of compactions, until a file is taken as beyond repair */
 constexpr unsigned FAILURES_WIDE = 3; /* until a hole that no survey finds spans the whole table */
+constexpr uint64_t WIDE = UINT64_MAX; /* the offset of such a hole */
 constexpr unsigned META = UINT16_MAX; /* what meta rows have in place of a partition */
 constexpr char ROWS_END[] = "\xff\xfe";
 /* An incident covers the files that exist at its start. The disk is failing after three in a row.
@@ -59,7 +60,7 @@ struct hole {
 struct file {
     std::map<uint64_t, hole> holes; /* by offset; in a blob file, by partition and generation */
     bool counted = false, surveyed = false, met = false; /* met: by a compaction */
-    uint64_t met_offset = 0; /* of the last damaged block that a compaction has read */
+    std::atomic<bool> reread = false; /* a damaged blob, since the last rewrite began */
     unsigned failures = 0, rewrites = 0;
     steady::time_point rewrite_at;
 };
@@ -188,8 +189,9 @@ bool bury(file &f)
 }
 
 /* Compacts the table of that number, or those that may refer to the blob file. A forced compaction
- * goes through all levels, so a table above the last one is only suggested. */
-void rewrite(uint64_t number, bool blob, const std::vector<table> &tables)
+ * goes through all levels, so a table above the last one is only suggested. Returns false on an
+ * error. */
+bool rewrite(uint64_t number, bool blob, const std::vector<table> &tables)
 {
     char *error = nullptr;
     for (const table &t : tables) {
@@ -204,7 +206,9 @@ void rewrite(uint64_t number, bool blob, const std::vector<table> &tables)
         else
             rocks_purge_range(h->db, first.data(), first.size(), last.data(), last.size(), &error);
     }
-    free(error); /* a later pass tries again */
+    bool done = error == nullptr;
+    free(error);
+    return done;
 }
 
 void count_incident(uint64_t number, const std::vector<table> &tables)
@@ -238,15 +242,19 @@ bool heal(uint64_t number)
     }
     bool surveyed = std::exchange(f.surveyed, true), met = f.met;
     if (!blob && f.failures >= FAILURES_WIDE) /* the index is damaged too, but still cached */
-        add_hole(f, f.met_offset, prefix_of(t->smallestkey), prefix_of(t->largestkey));
+        add_hole(f, WIDE, prefix_of(t->smallestkey), prefix_of(t->largestkey));
     held.unlock();
     if (!blob && !surveyed)
         survey(f, *t);
     if (!bury(f))
         return met;
     if (!h->stalled && steady::now() >= f.rewrite_at) {
-        rewrite(number, blob, tables);
+        f.reread = false;
+        bool unused = rewrite(number, blob, tables) && blob && !f.reread;
         f.rewrite_at = steady::now() + PASS_EVERY * (1 << std::min(f.rewrites++, BACKOFF_MAX));
+        held.lock();
+        if (unused && __sync_bool_compare_and_swap(&h->damage->unused_blob, 0, number))
+            h->files.erase(number);
     }
     return false;
 }
@@ -323,12 +331,10 @@ Status wrap_verify(rocksdb::ChecksumType type, char *block, size_t bytes, const 
         return st;
     std::lock_guard<std::mutex> held(h->lock);
     file &f = note(number_in(path), st);
-    const bool dead = f.holes.count(offset) > 0 && f.holes.at(offset).dead;
-    if (compacting && !dead)
-        f.met_offset = offset;
+    auto is_dead = [&](uint64_t id) { return f.holes.count(id) > 0 && f.holes.at(id).dead; };
     if (surveying != nullptr)
         surveying->push_back(offset);
-    else if (!compacting || !dead)
+    else if (!compacting || !(is_dead(offset) || is_dead(WIDE)))
         return st;
     memset(block, 0, bytes + 1);
     st = Status::OK();
@@ -374,6 +380,7 @@ bool rocks_heal_blob(uint64_t file, const Slice &row, const Status &why)
         return false;
     std::lock_guard<std::mutex> held(h->lock);
     add_hole(note(file, why), prefix_of(row), prefix_of(row), prefix_of(row));
+    h->files[file].reread = true;
     return true;
 }
 

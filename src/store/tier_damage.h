@@ -17,9 +17,10 @@ struct tier_damage_part {
 };
 
 struct tier_damage {
-    bool member;  /* of a cluster; nothing heals on a standalone node */
-    bool used;    /* some partition was damaged or checked since the start */
-    bool failing; /* damage keeps coming */
+    bool member;          /* of a cluster; nothing heals on a standalone node */
+    bool used;            /* some partition was damaged or checked since the start */
+    bool failing;         /* damage keeps coming */
+    uint64_t unused_blob; /* a damaged file that stays, but has no rows; its reader sets 0 */
     struct tier_damage_part parts[UINT16_MAX];
 };
 
