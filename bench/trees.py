@@ -86,8 +86,9 @@ def beyond_memory(plan: Plan) -> Result:
             fill(plan, server, keys, f"--value-bytes {VALUE_BYTES}")
             ask(server.ports[0], flush)
             server.settle(limit_s=30, window_s=0.5)
-            bench(plan, server, f"get -P {DEPTH} --for {plan.time('15s')} {common}", may_stall=True)  # reads can start a compaction
+            bench(plan, server, f"get -P {DEPTH} --for {plan.time('8s')} {common}", may_stall=True)  # reads can start a compaction
             server.settle(limit_s=30, window_s=0.5)
+        for server in servers:  # last, since the system may evict one server's files while the other is filled
             into_page_cache(tables(server))
         cases = [compare(plan, servers, "GET, page cache", f"get -P {DEPTH} --for {plan.time('3s')} {common}", plan.rounds())]
         for title, clients in ("GET, disk", CLIENTS), ("GET, disk, one client", 1):
