@@ -17,6 +17,7 @@
 #define ONCE_ROUNDS 3
 #define KEY_ROWS    20 /* other lists get a quarter as many */
 #define COLUMNS_MAX 9
+#define PIPE_WIDTH  240 /* a key gets a third of the width */
 
 /* clang-format off */
 static const struct list {
@@ -48,7 +49,7 @@ static void add_cell(struct table *t, const struct resp_reply *row, const char *
     } else if (value != NULL && strcmp(field, "key") == 0) {
         BUFFER_AUTO struct buffer cell = {0};
         quote_append(&cell, resp_reply_text(value));
-        bool wide = width > 0 && cell.len > width / 3;
+        bool wide = cell.len > width / 3;
         cell.len = wide ? width / 3 : cell.len;
         buffer_append_str(&cell, wide || fields_int(row, "key_cut", 0) != 0 ? "..." : "");
         table_cell(t, column, &cell);
@@ -95,13 +96,14 @@ static void append_page(const struct resp_reply *top, struct buffer *out)
 {
     struct winsize size = {0};
     bool terminal = ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0;
+    unsigned width = size.ws_col > 0 ? size.ws_col : PIPE_WIDTH;
     size_t rows = KEY_ROWS, others = ARRAY_SIZE(lists) - 1, headings = 2 + 2 * ARRAY_SIZE(lists);
     while (size.ws_row > 0 && rows > 4 && headings + rows + others * (rows / 4) > size.ws_row)
         rows--;
     buffer_append_str(out, terminal ? "\x1b[H\x1b[J\x1b[?7l" : "");
     append_nodes(top, out);
     for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
-        append_list(top, &lists[i], i == 0 ? rows : rows / 4, size.ws_col, out);
+        append_list(top, &lists[i], i == 0 ? rows : rows / 4, width, out);
     buffer_append_str(out, terminal ? "\x1b[?7h" : "\n");
 }
 

@@ -12,7 +12,7 @@
 #define BUCKETS       127 /* a prime: the ids of a shard's clients may be evenly spaced */
 #define BUCKET_SLOTS  4
 #define DISTANCE_MAX  32
-#define DISTANCE_STEP 256 /* requests of a period after which the mean distance grows by one */
+#define DISTANCE_STEP 4096 /* requests of both periods for which the mean distance grows by one */
 #define REPORTED_PART 1000
 
 struct slot {
@@ -79,7 +79,8 @@ void top_pick(struct session *s)
         }
         s->batch[t->skip].screened = true;
         s->batch[t->skip].weight = t->weight;
-        uint64_t mean = 1 + t->current->totals[TOP_COMMANDS] / DISTANCE_STEP;
+        uint64_t requests = t->current->totals[TOP_COMMANDS] + t->before->totals[TOP_COMMANDS];
+        uint64_t mean = 1 + requests / DISTANCE_STEP;
         t->weight = (uint8_t)(mean < DISTANCE_MAX ? mean : DISTANCE_MAX);
         t->skip += 1 + (unsigned)(prng_u64(&t->prng) % (2U * t->weight - 1));
     }

@@ -3,7 +3,7 @@
  *
  * Requests are picked when they are parsed, at random distances, and counted when they are
  * admitted. So each counts once, at its client's node, however often and wherever it runs. The mean
- * distance begins at 1 in each period and grows with the requests, so a quiet shard counts exactly.
+ * distance begins at 1 and grows with the recent requests, so a quiet shard counts exactly.
  *
  * Each kind of row has a table of fixed size, kept by Unbiased Space Saving (Ting, 2018) within
  * small buckets. A row counts only from when it got its slot, so rare keys never seem hot.
