@@ -357,9 +357,9 @@ bool disk_posix_in_place(struct disk *disk)
 
 bool disk_posix_shared(struct disk *disk, const char *name, bool before)
 {
-    struct {
+    union {
         struct fiemap head;
-        struct fiemap_extent extents[EXTENTS_SEEN];
+        char with_extents[sizeof(struct fiemap) + EXTENTS_SEEN * sizeof(struct fiemap_extent)];
     } map = {.head = {.fm_length = FIEMAP_MAX_OFFSET, .fm_extent_count = EXTENTS_SEEN}};
     int fd = openat(disk_fd(disk), name, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
@@ -367,7 +367,7 @@ bool disk_posix_shared(struct disk *disk, const char *name, bool before)
     bool known = ioctl(fd, FS_IOC_FIEMAP, &map) == 0, shared = false;
     close(fd);
     for (unsigned i = 0; known && i < map.head.fm_mapped_extents; i++)
-        shared |= (map.extents[i].fe_flags & FIEMAP_EXTENT_SHARED) != 0;
+        shared |= (map.head.fm_extents[i].fe_flags & FIEMAP_EXTENT_SHARED) != 0;
     return known ? shared : before;
 }
 
