@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/json_text.h"
 #include "base/mem.h"
 #include "base/plural.h"
 #include "client/quote.h"
@@ -223,8 +224,10 @@ void bench_append_json(struct buffer *out, const struct bench_result *r)
         any_text(r->tally.error[0] != '\0' ? r->tally.error : r->failure), "all", operation(all),
         "operations", operations, "each_second", each);
     CHECK(page != NULL);
-    char *text = json_dumps(page, JSON_INDENT(2) | JSON_ENSURE_ASCII | JSON_REAL_PRECISION(6));
+    char *text = json_dumps(page, JSON_INDENT(2) | JSON_REAL_PRECISION(6));
+    size_t from = out->len;
     buffer_append_str(out, text);
+    json_text_make_printable(out, from);
     buffer_append_u8(out, '\n');
     free(text);
     json_decref(page);
