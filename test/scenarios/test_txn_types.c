@@ -169,8 +169,22 @@ static void test_switches_types_on(void **state)
     assert_true(switches_types_on());
 }
 
-/* Each key names the next one, in a partition that is locked already. */
-static void test_locks_more(void **state)
+/* Checks directly for a leaked lock row, which blocks no command while the partition's gate counts
+ * no transaction. */
+static bool has_lock_row(const char *name)
+{
+    uint8_t bytes[MACHINE_LOCK_NAME_BYTES];
+    struct record record;
+    struct key key = node_key(host_of(&rig, 1)->on.node, 0, slice_str(name));
+    struct host *leader = host_of(&rig, leader_of(&rig, key.partition));
+    struct group *g = groups_find(leader->on.groups, key.partition);
+    struct key lock = machine_lock_key(g, &key, bytes);
+    return group_look(g, &lock, &record) == 0;
+}
+
+/* Each key names the next one, in a partition that is locked already. The locks are checked at
+ * once, because the next transaction on a key removes a leaked one. */
+static bool all_locks_are_released(void)
 {
     static const char follow[] = "EVAL \"local k = KEYS[1] for i = 1, 4 do k = redis.call('GET', "
                                  "k) if not k or k == '0' then return end end "
@@ -182,8 +196,18 @@ static void test_locks_more(void **state)
     uint64_t before = steps();
     client_expect(c, follow, ":2\r\n");
     assert_in_range(steps() - before, 2 + 4 + 3, 2 + 4 + 4); /* LOCK, LOCK_MORE, final steps */
+    static const char *const keys[] = {"a", "b", "{b}1", "{a}2", "{b}3", "{a}4"};
+    bool released = true;
+    for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
+        released &= !has_lock_row(keys[i]);
     client_expect(c, "MGET a b {b}1 {a}4", "*4\r\n$4\r\n{b}1\r\n$-1\r\n$4\r\n{a}2\r\n$1\r\n2\r\n");
     end(c);
+    return released;
+}
+
+static void test_locks_more(void **state)
+{
+    assert_true(all_locks_are_released());
 }
 
 /* One run requests all nodes of a tree level, so there is one rerun per level. */
@@ -543,20 +567,6 @@ static void movers_run(struct mover *movers, uint64_t us, bool asks)
     }
 }
 
-/* Checks directly for a leaked lock row, which blocks no command while the partition's gate counts
- * no transaction. */
-static void check_no_lock_row(const char *name)
-{
-    uint8_t bytes[MACHINE_LOCK_NAME_BYTES];
-    struct record record;
-    struct key key = node_key(host_of(&rig, 1)->on.node, 0, slice_str(name));
-    struct host *leader = host_of(&rig, leader_of(&rig, key.partition));
-    struct group *g = groups_find(leader->on.groups, key.partition);
-    struct key lock = machine_lock_key(g, &key, bytes);
-    if (group_look(g, &lock, &record) == 0)
-        txn_wrong("the lock of %s is left behind", name);
-}
-
 /* Returns a description of the failure, or an empty string. */
 static const char *movers_load(uint64_t seed, unsigned rounds)
 {
@@ -584,7 +594,8 @@ static const char *movers_load(uint64_t seed, unsigned rounds)
     for (unsigned i = 0; i < TOKENS && txns.wrong[0] == '\0'; i++) {
         char name[16];
         snprintf(name, sizeof(name), "job%u", i);
-        check_no_lock_row(name);
+        if (has_lock_row(name))
+            txn_wrong("the lock of %s is left behind", name);
     }
     uint64_t audits = txns.done[KIND_SUM];
     if (txns.wrong[0] == '\0') {
@@ -617,8 +628,8 @@ static void test_faults(void **state)
 
 static void test_planted(void **state)
 {
-    static const int bugs[] = {PLANTED_txn_first_locks_forgotten, PLANTED_txn_node_as_key,
-                               PLANTED_txn_intent_lacks_nodes, PLANTED_txn_writes_not_rewound};
+    static const int bugs[] = {PLANTED_txn_node_as_key, PLANTED_txn_intent_lacks_nodes,
+                               PLANTED_txn_writes_not_rewound};
     for (size_t i = 0; i < ARRAY_SIZE(bugs); i++) {
         if (!planted_built(bugs[i]))
             skip_because("this program has no planted bugs");
@@ -640,6 +651,7 @@ static void test_planted_rules(void **state)
         bool (*holds)(void);
     } bugs[] = {
         {PLANTED_txn_types_unasked, switches_types_on},
+        {PLANTED_txn_first_locks_forgotten, all_locks_are_released},
         {PLANTED_txn_nodes_unlocked, nodes_need_the_lock},
         {PLANTED_txn_shared_watch_ignored, one_shared_exec_wins},
         {PLANTED_txn_lock_overtakes, pops_get_their_turn},
