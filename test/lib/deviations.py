@@ -79,11 +79,11 @@ class Deviation:
 
 
 class Table:
-    def __init__(self, text=None, peer="redis 7.0"):
+    def __init__(self, text=None, peer="redis 7.0", way=None):
         self.peer = peer
         with open(PEERS, "rb") as file:
             peers = tomllib.load(file)
-        self.changes = [Deviation(collections.defaultdict(str, entry)) for entry in peers["change"]]
+        self.changes = [Deviation(collections.defaultdict(str, entry)) for entry in peers["change"] if entry.get("way", way) == way]
         self.withheld = [entry for entry in peers["withheld"] if re.match(entry["peer"], peer)]
         if text is None:
             with open(TABLE, "rb") as file:

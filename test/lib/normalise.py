@@ -7,7 +7,7 @@ compared byte for byte.
 
 import re
 
-from resp import ErrorReply, parse
+from resp import ErrorReply, Incomplete, parse
 
 # INFO: the sections and fields that Redis' own tools, client libraries and exporters read.
 INFO_FIELDS = """redis_version redis_mode os arch_bits process_id run_id tcp_port uptime_in_seconds
@@ -67,6 +67,30 @@ def pairs(redis, torc, _):
     if isinstance(a, list) and isinstance(b, list):
         a, b = (sorted(zip(flat[::2], flat[1::2])) for flat in (a, b))
     return redis[:1] == torc[:1] and a == b
+
+
+def maps(redis, torc, _):
+    """The same bytes once the pairs of each RESP3 map, at any depth, are sorted."""
+    try:
+        return equal(_sort_maps(redis, 0)[0], _sort_maps(torc, 0)[0])
+    except Incomplete:  # a closed connection
+        return False
+
+
+def _sort_maps(raw, at):
+    """Returns the reply at that offset, and the offset behind it."""
+    end = parse(raw, at)[1]
+    if raw[at] not in b"*%":
+        return raw[at:end], end
+    header = raw[at:raw.index(b"\n", at) + 1]
+    at += len(header)
+    items = []
+    while at < end:
+        item, at = _sort_maps(raw, at)
+        items.append(item)
+    if header.startswith(b"%"):
+        items = sorted(key + value for key, value in zip(items[::2], items[1::2]))
+    return header + b"".join(items), end
 
 
 def scan(redis, torc, _):
@@ -152,7 +176,7 @@ def _hello(reply):
 
 
 NORMALISERS = {f.__name__: f for f in
-               (near, shape, unordered, pairs, scan, info, command, client_list, dump, memory, product, doubles, hello)}
+               (near, shape, unordered, pairs, maps, scan, info, command, client_list, dump, memory, product, doubles, hello)}
 
 BY_COMMAND = [
     (re.compile(rb"^KEYS\b", re.I), "unordered"),
