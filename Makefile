@@ -44,11 +44,13 @@ run-one: build ## a single torcd, until Ctrl-C (ARGS="--port 7500")
 # The tiers of a target. Suites that SUITES names run whole in `make test`, whatever their tiers.
 tiers_of_suites = $(sort $(shell sed -sn '2s/^. tiers://p' $(wildcard $(SUITES:%=test/suites/%)) </dev/null))
 test: TIERS = $(if $(SUITES),$(tiers_of_suites),quick)
-test-faults: TIERS = faults
+test-faults test-core: TIERS = faults
+test-core: SUITES = unit released_suites cluster_upgrade crash heal memory
+test-core: export UNTIMED = 1
 test-ecosystem: TIERS = ecosystem
 test-all soak: TIERS = $(if $(SUITES),$(tiers_of_suites),quick faults ecosystem)
-# Released builds are run in the faults tier, and only by some suites.
-suites_with_releases = $(shell grep -lsE '^import releases|OLD_TORC' $(addprefix test/suites/,$(or $(SUITES),*)))
+# Only some suites run released builds, or a current Redis or Valkey. The quick tier needs neither.
+suites_with = $(shell grep -lsE '$(1)' $(addprefix test/suites/,$(or $(SUITES),*)))
 
 # Without the packages of the other two tiers, their tests are skipped and say why.
 define prepare_tiers
@@ -56,7 +58,8 @@ define prepare_tiers
 	@tools/deps test
 	@tools/deps test $(TIERS) || echo "make $@: tests that need what is missing will be skipped"
 	$(if $(filter ecosystem,$(TIERS)),-test/fetch)
-	$(if $(and $(filter faults,$(TIERS)),$(suites_with_releases)),test/build-releases)
+	$(if $(and $(filter faults,$(TIERS)),$(call suites_with,^import releases|OLD_TORC)),test/build-releases)
+	$(if $(and $(filter-out quick,$(TIERS)),$(call suites_with,^import current|valkey-)),test/fetch-peers)
 	@$(MAKE) --no-print-directory all
 endef
 
@@ -65,12 +68,13 @@ all: configure
 	tools/deps test
 	cmake --build $(BUILD)
 
-.PHONY: test test-faults test-ecosystem test-all
+.PHONY: test test-core test-faults test-ecosystem test-all
 test: ## unit tests, the simulator, real servers and clusters; minutes, no root (SUITES="unit cli" picks some)
+test-core: ## the part of the faults tier that CI runs: upgrades, crashes, healing, memory
 test-faults: ## real processes under faults, what is timed, and upgrades from releases; much of it needs root
 test-ecosystem: ## other projects' libraries and tools, the browser, packages, pods; installs 2 GB
 test-all: ## the three tiers
-test test-faults test-ecosystem test-all:
+test test-core test-faults test-ecosystem test-all:
 	$(prepare_tiers)
 	TORC_BUILD=$(BUILD) test/run $(TIERS:%=--tier %) $(SUITES)
 
