@@ -303,7 +303,7 @@ void cmd_debug(struct call *c)
             "JMAP",
             "    Accepted; does nothing.",
             "HELP",
-            "    Print this help.",
+            "    List the subcommands.",
         };
         reply_array(c, ARRAY_SIZE(lines));
         for (size_t i = 0; i < ARRAY_SIZE(lines); i++)
