@@ -627,7 +627,7 @@ void args_print_help(FILE *to)
         "             130 interrupted\n"
         "\n"
         "Examples:\n"
-        "  torc put nickname codejitsu && torc get nickname\n"
+        "  torc put nickname sandpiper && torc get nickname\n"
         "  torc put page - < index.html\n"
         "  torc import packages.jsonl --key-field Package --key-prefix pkg:\n"
         "  torc -n 3 export backup.csv --match 'user:*'\n",

@@ -27,7 +27,7 @@ static void test_alone(void **state)
     expect_in("INFO", "cluster_enabled:0\r\n");
     expect_in("INFO", "redis_mode:standalone\r\n");
     expect_in("HELLO", "standalone");
-    fake_expect(client, "CLUSTER KEYSLOT {user1000}.following\r\n", ":3443\r\n");
+    fake_expect(client, "CLUSTER KEYSLOT {order:42}.items\r\n", ":8691\r\n");
     expect_in("JOIN 10.0.0.9:7401", "-ERR this node has no peer port");
     node->node->durable = false;
     expect_in("JOIN 10.0.0.9:7401", "-ERR a node that keeps nothing on disk");

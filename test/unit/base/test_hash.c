@@ -16,7 +16,7 @@ static void test_crc16_known_answers(void **state)
     assert_int_equal(crc16("123456789", 9), 0x31c3);
     assert_int_equal(crc16("", 0), 0);
     assert_int_equal(crc16_slot("foo", 3), 12182);
-    assert_int_equal(crc16_slot("user1000", 8), 3443);
+    assert_int_equal(crc16_slot("order:42", 8), 8691);
 }
 
 static void test_crc32c_known_answers(void **state)

@@ -13,19 +13,19 @@ static void test_known_slots(void **state)
     assert_int_equal(slot_of(slice_str("")), 0);
     assert_int_equal(slot_of(slice_str("123456789")), 12739);
     assert_int_equal(slot_of(slice_str("foo")), 12182);
-    assert_int_equal(slot_of(slice_str("somekey")), 11058);
+    assert_int_equal(slot_of(slice_str("invoice")), 15826);
 }
 
 static void test_hash_tags(void **state)
 {
     (void)state;
-    uint16_t tag = slot_of(slice_str("user1000"));
-    assert_int_equal(slot_of(slice_str("{user1000}.following")), tag);
-    assert_int_equal(slot_of(slice_str("a{user1000}b}c{x}")), tag);
+    uint16_t tag = slot_of(slice_str("order:42"));
+    assert_int_equal(slot_of(slice_str("{order:42}.items")), tag);
+    assert_int_equal(slot_of(slice_str("a{order:42}b}c{x}")), tag);
     /* An empty tag, an unclosed one: the whole key counts. */
-    assert_int_not_equal(slot_of(slice_str("foo{}{bar}")), slot_of(slice_str("bar")));
-    assert_int_not_equal(slot_of(slice_str("foo{bar")), slot_of(slice_str("bar")));
-    assert_int_equal(slot_of(slice_str("foo{{bar}}zap")), slot_of(slice_str("{bar")));
+    assert_int_not_equal(slot_of(slice_str("cart{}{eu}")), slot_of(slice_str("eu")));
+    assert_int_not_equal(slot_of(slice_str("cart{eu")), slot_of(slice_str("eu")));
+    assert_int_equal(slot_of(slice_str("cart{{eu}}:7")), slot_of(slice_str("{eu")));
 }
 
 static void test_partitions(void **state)
