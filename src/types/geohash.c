@@ -1,3 +1,6 @@
+/* The scores are Niemeyer's geohash, a Z-order curve. The earth's dimensions and the rules that
+ * pick a search's grid are those of Redis: they determine distances and the order of unsorted
+ * replies. */
 #include "types/geohash.h"
 
 #include <math.h>
@@ -10,15 +13,6 @@
 #define EARTH_RADIUS_M 6372797.560856
 #define HALF_EQUATOR_M 20037726.37
 #define DEGREE         (M_PI / 180)
-
-struct cell {
-    uint32_t x, y; /* counted from the south-west corner */
-    int level;
-};
-
-struct bounds {
-    double west, east, south, north;
-};
 
 /* --- cells --- */
 
@@ -33,37 +27,25 @@ static double edge_of(uint32_t step, double max, int level)
     return -max + ldexp(step, -level) * (2 * max);
 }
 
-static struct cell cell_of(struct geo_point p, double latitude_max, int level)
+static double middle_of(uint32_t step, double max)
 {
-    CHECK(geohash_valid(p));
-    return (struct cell){step_of(p.longitude, LONGITUDE_MAX, level),
-                         step_of(p.latitude, latitude_max, level), level};
+    return fmin((edge_of(step, max, LEVEL_MAX) + edge_of(step + 1, max, LEVEL_MAX)) / 2, max);
 }
 
-static struct bounds cell_bounds(struct cell c)
-{
-    return (struct bounds){
-        edge_of(c.x, LONGITUDE_MAX, c.level), edge_of(c.x + 1, LONGITUDE_MAX, c.level),
-        edge_of(c.y, LATITUDE_MAX, c.level), edge_of(c.y + 1, LATITUDE_MAX, c.level)};
-}
-
-/* Both axes wrap around. */
-static struct cell cell_beside(struct cell c, int east, int north)
-{
-    uint32_t mask = (UINT32_C(1) << c.level) - 1;
-    if (east != 0)
-        c.x = (c.x + (uint32_t)east) & mask;
-    if (north != 0)
-        c.y = (c.y + (uint32_t)north) & mask;
-    return c;
-}
-
-static uint64_t cell_bits(struct cell c)
+/* Moves bit n to bit 2n. */
+static uint64_t spread_bits(uint32_t step)
 {
     uint64_t bits = 0;
-    for (int i = 0; i < 32; i++)
-        bits |= (uint64_t)((c.x >> i & 1) << 1 | (c.y >> i & 1)) << 2 * i;
+    for (; step != 0; step &= step - 1)
+        bits |= UINT64_C(1) << 2 * __builtin_ctz(step);
     return bits;
+}
+
+static uint64_t point_bits(struct geo_point p, double latitude_max)
+{
+    CHECK(geohash_valid(p));
+    return spread_bits(step_of(p.longitude, LONGITUDE_MAX, LEVEL_MAX)) << 1 |
+           spread_bits(step_of(p.latitude, latitude_max, LEVEL_MAX));
 }
 
 /* Packs bits 0, 2, 4 and so on. */
@@ -86,21 +68,20 @@ bool geohash_valid(struct geo_point p)
 
 double geohash_score(struct geo_point p)
 {
-    return (double)cell_bits(cell_of(p, LATITUDE_MAX, LEVEL_MAX));
+    return (double)point_bits(p, LATITUDE_MAX);
 }
 
 struct geo_point geohash_point(double score)
 {
     uint64_t bits = fabs(score) < 0x1p63 ? (uint64_t)(int64_t)score : 0;
-    struct bounds b = cell_bounds((struct cell){even_bits(bits >> 1), even_bits(bits), LEVEL_MAX});
-    return (struct geo_point){fmin((b.west + b.east) / 2, LONGITUDE_MAX),
-                              fmin((b.south + b.north) / 2, LATITUDE_MAX)};
+    return (struct geo_point){middle_of(even_bits(bits >> 1), LONGITUDE_MAX),
+                              middle_of(even_bits(bits), LATITUDE_MAX)};
 }
 
 void geohash_text(struct geo_point p, char ret_text[GEOHASH_TEXT_BYTES])
 {
     static const char digits[] = "0123456789bcdefghjkmnpqrstuvwxyz";
-    uint64_t bits = cell_bits(cell_of(p, 90, LEVEL_MAX));
+    uint64_t bits = point_bits(p, 90);
     for (int i = 0; i < GEOHASH_TEXT_BYTES; i++) {
         int shift = 2 * LEVEL_MAX - 5 * (i + 1); /* too few bits are left for the last digit */
         ret_text[i] = digits[shift >= 0 ? bits >> shift & 31 : 0];
@@ -138,62 +119,86 @@ bool geohash_inside(const struct geo_area *area, struct geo_point p, double *ret
     return true;
 }
 
-/* --- searches --- */
+/* --- searches ---
+ *
+ * Each axis is handled alone. It contributes up to three strips of the grid, and the cells to read
+ * are where the strips of the two axes cross. */
 
-/* The width in degrees is taken at the edge that is nearer to a pole. */
-static struct bounds area_bounds(const struct geo_area *area)
+enum strip { OWN, ABOVE, BELOW, STRIPS };
+
+#define NO_STRIP UINT64_MAX
+
+struct axis { /* in degrees; the area extends `reach` to both sides of `centre` */
+    double max, centre, reach;
+};
+
+/* Both axes wrap around. */
+static uint32_t wrapped(uint32_t step, int level)
 {
-    struct geo_point p = area->centre;
-    double up = (area->box ? area->height_m / 2 : area->radius_m) / EARTH_RADIUS_M / DEGREE;
-    double aside = (area->box ? area->width_m / 2 : area->radius_m) / EARTH_RADIUS_M /
-                   cos((fabs(p.latitude) + up) * DEGREE) / DEGREE;
-    return (struct bounds){p.longitude - aside, p.longitude + aside, p.latitude - up,
-                           p.latitude + up};
+    return step & ((UINT32_C(1) << level) - 1);
 }
 
-static int area_level(const struct geo_area *area)
+/* Whether the area extends beyond all three strips. */
+static bool overhangs(struct axis a, int level)
 {
-    double reach_m = area->box ? hypot(area->width_m, area->height_m) / 2 : area->radius_m;
-    double latitude = fabs(area->centre.latitude);
-    int level = -1 - (latitude > 66) - (latitude > 80); /* cells are narrower near the poles */
-    for (; reach_m < HALF_EQUATOR_M && level < LEVEL_MAX; reach_m *= 2)
-        level++;
-    return level < 1 ? 1 : level;
+    uint32_t own = step_of(a.centre, a.max, level);
+    return a.centre - a.reach < edge_of(wrapped(own - 1, level), a.max, level) ||
+           a.centre + a.reach > edge_of(wrapped(own + 1, level) + 1, a.max, level);
 }
 
-static bool neighbours_cover(struct cell c, struct bounds b)
+/* Gives each strip's bits of a score, or NO_STRIP if the area does not touch it. Level 1 has only
+ * two strips, and both are read. A reach that is not a number touches all strips. */
+static void strips_of(struct axis a, int level, uint64_t ret[STRIPS])
 {
-    return !(cell_bounds(cell_beside(c, 0, 1)).north < b.north ||
-             cell_bounds(cell_beside(c, 0, -1)).south > b.south ||
-             cell_bounds(cell_beside(c, 1, 0)).east < b.east ||
-             cell_bounds(cell_beside(c, -1, 0)).west > b.west);
+    uint32_t own = step_of(a.centre, a.max, level);
+    bool no_above = level > 1 && a.centre + a.reach < edge_of(own + 1, a.max, level);
+    bool no_below = level == 1 || a.centre - a.reach > edge_of(own, a.max, level);
+    ret[OWN] = spread_bits(own);
+    ret[ABOVE] = no_above ? NO_STRIP : spread_bits(wrapped(own + 1, level));
+    ret[BELOW] = no_below ? NO_STRIP : spread_bits(wrapped(own - 1, level));
+}
+
+/* The highest level whose cells at the equator are wider than a circle. Comparing exponents avoids
+ * the rounding of a logarithm. */
+static int level_wider_than(double radius_m)
+{
+    const double tiny_m = 0.001; /* far below the cells of LEVEL_MAX */
+    radius_m = fmin(fmax(radius_m, tiny_m), HALF_EQUATOR_M);
+    int level = ilogb(HALF_EQUATOR_M) - ilogb(radius_m);
+    return level - (ldexp(radius_m, level) >= HALF_EQUATOR_M);
 }
 
 unsigned geohash_ranges(const struct geo_area *area, struct geo_range ret[GEOHASH_RANGES_MAX])
 {
     static const struct {
-        int east, north;
-    } ways[GEOHASH_RANGES_MAX] = {{0, 0}, {0, 1},  {0, -1}, {1, 0},  {-1, 0},
-                                  {1, 1}, {-1, 1}, {1, -1}, {-1, -1}};
-    struct bounds wanted = area_bounds(area);
-    struct cell middle = cell_of(area->centre, LATITUDE_MAX, area_level(area));
-    if (middle.level > 1 && !neighbours_cover(middle, wanted))
-        middle = cell_of(area->centre, LATITUDE_MAX, middle.level - 1);
-    struct bounds own = cell_bounds(middle);
-    int shift = 2 * (LEVEL_MAX - middle.level);
+        enum strip column, row;
+    } order[GEOHASH_RANGES_MAX] = {{OWN, OWN},     {OWN, ABOVE},   {OWN, BELOW},
+                                   {ABOVE, OWN},   {BELOW, OWN},   {ABOVE, ABOVE},
+                                   {BELOW, ABOVE}, {ABOVE, BELOW}, {BELOW, BELOW}};
+    CHECK(geohash_valid(area->centre));
+    double latitude = fabs(area->centre.latitude);
+    double x_m = area->box ? area->width_m / 2 : area->radius_m;
+    double y_m = area->box ? area->height_m / 2 : area->radius_m;
+    const struct axis y = {LATITUDE_MAX, area->centre.latitude, y_m / EARTH_RADIUS_M / DEGREE};
+    /* The width in degrees is taken at the edge that is nearer to a pole. */
+    const struct axis x = {LONGITUDE_MAX, area->centre.longitude,
+                           x_m / EARTH_RADIUS_M / cos((latitude + y.reach) * DEGREE) / DEGREE};
+
+    int level = level_wider_than(area->box ? hypot(x_m, y_m) : area->radius_m);
+    level -= (latitude > 66) + (latitude > 80); /* cells are narrower near the poles */
+    level = level < LEVEL_MAX ? level : LEVEL_MAX;
+    level = level > 1 ? level - (overhangs(x, level) || overhangs(y, level)) : 1;
+
+    uint64_t columns[STRIPS], rows[STRIPS], scores = UINT64_C(1) << 2 * (LEVEL_MAX - level);
     unsigned count = 0;
+    strips_of(x, level, columns);
+    strips_of(y, level, rows);
     for (unsigned i = 0; i < GEOHASH_RANGES_MAX; i++) {
-        int east = ways[i].east, north = ways[i].north;
-        bool needless =
-            (north > 0 && own.north > wanted.north) || (north < 0 && own.south < wanted.south) ||
-            (east > 0 && own.east > wanted.east) || (east < 0 && own.west < wanted.west);
-        uint64_t bits = cell_bits(cell_beside(middle, east, north));
-        struct geo_range range = {(double)(bits << shift), (double)((bits + 1) << shift)};
-        bool skip = needless && middle.level > 1;
-        for (unsigned earlier = 0; earlier < count; earlier++) /* a coarse grid can repeat a cell */
-            skip |= ret[earlier].first == range.first;
-        if (!skip)
-            ret[count++] = range;
+        uint64_t column = columns[order[i].column], row = rows[order[i].row];
+        if (column == NO_STRIP || row == NO_STRIP)
+            continue;
+        uint64_t first = (column << 1 | row) * scores;
+        ret[count++] = (struct geo_range){(double)first, (double)(first + scores)};
     }
     return count;
 }

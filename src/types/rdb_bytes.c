@@ -170,37 +170,39 @@ uint64_t rdb_read_length(struct rdb_in *in)
     return finish_length(in, rdb_read_fixed(in, 1));
 }
 
-/* LZF (Marc Lehmann): 000LLLLL copies L+1 literals; LLLooooo oooooooo copies L+2 bytes (L = 7: one
- * more length byte) from o+1 back. Writes exactly len bytes or fails. */
+/* The format LZF (Marc Lehmann) is a sequence of tokens, each of which appends some bytes:
+ *
+ *   000nnnnn, then n + 1 bytes   these bytes
+ *   111ddddd nnnnnnnn dddddddd   n + 9 bytes, from d + 1 bytes before the end of the output
+ *   nnnddddd dddddddd            n + 2 bytes, likewise */
+static size_t lzf_token_bytes(uint8_t first)
+{
+    return 2u + (first < 0x20 ? first : first >= 0xe0);
+}
+
+/* Writes exactly len bytes or fails. */
 static int lzf_expand(struct slice packed, uint8_t *to, size_t len)
 {
-    const uint8_t *in = packed.data, *end = packed.data + packed.len;
     size_t at = 0;
-    while (in < end) {
-        size_t control = *in++;
-        if (control < 32) {
-            size_t literals = control + 1;
-            if (literals > len - at || literals > (size_t)(end - in))
-                return ST_CORRUPT;
-            memcpy(to + at, in, literals);
-            in += literals;
-            at += literals;
-            continue;
-        }
-        size_t count = control >> 5;
-        if (count == 7) {
-            if (in == end)
-                return ST_CORRUPT;
-            count += *in++;
-        }
-        count += 2;
-        if (in == end)
+    for (struct slice token; packed.len > 0;) {
+        if (!take_bytes(&packed, lzf_token_bytes(packed.data[0]), &token))
             return ST_CORRUPT;
-        size_t back = (control & 0x1f) << 8 | *in++;
-        if (back + 1 > at || count > len - at)
+        const uint8_t *t = token.data;
+        size_t count = token.len - 1, distance = 0;
+        if (t[0] >= 0x20) {
+            count = token.len == 3 ? t[1] + 9u : t[0] / 0x20 + 2u;
+            distance = t[0] % 0x20 * 256u + t[token.len - 1] + 1;
+        }
+        if (distance > at || count > len - at)
             return ST_CORRUPT;
-        for (size_t i = 0; i < count; i++, at++)
-            to[at] = to[at - back - 1];
+        const uint8_t *from = distance > 0 ? to + at - distance : t + 1;
+        /* A source that overlaps its copy is a repeating pattern. Each round doubles it. */
+        for (; distance > 0 && distance < count; count -= distance, distance *= 2) {
+            memcpy(to + at, from, distance);
+            at += distance;
+        }
+        memcpy(to + at, from, count);
+        at += count;
     }
     return at == len ? 0 : ST_CORRUPT;
 }
