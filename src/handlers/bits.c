@@ -90,20 +90,31 @@ void bits_combine(uint8_t *to, size_t len, enum bits_op op, struct slice from)
     }
 }
 
+/* The value of the type that has the low bits of `raw`. */
+static int64_t narrow(uint64_t raw, struct bits_type type)
+{
+    unsigned spare = 64 - type.bits;
+    return type.is_signed ? (int64_t)(raw << spare) >> spare : (int64_t)(raw << spare >> spare);
+}
+
+/* A field touches up to nine bytes. Both functions treat those as one big-endian number, which has
+ * `-end % 8` bits after the field. */
 int64_t bits_field_get(struct slice bytes, uint64_t offset, struct bits_type type)
 {
-    uint64_t value = 0;
-    for (unsigned i = 0; i < type.bits; i++)
-        value = value << 1 | bits_get(bytes, offset + i);
-    if (type.is_signed && type.bits < 64 && value >> (type.bits - 1))
-        value |= UINT64_MAX << type.bits;
-    return (int64_t)value;
+    uint64_t end = offset + type.bits;
+    unsigned __int128 window = 0;
+    for (uint64_t at = offset / 8; at * 8 < end; at++)
+        window = window << 8 | (at < bytes.len ? bytes.data[at] : 0u);
+    return narrow((uint64_t)(window >> -end % 8), type);
 }
 
 void bits_field_put(uint8_t *bytes, uint64_t offset, struct bits_type type, int64_t value)
 {
-    for (unsigned i = 0; i < type.bits; i++)
-        bits_set(bytes, offset + i, (uint64_t)value >> (type.bits - 1 - i) & 1);
+    uint64_t end = offset + type.bits;
+    unsigned __int128 mask = (unsigned __int128)(UINT64_MAX >> (64 - type.bits)) << -end % 8;
+    unsigned __int128 window = (unsigned __int128)value << -end % 8;
+    for (uint64_t at = (end - 1) / 8; mask != 0; at--, mask >>= 8, window >>= 8)
+        bytes[at] = (uint8_t)((bytes[at] & ~mask) | (window & mask));
 }
 
 bool bits_field_add(struct bits_type type, enum bits_overflow how, int64_t base, int64_t add,
@@ -123,12 +134,6 @@ bool bits_field_add(struct bits_type type, enum bits_overflow how, int64_t base,
         *ret_value = (int64_t)(sum > max ? max : min);
         return true;
     }
-    uint64_t wrapped = (uint64_t)sum;
-    if (type.bits < 64) {
-        wrapped &= (UINT64_C(1) << type.bits) - 1;
-        if (type.is_signed && wrapped >> (type.bits - 1))
-            wrapped |= UINT64_MAX << type.bits;
-    }
-    *ret_value = (int64_t)wrapped;
+    *ret_value = narrow((uint64_t)sum, type);
     return true;
 }

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "call/handlers.h"
+#include "handlers/keywords.h"
 #include "handlers/zset.h"
 #include "types/collection_load.h"
 #include "types/geohash.h"
@@ -163,8 +164,7 @@ struct search {
     enum form form;
     struct open_key source;
     struct geo_area area;
-    double unit_m; /* 0: no shape was given */
-    bool from_member, from_point;
+    double unit_m;
     bool with_distance, with_hash, with_point;
     int order;     /* 1: nearest first; -1: farthest first; 0: none */
     int64_t count; /* 0: all */
@@ -185,17 +185,18 @@ static void search_free(struct search *s)
     buffer_free(&s->matches);
 }
 
-static bool parse_member(struct call *c, int i, struct search *s)
+static bool parse_member(struct call *c, int i, void *ctx)
 {
-    s->from_member = true;
+    struct search *s = ctx;
     if (!s->source.found || find_point(&s->source, call_arg(c, i), &s->area.centre))
         return true;
     reply_error(c, "ERR could not decode requested zset member");
     return false;
 }
 
-static bool parse_radius(struct call *c, int i, struct search *s)
+static bool parse_radius(struct call *c, int i, void *ctx)
 {
+    struct search *s = ctx;
     double radius;
     if (!call_arg_score(c, i, "ERR need numeric radius", &radius))
         return false;
@@ -209,8 +210,9 @@ static bool parse_radius(struct call *c, int i, struct search *s)
     return true;
 }
 
-static bool parse_box(struct call *c, int i, struct search *s)
+static bool parse_box(struct call *c, int i, void *ctx)
 {
+    struct search *s = ctx;
     double width, height;
     if (!call_arg_score(c, i, "ERR need numeric width", &width) ||
         !call_arg_score(c, i + 1, "ERR need numeric height", &height))
@@ -227,8 +229,9 @@ static bool parse_box(struct call *c, int i, struct search *s)
     return true;
 }
 
-static bool parse_count(struct call *c, int i, struct search *s)
+static bool parse_count(struct call *c, int i, void *ctx)
 {
+    struct search *s = ctx;
     if (!call_arg_i64(c, i, &s->count))
         return false;
     if (s->count <= 0)
@@ -236,68 +239,72 @@ static bool parse_count(struct call *c, int i, struct search *s)
     return s->count > 0;
 }
 
-/* Returns false unless the argument is a flag: an option without a value. */
-static bool take_flag(const struct call *c, int i, struct search *s)
+static bool parse_centre(struct call *c, int i, void *ctx)
 {
-    if (call_arg_is(c, i, "withdist"))
-        s->with_distance = true;
-    else if (call_arg_is(c, i, "withhash"))
-        s->with_hash = true;
-    else if (call_arg_is(c, i, "withcoord"))
-        s->with_point = true;
-    else if (call_arg_is(c, i, "any"))
-        s->any = true;
-    else if (call_arg_is(c, i, "asc"))
-        s->order = 1;
-    else if (call_arg_is(c, i, "desc"))
-        s->order = -1;
-    else if (s->form == FORM_SEARCH_STORE && call_arg_is(c, i, "storedist"))
-        s->stores_distance = true;
-    else
-        return false;
-    return true;
+    struct search *s = ctx;
+    return parse_point(c, i, &s->area.centre);
 }
 
-/* Returns the option's argument count including its name, or 0 after an error reply. */
-static int parse_option(struct call *c, int i, struct search *s)
-{
-    int values = c->argc - i - 1;
-    bool by_words = s->form >= FORM_SEARCH, circle = s->unit_m != 0 && !s->area.box;
-    if (take_flag(c, i, s))
-        return 1;
-    if (values >= 1 && call_arg_is(c, i, "count"))
-        return parse_count(c, i + 1, s) ? 2 : 0;
-    if (!by_words && (c->command->flags & CMD_WRITE) && values >= 1 &&
-        (call_arg_is(c, i, "store") || call_arg_is(c, i, "storedist"))) {
-        s->target_arg = i + 1;
-        s->stores_distance = call_arg_is(c, i, "storedist");
-        return 2;
-    }
-    if (by_words && values >= 1 && !s->from_point && call_arg_is(c, i, "frommember"))
-        return parse_member(c, i + 1, s) ? 2 : 0;
-    if (by_words && values >= 2 && !s->from_member && call_arg_is(c, i, "fromlonlat")) {
-        s->from_point = true;
-        return parse_point(c, i + 1, &s->area.centre) ? 3 : 0;
-    }
-    if (by_words && values >= 2 && !s->area.box && call_arg_is(c, i, "byradius"))
-        return parse_radius(c, i + 1, s) ? 3 : 0;
-    if (by_words && values >= 3 && !circle && call_arg_is(c, i, "bybox"))
-        return parse_box(c, i + 1, s) ? 4 : 0;
-    reply_syntax_error(c);
-    return 0;
-}
+enum {
+    FROMMEMBER,
+    FROMLONLAT,
+    BYRADIUS,
+    BYBOX,
+    ASC,
+    DESC,
+    COUNT,
+    ANY,
+    WITHCOORD,
+    WITHDIST,
+    WITHHASH,
+    STORE_KEY,
+    STOREDIST_KEY,
+    STOREDIST,
+    KEYWORDS
+};
 
-static bool check_options(struct call *c, const struct search *s)
+static const struct keyword keywords[KEYWORDS + 1] = {
+    [FROMMEMBER] = {"frommember", 1, KEYWORD_BIT(FROMLONLAT), parse_member},
+    [FROMLONLAT] = {"fromlonlat", 2, KEYWORD_BIT(FROMMEMBER), parse_centre},
+    [BYRADIUS] = {"byradius", 2, KEYWORD_BIT(BYBOX), parse_radius},
+    [BYBOX] = {"bybox", 3, KEYWORD_BIT(BYRADIUS), parse_box},
+    [ASC] = {.name = "asc"},
+    [DESC] = {.name = "desc"},
+    [COUNT] = {.name = "count", .values = 1, .take = parse_count},
+    [ANY] = {.name = "any"},
+    [WITHCOORD] = {.name = "withcoord"},
+    [WITHDIST] = {.name = "withdist"},
+    [WITHHASH] = {.name = "withhash"},
+    [STORE_KEY] = {.name = "store", .values = 1},
+    [STOREDIST_KEY] = {.name = "storedist", .values = 1},
+    [STOREDIST] = {.name = "storedist"},
+};
+
+#define AREA_WORDS \
+    (KEYWORD_BIT(FROMMEMBER) | KEYWORD_BIT(FROMLONLAT) | KEYWORD_BIT(BYRADIUS) | KEYWORD_BIT(BYBOX))
+#define KEY_WORDS (KEYWORD_BIT(STORE_KEY) | KEYWORD_BIT(STOREDIST_KEY))
+
+static const struct {
+    int first_keyword;
+    unsigned banned;
+} forms[] = {
+    [FORM_RADIUS] = {6, AREA_WORDS | KEYWORD_BIT(STOREDIST)},
+    [FORM_RADIUS_BY_MEMBER] = {5, AREA_WORDS | KEYWORD_BIT(STOREDIST)},
+    [FORM_SEARCH] = {2, KEY_WORDS | KEYWORD_BIT(STOREDIST)},
+    [FORM_SEARCH_STORE] = {3, KEY_WORDS},
+};
+
+static bool check_options(struct call *c, const struct search *s, const int at[KEYWORDS])
 {
     bool by_words = s->form >= FORM_SEARCH;
     struct slice name = call_arg(c, 0);
     if (s->target_arg != 0 && (s->with_distance || s->with_hash || s->with_point))
         reply_error(c, "ERR %s is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
                     by_words ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS");
-    else if (by_words && !s->from_member && !s->from_point)
+    else if (by_words && at[FROMMEMBER] == 0 && at[FROMLONLAT] == 0)
         reply_error(c, "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for %.*s",
                     (int)name.len, (const char *)name.data);
-    else if (by_words && s->unit_m == 0)
+    else if (by_words && at[BYRADIUS] == 0 && at[BYBOX] == 0)
         reply_error(c, "ERR exactly one of BYRADIUS and BYBOX can be specified for %.*s",
                     (int)name.len, (const char *)name.data);
     else if (s->any && s->count == 0)
@@ -309,19 +316,25 @@ static bool check_options(struct call *c, const struct search *s)
 
 static bool parse_search(struct call *c, struct search *s)
 {
-    static const int first_option[] = {
-        [FORM_RADIUS] = 6, [FORM_RADIUS_BY_MEMBER] = 5, [FORM_SEARCH] = 2, [FORM_SEARCH_STORE] = 3};
-    if (s->form == FORM_RADIUS && (!parse_point(c, 2, &s->area.centre) || !parse_radius(c, 4, s)))
+    unsigned banned = forms[s->form].banned | (c->command->flags & CMD_WRITE ? 0 : KEY_WORDS);
+    int at[KEYWORDS] = {0};
+    if (s->form == FORM_RADIUS && (!parse_centre(c, 2, s) || !parse_radius(c, 4, s)))
         return false;
     if (s->form == FORM_RADIUS_BY_MEMBER && s->source.found &&
         (!parse_member(c, 2, s) || !parse_radius(c, 3, s)))
         return false;
-    for (int i = first_option[s->form], taken; i < c->argc; i += taken)
-        if ((taken = parse_option(c, i, s)) == 0)
-            return false;
-    if (s->count > 0 && !s->any && s->order == 0)
-        s->order = 1;
-    return check_options(c, s);
+    if (!keywords_parse(c, forms[s->form].first_keyword, keywords, banned, s, at))
+        return false;
+    s->with_point = at[WITHCOORD] != 0;
+    s->with_distance = at[WITHDIST] != 0;
+    s->with_hash = at[WITHHASH] != 0;
+    s->any = at[ANY] != 0;
+    s->order = at[DESC] > at[ASC] ? -1 : at[ASC] != 0 || (at[COUNT] != 0 && !s->any);
+    s->stores_distance = at[STOREDIST] != 0 || at[STOREDIST_KEY] > at[STORE_KEY];
+    int store = at[s->stores_distance ? STOREDIST_KEY : STORE_KEY];
+    if (store != 0)
+        s->target_arg = store + 1;
+    return check_options(c, s, at);
 }
 
 /* --- searches: finding and delivering --- */

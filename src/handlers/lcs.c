@@ -1,7 +1,7 @@
 /* LCS: the longest common subsequence of two strings, as Redis 7.0 answers it.
  *
- * The classic table of lengths, (a+1) x (b+1) numbers of 32 bits, row major; walked back from its
- * end. Its size is bounded: LCS_TABLE_BYTES_MAX. */
+ * Wagner and Fischer's table of lengths (1974), (a+1) x (b+1) numbers of 32 bits, row major; walked
+ * back from its end. Its size is bounded: LCS_TABLE_BYTES_MAX. */
 #include <stdlib.h>
 
 #include "base/buffer.h"
@@ -10,6 +10,7 @@
 #include "call/call.h"
 #include "call/handlers.h"
 #include "call/refusal.h"
+#include "handlers/keywords.h"
 
 #define LCS_TABLE_BYTES_MAX (256u << 20)
 
@@ -23,25 +24,25 @@ struct lcs_match {
     uint32_t a_first, a_last, b_first, b_last;
 };
 
+static bool take_integer(struct call *c, int i, void *to)
+{
+    return call_arg_i64(c, i, to);
+}
+
 static bool options_parse(struct call *c, struct lcs_options *o)
 {
-    *o = (struct lcs_options){0};
-    for (int i = 3; i < c->argc; i++) {
-        if (call_arg_is(c, i, "IDX"))
-            o->indexes = true;
-        else if (call_arg_is(c, i, "LEN"))
-            o->length = true;
-        else if (call_arg_is(c, i, "WITHMATCHLEN"))
-            o->with_match_length = true;
-        else if (call_arg_is(c, i, "MINMATCHLEN") && i + 1 < c->argc) {
-            if (!call_arg_i64(c, ++i, &o->match_length_min))
-                return false;
-            if (o->match_length_min < 0)
-                o->match_length_min = 0;
-        } else {
-            return reply_syntax_error(c), false;
-        }
-    }
+    enum { LEN, IDX, MINMATCHLEN, WITHMATCHLEN, KEYWORDS };
+    static const struct keyword keywords[KEYWORDS + 1] = {
+        [LEN] = {.name = "len"},
+        [IDX] = {.name = "idx"},
+        [MINMATCHLEN] = {.name = "minmatchlen", .values = 1, .take = take_integer},
+        [WITHMATCHLEN] = {.name = "withmatchlen"},
+    };
+    int at[KEYWORDS] = {0};
+    int64_t shortest = 0;
+    if (!keywords_parse(c, 3, keywords, 0, &shortest, at))
+        return false;
+    *o = (struct lcs_options){at[LEN] != 0, at[IDX] != 0, at[WITHMATCHLEN] != 0, shortest};
     if (o->length && o->indexes) {
         reply_error(c, "ERR If you want both the length and indexes, please just use IDX.");
         return false;
@@ -71,37 +72,29 @@ static uint32_t *table_fill(struct slice a, struct slice b)
 }
 
 /* Walks back from the end: the subsequence into `text` (of the full length) and its runs, last
- * first, into *matches. */
+ * first, into *matches. A run is the whole common suffix of what is left of a and b. Without one,
+ * b is shortened if that loses nothing, else a. */
 static void table_walk(const uint32_t *table, struct slice a, struct slice b, uint8_t *text,
                        struct buffer *matches)
 {
-    size_t width = b.len + 1, i = a.len, j = b.len;
-    size_t left = table[i * width + j];
-    struct lcs_match run = {0};
-    bool in_run = false;
-    while (i > 0 && j > 0 && left > 0) {
-        bool equal = a.data[i - 1] == b.data[j - 1];
-        bool joins = in_run && run.a_first == i && run.b_first == j;
-        if (in_run && (!equal || !joins)) {
-            buffer_append(matches, &run, sizeof(run));
-            in_run = false;
+    const size_t width = b.len + 1;
+    for (size_t left; (left = table[a.len * width + b.len]) > 0;) {
+        size_t run = 0;
+        while (run < left && a.data[a.len - 1 - run] == b.data[b.len - 1 - run])
+            run++;
+        if (run > 0) {
+            a.len -= run;
+            b.len -= run;
+            const struct lcs_match match = {(uint32_t)a.len, (uint32_t)(a.len + run - 1),
+                                            (uint32_t)b.len, (uint32_t)(b.len + run - 1)};
+            buffer_append(matches, &match, sizeof(match));
+            memcpy(text + left - run, a.data + a.len, run);
+        } else if (table[a.len * width + b.len - 1] == left) {
+            b.len--;
+        } else {
+            a.len--;
         }
-        if (!equal) {
-            if (table[(i - 1) * width + j] > table[i * width + j - 1])
-                i--;
-            else
-                j--;
-            continue;
-        }
-        text[--left] = a.data[i - 1];
-        if (!in_run)
-            run = (struct lcs_match){.a_last = (uint32_t)i - 1, .b_last = (uint32_t)j - 1};
-        run.a_first = (uint32_t)--i;
-        run.b_first = (uint32_t)--j;
-        in_run = true;
     }
-    if (in_run)
-        buffer_append(matches, &run, sizeof(run));
 }
 
 static void reply_match(struct call *c, const struct lcs_options *o, const struct lcs_match *m)

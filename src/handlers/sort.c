@@ -10,6 +10,7 @@
 
 #include "call/handlers.h"
 #include "handlers/elements.h"
+#include "handlers/keywords.h"
 #include "types/collection_load.h"
 #include "types/type_hash.h"
 
@@ -75,31 +76,47 @@ static struct pattern pattern_of(struct slice text)
     };
 }
 
+static bool take_by(struct call *c, int i, void *ctx)
+{
+    struct sort *s = ctx;
+    s->by = pattern_of(call_arg(c, i));
+    s->unsorted |= !s->by.has_star;
+    return true;
+}
+
+static bool take_limit(struct call *c, int i, void *ctx)
+{
+    struct sort *s = ctx;
+    return call_arg_i64(c, i, &s->offset) && call_arg_i64(c, i + 1, &s->count);
+}
+
+static bool take_get(struct call *c, int i, void *ctx)
+{
+    struct sort *s = ctx;
+    const struct pattern get = pattern_of(call_arg(c, i));
+    buffer_append(&s->gets, &get, sizeof(get));
+    return true;
+}
+
 static bool parse_options(struct call *c, struct sort *s)
 {
-    for (int i = 2; i < c->argc; i++) {
-        int values = c->argc - i - 1;
-        if (call_arg_is(c, i, "asc") || call_arg_is(c, i, "desc")) {
-            s->descending = call_arg_is(c, i, "desc");
-        } else if (call_arg_is(c, i, "alpha")) {
-            s->alpha = true;
-        } else if (values >= 2 && call_arg_is(c, i, "limit")) {
-            if (!call_arg_i64(c, i + 1, &s->offset) || !call_arg_i64(c, i + 2, &s->count))
-                return false;
-            i += 2;
-        } else if (values >= 1 && c->command->does == DO_sort && call_arg_is(c, i, "store")) {
-            s->target_arg = ++i;
-        } else if (values >= 1 && call_arg_is(c, i, "by")) {
-            s->by = pattern_of(call_arg(c, ++i));
-            s->unsorted |= !s->by.has_star;
-        } else if (values >= 1 && call_arg_is(c, i, "get")) {
-            const struct pattern get = pattern_of(call_arg(c, ++i));
-            buffer_append(&s->gets, &get, sizeof(get));
-        } else {
-            reply_syntax_error(c);
-            return false;
-        }
-    }
+    enum { BY, LIMIT, GET, ASC, DESC, ALPHA, STORE, KEYWORDS };
+    static const struct keyword keywords[KEYWORDS + 1] = {
+        [BY] = {.name = "by", .values = 1, .take = take_by},
+        [LIMIT] = {.name = "limit", .values = 2, .take = take_limit},
+        [GET] = {.name = "get", .values = 1, .take = take_get},
+        [ASC] = {.name = "asc"},
+        [DESC] = {.name = "desc"},
+        [ALPHA] = {.name = "alpha"},
+        [STORE] = {.name = "store", .values = 1},
+    };
+    int at[KEYWORDS] = {0};
+    if (!keywords_parse(c, 2, keywords, c->command->does == DO_sort ? 0 : KEYWORD_BIT(STORE), s,
+                        at))
+        return false;
+    s->descending = at[DESC] > at[ASC];
+    s->alpha = at[ALPHA] != 0;
+    s->target_arg = at[STORE] != 0 ? at[STORE] + 1 : 0;
     if (s->gets.len == 0)
         buffer_append(&s->gets, &(struct pattern){.itself = true}, sizeof(struct pattern));
     return true;

@@ -6,33 +6,26 @@ struct stream_shape stream_shape_of(struct collection *stream)
                                  collection_count(stream)};
 }
 
-/* Whether an entry was deleted at or after `id`, and not before the first entry. */
-static bool has_gap_from(const struct stream_shape *shape, struct stream_id id)
+/* Whether no entry from `id` on was deleted or trimmed. The stream is not empty, here and below. */
+static bool intact_from(const struct stream_shape *shape, struct stream_id id)
 {
-    return shape->length > 0 &&
-           !stream_id_less(shape->counters.max_deleted, stream_id_max(id, shape->first));
+    return !stream_id_less(id, shape->first) && stream_id_less(shape->counters.max_deleted, id);
 }
 
-/* How many of the entries ever added are at or below `id`. It is known only at the two ends. */
+/* How many of the entries ever added are at or below `id`: all but those that remain above it.
+ * That is known for the last id, and up to the first entry of a stream without holes. */
 static uint64_t added_up_to(const struct stream_shape *shape, struct stream_id id)
 {
-    const struct stream_counters *counters = &shape->counters;
-    if (counters->added == 0)
-        return 0;
-    if (stream_id_less(counters->last, id))
-        return STREAM_UNKNOWN;
-    if (shape->length == 0 || stream_id_equal(id, counters->last))
-        return counters->added;
-    if (has_gap_from(shape, shape->first) || stream_id_less(shape->first, id))
-        return STREAM_UNKNOWN;
-    return counters->added - shape->length + stream_id_equal(id, shape->first);
+    bool at_end = stream_id_equal(id, shape->counters.last);
+    bool at_start = stream_id_less(id, shape->counters.last) && !stream_id_less(shape->first, id) &&
+                    intact_from(shape, shape->first);
+    uint64_t above = at_end ? 0 : shape->length - stream_id_equal(id, shape->first);
+    return at_end || at_start ? shape->counters.added - above : STREAM_UNKNOWN;
 }
 
-/* Whether group->read is valid: no entry after group->last was deleted or trimmed. */
 static bool count_holds(const struct stream_shape *shape, const struct stream_group *group)
 {
-    return group->read != STREAM_UNKNOWN && !stream_id_less(group->last, shape->first) &&
-           !has_gap_from(shape, group->last);
+    return group->read != STREAM_UNKNOWN && intact_from(shape, group->last);
 }
 
 void stream_lag_advance(const struct stream_shape *shape, struct stream_group *group,
