@@ -76,15 +76,13 @@ enum etcd_error etcd_delete(struct etcd *e, const Etcd__Delete *del, struct buff
     return ETCD_OK;
 }
 
-/* --- Txn: checks --- */
+/* --- Txn: checks. They have etcd's order, so that several faults give the same error. --- */
 
 struct run {
     struct etcd *store;
     struct proto_arena *arena;
     struct map64 *nested;     /* Etcd__Txn by the address of its Etcd__Op; NULL: none */
     struct buffer puts, dels; /* arrays of struct etcd_keys */
-    struct buffer held;       /* a byte per executed Txn, in order: whether its conditions held */
-    size_t next_held;
     enum etcd_error of_range; /* the first Range error; etcd reports it only if no Put fails */
 };
 
@@ -100,7 +98,7 @@ static struct branch branch_of(const Etcd__Txn *txn, bool held)
 }
 
 /* Returns NULL if `op` is not a nested Txn. */
-static const Etcd__Txn *nested_of(const struct run *run, const Etcd__Op *op)
+static Etcd__Txn *nested_of(const struct run *run, const Etcd__Op *op)
 {
     return op->kind_case == ETCD__OP__KIND_TXN ? map64_get(run->nested, (uintptr_t)op) : NULL;
 }
@@ -206,68 +204,76 @@ static bool has_duplicates(struct run *run, struct branch b)
 
 /* --- Txn: conditions --- */
 
-static int compare_number(const Etcd__Condition *c, Etcd__Condition__OperandCase operand,
-                          int64_t number)
+/* A comparison has one of these outcomes, and a relation is the set of outcomes that it accepts. */
+enum { BELOW = 1, SAME = 2, ABOVE = 4 };
+
+static unsigned accepted_by(unsigned relation)
 {
-    int64_t with = c->operand_case == operand ? c->version : 0; /* the numbers share a union */
-    return (number > with) - (number < with);
+    static const unsigned sets[] = {
+        [ETCD__CONDITION__RELATION__EQUAL] = SAME,
+        [ETCD__CONDITION__RELATION__GREATER] = ABOVE,
+        [ETCD__CONDITION__RELATION__LESS] = BELOW,
+        [ETCD__CONDITION__RELATION__UNEQUAL] = BELOW | ABOVE,
+    };
+    return relation < ARRAY_SIZE(sets) ? sets[relation] : BELOW | SAME | ABOVE; /* as in etcd */
 }
 
-static bool holds_for(struct etcd *e, const Etcd__Condition *c, const struct etcd_version *v)
+static unsigned outcome_of(int64_t a, int64_t b)
 {
+    return a < b ? BELOW : a > b ? ABOVE : SAME;
+}
+
+/* The operands are numbered in the order of the fields. One for another field counts as 0 or empty.
+ */
+static unsigned compare(struct etcd *e, const Etcd__Condition *c, const struct etcd_version *v)
+{
+    const int64_t numbers[] = {
+        [ETCD__CONDITION__FIELD__VERSION] = v->number,
+        [ETCD__CONDITION__FIELD__CREATED] = v->created,
+        [ETCD__CONDITION__FIELD__MODIFIED] = v->place.revision,
+        [ETCD__CONDITION__FIELD__LEASE] = v->lease,
+    };
     struct etcd_change change;
-    int order = 0;
-    if (c->field == ETCD__CONDITION__FIELD__VERSION)
-        order = compare_number(c, ETCD__CONDITION__OPERAND_VERSION, v->number);
-    else if (c->field == ETCD__CONDITION__FIELD__CREATED)
-        order = compare_number(c, ETCD__CONDITION__OPERAND_CREATED, v->created);
-    else if (c->field == ETCD__CONDITION__FIELD__MODIFIED)
-        order = compare_number(c, ETCD__CONDITION__OPERAND_MODIFIED, v->place.revision);
-    else if (c->field == ETCD__CONDITION__FIELD__LEASE)
-        order = compare_number(c, ETCD__CONDITION__OPERAND_LEASE, v->lease);
-    else if (c->field == ETCD__CONDITION__FIELD__VALUE && etcd_change_get(e, v->place, &change))
-        order = slice_compare(change.value, c->operand_case == ETCD__CONDITION__OPERAND_VALUE
-                                                ? proto_slice(c->value)
-                                                : slice_str(""));
-    switch (c->relation) {
-    case ETCD__CONDITION__RELATION__EQUAL:
-        return order == 0;
-    case ETCD__CONDITION__RELATION__GREATER:
-        return order > 0;
-    case ETCD__CONDITION__RELATION__LESS:
-        return order < 0;
-    case ETCD__CONDITION__RELATION__UNEQUAL:
-        return order != 0;
-    default:
-        return true; /* as in etcd */
-    }
+    unsigned field = c->field;
+    if (field >= ARRAY_SIZE(numbers))
+        return SAME;
+    bool given = c->operand_case == ETCD__CONDITION__OPERAND_VERSION + field;
+    if (field != ETCD__CONDITION__FIELD__VALUE)
+        return outcome_of(numbers[field], given ? c->version : 0); /* the numbers share a union */
+    if (!etcd_change_get(e, v->place, &change))
+        return SAME;
+    return outcome_of(slice_compare(change.value, given ? proto_slice(c->value) : slice_str("")),
+                      0);
 }
 
 /* If no key matches, numeric fields compare as 0, and every value comparison fails. */
 static bool holds(struct etcd *e, const Etcd__Condition *c)
 {
     const struct etcd_keys keys = {proto_slice(c->key), proto_slice(c->end)};
+    unsigned accepted = accepted_by(c->relation);
     ETCD_SCAN_AUTO struct etcd_scan scan;
     etcd_scan_begin(e, keys, keys.first, e->head.revision, &scan);
     if (scan.live == 0)
         return c->field != ETCD__CONDITION__FIELD__VALUE &&
-               holds_for(e, c, &(struct etcd_version){0});
+               (accepted & compare(e, c, &(struct etcd_version){0}));
     for (const struct etcd_seen *seen; (seen = etcd_scan_next(&scan)) != NULL;)
-        if (!holds_for(e, c, &seen->version))
+        if (!(accepted & compare(e, c, &seen->version)))
             return false;
     return true;
 }
 
-static void decide(struct run *run, const Etcd__Txn *txn)
+/* Removes conditions from the Txn while they hold, before anything is written. Afterwards a Txn
+ * takes its first branch exactly if it has no condition left. */
+static void reduce(struct run *run, Etcd__Txn *txn)
 {
-    bool held = true;
-    for (size_t i = 0; i < txn->n_conditions && held; i++)
-        held = holds(run->store, txn->conditions[i]);
-    buffer_append_u8(&run->held, held);
-    struct branch b = branch_of(txn, held);
-    for (size_t i = 0; i < b.count; i++)
-        if (nested_of(run, b.ops[i]) != NULL)
-            decide(run, nested_of(run, b.ops[i]));
+    for (; txn->n_conditions > 0 && holds(run->store, txn->conditions[0]); txn->n_conditions--)
+        txn->conditions++;
+    struct branch b = branch_of(txn, txn->n_conditions == 0);
+    for (size_t i = 0; i < b.count; i++) {
+        Etcd__Txn *nested = nested_of(run, b.ops[i]);
+        if (nested != NULL)
+            reduce(run, nested);
+    }
 }
 
 /* --- Txn: operations --- */
@@ -300,7 +306,7 @@ static enum etcd_error run_op(struct run *run, const Etcd__Op *op, struct buffer
 static enum etcd_error run_txn(struct run *run, const Etcd__Txn *txn, struct buffer *out)
 {
     enum etcd_error error = ETCD_OK;
-    bool held = run->held.data[run->next_held++];
+    bool held = txn->n_conditions == 0;
     struct branch b = branch_of(txn, held);
     proto_put_number(out, 2, held);
     for (size_t i = 0; i < b.count && error == ETCD_OK; i++)
@@ -317,12 +323,12 @@ enum etcd_error etcd_txn(struct etcd *e, struct proto_arena *arena, const Etcd__
         (has_duplicates(&run, branch_of(txn, true)) || has_duplicates(&run, branch_of(txn, false))))
         error = ETCD_ERROR_DUPLICATE_KEY;
     if (error == ETCD_OK) {
-        decide(&run, txn);
-        error = run_txn(&run, txn, out);
+        Etcd__Txn reduced = *txn;
+        reduce(&run, &reduced);
+        error = run_txn(&run, &reduced, out);
     }
     map64_free(run.nested);
     buffer_free(&run.puts);
     buffer_free(&run.dels);
-    buffer_free(&run.held);
     return error != ETCD_OK ? error : run.of_range;
 }
