@@ -49,6 +49,7 @@ int number_parse_i64(struct slice text, int64_t *ret_value)
     return ST_OK;
 }
 
+/* Two digits for each division: Alexandrescu, "Three Optimization Tips for C++". */
 size_t number_format_u64(char to[NUMBER_TEXT_MAX], uint64_t value)
 {
     static const char pairs[] = "00010203040506070809101112131415161718192021222324"
@@ -115,22 +116,17 @@ int number_parse_float(struct slice text, long double *ret_value)
 size_t number_format_float(char to[NUMBER_FLOAT_TEXT_MAX], long double value)
 {
     CHECK(!isnan(value));
-    if (isinf(value)) {
-        memcpy(to, value > 0 ? "inf" : "-inf", 4);
-        return value > 0 ? 3 : 4;
-    }
     int printed = snprintf(to, NUMBER_FLOAT_TEXT_MAX, "%.*Lf", FLOAT_DECIMALS, value);
     CHECK(printed > 0 && printed < NUMBER_FLOAT_TEXT_MAX);
-    size_t len = (size_t)printed;
-    while (to[len - 1] == '0')
-        len--;
-    if (to[len - 1] == '.')
-        len--;
-    if (len == 2 && to[0] == '-' && to[1] == '0') {
-        to[0] = '0';
-        len = 1;
-    }
-    return len;
+    if (isinf(value))
+        return (size_t)printed;
+    /* The text ends with its last significant decimal. Without one it is an integer, and 0 has no
+     * sign. */
+    size_t point = (size_t)printed - 1 - FLOAT_DECIMALS;
+    for (size_t decimals = FLOAT_DECIMALS; decimals > 0; decimals--)
+        if (to[point + decimals] != '0')
+            return point + 1 + decimals;
+    return fabsl(value) < 0.5L ? number_format_u64(to, 0) : point;
 }
 
 struct number_unit {
