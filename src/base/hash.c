@@ -17,8 +17,8 @@
 #define CRC16_POLYNOMIAL  0x1021     /* most significant bit first */
 #define CRC32C_POLYNOMIAL 0x82f63b78 /* least significant bit first */
 
-/* Slicing by eight: table[k][b] is the effect of byte b followed by k zero bytes, so eight bytes
- * are eight independent look-ups. Filled once, before main. */
+/* Slicing by eight (Kounavis and Berry): table[k][b] is the effect of byte b followed by k zero
+ * bytes, so eight bytes are eight independent look-ups. Filled once, before main. */
 static uint16_t crc16_table[8][256];
 static uint32_t crc32c_table[8][256];
 
@@ -49,6 +49,7 @@ uint64_t hash_bytes(uint64_t seed, const void *data, size_t len)
     return XXH3_64bits_withSeed(data, len, seed);
 }
 
+/* Austin Appleby's MurmurHash64A, which is in the public domain. */
 uint64_t hash_murmur2(uint64_t seed, const void *data, size_t len)
 {
     const uint64_t factor = 0xc6a4a7935bd1e995;

@@ -1,3 +1,4 @@
+/* The idea of a table with a bit mask of allowed moves for each state is from dqlite. */
 #include "base/sm.h"
 
 #include <stdio.h>

@@ -3,7 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* The calculation starts years in March, so that leap days come last. */
+/* Howard Hinnant's algorithm civil_from_days. It starts years in March, so that leap days come
+ * last. */
 void utc_text(uint64_t ms, char text[UTC_BYTES])
 {
     unsigned of_day = (unsigned)(ms % 86400000);

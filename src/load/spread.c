@@ -9,7 +9,9 @@
 
 static const char *const names[] = {"uniform", "zipf", "latest"};
 
-/* --- the Zipf law: h(x) = x^-EXPONENT, its integral H, and the inverse of that --- */
+/* --- the Zipf law: h(x) = x^-EXPONENT, its integral H, and the inverse of that.
+ * Hörmann and Derflinger's algorithm ZRI needs an exponent above 1. This is the variant that Apache
+ * Commons RNG describes for any positive one: H(1) = 0, and ranks begin at 1. --- */
 
 static double law(double x)
 {

@@ -7,7 +7,10 @@
  *   max - (max - min) * log(confirmations + 1) / log(wanted + 1)
  *
  * with min = alpha * log10(members) * probe interval and max = beta * min: one who is slow himself,
- * and so alone with his suspicion, gives others long to refute it. */
+ * and so alone with his suspicion, gives others long to refute it.
+ *
+ * Two rules are those of HashiCorp's memberlist: `wanted` is alpha - 2, or 0 with too few members
+ * to confirm; and a node that declares itself dead has left. */
 #include "base/check.h"
 #include "base/planted.h"
 #include "base/status.h"

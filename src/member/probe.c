@@ -8,7 +8,8 @@
  *
  * Local health (Lifeguard IV-A): failed probes, nacks that did not come and suspicions of ourselves
  * count against us, answers for us; timeout and interval are multiplied by the score plus one. A
- * nack says that the helper, and so our network, is well.
+ * nack says that the helper, and so our network, is well. As in HashiCorp's memberlist, a failed
+ * probe costs one point for each missing nack, or one point if there was no helper.
  *
  * The buddy system (Lifeguard IV-C): who is suspect hears of it first in the ping itself. */
 #include "base/check.h"

@@ -4,7 +4,10 @@
  * A follower's place is found with one append at a time (PROBE); from then on appends are sent
  * ahead (REPLICATE) until one is refused. What is lost shows by a refusal of what came after it,
  * or, when nothing came, by an empty append that a heartbeat's answer calls forth. A follower whose
- * place is compacted away gets a snapshot. */
+ * place is compacted away gets a snapshot.
+ *
+ * These three states, the window of appends in flight and the rules for refusals are the design of
+ * etcd's raft library. The dissertation leaves them open. */
 #include <stdlib.h>
 #include <string.h>
 
