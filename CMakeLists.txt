@@ -72,13 +72,7 @@ if(TORC_ROCKSDB)
 else()
   find_library(ROCKSDB_STATIC NAMES librocksdb.a REQUIRED)
 endif()
-# src/rocks/rocks_errors.cc, rocks_blobs.cc and rocks_heal.cc have the wrappers.
-set(ROCKSDB_WRAPS -Wl,--wrap=_ZN7rocksdb12BlockFetcher17ReadBlockContentsEv
-  -Wl,--wrap=_ZN7rocksdb19VerifyBlockChecksumENS_12ChecksumTypeEPKcmRKNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEm
-  -Wl,--wrap=_ZN7rocksdb7Version24OverlapWithLevelIteratorERKNS_11ReadOptionsERKNS_11FileOptionsERKNS_5SliceES9_iPb
-  -Wl,--wrap=_ZN7rocksdb15BlobFileBuilder3AddERKNS_5SliceES3_PNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEE
-  -Wl,--wrap=_ZN7rocksdb10BlobSource7GetBlobERKNS_11ReadOptionsERKNS_5SliceEmmmmNS_15CompressionTypeEPNS_18FilePrefetchBufferEPNS_13PinnableSliceEPm
-  -Wl,--wrap=_ZN7rocksdb24NewErrorInternalIteratorINS_5SliceEEEPNS_20InternalIteratorBaseIT_EERKNS_6StatusEPNS_5ArenaE)
+include(src/rocks/wraps.cmake)
 set(ROCKSDB_LIBS ${ROCKSDB_WRAPS} ${ROCKSDB_STATIC} snappy z bz2 lz4 zstd Threads::Threads dl ${ROCKSDB_STDCXX})
 
 add_custom_target(libraries) # all of src but the programs

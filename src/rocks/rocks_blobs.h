@@ -3,7 +3,7 @@
  *
  * RocksDB picks values for blob files by size only, and collects garbage by the age of files only.
  * Its errors don't name a damaged blob file. So the linker puts wrappers around the functions that
- * write and read one blob (CMakeLists.txt), and RocksDB's own collection stays off. */
+ * write and read one blob (wraps.cmake), and RocksDB's own collection stays off. */
 #pragma once
 
 #include <stdbool.h>

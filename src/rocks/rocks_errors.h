@@ -2,7 +2,7 @@
  *
  * In several places RocksDB fails to read a block or to open a file, loses the status, and goes on
  * as if there were no rows (rocks_bugs.md). Its API has no way to learn of that. So the linker puts
- * a wrapper around the two functions that all such failures pass through (CMakeLists.txt), and the
+ * a wrapper around the two functions that all such failures pass through (wraps.cmake), and the
  * wrappers record the first failure of the calling thread.
  *
  * Only for calls that read on the calling thread: no async_io. */

@@ -311,22 +311,29 @@ void *pass(void *)
 
 } // namespace
 
-/* --- wrappers of RocksDB's internal functions (CMakeLists.txt) --- */
+/* --- wrappers of RocksDB's internal functions (wraps.cmake) --- */
 
-/* VerifyBlockChecksum(). Version 8.6 has changed it; there no table heals. A block of zeros,
- * including the compression type behind it, has no rows. */
-#if ROCKSDB_MAJOR * 100 + ROCKSDB_MINOR < 806
-#define VERIFY                                                                     \
-    "_ZN7rocksdb19VerifyBlockChecksumENS_12ChecksumTypeEPKcmRKNSt7__cxx1112basic_" \
-    "stringIcSt11char_traitsIcESaIcEEEm"
-using verify = Status(rocksdb::ChecksumType, char *, size_t, const std::string &, uint64_t);
+/* VerifyBlockChecksum(). Its signature depends on the version, so wraps.cmake defines VERIFY. */
+#ifdef VERIFY_TAKES_FOOTER
+using checksum_kind = const void *;
+#else
+using checksum_kind = rocksdb::ChecksumType;
+#endif
+#ifdef VERIFY_TAKES_BLOCK_TYPE
+#define AND_BLOCK_TYPE(text) , text
+#else
+#define AND_BLOCK_TYPE(text)
+#endif
+using verify = Status(checksum_kind, char *, size_t, const std::string &,
+                      uint64_t AND_BLOCK_TYPE(uint8_t));
 verify real_verify __asm__("__real_" VERIFY);
 verify wrap_verify __asm__("__wrap_" VERIFY);
 
-Status wrap_verify(rocksdb::ChecksumType type, char *block, size_t bytes, const std::string &path,
-                   uint64_t offset)
+/* A block of zeros, including the compression type behind it, has no rows. */
+Status wrap_verify(checksum_kind kind, char *block, size_t bytes, const std::string &path,
+                   uint64_t offset AND_BLOCK_TYPE(uint8_t type))
 {
-    Status st = real_verify(type, block, bytes, path, offset);
+    Status st = real_verify(kind, block, bytes, path, offset AND_BLOCK_TYPE(type));
     if (st.ok() || !heals() || !rocks_errors_fetching() || number_in(path) == 0)
         return st;
     std::lock_guard<std::mutex> held(h->lock);
@@ -340,7 +347,6 @@ Status wrap_verify(rocksdb::ChecksumType type, char *block, size_t bytes, const 
     st = Status::OK();
     return st;
 }
-#endif
 
 /* Version::OverlapWithLevelIterator(). An ingest puts its file above the first level that it
  * overlaps, so "yes" is always safe. */

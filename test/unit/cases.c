@@ -21,6 +21,11 @@ typedef int runner(const char *group, const struct CMUnitTest *tests, size_t cou
                    CMFixtureFunction setup, CMFixtureFunction teardown);
 runner __real__cmocka_run_group_tests, __wrap__cmocka_run_group_tests;
 
+/* The wrap has an effect only while cmocka's macros expand to a call of that function. */
+#define _cmocka_run_group_tests(...) 1
+_Static_assert(cmocka_run_group_tests(, , ) && cmocka_run_group_tests_name(, , , ), "not wrapped");
+#undef _cmocka_run_group_tests
+
 static bool filtered, any_chosen;
 
 /* Checked at exit, because a program may run several groups of cases. */
