@@ -27,10 +27,14 @@ def need(*programs):
         raise Skip("not on PATH: %s" % ", ".join(missing))
 
 
+def redis_version():
+    need("redis-server")
+    return subprocess.check_output(["redis-server", "--version"], text=True).partition(" v=")[2].split()[0]
+
+
 def need_reference_redis():
     """Skips the test unless redis-server is version 7.0. Torc matches that version's replies, and later versions differ."""
-    need("redis-server")
-    version = subprocess.check_output(["redis-server", "--version"], text=True).partition(" v=")[2].split()[0]
+    version = redis_version()
     if not version.startswith("7.0."):
         raise Skip("compares with Redis 7.0, and redis-server on PATH is %s" % version)
 
