@@ -5,6 +5,7 @@ include(GNUInstallDirs)
 foreach(program torcd torc)
   if(TARGET ${program})
     install(TARGETS ${program} RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+    target_link_options(${program} PRIVATE -Wl,-Map=${program}.map) # for tools/licenses
   endif()
 endforeach()
 
@@ -26,6 +27,8 @@ install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR} FILES_MATCHING PATTE
 install(CODE "
   set(deploy \"${CMAKE_SOURCE_DIR}/deploy\")
   set(unit \"${CMAKE_BINARY_DIR}/torcd.service\")
+  set(build \"${CMAKE_BINARY_DIR}\")
+  set(doc \"${CMAKE_INSTALL_DOCDIR}\")
   set(bin \"${CMAKE_INSTALL_BINDIR}\")
   set(etc \"${CMAKE_INSTALL_SYSCONFDIR}\")")
 install(CODE [[
@@ -36,6 +39,15 @@ install(CODE [[
   get_filename_component(CMAKE_INSTALL_FULL_SYSCONFDIR "${etc}" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}")
   configure_file("${deploy}/torcd.service.in" "${unit}" @ONLY)
   file(INSTALL "${unit}" DESTINATION "${CMAKE_INSTALL_PREFIX}/lib/systemd/system")
+
+  # A library that is not from a Debian package has no known licence file, and must not stop a local installation.
+  get_filename_component(licenses "${doc}/licenses" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}/")
+  message(STATUS "Installing: $ENV{DESTDIR}${licenses}")
+  execute_process(COMMAND "${deploy}/../tools/licenses" "$ENV{DESTDIR}${licenses}" "${build}/torcd.map" "${build}/torc.map"
+    RESULT_VARIABLE status)
+  if(NOT status EQUAL 0)
+    message(WARNING "Add the missing licences to ${licenses} before you distribute these programs.")
+  endif()
 
   set(conf "$ENV{DESTDIR}${CMAKE_INSTALL_FULL_SYSCONFDIR}/torc/torc.conf")
   if(EXISTS "${conf}")

@@ -19,7 +19,8 @@ foreach(program torcd torc)
   add_executable(${program}-portable EXCLUDE_FROM_ALL src/bin/${program}.c)
   set_target_properties(${program}-portable PROPERTIES LINKER_LANGUAGE CXX OUTPUT_NAME ${program}
     RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/portable)
-  target_link_options(${program}-portable PRIVATE -L${static} -static-libstdc++ -static-libgcc)
+  target_link_options(${program}-portable PRIVATE -L${static} -static-libstdc++ -static-libgcc
+    -Wl,-Map=portable/${program}.map)
   target_link_libraries(${program}-portable PRIVATE ${libraries})
   add_dependencies(portable ${program}-portable)
 endforeach()

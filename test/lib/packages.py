@@ -14,7 +14,7 @@ from report import Skip, check_equal
 
 BUILD = os.path.realpath(names.BUILD)
 FOLDER = os.path.join(BUILD, "package")
-SOURCES = ("deploy/**", "docs/**", "tools/package", "LICENSE", "CHANGELOG.md")
+SOURCES = ("deploy/**", "docs/**", "tools/package", "tools/licenses", "LICENSE", "CHANGELOG.md")
 
 _made = False
 
