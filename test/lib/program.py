@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import sys
 
 import names
 from report import check, check_equal
@@ -40,6 +41,20 @@ def torc(*args, stdin=b"", env=None):
     done = subprocess.run([*share, names.TORC, *args], input=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                           timeout=TIMEOUT_S, env=env or clean_env())
     return Result(done)
+
+
+def torc_with_peak(*args, stdin=subprocess.DEVNULL):
+    """Returns torc's Result and its peak resident memory in bytes.
+
+    On Linux a child's ru_maxrss starts at the peak of its parent. So a new, small process starts torc, and not the suite."""
+    parent = ("import resource, subprocess, sys\n"
+              "code = subprocess.call(sys.argv[1:])\n"
+              "print('', resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)\n"
+              "sys.exit(code)")
+    result = Result(subprocess.run([sys.executable, "-c", parent, names.TORC, *args], stdin=stdin, capture_output=True,
+                                   timeout=10 * TIMEOUT_S, env=clean_env()))
+    result.out, _, kib = result.out.rpartition(b" ")
+    return result, int(kib) * 1024
 
 
 class Client:
