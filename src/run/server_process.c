@@ -55,6 +55,8 @@ static void memory_figures(struct node_process *process)
     status[fread(status, 1, sizeof(status) - 1, file)] = '\0';
     fclose(file);
     process->rss_bytes = status_bytes(status, "\nVmRSS:");
+    /* Not ru_maxrss, which starts at the peak of the process that started this one. */
+    process->rss_bytes_max = status_bytes(status, "\nVmHWM:");
     uint64_t held = process->rss_bytes + status_bytes(status, "\nVmSwap:");
     uint64_t unused = heap_unused_bytes();
     process->used_bytes = held > unused ? held - unused : held;
@@ -125,7 +127,6 @@ void server_process(void *ctx, struct node_process *process)
     server_cluster_messages(server, &process->peer_messages_sent, &process->peer_messages_received);
     process->memory_bytes = machine_probe().memory_bytes;
     if (getrusage(RUSAGE_SELF, &usage) == 0) {
-        process->rss_bytes_max = (uint64_t)usage.ru_maxrss * 1024;
         process->cpu_user_us = time_us(usage.ru_utime);
         process->cpu_system_us = time_us(usage.ru_stime);
     }
