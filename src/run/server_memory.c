@@ -52,6 +52,7 @@ static void apply(struct server *server, const struct settings *s)
     __atomic_store_n(&server->shared.node->large.memory_bytes, memory_bytes, __ATOMIC_RELAXED);
     for (unsigned i = 0; i < sizes.shards; i++) {
         struct shard_thread *t = server->shared.threads[i];
+        t->memory.maxmemory = (uint64_t)s->maxmemory;
         if (server->durable)
             resize(server, s, &sizes, t->shard->engine);
         else

@@ -4,11 +4,17 @@
 #include "command/front.h"
 #include "node/config.h"
 #include "node/large.h"
+#include "run/server_private.h"
 #include "run/shard_thread.h"
 
 #define WARN_EVERY_US 60000000
 #define LEND_US       60000000 /* flushes and compactions follow a write */
 #define LARGE_COPIES  16       /* about half to replicate a value, and half in the cold tier */
+
+/* Parts of maxmemory. The main thread trims at half as much unused heap, so a shard spends its time
+ * on that only if the main thread is behind. */
+#define TRIM_STEP_PART   64
+#define TRIM_UNUSED_PART 16
 
 static const struct evict_policy policies[] = {
     [POLICY_NOEVICTION] = {EVICT_NOTHING, false}, [POLICY_ALLKEYS_LRU] = {EVICT_LRU, false},
@@ -61,6 +67,19 @@ void shard_memory_limit(struct shard_thread *t)
     }
     int64_t entitled = evictable > 0 ? kept_here + evictable / (int64_t)shared->count : 0;
     engine_limit(t->shard->engine, (uint64_t)(left > entitled ? left : entitled));
+}
+
+void shard_memory_trim(struct shard_thread *t)
+{
+    struct shard_memory *m = &t->memory;
+    uint64_t grown = engine_usage(t->shard->engine).fresh_bytes - m->fresh_bytes;
+    if (likely(grown == 0))
+        return;
+    m->fresh_bytes += grown;
+    if (atomic_fetch_add(&t->shared->grown_bytes, grown) + grown < m->maxmemory / TRIM_STEP_PART)
+        return;
+    atomic_store(&t->shared->grown_bytes, 0);
+    server_process_trim(m->maxmemory / TRIM_UNUSED_PART);
 }
 
 /* If shards race, the shorter write may count until the next long one. */

@@ -19,6 +19,8 @@ struct shard_memory {
     struct engine_evictions evictions;
     _Atomic uint64_t bytes, kept_bytes; /* for the other shards, as of the last turn's end */
     uint64_t warned_us;                 /* when the log last said that memory is full */
+    uint64_t maxmemory;
+    uint64_t fresh_bytes; /* of engine_usage(), at the last shard_memory_trim() */
 };
 
 struct shard_memory_large { /* the node's longest recent write */
@@ -32,6 +34,12 @@ void shard_memory_configure(struct shard_thread *t, const struct settings *s,
 /* Call before and after the engine's turn, respectively, if node_bytes is not 0. */
 void shard_memory_limit(struct shard_thread *t);
 void shard_memory_publish(struct shard_thread *t);
+
+/* Long rows live on the heap, and short ones in chunks. When short rows replace long ones, the
+ * freed heap stays resident beside the new chunks, and a fast writer outruns server_memory_tick().
+ * So the growth of chunks trims the heap too. Call after the engine's turn, if maxmemory is not 0.
+ */
+void shard_memory_trim(struct shard_thread *t);
 
 /* In a cluster, takes back the extra memory of a standalone node. It also shrinks the cache to make
  * room for the copies of large writes, until a minute after the node's last one. Call before the

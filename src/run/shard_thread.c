@@ -290,6 +290,8 @@ static void turn_end(struct shard_thread *t)
     t->engine_busy = shard_turn_end(t->shard);
     if (limited)
         shard_memory_publish(t);
+    if (t->memory.maxmemory != 0)
+        shard_memory_trim(t);
     sync_turn(t);
     shard_groups_ended(t);
     atomic_store_explicit(&t->flushed_lsn, engine_flushed_lsn(t->shard->engine),

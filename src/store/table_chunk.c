@@ -93,7 +93,7 @@ void *table_memory_coming(struct table *t, size_t *ret_bytes)
         return NULL; /* small ones stay small */
     if (t->slab_shown >= t->slab_used + AHEAD_BYTES)
         return NULL;
-    if ((uint64_t)(t->slab_count - 1) * SLAB_BYTES + t->slab_used + AHEAD_BYTES >
+    if ((uint64_t)(t->slab_count - 1) * SLAB_BYTES + t->slab_used + t->big_bytes + AHEAD_BYTES >
         t->spare_limit_bytes)
         return NULL;                  /* it would stay resident and unused */
     if (t->slab_shown < t->slab_used) /* the owner was there first */
@@ -127,6 +127,7 @@ static struct chunk *chunk_take(struct table *t)
         t->spare_count--;
         return list_entry(node, struct chunk, link);
     }
+    t->fresh_bytes += CHUNK_BYTES;
     node = list_pop_front(&t->spare_cold);
     if (node != NULL) {
         struct chunk *c = list_entry(node, struct chunk, link);

@@ -51,6 +51,7 @@ struct table_usage table_usage(const struct table *t)
                  (g->ordered != NULL ? ordered_bytes(g->ordered) : 0),
         .hole_bytes = g->dead,
         .kept_bytes = t->queues[QUEUE_KEPT].bytes,
+        .fresh_bytes = t->fresh_bytes,
     };
     for (size_t i = 0; i < ARRAY_SIZE(partial); i++) {
         const struct chunk *c = partial[i];

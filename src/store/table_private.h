@@ -165,7 +165,7 @@ struct table {
     struct slab *slabs;
     void *slab_next; /* mapped already, or NULL */
     uint32_t slab_count;
-    uint64_t slab_used, big_bytes;
+    uint64_t slab_used, big_bytes, fresh_bytes;
     uint64_t slab_shown; /* by table_memory_coming(), from the last one's begin on */
     struct list_head garbage;
     struct list_head limbo; /* chunks freed while pinned */
