@@ -29,8 +29,12 @@ class Release(collections.namedtuple("Release", "commit version")):
 
 # This release knows no wire feature above 21, so it has no collections, no siblings and no election-timeout.
 BEFORE_COLLECTIONS = Release("3ba37514a0380cf38f8c82beaf6fb9d7d6ccba73", "0.1.0")
-LAST = Release("8b2e3ee441bbd521f4ec336c59f0d0175daf18eb", "0.2.0")
-ALL = (BEFORE_COLLECTIONS, LAST)
+# This release knows no wire feature above 31, so it has no field TTLs, no functions, no spreading and no long commands.
+BEFORE_FIELD_TTLS = Release("8b2e3ee441bbd521f4ec336c59f0d0175daf18eb", "0.2.0")
+# This release may have the same version number and features as this build, so no test may rely on a difference.
+LAST = Release("43ac933f443120120e18882d11f501d8cef7d563", "0.4.0")
+WITH_COLLECTIONS = (BEFORE_FIELD_TTLS, LAST)
+ALL = (BEFORE_COLLECTIONS, *WITH_COLLECTIONS)
 VARIABLES = {"torcd": "OLD_TORCD", "torc": "OLD_TORC"}
 BUILD_S_MAX = 3600
 
@@ -47,8 +51,6 @@ def build(release):
     """Needs the release's commit. Raises Failure if it does not compile."""
     made = run(["git", "log", "-1", "--format=%ct", release.commit], cwd=ROOT).decode().strip()
     archive = run(["git", "archive", "--prefix=source/", release.commit], cwd=ROOT)
-    # The build's name must come from the release's commit time, not from the enclosing git clone.
-    cmake = ["env", "GIT_DIR=" + os.devnull, "SOURCE_DATE_EPOCH=" + made, "cmake"]
     builds = os.path.join(ROOT, "build")
     os.makedirs(builds, exist_ok=True)
     result = cache_folder("unfinished-")
@@ -57,6 +59,9 @@ def build(release):
             for folder in work, result:
                 run(["tar", "-x", "-C", folder], stdin=archive)
             tree = os.path.join(work, "source")
+            # The build's name must come from the release's commit time, not from the enclosing git clone.
+            # Where ccache is in use, the release shares the objects of unchanged files with this tree.
+            cmake = ["env", "GIT_DIR=" + os.devnull, "SOURCE_DATE_EPOCH=" + made, "CCACHE_BASEDIR=" + tree, "cmake"]
             run([*cmake, "--preset", "release"], cwd=tree)
             run([*cmake, "--build", "--preset", "release", "--target", "programs"], cwd=tree, timeout_s=BUILD_S_MAX)
             for program in VARIABLES:
