@@ -8,7 +8,7 @@ PRELUDE = """local log, s, p, r = {}, ARGV[1], ARGV[2], ARGV[3]
 local function note(...)
   local values, count = {...}, select('#', ...)
   log[#log + 1] = count
-  for i = 1, math.min(count, 80) do
+  for i = 1, count > 40 and 3 or count do
     local v, kind = values[i], type(values[i])
     log[#log + 1] = (kind == 'string' or kind == 'number' or kind == 'boolean') and kind .. ' ' .. tostring(v) or kind
   end
@@ -22,7 +22,7 @@ VALUES = ["nil", "true", "false", "0", "1", "2", "3", "-1", "-4", "2.5", "40", "
 TABLES = [value for value in VALUES if value[0] == "{" or "metatable" in value]
 TABLE_FUNCTIONS = "next pairs rawget rawset getmetatable setmetatable unpack table.insert table.remove table.concat table.maxn table.sort".split()
 OTHER_FUNCTIONS = """string.find string.match string.gmatch string.gfind string.gsub string.rep coroutine.resume coroutine.wrap
-pcall xpcall load loadstring math.random math.randomseed""".split()
+error pcall xpcall load loadstring math.random math.randomseed""".split()
 SINGLES = [*"aaabb..1 ]^$\xe9", "%a", "%d", "%W", "%s", "%z", "%Z", "%.", "%%", "%g", "%B", "[ab]", "[^a]", "[%d-]", "[]a]"]
 ODD_ITEMS = [*"()%[*+-?\0", "()", "()", "%0", "%1", "%1", "%2", "%b", "%b(", "%b()", "%baa", "%bab", "%f", "%f[", "%f[a]", "%f[%z]", "%f[^%w]"]
 
@@ -58,7 +58,8 @@ for i = 1, 6 do try(step) end
 note(s:match(p))"""
     if rng.random() < 0.9:
         body = body.rpartition("\n")[0]  # an error in the last line is the whole reply
-    return script(body, some(rng, "aaaaabbb1 ().^\0\xe9", 12), rng.choice(["", "", "^"]) + pattern(rng) + rng.choice(["", "", "$"]),
+    padding = "x?" * rng.choice([0, 0, 0, rng.randint(248, 260)])  # the rest of a long pattern is compiled while it runs
+    return script(body, some(rng, "aaaaabbb1 ().^\0\xe9", 12), rng.choice(["", "", "^"]) + padding + pattern(rng) + rng.choice(["", "", "$"]),
                   some(rng, ["x", "%", "%0", "%1", "%2", "%%", "%a", "\0"], 3), str(rng.randint(-14, 14)))
 
 
@@ -101,6 +102,7 @@ def tables(rng):
         lines.append(f"try({call}) note(#t, unpack(t, -3, 14))")
     if rng.random() < 0.02:
         lines.append("try(table.insert, t, -20000, 'far') note(#t, t[-20000], unpack(t, -3, 14))")
+        lines.append("for i = 1, 11000 do t[i] = i end note(table.remove(t, 3), #t, t[2], t[3], t[#t])")
     return script("\n".join(lines))
 
 
@@ -112,10 +114,10 @@ def sorting(rng):
                         "function(a, b) note(a, b) return math.random(3) == 1 end"])
     body = f"""math.randomseed(s)
 local t, count = {{}}, tonumber(p)
-local meta = {{__lt = function(a, b) if r == 'raise' then error('no order', count % 4) end return a[1] < b[1] end}}
-for i = 1, count do local v = math.random(0, 9) t[i] = {element} end
-try(function() table.sort(t, {order}) end)
-for i = 0, count + 1 do note(type(t[i]) == 'table' and t[i][2] or t[i]) end"""
+local meta = {{__lt = function(a, b) if r == 'raise' then error('no order', count % 6) end return a[1] < b[1] end}}
+for i = 1, count do local v = math.random(0, 9) t[i] = {element} end;
+{rng.choice(["try", "try", "try", "(function(f) f() end)"])}(function() table.sort(t, {order}) end)
+for i = 0, count + 1 do log[#log + 1] = tostring(type(t[i]) == 'table' and t[i][2] or t[i]) end"""
     if "note" in order or rng.random() < 0.98:
         count = rng.randint(0, 30)
     else:
@@ -124,8 +126,10 @@ for i = 0, count + 1 do note(type(t[i]) == 'table' and t[i][2] or t[i]) end"""
 
 
 def coroutines(rng):
+    many = 7990 if rng.random() < 0.2 else 0  # a C function's stack holds 8000 values
+
     def action():
-        other, values = rng.randint(1, 2), rng.choice(["nil", "1, 'a'", "unpack({})", "unpack({}, 1, %d)" % rng.randint(7990, 7998)])
+        other, values = rng.randint(1, 2), rng.choice(["nil", "1, 'a'", "unpack({})", "1, 2, 3, unpack({}, 1, %d)" % (many + rng.randint(0, 8))])
         return rng.choice([f"try(coroutine.resume, co[{other}], {values})", f"note(coroutine.resume(co[{other}]))",
                            f"note(wrapped[{other}]({values}))", f"try(wrapped[{other}])", f"note(coroutine.status(co[{other}]))",
                            f"note(coroutine.yield({values}))", f"note(coroutine.yield({values}))", f"do return {values} end",
