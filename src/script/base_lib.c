@@ -1,126 +1,84 @@
-/* Parts of this file are derived from Lua 5.1:
- *
- * Copyright (C) 1994-2012 Lua.org, PUC-Rio.
- *
- * Permission is hereby granted, free of charge, to any person obtaining a
- * copy of this software and associated documentation files (the "Software"),
- * to deal in the Software without restriction, including without limitation
- * the rights to use, copy, modify, merge, publish, distribute, sublicense,
- * and/or sell copies of the Software, and to permit persons to whom the
- * Software is furnished to do so, subject to the following conditions:
- *
- * The above copyright notice and this permission notice shall be included in
- * all copies or substantial portions of the Software.
- *
- * THE SOFTWARE IS PROVIDED "AS IS", WITHOUT WARRANTY OF ANY KIND, EXPRESS OR
- * IMPLIED, INCLUDING BUT NOT LIMITED TO THE WARRANTIES OF MERCHANTABILITY,
- * FITNESS FOR A PARTICULAR PURPOSE AND NONINFRINGEMENT. IN NO EVENT SHALL THE
- * AUTHORS OR COPYRIGHT HOLDERS BE LIABLE FOR ANY CLAIM, DAMAGES OR OTHER
- * LIABILITY, WHETHER IN AN ACTION OF CONTRACT, TORT OR OTHERWISE, ARISING
- * FROM, OUT OF OR IN CONNECTION WITH THE SOFTWARE OR THE USE OR OTHER
- * DEALINGS IN THE SOFTWARE. */
-
-/* Replacements for Lua's global functions that bypass metatables, load source code, or control the
+/* Guards for Lua's global functions that bypass metatables, load source code, or control the
  * garbage collector. */
 #include <limits.h>
 
 #include "script/state.h"
 
-/* Given a proxy, iterates over the table that it wraps. */
-static int base_next(lua_State *L)
+/* Makes a read of argument 1 see through a proxy. */
+static void unwrap(lua_State *L)
 {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    lua_settop(L, 2);
     if (proxy_open(L, 1))
         lua_replace(L, 1);
-    if (lua_next(L, 1))
-        return 2;
-    lua_pushnil(L);
-    return 1;
 }
 
-static int base_pairs(lua_State *L)
+static int base_next(lua_State *L)
 {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    lua_pushvalue(L, lua_upvalueindex(1));
-    lua_pushvalue(L, 1);
-    lua_pushnil(L);
-    return 3;
+    unwrap(L);
+    return script_of(L)->stock.next(L);
 }
 
 static int base_rawget(lua_State *L)
 {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    luaL_checkany(L, 2);
-    lua_settop(L, 2);
-    if (proxy_open(L, 1))
-        lua_replace(L, 1);
-    lua_rawget(L, 1);
-    return 1;
-}
-
-static int base_rawset(lua_State *L)
-{
-    luaL_checktype(L, 1, LUA_TTABLE);
-    luaL_checkany(L, 2);
-    luaL_checkany(L, 3);
-    proxy_refuse(L, 1);
-    lua_settop(L, 3);
-    lua_rawset(L, 1);
-    return 1;
+    unwrap(L);
+    return script_of(L)->stock.rawget(L);
 }
 
 static int base_getmetatable(lua_State *L)
 {
-    luaL_checkany(L, 1);
-    if (!lua_getmetatable(L, 1)) {
-        lua_pushnil(L);
-        return 1;
-    }
-    if (luaL_getmetafield(L, 1, "__metatable") && lua_isboolean(L, -1) && proxy_open(L, 1))
-        lua_pushnil(L);
+    if (!proxy_open(L, 1))
+        return script_of(L)->stock.getmetatable(L);
+    lua_pushnil(L);
     return 1;
+}
+
+/* In these two, an error about the arguments takes precedence over that about a proxy. */
+static int base_rawset(lua_State *L)
+{
+    if (lua_gettop(L) >= 3)
+        proxy_refuse(L, 1);
+    return script_of(L)->stock.rawset(L);
 }
 
 static int base_setmetatable(lua_State *L)
 {
-    int type = lua_type(L, 2);
-    luaL_checktype(L, 1, LUA_TTABLE);
-    luaL_argcheck(L, type == LUA_TNIL || type == LUA_TTABLE, 2, "nil or table expected");
-    proxy_refuse(L, 1);
-    if (luaL_getmetafield(L, 1, "__metatable"))
-        return luaL_error(L, "cannot change a protected metatable");
-    lua_settop(L, 2);
-    lua_setmetatable(L, 1);
-    return 1;
+    if (lua_istable(L, 2) || lua_isnil(L, 2))
+        proxy_refuse(L, 1);
+    return script_of(L)->stock.setmetatable(L);
 }
 
-/* Stock Lua's unpack() computes the number of results in an int, which may overflow. */
+/* Stock Lua computes the number of results in an int, which may overflow if the range starts below
+ * 1. */
 static int base_unpack(lua_State *L)
 {
-    luaL_checktype(L, 1, LUA_TTABLE);
-    int from = luaL_optint(L, 2, 1);
-    int to = lua_isnoneornil(L, 3) ? (int)lua_objlen(L, 1) : luaL_checkint(L, 3);
-    if (from > to)
-        return 0;
-    int64_t count = (int64_t)to - from + 1;
-    if (count >= INT_MAX || !lua_checkstack(L, (int)count))
-        return luaL_error(L, "too many results to unpack");
-    for (int64_t i = from; i <= to; i++)
-        lua_rawgeti(L, 1, (int)i);
-    return (int)count;
+    if (lua_gettop(L) > 1 && lua_istable(L, 1)) {
+        int64_t first = luaL_optint(L, 2, 1);
+        if (first < 1 && luaL_optint(L, 3, (int)lua_objlen(L, 1)) - first >= INT_MAX)
+            return luaL_error(L, "too many results to unpack");
+    }
+    return script_of(L)->stock.unpack(L);
+}
+
+static int base_error(lua_State *L)
+{
+    int level = luaL_optint(L, 2, 1);
+    if (level > 1) {
+        lua_pushinteger(L, table_real_level(L, level));
+        lua_replace(L, 2);
+    }
+    return script_of(L)->stock.error(L);
 }
 
 /* Scripts can't control the collector: every option except "count" is a no-op. */
 static int base_collectgarbage(lua_State *L)
 {
-    static const char *const options[] = {"stop", "restart",  "collect",    "count",
-                                          "step", "setpause", "setstepmul", NULL};
+    enum { COUNT, STEP };
+    static const char *const options[] = {"count",    "step",       "collect", "restart",
+                                          "setpause", "setstepmul", "stop",    NULL};
     int option = luaL_checkoption(L, 1, "collect", options);
+    if (option == COUNT)
+        return script_of(L)->stock.collectgarbage(L);
     luaL_optint(L, 2, 0);
-    if (option == 3)
-        lua_pushnumber(L, lua_gc(L, LUA_GCCOUNT, 0) + lua_gc(L, LUA_GCCOUNTB, 0) / 1024.0);
-    else if (option == 4)
+    if (option == STEP)
         lua_pushboolean(L, 0);
     else
         lua_pushinteger(L, 0);
@@ -226,21 +184,20 @@ static int base_load(lua_State *L)
 
 void base_open(lua_State *L)
 {
-    static const luaL_Reg functions[] = {{"rawget", base_rawget},
-                                         {"rawset", base_rawset},
-                                         {"getmetatable", base_getmetatable},
-                                         {"setmetatable", base_setmetatable},
-                                         {"unpack", base_unpack},
-                                         {"collectgarbage", base_collectgarbage},
-                                         {"loadstring", base_loadstring},
-                                         {"load", base_load}};
-    for (size_t i = 0; i < ARRAY_SIZE(functions); i++) {
-        lua_pushcfunction(L, functions[i].func);
-        lua_setglobal(L, functions[i].name);
-    }
-    lua_pushcfunction(L, base_next);
-    lua_pushvalue(L, -1);
-    lua_setglobal(L, "next");
-    lua_pushcclosure(L, base_pairs, 1);
-    lua_setglobal(L, "pairs");
+    struct stock *stock = &script_of(L)->stock;
+    lua_pushvalue(L, LUA_GLOBALSINDEX);
+    stock->next = sandbox_replace(L, "next", base_next);
+    stock->rawget = sandbox_replace(L, "rawget", base_rawget);
+    stock->rawset = sandbox_replace(L, "rawset", base_rawset);
+    stock->getmetatable = sandbox_replace(L, "getmetatable", base_getmetatable);
+    stock->setmetatable = sandbox_replace(L, "setmetatable", base_setmetatable);
+    stock->unpack = sandbox_replace(L, "unpack", base_unpack);
+    stock->error = sandbox_replace(L, "error", base_error);
+    stock->collectgarbage = sandbox_replace(L, "collectgarbage", base_collectgarbage);
+    sandbox_replace(L, "loadstring", base_loadstring);
+    sandbox_replace(L, "load", base_load);
+    lua_getglobal(L, "pairs"); /* it returns its upvalue as the iterator */
+    lua_getglobal(L, "next");
+    CHECK(lua_setupvalue(L, -2, 1) != NULL);
+    lua_pop(L, 2);
 }

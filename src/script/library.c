@@ -172,6 +172,7 @@ int library_register(struct script *s, struct buffer *reply)
     if (s->ended != 0)
         return s->ended;
     if (failed) {
+        limits_running(L);
         reply_failure(L, reply);
         lua_settop(L, 0);
     }

@@ -1,343 +1,220 @@
-/* Parts of this file are derived from Lua 5.1:
- *
- * Copyright (C) 1994-2012 Lua.org, PUC-Rio.
- *
- * Permission is hereby granted, free of charge, to any person obtaining a
- * copy of this software and associated documentation files (the "Software"),
- * to deal in the Software without restriction, including without limitation
- * the rights to use, copy, modify, merge, publish, distribute, sublicense,
- * and/or sell copies of the Software, and to permit persons to whom the
- * Software is furnished to do so, subject to the following conditions:
- *
- * The above copyright notice and this permission notice shall be included in
- * all copies or substantial portions of the Software.
- *
- * THE SOFTWARE IS PROVIDED "AS IS", WITHOUT WARRANTY OF ANY KIND, EXPRESS OR
- * IMPLIED, INCLUDING BUT NOT LIMITED TO THE WARRANTIES OF MERCHANTABILITY,
- * FITNESS FOR A PARTICULAR PURPOSE AND NONINFRINGEMENT. IN NO EVENT SHALL THE
- * AUTHORS OR COPYRIGHT HOLDERS BE LIABLE FOR ANY CLAIM, DAMAGES OR OTHER
- * LIABILITY, WHETHER IN AN ACTION OF CONTRACT, TORT OR OTHERWISE, ARISING
- * FROM, OUT OF OR IN CONNECTION WITH THE SOFTWARE OR THE USE OR OTHER
- * DEALINGS IN THE SOFTWARE. */
-
 #include "script/match.h"
 
-#include <ctype.h>
+#define PIECE_CONSTRUCTS 4
+#define MISMATCH         SIZE_MAX /* in place of a length */
 
-static const char *match(struct match *m, const char *at, const char *p);
+struct cursor {
+    const struct pattern_item *item;
+    size_t at; /* offset in the text */
+    int depth;
+};
 
-void match_init(struct match *m, lua_State *L, struct slice text)
+/* A repetition that can still take another length. Captures need no undoing: the items after the
+ * repetition run again, and overwrite theirs. */
+struct choice {
+    struct cursor tried; /* the repetition, and where its latest attempt ended */
+    size_t from;         /* where it starts */
+};
+
+/* Items from the rest of a long pattern. With n choices on the stack they go into piece n: those
+ * choices can only point into earlier pieces. */
+struct piece {
+    struct pattern_item items[PATTERN_ITEMS(PIECE_CONSTRUCTS)];
+};
+
+struct matcher {
+    lua_State *L;
+    struct script *s;
+    struct match *match;
+    struct slice text;
+    struct choice *choices;
+    size_t choice_count;
+    struct piece *pieces;
+};
+
+static void count_bytes(const struct matcher *r, size_t bytes)
 {
-    m->L = L;
-    m->s = script_of(L);
-    m->text = (const char *)text.data;
-    m->end = m->text + text.len;
-    m->depth = 0;
-    m->count = 0;
+    script_step(r->L, r->s, bytes / 4 < STEPS_MAX ? (unsigned)(bytes / 4) : STEPS_MAX);
 }
 
-/* --- single characters --- */
-
-/* Returns the end of the single-character item that starts at p: x, %x or [set]. */
-static const char *item_end(struct match *m, const char *p)
+static bool in_set_at(const struct matcher *r, const struct pattern_item *item, size_t at)
 {
-    char first = *p++;
-    if (first == '%') {
-        if (*p == '\0')
-            luaL_error(m->L, "malformed pattern (ends with '%%')");
-        return p + 1;
-    }
-    if (first != '[')
-        return p;
-    if (*p == '^')
-        p++;
-    do { /* a leading ] is a member of the set */
-        if (*p == '\0')
-            luaL_error(m->L, "malformed pattern (missing ']')");
-        if (*p++ == '%' && *p != '\0')
-            p++;
-    } while (*p != ']');
-    return p + 1;
+    return at < r->text.len && byte_set_has(&item->set, r->text.data[at]);
 }
 
-static bool in_class(int c, int class)
+static size_t equal_length(const struct matcher *r, size_t at, struct slice bytes)
 {
-    bool in;
-    switch (tolower(class)) {
-    case 'a':
-        in = isalpha(c) != 0;
-        break;
-    case 'c':
-        in = iscntrl(c) != 0;
-        break;
-    case 'd':
-        in = isdigit(c) != 0;
-        break;
-    case 'l':
-        in = islower(c) != 0;
-        break;
-    case 'p':
-        in = ispunct(c) != 0;
-        break;
-    case 's':
-        in = isspace(c) != 0;
-        break;
-    case 'u':
-        in = isupper(c) != 0;
-        break;
-    case 'w':
-        in = isalnum(c) != 0;
-        break;
-    case 'x':
-        in = isxdigit(c) != 0;
-        break;
-    case 'z':
-        in = c == 0;
-        break;
-    default:
-        return class == c;
-    }
-    return in != (isupper(class) != 0);
+    if (bytes.len == 0)
+        return 0;
+    if (bytes.len > r->text.len - at || bytes.data[0] != r->text.data[at])
+        return MISMATCH;
+    count_bytes(r, bytes.len);
+    return memcmp(r->text.data + at, bytes.data, bytes.len) == 0 ? bytes.len : MISMATCH;
 }
 
-/* `p` points to the opening [, and `last` to the closing ]. */
-static bool in_set(int c, const char *p, const char *last)
+static size_t balanced_length(const struct matcher *r, size_t at, struct slice pair)
 {
-    bool in = true;
-    if (p[1] == '^') {
-        in = false;
-        p++;
+    size_t len = 0, level = 0;
+    do {
+        if (at + len == r->text.len)
+            break;
+        uint8_t byte = r->text.data[at + len++];
+        level = level > 0 && byte == pair.data[1] ? level - 1 : level + (byte == pair.data[0]);
+    } while (level > 0);
+    count_bytes(r, len);
+    return level == 0 && len >= 2 ? len : MISMATCH;
+}
+
+/* The text counts as having a NUL on either side. */
+static bool is_frontier(struct slice text, size_t at, const struct byte_set *set)
+{
+    return byte_set_has(set, at < text.len ? text.data[at] : 0) &&
+           !byte_set_has(set, at > 0 ? text.data[at - 1] : 0);
+}
+
+static void deepen(const struct matcher *r, struct cursor *c)
+{
+    if (++c->depth == MATCH_DEPTH_MAX)
+        luaL_error(r->L, "pattern too complex");
+}
+
+/* Lets a repetition try `len` bytes first. */
+static inline size_t choose(struct matcher *r, struct cursor *c, size_t len)
+{
+    deepen(r, c);
+    r->choices[r->choice_count++] =
+        (struct choice){.tried = {c->item, c->at + len, c->depth}, .from = c->at};
+    return len;
+}
+
+/* Runs the cursor's item. Returns the number of bytes that it takes, or MISMATCH. */
+static size_t run_item(struct matcher *r, struct cursor *c)
+{
+    const struct pattern_item *item = c->item;
+    switch (item->kind) {
+    case ITEM_LITERAL:
+        return equal_length(r, c->at, item->bytes);
+    case ITEM_ONE:
+        return in_set_at(r, item, c->at) ? 1 : MISMATCH;
+    case ITEM_OPTIONAL:
+        return in_set_at(r, item, c->at) ? choose(r, c, 1) : 0;
+    case ITEM_GREEDY: {
+        size_t to = c->at;
+        while (in_set_at(r, item, to))
+            to++;
+        count_bytes(r, to - c->at);
+        return choose(r, c, to - c->at);
     }
-    while (++p < last) {
-        if (*p == '%') {
-            p++;
-            if (in_class(c, (uint8_t)*p))
-                return in;
-        } else if (p[1] == '-' && p + 2 < last) {
-            p += 2;
-            if ((uint8_t)p[-2] <= c && c <= (uint8_t)*p)
-                return in;
-        } else if ((uint8_t)*p == c) {
-            return in;
+    case ITEM_LAZY:
+        return choose(r, c, 0);
+    case ITEM_FRONTIER:
+        return is_frontier(r->text, c->at, &item->set) ? 0 : MISMATCH;
+    case ITEM_BALANCED:
+        return balanced_length(r, c->at, item->bytes);
+    case ITEM_OPEN:
+        deepen(r, c);
+        r->match->captures[item->capture].from = c->at;
+        break;
+    case ITEM_CLOSE:
+        deepen(r, c);
+        r->match->captures[item->capture].to = c->at;
+        break;
+    case ITEM_COPY: {
+        struct match_span span = r->match->captures[item->capture];
+        return equal_length(r, c->at, slice_make(r->text.data + span.from, span.to - span.from));
+    }
+    case ITEM_TEXT_END:
+        return c->at == r->text.len ? 0 : MISMATCH;
+    case ITEM_ERROR:
+        luaL_error(r->L, "%s", item->error);
+        break;
+    case ITEM_MORE:
+    case ITEM_ACCEPT:
+        break;
+    }
+    return 0;
+}
+
+/* Gives the latest repetition its next length, and puts the cursor there. Returns false if no
+ * repetition has another. */
+static bool backtrack(struct matcher *r, struct cursor *c)
+{
+    for (; r->choice_count > 0; r->choice_count--) {
+        struct choice *choice = &r->choices[r->choice_count - 1];
+        struct cursor *tried = &choice->tried;
+        bool grows = tried->item->kind == ITEM_LAZY;
+        if (grows ? !in_set_at(r, tried->item, tried->at) : tried->at == choice->from)
+            continue;
+        tried->at = grows ? tried->at + 1 : tried->at - 1;
+        *c = *tried;
+        if (c->item->kind == ITEM_OPTIONAL) { /* it is skipped now, and leaves no trace */
+            c->depth--;
+            r->choice_count--;
         }
-    }
-    return !in;
-}
-
-static bool one(struct match *m, int c, const char *p, const char *p_end)
-{
-    switch (*p) {
-    case '.':
         return true;
-    case '%':
-        return in_class(c, (uint8_t)p[1]);
-    case '[':
-        script_step(m->L, m->s, (unsigned)((p_end - p) / 4));
-        return in_set(c, p, p_end - 1);
-    default:
-        return (uint8_t)*p == c;
     }
+    return false;
 }
 
-/* --- items that repeat --- */
-
-static const char *longest(struct match *m, const char *at, const char *p, const char *p_end)
+/* Each choice belongs to a different item, and has added to the depth. Both bound their number. */
+static void reserve_stack(struct matcher *r, const struct pattern *p)
 {
-    ptrdiff_t count = 0;
-    while (at + count < m->end && one(m, (uint8_t)at[count], p, p_end))
-        count++;
-    script_step(m->L, m->s, (unsigned)(count < STEPS_MAX ? count : STEPS_MAX));
-    for (; count >= 0; count--) {
-        const char *end = match(m, at + count, p_end + 1);
-        if (end != NULL)
-            return end;
-    }
-    return NULL;
+    bool is_long = pattern_last(p)->kind == ITEM_MORE;
+    size_t count = is_long ? MATCH_DEPTH_MAX : p->item_count;
+    size_t bytes = count * (sizeof(struct choice) + (is_long ? sizeof(struct piece) : 0));
+    r->s->text.len = 0;
+    r->choices = (struct choice *)text_reserve(r->L, &r->s->text, bytes);
+    r->pieces = (struct piece *)(r->choices + count);
 }
 
-static const char *shortest(struct match *m, const char *at, const char *p, const char *p_end)
+bool match_next(lua_State *L, struct match *m)
 {
-    for (;; at++) {
-        const char *end = match(m, at, p_end + 1);
-        if (end != NULL)
-            return end;
-        if (at >= m->end || !one(m, (uint8_t)*at, p, p_end))
-            return NULL;
-    }
-}
-
-/* --- captures --- */
-
-static const char *open_capture(struct match *m, const char *at, const char *p, ptrdiff_t len)
-{
-    if (m->count >= MATCH_CAPTURES_MAX)
-        luaL_error(m->L, "too many captures");
-    m->captures[m->count++] = (struct match_capture){.at = at, .len = len};
-    const char *end = match(m, at, p);
-    if (end == NULL)
-        m->count--;
-    return end;
-}
-
-static const char *close_capture(struct match *m, const char *at, const char *p)
-{
-    int i = m->count - 1;
-    while (i >= 0 && m->captures[i].len != MATCH_OPEN)
-        i--;
-    if (i < 0)
-        luaL_error(m->L, "invalid pattern capture");
-    m->captures[i].len = at - m->captures[i].at;
-    const char *end = match(m, at, p);
-    if (end == NULL)
-        m->captures[i].len = MATCH_OPEN;
-    return end;
-}
-
-/* %1 to %9: a back reference to a capture. */
-static const char *again(struct match *m, const char *at, char digit)
-{
-    int i = digit - '1';
-    if (i < 0 || i >= m->count || m->captures[i].len == MATCH_OPEN)
-        luaL_error(m->L, "invalid capture index");
-    size_t len = (size_t)m->captures[i].len; /* MATCH_POSITION becomes huge, and never matches */
-    if ((size_t)(m->end - at) < len || memcmp(m->captures[i].at, at, len) != 0)
-        return NULL;
-    script_step(m->L, m->s, (unsigned)(len / 32));
-    return at + len;
-}
-
-/* --- others --- */
-
-/* %bxy: from x to the y that closes it. */
-static const char *balanced(struct match *m, const char *at, const char *p)
-{
-    if (p[0] == '\0' || p[1] == '\0')
-        luaL_error(m->L, "unbalanced pattern");
-    if (at >= m->end || *at != p[0])
-        return NULL;
-    int open = 1;
-    for (const char *next = at + 1; next < m->end; next++) {
-        if (*next == p[1]) {
-            if (--open == 0) {
-                script_step(m->L, m->s, (unsigned)((next - at) / 4));
-                return next + 1;
-            }
-        } else if (*next == p[0]) {
-            open++;
+    if (m->start > m->start_max)
+        return false;
+    struct matcher r = {.L = L, .s = script_of(L), .match = m, .text = m->text};
+    const struct pattern *p = m->pattern;
+    reserve_stack(&r, p);
+    struct cursor c = {.item = p->items, .at = m->start};
+    for (;;) {
+        script_step(L, r.s, 1);
+        if (c.item->kind == ITEM_ACCEPT)
+            break;
+        if (c.item->kind == ITEM_MORE) {
+            struct pattern_item *items = r.pieces[r.choice_count].items;
+            pattern_compile(L, c.item->rest, PIECE_CONSTRUCTS, items);
+            c.item = items;
+        }
+        size_t len = run_item(&r, &c);
+        if (len != MISMATCH) {
+            c.at += len;
+            c.item++;
+        } else if (backtrack(&r, &c)) {
+            c.item++;
+        } else if (++m->start <= m->start_max) {
+            c = (struct cursor){.item = p->items, .at = m->start};
+        } else {
+            return false;
         }
     }
-    script_step(m->L, m->s, (unsigned)((m->end - at) / 4));
-    return NULL;
-}
-
-/* %f[set]: between a character outside and one inside of the set. */
-static bool frontier(struct match *m, const char *at, const char *p, const char *p_end)
-{
-    int before = at == m->text ? 0 : (uint8_t)at[-1];
-    int here = at < m->end ? (uint8_t)*at : 0;
-    return !in_set(before, p, p_end - 1) && in_set(here, p, p_end - 1);
-}
-
-/* Handles %b, %f and back references; returns false for any other item. Advances *at and *p past
- * the item, or sets *at to NULL on a mismatch. */
-static bool special(struct match *m, const char **at, const char **p)
-{
-    char kind = (*p)[1];
-    if (kind == 'b') {
-        *at = balanced(m, *at, *p + 2);
-        *p += 4;
-    } else if (kind == 'f') {
-        const char *set = *p + 2;
-        if (*set != '[')
-            luaL_error(m->L, "missing '[' after '%%f' in pattern");
-        *p = item_end(m, set);
-        if (!frontier(m, *at, set, *p))
-            *at = NULL;
-    } else if (isdigit((uint8_t)kind)) {
-        *at = again(m, *at, kind);
-        *p += 2;
-    } else {
-        return false;
-    }
+    m->kinds = c.item->rest.captures;
+    m->whole = (struct match_span){m->start, c.at};
+    m->start = c.at > m->start ? c.at : c.at + 1;
     return true;
 }
 
-static const char *match_items(struct match *m, const char *at, const char *p)
+int match_push(lua_State *L, const struct match *m, int first, int count)
 {
-    while (at != NULL) {
-        script_step(m->L, m->s, 1);
-        if (*p == '\0')
-            return at;
-        if (*p == '(')
-            return p[1] == ')' ? open_capture(m, at, p + 2, MATCH_POSITION)
-                               : open_capture(m, at, p + 1, MATCH_OPEN);
-        if (*p == ')')
-            return close_capture(m, at, p + 1);
-        if (*p == '$' && p[1] == '\0')
-            return at == m->end ? at : NULL;
-        if (*p == '%' && special(m, &at, &p))
-            continue;
-        const char *p_end = item_end(m, p);
-        if (*p_end == '*')
-            return longest(m, at, p, p_end);
-        if (*p_end == '-')
-            return shortest(m, at, p, p_end);
-        bool here = at < m->end && one(m, (uint8_t)*at, p, p_end);
-        if (*p_end == '+')
-            return here ? longest(m, at + 1, p, p_end) : NULL;
-        if (*p_end == '?') {
-            const char *end = here ? match(m, at + 1, p_end + 1) : NULL;
-            if (end != NULL)
-                return end;
-            p = p_end + 1;
-            continue;
-        }
-        if (!here)
-            return NULL;
-        at++;
-        p = p_end;
+    const struct match_span *values = m->kinds.count > 0 ? m->captures : &m->whole;
+    if (count > 1)
+        luaL_checkstack(L, count, "too many captures");
+    for (int i = first; i < first + count; i++) {
+        const struct match_span *span = &values[i];
+        if (m->kinds.unclosed >> i & 1)
+            luaL_error(L, "unfinished capture");
+        else if (m->kinds.positions >> i & 1)
+            lua_pushinteger(L, (lua_Integer)span->from + 1);
+        else
+            lua_pushlstring(L, (const char *)m->text.data + span->from, span->to - span->from);
     }
-    return NULL;
-}
-
-static const char *match(struct match *m, const char *at, const char *p)
-{
-    if (++m->depth > MATCH_DEPTH_MAX)
-        luaL_error(m->L, "pattern too complex");
-    const char *end = match_items(m, at, p);
-    m->depth--;
-    return end;
-}
-
-const char *match_at(struct match *m, const char *at, const char *pattern)
-{
-    m->count = 0;
-    m->depth = 0;
-    return match(m, at, pattern);
-}
-
-void match_push(struct match *m, int i, const char *at, const char *end)
-{
-    if (i >= m->count) {
-        if (i != 0)
-            luaL_error(m->L, "invalid capture index");
-        lua_pushlstring(m->L, at, (size_t)(end - at));
-        return;
-    }
-    const struct match_capture *c = &m->captures[i];
-    if (c->len == MATCH_OPEN)
-        luaL_error(m->L, "unfinished capture");
-    if (c->len == MATCH_POSITION)
-        lua_pushinteger(m->L, c->at - m->text + 1);
-    else
-        lua_pushlstring(m->L, c->at, (size_t)c->len);
-}
-
-int match_push_all(struct match *m, const char *at, const char *end, bool whole)
-{
-    int count = m->count == 0 && whole ? 1 : m->count;
-    luaL_checkstack(m->L, count, "too many captures");
-    for (int i = 0; i < count; i++)
-        match_push(m, i, at, end);
     return count;
 }

@@ -1,35 +1,39 @@
-/* Lua's patterns, as Lua 5.1 matches them.
+/* Iterates over the matches of a compiled pattern in a text.
  *
- * Stock Lua's matcher can overflow the C stack or run forever. This one raises an error at
- * MATCH_DEPTH_MAX nested items, and checks the time limit. */
+ * Stock Lua's matcher can overflow the C stack or run forever. This one backtracks on an explicit
+ * stack, and counts its steps against the time limit. */
 #pragma once
 
-#include "script/state.h"
+#include "script/pattern.h"
 
-#define MATCH_DEPTH_MAX    1000
-#define MATCH_CAPTURES_MAX 32
+/* A match raises "pattern too complex" on reaching this depth. Each bound of a capture adds one, as
+ * does each *, + and -, and each ? that takes a byte. */
+#define MATCH_DEPTH_MAX 1000
 
-struct match {
-    lua_State *L;
-    struct script *s;
-    const char *text, *end;
-    int depth;
-    int count;
-    struct match_capture {
-        const char *at;
-        ptrdiff_t len; /* or one of enum match_len */
-    } captures[MATCH_CAPTURES_MAX];
+struct match_span {
+    size_t from, to; /* offsets in the text; `to` is exclusive */
 };
 
-enum match_len { MATCH_OPEN = -1, MATCH_POSITION = -2 };
+struct match {
+    /* set by the caller */
+    const struct pattern *pattern;
+    struct slice text;
+    size_t start, start_max; /* the offsets at which the next match may start */
 
-void match_init(struct match *m, lua_State *L, struct slice text);
+    /* set by match_next() */
+    struct pattern_captures kinds;
+    struct match_span whole;
+    struct match_span captures[PATTERN_CAPTURES_MAX]; /* last: unused ones need no memory */
+};
 
-/* Where the match that begins at `at` ends, or NULL. The pattern ends with a NUL. */
-const char *match_at(struct match *m, const char *at, const char *pattern);
+/* Finds the next match, and moves m->start past it. Overwrites the script's text builder. */
+bool match_next(lua_State *L, struct match *m);
 
-/* Pushes capture i, or the whole match from `at` to `end` when there is none and i is 0. */
-void match_push(struct match *m, int i, const char *at, const char *end);
-/* Pushes all captures and returns their number. If there are none and `whole` is set, pushes the
- * whole match. */
-int match_push_all(struct match *m, const char *at, const char *end, bool whole);
+/* The values of a match are its captures, or else its whole text. */
+static inline int match_value_count(const struct match *m)
+{
+    return m->kinds.count > 0 ? m->kinds.count : 1;
+}
+
+/* Pushes `count` values from index `first` on, and returns `count`. */
+int match_push(lua_State *L, const struct match *m, int first, int count);

@@ -3,9 +3,11 @@
 
 void protect_pass(lua_State *L)
 {
-    int ended = script_of(L)->ended;
-    if (unlikely(ended != 0))
-        script_end(L, ended);
+    struct script *s = script_of(L);
+    if (s->running != L)
+        limits_running(L);
+    if (unlikely(s->ended != 0))
+        script_end(L, s->ended);
 }
 
 /* As in Redis, an error table {err=text} is returned as its text. */
@@ -35,6 +37,7 @@ static int protect_handle(lua_State *L)
 {
     if (script_of(L)->ended != 0)
         return 1;
+    limits_running(L);
     lua_settop(L, 1);
     lua_pushvalue(L, lua_upvalueindex(1));
     lua_insert(L, 1);

@@ -81,6 +81,16 @@ void proxy_refuse(lua_State *L, int index)
     lua_error(L);
 }
 
+lua_CFunction sandbox_replace(lua_State *L, const char *name, lua_CFunction function)
+{
+    lua_getfield(L, -1, name);
+    lua_CFunction former = lua_tocfunction(L, -1);
+    lua_pop(L, 1);
+    lua_pushcfunction(L, function);
+    lua_setfield(L, -2, name);
+    return former;
+}
+
 static void open_library(lua_State *L, const char *name, lua_CFunction open)
 {
     lua_pushcfunction(L, open);

@@ -33,6 +33,7 @@ int handle_error(lua_State *L)
 {
     if (script_of(L)->ended != 0)
         return 1;
+    limits_running(L);
     lua_settop(L, 1);
     if (!lua_istable(L, 1)) {
         const char *text = lua_tostring(L, 1);
@@ -47,7 +48,7 @@ int handle_error(lua_State *L)
     }
     lua_settop(L, 1);
     lua_Debug at;
-    for (int level = 1; level <= 2 && lua_getstack(L, level, &at); level++) {
+    for (int level = 1; level <= 2 && lua_getstack(L, table_real_level(L, level), &at); level++) {
         lua_getinfo(L, "Sl", &at);
         lua_pushstring(L, at.source);
         lua_setfield(L, 1, "source");
@@ -120,6 +121,7 @@ static int body(lua_State *L)
         lua_settop(L, 2);
         reply_out(L, reply);
     } else {
+        limits_running(L);
         reply_failure(L, s, reply);
     }
     return 0;
@@ -369,6 +371,7 @@ int script_run(struct script *s, const struct script_run *run, struct buffer *re
     bool failed = lua_pcall(L, 2, 0, 0) != 0;
     s->blocks->limited = false;
     if (failed) {
+        limits_running(L);
         reply->len = before;
         if (s->ended == 0) /* a metamethod of the returned table raised an error */
             reply_out_error(reply, slice_str("ERR The script's reply could not be read"));

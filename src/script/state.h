@@ -22,6 +22,13 @@ struct text {
     size_t len, cap;
 };
 
+/* The linked Lua's own functions that scripts reach only through a guard. A guard calls one as a C
+ * function, in its own stack frame, so errors have the name and position of the script's call. */
+struct stock {
+    lua_CFunction next, rawget, rawset, getmetatable, setmetatable, unpack, error, collectgarbage;
+    lua_CFunction insert, remove, concat, sort, resume;
+};
+
 struct script {
     const struct script_host *host;
     struct script_memory *memory;
@@ -33,6 +40,7 @@ struct script {
     const struct compiled *last; /* result of the last lookup in `compiled`, or NULL */
     bool libraries;              /* the texts are function libraries */
     uint64_t libraries_ns;       /* the time that compiling them took */
+    struct stock stock;
 
     /* the current run */
     const struct script_run *run; /* NULL: none */
@@ -58,6 +66,7 @@ enum { /* fixed slots in LUA_REGISTRYINDEX; luaL_ref() allocates after them */
        REGISTRY_GLOBALS = 1,
        REGISTRY_HANDLER,
        REGISTRY_BODY,
+       REGISTRY_PATTERNS,
        REGISTRY_COUNT,
 };
 
@@ -72,7 +81,8 @@ static inline struct script *script_of(lua_State *L)
 _Noreturn void script_end(lua_State *L, int status);
 void script_check_time(lua_State *L);
 
-/* limits.c: call limits_begin() before a run, and limits_running() at each coroutine switch. */
+/* limits.c: call limits_begin() before a run, and limits_running() at each coroutine switch. An
+ * error may come from another coroutine, so whatever handles or catches one calls it too. */
 void limits_begin(struct script *s);
 void limits_running(lua_State *L);
 bool limits_refuse(void *script, size_t bytes, bool full); /* the blocks.refuse callback */
@@ -108,6 +118,8 @@ static inline void text_append_char(lua_State *L, struct text *t, char c)
 
 /* sandbox.c: creates all globals that a script can access. Called in protected mode. */
 void sandbox_open(lua_State *L);
+/* Replaces a function of the table on top of the stack, and returns the former one. */
+lua_CFunction sandbox_replace(lua_State *L, const char *name, lua_CFunction function);
 /* Pushes a new table in which reading a missing name is an error. */
 void sandbox_push_strict(lua_State *L);
 /* Replaces the table on top of the stack with a proxy: an empty table that forwards reads to it,
@@ -122,10 +134,15 @@ void proxy_replace(lua_State *L);
 /* Raises the "readonly table" error if the value at `index` is a proxy. */
 void proxy_refuse(lua_State *L, int index);
 
+/* Converts a level of the call stack as scripts count it to one for lua_getstack(). The order
+ * functions that table.sort() adds are hidden from scripts. */
+int table_real_level(lua_State *L, int level);
+
 /* These replace global functions. */
 void base_open(lua_State *L);
 void protect_open(lua_State *L); /* pcall() and xpcall() */
-/* Rethrows if the script is being aborted. Must follow every call that catches errors. */
+/* Rethrows if the script is being aborted, and reports L as running. Must follow every call that
+ * catches errors. */
 void protect_pass(lua_State *L);
 /* These replace functions in the library table on top of the stack. */
 void string_open(lua_State *L);

@@ -1,27 +1,7 @@
-/* Parts of this file are derived from Lua 5.1:
- *
- * Copyright (C) 1994-2012 Lua.org, PUC-Rio.
- *
- * Permission is hereby granted, free of charge, to any person obtaining a
- * copy of this software and associated documentation files (the "Software"),
- * to deal in the Software without restriction, including without limitation
- * the rights to use, copy, modify, merge, publish, distribute, sublicense,
- * and/or sell copies of the Software, and to permit persons to whom the
- * Software is furnished to do so, subject to the following conditions:
- *
- * The above copyright notice and this permission notice shall be included in
- * all copies or substantial portions of the Software.
- *
- * THE SOFTWARE IS PROVIDED "AS IS", WITHOUT WARRANTY OF ANY KIND, EXPRESS OR
- * IMPLIED, INCLUDING BUT NOT LIMITED TO THE WARRANTIES OF MERCHANTABILITY,
- * FITNESS FOR A PARTICULAR PURPOSE AND NONINFRINGEMENT. IN NO EVENT SHALL THE
- * AUTHORS OR COPYRIGHT HOLDERS BE LIABLE FOR ANY CLAIM, DAMAGES OR OTHER
- * LIABILITY, WHETHER IN AN ACTION OF CONTRACT, TORT OR OTHERWISE, ARISING
- * FROM, OUT OF OR IN CONNECTION WITH THE SOFTWARE OR THE USE OR OTHER
- * DEALINGS IN THE SOFTWARE. */
-
 /* Replacements for the `string` functions that can't be interrupted in stock Lua: pattern matching
  * and rep(). */
+#include <limits.h>
+
 #include "script/match.h"
 
 static struct slice text_at(lua_State *L, int arg)
@@ -42,173 +22,186 @@ static size_t offset_at(lua_State *L, int arg, size_t len)
     return (size_t)at - 1 < len ? (size_t)at - 1 : len;
 }
 
-static int find_plain(lua_State *L, struct slice text, size_t from, struct slice what)
+/* Prepares to search m->text for argument 2, from an offset on. Pushes the compiled pattern. */
+static void begin_search(lua_State *L, struct match *m, const char *source, size_t from)
 {
-    const uint8_t *found = what.len == 0
-                               ? text.data + from
-                               : memmem(text.data + from, text.len - from, what.data, what.len);
-    script_step(L, script_of(L), (unsigned)((text.len - from) / 64));
-    if (found == NULL) {
-        lua_pushnil(L);
-        return 1;
-    }
-    lua_pushinteger(L, found - text.data + 1);
-    lua_pushinteger(L, found - text.data + (lua_Integer)what.len);
+    bool anchored = source[0] == '^';
+    m->pattern = pattern_push(L, 2, source + anchored);
+    m->start = from;
+    m->start_max = anchored ? from : m->text.len;
+}
+
+static int push_values(lua_State *L, const struct match *m)
+{
+    return match_push(L, m, 0, match_value_count(m));
+}
+
+static int push_bounds(lua_State *L, size_t from, size_t to)
+{
+    lua_pushinteger(L, (lua_Integer)from + 1);
+    lua_pushinteger(L, (lua_Integer)to);
     return 2;
 }
 
-static int find_or_match(lua_State *L, bool find)
+static int push_nil(lua_State *L)
 {
-    struct slice text = text_at(L, 1), what = text_at(L, 2);
-    size_t from = offset_at(L, 3, text.len);
-    const char *pattern = (const char *)what.data;
-    if (find && (lua_toboolean(L, 4) || strpbrk(pattern, "^$*+?.([%-") == NULL))
-        return find_plain(L, text, from, what);
-    bool anchor = *pattern == '^';
-    pattern += anchor;
-    struct match m;
-    match_init(&m, L, text);
-    for (const char *at = m.text + from; at <= m.end; at++) {
-        const char *end = match_at(&m, at, pattern);
-        if (end != NULL && find) {
-            lua_pushinteger(L, at - m.text + 1);
-            lua_pushinteger(L, end - m.text);
-            return match_push_all(&m, at, end, false) + 2;
-        }
-        if (end != NULL)
-            return match_push_all(&m, at, end, true);
-        if (anchor)
-            break;
-    }
     lua_pushnil(L);
     return 1;
 }
 
+static int find_bytes(lua_State *L, struct slice text, size_t from, struct slice what)
+{
+    const uint8_t *found = memmem(text.data + from, text.len - from, what.data, what.len);
+    script_step(L, script_of(L), (unsigned)((text.len - from) / 64));
+    if (found == NULL)
+        return push_nil(L);
+    size_t at = (size_t)(found - text.data);
+    return push_bounds(L, at, at + what.len);
+}
+
 static int string_find(lua_State *L)
 {
-    return find_or_match(L, true);
+    struct match m;
+    m.text = text_at(L, 1);
+    struct slice what = text_at(L, 2);
+    const char *source = (const char *)what.data;
+    size_t from = offset_at(L, 3, m.text.len);
+    /* More than a shortcut: without these characters, ")" and NUL are ordinary bytes. */
+    if (lua_toboolean(L, 4) || strpbrk(source, "$%(*+-.?[^") == NULL)
+        return find_bytes(L, m.text, from, what);
+    begin_search(L, &m, source, from);
+    if (!match_next(L, &m))
+        return push_nil(L);
+    int bounds = push_bounds(L, m.whole.from, m.whole.to);
+    return bounds + match_push(L, &m, 0, m.kinds.count);
 }
 
 static int string_match(lua_State *L)
 {
-    return find_or_match(L, false);
+    struct match m;
+    m.text = text_at(L, 1);
+    const char *source = luaL_checkstring(L, 2);
+    begin_search(L, &m, source, offset_at(L, 3, m.text.len));
+    return match_next(L, &m) ? push_values(L, &m) : push_nil(L);
 }
 
-/* Upvalues: text, pattern, offset of the next search. */
+/* Upvalues: a struct match, and the three values that it points into. */
 static int gmatch_next(lua_State *L)
 {
-    struct slice text;
-    text.data = (const uint8_t *)lua_tolstring(L, lua_upvalueindex(1), &text.len);
-    const char *pattern = lua_tostring(L, lua_upvalueindex(2));
-    struct match m;
-    match_init(&m, L, text);
-    for (const char *at = m.text + lua_tointeger(L, lua_upvalueindex(3)); at <= m.end; at++) {
-        const char *end = match_at(&m, at, pattern);
-        if (end == NULL)
-            continue;
-        lua_pushinteger(L, end - m.text + (end == at)); /* step past an empty match */
-        lua_replace(L, lua_upvalueindex(3));
-        return match_push_all(&m, at, end, true);
-    }
-    return 0;
+    struct match *m = lua_touserdata(L, lua_upvalueindex(1));
+    return match_next(L, m) ? push_values(L, m) : 0;
 }
 
 static int string_gmatch(lua_State *L)
 {
-    luaL_checkstring(L, 1);
-    luaL_checkstring(L, 2);
-    lua_settop(L, 2);
-    lua_pushinteger(L, 0);
-    lua_pushcclosure(L, gmatch_next, 3);
+    struct slice text = text_at(L, 1);
+    const char *source = luaL_checkstring(L, 2);
+    const struct pattern *pattern = pattern_push(L, 2, source);
+    const struct pattern_item *last = pattern_last(pattern);
+    int unused = last->kind == ITEM_ACCEPT ? PATTERN_CAPTURES_MAX - last->rest.captures.count : 0;
+    struct match *m = lua_newuserdata(L, sizeof(*m) - (size_t)unused * sizeof(m->captures[0]));
+    lua_insert(L, -2);
+    m->pattern = pattern;
+    m->text = text;
+    m->start = 0;
+    m->start_max = text.len;
+    lua_pushvalue(L, 1);
+    lua_pushvalue(L, 2);
+    lua_pushcclosure(L, gmatch_next, 4);
     return 1;
 }
 
 /* --- gsub --- */
 
-/* %0 to %9 in a replacement's text stand for captures. */
-static void add_text(struct match *m, luaL_Buffer *out, const char *at, const char *end)
+/* The result alternates between unchanged stretches of the text and replacements. */
+struct rewrite {
+    struct match match;
+    size_t done; /* the text before this offset is copied or replaced */
+    luaL_Buffer out;
+};
+
+static void copy_text(struct rewrite *w, size_t from, size_t to)
 {
-    size_t len;
-    const char *text = lua_tolstring(m->L, 3, &len);
-    for (size_t i = 0; i < len; i++) {
-        if (text[i] != '%') {
-            luaL_addchar(out, text[i]);
-            continue;
-        }
-        i++; /* safe at the end: the string is NUL-terminated */
-        if (text[i] < '0' || text[i] > '9') {
-            luaL_addchar(out, text[i]);
-        } else if (text[i] == '0') {
-            luaL_addlstring(out, at, (size_t)(end - at));
-        } else {
-            match_push(m, text[i] - '1', at, end);
-            luaL_addvalue(out);
-        }
-    }
-    script_step(m->L, m->s, (unsigned)len);
+    luaL_addlstring(&w->out, (const char *)w->match.text.data + from, to - from);
 }
 
-static void add_value(struct match *m, luaL_Buffer *out, const char *at, const char *end)
+/* Each replace_*() appends the replacement that argument 3 gives for the current match, or returns
+ * false to leave the match in the next unchanged stretch. */
+typedef bool replace_fn(lua_State *L, struct rewrite *w);
+
+static bool replace_by_template(lua_State *L, struct rewrite *w)
 {
-    lua_State *L = m->L;
-    int type = lua_type(L, 3);
-    if (type == LUA_TNUMBER || type == LUA_TSTRING) {
-        add_text(m, out, at, end);
-        return;
+    size_t len;
+    const char *rest = lua_tolstring(L, 3, &len), *end = rest + len;
+    script_step(L, script_of(L), (unsigned)len);
+    while (rest < end) {
+        const char *escape = memchr(rest, '%', (size_t)(end - rest));
+        luaL_addlstring(&w->out, rest, (size_t)((escape != NULL ? escape : end) - rest));
+        if (escape == NULL)
+            break;
+        int number = escape[1] - '0'; /* a final % escapes the string's terminating NUL */
+        if (number == 0) {
+            copy_text(w, w->match.whole.from, w->match.whole.to);
+        } else if (number < 0 || number > 9) {
+            luaL_addchar(&w->out, escape[1]);
+        } else if (number > match_value_count(&w->match)) {
+            luaL_error(L, "invalid capture index");
+        } else {
+            match_push(L, &w->match, number - 1, 1);
+            luaL_addvalue(&w->out);
+        }
+        rest = escape + 2;
     }
-    if (type == LUA_TTABLE) {
-        match_push(m, 0, at, end);
-        lua_gettable(L, 3);
-    } else {
-        lua_pushvalue(L, 3);
-        lua_call(L, match_push_all(m, at, end, true), 1);
+    return true;
+}
+
+static bool pop_replacement(lua_State *L, struct rewrite *w)
+{
+    if (lua_isstring(L, -1)) {
+        luaL_addvalue(&w->out);
+        return true;
     }
-    if (!lua_toboolean(L, -1)) {
-        lua_pop(L, 1);
-        lua_pushlstring(L, at, (size_t)(end - at));
-    } else if (!lua_isstring(L, -1)) {
+    if (lua_toboolean(L, -1))
         luaL_error(L, "invalid replacement value (a %s)", luaL_typename(L, -1));
-    }
-    luaL_addvalue(out);
+    lua_pop(L, 1);
+    return false;
+}
+
+static bool replace_by_lookup(lua_State *L, struct rewrite *w)
+{
+    match_push(L, &w->match, 0, 1);
+    lua_gettable(L, 3);
+    return pop_replacement(L, w);
+}
+
+static bool replace_by_call(lua_State *L, struct rewrite *w)
+{
+    lua_pushvalue(L, 3);
+    lua_call(L, push_values(L, &w->match), 1);
+    return pop_replacement(L, w);
 }
 
 static int string_gsub(lua_State *L)
 {
-    struct slice text = text_at(L, 1);
-    const char *pattern = luaL_checkstring(L, 2);
-    int type = lua_type(L, 3);
-    int max = luaL_optint(L, 4, (int)text.len + 1);
-    luaL_argcheck(L,
-                  type == LUA_TNUMBER || type == LUA_TSTRING || type == LUA_TFUNCTION ||
-                      type == LUA_TTABLE,
-                  3, "string/function/table expected");
-    bool anchor = *pattern == '^';
-    pattern += anchor;
-    struct match m;
-    match_init(&m, L, text);
-    luaL_Buffer out;
-    luaL_buffinit(L, &out);
-    const char *at = m.text, *copied = m.text; /* text before `copied` is already in `out` */
-    int count = 0;
-    while (count < max) {
-        const char *end = match_at(&m, at, pattern);
-        if (end != NULL) {
-            count++;
-            luaL_addlstring(&out, copied, (size_t)(at - copied));
-            add_value(&m, &out, at, end);
-            copied = end;
-        }
-        if (end != NULL && end > at)
-            at = end;
-        else if (at < m.end)
-            at++;
-        else
-            break;
-        if (anchor)
-            break;
+    struct rewrite w;
+    struct match *m = &w.match;
+    m->text = text_at(L, 1);
+    const char *source = luaL_checkstring(L, 2);
+    int count = 0, count_max = luaL_optint(L, 4, INT_MAX);
+    replace_fn *replace = lua_isstring(L, 3)     ? replace_by_template
+                          : lua_istable(L, 3)    ? replace_by_lookup
+                          : lua_isfunction(L, 3) ? replace_by_call
+                                                 : NULL;
+    if (replace == NULL)
+        return luaL_argerror(L, 3, "string/function/table expected");
+    begin_search(L, m, source, 0);
+    luaL_buffinit(L, &w.out);
+    for (w.done = 0; count < count_max && match_next(L, m); count++) {
+        copy_text(&w, w.done, m->whole.from);
+        w.done = replace(L, &w) ? m->whole.to : m->whole.from;
     }
-    luaL_addlstring(&out, copied, (size_t)(m.end - copied));
-    luaL_pushresult(&out);
+    copy_text(&w, w.done, m->text.len);
+    luaL_pushresult(&w.out);
     lua_pushinteger(L, count);
     return 2;
 }
@@ -242,8 +235,7 @@ void string_open(lua_State *L)
     static const luaL_Reg functions[] = {{"find", string_find},     {"match", string_match},
                                          {"gmatch", string_gmatch}, {"gfind", string_gmatch},
                                          {"gsub", string_gsub},     {"rep", string_rep}};
-    for (size_t i = 0; i < ARRAY_SIZE(functions); i++) {
-        lua_pushcfunction(L, functions[i].func);
-        lua_setfield(L, -2, functions[i].name);
-    }
+    for (size_t i = 0; i < ARRAY_SIZE(functions); i++)
+        sandbox_replace(L, functions[i].name, functions[i].func);
+    pattern_open(L);
 }

@@ -1,98 +1,91 @@
-/* Parts of this file are derived from Lua 5.1:
- *
- * Copyright (C) 1994-2012 Lua.org, PUC-Rio.
- *
- * Permission is hereby granted, free of charge, to any person obtaining a
- * copy of this software and associated documentation files (the "Software"),
- * to deal in the Software without restriction, including without limitation
- * the rights to use, copy, modify, merge, publish, distribute, sublicense,
- * and/or sell copies of the Software, and to permit persons to whom the
- * Software is furnished to do so, subject to the following conditions:
- *
- * The above copyright notice and this permission notice shall be included in
- * all copies or substantial portions of the Software.
- *
- * THE SOFTWARE IS PROVIDED "AS IS", WITHOUT WARRANTY OF ANY KIND, EXPRESS OR
- * IMPLIED, INCLUDING BUT NOT LIMITED TO THE WARRANTIES OF MERCHANTABILITY,
- * FITNESS FOR A PARTICULAR PURPOSE AND NONINFRINGEMENT. IN NO EVENT SHALL THE
- * AUTHORS OR COPYRIGHT HOLDERS BE LIABLE FOR ANY CLAIM, DAMAGES OR OTHER
- * LIABILITY, WHETHER IN AN ACTION OF CONTRACT, TORT OR OTHERWISE, ARISING
- * FROM, OUT OF OR IN CONNECTION WITH THE SOFTWARE OR THE USE OR OTHER
- * DEALINGS IN THE SOFTWARE. */
+/* Guards for the `table` functions that are slow on large tables, or whose writes bypass
+ * metatables. A stock function can't be interrupted, so it only gets work of a known, small size.
+ */
+#include <limits.h>
 
-/* Replacements for the `table` functions that are slow on large tables, or whose writes bypass
- * metatables. */
 #include "script/state.h"
 
-static int length(lua_State *L, int arg)
+#define SORT_STEPS_MAX (1 << 20) /* the worst case of a sort without checks of the time limit */
+
+/* --- insert and remove --- */
+
+/* Returns true, and counts the steps, if a stock function may move this many elements. */
+static bool admit_moves(lua_State *L, int64_t count)
 {
-    luaL_checktype(L, arg, LUA_TTABLE);
-    return (int)lua_objlen(L, arg);
+    if (count > STEPS_MAX)
+        return false;
+    script_step(L, script_of(L), count > 0 ? (unsigned)count : 0);
+    return true;
 }
 
-static void move(lua_State *L, int to, int from)
+/* Moves a gap through the table, in either direction, and pops a value into it. */
+static void move_gap(lua_State *L, int gap, int target)
 {
-    lua_rawgeti(L, 1, from);
-    lua_rawseti(L, 1, to);
+    struct script *s = script_of(L);
+    for (int direction = target > gap ? 1 : -1; gap != target; gap += direction) {
+        lua_rawgeti(L, 1, gap + direction);
+        lua_rawseti(L, 1, gap);
+        script_step(L, s, 1);
+    }
+    lua_rawseti(L, 1, gap);
 }
 
 static int table_insert(lua_State *L)
 {
-    struct script *s = script_of(L);
-    int end = length(L, 1) + 1, at = end;
     proxy_refuse(L, 1);
-    if (lua_gettop(L) == 3) {
-        at = luaL_checkint(L, 2);
-        if (at > end)
-            end = at;
-        for (int i = end; i > at; i--) {
-            move(L, i, i - 1);
-            script_step(L, s, 1);
+    if (lua_gettop(L) == 3 && lua_istable(L, 1)) {
+        int64_t gap = (int64_t)lua_objlen(L, 1) + 1;
+        int target = luaL_checkint(L, 2);
+        if (!admit_moves(L, gap - target)) {
+            move_gap(L, (int)gap, target);
+            return 0;
         }
-    } else if (lua_gettop(L) != 2) {
-        return luaL_error(L, "wrong number of arguments to 'insert'");
     }
-    lua_rawseti(L, 1, at);
-    return 0;
+    return script_of(L)->stock.insert(L);
 }
 
 static int table_remove(lua_State *L)
 {
-    struct script *s = script_of(L);
-    int end = length(L, 1);
-    int at = luaL_optint(L, 2, end);
+    int gap = lua_istable(L, 1) ? luaL_optint(L, 2, 0) : 0;
     proxy_refuse(L, 1);
-    if (at < 1 || at > end)
-        return 0;
-    lua_rawgeti(L, 1, at);
-    for (; at < end; at++) {
-        move(L, at, at + 1);
-        script_step(L, s, 1);
-    }
+    int target = gap > 0 ? (int)lua_objlen(L, 1) : gap;
+    if (admit_moves(L, (int64_t)target - gap))
+        return script_of(L)->stock.remove(L);
+    lua_rawgeti(L, 1, gap);
     lua_pushnil(L);
-    lua_rawseti(L, 1, end);
+    move_gap(L, gap, target);
     return 1;
+}
+
+/* --- concat and maxn, whose work is unknown until it is done --- */
+
+/* Lets the stock function raise its error about the element at `index`. */
+static int refuse_element(lua_State *L, int64_t index)
+{
+    lua_settop(L, 1);
+    lua_pushnil(L);
+    lua_pushinteger(L, index);
+    lua_pushinteger(L, index);
+    return script_of(L)->stock.concat(L);
 }
 
 static int table_concat(lua_State *L)
 {
     struct script *s = script_of(L);
-    size_t between_len;
-    const char *between = luaL_optlstring(L, 2, "", &between_len);
-    luaL_checktype(L, 1, LUA_TTABLE);
-    int64_t from = luaL_optint(L, 3, 1);
-    int64_t to = lua_isnoneornil(L, 4) ? length(L, 1) : luaL_checkint(L, 4);
+    if (!lua_istable(L, 1))
+        return s->stock.concat(L);
+    size_t separator_len, len;
+    const char *separator = luaL_optlstring(L, 2, "", &separator_len);
+    int64_t first = luaL_optint(L, 3, 1);
+    int64_t last = luaL_optint(L, 4, (int)lua_objlen(L, 1));
     s->text.len = 0;
-    for (int64_t i = from; i <= to; i++) {
+    for (int64_t i = first; i <= last; i++) {
         lua_rawgeti(L, 1, (int)i);
-        if (!lua_isstring(L, -1))
-            return luaL_error(L, "invalid value (%s) at index %d in table for 'concat'",
-                              luaL_typename(L, -1), (int)i);
-        size_t len;
-        const char *text = lua_tolstring(L, -1, &len);
-        text_append(L, &s->text, text, len);
-        if (i < to)
-            text_append(L, &s->text, between, between_len);
+        const char *element = lua_tolstring(L, -1, &len);
+        if (element == NULL)
+            return refuse_element(L, i);
+        text_append(L, &s->text, separator, i > first ? separator_len : 0);
+        text_append(L, &s->text, element, len);
         lua_pop(L, 1);
         script_step(L, s, 1);
     }
@@ -114,124 +107,83 @@ static int table_maxn(lua_State *L)
     return 1;
 }
 
-/* --- sort: Lua 5.1's algorithm, so that equal elements end up in the same order --- */
+/* --- sort --- */
 
-/* Stack index 1 holds the table, and index 2 the comparison function or nil. */
-static bool less(lua_State *L, struct script *s, int a, int b)
+static unsigned comparison_steps(lua_State *L, int index)
 {
-    if (!lua_isnil(L, 2)) {
-        lua_pushvalue(L, 2);
-        lua_pushvalue(L, a - 1);
-        lua_pushvalue(L, b - 2);
-        lua_call(L, 2, 1);
-        bool result = lua_toboolean(L, -1);
+    size_t steps = lua_type(L, index) == LUA_TSTRING ? lua_objlen(L, index) / 16 : 0;
+    return 1 + (steps < STEPS_MAX ? (unsigned)steps : STEPS_MAX);
+}
+
+/* Order functions that count their steps: the operator <, and the C function in the upvalue. */
+static int counted_less(lua_State *L)
+{
+    script_step(L, script_of(L), comparison_steps(L, 1));
+    lua_pushboolean(L, lua_lessthan(L, 1, 2));
+    return 1;
+}
+
+static int counted_call(lua_State *L)
+{
+    script_step(L, script_of(L), comparison_steps(L, 1));
+    lua_pushvalue(L, lua_upvalueindex(1));
+    lua_insert(L, 1);
+    lua_call(L, 2, 1);
+    return 1;
+}
+
+int table_real_level(lua_State *L, int level)
+{
+    lua_Debug frame;
+    for (int i = 1; i <= level && level < INT_MAX && lua_getstack(L, i, &frame); i++) {
+        lua_getinfo(L, "f", &frame);
+        lua_CFunction function = lua_tocfunction(L, -1);
         lua_pop(L, 1);
-        return result;
+        level += function == counted_less || function == counted_call;
+        script_step(L, script_of(L), (unsigned)i);
     }
-    size_t len = lua_type(L, a) == LUA_TSTRING ? lua_objlen(L, a) : 0;
-    script_step(L, s, (unsigned)(len / 16 < STEPS_MAX ? len / 16 : STEPS_MAX) + 1);
-    return lua_lessthan(L, a, b);
+    return level;
 }
 
-static void put_two(lua_State *L, int top, int below)
+/* Returns true, and counts the steps, if sorting by < is short even if it compares all pairs. Only
+ * numbers and strings qualify, since a metamethod could change the table. */
+static bool admit_sort(lua_State *L)
 {
-    lua_rawseti(L, 1, top);
-    lua_rawseti(L, 1, below);
-}
-
-/* Orders the elements at indexes a < b. Returns true if it swapped them. */
-static bool order(lua_State *L, struct script *s, int a, int b)
-{
-    lua_rawgeti(L, 1, a);
-    lua_rawgeti(L, 1, b);
-    bool swap = less(L, s, -1, -2);
-    if (swap)
-        put_two(L, a, b);
-    else
-        lua_pop(L, 2);
-    return swap;
-}
-
-static void next_pair(lua_State *L, struct script *s, int low, int high, int *i, int *j)
-{
-    /* the pivot is on top of the stack */
-    while (lua_rawgeti(L, 1, ++*i), less(L, s, -1, -2)) {
-        if (*i > high)
-            luaL_error(L, "invalid order function for sorting");
+    int64_t count = lua_istable(L, 1) ? (int64_t)lua_objlen(L, 1) : 0, steps = 0;
+    for (int i = 1; i <= count; i++) {
+        lua_rawgeti(L, 1, i);
+        bool plain = lua_isstring(L, -1);
+        steps += count * comparison_steps(L, -1);
         lua_pop(L, 1);
+        if (!plain || steps > SORT_STEPS_MAX)
+            return false;
     }
-    while (lua_rawgeti(L, 1, --*j), less(L, s, -3, -1)) {
-        if (*j < low)
-            luaL_error(L, "invalid order function for sorting");
-        lua_pop(L, 1);
-    }
+    script_step(L, script_of(L), (unsigned)steps);
+    return true;
 }
 
-/* Partitions [low, high], whose ends and middle are already ordered. Returns the pivot's index. */
-static int divide(lua_State *L, struct script *s, int low, int high)
-{
-    int i = (low + high) / 2, j = high - 1;
-    lua_rawgeti(L, 1, i);
-    lua_pushvalue(L, -1);
-    lua_rawgeti(L, 1, j);
-    put_two(L, i, j);
-    i = low;
-    for (;;) {
-        next_pair(L, s, low, high, &i, &j);
-        if (j < i)
-            break;
-        put_two(L, i, j);
-    }
-    lua_pop(L, 3);
-    lua_rawgeti(L, 1, high - 1);
-    lua_rawgeti(L, 1, i);
-    put_two(L, high - 1, i);
-    return i;
-}
-
-static void sort(lua_State *L, struct script *s, int low, int high)
-{
-    while (low < high) {
-        order(L, s, low, high);
-        if (high - low == 1)
-            return;
-        int middle = (low + high) / 2;
-        if (!order(L, s, low, middle))
-            order(L, s, middle, high);
-        if (high - low == 2)
-            return;
-        int at = divide(L, s, low, high);
-        if (at - low < high - at) {
-            sort(L, s, low, at - 1);
-            low = at + 1;
-        } else {
-            sort(L, s, at + 1, high);
-            high = at - 1;
-        }
-    }
-}
-
+/* An order function in Lua needs no help: the hook interrupts it. */
 static int table_sort(lua_State *L)
 {
-    int count = length(L, 1);
-    luaL_checkstack(L, 40, "");
-    if (!lua_isnoneornil(L, 2))
-        luaL_checktype(L, 2, LUA_TFUNCTION);
-    proxy_refuse(L, 1);
-    lua_settop(L, 2);
-    sort(L, script_of(L), 1, count);
-    return 0;
+    bool by_less = lua_isnoneornil(L, 2);
+    if (by_less || lua_isfunction(L, 2))
+        proxy_refuse(L, 1);
+    if (by_less && !admit_sort(L)) {
+        lua_settop(L, 1);
+        lua_pushcfunction(L, counted_less);
+    } else if (lua_iscfunction(L, 2)) {
+        lua_settop(L, 2);
+        lua_pushcclosure(L, counted_call, 1);
+    }
+    return script_of(L)->stock.sort(L);
 }
 
 void table_open(lua_State *L)
 {
-    static const luaL_Reg functions[] = {{"insert", table_insert},
-                                         {"remove", table_remove},
-                                         {"concat", table_concat},
-                                         {"maxn", table_maxn},
-                                         {"sort", table_sort}};
-    for (size_t i = 0; i < ARRAY_SIZE(functions); i++) {
-        lua_pushcfunction(L, functions[i].func);
-        lua_setfield(L, -2, functions[i].name);
-    }
+    struct stock *stock = &script_of(L)->stock;
+    stock->insert = sandbox_replace(L, "insert", table_insert);
+    stock->remove = sandbox_replace(L, "remove", table_remove);
+    stock->concat = sandbox_replace(L, "concat", table_concat);
+    stock->sort = sandbox_replace(L, "sort", table_sort);
+    sandbox_replace(L, "maxn", table_maxn);
 }

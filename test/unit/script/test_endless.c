@@ -54,6 +54,8 @@ static const char *const endless[] = {
     "while true do (('a'):rep(3000000)):gsub('%f[b]', '') end",
     "return (('ab'):rep(1000000)):gsub('', function() local x = 0 for i = 1, 100 do x = x + i end "
     "end)",
+    "local p = ('.'):rep(1e6) while true do (''):find(p) end",
+    "return (('a'):rep(3e6)):match(('a'):rep(1e6) .. 'b')",
     /* tables */
     "local a, b = ('x'):rep(1e6) .. 'a', ('x'):rep(1e6) .. 'b' local t = {} "
     "for i = 1, 30000 do t[i] = i % 2 == 0 and a or b end table.sort(t)",
@@ -62,6 +64,9 @@ static const char *const endless[] = {
     "local t = {} for i = 1, 300000 do t[i] = i end while true do table.insert(t, 1, 0) end",
     "local t = {} for i = 1, 300000 do t[i] = i end while true do table.remove(t, 1) t[#t + 1] = 1 "
     "end",
+    "local t = {} for i = 1, 1000 do t[i] = i end while true do table.sort(t) end",
+    "local t = {} for i = 1, 300000 do t[i] = i end while true do table.sort(t) end",
+    "local t = {} for i = 1, 300000 do t[i] = i end while true do table.sort(t, rawequal) end",
     "table.insert({}, -1e9, 1)",
     "local t = {} for i = 1, 300000 do t[i] = '' end while true do table.concat(t) end",
     "local t = {} for i = 1, 300000 do t[i] = i end while true do table.maxn(t) end",
@@ -84,6 +89,8 @@ static const char *const endless[] = {
     "while true do redis.pcall('get', 'x') end",
     "while true do redis.log(3, 'x') end",
     /* strings */
+    "pcall(coroutine.wrap(function() error() end)) local a = ('\\0'):rep(1e6 + 1e5) "
+    "while true do local c = a < a end",
     "local a, b = ('x'):rep(3e7) .. 'a', ('x'):rep(3e7) .. 'b' while true do local c = a < b end",
     "local s = ('x'):rep(3e7) while true do s:upper() end",
     "local s = ('x'):rep(3e7) while true do s:reverse() end",
