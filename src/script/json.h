@@ -3,6 +3,8 @@
 
 #include <stdbool.h>
 
+#define JSON_PRECISION_MAX 14 /* significant digits */
+
 enum json_invalid { /* how NaN and infinities are encoded */
                     JSON_INVALID_REFUSED,
                     JSON_INVALID_WRITTEN,

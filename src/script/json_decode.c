@@ -1,354 +1,244 @@
-/* Parts of this file follow lua-cjson.
+/* cjson.decode(): a pushdown automaton for the grammar of RFC 8259, with lua-cjson 2.1's error
+ * messages.
  *
- * Copyright (c) 2010-2012 Mark Pulford <mark@kyne.com.au>
- *
- * Permission is hereby granted, free of charge, to any person obtaining a copy of this software
- * and associated documentation files (the "Software"), to deal in the Software without
- * restriction, including without limitation the rights to use, copy, modify, merge, publish,
- * distribute, sublicense, and/or sell copies of the Software, and to permit persons to whom the
- * Software is furnished to do so, subject to the following conditions:
- *
- * The above copyright notice and this permission notice shall be included in all copies or
- * substantial portions of the Software.
- *
- * THE SOFTWARE IS PROVIDED "AS IS", WITHOUT WARRANTY OF ANY KIND, EXPRESS OR IMPLIED, INCLUDING
- * BUT NOT LIMITED TO THE WARRANTIES OF MERCHANTABILITY, FITNESS FOR A PARTICULAR PURPOSE AND
- * NONINFRINGEMENT. IN NO EVENT SHALL THE AUTHORS OR COPYRIGHT HOLDERS BE LIABLE FOR ANY CLAIM,
- * DAMAGES OR OTHER LIABILITY, WHETHER IN AN ACTION OF CONTRACT, TORT OR OTHERWISE, ARISING FROM,
- * OUT OF OR IN CONNECTION WITH THE SOFTWARE OR THE USE OR OTHER DEALINGS IN THE SOFTWARE. */
-
-/* cjson.decode(): compatible with lua-cjson 2.1, including its error messages.
+ * A symbol is one character: punctuation stands for itself, `s` for a string, `n` for a number, `b`
+ * for a boolean, `0` for null and `$` for the end. Each state lists the symbols that it accepts.
+ * Scalars go to the Lua stack as they are scanned.
  *
  * Lua strings are NUL-terminated, and parsing stops at a NUL. So one character of lookahead is
  * always safe. */
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "script/json.h"
-#include "script/state.h"
+#include "script/nest.h"
 
-enum token {
-    T_OBJ_BEGIN,
-    T_OBJ_END,
-    T_ARR_BEGIN,
-    T_ARR_END,
-    T_STRING,
-    T_NUMBER,
-    T_BOOLEAN,
-    T_NULL,
-    T_COLON,
-    T_COMMA,
-    T_END,
-    T_ERROR,
+#define EXACT_DIGITS_MAX 15 /* a double holds every integer of this length */
+
+enum state { VALUE, FIRST_ELEMENT, AFTER_ELEMENT, FIRST_KEY, KEY, AFTER_KEY, AFTER_MEMBER, END };
+
+static const struct {
+    const char *accepts, *expected;
+} states[] = {
+    [VALUE] = {"snb{[0", "value"},
+    [FIRST_ELEMENT] = {"snb{[0]", "value"},
+    [AFTER_ELEMENT] = {",]", "comma or array end"},
+    [FIRST_KEY] = {"s}", "object key string"},
+    [KEY] = {"s", "object key string"},
+    [AFTER_KEY] = {":", "colon"},
+    [AFTER_MEMBER] = {",}", "comma or object end"},
+    [END] = {"$", "the end"},
 };
 
-struct reader {
+static const char *const symbol_names[] = {
+    ['s'] = "T_STRING",    ['n'] = "T_NUMBER",  ['b'] = "T_BOOLEAN",   ['0'] = "T_NULL",
+    ['['] = "T_ARR_BEGIN", [']'] = "T_ARR_END", ['{'] = "T_OBJ_BEGIN", ['}'] = "T_OBJ_END",
+    [','] = "T_COMMA",     [':'] = "T_COLON",   ['$'] = "T_END",
+};
+
+struct parser {
     lua_State *L;
     struct script *s;
     const struct json_config *config;
-    const char *start, *at;
-    int depth;
-    /* the current token */
-    enum token token;
-    const char *token_at;
-    const char *error; /* T_ERROR: what is wrong */
-    double number;     /* T_NUMBER, T_BOOLEAN */
-    struct slice text; /* T_STRING: points into the input or s->text; valid until the next token */
+    const char *input;
+    enum state state;
 };
 
-static void push_value(struct reader *r);
-
-static void fail(struct reader *r, const char *expected)
+static void reject(const struct parser *p, const char *at, const char *found)
 {
-    static const char *const names[] = {"T_OBJ_BEGIN", "T_OBJ_END", "T_ARR_BEGIN", "T_ARR_END",
-                                        "T_STRING",    "T_NUMBER",  "T_BOOLEAN",   "T_NULL",
-                                        "T_COLON",     "T_COMMA",   "T_END"};
-    luaL_error(r->L, "Expected %s but found %s at character %d", expected,
-               r->token == T_ERROR ? r->error : names[r->token], (int)(r->token_at - r->start) + 1);
+    luaL_error(p->L, "Expected %s but found %s at character %d", states[p->state].expected, found,
+               (int)(at - p->input) + 1);
 }
 
-static void wrong(struct reader *r, const char *error)
-{
-    r->token = T_ERROR;
-    r->token_at = r->at;
-    r->error = error;
-}
+/* --- scanning: each function returns the position after what it has read --- */
 
-/* --- strings --- */
-
-/* The code unit of \uXXXX, or -1. */
-static int read_unit(const char *at)
+/* Appends the UTF-8 form (RFC 3629), which is filled from its last byte. */
+static void append_code_point(const struct parser *p, uint32_t code)
 {
-    int unit = 0;
-    if (at[0] != '\\' || at[1] != 'u')
-        return -1;
-    for (int i = 2; i < 6; i++) {
-        char c = at[i], lower = (char)(c | 0x20);
-        if (c >= '0' && c <= '9')
-            unit = unit << 4 | (c - '0');
-        else if (lower >= 'a' && lower <= 'f')
-            unit = unit << 4 | (lower - 'a' + 10);
-        else
-            return -1;
+    uint8_t bytes[4];
+    size_t first = sizeof(bytes) - 1;
+    for (uint32_t lead_max = 0x7f; code > lead_max; code >>= 6) {
+        lead_max = (4u << first) - 1;
+        bytes[first--] = 0x80 + code % 64;
     }
-    return unit;
+    bytes[first] = (uint8_t)(first == sizeof(bytes) - 1 ? code : code | 0xf0u << first);
+    text_append(p->L, &p->s->text, bytes + first, sizeof(bytes) - first);
 }
 
-/* Decodes \uXXXX, or a surrogate pair, and appends it as UTF-8. */
-static bool read_unicode(struct reader *r, struct text *out)
+/* Matches one character in UTF-16 (RFC 2781) against a template. It is complete after the first
+ * unit, unless that is a surrogate. */
+static const char *scan_utf16(const struct parser *p, const char *at)
 {
-    int code = read_unit(r->at);
-    if (code < 0)
-        return false;
-    r->at += 6;
-    if ((code & 0xf800) == 0xd800) {
-        int low = (code & 0x400) == 0 ? read_unit(r->at) : -1;
-        if ((low & ~0x3ff) != 0xdc00) {
-            r->at -= 6;
-            return false;
-        }
-        r->at += 6;
-        code = 0x10000 + ((code & 0x3ff) << 10 | (low & 0x3ff));
+    static const char template[] = "\\u####\\u####";
+    uint32_t units = 0;
+    size_t len = 0;
+    while (template[len] != '\0' && (len != 6 || (units >= 0xd800 && units <= 0xdfff))) {
+        uint8_t c = (uint8_t)at[len];
+        if (template[len] == '#' ? !isxdigit(c) : at[len] != template[len])
+            reject(p, at, "invalid unicode escape code");
+        if (template[len++] == '#')
+            units = units * 16 + c % 16 + (c > '9' ? 9 : 0);
     }
-    char *to = text_reserve(r->L, out, 4);
-    int more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-    static const int lead[] = {0, 0xc0, 0xe0, 0xf0};
-    to[0] = (char)(lead[more] | code >> (6 * more));
-    for (int i = 1; i <= more; i++)
-        to[i] = (char)(0x80 | (code >> (6 * (more - i)) & 0x3f));
-    out->len += (size_t)more + 1;
-    return true;
-}
-
-static void read_escaped(struct reader *r, const char *from)
-{
-    static const char escapes[] = "\"\"\\\\//b\bt\tn\nf\fr\r";
-    struct text *out = &r->s->text;
-    out->len = 0;
-    text_append(r->L, out, from, (size_t)(r->at - from));
-    for (; *r->at != '"'; r->at++) {
-        script_step(r->L, r->s, 1);
-        if (*r->at == '\0') {
-            wrong(r, "unexpected end of string");
-            return;
-        }
-        if (*r->at != '\\') {
-            text_append_char(r->L, out, *r->at);
-            continue;
-        }
-        if (r->at[1] == 'u') {
-            if (!read_unicode(r, out)) {
-                wrong(r, "invalid unicode escape code");
-                return;
-            }
-            r->at--;
-            continue;
-        }
-        const char *escape = escapes;
-        while (*escape != '\0' && *escape != r->at[1])
-            escape += 2;
-        if (*escape == '\0') {
-            wrong(r, "invalid escape code");
-            return;
-        }
-        text_append_char(r->L, out, escape[1]);
-        r->at++;
+    if (len > 6) {
+        uint32_t high = (units >> 16) - 0xd800, low = (units & 0xffff) - 0xdc00;
+        if (high >= 1024 || low >= 1024)
+            reject(p, at, "invalid unicode escape code");
+        units = 0x10000 + high * 1024 + low;
     }
-    r->at++;
-    r->text = slice_make(out->data, out->len);
+    append_code_point(p, units);
+    return at + len;
 }
 
-static void read_string(struct reader *r)
+static const char *scan_escape(const struct parser *p, const char *at)
 {
-    r->token = T_STRING;
-    const char *from = ++r->at;
-    r->at += strcspn(from, "\"\\");
-    script_step(r->L, r->s, (unsigned)((r->at - from) / 16));
-    if (*r->at != '"') {
-        read_escaped(r, from);
-        return;
+    static const char letters[] = "\"\\/bfnrt", meanings[] = "\"\\/\b\f\n\r\t";
+    for (size_t i = 0; letters[i] != '\0'; i++)
+        if (at[1] == letters[i]) {
+            text_append_char(p->L, &p->s->text, meanings[i]);
+            return at + 2;
+        }
+    if (at[1] != 'u')
+        reject(p, at, "invalid escape code");
+    return scan_utf16(p, at);
+}
+
+/* A string is runs of plain bytes between escapes. A single run is pushed from the input. */
+static const char *scan_string(const struct parser *p, const char *run)
+{
+    struct text *joined = &p->s->text;
+    joined->len = 0;
+    size_t len;
+    for (;; run = scan_escape(p, run + len)) {
+        len = *run == '\\' ? 0 : strcspn(run, "\"\\");
+        script_step(p->L, p->s, (unsigned)(len / 16) + 2);
+        if (run[len] != '\\')
+            break;
+        text_append(p->L, joined, run, len);
     }
-    r->text = slice_make(from, (size_t)(r->at - from));
-    r->at++;
+    if (run[len] == '\0')
+        reject(p, run + len, "unexpected end of string");
+    if (joined->len == 0) {
+        lua_pushlstring(p->L, run, len);
+    } else {
+        text_append(p->L, joined, run, len);
+        lua_pushlstring(p->L, joined->data, joined->len);
+    }
+    return run + len + 1;
 }
 
-/* --- other tokens --- */
-
-/* Whether this is a number that strtod(3) accepts but JSON forbids. */
-static bool is_invalid_number(const char *at)
+/* Takes whatever is no other symbol. With decode_invalid_numbers, that may also have a plus sign or
+ * leading zeros, or be hexadecimal, infinite or NaN. */
+static const char *scan_number(const struct parser *p, const char *at)
 {
-    if (*at == '+')
-        return true;
-    at += *at == '-';
-    if (*at == '0')
-        return (at[1] | 0x20) == 'x' || (at[1] >= '0' && at[1] <= '9');
-    return strncasecmp(at, "inf", 3) == 0 || strncasecmp(at, "nan", 3) == 0;
-}
-
-static void read_number(struct reader *r)
-{
-    r->token = T_NUMBER;
-    const char *at = r->at + (*r->at == '-');
+    const uint8_t *digits = (const uint8_t *)at + (*at == '-');
     int64_t whole = 0;
-    int digits = 0;
-    for (; *at >= '0' && *at <= '9' && digits < 16; digits++)
-        whole = whole * 10 + (*at++ - '0');
-    bool plain = digits > 0 && digits < 16 && whole > 0 && *at != '.' && (*at | 0x20) != 'e';
-    if (plain) {
-        r->number = (double)(*r->at == '-' ? -whole : whole);
-        r->at = at;
-        return;
+    size_t len = 0;
+    for (; len < EXACT_DIGITS_MAX && digits[len] >= '0' && digits[len] <= '9'; len++)
+        whole = whole * 10 + (digits[len] - '0');
+    bool padded = len > 1 && digits[0] == '0';
+    if (len > 0 && !padded && digits[len] != '.' && !isalnum(digits[len])) {
+        lua_pushnumber(p->L, *at == '-' ? -(double)whole : (double)whole);
+        return (const char *)digits + len;
     }
-    char *end;
-    r->number = strtod(r->at, &end);
-    if (end == r->at) {
-        wrong(r, "invalid number");
-        return;
-    }
-    script_step(r->L, r->s, (unsigned)((end - r->at) / 16) + 10);
-    r->at = end;
+
+    bool lenient = p->config->decode_invalid;
+    bool numeric = len > 0 || *at == '-' || (lenient && *at == '+');
+    bool extension =
+        padded || isalpha(digits[0]) || (digits[0] == '0' && tolower(digits[1]) == 'x');
+    char *end = (char *)at;
+    if (extension ? lenient : numeric)
+        lua_pushnumber(p->L, strtod(at, &end));
+    if (end == at)
+        reject(p, at, numeric ? "invalid number" : "invalid token");
+    script_step(p->L, p->s, (unsigned)((end - at) / 16) + 10);
+    return end;
 }
 
-static bool read_word(struct reader *r, const char *word, enum token token, double number)
+static const char *scan_symbol(const struct parser *p, const char *at, uint8_t *ret_symbol)
 {
-    size_t len = strlen(word);
-    if (strncmp(r->at, word, len) != 0)
-        return false;
-    r->at += len;
-    r->token = token;
-    r->number = number;
-    return true;
-}
-
-static void next(struct reader *r)
-{
-    static const char single[] = "{}[]:,";
-    static const enum token tokens[] = {T_OBJ_BEGIN, T_OBJ_END, T_ARR_BEGIN,
-                                        T_ARR_END,   T_COLON,   T_COMMA};
-    size_t space = strspn(r->at, " \t\n\r");
-    script_step(r->L, r->s, (unsigned)(space / 8) + 2);
-    r->at += space;
-    r->token_at = r->at;
-    char c = *r->at;
-    const char *found = c != '\0' ? strchr(single, c) : NULL;
-    if (c == '\0') {
-        r->token = T_END;
-    } else if (c == '"') {
-        read_string(r);
-    } else if (found != NULL) {
-        r->token = tokens[found - single];
-        r->at++;
-    } else if (c == '-' || (c >= '0' && c <= '9')) {
-        if (!r->config->decode_invalid && is_invalid_number(r->at))
-            wrong(r, "invalid number");
+    switch (*at) {
+    case '\0':
+        *ret_symbol = '$';
+        return at;
+    case '[':
+    case ']':
+    case '{':
+    case '}':
+    case ',':
+    case ':':
+        *ret_symbol = (uint8_t)*at;
+        return at + 1;
+    case '"':
+        *ret_symbol = 's';
+        return scan_string(p, at + 1);
+    case 't':
+    case 'f':
+    case 'n': {
+        struct slice word = slice_str(*at == 't' ? "true" : *at == 'f' ? "false" : "null");
+        if (strncmp(at, (const char *)word.data, word.len) != 0)
+            break;
+        if (*at == 'n')
+            lua_pushlightuserdata(p->L, NULL);
         else
-            read_number(r);
-    } else if (!read_word(r, "true", T_BOOLEAN, 1) && !read_word(r, "false", T_BOOLEAN, 0) &&
-               !read_word(r, "null", T_NULL, 0)) {
-        if (r->config->decode_invalid && is_invalid_number(r->at))
-            read_number(r);
-        else
-            wrong(r, "invalid token");
+            lua_pushboolean(p->L, *at == 't');
+        *ret_symbol = *at == 'n' ? '0' : 'b';
+        return at + word.len;
     }
-}
-
-/* --- values --- */
-
-static void descend(struct reader *r)
-{
-    r->depth++;
-    if (r->depth > r->config->decode_depth_max || !lua_checkstack(r->L, 3))
-        luaL_error(r->L, "Found too many nested data structures (%d) at character %d", r->depth,
-                   (int)(r->at - r->start));
-    lua_newtable(r->L);
-    next(r);
-}
-
-/* Returns false after the last element. */
-static bool next_element(struct reader *r, enum token end, const char *expected)
-{
-    next(r);
-    if (r->token == end)
-        return false;
-    if (r->token != T_COMMA)
-        fail(r, expected);
-    next(r);
-    return true;
-}
-
-static void push_object(struct reader *r)
-{
-    descend(r);
-    if (r->token != T_OBJ_END)
-        do {
-            if (r->token != T_STRING)
-                fail(r, "object key string");
-            lua_pushlstring(r->L, (const char *)r->text.data, r->text.len);
-            next(r);
-            if (r->token != T_COLON)
-                fail(r, "colon");
-            next(r);
-            push_value(r);
-            lua_rawset(r->L, -3);
-        } while (next_element(r, T_OBJ_END, "comma or object end"));
-    r->depth--;
-}
-
-static void push_array(struct reader *r)
-{
-    descend(r);
-    int count = 0;
-    if (r->token != T_ARR_END)
-        do {
-            push_value(r);
-            lua_rawseti(r->L, -2, ++count);
-        } while (next_element(r, T_ARR_END, "comma or array end"));
-    r->depth--;
-}
-
-static void push_value(struct reader *r)
-{
-    switch (r->token) {
-    case T_STRING:
-        lua_pushlstring(r->L, (const char *)r->text.data, r->text.len);
-        break;
-    case T_NUMBER:
-        lua_pushnumber(r->L, r->number);
-        break;
-    case T_BOOLEAN:
-        lua_pushboolean(r->L, r->number != 0);
-        break;
-    case T_NULL:
-        lua_pushlightuserdata(r->L, NULL);
-        break;
-    case T_OBJ_BEGIN:
-        push_object(r);
-        break;
-    case T_ARR_BEGIN:
-        push_array(r);
-        break;
-    default:
-        fail(r, "value");
     }
+    *ret_symbol = 'n';
+    return scan_number(p, at);
+}
+
+/* --- the automaton --- */
+
+/* Applies an accepted symbol that ends before `at`. Returns the next state. */
+static enum state transition(const struct parser *p, struct nest *nest, uint8_t symbol,
+                             const char *at)
+{
+    if (symbol == ',' || symbol == ':')
+        return p->state == AFTER_MEMBER ? KEY : VALUE;
+    if (symbol == '[' || symbol == '{') {
+        if (nest->depth >= p->config->decode_depth_max || !lua_checkstack(p->L, 3))
+            luaL_error(p->L, "Found too many nested data structures (%d) at character %d",
+                       nest->depth + 1, (int)(at - p->input));
+        lua_newtable(p->L);
+        nest_enter(nest, symbol == '[' ? NEST_ARRAY : NEST_MAP, 0);
+        return symbol == '[' ? FIRST_ELEMENT : FIRST_KEY;
+    }
+    if (symbol == ']' || symbol == '}')
+        nest_leave(nest);
+    if (nest->depth == 0)
+        return END;
+    nest_store(p->L, nest);
+    if (nest->level.shape == NEST_ARRAY)
+        return AFTER_ELEMENT;
+    return nest_at_key(nest) ? AFTER_KEY : AFTER_MEMBER;
 }
 
 int json_decode(lua_State *L)
 {
     luaL_argcheck(L, lua_gettop(L) == 1, 1, "expected 1 argument");
     size_t len;
-    const char *text = luaL_checklstring(L, 1, &len);
-    if (len >= 2 && (text[0] == '\0' || text[1] == '\0'))
+    const char *at = luaL_checklstring(L, 1, &len);
+    if (len >= 2 && memchr(at, '\0', 2) != NULL)
         return luaL_error(L, "JSON parser does not support UTF-16 or UTF-32");
-    struct reader r = {.L = L,
+    struct parser p = {.L = L,
                        .s = script_of(L),
                        .config = lua_touserdata(L, lua_upvalueindex(1)),
-                       .start = text,
-                       .at = text};
-    next(&r);
-    push_value(&r);
-    next(&r);
-    if (r.token != T_END)
-        fail(&r, "the end");
-    return 1;
+                       .input = at,
+                       .state = VALUE};
+    struct nest nest = nest_make(p.s);
+    for (;;) {
+        size_t blanks = *at > ' ' ? 0 : strspn(at, " \t\n\r");
+        script_step(L, p.s, (unsigned)(blanks / 8) + 2);
+        const char *start = at + blanks;
+        uint8_t symbol;
+        at = scan_symbol(&p, start, &symbol);
+        if (strchr(states[p.state].accepts, symbol) == NULL)
+            reject(&p, start, symbol_names[symbol]);
+        if (p.state == END)
+            return 1;
+        p.state = transition(&p, &nest, symbol, at);
+    }
 }

@@ -1,370 +1,277 @@
-/* Parts of this file follow lua-cmsgpack.
- *
- * Copyright (C) 2012 Salvatore Sanfilippo. All rights reserved.
- *
- * Permission is hereby granted, free of charge, to any person obtaining a copy of this software
- * and associated documentation files (the "Software"), to deal in the Software without
- * restriction, including without limitation the rights to use, copy, modify, merge, publish,
- * distribute, sublicense, and/or sell copies of the Software, and to permit persons to whom the
- * Software is furnished to do so, subject to the following conditions:
- *
- * The above copyright notice and this permission notice shall be included in all copies or
- * substantial portions of the Software.
- *
- * THE SOFTWARE IS PROVIDED "AS IS", WITHOUT WARRANTY OF ANY KIND, EXPRESS OR IMPLIED, INCLUDING
- * BUT NOT LIMITED TO THE WARRANTIES OF MERCHANTABILITY, FITNESS FOR A PARTICULAR PURPOSE AND
- * NONINFRINGEMENT. IN NO EVENT SHALL THE AUTHORS OR COPYRIGHT HOLDERS BE LIABLE FOR ANY CLAIM,
- * DAMAGES OR OTHER LIABILITY, WHETHER IN AN ACTION OF CONTRACT, TORT OR OTHERWISE, ARISING FROM,
- * OUT OF OR IN CONNECTION WITH THE SOFTWARE OR THE USE OR OTHER DEALINGS IN THE SOFTWARE. */
-
 /* The `cmsgpack` library, compatible with lua-cmsgpack 0.4: MessagePack without bin and ext.
  *
  * A table whose keys are 1 to n is an array, others are maps. Numbers take the shortest form that
- * keeps their value; whole ones are integers. What is nested deeper than 16 tables becomes nil. */
+ * keeps their value; whole ones are integers. What is nested deeper than 16 tables becomes nil.
+ *
+ * Every item has a head: a tag byte and a number, which is the item's value or its length. The
+ * number is in the tag's low bits, or follows in 1, 2, 4 or 8 big-endian bytes. Two tables have the
+ * tags of the MessagePack specification, one for each direction. */
 #include <limits.h>
-#include <math.h>
-#include <string.h>
 
-#include "script/state.h"
+#include "script/nest.h"
 
 #define DEPTH_MAX 16
 
-struct writer {
-    lua_State *L;
-    struct script *s;
-    struct text *out;
+enum kind { INVALID, NIL, BOOLEAN, UNSIGNED, SIGNED, FLOAT32, FLOAT64, STRING, ARRAY, MAP };
+
+static const struct family {
+    uint8_t short_tag, short_end; /* a magnitude below short_end fits into the tag */
+    uint8_t tags[4];              /* by the number's width; 0: no such form */
+} families[] = {
+    [NIL] = {0xc0, 1, {0}},
+    [BOOLEAN] = {0xc2, 2, {0}},
+    [UNSIGNED] = {0x00, 128, {0xcc, 0xcd, 0xce, 0xcf}},
+    [SIGNED] = {0xe0, 64, {0xd0, 0xd1, 0xd2, 0xd3}},
+    [FLOAT32] = {0, 0, {0, 0, 0xca, 0}},
+    [FLOAT64] = {0, 0, {0, 0, 0, 0xcb}},
+    [STRING] = {0xa0, 32, {0xd9, 0xda, 0xdb, 0}},
+    [ARRAY] = {0x90, 16, {0, 0xdc, 0xdd, 0}},
+    [MAP] = {0x80, 16, {0, 0xde, 0xdf, 0}},
 };
 
-static void write_value(struct writer *w, int depth);
+/* Scripts get a uint64 (0xcf) as signed, as in Redis. */
+static const struct form {
+    uint8_t kind;
+    uint8_t mask;   /* the number's bits in the tag */
+    uint16_t bytes; /* the number's bytes after the tag */
+} forms[UINT8_MAX + 1] = {
+    [0x00 ... 0x7f] = {UNSIGNED, 0x7f, 0},
+    [0x80 ... 0x8f] = {MAP, 0x0f, 0},
+    [0x90 ... 0x9f] = {ARRAY, 0x0f, 0},
+    [0xa0 ... 0xbf] = {STRING, 0x1f, 0},
+    [0xc0] = {NIL, 0, 0},
+    [0xc2 ... 0xc3] = {BOOLEAN, 0x01, 0},
+    [0xca] = {FLOAT32, 0, 4},
+    [0xcb] = {FLOAT64, 0, 8},
+    [0xcc] = {UNSIGNED, 0, 1},
+    [0xcd] = {UNSIGNED, 0, 2},
+    [0xce] = {UNSIGNED, 0, 4},
+    [0xcf] = {SIGNED, 0, 8},
+    [0xd0] = {SIGNED, 0, 1},
+    [0xd1] = {SIGNED, 0, 2},
+    [0xd2] = {SIGNED, 0, 4},
+    [0xd3] = {SIGNED, 0, 8},
+    [0xd9] = {STRING, 0, 1},
+    [0xda] = {STRING, 0, 2},
+    [0xdb] = {STRING, 0, 4},
+    [0xdc] = {ARRAY, 0, 2},
+    [0xdd] = {ARRAY, 0, 4},
+    [0xde] = {MAP, 0, 2},
+    [0xdf] = {MAP, 0, 4},
+    [0xe0 ... 0xff] = {SIGNED, 0xff, 0},
+};
 
-/* Writes the type byte, then the low `len` bytes of `value` in network order. */
-static void write_head(struct writer *w, unsigned type, uint64_t value, unsigned len)
+struct item {
+    enum kind kind;
+    uint64_t number;
+    const char *text; /* STRING */
+};
+
+/* --- packing --- */
+
+static struct item describe_number(double n)
 {
-    text_append_char(w->L, w->out, (char)type);
-    for (unsigned i = len; i-- > 0;)
-        text_append_char(w->L, w->out, (char)(value >> (8 * i)));
+    if (n >= -0x1p63 && n < 0x1p63 && n == (double)(int64_t)n)
+        return (struct item){n < 0 ? SIGNED : UNSIGNED, (uint64_t)(int64_t)n, NULL};
+    if (n == (float)n)
+        return (struct item){FLOAT32, (union real){.narrow = (float)n}.narrow_bits, NULL};
+    return (struct item){FLOAT64, (union real){.wide = n}.wide_bits, NULL};
 }
 
-static void write_integer(struct writer *w, int64_t n)
+/* Describes the top of the stack, at a depth of that many tables. */
+static struct item describe(lua_State *L, struct script *s, int depth)
 {
-    if (n >= -32 && n <= 127)
-        write_head(w, (uint8_t)n, 0, 0);
-    else if (n >= 0)
-        if (n <= UINT8_MAX)
-            write_head(w, 0xcc, (uint64_t)n, 1);
-        else if (n <= UINT16_MAX)
-            write_head(w, 0xcd, (uint64_t)n, 2);
-        else if (n <= UINT32_MAX)
-            write_head(w, 0xce, (uint64_t)n, 4);
-        else
-            write_head(w, 0xcf, (uint64_t)n, 8);
-    else if (n >= INT8_MIN)
-        write_head(w, 0xd0, (uint64_t)n, 1);
-    else if (n >= INT16_MIN)
-        write_head(w, 0xd1, (uint64_t)n, 2);
-    else if (n >= INT32_MIN)
-        write_head(w, 0xd2, (uint64_t)n, 4);
-    else
-        write_head(w, 0xd3, (uint64_t)n, 8);
+    int type = lua_type(L, -1);
+    if (type == LUA_TSTRING) {
+        size_t len;
+        const char *text = lua_tolstring(L, -1, &len);
+        return (struct item){STRING, len, text};
+    }
+    if (type == LUA_TNUMBER)
+        return describe_number(lua_tonumber(L, -1));
+    if (type == LUA_TBOOLEAN)
+        return (struct item){BOOLEAN, (uint64_t)lua_toboolean(L, -1), NULL};
+    if (type != LUA_TTABLE || depth == DEPTH_MAX)
+        return (struct item){NIL, 0, NULL};
+    proxy_replace(L);
+    struct nest_keys keys = nest_keys(L, s, true);
+    return (struct item){keys.span == keys.count ? ARRAY : MAP, keys.count, NULL};
 }
 
-static void write_number(struct writer *w, double n)
+/* Appends the shortest head of the item's family that holds its number. */
+static void append_head(lua_State *L, struct text *out, struct item item)
 {
-    if (n >= -0x1p63 && n < 0x1p63 && n == (double)(int64_t)n) {
-        write_integer(w, (int64_t)n);
+    const struct family *family = &families[item.kind];
+    /* A negative number needs the bits of its complement, and one for the sign. */
+    uint64_t magnitude = item.kind == SIGNED ? ~item.number << 1 : item.number;
+    if (magnitude < family->short_end) {
+        text_append_char(L, out, (char)(family->short_tag | item.number));
         return;
     }
-    float narrow = (float)n;
-    if (n == (double)narrow) {
-        uint32_t bits;
-        memcpy(&bits, &narrow, sizeof(bits));
-        write_head(w, 0xca, bits, 4);
-    } else {
-        uint64_t bits;
-        memcpy(&bits, &n, sizeof(bits));
-        write_head(w, 0xcb, bits, 8);
-    }
-}
-
-static void write_string(struct writer *w)
-{
-    size_t len;
-    const char *text = lua_tolstring(w->L, -1, &len);
-    if (len < 32)
-        write_head(w, 0xa0 | (unsigned)len, 0, 0);
-    else if (len <= UINT8_MAX)
-        write_head(w, 0xd9, len, 1);
-    else if (len <= UINT16_MAX)
-        write_head(w, 0xda, len, 2);
-    else
-        write_head(w, 0xdb, len, 4);
-    text_append(w->L, w->out, text, len);
-    script_step(w->L, w->s, (unsigned)(len / 64));
-}
-
-/* Counts the elements of the table on top of the stack. *ret_array is true if its keys are 1 to
- * that count. */
-static unsigned count_elements(struct writer *w, bool *ret_array)
-{
-    unsigned count = 0;
-    double max = 0;
-    bool array = true;
-    for (lua_pushnil(w->L); lua_next(w->L, -2); lua_pop(w->L, 1)) {
-        double key = lua_type(w->L, -2) == LUA_TNUMBER ? lua_tonumber(w->L, -2) : 0;
-        array = array && key > 0 && key <= INT_MAX && key == floor(key);
-        max = key > max ? key : max;
-        count++;
-        script_step(w->L, w->s, 1);
-    }
-    *ret_array = array && max == count;
-    return count;
-}
-
-static void write_table(struct writer *w, int depth)
-{
-    bool array;
-    proxy_replace(w->L);
-    unsigned count = count_elements(w, &array);
-    if (count <= 15)
-        write_head(w, (array ? 0x90 : 0x80) | count, 0, 0);
-    else if (count <= UINT16_MAX)
-        write_head(w, array ? 0xdc : 0xde, count, 2);
-    else
-        write_head(w, array ? 0xdd : 0xdf, count, 4);
-    if (array) {
-        for (unsigned i = 1; i <= count; i++) {
-            lua_rawgeti(w->L, -1, (int)i);
-            write_value(w, depth + 1);
-        }
-        return;
-    }
-    for (lua_pushnil(w->L); lua_next(w->L, -2);) {
-        lua_pushvalue(w->L, -2);
-        write_value(w, depth + 1);
-        write_value(w, depth + 1);
-    }
-}
-
-/* Encodes and pops the value on top of the stack. */
-static void write_value(struct writer *w, int depth)
-{
-    script_step(w->L, w->s, 4);
-    luaL_checkstack(w->L, 4, "too many nested tables");
-    switch (lua_type(w->L, -1)) {
-    case LUA_TSTRING:
-        write_string(w);
-        break;
-    case LUA_TBOOLEAN:
-        write_head(w, lua_toboolean(w->L, -1) ? 0xc3 : 0xc2, 0, 0);
-        break;
-    case LUA_TNUMBER:
-        write_number(w, lua_tonumber(w->L, -1));
-        break;
-    case LUA_TTABLE:
-        if (depth < DEPTH_MAX) {
-            write_table(w, depth);
-            break;
-        }
-        /* fall through */
-    default:
-        write_head(w, 0xc0, 0, 0);
-    }
-    lua_pop(w->L, 1);
+    unsigned width = 0;
+    while (width < 3 && (family->tags[width] == 0 || magnitude >> (8 << width) != 0))
+        width++;
+    size_t bytes = (size_t)1 << width;
+    char *head = text_reserve(L, out, 1 + bytes);
+    out->len += 1 + bytes;
+    head[0] = (char)family->tags[width];
+    for (; bytes > 0; bytes--, item.number >>= 8)
+        head[bytes] = (char)item.number;
 }
 
 static int pack(lua_State *L)
 {
-    int count = lua_gettop(L);
-    if (count == 0)
-        return luaL_argerror(L, 0, "MessagePack pack needs input.");
+    int argc = lua_gettop(L);
+    luaL_argcheck(L, argc > 0, 0, "MessagePack pack needs input.");
     struct script *s = script_of(L);
-    struct writer w = {.L = L, .s = s, .out = &s->text};
+    struct nest nest = nest_make(s);
     s->text.len = 0;
-    for (int i = 1; i <= count; i++) {
-        lua_pushvalue(L, i);
-        write_value(&w, 0);
+    for (int arg = 1; arg <= argc || nest.depth > 0;) {
+        if (nest.depth == 0) {
+            lua_settop(L, argc);
+            lua_pushvalue(L, arg++);
+        } else if (!nest_next(L, &nest)) {
+            nest_leave(&nest);
+            continue;
+        }
+        if (nest.level.seen <= 1) /* a table's later items are no higher on the stack */
+            luaL_checkstack(L, 4, "too many nested tables");
+        struct item item = describe(L, s, nest.depth);
+        append_head(L, &s->text, item);
+        if (item.kind == STRING)
+            text_append(L, &s->text, item.text, item.number);
+        else if (item.kind == ARRAY || item.kind == MAP)
+            nest_enter(&nest, item.kind == ARRAY ? NEST_ARRAY : NEST_MAP, item.number);
+        script_step(L, s, 4 + (item.kind == STRING ? (unsigned)(item.number / 64) : 0));
     }
     lua_pushlstring(L, s->text.data, s->text.len);
     return 1;
 }
 
-/* --- reading --- */
+/* --- unpacking --- */
 
-struct reader {
-    lua_State *L;
-    struct script *s;
-    const uint8_t *at, *end;
-};
-
-static void push_value(struct reader *r);
-
-static const uint8_t *take(struct reader *r, size_t len)
+static inline const uint8_t *take(lua_State *L, struct slice *rest, size_t len)
 {
-    if ((size_t)(r->end - r->at) < len)
-        luaL_error(r->L, "Missing bytes in input.");
-    r->at += len;
-    return r->at - len;
+    if (rest->len < len)
+        luaL_error(L, "Missing bytes in input.");
+    *rest = slice_make(rest->data + len, rest->len - len);
+    return rest->data - len;
 }
 
-static uint64_t take_number(struct reader *r, unsigned len)
+/* Pushes the next item. Returns false if it is a table that still lacks its items. */
+static bool push_item(lua_State *L, struct slice *rest, struct nest *nest)
 {
-    const uint8_t *bytes = take(r, len);
-    uint64_t value = 0;
-    for (unsigned i = 0; i < len; i++)
-        value = value << 8 | bytes[i];
-    return value;
-}
-
-static void push_string(struct reader *r, size_t len)
-{
-    lua_pushlstring(r->L, (const char *)take(r, len), len);
-}
-
-static void push_array(struct reader *r, uint64_t count)
-{
-    lua_newtable(r->L);
-    for (uint64_t i = 1; i <= count; i++) {
-        push_value(r);
-        lua_rawseti(r->L, -2, (int)i);
-    }
-}
-
-static void push_map(struct reader *r, uint64_t count)
-{
-    lua_newtable(r->L);
-    for (uint64_t i = 0; i < count; i++) {
-        push_value(r);
-        push_value(r);
-        lua_rawset(r->L, -3);
-    }
-}
-
-static void push_float(struct reader *r)
-{
-    uint32_t bits = (uint32_t)take_number(r, 4);
-    float value;
-    memcpy(&value, &bits, sizeof(value));
-    lua_pushnumber(r->L, value);
-}
-
-static void push_double(struct reader *r)
-{
-    uint64_t bits = take_number(r, 8);
-    double value;
-    memcpy(&value, &bits, sizeof(value));
-    lua_pushnumber(r->L, value);
-}
-
-static void push_typed(struct reader *r, uint8_t type)
-{
-    lua_State *L = r->L;
-    switch (type) {
-    case 0xc0:
+    uint8_t tag = *take(L, rest, 1);
+    struct form form = forms[tag];
+    uint64_t number = tag & form.mask;
+    if (form.bytes > 0)
+        for (const uint8_t *at = take(L, rest, form.bytes); at < rest->data; at++)
+            number = number << 8 | *at;
+    switch (form.kind) {
+    case NIL:
         lua_pushnil(L);
         break;
-    case 0xc2:
-    case 0xc3:
-        lua_pushboolean(L, type == 0xc3);
+    case BOOLEAN:
+        lua_pushboolean(L, (int)number);
         break;
-    case 0xca:
-        push_float(r);
+    case UNSIGNED:
+        lua_pushnumber(L, (uint32_t)number);
         break;
-    case 0xcb:
-        push_double(r);
+    case SIGNED: {
+        int unused_bits = 64 - 8 * (form.bytes > 0 ? form.bytes : 1);
+        lua_pushnumber(L, (lua_Number)((int64_t)(number << unused_bits) >> unused_bits));
         break;
-    case 0xcc:
-    case 0xcd:
-    case 0xce:
-        lua_pushnumber(L, (lua_Number)take_number(r, 1u << (type - 0xcc)));
+    }
+    case FLOAT32:
+        lua_pushnumber(L, (union real){.narrow_bits = (uint32_t)number}.narrow);
         break;
-    case 0xd0:
-        lua_pushnumber(L, (int8_t)take_number(r, 1));
+    case FLOAT64:
+        lua_pushnumber(L, (union real){.wide_bits = number}.wide);
         break;
-    case 0xd1:
-        lua_pushnumber(L, (int16_t)take_number(r, 2));
+    case STRING:
+        lua_pushlstring(L, (const char *)take(L, rest, number), number);
         break;
-    case 0xd2:
-        lua_pushnumber(L, (int32_t)take_number(r, 4));
-        break;
-    case 0xcf: /* uint64: lua-cmsgpack also reads it as signed */
-    case 0xd3:
-        lua_pushnumber(L, (lua_Number)(int64_t)take_number(r, 8));
-        break;
-    case 0xd9:
-    case 0xda:
-    case 0xdb:
-        push_string(r, take_number(r, 1u << (type - 0xd9)));
-        break;
-    case 0xdc:
-    case 0xdd:
-        push_array(r, take_number(r, type == 0xdc ? 2 : 4));
-        break;
-    case 0xde:
-    case 0xdf:
-        push_map(r, take_number(r, type == 0xde ? 2 : 4));
-        break;
+    case ARRAY:
+    case MAP:
+        lua_newtable(L);
+        if (number > 0)
+            nest_enter(nest, form.kind == MAP ? NEST_MAP : NEST_ARRAY,
+                       form.kind == MAP ? 2 * number : number);
+        return number == 0;
     default:
         luaL_error(L, "Bad data format in input.");
     }
+    return true;
 }
 
-static void push_value(struct reader *r)
+/* Pushes up to `wanted` whole values. Returns the number of bytes left. */
+static size_t push_values(lua_State *L, struct slice rest, int wanted)
 {
-    script_step(r->L, r->s, 4);
-    luaL_checkstack(r->L, 3,
-                    "too many return values at once; use unpack_one or unpack_limit instead.");
-    uint8_t type = *take(r, 1);
-    if (type <= 0x7f || type >= 0xe0)
-        lua_pushnumber(r->L, (int8_t)type);
-    else if (type <= 0x8f)
-        push_map(r, type & 15);
-    else if (type <= 0x9f)
-        push_array(r, type & 15);
-    else if (type <= 0xbf)
-        push_string(r, type & 31);
-    else
-        push_typed(r, type);
+    struct script *s = script_of(L);
+    struct nest nest = nest_make(s);
+    for (int begun = 0; nest.depth > 0 || (rest.len > 0 && begun++ < wanted);) {
+        script_step(L, s, 4);
+        if (!nest_is_shallow(&nest, begun + 3))
+            luaL_checkstack(
+                L, 3, "too many return values at once; use unpack_one or unpack_limit instead.");
+        if (!push_item(L, &rest, &nest))
+            continue;
+        for (; nest.depth > 0; nest_leave(&nest)) {
+            nest_store(L, &nest);
+            if (nest.level.seen < nest.level.items)
+                break;
+        }
+    }
+    return rest.len;
 }
 
-/* Unpacks up to `limit` values from `offset`. The first result is the next offset, or -1 at the
- * end. If both arguments are 0, unpacks all values and returns no offset. */
-static int unpack_from(lua_State *L, int limit, int offset)
+/* Returns the first argument, and drops the others. */
+static struct slice input_of(lua_State *L)
 {
     size_t len;
-    const uint8_t *data = (const uint8_t *)luaL_checklstring(L, 1, &len);
-    if (offset < 0 || limit < 0)
-        return luaL_error(L, "Invalid request to unpack with offset of %d and limit of %d.", offset,
-                          (int)len);
-    if ((size_t)offset > len)
-        return luaL_error(L, "Start offset %d greater than input length %d.", offset, (int)len);
-    bool all = limit == 0 && offset == 0;
+    const char *data = luaL_checklstring(L, 1, &len);
     lua_settop(L, 1);
-    struct reader r = {.L = L, .s = script_of(L), .at = data + offset, .end = data + len};
-    if (!all)
-        lua_pushnil(L);
-    for (int i = 0; r.at < r.end && (all || i < limit); i++)
-        push_value(&r);
-    if (!all) {
-        lua_pushinteger(L, r.at == r.end ? -1 : r.at - data);
+    return slice_make(data, len);
+}
+
+static int unpack(lua_State *L)
+{
+    push_values(L, input_of(L), INT_MAX);
+    return lua_gettop(L) - 1;
+}
+
+/* The results are the offset to resume at, or -1 at the end, and the values. */
+static int unpack_page(lua_State *L, int wanted, int offset_arg)
+{
+    int offset = luaL_optint(L, offset_arg, 0);
+    if (wanted == 0 && offset == 0)
+        return unpack(L);
+    struct slice rest = input_of(L);
+    size_t len = rest.len;
+    bool negative = wanted < 0 || offset < 0;
+    if (negative || (size_t)offset > len)
+        return luaL_error(L,
+                          negative ? "Invalid request to unpack with offset of %d and limit of %d."
+                                   : "Start offset %d greater than input length %d.",
+                          offset, (int)len);
+    take(L, &rest, (size_t)offset);
+    lua_pushinteger(L, -1);
+    size_t left = push_values(L, rest, wanted);
+    if (left > 0) {
+        lua_pushinteger(L, (lua_Integer)(len - left));
         lua_replace(L, 2);
     }
     return lua_gettop(L) - 1;
 }
 
-static int unpack(lua_State *L)
-{
-    return unpack_from(L, 0, 0);
-}
-
 static int unpack_one(lua_State *L)
 {
-    return unpack_from(L, 1, luaL_optint(L, 2, 0));
+    return unpack_page(L, 1, 2);
 }
 
 static int unpack_limit(lua_State *L)
 {
-    int limit = luaL_checkint(L, 2);
-    return unpack_from(L, limit, luaL_optint(L, 3, 0));
+    return unpack_page(L, luaL_checkint(L, 2), 3);
 }
 
 void msgpack_open(lua_State *L)

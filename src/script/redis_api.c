@@ -1,31 +1,8 @@
-/* Parts of this file follow Redis' script_lua.c.
+/* The table `redis` that scripts see.
  *
- * Copyright (c) 2009-2021, Redis Ltd. All rights reserved.
- *
- * Redistribution and use in source and binary forms, with or without modification, are permitted
- * provided that the following conditions are met:
- *
- * 1. Redistributions of source code must retain the above copyright notice, this list of
- * conditions and the following disclaimer.
- *
- * 2. Redistributions in binary form must reproduce the above copyright notice, this list of
- * conditions and the following disclaimer in the documentation and/or other materials provided
- * with the distribution.
- *
- * 3. Neither the name of Redis nor the names of its contributors may be used to endorse or
- * promote products derived from this software without specific prior written permission.
- *
- * THIS SOFTWARE IS PROVIDED BY THE COPYRIGHT HOLDERS AND CONTRIBUTORS ``AS IS'' AND ANY EXPRESS
- * OR IMPLIED WARRANTIES, INCLUDING, BUT NOT LIMITED TO, THE IMPLIED WARRANTIES OF
- * MERCHANTABILITY AND FITNESS FOR A PARTICULAR PURPOSE ARE DISCLAIMED. IN NO EVENT SHALL THE
- * COPYRIGHT OWNER OR CONTRIBUTORS BE LIABLE FOR ANY DIRECT, INDIRECT, INCIDENTAL, SPECIAL,
- * EXEMPLARY, OR CONSEQUENTIAL DAMAGES (INCLUDING, BUT NOT LIMITED TO, PROCUREMENT OF SUBSTITUTE
- * GOODS OR SERVICES; LOSS OF USE, DATA, OR PROFITS; OR BUSINESS INTERRUPTION) HOWEVER CAUSED AND
- * ON ANY THEORY OF LIABILITY, WHETHER IN CONTRACT, STRICT LIABILITY, OR TORT (INCLUDING
- * NEGLIGENCE OR OTHERWISE) ARISING IN ANY WAY OUT OF THE USE OF THIS SOFTWARE, EVEN IF ADVISED
- * OF THE POSSIBILITY OF SUCH DAMAGE. */
-
-/* The table `redis` that scripts see. */
+ * Commands go to the host. The other functions declare their arguments in `functions`, and
+ * guard() checks these before it calls them. */
+#include <limits.h>
 #include <math.h>
 #include <stdio.h>
 #include <string.h>
@@ -39,17 +16,8 @@ enum { REPL_NONE = 0, REPL_AOF = 1, REPL_REPLICA = 2, REPL_ALL = 3 };
 
 #define HASH_BYTES (64u << 10) /* bytes hashed between two time checks */
 
-void push_error(lua_State *L, struct slice text)
+static void push_coded(lua_State *L, struct slice code, struct slice text)
 {
-    struct slice code = slice_str("ERR");
-    if (text.len > 0 && text.data[0] == '-') {
-        text = slice_make(text.data + 1, text.len - 1);
-        const uint8_t *space = memchr(text.data, ' ', text.len);
-        if (space != NULL) {
-            code = slice_make(text.data, (size_t)(space - text.data));
-            text = slice_make(space + 1, text.len - code.len - 1);
-        }
-    }
     while (text.len > 0 && (text.data[0] == '\r' || text.data[0] == '\n'))
         text = slice_make(text.data + 1, text.len - 1);
     while (text.len > 0 && (text.data[text.len - 1] == '\r' || text.data[text.len - 1] == '\n'))
@@ -62,21 +30,27 @@ void push_error(lua_State *L, struct slice text)
     lua_setfield(L, -2, "err");
 }
 
-static int raise(lua_State *L, const char *text)
+void push_error(lua_State *L, struct slice text)
 {
-    push_error(L, slice_str(text));
-    return lua_error(L);
+    push_coded(L, slice_str("ERR"), text);
 }
 
-/* Converts all Lua arguments to slices in s->argv. Pushes an error and returns false if there are
- * none, or if one is neither a string nor a number. */
-static bool take_arguments(lua_State *L, struct script *s, int *ret_argc)
+void push_error_line(lua_State *L, struct slice line)
 {
-    int argc = lua_gettop(L);
-    if (argc == 0) {
-        push_error(L, slice_str("Please specify at least one argument for this redis lib call"));
-        return false;
-    }
+    for (size_t i = 0; i < line.len; i++)
+        if (line.data[i] == ' ') {
+            push_coded(L, slice_make(line.data, i),
+                       slice_make(line.data + i + 1, line.len - i - 1));
+            return;
+        }
+    push_error(L, line);
+}
+
+/* --- commands --- */
+
+/* Converts the Lua arguments to slices in s->argv. Returns NULL, or why they are no command. */
+static const char *view_arguments(lua_State *L, struct script *s, int argc)
+{
     buffer_clear(&s->argv);
     buffer_clear(&s->numbers);
     struct slice *argv = (void *)buffer_reserve(&s->argv, (size_t)argc * sizeof(*argv));
@@ -91,12 +65,10 @@ static bool take_arguments(lua_State *L, struct script *s, int *ret_argc)
             argv[i] = double_text(numbers, lua_tonumber(L, i + 1), s->redis_74);
             numbers += DOUBLE_TEXT_BYTES;
         } else {
-            push_error(L, slice_str("Lua redis lib command arguments must be strings or integers"));
-            return false;
+            return "Lua redis lib command arguments must be strings or integers";
         }
     }
-    *ret_argc = argc;
-    return true;
+    return argc > 0 ? NULL : "Please specify at least one argument for this redis lib call";
 }
 
 /* Saves the error reply's text in s->error, with the call's source position as handle_error() would
@@ -112,8 +84,17 @@ static void keep_error(lua_State *L, struct script *s, struct slice reply)
                       (const char *)script_name(s).data, at.source, at.currentline);
 }
 
-static struct slice ask_host(lua_State *L, struct script *s, int argc, bool asks_right)
+/* Hands the Lua arguments to the host, to run them or to check the right to. Pushes the outcome,
+ * and returns false if that is an error. */
+static bool ask_host(lua_State *L, bool asks_right)
 {
+    struct script *s = script_of(L);
+    int argc = lua_gettop(L);
+    const char *problem = view_arguments(L, s, argc);
+    if (problem != NULL) {
+        push_error(L, slice_str(problem));
+        return false;
+    }
     struct script_call call = {.argv = (const void *)s->argv.data,
                                .argc = argc,
                                .resp = s->resp,
@@ -124,49 +105,39 @@ static struct slice ask_host(lua_State *L, struct script *s, int argc, bool asks
         keep_error(L, s, reply);
     if (st != 0)
         script_end(L, st);
-    return reply;
-}
-
-static int call(lua_State *L, bool raises)
-{
-    struct script *s = script_of(L);
-    int argc;
-    if (!take_arguments(L, s, &argc))
-        return raises ? lua_error(L) : 1;
-    struct slice reply = ask_host(L, s, argc, false);
-    script_check_time(L); /* a command may take as long as thousands of instructions */
-    lua_settop(L, 0);     /* the arguments of unpack() may fill the stack */
-    reply_in(L, reply);
-    return raises && reply.data[0] == '-' ? lua_error(L) : 1;
+    bool ok = reply.data[0] != '-';
+    if (!asks_right) {
+        script_check_time(L); /* a command may take as long as thousands of instructions */
+        lua_settop(L, 0);     /* the arguments of unpack() may fill the stack */
+        reply_in(L, reply);
+    } else if (ok) {
+        lua_pushboolean(L, reply.data[1] == '1');
+    } else {
+        push_error(L, slice_str("Invalid command passed to redis.acl_check_cmd()"));
+    }
+    return ok;
 }
 
 static int redis_call(lua_State *L)
 {
-    return call(L, true);
+    return ask_host(L, false) ? 1 : lua_error(L);
 }
 
 static int redis_pcall(lua_State *L)
 {
-    return call(L, false);
+    ask_host(L, false); /* an error is a result like any other */
+    return 1;
 }
 
 static int redis_acl_check_cmd(lua_State *L)
 {
-    struct script *s = script_of(L);
-    int argc;
-    if (!take_arguments(L, s, &argc))
-        return lua_error(L);
-    struct slice reply = ask_host(L, s, argc, true);
-    if (reply.data[0] == '-')
-        return raise(L, "Invalid command passed to redis.acl_check_cmd()");
-    lua_pushboolean(L, reply.data[1] == '1');
-    return 1;
+    return ask_host(L, true) ? 1 : lua_error(L);
 }
+
+/* --- other functions --- */
 
 static int redis_sha1hex(lua_State *L)
 {
-    if (lua_gettop(L) != 1)
-        return raise(L, "wrong number of arguments");
     size_t len = 0;
     const char *text = lua_tolstring(L, 1, &len);
     SHA_CTX h;
@@ -181,29 +152,15 @@ static int redis_sha1hex(lua_State *L)
     return 1;
 }
 
-static bool is_one_string(lua_State *L)
-{
-    if (lua_gettop(L) == 1 && lua_type(L, 1) == LUA_TSTRING)
-        return true;
-    push_error(L, slice_str("wrong number or type of arguments"));
-    return false;
-}
-
 static int redis_error_reply(lua_State *L)
 {
-    if (!is_one_string(L))
-        return 1;
-    const char *text = lua_tostring(L, 1);
-    if (text[0] != '-')
-        text = lua_pushfstring(L, "-%s", text);
-    push_error(L, slice_str(text));
+    const char *line = lua_tostring(L, 1);
+    push_error_line(L, slice_str(line + (*line == '-')));
     return 1;
 }
 
 static int redis_status_reply(lua_State *L)
 {
-    if (!is_one_string(L))
-        return 1;
     lua_createtable(L, 0, 1);
     lua_pushvalue(L, 1);
     lua_setfield(L, -2, "ok");
@@ -214,13 +171,6 @@ static int redis_log(lua_State *L)
 {
     struct script *s = script_of(L);
     int argc = lua_gettop(L);
-    if (argc < 2)
-        return raise(L, "redis.log() requires two arguments or more.");
-    if (!lua_isnumber(L, 1))
-        return raise(L, "First argument must be a number (log level).");
-    lua_Number level = lua_tonumber(L, 1);
-    if (!(level > SCRIPT_DEBUG - 1 && level < SCRIPT_WARNING + 1))
-        return raise(L, "Invalid debug level.");
     if (s->host->log == NULL)
         return 0;
     buffer_clear(&s->argv);
@@ -236,65 +186,100 @@ static int redis_log(lua_State *L)
         }
         buffer_append(&s->argv, text, len < room ? len : room);
     }
-    s->host->log(s->run->context, (enum script_level)(int)level, buffer_slice(&s->argv));
+    s->host->log(s->run->context, (enum script_level)(int)lua_tonumber(L, 1),
+                 buffer_slice(&s->argv));
     return 0;
 }
 
 static int redis_setresp(lua_State *L)
 {
-    if (lua_gettop(L) != 1)
-        return raise(L, "redis.setresp() requires one argument.");
-    lua_Number version = lua_tonumber(L, 1);
-    if (!(version >= 2 && version < 4))
-        return raise(L, "RESP version must be 2 or 3.");
-    script_of(L)->resp = (uint8_t)version;
+    script_of(L)->resp = (uint8_t)lua_tonumber(L, 1);
     return 0;
 }
 
-/* Only validates the flags: a script's writes are always replicated. */
-static int redis_set_repl(lua_State *L)
-{
-    if (lua_gettop(L) != 1)
-        return raise(L, "redis.set_repl() requires two arguments.");
-    lua_Number flags = lua_tonumber(L, 1);
-    if (!(flags > REPL_NONE - 1 && flags < REPL_ALL + 1))
-        return raise(
-            L, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
-    return 0;
-}
-
-static int redis_replicate_commands(lua_State *L)
+static int return_true(lua_State *L)
 {
     lua_pushboolean(L, 1);
     return 1;
 }
 
-/* There is no debugger. */
-static int redis_breakpoint(lua_State *L)
+static int return_false(lua_State *L)
 {
     lua_pushboolean(L, 0);
     return 1;
 }
 
-static int redis_debug(lua_State *L)
+static int return_nothing(lua_State *L)
 {
     return 0;
 }
 
+/* A rule holds if its measure, without the fraction, is between min and max. */
+struct rule {
+    enum { ARG_COUNT, FIRST_TYPE, FIRST_IS_NUMERIC, FIRST_VALUE } measure;
+    int min, max;
+    const char *error;
+};
+
+#define NOT_ONE_STRING "wrong number or type of arguments"
+
+static const struct function {
+    const char *name;
+    lua_CFunction run;
+    struct rule rules[3];
+    bool returns_error; /* a broken rule's error is the result, and is not raised */
+} functions[] = {
+    {"call", .run = redis_call},
+    {"pcall", .run = redis_pcall},
+    {"error_reply", redis_error_reply, .returns_error = true,
+     .rules = {{ARG_COUNT, 1, 1, NOT_ONE_STRING},
+               {FIRST_TYPE, LUA_TSTRING, LUA_TSTRING, NOT_ONE_STRING}}},
+    {"status_reply", redis_status_reply, .returns_error = true,
+     .rules = {{ARG_COUNT, 1, 1, NOT_ONE_STRING},
+               {FIRST_TYPE, LUA_TSTRING, LUA_TSTRING, NOT_ONE_STRING}}},
+    {"sha1hex", redis_sha1hex, .rules = {{ARG_COUNT, 1, 1, "wrong number of arguments"}}},
+    {"log", redis_log,
+     .rules = {{ARG_COUNT, 2, INT_MAX, "redis.log() requires two arguments or more."},
+               {FIRST_IS_NUMERIC, true, true, "First argument must be a number (log level)."},
+               {FIRST_VALUE, SCRIPT_DEBUG, SCRIPT_WARNING, "Invalid debug level."}}},
+    {"setresp", redis_setresp,
+     .rules = {{ARG_COUNT, 1, 1, "redis.setresp() requires one argument."},
+               {FIRST_VALUE, 2, 3, "RESP version must be 2 or 3."}}},
+    /* A script's writes are always replicated. */
+    {"set_repl", return_nothing,
+     .rules = {{ARG_COUNT, 1, 1, "redis.set_repl() requires two arguments."},
+               {FIRST_VALUE, REPL_NONE, REPL_ALL,
+                "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE."}}},
+    {"replicate_commands", .run = return_true},
+    {"acl_check_cmd", .run = redis_acl_check_cmd},
+    /* There is no debugger. */
+    {"breakpoint", .run = return_false},
+    {"debug", .run = return_nothing},
+};
+
+static bool holds(lua_State *L, const struct rule *rule)
+{
+    double value = rule->measure == ARG_COUNT          ? lua_gettop(L)
+                   : rule->measure == FIRST_TYPE       ? lua_type(L, 1)
+                   : rule->measure == FIRST_IS_NUMERIC ? lua_isnumber(L, 1)
+                                                       : trunc(lua_tonumber(L, 1));
+    return value >= rule->min && value <= rule->max;
+}
+
+/* Upvalue: the struct function. */
+static int guard(lua_State *L)
+{
+    const struct function *f = lua_touserdata(L, lua_upvalueindex(1));
+    for (size_t i = 0; i < ARRAY_SIZE(f->rules) && f->rules[i].error != NULL; i++)
+        if (!holds(L, &f->rules[i])) {
+            push_error(L, slice_str(f->rules[i].error));
+            return f->returns_error ? 1 : lua_error(L);
+        }
+    return f->run(L);
+}
+
 void redis_api_open(lua_State *L)
 {
-    static const luaL_Reg functions[] = {{"call", redis_call},
-                                         {"pcall", redis_pcall},
-                                         {"error_reply", redis_error_reply},
-                                         {"status_reply", redis_status_reply},
-                                         {"sha1hex", redis_sha1hex},
-                                         {"log", redis_log},
-                                         {"setresp", redis_setresp},
-                                         {"set_repl", redis_set_repl},
-                                         {"replicate_commands", redis_replicate_commands},
-                                         {"acl_check_cmd", redis_acl_check_cmd},
-                                         {"breakpoint", redis_breakpoint},
-                                         {"debug", redis_debug}};
     static const struct {
         const char *name;
         int value;
@@ -305,7 +290,8 @@ void redis_api_open(lua_State *L)
                    {"REPL_ALL", REPL_ALL}};
     lua_newtable(L);
     for (size_t i = 0; i < ARRAY_SIZE(functions); i++) {
-        lua_pushcfunction(L, functions[i].func);
+        lua_pushlightuserdata(L, (void *)&functions[i]);
+        lua_pushcclosure(L, functions[i].rules[0].error != NULL ? guard : functions[i].run, 1);
         lua_setfield(L, -2, functions[i].name);
     }
     for (size_t i = 0; i < ARRAY_SIZE(numbers); i++) {

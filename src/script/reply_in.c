@@ -130,13 +130,11 @@ static void value(lua_State *L, struct reader *r)
     case '+':
         push_field(L, "ok", line(r));
         break;
-    case '-': {
-        struct slice text = line(r);
-        push_error(L, slice_make(text.data - 1, text.len + 1));
+    case '-':
+        push_error_line(L, line(r));
         lua_pushboolean(L, 1); /* visible to scripts in Redis */
         lua_setfield(L, -2, "ignore_error_stats_update");
         break;
-    }
     case ':':
         lua_pushnumber(L, (lua_Number)integer(r));
         break;

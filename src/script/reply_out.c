@@ -1,31 +1,6 @@
-/* Parts of this file follow Redis' script_lua.c.
- *
- * Copyright (c) 2009-2021, Redis Ltd. All rights reserved.
- *
- * Redistribution and use in source and binary forms, with or without modification, are permitted
- * provided that the following conditions are met:
- *
- * 1. Redistributions of source code must retain the above copyright notice, this list of
- * conditions and the following disclaimer.
- *
- * 2. Redistributions in binary form must reproduce the above copyright notice, this list of
- * conditions and the following disclaimer in the documentation and/or other materials provided
- * with the distribution.
- *
- * 3. Neither the name of Redis nor the names of its contributors may be used to endorse or
- * promote products derived from this software without specific prior written permission.
- *
- * THIS SOFTWARE IS PROVIDED BY THE COPYRIGHT HOLDERS AND CONTRIBUTORS ``AS IS'' AND ANY EXPRESS
- * OR IMPLIED WARRANTIES, INCLUDING, BUT NOT LIMITED TO, THE IMPLIED WARRANTIES OF
- * MERCHANTABILITY AND FITNESS FOR A PARTICULAR PURPOSE ARE DISCLAIMED. IN NO EVENT SHALL THE
- * COPYRIGHT OWNER OR CONTRIBUTORS BE LIABLE FOR ANY DIRECT, INDIRECT, INCIDENTAL, SPECIAL,
- * EXEMPLARY, OR CONSEQUENTIAL DAMAGES (INCLUDING, BUT NOT LIMITED TO, PROCUREMENT OF SUBSTITUTE
- * GOODS OR SERVICES; LOSS OF USE, DATA, OR PROFITS; OR BUSINESS INTERRUPTION) HOWEVER CAUSED AND
- * ON ANY THEORY OF LIABILITY, WHETHER IN CONTRACT, STRICT LIABILITY, OR TORT (INCLUDING
- * NEGLIGENCE OR OTHERWISE) ARISING IN ANY WAY OUT OF THE USE OF THIS SOFTWARE, EVEN IF ADVISED
- * OF THE POSSIBILITY OF SUCH DAMAGE. */
-
 /* Converts Lua values to replies, as Redis does. Metatables are ignored.
+ *
+ * One loop visits the items of a nest. `wrappers` says which tables are not arrays.
  *
  * A table's element count is known only after its elements are encoded. So s->body gets the reply
  * without the headers of its aggregates, and s->heads says where they belong; both are joined at
@@ -36,7 +11,7 @@
 
 #include "base/double_text.h"
 #include "base/number.h"
-#include "script/state.h"
+#include "script/nest.h"
 
 struct head {
     size_t at; /* offset in s->body */
@@ -44,7 +19,20 @@ struct head {
     char type;
 };
 
-static void value(lua_State *L, struct script *s);
+/* A table with one of these fields stands for that RESP3 type. The first match wins. */
+static const struct wrapper {
+    const char *field;
+    int lua_type;
+    char type;
+} wrappers[] = {
+    {"err", LUA_TSTRING, '-'},
+    {"ok", LUA_TSTRING, '+'},
+    {"double", LUA_TNUMBER, ','},
+    {"big_number", LUA_TSTRING, '('},
+    {"verbatim_string", LUA_TTABLE, '='},
+    {"map", LUA_TTABLE, '%'},
+    {"set", LUA_TTABLE, '~'},
+};
 
 static void add_number(struct buffer *b, char type, int64_t number)
 {
@@ -122,154 +110,115 @@ void reply_out_error(struct buffer *reply, struct slice text)
     add_line(reply, '-', text);
 }
 
-static void get_field(lua_State *L, int table, const char *name)
+/* Pushes a field of the table on top of the stack, if it has that type. */
+static inline bool push_typed_field(lua_State *L, const char *name, int type)
 {
-    lua_pushstring(L, name);
-    lua_rawget(L, table - 1);
-}
-
-static size_t begin(struct script *s, char type)
-{
-    struct head head = {.at = s->body.len, .type = type};
-    size_t index = s->heads.len;
-    buffer_append(&s->heads, &head, sizeof(head));
-    return index;
-}
-
-static void end(struct script *s, size_t index, uint32_t count)
-{
-    struct head *head = (struct head *)(void *)(s->heads.data + index);
-    head->count = count;
-}
-
-static void array(lua_State *L, struct script *s)
-{
-    size_t head = begin(s, '*');
-    uint32_t count = 0;
-    for (;;) {
-        lua_rawgeti(L, -1, (int)count + 1);
-        if (lua_isnil(L, -1))
-            break;
-        value(L, s);
-        count++;
-    }
+    lua_pushlstring(L, name, strlen(name));
+    lua_rawget(L, -2);
+    if (lua_type(L, -1) == type)
+        return true;
     lua_pop(L, 1);
-    end(s, head, count);
+    return false;
 }
 
-/* Encodes {map={}} or {set={}}. The inner table is on top of the stack. */
-static void pairs(lua_State *L, struct script *s, bool map)
+/* The data is NULL if the field is no string. The table keeps the string alive. */
+static struct slice string_field(lua_State *L, const char *name)
 {
-    size_t head = begin(s, map ? '%' : '~');
-    uint32_t count = 0;
-    lua_pushnil(L);
-    while (lua_next(L, -2)) {
-        if (!map)
-            lua_pop(L, 1);
-        lua_pushvalue(L, map ? -2 : -1);
-        value(L, s);
-        if (map)
-            value(L, s);
-        count++;
-    }
-    end(s, head, count);
-}
-
-static bool verbatim(lua_State *L, struct script *s)
-{
-    get_field(L, -1, "format");
-    get_field(L, -2, "string");
-    bool both = lua_type(L, -2) == LUA_TSTRING && lua_type(L, -1) == LUA_TSTRING;
-    if (both) {
-        struct slice format = string_at(L, -2), text = string_at(L, -1);
-        if (s->run->resp == 2) {
-            add_bulk(&s->body, text);
-        } else {
-            add_number(&s->body, '=', (int64_t)text.len + 4);
-            for (size_t i = 0; i < 3; i++)
-                buffer_append_u8(&s->body, i < format.len ? format.data[i] : ' ');
-            buffer_append_u8(&s->body, ':');
-            buffer_append_slice(&s->body, text);
-            buffer_append(&s->body, "\r\n", 2);
-        }
-    }
-    lua_pop(L, 2);
-    return both;
-}
-
-/* If the table has this special field, encodes it as that reply type instead of an array, and
- * returns true. The first match in table()'s list wins. */
-static bool special(lua_State *L, struct script *s, const char *field)
-{
-    get_field(L, -1, field);
-    int type = lua_type(L, -1);
-    bool done = true;
-    if (strcmp(field, "err") == 0 && type == LUA_TSTRING)
-        add_line(&s->body, '-', slice_str(lua_tostring(L, -1)));
-    else if (strcmp(field, "ok") == 0 && type == LUA_TSTRING)
-        add_line(&s->body, '+', slice_str(lua_tostring(L, -1)));
-    else if (strcmp(field, "double") == 0 && type == LUA_TNUMBER)
-        add_double(s, lua_tonumber(L, -1));
-    else if (strcmp(field, "big_number") == 0 && type == LUA_TSTRING)
-        add_big_number(s, string_at(L, -1));
-    else if (strcmp(field, "verbatim_string") == 0 && type == LUA_TTABLE)
-        done = verbatim(L, s);
-    else if (strcmp(field, "map") == 0 && type == LUA_TTABLE)
-        pairs(L, s, true);
-    else if (strcmp(field, "set") == 0 && type == LUA_TTABLE)
-        pairs(L, s, false);
-    else
-        done = false;
+    if (!push_typed_field(L, name, LUA_TSTRING))
+        return slice_make(NULL, 0);
+    struct slice text = string_at(L, -1);
     lua_pop(L, 1);
-    return done;
+    return text;
 }
 
-static void table(lua_State *L, struct script *s)
+static void add_verbatim(struct script *s, struct slice format, struct slice text)
 {
-    static const char *const fields[] = {"err", "ok", "double", "big_number", "verbatim_string",
-                                         "map", "set"};
-    for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
-        if (special(L, s, fields[i]))
-            return;
-    array(L, s);
-}
-
-/* Encodes and pops the value on top of the stack. */
-static void value(lua_State *L, struct script *s)
-{
-    size_t text = lua_type(L, -1) == LUA_TSTRING ? lua_objlen(L, -1) : 0;
-    if (s->body.len + s->heads.len + text > SCRIPT_REPLY_BYTES_MAX)
-        script_end(L, ST_LIMIT);
-    script_step(L, s, 4);
-    if (!lua_checkstack(L, 4)) {
-        add_line(&s->body, '-', slice_str("ERR reached lua stack limit"));
-        lua_pop(L, 1);
+    if (s->run->resp == 2) {
+        add_bulk(&s->body, text);
         return;
     }
-    switch (lua_type(L, -1)) {
-    case LUA_TSTRING:
-        add_bulk(&s->body, string_at(L, -1));
-        break;
-    case LUA_TBOOLEAN:
-        if (s->resp == 3 && s->run->resp == 3)
-            buffer_append_str(&s->body, lua_toboolean(L, -1) ? "#t\r\n" : "#f\r\n");
-        else if (s->resp == 3)
-            buffer_append_str(&s->body, lua_toboolean(L, -1) ? ":1\r\n" : ":0\r\n");
-        else if (lua_toboolean(L, -1))
-            buffer_append_str(&s->body, ":1\r\n");
-        else
-            add_null(s);
-        break;
-    case LUA_TNUMBER:
-        add_number(&s->body, ':', truncated(lua_tonumber(L, -1)));
-        break;
-    case LUA_TTABLE:
-        table(L, s);
-        break;
-    default:
-        add_null(s);
+    add_number(&s->body, '=', (int64_t)text.len + 4);
+    for (size_t i = 0; i < 3; i++)
+        buffer_append_u8(&s->body, i < format.len ? format.data[i] : ' ');
+    buffer_append_u8(&s->body, ':');
+    buffer_append_slice(&s->body, text);
+    buffer_append(&s->body, "\r\n", 2);
+}
+
+/* Returns the RESP3 type of the table on top of the stack. Unless that is an array, pushes the
+ * wrapped value. */
+static char unwrap(lua_State *L)
+{
+    for (const struct wrapper *w = wrappers; w < wrappers + ARRAY_SIZE(wrappers); w++) {
+        if (!push_typed_field(L, w->field, w->lua_type))
+            continue;
+        if (w->type != '=' ||
+            (string_field(L, "format").data != NULL && string_field(L, "string").data != NULL))
+            return w->type;
+        lua_pop(L, 1);
     }
+    return '*';
+}
+
+/* Writes and pops a wrapped value that is no aggregate. */
+static void add_wrapped(lua_State *L, struct script *s, char type)
+{
+    if (type == ',')
+        add_double(s, lua_tonumber(L, -1));
+    else if (type == '(')
+        add_big_number(s, string_at(L, -1));
+    else if (type == '=')
+        add_verbatim(s, string_field(L, "format"), string_field(L, "string"));
+    else
+        add_line(&s->body, type, slice_str(lua_tostring(L, -1)));
     lua_pop(L, 1);
+}
+
+static void add_table(lua_State *L, struct script *s, struct nest *nest)
+{
+    struct head head = {.at = s->body.len, .type = unwrap(L)};
+    if (head.type != '*' && head.type != '%' && head.type != '~') {
+        add_wrapped(L, s, head.type);
+        return;
+    }
+    nest_enter(nest, head.type == '*' ? NEST_SEQUENCE : head.type == '%' ? NEST_MAP : NEST_SET, 0);
+    nest->level.mark = (uint32_t)s->heads.len;
+    buffer_append(&s->heads, &head, sizeof(head));
+}
+
+static void end_aggregate(lua_State *L, struct script *s, struct nest_level level)
+{
+    struct head *head = (void *)(s->heads.data + level.mark);
+    head->count = (uint32_t)(level.shape == NEST_MAP ? level.seen / 2 : level.seen);
+    if (level.shape != NEST_SEQUENCE)
+        lua_pop(L, 1); /* its wrapper is the current item again */
+}
+
+static void add_item(lua_State *L, struct script *s, struct nest *nest)
+{
+    /* By the script's protocol, the client's protocol, and the value. */
+    static const char *const booleans[2][2][2] = {
+        {{"$-1\r\n", ":1\r\n"}, {"_\r\n", ":1\r\n"}},
+        {{":0\r\n", ":1\r\n"}, {"#f\r\n", "#t\r\n"}},
+    };
+    int type = lua_type(L, -1);
+    struct slice text = type == LUA_TSTRING ? string_at(L, -1) : slice_make(NULL, 0);
+    if (s->body.len + s->heads.len + text.len > SCRIPT_REPLY_BYTES_MAX)
+        script_end(L, ST_LIMIT);
+    script_step(L, s, 4);
+    if (!lua_checkstack(L, 4))
+        reply_out_error(&s->body, slice_str("ERR reached lua stack limit"));
+    else if (type == LUA_TTABLE)
+        add_table(L, s, nest);
+    else if (type == LUA_TSTRING)
+        add_bulk(&s->body, text);
+    else if (type == LUA_TNUMBER)
+        add_number(&s->body, ':', truncated(lua_tonumber(L, -1)));
+    else if (type == LUA_TBOOLEAN)
+        buffer_append_str(&s->body,
+                          booleans[s->resp == 3][s->run->resp == 3][lua_toboolean(L, -1)]);
+    else
+        add_null(s);
 }
 
 void reply_out(lua_State *L, struct buffer *reply)
@@ -277,7 +226,14 @@ void reply_out(lua_State *L, struct buffer *reply)
     struct script *s = script_of(L);
     buffer_clear(&s->body);
     buffer_clear(&s->heads);
-    value(L, s);
+    struct nest nest = nest_make(s);
+    do {
+        add_item(L, s, &nest);
+        for (; nest.depth > 0 && !nest_next(L, &nest); nest_leave(&nest))
+            end_aggregate(L, s, nest.level);
+    } while (nest.depth > 0);
+    lua_pop(L, 1);
+
     size_t from = 0;
     for (size_t i = 0; i < s->heads.len; i += sizeof(struct head)) {
         struct head head;

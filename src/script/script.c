@@ -212,6 +212,7 @@ void script_free(struct script *s)
     buffer_free(&s->numbers);
     buffer_free(&s->body);
     buffer_free(&s->heads);
+    buffer_free(&s->levels);
     buffer_free(&s->error);
     free(s);
 }
@@ -318,6 +319,7 @@ static int end(struct script *s, int st, struct buffer *reply)
     s->run = NULL;
     trim(&s->body);
     trim(&s->heads);
+    trim(&s->levels);
     trim(&s->numbers);
     if (s->ended == 0) {
         if (s->text.cap > TEXT_BYTES_KEPT)

@@ -60,6 +60,7 @@ struct script {
 
     struct buffer argv, numbers; /* arguments of the current redis.call() */
     struct buffer body, heads;   /* the reply being built; see reply_out.c */
+    struct buffer levels;        /* see nest.h */
 };
 
 enum { /* fixed slots in LUA_REGISTRYINDEX; luaL_ref() allocates after them */
@@ -155,6 +156,16 @@ void json_open(lua_State *L); /* cjson */
 void msgpack_open(lua_State *L);
 void struct_open(lua_State *L);
 
+/* The IEEE 754 bits of numbers, for struct and cmsgpack. */
+union real {
+    float narrow;
+    uint32_t narrow_bits;
+    double wide;
+    uint64_t wide_bits;
+};
+
+/* Their first upvalue is a struct json_config. */
+int json_encode(lua_State *L);
 int json_decode(lua_State *L);
 void json_reset(struct script *s); /* restores cjson's default settings */
 void random_seed(struct script *s, uint32_t seed);
@@ -186,8 +197,10 @@ int load_text(lua_State *L, struct slice text, const char *name, bool timed);
 
 /* redis_api.c: pushes the table `redis`. */
 void redis_api_open(lua_State *L);
-/* Pushes {err = "CODE text"}; a text that begins with '-' has a code, others get ERR. */
+/* Pushes {err = "ERR text"}. */
 void push_error(lua_State *L, struct slice text);
+/* Pushes {err = "CODE text"} for such a line. A single word is a text with the code ERR. */
+void push_error_line(lua_State *L, struct slice line);
 
 /* reply_in.c: converts a RESP reply to a Lua value, and pushes it. */
 void reply_in(lua_State *L, struct slice reply);

@@ -1,22 +1,3 @@
-/* Parts of this file follow lua-struct.
- *
- * Copyright (C) 2010 Lua.org, PUC-Rio. All rights reserved.
- *
- * Permission is hereby granted, free of charge, to any person obtaining a copy of this software
- * and associated documentation files (the "Software"), to deal in the Software without
- * restriction, including without limitation the rights to use, copy, modify, merge, publish,
- * distribute, sublicense, and/or sell copies of the Software, and to permit persons to whom the
- * Software is furnished to do so, subject to the following conditions:
- *
- * The above copyright notice and this permission notice shall be included in all copies or
- * substantial portions of the Software.
- *
- * THE SOFTWARE IS PROVIDED "AS IS", WITHOUT WARRANTY OF ANY KIND, EXPRESS OR IMPLIED, INCLUDING
- * BUT NOT LIMITED TO THE WARRANTIES OF MERCHANTABILITY, FITNESS FOR A PARTICULAR PURPOSE AND
- * NONINFRINGEMENT. IN NO EVENT SHALL THE AUTHORS OR COPYRIGHT HOLDERS BE LIABLE FOR ANY CLAIM,
- * DAMAGES OR OTHER LIABILITY, WHETHER IN AN ACTION OF CONTRACT, TORT OR OTHERWISE, ARISING FROM,
- * OUT OF OR IN CONNECTION WITH THE SOFTWARE OR THE USE OR OTHER DEALINGS IN THE SOFTWARE. */
-
 /* The `struct` library, compatible with Redis: packs values as the bytes of a C struct.
  *
  *   < >     little, big endian (native)      ![n]    align to at most n bytes (1; `!` alone: 8)
@@ -24,102 +5,111 @@
  *   i[n] I[n]   of n bytes (4)               f d     float, double
  *   c[n]    n characters (1); 0: packing takes the whole string, unpacking as many as the number
  *           just parsed                      s       a string and a NUL
- *   x       a NUL                            space   nothing */
+ *
+ * lay_out() alone reads formats. It turns one into fields with offsets, and hands them to a visitor
+ * that packs, unpacks or measures. Fields are not stored, so a long format needs no memory, and the
+ * leftmost error is reported. Every number passes through a 64-bit word. */
 #include <ctype.h>
 #include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "script/state.h"
 
 #define INTEGER_BYTES_MAX 32
-#define ALIGN_MAX         8
 
-struct format {
-    lua_State *L;
-    const char *at;
-    bool little;
-    int align;
+enum kind { UNKNOWN, BYTE_ORDER_MARK, ALIGNMENT, GAP, CHARS, C_STRING, SIGNED, UNSIGNED, REAL };
+
+static const struct letter {
+    uint8_t kind;
+    uint8_t bytes;
+    bool counted; /* digits may follow, which replace `bytes` */
+} letters[UINT8_MAX + 1] = {
+    ['b'] = {SIGNED, 1, false},
+    ['B'] = {UNSIGNED, 1, false},
+    ['h'] = {SIGNED, 2, false},
+    ['H'] = {UNSIGNED, 2, false},
+    ['i'] = {SIGNED, 4, true},
+    ['I'] = {UNSIGNED, 4, true},
+    ['l'] = {SIGNED, 8, false},
+    ['L'] = {UNSIGNED, 8, false},
+    ['T'] = {UNSIGNED, 8, false},
+    ['f'] = {REAL, 4, false},
+    ['d'] = {REAL, 8, false},
+    ['c'] = {CHARS, 1, true},
+    ['s'] = {C_STRING, 0, false},
+    ['x'] = {GAP, 1, false},
+    [' '] = {GAP, 0, false},
+    ['<'] = {BYTE_ORDER_MARK, 0, false},
+    ['>'] = {BYTE_ORDER_MARK, 0, false},
+    ['!'] = {ALIGNMENT, 8, true},
 };
 
-static void format_init(struct format *f, lua_State *L)
+struct field {
+    enum kind kind;
+    size_t offset;
+    size_t bytes; /* 0 for a string of variable length, until the visitor sets it */
+    bool big_endian;
+};
+
+struct visitor {
+    void (*visit)(lua_State *L, struct visitor *v, struct field *field);
+    bool lenient;      /* unknown letters and digits are skipped */
+    struct text *out;  /* packing */
+    int arg;           /* packing: the last argument used */
+    struct slice data; /* unpacking */
+};
+
+static bool is_number(enum kind kind)
 {
-    *f = (struct format){.L = L,
-                         .at = luaL_checkstring(L, 1),
-                         .little = __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__,
-                         .align = 1};
+    return kind >= SIGNED;
 }
 
-/* Parses a number in the format string. Returns `none` if no digit follows. */
-static int read_number(struct format *f, int none)
+/* Visits the fields of a format, the first at `offset`. Returns the offset after the last. */
+static size_t lay_out(lua_State *L, const char *format, size_t offset, struct visitor *v)
 {
-    if (!isdigit((unsigned char)*f->at))
-        return none;
-    int number = 0;
-    do {
-        int digit = *f->at++ - '0';
-        if (number > INT_MAX / 10 || number * 10 > INT_MAX - digit)
-            luaL_error(f->L, "integral size overflow");
-        number = number * 10 + digit;
-    } while (isdigit((unsigned char)*f->at));
-    return number;
-}
+    struct script *s = script_of(L);
+    bool big_endian = __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__;
+    size_t alignment = 1;
+    for (char *next; *format != '\0'; format = next) {
+        struct letter letter = letters[(uint8_t)*format];
+        next = (char *)format + 1;
+        size_t bytes =
+            letter.counted && isdigit((uint8_t)*next) ? strtoul(next, &next, 10) : letter.bytes;
+        script_step(L, s, 3 + (unsigned)(next - format));
 
-static size_t option_size(struct format *f, char option)
-{
-    switch (option) {
-    case 'B':
-    case 'b':
-    case 'x':
-        return 1;
-    case 'H':
-    case 'h':
-        return sizeof(short);
-    case 'L':
-    case 'l':
-    case 'T':
-    case 'd':
-        return 8;
-    case 'f':
-        return 4;
-    case 'c':
-        return (size_t)read_number(f, 1);
-    case 'i':
-    case 'I': {
-        int size = read_number(f, sizeof(int));
-        if (size > INTEGER_BYTES_MAX)
-            luaL_error(f->L, "integral size %d is larger than limit of %d", size,
+        /* A letter without data is an empty gap, whose errors come before the letter's own. */
+        if (letter.kind < GAP)
+            v->visit(L, v, &(struct field){.kind = GAP, .offset = offset});
+        if (bytes > INT_MAX)
+            luaL_error(L, "integral size overflow");
+        if (is_number(letter.kind) && bytes > INTEGER_BYTES_MAX)
+            luaL_error(L, "integral size %d is larger than limit of %d", (int)bytes,
                        INTEGER_BYTES_MAX);
-        return (size_t)size;
+        if (letter.kind == ALIGNMENT && __builtin_popcountl(bytes) != 1)
+            luaL_error(L, "alignment %d is not a power of 2", (int)bytes);
+        if (letter.kind == UNKNOWN && !(v->lenient && isalnum((uint8_t)*format)))
+            luaL_argerror(L, 1, lua_pushfstring(L, "invalid format option '%c'", *format));
+
+        if (letter.kind == BYTE_ORDER_MARK) {
+            big_endian = *format == '>';
+        } else if (letter.kind == ALIGNMENT) {
+            alignment = bytes;
+        } else if (letter.kind != UNKNOWN) {
+            struct field field = {letter.kind, offset, bytes, big_endian};
+            if (is_number(field.kind) && bytes > 0) {
+                /* Not -offset & mask: that would move integers of widths such as 3. */
+                size_t mask = (bytes < alignment ? bytes : alignment) - 1;
+                field.offset += ((~offset & mask) + 1) & mask;
+            }
+            v->visit(L, v, &field);
+            offset = field.offset + field.bytes;
+        }
     }
-    default:
-        return 0;
-    }
+    return offset;
 }
 
-static size_t padding(const struct format *f, size_t at, char option, size_t size)
-{
-    if (size == 0 || option == 'c')
-        return 0;
-    if (size > (size_t)f->align)
-        size = (size_t)f->align;
-    return size > 1 ? (size - (at & (size - 1))) & (size - 1) : 0;
-}
-
-static void control(struct format *f, char option)
-{
-    if (option == '<' || option == '>') {
-        f->little = option == '<';
-    } else if (option == '!') {
-        int align = read_number(f, ALIGN_MAX);
-        if (align <= 0 || (align & (align - 1)) != 0)
-            luaL_error(f->L, "alignment %d is not a power of 2", align);
-        f->align = align;
-    } else if (option != ' ') {
-        luaL_argerror(f->L, 1, lua_pushfstring(f->L, "invalid format option '%c'", option));
-    }
-}
-
-/* --- packing --- */
+/* --- numbers --- */
 
 /* Out-of-range values convert as on x86, on every platform. */
 static uint64_t integer_of(lua_Number n)
@@ -129,210 +119,144 @@ static uint64_t integer_of(lua_Number n)
     return n >= -0x1p63 ? (uint64_t)(int64_t)n : (uint64_t)1 << 63;
 }
 
-static void pack_bytes(struct format *f, struct text *out, const void *value, size_t size)
+static uint64_t word_of(const struct field *field, lua_Number n)
 {
-    const char *bytes = value;
-    bool swap = f->little != (__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__);
-    for (size_t i = 0; i < size; i++)
-        text_append_char(f->L, out, bytes[swap ? size - 1 - i : i]);
+    if (field->kind != REAL)
+        return integer_of(n);
+    return field->bytes == sizeof(float) ? (union real){.narrow = (float)n}.narrow_bits
+                                         : (union real){.wide = n}.wide_bits;
 }
 
-static void pack_integer(struct format *f, struct text *out, int arg, size_t size)
+/* A wider field is zero beyond these bytes when packed, and is not read there. */
+static size_t word_bytes(const struct field *field)
 {
-    uint64_t value = integer_of(luaL_checknumber(f->L, arg));
-    char *to = text_reserve(f->L, out, size);
-    for (size_t i = 0; i < size; i++)
-        to[f->little ? i : size - 1 - i] = (char)(i < 8 ? value >> (8 * i) : 0);
-    out->len += size;
+    return field->bytes < sizeof(uint64_t) ? field->bytes : sizeof(uint64_t);
 }
 
-static void pack_string(struct format *f, struct text *out, int arg, char option, size_t size)
+static lua_Number number_of(const struct field *field, uint64_t word)
 {
-    size_t len;
-    const char *text = luaL_checklstring(f->L, arg, &len);
-    if (size == 0)
-        size = len;
-    luaL_argcheck(f->L, len >= size, arg + 1, "string too short");
-    text_append(f->L, out, text, size);
-    if (option == 's')
-        text_append_char(f->L, out, '\0');
+    if (field->kind == REAL)
+        return field->bytes == sizeof(float) ? (union real){.narrow_bits = (uint32_t)word}.narrow
+                                             : (union real){.wide_bits = word}.wide;
+    if (field->kind == UNSIGNED || field->bytes == 0)
+        return (lua_Number)word;
+    size_t unused_bits = 64 - 8 * word_bytes(field);
+    return (lua_Number)((int64_t)(word << unused_bits) >> unused_bits);
 }
 
-static void pack_option(struct format *f, struct text *out, int *arg, char option, size_t size)
+/* The offset of a word's byte; rank 0 is the least significant. */
+static size_t byte_offset(const struct field *field, size_t rank)
 {
-    switch (option) {
-    case 'b':
-    case 'B':
-    case 'h':
-    case 'H':
-    case 'l':
-    case 'L':
-    case 'T':
-    case 'i':
-    case 'I':
-        pack_integer(f, out, (*arg)++, size);
-        break;
-    case 'x':
-        text_append_char(f->L, out, '\0');
-        break;
-    case 'f': {
-        float value = (float)luaL_checknumber(f->L, (*arg)++);
-        pack_bytes(f, out, &value, sizeof(value));
-        break;
+    return field->offset + (field->big_endian ? field->bytes - 1 - rank : rank);
+}
+
+/* --- visitors --- */
+
+static void zero_up_to(lua_State *L, struct text *out, size_t end)
+{
+    if (end > out->len)
+        memset(text_reserve(L, out, end - out->len), 0, end - out->len);
+    out->len = end;
+}
+
+static void pack_field(lua_State *L, struct visitor *v, struct field *field)
+{
+    if (field->kind == CHARS || field->kind == C_STRING) {
+        size_t len;
+        const char *text = luaL_checklstring(L, ++v->arg, &len);
+        if (field->bytes > len)
+            luaL_argerror(L, v->arg + 1, "string too short");
+        if (field->bytes == 0)
+            field->bytes = len + (field->kind == C_STRING); /* Lua's strings end with a NUL */
+        text_append(L, v->out, text, field->bytes);
+        return;
     }
-    case 'd': {
-        double value = luaL_checknumber(f->L, (*arg)++);
-        pack_bytes(f, out, &value, sizeof(value));
-        break;
-    }
-    case 'c':
-    case 's':
-        pack_string(f, out, (*arg)++, option, size);
-        break;
-    default:
-        control(f, option);
+    zero_up_to(L, v->out, field->offset + field->bytes);
+    if (!is_number(field->kind))
+        return;
+    uint64_t word = word_of(field, luaL_checknumber(L, ++v->arg));
+    for (size_t rank = 0; rank < word_bytes(field); rank++, word >>= 8)
+        v->out->data[byte_offset(field, rank)] = (char)word;
+}
+
+static void check_within(lua_State *L, const struct field *field, struct slice data)
+{
+    size_t end;
+    if (__builtin_add_overflow(field->offset, field->bytes, &end) || end > data.len)
+        luaL_argerror(L, 2, "data string too short");
+}
+
+/* Sets the size of a string of variable length. `c0` consumes the last result for it. */
+static void resolve_length(lua_State *L, struct field *field, struct slice data)
+{
+    if (field->kind == C_STRING) {
+        field->bytes = strlen((const char *)data.data + field->offset) + 1;
+        if (field->offset + field->bytes > data.len)
+            luaL_error(L, "unfinished string in data");
+    } else if (lua_gettop(L) > 2 && lua_isnumber(L, -1)) {
+        field->bytes = integer_of(lua_tonumber(L, -1));
+        check_within(L, field, data);
+        lua_pop(L, 1);
+    } else {
+        luaL_error(L, "format 'c0' needs a previous size");
     }
 }
+
+static void unpack_field(lua_State *L, struct visitor *v, struct field *field)
+{
+    check_within(L, field, v->data);
+    luaL_checkstack(L, 2, "too many results");
+    if (is_number(field->kind)) {
+        uint64_t word = 0;
+        for (size_t rank = word_bytes(field); rank-- > 0;)
+            word = word << 8 | v->data.data[byte_offset(field, rank)];
+        lua_pushnumber(L, number_of(field, word));
+    } else if (field->kind != GAP) {
+        if (field->bytes == 0)
+            resolve_length(L, field, v->data);
+        lua_pushlstring(L, (const char *)v->data.data + field->offset,
+                        field->bytes - (field->kind == C_STRING));
+    }
+}
+
+static void measure_field(lua_State *L, struct visitor *v, struct field *field)
+{
+    if (field->bytes == 0 && (field->kind == CHARS || field->kind == C_STRING))
+        luaL_argerror(
+            L, 1,
+            lua_pushfstring(L, "option '%s' has no fixed size", field->kind == CHARS ? "c0" : "s"));
+}
+
+/* --- the library --- */
 
 static int pack(lua_State *L)
 {
-    struct format f;
-    format_init(&f, L);
-    struct script *s = script_of(L);
-    struct text *out = &s->text;
-    out->len = 0;
-    int arg = 2;
-    lua_pushnil(L); /* an argument that is missing is nil */
-    while (*f.at != '\0') {
-        char option = *f.at++;
-        size_t size = option_size(&f, option);
-        for (size_t pad = padding(&f, out->len, option, size); pad > 0; pad--)
-            text_append_char(L, out, '\0');
-        pack_option(&f, out, &arg, option, size);
-        script_step(L, s, 4);
-    }
-    lua_pushlstring(L, out->data, out->len);
+    const char *format = luaL_checkstring(L, 1);
+    struct visitor v = {.visit = pack_field, .out = &script_of(L)->text, .arg = 1};
+    v.out->len = 0;
+    lua_pushnil(L); /* the error for a missing argument says "got nil" */
+    size_t len = lay_out(L, format, 0, &v);
+    lua_pushlstring(L, v.out->data, len);
     return 1;
-}
-
-/* --- unpacking --- */
-
-static lua_Number integer_at(const struct format *f, const char *data, size_t size, bool is_signed)
-{
-    uint64_t value = 0;
-    for (size_t i = 0; i < size && i < 8; i++)
-        value |= (uint64_t)(uint8_t)data[f->little ? i : size - 1 - i] << (8 * i);
-    if (!is_signed)
-        return (lua_Number)value;
-    uint64_t sign = size > 0 && size < 8 ? ~(uint64_t)0 << (size * 8 - 1) : 0;
-    return (lua_Number)(int64_t)((value & sign) != 0 ? value | sign : value);
-}
-
-static void take_bytes(const struct format *f, const char *data, char *to, size_t size)
-{
-    bool swap = f->little != (__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__);
-    for (size_t i = 0; i < size; i++)
-        to[i] = data[swap ? size - 1 - i : i];
-}
-
-/* Pushes the value for this format option. Returns the number of bytes consumed. */
-static size_t unpack_option(struct format *f, char option, const char *data, size_t len,
-                            size_t size)
-{
-    lua_State *L = f->L;
-    switch (option) {
-    case 'b':
-    case 'B':
-    case 'h':
-    case 'H':
-    case 'l':
-    case 'L':
-    case 'T':
-    case 'i':
-    case 'I':
-        lua_pushnumber(L, integer_at(f, data, size, islower((unsigned char)option) != 0));
-        return size;
-    case 'x':
-        return size;
-    case 'f': {
-        float value;
-        take_bytes(f, data, (char *)&value, sizeof(value));
-        lua_pushnumber(L, value);
-        return size;
-    }
-    case 'd': {
-        double value;
-        take_bytes(f, data, (char *)&value, sizeof(value));
-        lua_pushnumber(L, value);
-        return size;
-    }
-    case 'c':
-        if (size == 0) {
-            if (lua_gettop(L) <= 2 || !lua_isnumber(L, -1))
-                luaL_error(L, "format 'c0' needs a previous size");
-            size = integer_of(lua_tonumber(L, -1));
-            lua_pop(L, 1);
-            luaL_argcheck(L, size <= len, 2, "data string too short");
-        }
-        lua_pushlstring(L, data, size);
-        return size;
-    case 's': {
-        const char *end = memchr(data, '\0', len);
-        if (end == NULL)
-            return (size_t)luaL_error(L, "unfinished string in data");
-        lua_pushlstring(L, data, (size_t)(end - data));
-        return (size_t)(end - data) + 1;
-    }
-    default:
-        control(f, option);
-        return 0;
-    }
 }
 
 static int unpack(lua_State *L)
 {
-    struct format f;
-    format_init(&f, L);
-    struct script *s = script_of(L);
-    size_t len;
-    const char *data = luaL_checklstring(L, 2, &len);
+    const char *format = luaL_checkstring(L, 1);
+    struct visitor v = {.visit = unpack_field};
+    v.data.data = (const uint8_t *)luaL_checklstring(L, 2, &v.data.len);
     lua_Integer from = luaL_optinteger(L, 3, 1);
     luaL_argcheck(L, from != 0, 3, "offset must be 1 or greater");
     luaL_argcheck(L, from > 0, 2, "data string too short");
-    size_t at = (size_t)from - 1;
     lua_settop(L, 2);
-    while (*f.at != '\0') {
-        char option = *f.at++;
-        size_t size = option_size(&f, option);
-        at += padding(&f, at, option, size);
-        luaL_argcheck(L, at <= len && size <= len - at, 2, "data string too short");
-        luaL_checkstack(L, 2, "too many results");
-        at += unpack_option(&f, option, data + at, len - at, size);
-        script_step(L, s, 4);
-    }
-    lua_pushinteger(L, (lua_Integer)at + 1);
+    lua_pushinteger(L, (lua_Integer)lay_out(L, format, (size_t)from - 1, &v) + 1);
     return lua_gettop(L) - 2;
 }
 
 static int size_of(lua_State *L)
 {
-    struct format f;
-    format_init(&f, L);
-    size_t total = 0;
-    while (*f.at != '\0') {
-        char option = *f.at++;
-        size_t size = option_size(&f, option);
-        total += padding(&f, total, option, size);
-        if (option == 's')
-            luaL_argerror(L, 1, "option 's' has no fixed size");
-        else if (option == 'c' && size == 0)
-            luaL_argerror(L, 1, "option 'c0' has no fixed size");
-        if (!isalnum((unsigned char)option))
-            control(&f, option);
-        total += size;
-        script_step(L, script_of(L), 1);
-    }
-    lua_pushinteger(L, (lua_Integer)total);
+    struct visitor v = {.visit = measure_field, .lenient = true};
+    lua_pushinteger(L, (lua_Integer)lay_out(L, luaL_checkstring(L, 1), 0, &v));
     return 1;
 }
 
