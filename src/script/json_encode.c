@@ -22,7 +22,6 @@ static void append_escaped(lua_State *L, struct script *s)
     const uint8_t *run = (const uint8_t *)lua_tolstring(L, -1, &len), *end = run + len;
     for (;;) {
         size_t plain = 0;
-#pragma GCC unroll 8
         while (escapes[run[plain]] == 0) /* stops at the string's terminator, too */
             plain++;
         text_append(L, &s->text, run, plain);
@@ -83,14 +82,21 @@ static const char *begin_table(lua_State *L, struct script *s, const struct json
         luaL_error(L, "Cannot serialise, excessive nesting (%d)", nest->depth + 1);
     proxy_replace(L);
     struct nest_keys keys = nest_keys(L, s, false);
-    int64_t slots = isnan(keys.span) ? 0 : keys.span < INT_MAX ? (int64_t)keys.span : INT_MAX;
-    int64_t slots_max =
-        config->sparse_ratio > 0 ? (int64_t)keys.count * config->sparse_ratio : INT_MAX;
-    bool sparse = slots > slots_max && slots > config->sparse_safe;
-    bool array = slots > 0 && !sparse;
-    nest_enter(nest, array ? NEST_ARRAY : NEST_MAP, (uint64_t)slots);
-    text_append_char(L, &s->text, array ? '[' : '{');
-    return sparse && !config->sparse_convert ? "excessively sparse array" : NULL;
+    if (keys.span > 0) {
+        int64_t slots = keys.span < INT_MAX ? (int64_t)keys.span : INT_MAX;
+        int64_t slots_max =
+            config->sparse_ratio > 0 ? (int64_t)keys.count * config->sparse_ratio : INT_MAX;
+        if (slots <= slots_max || slots <= config->sparse_safe) {
+            nest_enter(nest, NEST_ARRAY, (uint64_t)slots);
+            text_append_char(L, &s->text, '[');
+            return NULL;
+        }
+        if (!config->sparse_convert)
+            return "excessively sparse array";
+    }
+    nest_enter(nest, NEST_MAP, 0);
+    text_append_char(L, &s->text, '{');
+    return NULL;
 }
 
 int json_encode(lua_State *L)
