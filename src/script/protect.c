@@ -1,4 +1,4 @@
-/* Replacements for pcall() and xpcall(), which must not catch the error that aborts a script. */
+/* Guards for pcall() and xpcall(), which must not catch the error that aborts a script. */
 #include "script/state.h"
 
 void protect_pass(lua_State *L)
@@ -10,25 +10,22 @@ void protect_pass(lua_State *L)
         script_end(L, s->ended);
 }
 
+static int guarded(lua_State *L, lua_CFunction stock)
+{
+    int results = stock(L);
+    protect_pass(L);
+    return results;
+}
+
 /* As in Redis, an error table {err=text} is returned as its text. */
 static int protect_pcall(lua_State *L)
 {
-    luaL_checkany(L, 1);
-    lua_pushboolean(L, 1); /* the first result; pushed now, as the others may fill the stack */
-    lua_insert(L, 1);
-    int st = lua_pcall(L, lua_gettop(L) - 2, LUA_MULTRET, 0);
-    protect_pass(L);
-    if (st == 0)
-        return lua_gettop(L);
-    lua_pushboolean(L, 0);
-    lua_replace(L, 1);
-    if (lua_istable(L, 2)) {
-        lua_getfield(L, 2, "err");
-        if (lua_isstring(L, -1))
-            lua_replace(L, 2);
-    }
-    lua_settop(L, 2);
-    return 2;
+    int results = guarded(L, script_of(L)->stock.pcall);
+    if (lua_toboolean(L, 1) || !lua_istable(L, 2))
+        return results;
+    lua_getfield(L, 2, "err");
+    lua_remove(L, lua_isstring(L, 3) ? 2 : 3);
+    return results;
 }
 
 /* Upvalue: the script's error handler. It is skipped when the script is aborted: hooks are off
@@ -47,26 +44,18 @@ static int protect_handle(lua_State *L)
 
 static int protect_xpcall(lua_State *L)
 {
-    luaL_checkany(L, 2);
-    lua_settop(L, 2);
-    lua_pushboolean(L, 1);
-    lua_insert(L, 1);
-    lua_pushcclosure(L, protect_handle, 1);
-    lua_insert(L, 2); /* stack: true, handler, function */
-    int st = lua_pcall(L, 0, LUA_MULTRET, 2);
-    protect_pass(L);
-    lua_remove(L, 2);
-    if (st != 0) {
-        lua_pushboolean(L, 0);
-        lua_replace(L, 1);
+    if (!lua_isnone(L, 2)) {
+        lua_settop(L, 2);
+        lua_pushcclosure(L, protect_handle, 1);
     }
-    return lua_gettop(L);
+    return guarded(L, script_of(L)->stock.xpcall);
 }
 
 void protect_open(lua_State *L)
 {
-    lua_pushcfunction(L, protect_pcall);
-    lua_setglobal(L, "pcall");
-    lua_pushcfunction(L, protect_xpcall);
-    lua_setglobal(L, "xpcall");
+    struct stock *stock = &script_of(L)->stock;
+    lua_pushvalue(L, LUA_GLOBALSINDEX);
+    stock->pcall = sandbox_replace(L, "pcall", protect_pcall);
+    stock->xpcall = sandbox_replace(L, "xpcall", protect_xpcall);
+    lua_pop(L, 1);
 }

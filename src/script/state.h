@@ -26,7 +26,7 @@ struct text {
  * function, in its own stack frame, so errors have the name and position of the script's call. */
 struct stock {
     lua_CFunction next, rawget, rawset, getmetatable, setmetatable, unpack, error, collectgarbage;
-    lua_CFunction insert, remove, concat, sort, resume;
+    lua_CFunction insert, remove, concat, sort, resume, pcall, xpcall;
 };
 
 struct script {
