@@ -71,9 +71,13 @@ class Application:
             raise self.failure("exited")
         return os.path.getsize(f"{self.folder}/done") // len(JOB % 0)
 
+    def logged_bytes(self) -> int:
+        """Torc truncates its log meanwhile, so its size would count too little."""
+        return self.server.info("log_end_lsn" if isinstance(self.server, (Torc, TorcCluster)) else "aof_current_size")
+
     def work(self, seconds: float) -> Figures:
         """Keeps the backlog full for `seconds`, and then waits until it has drained."""
-        first, logged, began = self.sent, self.server.info("aof_current_size"), time.monotonic()
+        first, logged, began = self.sent, self.logged_bytes(), time.monotonic()
         while True:
             more = self.done() + BACKLOG - self.sent
             typing.cast(typing.IO[bytes], self.processes[0].stdin).write(b"".join(JOB % (self.sent + n) for n in range(more)))
@@ -86,7 +90,7 @@ class Application:
                 raise self.failure(f"has done only {self.done()} of {self.sent} jobs")
             time.sleep(0.005)
         jobs, took_s = self.sent - first, time.monotonic() - began
-        return {"requests": jobs, "per_s": jobs / took_s, "log_bytes": (self.server.info("aof_current_size") - logged) / jobs}
+        return {"requests": jobs, "per_s": jobs / took_s, "log_bytes": (self.logged_bytes() - logged) / jobs}
 
 
 def end(process: subprocess.Popen[bytes]) -> None:
