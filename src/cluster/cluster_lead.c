@@ -12,6 +12,8 @@
  * A leadership won by election is passed on without that delay. One that was received because the
  * planned leader is unfit (it is stopping, or has a bad disk or clock) goes back when that node
  * recovers. */
+#include "cluster/cluster_lead.h"
+
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -147,6 +149,12 @@ void cluster_lead_free(struct cluster_shard *cs)
     free(cs->leads);
 }
 
+/* Returns the planned leader's index among the row's owners. The row may be newer than the plan. */
+static unsigned planned(const struct cluster_leads *l, unsigned place, const struct ring_row *row)
+{
+    return l->owner[place] < row->owners.count ? l->owner[place] : 0;
+}
+
 /* --- transfers --- */
 
 /* Whether this node keeps the leadership although `to` is the planned leader. */
@@ -168,6 +176,27 @@ static bool is_kept(struct cluster_shard *cs, struct lead *lead, const struct gr
         cs->shard->now_us >= lead->until_us)
         lead->kept = 0;
     return lead->kept != 0;
+}
+
+unsigned cluster_lead_pending(const struct cluster_shard *cs)
+{
+    if (cs == NULL || cs->leads == NULL)
+        return 0;
+    const struct cluster_leads *l = cs->leads;
+    const struct shard *s = cs->shard;
+    const struct group *g;
+    unsigned count = 0;
+    for (uint32_t at = 0; (g = groups_next(s->node->groups[s->id], &at)) != NULL;) {
+        unsigned place = group_id(g);
+        if (!group_leads(g) || place >= l->places)
+            continue;
+        const struct ring_row *row = cluster_view_row(s->view, place);
+        if (row == NULL || row->stage != RING_SETTLED)
+            continue;
+        bool pinned = l->lead[place].kept != 0 && l->lead[place].until_us == UINT64_MAX;
+        count += !pinned && row->owners.list[planned(l, place, row)].node != s->view->self;
+    }
+    return count;
 }
 
 /* Whether the replica has the leader's whole log. */
@@ -214,7 +243,7 @@ bool cluster_lead_on(struct cluster_shard *cs, unsigned place, const struct ring
         *lead = (struct lead){.term = status.raft.term};
         return hung && cluster_lead_away(cs, g, &row->owners, 0);
     }
-    unsigned count = row->owners.count, first = l->owner[place] < count ? l->owner[place] : 0;
+    unsigned first = planned(l, place, row);
     bool unable = node_disk_short(node) || hung;
     bool kept = is_kept(cs, lead, g, &row->owners.list[first]);
     const struct ring_replica *to = &row->owners.list[first];

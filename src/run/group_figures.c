@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stddef.h>
 
+#include "cluster/cluster_lead.h"
 #include "group/groups.h"
 #include "run/server_private.h"
 
@@ -95,8 +96,12 @@ void group_figures(struct server *server, struct buffer *out)
 {
     const struct node *node = server->shared.node;
     struct group_sum all = {0};
-    for (unsigned i = 0; i < server->shared.count; i++)
-        group_figures_add(server->shared.threads[i]->groups.groups, node->partitions, &all);
+    unsigned to_hand_over = 0;
+    for (unsigned i = 0; i < server->shared.count; i++) {
+        const struct shard_thread *t = server->shared.threads[i];
+        group_figures_add(t->groups.groups, node->partitions, &all);
+        to_hand_over += cluster_lead_pending(t->groups.cluster_shard);
+    }
     for (unsigned f = 0; f < ARRAY_SIZE(figures); f++)
         buffer_printf(out, "groups_%s:%" PRIu64 "\r\n", figures[f].name, *figure(&all.counters, f));
     buffer_printf(out, "groups_leaderless:%" PRIu64 "\r\ngroups_uncommitted:%" PRIu64 "\r\n",
@@ -104,6 +109,7 @@ void group_figures(struct server *server, struct buffer *out)
     buffer_printf(out, "groups_unapplied:%" PRIu64 "\r\ngroups_installing:%" PRIu64 "\r\n",
                   all.unapplied, all.installing);
     buffer_printf(out, "groups_dropped_by_raft:%" PRIu64 "\r\n", all.dropped);
+    buffer_printf(out, "groups_to_hand_over:%u\r\n", to_hand_over);
     if (all.log != NULL)
         cluster_log(all.log, out);
 }

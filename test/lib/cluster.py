@@ -388,15 +388,21 @@ class Cluster:
         moves = fields(self.call(i, "CLUSTER", "MOVES"))
         return moves[b"under_way"] == 0 and moves[b"to_come"] == 0
 
+    def hands_over(self):
+        """Whether a change of leader is under way or planned. Older builds do not report their plan, so beside one this is false."""
+        figures = [self.figures(i) for i in self.alive()]
+        return (all("groups_to_hand_over" in node for node in figures) and
+                any(int(node["groups_to_hand_over"]) + int(node["groups_leaderless"]) for node in figures))
+
     def settled_leaders(self):
-        """Waits until leaderships are spread evenly and all nodes name the same leaders, and returns CLUSTER SLOTS. Nodes still hand
-        them over after a cluster has formed. All members must be up and have the same weight."""
+        """Waits until leader balancing has ended and all nodes name the same leaders, and returns CLUSTER SLOTS. Balancing goes on after
+        a cluster has formed, and may pass through even spreads. All members must be up and have the same weight."""
         slots = []
 
         def settled():
             slots[:] = [self.call(i, "CLUSTER", "SLOTS") for i in self.alive()]
             leads = [fields(member)[b"leads"] for member in self.status(self.alive()[0])[b"members"]]
-            return (max(leads) - min(leads) <= 1 and all(self.nothing_moves(i) for i in self.alive()) and
+            return (max(leads) - min(leads) <= 1 and not self.hands_over() and all(self.nothing_moves(i) for i in self.alive()) and
                     all(view == slots[0] for view in slots + [self.call(i, "CLUSTER", "SLOTS") for i in self.alive()]))
 
         self.until("evenly spread leaders, the same at all nodes", settled)
