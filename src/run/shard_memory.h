@@ -35,10 +35,9 @@ void shard_memory_configure(struct shard_thread *t, const struct settings *s,
 void shard_memory_limit(struct shard_thread *t);
 void shard_memory_publish(struct shard_thread *t);
 
-/* Long rows live on the heap, and short ones in chunks. When short rows replace long ones, the
- * freed heap stays resident beside the new chunks, and a fast writer outruns server_memory_tick().
- * So the growth of chunks trims the heap too. Call after the engine's turn, if maxmemory is not 0.
- */
+/* The freed heap of long rows stays resident. Short rows can't reuse it, as they live in chunks,
+ * and neither can other threads. Fast writes or cold reads outrun server_memory_tick(), so new
+ * rows trim the heap too. Call after the engine's turn, if maxmemory is not 0. */
 void shard_memory_trim(struct shard_thread *t);
 
 /* In a cluster, takes back the extra memory of a standalone node. It also shrinks the cache to make

@@ -177,6 +177,7 @@ static struct chunk *chunk_new(struct table *t, struct generation *g, enum queue
     if (big_bytes > 0) {
         c = (struct chunk *)shared_make(CHUNK_COLOUR_BYTES + big_bytes)->data;
         t->big_bytes += CHUNK_COLOUR_BYTES + big_bytes;
+        t->fresh_bytes += big_bytes;
     } else {
         c = chunk_take(t);
     }

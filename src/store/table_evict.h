@@ -35,7 +35,7 @@ struct table_usage {
     uint64_t bytes;
     uint64_t hole_bytes; /* part of `bytes`: deleted or replaced rows */
     uint64_t kept_bytes; /* part of `bytes`: rows that the policy is known not to evict */
-    /* A counter: the memory that chunks have taken from the system, and not from the heap. */
+    /* A counter: the memory that chunks have taken from the system or the heap. */
     uint64_t fresh_bytes;
 };
 struct table_usage table_usage(const struct table *t);
