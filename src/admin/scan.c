@@ -35,6 +35,7 @@
 #define KEYS_BATCH_ROWS      4096
 #define KEYS_REPLY_BYTES_MAX (UINT64_C(256) << 20)
 #define KEYS_MEMORY_PART     16 /* of the node's memory, for a reply that was not measured */
+#define TRY_BATCH_PART       4  /* of that, for a batch: collecting and merging copy its rows */
 #define MEASURE_BATCH_BYTES  (UINT64_C(4) << 20)
 #define SCAN_ROWS_DEFAULT    10
 #define SCAN_ROWS_MAX        65536 /* of one call, whatever COUNT says */
@@ -200,7 +201,7 @@ static struct call_scan next_batch(const struct call *c, const struct gather *g)
         scan.partitions = g->span < partitions - g->partition ? g->span : partitions - g->partition;
         scan.limit_bytes /= scan.partitions;
     } else if (g->pass == PASS_TRY) {
-        scan.limit_bytes = g->try_bytes / c->node->shards;
+        scan.limit_bytes = g->try_bytes / TRY_BATCH_PART / c->node->shards;
         scan.part_bytes = has_home(c) ? 0 : g->try_bytes / partitions;
     } else if (g->pass == PASS_MEASURE) {
         scan.partition = g->unmerged ? (int)g->partition : -1;
