@@ -48,7 +48,7 @@ static const char *const endless[] = {
     "return (('a'):rep(100000)):find('.*.*.*b')",
     "return (('a'):rep(1000000)):find(('a?'):rep(25) .. ('a'):rep(25) .. 'b')",
     "for _ in (('a'):rep(100000)):gmatch('a-b') do end",
-    "return (('a'):rep(1e6)):find('[' .. ('b'):rep(1e6) .. 'a]*')",
+    "while true do (('a'):rep(1e6)):find('[' .. ('b'):rep(1e6) .. 'a]*') end",
     "return (('('):rep(300000)):find('%b()')",
     "return (('a'):rep(300000)):find('(a*)%1b')",
     "while true do (('a'):rep(3000000)):gsub('%f[b]', '') end",
