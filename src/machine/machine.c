@@ -289,7 +289,7 @@ static void apply_bytes(struct group_machine *base, struct group_apply *apply, s
         machine_result_bad(out);
 }
 
-/* The last released build would skip it, or take it for something else. */
+/* An older build would skip it, or take it for something else. */
 static bool is_newer(struct slice command)
 {
     const uint8_t released = MACHINE_LIMITS | MACHINE_TTLS | MACHINE_REQUEST;

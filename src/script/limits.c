@@ -84,6 +84,7 @@ void limits_running(lua_State *L)
 
 void limits_begin(struct script *s)
 {
+    s->sort_counted = false;
     s->steps = 0;
     s->instructions = INSTRUCTIONS_MAX;
     s->hook_ns = s->host->now_ns(s->run->context);

@@ -1,9 +1,10 @@
 #include "script/pattern.h"
 
+#include "base/hash.h"
+
 #define CACHE_SLOTS      61
 #define CACHED_BYTES_MAX 4096 /* longer patterns are compiled for each call */
-#define HASHED_BYTES_MAX 64
-#define HEAD_CONSTRUCTS  256 /* compiled in advance */
+#define HEAD_CONSTRUCTS  256  /* compiled in advance */
 #define ITEM_STEPS       8
 
 struct compiler {
@@ -290,10 +291,7 @@ const struct pattern *pattern_push(lua_State *L, int arg, const char *source)
 {
     if (lua_objlen(L, arg) > CACHED_BYTES_MAX)
         return push_compiled(L, source);
-    uint32_t hash = 0;
-    for (int i = 0; i < HASHED_BYTES_MAX && source[i] != '\0'; i++)
-        hash = hash * 33 + (uint8_t)source[i];
-    int slot = 1 + (int)(hash % CACHE_SLOTS);
+    int slot = 1 + (int)(hash_bytes(0, source, strlen(source)) % CACHE_SLOTS);
     lua_rawgeti(L, LUA_REGISTRYINDEX, REGISTRY_PATTERNS);
     lua_rawgeti(L, -1, slot);
     const struct pattern *pattern = lua_touserdata(L, -1);

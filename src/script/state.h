@@ -26,7 +26,7 @@ struct text {
  * function, in its own stack frame, so errors have the name and position of the script's call. */
 struct stock {
     lua_CFunction next, rawget, rawset, getmetatable, setmetatable, unpack, error, collectgarbage;
-    lua_CFunction insert, remove, concat, sort, resume, pcall, xpcall;
+    lua_CFunction insert, remove, concat, maxn, sort, resume, pcall, xpcall;
 };
 
 struct script {
@@ -48,6 +48,7 @@ struct script {
     uint64_t ran_ns, ran_next_ns; /* thread CPU time shortly before the run; when to reread it */
     bool final;                   /* until_ns can no longer be extended */
     bool registers;               /* a library's top level is running */
+    bool sort_counted;            /* a sort may have added frames: see table_real_level() */
     int instructions;             /* Lua instructions between two hook calls */
     lua_State *running;           /* the running coroutine */
     int ended;                    /* 0, or the status that script_run() returns */

@@ -5,6 +5,7 @@
  *   i[n] I[n]   of n bytes (4)               f d     float, double
  *   c[n]    n characters (1); 0: packing takes the whole string, unpacking as many as the number
  *           just parsed                      s       a string and a NUL
+ *   x       a NUL                            space   nothing
  *
  * lay_out() alone reads formats. It turns one into fields with offsets, and hands them to a visitor
  * that packs, unpacks or measures. Fields are not stored, so a long format needs no memory, and the

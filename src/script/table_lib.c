@@ -1,6 +1,5 @@
 /* Guards for the `table` functions that are slow on large tables, or whose writes bypass
- * metatables. A stock function can't be interrupted, so it only gets work of a known, small size.
- */
+ * metatables. A stock function can't be interrupted, so it only gets work of a bounded size. */
 #include <limits.h>
 
 #include "script/state.h"
@@ -93,18 +92,12 @@ static int table_concat(lua_State *L)
     return 1;
 }
 
+/* One walk of a table is quicker than filling it was, so a check afterwards is soon enough. */
 static int table_maxn(lua_State *L)
 {
-    struct script *s = script_of(L);
-    luaL_checktype(L, 1, LUA_TTABLE);
-    lua_Number max = 0;
-    for (lua_pushnil(L); lua_next(L, 1); lua_pop(L, 1)) {
-        if (lua_type(L, -2) == LUA_TNUMBER && lua_tonumber(L, -2) > max)
-            max = lua_tonumber(L, -2);
-        script_step(L, s, 1);
-    }
-    lua_pushnumber(L, max);
-    return 1;
+    int results = script_of(L)->stock.maxn(L);
+    script_check_time(L);
+    return results;
 }
 
 /* --- sort --- */
@@ -135,6 +128,8 @@ static int counted_call(lua_State *L)
 int table_real_level(lua_State *L, int level)
 {
     lua_Debug frame;
+    if (!script_of(L)->sort_counted)
+        return level;
     for (int i = 1; i <= level && level < INT_MAX && lua_getstack(L, i, &frame); i++) {
         lua_getinfo(L, "f", &frame);
         lua_CFunction function = lua_tocfunction(L, -1);
@@ -175,6 +170,7 @@ static int table_sort(lua_State *L)
         lua_settop(L, 2);
         lua_pushcclosure(L, counted_call, 1);
     }
+    script_of(L)->sort_counted |= lua_iscfunction(L, 2);
     return script_of(L)->stock.sort(L);
 }
 
@@ -185,5 +181,5 @@ void table_open(lua_State *L)
     stock->remove = sandbox_replace(L, "remove", table_remove);
     stock->concat = sandbox_replace(L, "concat", table_concat);
     stock->sort = sandbox_replace(L, "sort", table_sort);
-    sandbox_replace(L, "maxn", table_maxn);
+    stock->maxn = sandbox_replace(L, "maxn", table_maxn);
 }
