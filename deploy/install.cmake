@@ -45,6 +45,10 @@ install(CODE [[
   message(STATUS "Installing: $ENV{DESTDIR}${licenses}")
   execute_process(COMMAND "${deploy}/../tools/licenses" "$ENV{DESTDIR}${licenses}" "${build}/torcd.map" "${build}/torc.map"
     RESULT_VARIABLE status)
+  get_filename_component(staged "$ENV{DESTDIR}${licenses}" ABSOLUTE)
+  file(GLOB_RECURSE texts RELATIVE "${staged}" "${staged}/*")
+  list(TRANSFORM texts PREPEND "${licenses}/")
+  list(APPEND CMAKE_INSTALL_MANIFEST_FILES ${texts})
   if(NOT status EQUAL 0)
     message(WARNING "Add the missing licences to ${licenses} before you distribute these programs.")
   endif()
