@@ -12,7 +12,7 @@
 #define LARGE_COPIES  16       /* about half to replicate a value, and half in the cold tier */
 
 /* Parts of maxmemory. The main thread trims at half as much unused heap, so a shard spends its time
- * on that only if the main thread is behind. */
+ * on that only if the main thread is behind, or if that much is fragments, which no trim frees. */
 #define TRIM_STEP_PART   64
 #define TRIM_UNUSED_PART 16
 
