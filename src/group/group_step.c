@@ -46,6 +46,8 @@ static void act_role(struct group *g)
     if (!leads)
         group_reads_lose(g);
     g->leads = leads;
+    if (raft_leader(g->raft) != 0) /* at once: health must not lag behind the first reply */
+        __atomic_store_n(&g->shard->node->parts[g->partition].leader_found, 1, __ATOMIC_RELAXED);
 }
 
 void group_heard(struct group *g, uint64_t id, uint64_t node)

@@ -26,7 +26,7 @@ class Result:
         self.code, self.out, self.err = done.returncode, done.stdout, done.stderr.decode("utf-8", "replace")
 
     def expect(self, out=None, code=0, err=None):
-        check_equal(self.code, code, "exit code (stderr: %s)" % self.err.strip())
+        check_equal(self.code, code, "exit code (stderr: %s; stdout: %r)" % (self.err.strip(), self.out[:300]))
         if out is not None:
             check_equal(self.out, out, "stdout")
         if err is not None:
