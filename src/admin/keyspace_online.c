@@ -27,7 +27,8 @@ static bool is_healthy(struct call *c, const struct cluster_facts *facts)
     return false;
 }
 
-/* What a member has not reported is not held against it: a full disk also cancels the attempt. */
+/* What a member has not reported is not held against it: a full disk also cancels the attempt.
+ * Reports lag behind health by seconds. Health is ok here, so one of a full disk is out of date. */
 static bool has_space(struct call *c, const struct cluster_facts *facts,
                       const struct cluster_keyspace *k)
 {
@@ -42,7 +43,8 @@ static bool has_space(struct call *c, const struct cluster_facts *facts,
         for (unsigned p = 0; p < partitions; p++)
             if (ring_set_has_node(&ring_map_row(map, k->layer, p)->owners, members[i].id))
                 needed += each;
-        if (free_bytes <= 0 || (uint64_t)free_bytes >= needed)
+        if (free_bytes <= 0 || (uint64_t)free_bytes >= needed ||
+            cluster_load(facts, members[i].id, NODE_LOAD_disk_was_short) > 0)
             continue;
         reply_error(c,
                     "ERR spreading keyspace %s needs %s of disk space on node %s, which has %s: "

@@ -23,7 +23,8 @@
     X(memory_bytes)          /* of the machine, or maxmemory if that is lower */             \
     X(busy_home)             /* id of a keyspace whose home keeps a shard busy */            \
     X(reshard_incarnation)   /* these two: node/reshard_status.h */                          \
-    X(reshard_scanned_bytes)
+    X(reshard_scanned_bytes)                                                                 \
+    X(disk_was_short) /* 1: disk_free_bytes was measured while the disk was full */
 
 enum node_load_field {
 #define X(name) NODE_LOAD_##name,

@@ -125,12 +125,22 @@ static void test_advice_when_disks_fill(void **state)
     }
 }
 
+static void test_report_of_a_full_disk_is_outdated(void **state)
+{
+    report(2, 1, 1);
+    expect_in(COMMAND, "of disk space on node n1");
+    node->node->loads[0].values[NODE_LOAD_disk_was_short] = 1;
+    expect_in(COMMAND, "of disk space on node n2");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_progress_and_outcomes, setup_home, teardown_cluster),
         cmocka_unit_test_setup_teardown(test_advice_when_busy, setup_home, teardown_cluster),
         cmocka_unit_test_setup_teardown(test_advice_when_disks_fill, setup_home, teardown_cluster),
+        cmocka_unit_test_setup_teardown(test_report_of_a_full_disk_is_outdated, setup_home,
+                                        teardown_cluster),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
