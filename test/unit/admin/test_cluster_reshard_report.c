@@ -1,7 +1,7 @@
 /* Progress, outcomes and advice for spreading a home, in a fake cluster. */
 #include "cluster/cluster_reshard.h"
 #include "cluster/cluster_usage.h"
-#include "handlers/fake_cluster.h"
+#include "handlers/fake_relay.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 
@@ -127,6 +127,8 @@ static void test_advice_when_disks_fill(void **state)
 
 static void test_report_of_a_full_disk_is_outdated(void **state)
 {
+    node->group->relay = &part_ops;
+    fake_publish();
     report(2, 1, 1);
     expect_in(COMMAND, "of disk space on node n1");
     node->node->loads[0].values[NODE_LOAD_disk_was_short] = 1;
