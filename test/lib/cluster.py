@@ -378,6 +378,11 @@ class Cluster:
 
         self.until("a write through one and read through another", passes, seconds)
         self.wait_led(reader)
+        self.until("each replica knows a leader", lambda: not any(self.seeks_leaders(i) for i in self.alive()), seconds)
+
+    def seeks_leaders(self, i):
+        """Whether node i is degraded for that. wait_led() does not show it: for a keyspace with a home, it asks only one partition."""
+        return any(b"has yet to find a leader" in reason for reason in self.status(i)[b"reasons"])
 
     def wait_led(self, i):
         """Every partition has a leader that answers node i; one that is written first says nothing of the others."""
