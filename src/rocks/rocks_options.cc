@@ -13,6 +13,9 @@ struct rocksdb_t {
 struct rocksdb_cache_t {
     std::shared_ptr<rocksdb::Cache> rep;
 };
+struct rocksdb_ingestexternalfileoptions_t {
+    rocksdb::IngestExternalFileOptions rep;
+};
 
 constexpr double FILTERS_AND_INDEXES = 0.9; /* share of the cache; RocksDB's default is 0.5 */
 
@@ -39,4 +42,15 @@ bool rocks_recovery_enables_deletions(void)
 rocksdb_cache_t *rocks_cache_create(size_t bytes)
 {
     return new rocksdb_cache_t{rocksdb::NewLRUCache(bytes, -1, false, FILTERS_AND_INDEXES)};
+}
+
+/* The manifest has each file's sequence number. By default RocksDB 7 also writes it into the file,
+ * and syncs that while it holds the database's mutex. Shards take that mutex for snapshots and
+ * statistics, so a slow sync would stop their heartbeats. */
+rocksdb_ingestexternalfileoptions_t *rocks_ingest_options_create(void)
+{
+    auto *options = new rocksdb_ingestexternalfileoptions_t;
+    options->rep.move_files = true;
+    options->rep.write_global_seqno = false;
+    return options;
 }

@@ -23,6 +23,9 @@ bool rocks_recovery_enables_deletions(void);
  * several of them, but only one row. */
 rocksdb_cache_t *rocks_cache_create(size_t bytes);
 
+/* Creates the options of ingests, which move their files and do not write to them. */
+rocksdb_ingestexternalfileoptions_t *rocks_ingest_options_create(void);
+
 #ifdef __cplusplus
 }
 #endif

@@ -249,8 +249,7 @@ int tier_rocks_open(const struct tier_rocks_options *options, char *error, size_
     rocksdb_writeoptions_set_sync(r->write_synced, 1);
     r->write_unlogged = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(r->write_unlogged, 1);
-    r->ingest = rocksdb_ingestexternalfileoptions_create();
-    rocksdb_ingestexternalfileoptions_set_move_files(r->ingest, 1);
+    r->ingest = rocks_ingest_options_create();
     int st = rocks_open_db(r, options, error, error_bytes);
     if (st != 0) {
         rocks_close(&r->base);

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -30,7 +31,8 @@
 #define FILES_MAX     16
 #define PATH_BYTES    128
 #define FOOTER_BYTES  53
-#define TRAILER_BYTES 5  /* behind each block: compression and checksum */
+#define TRAILER_BYTES 5 /* behind each block: compression and checksum */
+#define BLOCKED_S     20
 #define FEW_OPEN      20 /* a files_max so low that most files are opened on first read */
 
 struct store {
@@ -71,14 +73,18 @@ int open(const char *path, int flags, ...)
     return (int)syscall(SYS_openat, AT_FDCWD, path, flags, 0644);
 }
 
+static _Thread_local void (*during_sync)(void);
+
 int fsync(int fd)
 {
+    if (during_sync != NULL)
+        during_sync();
     return 0; /* these tests need no durability */
 }
 
 int fdatasync(int fd)
 {
-    return 0;
+    return fsync(fd);
 }
 
 /* --- the store --- */
@@ -533,12 +539,57 @@ static void test_meta_log(void **state)
     temp_dir_remove(s.dir);
 }
 
+static struct {
+    struct tier *tier;
+    unsigned answered, blocked;
+} probes;
+
+static void *ask_stats(void *unused)
+{
+    struct tier_stats stats;
+    probes.tier->ops->stats(probes.tier, &stats);
+    return NULL;
+}
+
+static void probe(void)
+{
+    pthread_t thread;
+    const struct timespec until = {.tv_sec = time(NULL) + BLOCKED_S};
+    if (pthread_create(&thread, NULL, ask_stats, NULL) == 0 &&
+        pthread_timedjoin_np(thread, NULL, &until) == 0)
+        probes.answered++;
+    else
+        probes.blocked++;
+}
+
+/* A shard that waited for a flush's sync would send no heartbeats. */
+static void test_stalled_sync_blocks_no_shard(void **state)
+{
+    struct store s;
+    store_make(&s);
+    assert_int_equal(store_open(&s, 0), 0);
+    probes.tier = s.tier;
+    during_sync = probe;
+    assert_int_equal(put(&s, 0, ROWS, 1, 3), 0);
+    assert_int_equal(s.tier->ops->put_meta(s.tier, slice_str("users"), slice_str("some")), 0);
+    drop(&s, 0, ROWS);
+    during_sync = NULL;
+    assert_int_equal(probes.blocked, 0);
+    assert_true(probes.answered > 0);
+    store_close(&s);
+    temp_dir_remove(s.dir);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_block),     cmocka_unit_test(test_each_call),
-        cmocka_unit_test(test_compaction),     cmocka_unit_test(test_ingest),
-        cmocka_unit_test(test_first_snapshot), cmocka_unit_test(test_meta_log),
+        cmocka_unit_test(test_each_block),
+        cmocka_unit_test(test_each_call),
+        cmocka_unit_test(test_compaction),
+        cmocka_unit_test(test_ingest),
+        cmocka_unit_test(test_first_snapshot),
+        cmocka_unit_test(test_meta_log),
+        cmocka_unit_test(test_stalled_sync_blocks_no_shard),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
